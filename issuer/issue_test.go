@@ -449,18 +449,6 @@ func TestIssueWithoutMACKeys(t *testing.T) {
 	h.wantCode(t, err, issuer.Unavailable)
 }
 
-func TestIssueWithoutRandomness(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, func(c *issuer.Config) { c.Rand = strings.NewReader("") })
-	_, err := h.Token(t.Context(), h.caller("orders"), clients.GrantClientCredentials, issuer.TokenRequest{})
-	h.wantCode(t, err, issuer.ServerError)
-	_, err = h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice", Refresh: true})
-	h.wantCode(t, err, issuer.ServerError)
-	if n := h.holder.Signs(); n != 0 {
-		t.Errorf("%d signatures, want none", n)
-	}
-}
-
 // The error is Unavailable, and not ServerError, because no operator needs to look into it.
 func TestIssueForACallerWhoIsGone(t *testing.T) {
 	t.Parallel()

@@ -31,10 +31,7 @@ func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResp
 		return nil, Refuse(AccessDenied, "this client may not have this JWT: the operator of Signet can add its name to the client's jwts")
 	}
 	profile := i.cfg.Profiles[index]
-	id, err := newTokenID(i.cfg.Rand)
-	if err != nil {
-		return nil, err
-	}
+	id := newTokenID()
 	record := caller.Record
 	record.Grant = "jwt"
 	record.JTI = id
