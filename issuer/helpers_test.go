@@ -242,11 +242,11 @@ func (h *harness) refresh(clientID, refreshToken string) (*issuer.Response, erro
 
 func (h *harness) claims(token string) signer.Claims {
 	h.t.Helper()
-	claims, err := h.signer.Verify(h.t.Context(), token)
+	verified, err := h.signer.Verify(h.t.Context(), token, signer.Asker{})
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	return claims
+	return verified.Claims
 }
 
 // nil = the token is not active for the client.

@@ -21,7 +21,7 @@ func TestVerifyRememberedToken(t *testing.T) {
 	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Now: func() time.Time { return now }})
 	token := mustSign(t, s, "ES256", testClaims()).Compact
 	anybody := signer.Asker{}
-	verify := func(asker signer.Asker) (signer.Token, error) { return s.VerifyFor(t.Context(), token, asker) }
+	verify := func(asker signer.Asker) (signer.Token, error) { return s.Verify(t.Context(), token, asker) }
 	first, err := verify(anybody)
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestRememberedTokenWithAnotherSignature(t *testing.T) {
 			{"padding", token + "=", false},
 			{"a line break", token + "\n", false},
 		} {
-			if _, err := s.Verify(t.Context(), test.token); (err == nil) != test.valid {
+			if _, err := s.Verify(t.Context(), test.token, signer.Asker{}); (err == nil) != test.valid {
 				t.Errorf("%s: error %v, want valid = %t", test.name, err, test.valid)
 			}
 		}

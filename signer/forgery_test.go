@@ -279,7 +279,7 @@ func (f *forger) verifyWithKey(key signer.Key, sign signFunc) error {
 		f.t.Fatal(err)
 	}
 	s := signer.New(signer.Config{Keys: oneKey{f.holder, key}, Backend: f.holder, Issuer: testIssuer, Now: testNow})
-	_, err = s.Verify(f.t.Context(), input+"."+base64.RawURLEncoding.EncodeToString(signature))
+	_, err = s.Verify(f.t.Context(), input+"."+base64.RawURLEncoding.EncodeToString(signature), signer.Asker{})
 	return err
 }
 

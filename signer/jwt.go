@@ -2,7 +2,6 @@ package signer
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,10 +49,7 @@ func (s *Signer) SignProfile(ctx context.Context, p Profile, now time.Time, reco
 	payload := fmt.Appendf(nil, `%s,"iat":%d,"exp":%d,"jti":%q}`, p.Claims[:len(p.Claims)-1], record.IssuedAt, record.Expiry, record.JTI)
 	// Likewise, the JWT's header is alg and the members of p.Header, whose opening brace is cut off.
 	input := func(key Key) []byte {
-		header := fmt.Appendf(nil, `{"alg":"%s",%s`, key.Algorithm, p.Header[1:])
-		text := base64.RawURLEncoding.AppendEncode(nil, header)
-		text = append(text, '.')
-		return base64.RawURLEncoding.AppendEncode(text, payload)
+		return signingInput(key, fmt.Appendf(nil, `{"alg":"%s",%s`, key.Algorithm, p.Header[1:]), payload)
 	}
 
 	_, keyErr := s.cfg.ProfileKeys.SigningKey(p.Name)

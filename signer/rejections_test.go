@@ -253,7 +253,7 @@ func retiredVersion(f *forger) map[string]string {
 	key := f.holder.Publish("ES256")
 	header := fmt.Sprintf(`{"alg":"ES256","kid":%q,"typ":"at+jwt"}`, key.KID)
 	token := f.holder.Compact("ES256", key.Version, header, f.payload())
-	if _, err := f.signer.Verify(f.t.Context(), token); err != nil {
+	if _, err := f.signer.Verify(f.t.Context(), token, signer.Asker{}); err != nil {
 		f.t.Fatalf("before its key is retired: %v", err)
 	}
 	f.holder.Retire("ES256", key.Version)

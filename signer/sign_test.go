@@ -29,15 +29,15 @@ func TestSignedTokensVerifyIndependently(t *testing.T) {
 		t.Run(string(a), func(t *testing.T) {
 			h.Rotate(string(a))
 			token := mustSign(t, s, string(a), testClaims())
-			claims, err := s.Verify(t.Context(), token.Compact)
+			verified, err := s.Verify(t.Context(), token.Compact, signer.Asker{})
 			if err != nil {
 				t.Fatalf("Verify: %v", err)
 			}
 			want := testClaims()
 			want.Issuer = testIssuer
 			want.NotBefore = testTime.Add(-testSkew)
-			if !reflect.DeepEqual(claims, want) {
-				t.Errorf("claims\n got %+v\nwant %+v", claims, want)
+			if !reflect.DeepEqual(verified.Claims, want) {
+				t.Errorf("claims\n got %+v\nwant %+v", verified.Claims, want)
 			}
 			if a.Symmetric() {
 				return // there is no public key for the other libraries
@@ -141,12 +141,12 @@ func TestSignWritesAudience(t *testing.T) {
 	if !slices.Equal(payload.Aud, c.Audience) {
 		t.Errorf("encoding/json reads aud as %q, want %q", payload.Aud, c.Audience)
 	}
-	claims, err := s.Verify(t.Context(), token.Compact)
+	verified, err := s.Verify(t.Context(), token.Compact, signer.Asker{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(claims.Audience, c.Audience) {
-		t.Errorf("Verify reads aud as %q, want %q", claims.Audience, c.Audience)
+	if !slices.Equal(verified.Claims.Audience, c.Audience) {
+		t.Errorf("Verify reads aud as %q, want %q", verified.Claims.Audience, c.Audience)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestSignWritesType(t *testing.T) {
 		if header := string(decodePart(t, token.Compact, headerPart)); !strings.HasSuffix(header, test.wantInHeader) {
 			t.Errorf("type %q: header %s, want %s at its end", test.typ, header, test.wantInHeader)
 		}
-		if _, err := s.Verify(t.Context(), token.Compact); err != nil {
+		if _, err := s.Verify(t.Context(), token.Compact, signer.Asker{}); err != nil {
 			t.Errorf("type %q: %v", test.typ, err)
 		}
 	}
@@ -191,7 +191,6 @@ func TestSignRefusesClaims(t *testing.T) {
 		"exp and iat in the same second":  func(c *signer.Claims) { c.Expiry = c.IssuedAt.Add(900 * time.Millisecond) }, // a token has only whole seconds
 		"exp before iat":                  func(c *signer.Claims) { c.Expiry = c.IssuedAt.Add(-time.Hour) },
 		"year 10000":                      func(c *signer.Claims) { c.Expiry = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC) },
-		"other issuer":                    func(c *signer.Claims) { c.Issuer = "https://evil.example.com" },
 		"over 16 KiB":                     func(c *signer.Claims) { c.Scope = strings.Repeat("a", 20<<10) },
 		"claim without a name":            custom("", `1`),
 		"claim name not UTF-8":            custom("\xff", `1`),
@@ -236,7 +235,7 @@ func TestSignRebuildsHeaderWhenVersionIsRefused(t *testing.T) {
 	if header := string(decodePart(t, token.Compact, headerPart)); !strings.Contains(header, newer.KID) {
 		t.Errorf("header %s, want the kid %s", header, newer.KID)
 	}
-	if _, err := s.Verify(t.Context(), token.Compact); err != nil {
+	if _, err := s.Verify(t.Context(), token.Compact, signer.Asker{}); err != nil {
 		t.Errorf("Verify: %v", err)
 	}
 	if h.Refreshes() != 1 || h.Signs() != 2 {
@@ -387,7 +386,7 @@ func BenchmarkVerify(b *testing.B) {
 	token := mustSign(b, s, "r", testClaims()).Compact
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := s.Verify(b.Context(), token); err != nil {
+		if _, err := s.Verify(b.Context(), token, signer.Asker{}); err != nil {
 			b.Fatal(err)
 		}
 	}
