@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/signal"
@@ -12,8 +13,6 @@ import (
 	"slices"
 	"syscall"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"signet/audit"
 	"signet/audit/journal"
@@ -27,7 +26,7 @@ import (
 
 // openJournal opens the journal, which writes the issuance records, and makes the directory of their
 // file. An issuance record is a line about a signature or another event, for auditors.
-func (s *service) openJournal(metrics prometheus.Registerer) error {
+func (s *service) openJournal(stdout io.Writer) error {
 	a := s.cfg.Audit
 	c := journal.Config{
 		Replica:    a.Replica,
@@ -35,13 +34,13 @@ func (s *service) openJournal(metrics prometheus.Registerer) error {
 		File:       a.File,
 		Fsync:      journal.Fsync(a.Fsync),
 		Logger:     s.logger,
-		Registerer: metrics,
+		Registerer: s.metrics,
 	}
 	if a.Stdout {
 		// If the reader of standard output goes away, records cannot be written, and so nothing
 		// is signed. But the signal must not end the process.
 		signal.Ignore(syscall.SIGPIPE)
-		c.Stdout = s.out
+		c.Stdout = stdout
 	}
 	if a.File != "" {
 		if err := os.MkdirAll(filepath.Dir(a.File), 0o700); err != nil {

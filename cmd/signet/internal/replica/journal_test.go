@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"signet/audit/journal"
 	"signet/config"
 )
@@ -32,11 +30,9 @@ func TestRecordsOfRoot(t *testing.T) {
 	if err := os.Chown(filepath.Dir(file), owner, -1); err != nil {
 		t.Fatal(err)
 	}
-	s := &service{
-		cfg:    &config.Config{Audit: config.Audit{File: file, Replica: "a"}},
-		logger: slog.New(slog.DiscardHandler),
-	}
-	if err := s.openJournal(prometheus.NewRegistry()); err != nil {
+	cfg := &config.Config{Audit: config.Audit{File: file, Replica: "a"}}
+	s := &service{process: newProcess(cfg, "dev", slog.New(slog.DiscardHandler))}
+	if err := s.openJournal(nil); err != nil {
 		t.Fatal(err)
 	}
 	defer s.journal.Close() //nolint:errcheck // nothing is in it

@@ -3,15 +3,13 @@ package replica
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"signet/cmd/signet/internal/background"
 	"signet/cmd/signet/internal/connect"
 	"signet/config"
 	"signet/httpapi"
-	"signet/internal/redisstate"
 	"signet/internal/waiting"
 	"signet/vaultkeys"
 	"signet/vaultkeys/keeper"
@@ -19,16 +17,14 @@ import (
 )
 
 // Keep runs a keeper that serves no tokens, until ctx ends. cfg must have the section keeper.
-func Keep(ctx context.Context, cfg *config.Config, p Process) error {
-	logger := p.Logger
-	logger.InfoContext(ctx, "starting a keeper", "build", p.Version, "rings", cfg.RingNames(), "pid", os.Getpid())
-	redis, err := connect.Redis(cfg.Redis, logger)
-	if err != nil {
+func Keep(ctx context.Context, cfg *config.Config, version string, logger *slog.Logger) error {
+	logger.InfoContext(ctx, "starting a keeper", "build", version, "rings", cfg.RingNames(), "pid", os.Getpid())
+	p := newProcess(cfg, version, logger)
+	if err := p.connectRedis(); err != nil {
 		return err
 	}
-	defer redis.Close() //nolint:errcheck // the keeper has finished, and needs nothing more of Redis
-	metrics := newMetrics(p.Version)
-	k, err := newRingKeeper(cfg, p, connect.SharedState(cfg, redis, logger), nil /* alarms only go to the log */, metrics)
+	defer p.redis.Close()          //nolint:errcheck // the keeper has finished, and needs nothing more of Redis
+	k, err := p.newRingKeeper(nil) // alarms only go to the log
 	if err != nil {
 		return err
 	}
@@ -36,8 +32,8 @@ func Keep(ctx context.Context, cfg *config.Config, p Process) error {
 		Issuer:        cfg.Issuer,
 		AwaitedServer: k.awaitedServer,
 		Logger:        logger,
-		Registerer:    metrics,
-		Gatherer:      metrics,
+		Registerer:    p.metrics,
+		Gatherer:      p.metrics,
 	})
 	ops, err := listenTCP(ctx, cfg.Ops.Address, "ops.address")
 	if err != nil {
@@ -45,23 +41,19 @@ func Keep(ctx context.Context, cfg *config.Config, p Process) error {
 	}
 	workCtx, endWork := context.WithCancel(ctx)
 	defer endWork()
-	work := background.New()
 	server := newHTTPServer(probes.Ops(), logger)
-	work.Spawn(workCtx, "ops listener", func(context.Context) error { return serveOn(server, ops) })
-	work.Spawn(workCtx, "look at redis", func(ctx context.Context) error {
-		return redisstate.LogFindings(ctx, redis, connect.RedisCheck(cfg), logger)
-	})
-	work.Spawn(workCtx, "look at certificates", config.NewCertificateWatch(cfg, logger, metrics).Run)
-	k.spawn(workCtx, work)
+	p.work.Spawn(workCtx, "ops listener", func(context.Context) error { return serveOn(server, ops) })
+	p.spawnWarnings(workCtx)
+	k.spawn(workCtx, p.work)
 	logger.InfoContext(ctx, "listening", "ops", ops.Addr().String())
 	select {
 	case <-ctx.Done():
-	case err = <-work.Failed():
+	case err = <-p.work.Failed():
 	}
 	endWork()
 	_ = server.Close()
-	work.Wait(context.WithoutCancel(ctx), logger)
-	logger.InfoContext(context.WithoutCancel(ctx), "stopped")
+	p.work.Wait(ctx, logger)
+	logger.InfoContext(ctx, "stopped")
 	return err
 }
 
@@ -75,30 +67,30 @@ type ringKeeper struct {
 // lease changes keys. If it misses as many rounds as this, another keeper gets the lease.
 const leaseIntervals = 3
 
-// alarm may be nil.
-func newRingKeeper(cfg *config.Config, p Process, shared *redisstate.State, alarm func(vaultkeys.RingEvent), metrics prometheus.Registerer) (*ringKeeper, error) {
-	v := cfg.Vault
+// newRingKeeper must be called after connectRedis. alarm may be nil.
+func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, error) {
+	cfg := p.cfg
 	interval := cfg.Keys.RefreshInterval
-	vault, err := connect.Vault(v, p.Version, vaultapi.Config{
+	vault, err := connect.Vault(cfg.Vault, p.version, vaultapi.Config{
 		Login:      connect.Login(cfg.Keeper.Auth),
-		Logger:     p.Logger.With("login", "keeper"),
-		Registerer: loginMetrics("keeper", metrics),
+		Logger:     p.logger.With("login", "keeper"),
+		Registerer: p.loginMetrics("keeper"),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("the keeper: %w", err)
 	}
 	k := keeper.New(keeper.Config{
 		Vault:           vault,
-		Mount:           v.TransitMount,
+		Mount:           cfg.Vault.TransitMount,
 		Rings:           cfg.Rings,
 		RefreshInterval: interval,
 		TrimAfter:       cfg.Keeper.TrimAfter,
-		Shared:          connect.KeyRingState(shared),
-		Lease:           shared.KeeperLease(leaseIntervals * interval),
-		Revoked:         vaultkeys.NewRevokedKIDs(shared.Revoked, cfg.Keys.RevokedKIDs),
+		Shared:          connect.KeyRingState(p.shared),
+		Lease:           p.shared.KeeperLease(leaseIntervals * interval),
+		Revoked:         vaultkeys.NewRevokedKIDs(p.shared.Revoked, cfg.Keys.RevokedKIDs),
 		Alarm:           alarm,
-		Logger:          p.Logger,
-		Registerer:      metrics,
+		Logger:          p.logger,
+		Registerer:      p.metrics,
 	})
 	return &ringKeeper{vault: vault, keeper: k}, nil
 }
@@ -122,7 +114,7 @@ func (k *ringKeeper) spawn(ctx context.Context, work *background.Work) {
 //
 // reportMaxTTLs also returns if the first try failed. The replica signs nothing before that try, and must
 // not wait for a Redis that does not answer.
-func (s *service) reportMaxTTLs(ctx context.Context, work *background.Work) {
+func (s *service) reportMaxTTLs(ctx context.Context) {
 	outage := waiting.Outage{
 		Begins: "keepers cannot be told this replica's max_ttl; what was told before counts for 12h",
 		Ends:   "keepers are told this replica's max_ttl again",
@@ -131,7 +123,7 @@ func (s *service) reportMaxTTLs(ctx context.Context, work *background.Work) {
 		outage.LogChange(ctx, s.logger, s.shared.MaxTTLs.ReportAll(ctx, s.cfg.MaxTTLs()))
 	}
 	report(ctx)
-	work.Spawn(ctx, "max_ttl reports", func(ctx context.Context) error {
+	s.work.Spawn(ctx, "max_ttl reports", func(ctx context.Context) error {
 		for waiting.Pause(ctx, waiting.Jitter(s.cfg.Keys.RefreshInterval)) {
 			report(ctx)
 		}

@@ -1,5 +1,3 @@
-// Package replica is the process that `signet serve` runs, and the keeper that runs in it or by itself. service.go
-// connects its parts, and run.go starts and ends them.
 package replica
 
 import (
@@ -18,7 +16,6 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"signet/cmd/signet/internal/background"
 	"signet/cmd/signet/internal/connect"
 	"signet/config"
 	"signet/internal/authorities"
@@ -28,6 +25,7 @@ import (
 	"signet/vaultkeys/keeper"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultcheck"
 )
 
 // gcPercent is the value of GOGC: how far the heap grows between two runs of the garbage collector,
@@ -36,16 +34,8 @@ import (
 // below 100 MB. Values of 400 and 800 need far more memory, and save hardly more CPU time.
 const gcPercent = 200
 
-// Process is what a replica or a keeper knows of the command that runs it.
-type Process struct {
-	Version string    // of Signet
-	Stdout  io.Writer // takes the issuance records, if audit.stdout is on
-	Logger  *slog.Logger
-}
-
-// Serve runs a replica until ctx ends.
-func Serve(ctx context.Context, cfg *config.Config, p Process) error {
-	logger := p.Logger
+// Serve runs a replica until ctx ends. version is Signet's. stdout takes the issuance records, if audit.stdout is on.
+func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Writer, logger *slog.Logger) error {
 	if os.Getenv("GOGC") == "" { // otherwise the operator's own setting applies
 		debug.SetGCPercent(gcPercent)
 	}
@@ -59,18 +49,18 @@ func Serve(ctx context.Context, cfg *config.Config, p Process) error {
 	if fips140.Enabled() {
 		module = fips140.Version()
 	}
-	logger.InfoContext(ctx, "starting", "build", p.Version, "fips140", module, "issuer", cfg.Issuer, "pid", os.Getpid())
+	logger.InfoContext(ctx, "starting", "build", version, "fips140", module, "issuer", cfg.Issuer, "pid", os.Getpid())
 	if note := cfg.PlainHTTP(); note != "" {
 		logger.InfoContext(ctx, note)
 	}
 	for _, w := range cfg.Warnings() {
 		logger.WarnContext(ctx, w.Where+": "+w.Problem, "remedy", w.Remedy)
 	}
-	s, err := newService(cfg, p)
+	s, err := newService(newProcess(cfg, version, logger), stdout)
 	if err != nil {
 		return err
 	}
-	defer s.closeRecords(context.WithoutCancel(ctx))
+	defer s.closeRecords(ctx)
 	return s.run(ctx)
 }
 
@@ -91,29 +81,28 @@ func (s *service) run(ctx context.Context) error {
 	// requests need the connection to Vault, and the keys that the background work reads there.
 	workCtx, endWork := context.WithCancel(context.WithoutCancel(ctx))
 	defer endWork()
-	work := background.New()
-	s.spawnBackground(workCtx, work)
+	s.spawnBackground(workCtx)
 
 	publicServer := newHTTPServer(s.api.Public(), s.logger)
 	publicServer.TLSConfig = tlsConfig
 	publicServer.IdleTimeout = s.cfg.Listen.IdleTimeout
 	s.connections.watch(publicServer)
 	opsServer := newHTTPServer(s.api.Ops(), s.logger)
-	work.Spawn(workCtx, "public listener", func(ctx context.Context) error {
+	s.work.Spawn(workCtx, "public listener", func(ctx context.Context) error {
 		s.awaitKeys(ctx)
 		return serveOn(publicServer, public)
 	})
-	work.Spawn(workCtx, "ops listener", func(context.Context) error { return serveOn(opsServer, ops) })
+	s.work.Spawn(workCtx, "ops listener", func(context.Context) error { return serveOn(opsServer, ops) })
 	s.logger.InfoContext(ctx, "listening", "public", public.Addr().String(), "ops", ops.Addr().String())
 
 	select {
 	case <-ctx.Done():
 		s.drain(context.WithoutCancel(ctx), publicServer, opsServer)
-	case err = <-work.Failed(): // run returns this error, so the errors of Close do not matter
+	case err = <-s.work.Failed(): // run returns this error, so the errors of Close do not matter
 		_ = publicServer.Close()
 		_ = opsServer.Close()
 	}
-	s.finish(context.WithoutCancel(ctx), endWork, work)
+	s.finish(context.WithoutCancel(ctx), endWork)
 	return err
 }
 
@@ -134,46 +123,43 @@ func (s *service) awaitKeys(ctx context.Context) {
 //
 // The keeper of the key rings runs in this process if the configuration has a section keeper, and otherwise in
 // another process.
-func (s *service) spawnBackground(ctx context.Context, work *background.Work) {
-	work.Spawn(ctx, "look for standstills", s.standstill.Run)
-	work.Spawn(ctx, "room for connections", s.connections.Run)
-	work.Spawn(ctx, "vault login", s.vault.Run)
-	work.Spawn(ctx, "clients", s.registry.Run)
-	work.Spawn(ctx, "issuance records", s.journal.Run)
-	work.Spawn(ctx, "reopening of the issuance records", s.reopenRecords)
-	work.Spawn(ctx, "repeats of logouts", s.api.RepeatLogouts)
-	work.Spawn(ctx, "counts by kid", s.usage.Run)
-	work.Spawn(ctx, "last uses of clients", s.shared.ClientUses.Run)
-	work.Spawn(ctx, "history of the status page", s.status.Run)
-	work.Spawn(ctx, "key rings", func(ctx context.Context) error { return s.runRings(ctx, work) })
-	work.Spawn(ctx, "refresh token key", func(ctx context.Context) error {
+func (s *service) spawnBackground(ctx context.Context) {
+	s.work.Spawn(ctx, "look for standstills", s.standstill.Run)
+	s.work.Spawn(ctx, "room for connections", s.connections.Run)
+	s.work.Spawn(ctx, "vault login", s.vault.Run)
+	s.work.Spawn(ctx, "clients", s.registry.Run)
+	s.work.Spawn(ctx, "issuance records", s.journal.Run)
+	s.work.Spawn(ctx, "reopening of the issuance records", s.reopenRecords)
+	s.work.Spawn(ctx, "repeats of logouts", s.api.RepeatLogouts)
+	s.work.Spawn(ctx, "counts by kid", s.usage.Run)
+	s.work.Spawn(ctx, "last uses of clients", s.shared.ClientUses.Run)
+	s.work.Spawn(ctx, "history of the status page", s.status.Run)
+	s.work.Spawn(ctx, "key rings", s.runRings)
+	s.work.Spawn(ctx, "refresh token key", func(ctx context.Context) error {
 		if err := s.load(ctx, "refresh token key", s.macKeys.Load); err != nil {
 			return err
 		}
 		return s.macKeys.Run(ctx)
 	})
-	work.Spawn(ctx, "keys of JWTs", func(ctx context.Context) error { return s.profiles.Run(ctx, s.cfg.Keys.RefreshInterval) })
-	work.Spawn(ctx, "key cache", s.cache.Run)
-	work.Spawn(ctx, "record of published keys", s.notePublished)
-	work.Spawn(ctx, "vault check", s.preflight.Run)
-	work.Spawn(ctx, "look at certificates", s.renewals.Run)
-	work.Spawn(ctx, "redis canary", func(ctx context.Context) error { return s.redisCanary.Run(ctx, s.cfg.Keys.RefreshInterval, s.logger) })
-	work.Spawn(ctx, "look at redis", func(ctx context.Context) error {
-		return redisstate.LogFindings(ctx, s.redis, connect.RedisCheck(s.cfg), s.logger)
-	})
+	s.work.Spawn(ctx, "keys of JWTs", func(ctx context.Context) error { return s.profiles.Run(ctx, s.cfg.Keys.RefreshInterval) })
+	s.work.Spawn(ctx, "key cache", s.cache.Run)
+	s.work.Spawn(ctx, "record of published keys", s.notePublished)
+	s.work.Spawn(ctx, "vault check", vaultcheck.NewPreflight(connect.VaultCheck(s.cfg), s.vault, s.logger, s.metrics).Run) // of its rights, once
+	s.work.Spawn(ctx, "redis canary", func(ctx context.Context) error { return s.redisCanary.Run(ctx, s.cfg.Keys.RefreshInterval, s.logger) })
+	s.spawnWarnings(ctx)
 	if s.keeper != nil {
-		s.keeper.spawn(ctx, work)
+		s.keeper.spawn(ctx, s.work)
 		return
 	}
-	work.Spawn(ctx, "look for a keeper", func(ctx context.Context) error {
+	s.work.Spawn(ctx, "look for a keeper", func(ctx context.Context) error {
 		return keeper.WarnWithout(ctx, s.shared.KeeperSeen, s.logger)
 	})
 }
 
 // The replica can sign once the rings have been read. Before that, runRings reports the replica's max_ttl values
 // to the keepers: they must know how long its tokens live, so that they do not retire a key version too early.
-func (s *service) runRings(ctx context.Context, work *background.Work) error {
-	s.reportMaxTTLs(ctx, work)
+func (s *service) runRings(ctx context.Context) error {
+	s.reportMaxTTLs(ctx)
 	readRings := func(ctx context.Context) error {
 		err := s.rings.Load(ctx)
 		// The list of revoked kids is in Redis. If Load fails because of the list, the replica must
@@ -185,7 +171,7 @@ func (s *service) runRings(ctx context.Context, work *background.Work) error {
 		return err
 	}
 	s.logger.InfoContext(ctx, "key rings read")
-	work.Spawn(ctx, "canary", s.canary.Run)
+	s.work.Spawn(ctx, "canary", s.canary.Run)
 	return s.rings.Run(ctx)
 }
 
@@ -254,14 +240,14 @@ const finishTimeout = 5 * time.Second
 
 // finish is called after the last request. It ends what requests needed: the signing queue, the
 // background work, and the connection to Redis.
-func (s *service) finish(ctx context.Context, endWork context.CancelFunc, work *background.Work) {
+func (s *service) finish(ctx context.Context, endWork context.CancelFunc) {
 	closing, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	if err := s.queue.Close(closing); err != nil {
 		s.logger.WarnContext(ctx, "signatures were still under way", "error", err)
 	}
 	endWork()
-	work.Wait(ctx, s.logger)
+	s.work.Wait(ctx, s.logger)
 	if err := s.redis.Close(); err != nil {
 		s.logger.WarnContext(ctx, "closing redis", "error", err)
 	}
