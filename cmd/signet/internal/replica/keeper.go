@@ -35,23 +35,22 @@ func Keep(ctx context.Context, cfg *config.Config, version string, logger *slog.
 		Registerer:    p.metrics,
 		Gatherer:      p.metrics,
 	})
-	ops, err := listenTCP(ctx, cfg.Ops.Address, "ops.address")
-	if err != nil {
+	ops := newServer(probes.Ops(), logger)
+	if err := ops.listen(ctx, cfg.Ops.Address, "ops.address"); err != nil {
 		return err
 	}
 	workCtx, endWork := context.WithCancel(ctx)
 	defer endWork()
-	server := newHTTPServer(probes.Ops(), logger)
-	p.work.Spawn(workCtx, "ops listener", func(context.Context) error { return serveOn(server, ops) })
+	p.work.Spawn(workCtx, "ops listener", ops.serve)
 	p.spawnWarnings(workCtx)
 	k.spawn(workCtx, p.work)
-	logger.InfoContext(ctx, "listening", "ops", ops.Addr().String())
+	logger.InfoContext(ctx, "listening", "ops", ops.listener.Addr().String())
 	select {
 	case <-ctx.Done():
 	case err = <-p.work.Failed():
 	}
 	endWork()
-	_ = server.Close()
+	_ = ops.Close()
 	p.work.Wait(ctx, logger)
 	logger.InfoContext(ctx, "stopped")
 	return err

@@ -4,11 +4,8 @@ import (
 	"context"
 	"crypto/fips140"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -65,44 +62,36 @@ func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Wr
 }
 
 func (s *service) run(ctx context.Context) error {
-	tlsConfig, err := publicTLS(s.cfg.Listen.TLS, s.logger)
+	limit := connectionLimit(openFileLimit())
+	public, err := s.listenPublic(ctx, limit)
 	if err != nil {
 		return err
 	}
-	public, err := listenPublic(ctx, s.cfg.Listen.Address, s.connections.limit, s.logger)
-	if err != nil {
-		return err
-	}
-	ops, err := listenTCP(ctx, s.cfg.Ops.Address, "ops.address")
-	if err != nil {
-		return errors.Join(err, public.Close())
+	ops := newServer(s.api.Ops(), s.logger)
+	if err := ops.listen(ctx, s.cfg.Ops.Address, "ops.address"); err != nil {
+		return errors.Join(err, public.listener.Close())
 	}
 	// The background work has a context of its own, which ends after the last request. Until then,
 	// requests need the connection to Vault, and the keys that the background work reads there.
 	workCtx, endWork := context.WithCancel(context.WithoutCancel(ctx))
 	defer endWork()
 	s.spawnBackground(workCtx)
-
-	publicServer := newHTTPServer(s.api.Public(), s.logger)
-	publicServer.TLSConfig = tlsConfig
-	publicServer.IdleTimeout = s.cfg.Listen.IdleTimeout
-	s.connections.watch(publicServer)
-	opsServer := newHTTPServer(s.api.Ops(), s.logger)
+	s.work.Spawn(workCtx, "room for connections", newEvictor(public, limit, s.logger, s.metrics).Run)
 	s.work.Spawn(workCtx, "public listener", func(ctx context.Context) error {
 		s.awaitKeys(ctx)
-		return serveOn(publicServer, public)
+		return public.serve(ctx)
 	})
-	s.work.Spawn(workCtx, "ops listener", func(context.Context) error { return serveOn(opsServer, ops) })
-	s.logger.InfoContext(ctx, "listening", "public", public.Addr().String(), "ops", ops.Addr().String())
+	s.work.Spawn(workCtx, "ops listener", ops.serve)
+	s.logger.InfoContext(ctx, "listening", "public", public.listener.Addr().String(), "ops", ops.listener.Addr().String())
 
 	select {
 	case <-ctx.Done():
-		s.drain(context.WithoutCancel(ctx), publicServer, opsServer)
+		s.drain(workCtx, public, ops)
 	case err = <-s.work.Failed(): // run returns this error, so the errors of Close do not matter
-		_ = publicServer.Close()
-		_ = opsServer.Close()
+		_ = public.Close()
+		_ = ops.Close()
 	}
-	s.finish(context.WithoutCancel(ctx), endWork)
+	s.finish(workCtx, endWork)
 	return err
 }
 
@@ -125,7 +114,6 @@ func (s *service) awaitKeys(ctx context.Context) {
 // another process.
 func (s *service) spawnBackground(ctx context.Context) {
 	s.work.Spawn(ctx, "look for standstills", s.standstill.Run)
-	s.work.Spawn(ctx, "room for connections", s.connections.Run)
 	s.work.Spawn(ctx, "vault login", s.vault.Run)
 	s.work.Spawn(ctx, "clients", s.registry.Run)
 	s.work.Spawn(ctx, "issuance records", s.journal.Run)
@@ -221,7 +209,7 @@ func (s *service) loadRemedy(err error) string {
 // those under way.
 //
 // A signal cannot interrupt time.Sleep. But a second signal ends the process at once.
-func (s *service) drain(ctx context.Context, servers ...*http.Server) {
+func (s *service) drain(ctx context.Context, servers ...*server) {
 	s.logger.InfoContext(ctx, "draining", "for", s.cfg.Listen.Drain.String())
 	s.api.Drain()
 	time.Sleep(s.cfg.Listen.Drain)
@@ -252,17 +240,4 @@ func (s *service) finish(ctx context.Context, endWork context.CancelFunc) {
 		s.logger.WarnContext(ctx, "closing redis", "error", err)
 	}
 	s.logger.InfoContext(ctx, "stopped")
-}
-
-// serveOn serves until the server is closed or shut down, which is no error. It speaks TLS if the server
-// has a TLSConfig.
-func serveOn(server *http.Server, l net.Listener) error {
-	serve := server.Serve
-	if server.TLSConfig != nil {
-		serve = func(l net.Listener) error { return server.ServeTLS(l, "", "") } // TLSConfig has the certificate
-	}
-	if err := serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serving on %s: %w", l.Addr(), err)
-	}
-	return nil
 }

@@ -49,16 +49,15 @@ func TestMaxUnfinished(t *testing.T) {
 // instead of keeping a buffer of that size for it.
 func TestLargeFrame(t *testing.T) {
 	t.Parallel()
-	server := newHTTPServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
+	server := newServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
 	server.Protocols = new(http.Protocols)
 	server.Protocols.SetUnencryptedHTTP2(true)
-	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
+	if err := server.listen(t.Context(), "127.0.0.1:0", "listen.address"); err != nil {
 		t.Fatal(err)
 	}
-	go func() { _ = serveOn(server, listener) }()
+	go func() { _ = server.serve(t.Context()) }()
 	defer func() { _ = server.Close() }()
-	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", listener.Addr().String())
+	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", server.listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,9 +83,8 @@ func TestLargeFrame(t *testing.T) {
 // five seconds that net/http would wait.
 func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 	t.Parallel()
-	server := newHTTPServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
-	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
+	server := newServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
+	if err := server.listen(t.Context(), "127.0.0.1:0", "listen.address"); err != nil {
 		t.Fatal(err)
 	}
 	// The server notes new connections in ConnState. The test must know when it has done so.
@@ -99,8 +97,8 @@ func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 		}
 	}
 	served := make(chan error, 1)
-	go func() { served <- serveOn(server, listener) }()
-	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", listener.Addr().String())
+	go func() { served <- server.serve(t.Context()) }()
+	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", server.listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +123,7 @@ func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 //     connection first, a proxy could just be sending a request on it.
 func TestServerLimits(t *testing.T) {
 	t.Parallel()
-	s := newHTTPServer(nil, slog.New(slog.DiscardHandler))
+	s := newServer(nil, slog.New(slog.DiscardHandler))
 	for name, c := range map[string]struct{ got, atLeast, atMost time.Duration }{
 		"ReadHeaderTimeout": {got: s.ReadHeaderTimeout, atLeast: time.Second, atMost: 5 * time.Second},
 		"ReadTimeout":       {got: s.ReadTimeout, atLeast: time.Second, atMost: 10 * time.Second},

@@ -3,10 +3,12 @@ package replica
 import (
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -22,7 +24,8 @@ func TestFullHouse(t *testing.T) {
 			t.Parallel()
 			const limit = 8
 			var log strings.Builder
-			c := newConnections(limit, slog.New(slog.NewTextHandler(&log, nil)), nil)
+			public := &server{}
+			c := newEvictor(public, limit, slog.New(slog.NewTextHandler(&log, nil)), nil)
 			began, mayEnd := make(chan struct{}), make(chan struct{})
 			server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/slow" {
@@ -31,7 +34,7 @@ func TestFullHouse(t *testing.T) {
 				}
 			}))
 			server.Listener = netutil.LimitListener(server.Listener, limit)
-			server.Config.ConnState = c.noteState
+			server.Config.ConnState = public.noteState
 			server.EnableHTTP2 = isHTTP2
 			server.StartTLS()
 			defer server.Close()
@@ -57,6 +60,36 @@ func TestFullHouse(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestEvictorSpares has one connection of each kind. Only the one that has been idle for long may be closed.
+func TestEvictorSpares(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		public := &server{}
+		open := func(states ...http.ConnState) net.Conn {
+			conn, _ := net.Pipe()
+			for _, state := range states {
+				public.noteState(conn, state)
+			}
+			return conn
+		}
+		conns := map[string]net.Conn{
+			"new":           open(http.StateNew),
+			"active":        open(http.StateNew, http.StateActive),
+			"idle for long": open(http.StateNew, http.StateActive, http.StateIdle),
+		}
+		time.Sleep(time.Minute)
+		conns["just used"] = open(http.StateNew, http.StateActive, http.StateIdle)
+
+		newEvictor(public, 64, slog.New(slog.DiscardHandler), nil).closeLongestIdle()
+		synctest.Wait()
+		for kind, conn := range conns {
+			if isClosed := conn.SetDeadline(time.Time{}) != nil; isClosed != (kind == "idle for long") {
+				t.Errorf("%s: closed: %v", kind, isClosed)
+			}
+		}
+	})
 }
 
 // askOnNewConnection leaves the connection open.
