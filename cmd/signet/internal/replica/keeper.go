@@ -10,7 +10,6 @@ import (
 	"signet/cmd/signet/internal/connect"
 	"signet/config"
 	"signet/httpapi"
-	"signet/internal/waiting"
 	"signet/vaultkeys"
 	"signet/vaultkeys/keeper"
 	"signet/vaultkeys/vaultapi"
@@ -105,27 +104,4 @@ func (k *ringKeeper) awaitedServer() string {
 func (k *ringKeeper) spawn(ctx context.Context, work *background.Work) {
 	work.Spawn(ctx, "keeper's vault login", k.vault.Run)
 	work.Spawn(ctx, "keeper", k.keeper.Run)
-}
-
-// reportMaxTTLs writes this replica's max_ttl of each ring into Redis: once before it returns, and
-// then in the background at every refresh interval. From these reports, keepers know how long this
-// replica's tokens may live. So they do not retire a key version too early.
-//
-// reportMaxTTLs also returns if the first try failed. The replica signs nothing before that try, and must
-// not wait for a Redis that does not answer.
-func (s *service) reportMaxTTLs(ctx context.Context) {
-	outage := waiting.Outage{
-		Begins: "keepers cannot be told this replica's max_ttl; what was told before counts for 12h",
-		Ends:   "keepers are told this replica's max_ttl again",
-	}
-	report := func(ctx context.Context) {
-		outage.LogChange(ctx, s.logger, s.shared.MaxTTLs.ReportAll(ctx, s.cfg.MaxTTLs()))
-	}
-	report(ctx)
-	s.work.Spawn(ctx, "max_ttl reports", func(ctx context.Context) error {
-		for waiting.Pause(ctx, waiting.Jitter(s.cfg.Keys.RefreshInterval)) {
-			report(ctx)
-		}
-		return nil
-	})
 }

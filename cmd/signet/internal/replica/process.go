@@ -1,5 +1,5 @@
-// Package replica is the process that `signet serve` runs, and the keeper that runs in it or by itself. Read Serve in
-// run.go first: it has service.go connect the parts of a replica, and then starts and ends them.
+// Package replica is the process that `signet serve` runs, and the keeper that runs in it or by itself. service.go
+// connects a replica's parts, and run.go starts and ends them. keys.go has the time until the keys have been read.
 package replica
 
 import (

@@ -8,20 +8,13 @@ import (
 	"log/slog"
 	"os"
 	"runtime/debug"
-	"strings"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"signet/cmd/signet/internal/connect"
 	"signet/config"
-	"signet/internal/authorities"
-	"signet/internal/redisstate"
-	"signet/internal/waiting"
-	"signet/vaultkeys"
 	"signet/vaultkeys/keeper"
-	"signet/vaultkeys/transit"
-	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultcheck"
 )
 
@@ -95,18 +88,6 @@ func (s *service) run(ctx context.Context) error {
 	return err
 }
 
-// awaitKeys waits until the keys have been read, so that the first callers get no 503. They wait in the kernel's queue
-// meanwhile. It waits for a second at most: without Vault, a replica serves what it can.
-func (s *service) awaitKeys(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	for s.awaitedServer() != "" {
-		if !waiting.Pause(ctx, 5*time.Millisecond) {
-			return
-		}
-	}
-}
-
 // spawnBackground starts the background work of a replica. Most of these parts read keys, clients
 // or credentials again and again.
 //
@@ -123,16 +104,11 @@ func (s *service) spawnBackground(ctx context.Context) {
 	s.work.Spawn(ctx, "last uses of clients", s.shared.ClientUses.Run)
 	s.work.Spawn(ctx, "history of the status page", s.status.Run)
 	s.work.Spawn(ctx, "key rings", s.runRings)
-	s.work.Spawn(ctx, "refresh token key", func(ctx context.Context) error {
-		if err := s.load(ctx, "refresh token key", s.macKeys.Load); err != nil {
-			return err
-		}
-		return s.macKeys.Run(ctx)
-	})
+	s.work.Spawn(ctx, "refresh token key", s.runMACKeys)
 	s.work.Spawn(ctx, "keys of JWTs", func(ctx context.Context) error { return s.profiles.Run(ctx, s.cfg.Keys.RefreshInterval) })
 	s.work.Spawn(ctx, "key cache", s.cache.Run)
 	s.work.Spawn(ctx, "record of published keys", s.notePublished)
-	s.work.Spawn(ctx, "vault check", vaultcheck.NewPreflight(connect.VaultCheck(s.cfg), s.vault, s.logger, s.metrics).Run) // of its rights, once
+	s.work.Spawn(ctx, "vault check", vaultcheck.NewPreflight(connect.VaultCheck(s.cfg), s.vault, s.logger, s.metrics).Run)
 	s.work.Spawn(ctx, "redis canary", func(ctx context.Context) error { return s.redisCanary.Run(ctx, s.cfg.Keys.RefreshInterval, s.logger) })
 	s.spawnWarnings(ctx)
 	if s.keeper != nil {
@@ -142,66 +118,6 @@ func (s *service) spawnBackground(ctx context.Context) {
 	s.work.Spawn(ctx, "look for a keeper", func(ctx context.Context) error {
 		return keeper.WarnWithout(ctx, s.shared.KeeperSeen, s.logger)
 	})
-}
-
-// The replica can sign once the rings have been read. Before that, runRings reports the replica's max_ttl values
-// to the keepers: they must know how long its tokens live, so that they do not retire a key version too early.
-func (s *service) runRings(ctx context.Context) error {
-	s.reportMaxTTLs(ctx)
-	readRings := func(ctx context.Context) error {
-		err := s.rings.Load(ctx)
-		// The list of revoked kids is in Redis. If Load fails because of the list, the replica must
-		// say that it waits for Redis, and not for Vault.
-		s.awaitsRedis.Store(errors.Is(err, vaultkeys.ErrRevokedUnread))
-		return err
-	}
-	if err := s.load(ctx, "key rings", readRings); err != nil {
-		return err
-	}
-	s.logger.InfoContext(ctx, "key rings read")
-	s.work.Spawn(ctx, "canary", s.canary.Run)
-	return s.rings.Run(ctx)
-}
-
-// load calls read until it succeeds, with longer and longer pauses. what names the thing that is
-// read, for the log. load returns an error only if ctx ends, or if a key in Vault does not fit the
-// configuration: then an operator must change one of them and restart the replica.
-func (s *service) load(ctx context.Context, what string, read func(context.Context) error) error {
-	const longestPause = 2 * time.Second
-	pause := 100 * time.Millisecond
-	outage := waiting.Outage{Begins: "not read yet, trying again"} // the caller logs or shows the end
-	for {
-		err := read(ctx)
-		if err == nil || errors.Is(err, transit.ErrMisconfigured) || ctx.Err() != nil {
-			return err
-		}
-		s.notRead.Store(&err)
-		remedy := s.loadRemedy(err)
-		outage.LogCause(s.logger.With("what", what, "remedy", remedy), err, remedy)
-		if !waiting.Pause(ctx, pause) {
-			return ctx.Err()
-		}
-		pause = min(2*pause, longestPause)
-	}
-}
-
-// loadRemedy says what an operator can do about an error of load.
-func (s *service) loadRemedy(err error) string {
-	switch {
-	case strings.Contains(err.Error(), "failed to verify certificate"): // crypto/tls says so; its error type is lost on the way
-		return authorities.Remedy(err, "trust the server's certificate: put its authority into vault.ca_cert or redis.tls.ca_cert, which are read again for each connection")
-	case redisstate.Refused(err):
-		return redisstate.RefusedRemedy
-	case errors.Is(err, vaultapi.ErrPermissionDenied):
-		return "signet vault init: the policy of this login does not cover a key of the configuration"
-	case errors.Is(err, vaultapi.ErrSealed):
-		return "unseal Vault, and it goes on"
-	case errors.Is(err, vaultapi.ErrLoginRefused):
-		return "signet vault check says what is wrong with this login"
-	case errors.Is(err, vaultkeys.ErrRevokedUnread):
-		return "it goes on once Redis answers; if Redis is running, redis.addresses may be wrong"
-	}
-	return "it goes on once Vault answers; if Vault is running, vault.address may be wrong: " + s.cfg.Vault.Address
 }
 
 // drain goes on serving for the time of listen.drain. Meanwhile /readyz fails, so that load
