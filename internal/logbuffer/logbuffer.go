@@ -17,9 +17,9 @@ type Writer struct {
 	to      io.Writer
 	maxWait time.Duration
 
-	mu       sync.Mutex
-	lines    []byte // held back
-	hasTimer bool   // a timer will flush them
+	mu    sync.Mutex
+	lines []byte      // held back
+	timer *time.Timer // flushes when the first of them has waited for maxWait
 }
 
 // maxHeld is the number of bytes at which lines are written without waiting any longer.
@@ -29,7 +29,9 @@ const maxHeld = 32 << 10
 // one call of Write always stay together.
 func New(to io.Writer, maxWait time.Duration) *Writer {
 	const longLine = 4 << 10 // room for the line that exceeds maxHeld
-	return &Writer{to: to, maxWait: maxWait, lines: make([]byte, 0, maxHeld+longLine)}
+	w := &Writer{to: to, maxWait: maxWait, lines: make([]byte, 0, maxHeld+longLine)}
+	w.timer = time.AfterFunc(maxWait, w.Flush)
+	return w
 }
 
 // Write adds a line to those that are held back. It never returns an error: the lines are written
@@ -37,21 +39,14 @@ func New(to io.Writer, maxWait time.Duration) *Writer {
 func (w *Writer) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if len(w.lines) == 0 {
+		w.timer.Reset(w.maxWait)
+	}
 	w.lines = append(w.lines, line...)
 	if len(w.lines) >= maxHeld {
 		w.flush()
-	} else if !w.hasTimer {
-		w.hasTimer = true
-		time.AfterFunc(w.maxWait, w.flushByTimer)
 	}
 	return len(line), nil
-}
-
-func (w *Writer) flushByTimer() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.hasTimer = false
-	w.flush()
 }
 
 // Flush writes all lines that are held back.
