@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 
@@ -63,4 +64,17 @@ func defaultConfig() string {
 func isMissing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+// forEachSite calls do with the path of each site's configuration. If do fails for one site,
+// forEachSite still calls it for the others, because in an emergency a site may be unreachable. It
+// returns all errors together.
+func forEachSite(configs []string, do func(path string) error) error {
+	var failed []error
+	for _, path := range configs {
+		if err := do(path); err != nil {
+			failed = append(failed, fmt.Errorf("%s: %w", path, err))
+		}
+	}
+	return errors.Join(failed...)
 }
