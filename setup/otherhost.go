@@ -42,7 +42,12 @@ func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles [
 		// The other host runs a replica, which serves clients. With a section keeper, the other host only
 		// rotates keys, and needs no clients and no certificate.
 		paths = append(paths, cfg.Clients.File, cfg.Listen.TLS.Cert, cfg.Listen.TLS.Key)
-		paths = append(paths, c.ownKeyFiles(keyFiles)...)
+		for _, path := range keyFiles {
+			// Key files in other directories are left out: the platform may write them, and give the other host its own.
+			if strings.HasPrefix(path, c.dir+"/") && exists(path) {
+				paths = append(paths, path)
+			}
+		}
 		if exists(cfg.Keys.Former.File) { // after keys.former.until it may be gone
 			paths = append(paths, cfg.Keys.Former.File)
 		}
@@ -61,17 +66,6 @@ type collection struct {
 	dir   string // the directory of signet.yaml on this host
 	text  string // signet.yaml for the other host; addSecret and addPath change names of files in it
 	files Files
-}
-
-// ownKeyFiles returns the key files that are in the directory of signet.yaml. It leaves out key
-// files in other directories: the platform may write them, and give the other host its own.
-func (c *collection) ownKeyFiles(all []string) (own []string) {
-	for _, path := range all {
-		if strings.HasPrefix(path, c.dir+"/") && exists(path) {
-			own = append(own, path)
-		}
-	}
-	return own
 }
 
 // addSecret adds the file of a secret. If the secret is in an environment variable, addSecret
