@@ -1,5 +1,5 @@
 // Package replica is the process that `signet serve` runs, and the keeper that runs in it or by itself. service.go
-// connects a replica's parts, and run.go starts and ends them. keys.go has the time until the keys have been read.
+// connects a replica's parts, and run.go starts and ends them. keys.go reads the keys at the start.
 package replica
 
 import (
