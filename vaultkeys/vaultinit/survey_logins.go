@@ -48,40 +48,25 @@ var exampleSettings = map[string]string{
 // needs no settings. For the other methods an operator has to decide which identities Vault trusts. So
 // authMethod adds a problem if such a method is not enabled or not configured.
 func (s *survey) authMethod(ctx context.Context, l Login) (step, error) {
-	out, err := s.mountStep(ctx, neededMount{
-		kind: "auth method", table: "sys/auth", path: l.Mount, vaultType: l.Method, setting: "vault.auth.mount",
-	})
-	if err != nil {
+	out := step{kind: "auth method", name: l.Mount + "/"}
+	isEnabled, err := s.isMounted(ctx, "sys/auth", l.Mount, l.Method, "vault.auth.mount")
+	switch {
+	case err != nil:
 		return out, err
-	}
-	isEnabled := out.apply == nil // otherwise apply enables the method
-	if l.Method == AppRole {
-		if !isEnabled {
-			enable := out.apply
-			out.apply = func(ctx context.Context) error {
-				if err := enable(ctx); err != nil {
-					return err
-				}
-				return s.disableLockout(ctx, l)
-			}
-		}
-		return out, nil
-	}
-	if !isEnabled {
+	case !isEnabled && l.Method == AppRole:
+		out.apply = func(ctx context.Context) error { return s.enableAppRole(ctx, l) }
+	case !isEnabled:
 		s.refuse("the auth method %s is not enabled at %s/: %s, then run this again", l.Method, l.Mount, l.enableCommands())
-		return out, nil
+	case exampleSettings[l.Method] != "": // the method needs settings
+		isConfigured, err := s.find(ctx, l.Path()+"/config", nil)
+		if err != nil {
+			return out, err
+		}
+		if !isConfigured {
+			s.refuse("the auth method %s/ is not configured, so Vault would let nobody in: %s, then run this again", l.Mount, l.configureCommand())
+		}
 	}
-	if exampleSettings[l.Method] == "" { // the method needs no settings
-		return out, nil
-	}
-	isConfigured, err := s.find(ctx, l.Path()+"/config", nil)
-	if err != nil {
-		return out, err
-	}
-	if !isConfigured {
-		s.refuse("the auth method %s/ is not configured, so Vault would let nobody in: %s, then run this again", l.Mount, l.configureCommand())
-	}
-	return out, err
+	return out, nil
 }
 
 // enableCommands returns the commands that enable and configure an auth method other than
@@ -98,14 +83,17 @@ func (l Login) configureCommand() string {
 	return fmt.Sprintf("`vault write %s/config %s`", l.Path(), exampleSettings[l.Method])
 }
 
-// disableLockout switches off the user lockout of a new AppRole auth method. With the lockout on, Vault
+// enableAppRole enables an AppRole auth method, and switches off its user lockout. With the lockout on, Vault
 // refuses a role id for some time after several failed logins, and so locks out all hosts that share the
 // role id. The lockout is not needed, because nobody can guess a secret id.
 //
-// The operator's policy of earlier releases does not allow this request. Then the lockout stays on, and
+// The operator's policy of earlier releases does not allow the second request. Then the lockout stays on, and
 // [Login.LockoutAdvice] returns advice on how to switch it off.
-func (s *survey) disableLockout(ctx context.Context, l Login) error {
-	// The request that enables the method cannot do this, because Vault ignores the setting there.
+func (s *survey) enableAppRole(ctx context.Context, l Login) error {
+	if err := s.write(ctx, "sys/"+l.Path(), map[string]string{"type": AppRole, "description": "Signet"}); err != nil {
+		return err
+	}
+	// The request that enables the method cannot switch the lockout off, because Vault ignores the setting there.
 	err := s.write(ctx, "sys/"+l.Path()+"/tune", map[string]any{"user_lockout_config": map[string]bool{"lockout_disable": true}})
 	if errors.Is(err, vaultapi.ErrPermissionDenied) {
 		return nil
