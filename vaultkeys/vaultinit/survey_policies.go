@@ -18,11 +18,12 @@ func (s *survey) policySteps(ctx context.Context) ([]step, error) {
 	}
 	var steps []step
 	for _, p := range s.policies {
-		next, lost, err := s.policy(ctx, p)
+		stored, err := s.storedPolicy(ctx, p.Name)
 		if err != nil {
 			return nil, err
 		}
-		steps = append(steps, next)
+		steps = append(steps, s.policy(p, stored))
+		lost := s.lostPaths(stored, p.Text)
 		if len(lost) == 0 || s.cfg.NarrowPolicies {
 			continue
 		}
@@ -74,11 +75,11 @@ func (s *survey) refuseNewKeys(ctx context.Context) (hasKeysElsewhere bool, err 
 	return false, nil
 }
 
-func (s *survey) policy(ctx context.Context, p Policy) (out step, lost []string, err error) {
-	out = step{kind: "policy", name: p.Name}
-	stored, err := s.storedPolicy(ctx, p.Name)
-	if err != nil || strings.TrimSpace(stored) == strings.TrimSpace(p.Text) {
-		return out, nil, err
+// policy returns the step for a policy. stored is its text in Vault; "" = there is none.
+func (s *survey) policy(p Policy, stored string) step {
+	out := step{kind: "policy", name: p.Name}
+	if strings.TrimSpace(stored) == strings.TrimSpace(p.Text) {
+		return out
 	}
 	out.apply = func(ctx context.Context) error {
 		return s.write(ctx, "sys/policies/acl/"+p.Name, map[string]string{"policy": p.Text})
@@ -89,7 +90,7 @@ func (s *survey) policy(ctx context.Context, p Policy) (out step, lost []string,
 		out.note = "it was another text"
 		out.text = changedLines(stored, p.Text)
 	}
-	return out, s.lostPaths(stored, p.Text), nil
+	return out
 }
 
 // keyOperatorStep returns the step that writes the policy for people who change keys, if there is none. Otherwise the
@@ -99,7 +100,7 @@ func (s *survey) keyOperatorStep(ctx context.Context) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := step{kind: "policy", name: p.Name, isOptional: true}
+	out := step{kind: "policy", name: p.Name}
 	stored, err := s.storedPolicy(ctx, p.Name)
 	switch {
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
@@ -108,15 +109,13 @@ func (s *survey) keyOperatorStep(ctx context.Context) ([]step, error) {
 	case err != nil:
 		return nil, err
 	case stored == "":
-		out.text = p.Text
-		out.apply = func(ctx context.Context) error {
-			return s.write(ctx, "sys/policies/acl/"+p.Name, map[string]string{"policy": p.Text})
-		}
+		out = s.policy(p, stored)
 	default:
 		if lacking := s.lackingRings(stored); len(lacking) > 0 {
 			out.note = "it is yours, and lacks blocks for " + strings.Join(lacking, ", ") + ": add them as in deploy/vault/key-operator.hcl"
 		}
 	}
+	out.isOptional = true
 	return []step{out}, nil
 }
 
