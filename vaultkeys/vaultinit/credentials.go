@@ -4,11 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"signet/internal/regularfile"
+	"signet/vaultkeys/secretid"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -63,4 +67,66 @@ func ofOtherDeployment(policies []string, policy string) bool {
 	}
 	suffix := policy[strings.LastIndexByte(policy, '-'):] // such as -issuer
 	return slices.ContainsFunc(policies, func(p string) bool { return strings.HasSuffix(p, suffix) })
+}
+
+// Earlier secret ids stay valid, because other replicas may use them.
+func (c *Config) credentials(ctx context.Context, r *report) error {
+	for _, id := range c.Identities() {
+		if id.dir == "" {
+			continue
+		}
+		if r.dry {
+			r.item("would write", "credential", filepath.Join(id.dir, "role_id"))
+			r.item("would write", "credential", filepath.Join(id.dir, "secret_id"))
+			continue
+		}
+		if err := c.writeCredentials(ctx, r, id); err != nil {
+			return fmt.Errorf("credentials of %s: %w", id.Policy, err)
+		}
+	}
+	return nil
+}
+
+func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) error {
+	if err := os.MkdirAll(id.dir, 0o700); err != nil {
+		return fmt.Errorf("making their directory: %w", err)
+	}
+	role := id.Login.Role(id.Policy)
+	var answer struct {
+		RoleID string `json:"role_id"`
+	}
+	if _, err := c.Conn.Read(ctx, role+"/role-id", &answer); err != nil {
+		return err
+	}
+	if answer.RoleID == "" {
+		return errors.New("vault's answer holds no role id")
+	}
+	secret, err := secretid.Make(ctx, c.Conn, role, c.Host)
+	if err != nil {
+		return err
+	}
+	for _, f := range []struct{ name, content string }{{"role_id", answer.RoleID}, {"secret_id", secret.ID}} {
+		path := filepath.Join(id.dir, f.name)
+		err := regularfile.Replace(path, func(out *os.File) error {
+			_, err := out.WriteString(f.content + "\n")
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("writing %s: %w", path, err)
+		}
+		r.item("written", "credential", path)
+	}
+	r.line("         (secret id accessor %s; others stay valid)", secret.Accessor)
+	return nil
+}
+
+func (id *Identity) files() (role, secret string) {
+	dir := id.usualDir
+	absolute, err := filepath.Abs(id.dir)
+	if id.dir != "" && err == nil {
+		dir = absolute
+	} else if id.Login.RoleIDFile != "" && id.Login.SecretIDFile != "" {
+		return id.Login.RoleIDFile, id.Login.SecretIDFile
+	}
+	return filepath.Join(dir, "role_id"), filepath.Join(dir, "secret_id")
 }

@@ -307,7 +307,7 @@ func (r *report) advice(c *Config) {
 	issuer := identities[0]
 	keeper := identities[1]
 	if issuer.Login.Method == AppRole {
-		role, secret := issuer.files("/etc/signet/credentials")
+		role, secret := issuer.files()
 		if issuer.dir == "" {
 			path := issuer.Login.Role(issuer.Policy)
 			r.line("\nOn each host that runs Signet and has no credentials yet, as its user, with a token that may use the role:\n")
@@ -318,7 +318,7 @@ func (r *report) advice(c *Config) {
 		r.configuration(c, role, secret)
 	}
 	if keeper.Login.Method == AppRole {
-		role, secret := keeper.files("/etc/signet/keeper")
+		role, secret := keeper.files()
 		r.line("\nand, where keys shall be rotated and retired by themselves (`signet keeper`, or `signet serve` itself):\n")
 		r.line("keeper:\n  vault:")
 		r.auth("    ", keeper.Login.Mount, role, secret)
@@ -330,17 +330,6 @@ func (r *report) advice(c *Config) {
 	}
 	r.line("An auditor logs in as a person; give that login the policy %s.", c.Name.Auditor())
 	r.line("When a key has leaked, `signet keys revoke` needs a token with the policy %s.", c.Name.KeyOperator())
-}
-
-func (id *Identity) files(defaultDir string) (role, secret string) {
-	dir := defaultDir
-	absolute, err := filepath.Abs(id.dir)
-	if id.dir != "" && err == nil {
-		dir = absolute
-	} else if id.Login.RoleIDFile != "" && id.Login.SecretIDFile != "" {
-		return id.Login.RoleIDFile, id.Login.SecretIDFile
-	}
-	return filepath.Join(dir, "role_id"), filepath.Join(dir, "secret_id")
 }
 
 func (r *report) auth(indent, mount, role, secret string) {

@@ -85,13 +85,11 @@ func (c *Config) printCommands(ctx context.Context, policies []Policy) error {
 // The second command prints a wrapping token in place of the secret id. `signet vault secret-id unwrap`
 // exchanges the token for the secret id, and writes the secret id to its file.
 func (r *report) credentialCommands(id *Identity, host string) {
-	defaultDir := "/etc/signet/credentials"
 	unwrap := "signet vault secret-id unwrap"
 	if id.Whose == "keeper" {
-		defaultDir = "/etc/signet/keeper"
 		unwrap += " --keeper"
 	}
-	roleIDFile, secretIDFile := id.files(defaultDir)
+	roleIDFile, secretIDFile := id.files()
 	role := id.Login.Role(id.Policy)
 	r.script(fmt.Sprintf("\n# The login of the %s, for the people who run Signet. Its role_id belongs into %q. "+
 		"What the wrapping_token shows, once and within three days, belongs into %q: `%s` puts it there.\n"+
