@@ -82,7 +82,7 @@ func (c *Config) vaultInit(flags string) string {
 // report then has the findings up to that request.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.defaults()
-	c := &check{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]keyData{}}
+	c := &check{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, latest: map[string]int{}}
 	for _, part := range []func(context.Context) error{c.checkIssuer, c.checkKeeper, c.checkMount, c.checkAuditDevices} {
 		if err := part(ctx); err != nil {
 			return c.report, err
@@ -97,10 +97,9 @@ type check struct {
 	cfg    *Config
 	paths  transit.Paths
 	report Report
-	keys   map[string]keyData
-	issuer *identity // nil = Vault refuses its login
-
-	clockJudged bool
+	issuer *identity                   // nil = Vault refuses its login
+	keys   map[string]*transit.KeyData // the keys that the issuer could read, by name
+	latest map[string]int              // the latest version of each of these keys that has the right type
 }
 
 func (c *check) judge(passed bool, severity finding.Severity, where, problem, remedy string) {
