@@ -9,6 +9,7 @@ import (
 
 	"signet/internal/deployment"
 	"signet/signer"
+	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -16,11 +17,12 @@ import (
 // Key is one transit key that Signet needs.
 type Key struct {
 	Name      string
-	Use       string           // what Signet does with the key, for the report
-	Setting   string           // the setting in Signet's configuration that names the key
-	Algorithm signer.Algorithm // "" for the key behind refresh tokens
-	Params    transit.Params   // the type of the key, among others
-	JWT       *JWTKey          // nil = not a key behind profiles of JWTs
+	Use       string                // what Signet does with the key, for the report
+	Setting   string                // the setting in Signet's configuration that names the key
+	Algorithm signer.Algorithm      // "" for the key behind refresh tokens
+	Params    transit.Params        // the type of the key, among others
+	Ring      *vaultkeys.RingConfig // nil = not a ring
+	JWT       *JWTKey               // nil = not a key behind profiles of JWTs
 }
 
 // Keys returns all keys that Signet needs: the rings, which sign tokens, the key behind refresh tokens,
@@ -30,18 +32,17 @@ func (c *Config) Keys() []Key {
 	for _, r := range c.Rings {
 		all = append(all, Key{
 			Name: r.Name, Use: "ring of " + string(r.Algorithm), Setting: "rings",
-			Algorithm: r.Algorithm, Params: transit.ParamsOf(r.Algorithm, r.RSABits),
+			Algorithm: r.Algorithm, Params: transit.ParamsOf(r.Algorithm, r.RSABits), Ring: &r,
 		})
 	}
 	all = append(all, Key{
 		Name: c.MACKey, Use: "behind refresh tokens", Setting: "refresh.mac_key",
 		Params: transit.Params{KeyType: "hmac", KeySize: transit.HMACKeyBytes},
 	})
-	for i := range c.JWTs {
-		k := &c.JWTs[i]
+	for _, k := range c.JWTs {
 		all = append(all, Key{
 			Name: k.Name, Use: "behind jwts", Setting: "jwts",
-			Algorithm: k.Algorithm, Params: transit.ParamsOf(k.Algorithm, k.RSABits), JWT: k,
+			Algorithm: k.Algorithm, Params: transit.ParamsOf(k.Algorithm, k.RSABits), JWT: &k,
 		})
 	}
 	return all
