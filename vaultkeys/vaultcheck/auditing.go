@@ -17,7 +17,6 @@ import (
 // (https://developer.hashicorp.com/vault/api-docs/system/internal-ui-mounts). The two lists have the
 // members of requests and responses that Vault's audit log shows readably. All others are hashed in it.
 type mountData struct {
-	Type   string `json:"type"`
 	Config struct {
 		RequestKeys  []string `json:"audit_non_hmac_request_keys"`
 		ResponseKeys []string `json:"audit_non_hmac_response_keys"`
@@ -96,7 +95,6 @@ func (l leak) has(member string) bool { return slices.Contains(l.members, member
 // device is an audit device in the answer to a read of sys/audit
 // (https://developer.hashicorp.com/vault/api-docs/system/audit).
 type device struct {
-	Type    string            `json:"type"`
 	Options map[string]string `json:"options"`
 }
 

@@ -14,7 +14,6 @@
 package vaultcheck
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +21,6 @@ import (
 	"strings"
 	"time"
 
-	"signet/internal/deployment"
 	"signet/internal/finding"
 	"signet/internal/shellword"
 	"signet/vaultkeys/transit"
@@ -50,7 +48,8 @@ type Config struct {
 	// Operator is a connection with the login of a person who may read sys/audit (the policy
 	// NAME-auditor is enough); nil = the audit devices are not checked, which is a finding.
 	Operator transit.ReadWriter
-	// Setup is the configuration of `signet vault init`, whose result is checked. MACKey is required.
+	// Setup is the configuration of `signet vault init`, whose result is checked. Name, Mount, MACKey and
+	// ConfigPath are required.
 	Setup vaultinit.Config
 	// WithoutSignatures has the check ask only for the right to sign. `signet serve` sets it, because each of
 	// a replica's signatures has an issuance record, and those of the check have none.
@@ -62,12 +61,8 @@ type Config struct {
 }
 
 func (c *Config) defaults() {
-	s := &c.Setup
-	s.Name = cmp.Or(s.Name, deployment.Default)
-	s.ConfigPath = cmp.Or(s.ConfigPath, "signet.yaml")
-	s.Mount = cmp.Or(strings.Trim(s.Mount, "/"), vaultinit.DefaultMount)
-	if s.Keeper.Method == "" {
-		s.Keeper = s.Issuer
+	if c.Setup.Keeper.Method == "" {
+		c.Setup.Keeper = c.Setup.Issuer
 	}
 	if c.Now == nil {
 		c.Now = time.Now

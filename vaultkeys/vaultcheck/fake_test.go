@@ -164,7 +164,7 @@ func newSetUp(t *testing.T) *setUp {
 	}
 	s.cfg = vaultcheck.Config{
 		Issuer: s.issuer, Keeper: s.keeper, Operator: s.operator, ClockSkew: 5 * time.Second,
-		Setup: vaultinit.Config{MACKey: macKey, Rings: []vaultkeys.RingConfig{
+		Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml", Rings: []vaultkeys.RingConfig{
 			{Name: "es", Algorithm: signer.ES256}, {Name: "ed", Algorithm: signer.EdDSA}, {Name: "hs", Algorithm: signer.HS256},
 		}},
 		Now: func() time.Time { return s.now },

@@ -54,7 +54,7 @@ func TestPreflight(t *testing.T) {
 		var log logtest.Buffer
 		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelInfo}))
 		metrics := prometheus.NewRegistry()
-		check := vaultcheck.Config{Setup: vaultinit.Config{MACKey: macKey}}
+		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
 		if err := vaultcheck.NewPreflight(check, &deniedConn{sealedFor: 2}, logger, metrics).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestPreflightEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stopService := context.WithTimeout(t.Context(), time.Hour)
 		defer stopService()
-		check := vaultcheck.Config{Setup: vaultinit.Config{MACKey: macKey}}
+		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
 		preflight := vaultcheck.NewPreflight(check, &deniedConn{sealedFor: math.MaxInt}, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 		if err := preflight.Run(ctx); err == nil {
 			t.Error("it ended without an error, though nothing was checked")
