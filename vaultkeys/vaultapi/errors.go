@@ -65,6 +65,10 @@ var (
 
 	// errLagging means that the node which answered lags behind the others, and did nothing.
 	errLagging error = &sentinel{text: "vault is unavailable", general: ErrUnavailable, result: "unavailable"}
+	// errLoginDenied is a refusal of a login that does not tell whether the credentials are wrong.
+	errLoginDenied error = &sentinel{text: ErrPermissionDenied.Error(), general: ErrPermissionDenied, result: "permission_denied"}
+	// errWrongCredentials is a refusal of a login that says so.
+	errWrongCredentials error = &sentinel{text: ErrBadRequest.Error(), general: ErrBadRequest, result: "bad_request"}
 	// errTimeout, errCanceled and errSealedLogin each wrap two more general errors.
 	errTimeout     error = &sentinel{text: "vault is unavailable", general: errors.Join(ErrUnavailable, context.DeadlineExceeded), result: "timeout"}
 	errCanceled    error = &sentinel{text: "vault is unavailable", general: errors.Join(ErrUnavailable, context.Canceled), result: "canceled"}
@@ -83,17 +87,13 @@ type answerRule struct {
 	login string   // the auth method, if it is a login
 	says  []string // texts in lower case, of which a message must contain one
 
-	// The meaning.
-	kind     error     // nil = a success
-	reaction *reaction // nil = the one that follows from the kind, see reactionTo
+	kind error // the meaning
 }
 
-// answers has rules for all answers except 2xx. The first rule that fits an answer applies, so special
+// answers has rules for the answers that are no success. The first rule that fits an answer applies, so special
 // cases stand before general ones. The statuses are those of http/sys_health.go and
 // sdk/logical/response_util.go in Vault.
 var answers = []answerRule{
-	{path: health, status: 429}, // a standby node, which works: it forwards requests
-	{path: health, status: 473}, // a performance standby, which works too
 	{path: health, status: 503, kind: ErrSealed},
 	{status: 503, says: []string{"vault is sealed"}, kind: ErrSealed},
 	{status: 412, kind: errLagging},
@@ -113,23 +113,18 @@ var answers = []answerRule{
 	// For a dead token, Vault answers "permission denied" and "invalid token". If the policy refuses
 	// the request, Vault answers only "permission denied".
 	{status: 403, says: []string{"invalid token"}, kind: ErrTokenInvalid},
-	{login: "approle", status: 403, kind: ErrPermissionDenied, reaction: retryLogin},    // the role id is locked, or nothing is mounted there
-	{login: "kubernetes", status: 403, kind: ErrPermissionDenied, reaction: retryLogin}, // the JWT is refused, or Vault cannot reach the API server
+	{login: "approle", status: 403, kind: errLoginDenied},    // the role id is locked, or nothing is mounted there
+	{login: "kubernetes", status: 403, kind: errLoginDenied}, // the JWT is refused, or Vault cannot reach the API server
 	{status: 403, kind: ErrPermissionDenied},
 
 	{status: 404, says: []string{"no handler for route"}, kind: ErrNotMounted},
 	{status: 404, says: []string{"unsupported path"}, kind: ErrBadRequest},
 	{status: 404, kind: ErrNotFound},
 
-	{login: "approle", status: 400, says: []string{"invalid role or secret id"}, kind: ErrBadRequest, reaction: retryLoginSeldom},
+	{login: "approle", status: 400, says: []string{"invalid role or secret id"}, kind: errWrongCredentials},
 	{status: 400, says: []string{"key not found"}, kind: ErrNotFound},                       // transit is to use a key that does not exist
 	{status: 400, says: []string{"cannot write to readonly storage"}, kind: ErrUnavailable}, // a standby of Vault Enterprise just after a login
 	{status: 400, upTo: 499, kind: ErrBadRequest},
-
-	// All others. An audit device that blocks belongs here: every path answers 500 with "internal
-	// error" or "failed to audit request", while sys/health stays 200. A second redirect belongs
-	// here too.
-	{status: 0, upTo: 999, kind: ErrUnavailable},
 }
 
 const (
@@ -156,15 +151,16 @@ func (r *answerRule) fits(k call, status int, messages []string) bool {
 	}
 }
 
-// classify returns what an answer to k means: the kind of error that it is, nil for a success, and the
-// reaction of the rule that fits.
-func classify(k call, status int, messages []string) (reaction *reaction, kind error) {
-	for i := range answers {
-		if answers[i].fits(k, status, messages) {
-			return answers[i].reaction, answers[i].kind
+// classify returns the kind of error that an answer to k is, which is no success.
+func classify(k call, status int, messages []string) error {
+	for _, rule := range answers {
+		if rule.fits(k, status, messages) {
+			return rule.kind
 		}
 	}
-	return nil, ErrMalformed // a status that HTTP does not have
+	// An audit device that blocks belongs here: every path answers 500 with "internal error" or "failed
+	// to audit request", while sys/health stays 200. A second redirect belongs here too.
+	return ErrUnavailable
 }
 
 // resultOf returns the metrics' label "result" for a request that failed. kind is the kind of its Error.
@@ -182,8 +178,7 @@ type Error struct {
 	Status   int      // of the answer; 0 = there was none
 	Messages []string // Vault's, or why there was no answer
 
-	kind     error     // one of the errors above
-	reaction *reaction // that of the rule which fits the answer, see answers
+	kind error // one of the errors above
 }
 
 func (e *Error) Error() string {

@@ -1,7 +1,6 @@
 package vaultapi
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -92,15 +91,14 @@ func (c *Conn) exchange(ctx context.Context, k call) (r reply, failure *Error) {
 	if err != nil {
 		return r, &Error{kind: transportFailure(ctx, err), Messages: []string{err.Error()}}
 	}
-	// checkStatus may replace resp.Body, so the original is closed. An error of Close does not matter,
-	// because all that is needed has been read by then.
-	defer func(body io.Closer) { _ = body.Close() }(resp.Body)
+	defer resp.Body.Close() //nolint:errcheck // all that is needed has been read by then
 	if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil {
 		r.Date = date
 	}
-	failure = checkStatus(k, resp)
-	if failure != nil {
-		return r, failure
+	if !isSuccess(k.path, resp.StatusCode) {
+		raw, _ := io.ReadAll(resp.Body) // if it is cut off, parseErrors finds that it is no JSON
+		messages := parseErrors(raw)
+		return r, &Error{kind: classify(k, resp.StatusCode, messages), Status: resp.StatusCode, Messages: messages}
 	}
 	if err := r.read(resp, k.out); err != nil {
 		kind := ErrMalformed
@@ -112,21 +110,11 @@ func (c *Conn) exchange(ctx context.Context, k call) (r reply, failure *Error) {
 	return r, nil
 }
 
-// checkStatus returns the Error that the answer's status means; nil = a success. Some statuses outside
-// 2xx are successes: a standby node that works answers sys/health with 429 or 473. Such an answer has
-// data, which can still be read from resp.
-func checkStatus(k call, resp *api.Response) *Error {
-	if resp.StatusCode/100 == 2 {
-		return nil
-	}
-	raw, _ := io.ReadAll(resp.Body) // if it is cut off, parseErrors finds that it is no JSON
-	messages := parseErrors(raw)
-	reaction, kind := classify(k, resp.StatusCode, messages)
-	if kind == nil {
-		resp.Body = io.NopCloser(bytes.NewReader(raw))
-		return nil
-	}
-	return &Error{kind: kind, reaction: reaction, Status: resp.StatusCode, Messages: messages}
+// isSuccess reports whether a status means success. A standby node answers sys/health with 429, and a
+// performance standby with 473. Both work: they forward requests.
+func isSuccess(path string, status int) bool {
+	isStandby := path == health && (status == 429 || status == 473)
+	return status/100 == 2 || isStandby
 }
 
 // roundTrip sends a request and returns the answer, whatever its status. An error means that

@@ -84,10 +84,12 @@ func (r *reaction) pause(failures int) time.Duration {
 
 // reactionTo returns the reaction to a failed login. err is why it has failed.
 func reactionTo(err error) *reaction {
-	if e, ok := errors.AsType[*Error](err); ok && e.reaction != nil {
-		return e.reaction
-	}
-	if errors.Is(err, ErrUnavailable) {
+	switch {
+	case errors.Is(err, errWrongCredentials):
+		return retryLoginSeldom
+	case errors.Is(err, errLoginDenied):
+		return retryLogin
+	case errors.Is(err, ErrUnavailable):
 		return retrySoon
 	}
 	return reportMistake

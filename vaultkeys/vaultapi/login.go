@@ -257,7 +257,7 @@ func appRoleAdvice(refusal *Error) string {
 	if says(refusal.Messages, "invalid role or secret id") {
 		return "one that worked before has expired or was used up: see secret_id_ttl and secret_id_num_uses of the role (0 is for ever)"
 	}
-	if refusal.reaction == retryLogin { // 403, see answers
+	if errors.Is(refusal, errLoginDenied) {
 		mount := strings.TrimSuffix(refusal.Path, "/login")
 		return fmt.Sprintf("Vault has no approle method at %[1]s, or has locked the role id after refused logins of any host, for 15 minutes or until: vault write -f sys/locked-users/$(vault read -field=accessor sys/%[1]s)/unlock/ROLE_ID", mount)
 	}
