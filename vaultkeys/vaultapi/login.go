@@ -20,12 +20,13 @@ import (
 // or [Cert].
 type Login struct {
 	method string // for the log
-	// watched is true for tokens that somebody else makes. Run then reads the credentials every
-	// few seconds, and uses a new token at once. Otherwise only the next login reads them.
-	watched bool
+	// path is where the auth method logs in. "" = somebody else makes the token. Run then reads the
+	// credentials every few seconds, and uses a new token at once. Otherwise only the next login reads them.
+	path string
 	// read returns the credentials as they are at that moment: their files may be replaced.
-	read       func() (credentials, error)
-	newSession func(ctx context.Context, c *Conn, sent credentials) (*session, error)
+	read func() (credentials, error)
+	// advice tells the operator what to do if the auth method refuses the credentials; "" = no advice.
+	advice func(refusal *Error) string
 }
 
 type credentials struct {
@@ -107,7 +108,7 @@ func checkCredential(s string) error {
 }
 
 func suppliedToken(method string, read func() (string, error)) Login {
-	return Login{method: method, watched: true, newSession: lookUp, read: func() (credentials, error) {
+	return Login{method: method, read: func() (credentials, error) {
 		token, err := credential(read)
 		if err != nil {
 			return credentials{}, fmt.Errorf("reading the token: %w", err)
@@ -116,7 +117,7 @@ func suppliedToken(method string, read func() (string, error)) Login {
 	}}
 }
 
-func lookUp(ctx context.Context, c *Conn, sent credentials) (*session, error) {
+func (c *Conn) lookUp(ctx context.Context, sent credentials) (*session, error) {
 	if path := c.wrappedPath(ctx, sent.token); path != "" {
 		return nil, &Error{Op: opLogin, Path: "sys/wrapping/lookup", kind: ErrBadRequest, Messages: []string{
 			"the token wraps an answer of " + path + " and can do nothing else: `vault unwrap` shows that answer",
@@ -165,33 +166,31 @@ func (c *Conn) wrappedPath(ctx context.Context, token string) string {
 	return info.Path
 }
 
-// If Vault refuses the credentials, byMethod adds to the error the text that advice returns. The text tells
-// the operator what to do; "" = no advice.
 func byMethod(method, mount string, read func() (credentials, error), advice func(refusal *Error) string) Login {
 	mount = cmp.Or(strings.Trim(strings.TrimPrefix(mount, "auth/"), "/"), method)
-	return Login{method: method, read: read, newSession: func(ctx context.Context, c *Conn, sent credentials) (*session, error) {
-		s, err := newToken(ctx, c, "auth/"+mount+"/login", sent)
-		refusal, ok := errors.AsType[*Error](err)
-		if ok && !errors.Is(err, ErrUnavailable) {
-			if text := advice(refusal); text != "" {
-				refusal.Messages = append(refusal.Messages, text)
-			}
-		}
-		return s, err
-	}}
+	return Login{method: method, path: "auth/" + mount + "/login", read: read, advice: advice}
 }
 
-func newToken(ctx context.Context, c *Conn, path string, sent credentials) (*session, error) {
+// newSession logs in by the auth method, or looks up a token that somebody else has made.
+func (c *Conn) newSession(ctx context.Context, sent credentials) (*session, error) {
+	if c.login.path == "" {
+		return c.lookUp(ctx, sent)
+	}
 	at := time.Now()
 	r, err := c.send(ctx, call{
-		op: opLogin, login: c.login.method, method: http.MethodPost, path: path,
+		op: opLogin, login: c.login.method, method: http.MethodPost, path: c.login.path,
 		in: sent.body, secrets: sent.secrets, cert: sent.cert,
 	})
+	if refusal, ok := errors.AsType[*Error](err); ok && !errors.Is(err, ErrUnavailable) {
+		if advice := c.login.advice(refusal); advice != "" {
+			refusal.Messages = append(refusal.Messages, advice)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	malformed := func(why string) error {
-		return &Error{Op: opLogin, Path: path, Messages: []string{why}, kind: ErrMalformed}
+		return &Error{Op: opLogin, Path: c.login.path, Messages: []string{why}, kind: ErrMalformed}
 	}
 	if r.auth == nil {
 		return nil, malformed("an answer without a token")

@@ -66,9 +66,9 @@ func (r *runner) step(ctx context.Context) time.Duration {
 		}
 	}
 
-	// With new credentials, log in again. An error is ignored: another program may just be writing
+	// With another supplied token, log in again. An error is ignored: another program may just be writing
 	// the file.
-	if c.login.watched && c.backoff() == 0 {
+	if !s.ours && c.backoff() == 0 {
 		credentials, err := c.login.read()
 		if err == nil && credentials.fingerprint() != s.credentials {
 			_ = c.relogin(ctx) // it logs its errors, and the old token stays in use
@@ -93,7 +93,7 @@ func (r *runner) step(ctx context.Context) time.Duration {
 	if !r.due.IsZero() {
 		pause = min(pause, time.Until(r.due))
 	}
-	if c.login.watched {
+	if !s.ours {
 		pause = min(pause, pollInterval)
 	}
 	return max(pause, 0)
