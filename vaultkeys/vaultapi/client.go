@@ -153,14 +153,6 @@ func (t transport) withRemedy(err error) error {
 	return fmt.Errorf("%w; put this authority into %s (vault.ca_cert), which is read again for each connection", err, t.caCert)
 }
 
-var (
-	errAddress    = errors.New("vault address must be http(s)://host[:port], without user, query or fragment")
-	errPath       = errors.New("not a path below v1/")
-	errLocation   = errors.New("a redirect to an address that cannot be read")
-	errDowngrade  = errors.New("a redirect from https to plain http, refused")
-	errOtherPlace = errors.New("a redirect to another path or with credentials, refused")
-)
-
 // redirectTarget returns where a redirect leads. It accepts only the redirect of a standby to the
 // active node, which keeps the path and has no query (respondStandby in vault/http). Any other
 // redirect is refused, because the token would be sent to its target. The errors do not show the
@@ -168,19 +160,21 @@ var (
 func (t transport) redirectTarget(from *url.URL, location string) (*url.URL, error) {
 	to, err := from.Parse(location)
 	if err != nil || location == "" || to.Host == "" {
-		return nil, errLocation
+		return nil, errors.New("a redirect to an address that cannot be read")
 	}
 	isPlain := from.Scheme == "http" && to.Scheme == "http"
 	if to.Scheme != "https" && !isPlain {
-		return nil, errDowngrade
+		return nil, errors.New("a redirect from https to plain http, refused")
 	}
 	// The redirect may lack the prefix, which is for a proxy in front of Vault.
 	isSamePath := to.Path == from.Path || t.prefix+to.Path == from.Path
 	if !isSamePath || to.RawQuery != "" || to.User != nil {
-		return nil, errOtherPlace
+		return nil, errors.New("a redirect to another path or with credentials, refused")
 	}
 	return to, nil
 }
+
+var errAddress = errors.New("vault address must be http(s)://host[:port], without user, query or fragment")
 
 // parseAddress parses Config.Address. Its error does not repeat the address, which may have a
 // password.
@@ -199,19 +193,16 @@ func parseAddress(address string) (*url.URL, error) {
 	return u, nil
 }
 
-// checkPath refuses a path that vault/api or Vault would change, such as one with "..", because
-// the request would then go to another path.
-func checkPath(path string) error {
-	isControl := func(r rune) bool { return r < ' ' || r == 0x7f }
-	if strings.ContainsFunc(path, isControl) {
-		return errPath
-	}
+// isPlainPath is false for a path that vault/api or Vault would change, such as one with "..": the
+// request would go to another path.
+func isPlainPath(path string) bool {
 	for part := range strings.SplitSeq(path, "/") {
 		if part == "" || part == "." || part == ".." {
-			return errPath
+			return false
 		}
 	}
-	return nil
+	isControl := func(r rune) bool { return r < ' ' || r == 0x7f }
+	return !strings.ContainsFunc(path, isControl)
 }
 
 func newTransport(address *url.URL, c Config) (transport, error) {

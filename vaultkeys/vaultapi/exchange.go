@@ -77,8 +77,8 @@ func (c *Conn) sendOnce(ctx context.Context, k call) (reply, error) {
 
 // exchange sends a request and reads the answer. sendOnce adds the operation and the path to the Error.
 func (c *Conn) exchange(ctx context.Context, k call) (r reply, failure *Error) {
-	if err := checkPath(k.path); err != nil {
-		return r, &Error{kind: ErrBadRequest, Messages: []string{err.Error()}}
+	if !isPlainPath(k.path) {
+		return r, &Error{kind: ErrBadRequest, Messages: []string{"not a path below v1/"}}
 	}
 	var body []byte
 	if k.in != nil {
@@ -168,11 +168,6 @@ func transportFailure(ctx context.Context, err error) error {
 	return ErrUnavailable
 }
 
-var (
-	errNotObject = errors.New("not a JSON object")
-	errNoData    = errors.New("an answer without data")
-)
-
 // read reads an answer to its end and decodes its data into out. If the answer has no data, that
 // is an error. A nil out ignores the data.
 func (r *reply) read(resp *api.Response, out any) error {
@@ -188,7 +183,7 @@ func (r *reply) read(resp *api.Response, out any) error {
 		_, _ = io.CopyN(io.Discard, body, 4<<10) // the connection can be used again only if nothing is left
 	}
 	if out != nil && !hasData {
-		return errNoData
+		return errors.New("an answer without data")
 	}
 	return nil
 }
@@ -206,7 +201,7 @@ func (r *reply) decode(body io.Reader, out any) (hasData bool, err error) {
 		return false, fmt.Errorf("reading: %w", err)
 	}
 	if start != json.Delim('{') {
-		return false, errNotObject
+		return false, errors.New("not a JSON object")
 	}
 	for dec.More() {
 		name, err := dec.Token()

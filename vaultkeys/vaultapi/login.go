@@ -52,15 +52,9 @@ func (c *credentials) fingerprint() fingerprint {
 // The largest credentials are tokens that are JWTs, with a few kilobytes.
 const maxCredential = 64 << 10
 
-var (
-	errEmpty = errors.New("empty")
-	// errUnreadable is an ErrUnavailable, because another program may still have to write the
-	// file.
-	errUnreadable = &sentinel{text: "not readable yet", general: ErrUnavailable}
-	errCharacters = errors.New("it holds blanks or control characters")
-	errJSON       = errors.New("it is JSON, and the bare text is needed: a sink of Vault Agent writes that without wrap_ttl, `vault` with -field")
-	errTooLong    = errors.New("longer than 64 KiB")
-)
+// errUnreadable is an ErrUnavailable, because another program may still have to write the
+// file.
+var errUnreadable = &sentinel{text: "not readable yet", general: ErrUnavailable}
 
 // Token returns a login with a token that somebody else has made. read is called every few
 // seconds, so the token may be replaced at any time.
@@ -96,13 +90,13 @@ func credential(read func() (string, error)) (string, error) {
 func checkCredential(s string) error {
 	switch {
 	case s == "":
-		return errEmpty
+		return errors.New("empty")
 	case strings.HasPrefix(s, "{"):
-		return errJSON
+		return errors.New("it is JSON, and the bare text is needed: a sink of Vault Agent writes that without wrap_ttl, `vault` with -field")
 	case len(s) > maxCredential:
-		return errTooLong
+		return errors.New("longer than 64 KiB")
 	case strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r >= 0x7f }):
-		return errCharacters // an HTTP header cannot have them either
+		return errors.New("it holds blanks or control characters") // an HTTP header cannot have them either
 	}
 	return nil
 }
