@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 )
 
 // sentinel is the type of the fixed errors below, such as [ErrUnavailable]. Callers look for them with
@@ -253,16 +252,14 @@ const (
 // comes from something between us and Vault, and gives the message foreign.
 func parseErrors(body []byte) (messages []string) {
 	var answer struct {
-		Errors    *[]string `json:"errors"`
-		RequestID string    `json:"request_id"`
+		Errors    []string `json:"errors"` // nil = there is no such list
+		RequestID string   `json:"request_id"`
 	}
 	if json.Unmarshal(body, &answer) != nil || answer.Errors == nil && answer.RequestID == "" {
 		return []string{foreign}
 	}
-	if answer.Errors != nil {
-		for _, m := range *answer.Errors {
-			messages = append(messages, splitMulti(m)...)
-		}
+	for _, m := range answer.Errors {
+		messages = append(messages, splitMulti(m)...)
 	}
 	return messages
 }
@@ -300,10 +297,7 @@ func clean(messages []string, secrets []string) []string {
 			return r
 		}, m))
 		if len(m) > maxMessageSize {
-			m = m[:maxMessageSize]
-			for !utf8.ValidString(m) {
-				m = m[:len(m)-1]
-			}
+			m = strings.ToValidUTF8(m[:maxMessageSize], "") // the cut may be within a character
 		}
 		if m != "" {
 			all = append(all, m)
