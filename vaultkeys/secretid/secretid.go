@@ -12,7 +12,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -89,10 +88,7 @@ func notes(host string, vaultTime time.Time, ttl int64) map[string]string {
 }
 
 func create(ctx context.Context, vault transit.ReadWriter, role string, notes map[string]string) (made Secret, err error) {
-	text, err := json.Marshal(notes)
-	if err != nil {
-		return made, fmt.Errorf("encoding the notes: %w", err)
-	}
+	text, _ := json.Marshal(notes) // it cannot fail for texts
 	if _, err := vault.Write(ctx, role+"/secret-id", map[string]string{"metadata": string(text)}, &made); err != nil {
 		return made, err
 	}
