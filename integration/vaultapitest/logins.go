@@ -20,7 +20,6 @@ var loginChecks = map[string]func(*testing.T, *suite){
 	"LoginByToken":              loginByToken,
 	"LoginByTokenFile":          loginByTokenFile,
 	"LoginByAppRole":            loginByAppRole,
-	"LoginByAppRoleWithoutID":   loginWithoutSecretID,
 	"OneLoginForAll":            oneLoginForAll,
 	"RefusedSecretIDThenMended": refusedThenCorrected,
 	"RefusedToken":              refusedToken,
@@ -69,14 +68,6 @@ func loginByTokenFile(t *testing.T, s *suite) {
 func loginByAppRole(t *testing.T, s *suite) {
 	roleID, secretID := s.role(t, nil)
 	c := s.connect(t, s.appRole(roleID, fixed(secretID)))
-	c.wantLogins(t, 1)
-}
-
-// loginWithoutSecretID logs in with a role id alone. Vault demands at least one constraint for a role, so
-// this role has one that allows every address.
-func loginWithoutSecretID(t *testing.T, s *suite) {
-	roleID := s.roleID(t, map[string]any{"bind_secret_id": false, "token_bound_cidrs": "0.0.0.0/0"})
-	c := s.connect(t, s.appRole(roleID, nil))
 	c.wantLogins(t, 1)
 }
 

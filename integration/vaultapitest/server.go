@@ -170,20 +170,13 @@ func (s *suite) revoke(t *testing.T, c *conn) {
 // to the request.
 func (s *suite) role(t *testing.T, fields map[string]any) (roleID, secretID string) {
 	t.Helper()
-	roleID = s.roleID(t, fields)
-	secretID, _ = s.admin(t, http.MethodPost, "auth/"+s.name+"/role/app/secret-id", nil).Data["secret_id"].(string)
-	return roleID, s.markSecret(secretID)
-}
-
-// roleID makes an AppRole as role does, but no secret id, and returns the role id.
-func (s *suite) roleID(t *testing.T, fields map[string]any) string {
-	t.Helper()
 	in := map[string]any{"token_policies": []string{s.name}, "token_no_default_policy": true, "token_ttl": "1h"}
 	maps.Copy(in, fields)
 	path := "auth/" + s.name + "/role/app"
 	s.admin(t, http.MethodPost, path, in)
-	id, _ := s.admin(t, http.MethodGet, path+"/role-id", nil).Data["role_id"].(string)
-	return s.markSecret(id)
+	roleID, _ = s.admin(t, http.MethodGet, path+"/role-id", nil).Data["role_id"].(string)
+	secretID, _ = s.admin(t, http.MethodPost, path+"/secret-id", nil).Data["secret_id"].(string)
+	return s.markSecret(roleID), s.markSecret(secretID)
 }
 
 func (s *suite) appRole(roleID string, secretID func() (string, error)) vaultapi.Login {

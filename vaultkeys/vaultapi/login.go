@@ -222,8 +222,7 @@ const SecretIDEndsNote = "secret_id_ends"
 type AppRoleConfig struct {
 	Mount string // of the auth method; default "approle"
 	// RoleID and SecretID return the two ids. They are called at every login, so the ids may be
-	// replaced at any time. RoleID is required. SecretID is nil for a role that needs no secret
-	// id.
+	// replaced at any time. Both are required.
 	RoleID, SecretID func() (string, error)
 }
 
@@ -234,9 +233,6 @@ func AppRole(c AppRoleConfig) Login {
 		role, err := credential(c.RoleID)
 		if err != nil {
 			return credentials{}, fmt.Errorf("reading the role id: %w", err)
-		}
-		if c.SecretID == nil {
-			return credentials{body: map[string]string{"role_id": role}, secrets: []string{role}}, nil
 		}
 		secret, err := credential(c.SecretID)
 		if err != nil {

@@ -627,7 +627,7 @@ func TestUnusableCredentials(t *testing.T) {
 		"not ascii":    vaultapi.Token(fixed("hvs.ä")),
 		"too long":     vaultapi.Token(fixed("hvs." + strings.Repeat("a", 64<<10))),
 		"no secret id": vaultapi.AppRole(vaultapi.AppRoleConfig{RoleID: fixed(roleID), SecretID: fixed("")}),
-		"no role id":   vaultapi.AppRole(vaultapi.AppRoleConfig{RoleID: func() (string, error) { return "", os.ErrNotExist }}),
+		"no role id":   vaultapi.AppRole(vaultapi.AppRoleConfig{RoleID: func() (string, error) { return "", os.ErrNotExist }, SecretID: fixed(secretID)}),
 	} {
 		vault := newFakeVault()
 		c := connect(t, vault, login, nil)
