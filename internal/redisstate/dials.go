@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"syscall"
 	"time"
@@ -51,46 +50,15 @@ func (d finishDials) DialHook(next redis.DialHook) redis.DialHook {
 // After a restart of the server, or ACL LOAD, each connection in the pool would then fail one caller.
 type tlsConn struct{ *tls.Conn }
 
-var errClosing = errors.New("the server closes this connection")
-
-// SyscallConn returns the socket, or an error if the server has closed the connection. It also returns an
-// error if there is data to read: no command is waiting for an answer, so it is the alert by which TLS
-// announces the end.
+// SyscallConn returns the socket. go-redis discards the connection if the socket is closed, or has data to read: no
+// command is waiting for an answer, so that is the alert by which TLS announces the end. This needs RESP2. With RESP3
+// go-redis would try to read the data as a pushed message, and might wait for ever.
 func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
 	socket, ok := c.NetConn().(syscall.Conn)
 	if !ok {
-		return nil, errClosing
+		return nil, errors.ErrUnsupported
 	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	var socketErr error
-	err = raw.Read(func(fd uintptr) bool {
-		socketErr = peek(int(fd))
-		return true
-	})
-	if err != nil {
-		return nil, err
-	}
-	if socketErr != nil {
-		return nil, socketErr
-	}
-	return raw, nil
-}
-
-// peek returns nil if a socket is open and has nothing to read, without waiting for data.
-func peek(fd int) error {
-	n, _, err := syscall.Recvfrom(fd, make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-	switch {
-	case n > 0:
-		return errClosing
-	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.EWOULDBLOCK): // nothing to read
-		return nil
-	case err == nil:
-		return io.EOF
-	}
-	return err
+	return socket.SyscallConn()
 }
 
 // redialRefused is a hook that keeps go-redis dialling a server that refuses connections. A refusal
