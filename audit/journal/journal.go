@@ -95,14 +95,6 @@ var ErrNotWritten = errors.New("the issuance record cannot be written")
 // later, before any declaration.
 func Open(cfg Config) (*Journal, error) {
 	cfg.defaults()
-	switch {
-	case cfg.Replica == "":
-		return nil, errors.New("the replica needs a name in its issuance records")
-	case cfg.File == "" && cfg.Stdout == nil:
-		return nil, errors.New("issuance records need a file, standard output or both")
-	case cfg.Fsync != Always && cfg.Fsync != EverySecond && cfg.Fsync != Never:
-		return nil, fmt.Errorf("fsync %q: use always, everysec or no", string(cfg.Fsync))
-	}
 	j := &Journal{cfg: cfg, outage: waiting.Outage{
 		Begins: "issuance records cannot be written: nothing is signed until they can",
 		Ends:   "issuance records are written again",

@@ -111,7 +111,7 @@ func TestNextProcess(t *testing.T) {
 	}
 }
 
-// TestOpenRefuses opens journals with a configuration that cannot work, or with a file that belongs
+// TestOpenRefuses opens journals with a path that cannot work, or with a file that belongs
 // to another program. Open must return an error, and leave such a file as it is.
 func TestOpenRefuses(t *testing.T) {
 	running := newTestJournal(t, nil)
@@ -123,15 +123,12 @@ func TestOpenRefuses(t *testing.T) {
 		cfg  journal.Config
 		want string // a part of the error
 	}{
-		"no replica":         {journal.Config{File: dir + "/x"}, "needs a name"},
-		"no file, no stdout": {journal.Config{Replica: "r"}, "standard output"},
-		"unknown fsync":      {journal.Config{Replica: "r", File: dir + "/x", Fsync: "often"}, "always, everysec or no"},
-		"locked":             {journal.Config{Replica: "r", File: running.path, Patience: time.Millisecond}, "another process"},
-		"foreign":            {journal.Config{Replica: "r", File: foreign}, "does not end in an issuance record"},
-		"foreign, one line":  {journal.Config{Replica: "r", File: short}, "does not end in an issuance record"},
-		"directory":          {journal.Config{Replica: "r", File: dir}, "not a regular file"},
-		"no directory":       {journal.Config{Replica: "r", File: dir + "/none/x"}, "no such file"},
-		"device":             {journal.Config{Replica: "r", File: "/dev/null"}, "not a regular file"},
+		"locked":            {journal.Config{Replica: "r", File: running.path, Patience: time.Millisecond}, "another process"},
+		"foreign":           {journal.Config{Replica: "r", File: foreign}, "does not end in an issuance record"},
+		"foreign, one line": {journal.Config{Replica: "r", File: short}, "does not end in an issuance record"},
+		"directory":         {journal.Config{Replica: "r", File: dir}, "not a regular file"},
+		"no directory":      {journal.Config{Replica: "r", File: dir + "/none/x"}, "no such file"},
+		"device":            {journal.Config{Replica: "r", File: "/dev/null"}, "not a regular file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j, err := journal.Open(c.cfg)

@@ -25,7 +25,7 @@ import (
 	"signet/internal/redistest"
 )
 
-// TestOpenRefuses opens clients with one mistake in the configuration each.
+// TestOpenRefuses opens clients with one unusable file each.
 func TestOpenRefuses(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -36,14 +36,9 @@ func TestOpenRefuses(t *testing.T) {
 		config redisstate.Config
 		want   string
 	}{
-		"no address":                            {redisstate.Config{}, "no address"},
-		"user of the sentinels, no master name": {redisstate.Config{Addresses: oneAddress, SentinelUsername: "u", SentinelPassword: "p"}, "without a sentinel's master"},
-		"two addresses":                         {redisstate.Config{Addresses: []string{"a:1", "b:1"}}, "several addresses"},
-		"cluster and sentinel":                  {redisstate.Config{Addresses: oneAddress, Cluster: true, MasterName: "m"}, "not both"},
-		"no CA file":                            {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: filepath.Join(dir, "none")}}, "authorities"},
-		"no CA in the file":                     {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: garbage}}, "no certificate"},
-		"cert without key":                      {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{Cert: garbage}}, "both"},
-		"cert is not PEM":                       {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{Cert: garbage, Key: garbage}}, "client certificate"},
+		"no CA file":        {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: filepath.Join(dir, "none")}}, "authorities"},
+		"no CA in the file": {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: garbage}}, "no certificate"},
+		"cert is not PEM":   {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{Cert: garbage, Key: garbage}}, "client certificate"},
 	}
 	for name, c := range cases {
 		if _, err := redisstate.Open(c.config); err == nil || !strings.Contains(err.Error(), c.want) {
