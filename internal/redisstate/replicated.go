@@ -1,11 +1,11 @@
 package redisstate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -79,16 +79,17 @@ func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.Clus
 	pipe := node.Pipeline()
 	for try := 1; ; try++ {
 		cmd := w.runInPipeline(ctx, pipe, script, keys, args)
-		kind, address := redirection(cmd.Err()) // kind is empty for a success and for other errors
-		if kind == "" || try == tries {
+		movedTo, hasMoved := redis.IsMovedError(cmd.Err())
+		movingTo, isMoving := redis.IsAskError(cmd.Err())
+		if !hasMoved && !isMoving || try == tries {
 			return cmd
 		}
-		node, err := primaryAt(ctx, cluster, address, keys[0])
+		node, err := primaryAt(ctx, cluster, cmp.Or(movedTo, movingTo), keys[0])
 		if err != nil {
 			return failed(ctx, err)
 		}
 		pipe = node.Pipeline()
-		if kind == "ASK" {
+		if isMoving {
 			pipe.Do(ctx, "ASKING") // without it, the node refuses commands for a slot that is still moving to it
 		}
 	}
@@ -101,37 +102,22 @@ func failed(ctx context.Context, err error) *redis.Cmd {
 	return cmd
 }
 
-// redirection returns the kind, MOVED or ASK, and the address of an answer that names another node. For
-// other errors, and for none, both are empty.
-func redirection(err error) (kind, address string) {
-	for _, kind := range []string{"MOVED", "ASK"} {
-		if redis.HasErrorPrefix(err, kind+" ") { // such as "MOVED 3999 127.0.0.1:6381"
-			words := strings.Fields(err.Error())
-			return kind, words[len(words)-1]
-		}
-	}
-	return "", ""
-}
-
 // primaryAt returns the primary at an address, or the primary of the key's slot if none has that address.
 // It goes through ForEachMaster because that reads the layout of the cluster again before it returns.
 // ReloadState would only begin to read it in the background.
 func primaryAt(ctx context.Context, cluster *redis.ClusterClient, address, key string) (*redis.Client, error) {
-	var mu sync.Mutex // ForEachMaster calls the function for all primaries at the same time
-	var found *redis.Client
+	var found atomic.Pointer[redis.Client] // ForEachMaster calls the function for all primaries at the same time
 	err := cluster.ForEachMaster(ctx, func(_ context.Context, node *redis.Client) error {
-		mu.Lock()
-		defer mu.Unlock()
 		if node.Options().Addr == address {
-			found = node
+			found.Store(node)
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	if found != nil {
-		return found, nil
+	if node := found.Load(); node != nil {
+		return node, nil
 	}
 	return cluster.MasterForKey(ctx, key)
 }
