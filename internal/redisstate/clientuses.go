@@ -100,12 +100,8 @@ func (u *ClientUses) Run(ctx context.Context) error {
 	return nil
 }
 
-// storeSince does not call SetNX, which sends SETNX: users.acl allows only SET.
 func (u *ClientUses) storeSince(ctx context.Context) error {
-	err := u.client.SetArgs(ctx, u.sinceKey(), time.Now().UnixMilli(), redis.SetArgs{Mode: "NX"}).Err()
-	if errors.Is(err, redis.Nil) { // the key exists
-		return nil
-	}
+	err := u.client.SetNX(ctx, u.sinceKey(), time.Now().UnixMilli(), 0).Err()
 	return unavailable("storing since when the uses of clients are known", err)
 }
 

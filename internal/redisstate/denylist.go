@@ -2,7 +2,6 @@ package redisstate
 
 import (
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -44,7 +43,7 @@ func (d *Denylist) Deny(ctx context.Context, jti string, life time.Duration) err
 		return nil
 	}
 	// Rounded up: a denial must not end before its token.
-	ms := strconv.FormatInt((life + time.Millisecond - 1).Milliseconds(), 10)
+	ms := (life + time.Millisecond - 1).Milliseconds()
 	return unavailable("denying a token", d.durable.Run(ctx, denyScript, []string{d.key(jti)}, ms).Err())
 }
 

@@ -19,7 +19,7 @@ type KeeperLease struct {
 	namespace
 
 	owner  string // a random name of this keeper
-	length string // in milliseconds
+	length int64  // in milliseconds
 }
 
 func (n namespace) leaseKey() string { return n.prefix + "keeper" }
@@ -27,9 +27,7 @@ func (n namespace) leaseKey() string { return n.prefix + "keeper" }
 // KeeperLease returns the lease for a new keeper. Each call of Hold makes the lease last for length, in
 // whole milliseconds.
 func (s *State) KeeperLease(length time.Duration) *KeeperLease {
-	return &KeeperLease{
-		namespace: s.namespace, owner: rand.Text(), length: strconv.FormatInt(max(1, length.Milliseconds()), 10),
-	}
+	return &KeeperLease{namespace: s.namespace, owner: rand.Text(), length: max(1, length.Milliseconds())}
 }
 
 var holdScript = redis.NewScript(`
@@ -55,6 +53,8 @@ func (s *State) KeeperSeen(ctx context.Context) (bool, error) {
 // MaxTTLs has the max_ttl with which replicas sign, for each ring. Replicas may have different ones while a
 // new configuration is rolled out, and keepers need the largest.
 type MaxTTLs struct{ namespace }
+
+func (m *MaxTTLs) key(ring string) string { return m.prefix + "maxttl:" + ring }
 
 // maxTTLWindow is how long a report counts: the greatest max_ttl that can be configured. If a replica
 // stops reporting, all its tokens have expired after that time.
@@ -83,7 +83,7 @@ return largest`)
 // first token, and again every few minutes.
 func (m *MaxTTLs) Report(ctx context.Context, ring string, ttl time.Duration) error {
 	ms := (ttl + time.Millisecond - 1).Milliseconds() // rounded up, so that keepers wait long enough
-	_, err := m.run(ctx, ring, strconv.FormatInt(ms, 10))
+	err := maxTTLScript.Run(ctx, m.client, []string{m.key(ring)}, maxTTLWindow.Milliseconds(), ms).Err()
 	return unavailable("reporting max_ttl", err)
 }
 
@@ -99,16 +99,9 @@ func (m *MaxTTLs) ReportAll(ctx context.Context, ttls map[string]time.Duration) 
 // Largest returns the largest max_ttl that was reported for a ring within the last 12h; 0 if there was no
 // report.
 func (m *MaxTTLs) Largest(ctx context.Context, ring string) (time.Duration, error) {
-	d, err := m.run(ctx, ring, "")
-	return d, unavailable("asking for the largest max_ttl", err)
-}
-
-// run runs maxTTLScript. report is the value to report, in ms; "" = none.
-func (m *MaxTTLs) run(ctx context.Context, ring, report string) (time.Duration, error) {
-	window := strconv.FormatInt(maxTTLWindow.Milliseconds(), 10)
-	ms, err := maxTTLScript.Run(ctx, m.client, []string{m.prefix + "maxttl:" + ring}, window, report).Int64()
+	ms, err := maxTTLScript.Run(ctx, m.client, []string{m.key(ring)}, maxTTLWindow.Milliseconds(), "").Int64()
 	if err != nil {
-		return 0, err
+		return 0, unavailable("asking for the largest max_ttl", err)
 	}
 	// Another program may have written a value that is too large for a Duration. No life can be longer
 	// than the window.
@@ -126,8 +119,7 @@ type FirstSeen struct{ namespace }
 func (f *FirstSeen) FirstSeen(ctx context.Context, name string, version int, now time.Time) (time.Time, error) {
 	key := f.prefix + "seen:" + name + ":" + strconv.Itoa(version)
 	doing := fmt.Sprintf("remembering when version %d was first seen", version)
-	err := f.client.SetArgs(ctx, key, now.UnixMilli(), redis.SetArgs{Mode: "NX"}).Err()
-	if err != nil && !errors.Is(err, redis.Nil) { // Nil means that a time is stored already
+	if err := f.client.SetNX(ctx, key, now.UnixMilli(), 0).Err(); err != nil {
 		return time.Time{}, unavailable(doing, err)
 	}
 	ms, err := f.client.Get(ctx, key).Int64()
@@ -159,8 +151,8 @@ return 1`)
 // See records that a ring's min_encryption_version had a value at the time now. It rounds the time up to
 // milliseconds, so that a fence never seems older than it is.
 func (f *Fences) See(ctx context.Context, ring string, minEncryption int, now time.Time) error {
-	ms := strconv.FormatInt(now.Add(time.Millisecond-1).UnixMilli(), 10)
-	return unavailable("noting the fence of a ring", fenceScript.Run(ctx, f.client, []string{f.key(ring)}, strconv.Itoa(minEncryption), ms).Err())
+	ms := now.Add(time.Millisecond - 1).UnixMilli()
+	return unavailable("noting the fence of a ring", fenceScript.Run(ctx, f.client, []string{f.key(ring)}, minEncryption, ms).Err())
 }
 
 // Since returns since when min_encryption_version has been at least the given version, so that older versions

@@ -53,7 +53,7 @@ return 1`)
 func (u *KIDUses) Add(ctx context.Context, kid string, delta KIDUse) error {
 	args := []any{
 		usesKept.Milliseconds(), delta.Issued, delta.Introspected, delta.Fetched,
-		millis(delta.LastIssued), millis(delta.LastIntrospected),
+		max(0, delta.LastIssued.UnixMilli()), max(0, delta.LastIntrospected.UnixMilli()), // the zero time is before 1970
 	}
 	return unavailable("counting a kid", addUseScript.Run(ctx, u.client, []string{u.key(kid)}, args...).Err())
 }
@@ -85,13 +85,6 @@ func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, 
 		}
 	}
 	return uses, nil
-}
-
-func millis(t time.Time) int64 {
-	if t.IsZero() {
-		return 0
-	}
-	return t.UnixMilli()
 }
 
 func timeOf(ms int64) time.Time {
