@@ -26,7 +26,8 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 			lastLogged = text
 			logFindings(ctx, logger, findings)
 		}
-		if allAnswered(findings) {
+		isUnanswered := func(f finding.Finding) bool { return f.Severity == finding.Unknown }
+		if !slices.ContainsFunc(findings, isUnanswered) {
 			ofSentinels := logSentinelFindings(ctx, c, logger)
 			logger.InfoContext(ctx, "redis looked at", "findings", len(findings)+ofSentinels)
 			return nil
@@ -35,13 +36,6 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 			return ctx.Err()
 		}
 	}
-}
-
-// allAnswered reports whether Redis has answered every question of a check. A question without an
-// answer leads to a finding of the severity unknown.
-func allAnswered(findings []finding.Finding) bool {
-	isUnknown := func(f finding.Finding) bool { return f.Severity == finding.Unknown }
-	return !slices.ContainsFunc(findings, isUnknown)
 }
 
 func logFindings(ctx context.Context, logger *slog.Logger, findings []finding.Finding) {

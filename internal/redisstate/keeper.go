@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -162,22 +163,18 @@ func (f *Fences) Since(ctx context.Context, ring string, version int) (at time.T
 	if err != nil {
 		return time.Time{}, false, unavailable("asking since when a fence stands", err)
 	}
-	for text, since := range fields {
-		value, err := strconv.Atoi(text)
-		if err != nil || value < version {
-			continue
-		}
-		ms, err := strconv.ParseInt(since, 10, 64)
-		if err != nil {
-			continue
-		}
-		seen := time.UnixMilli(ms)
-		if !ok || seen.Before(at) { // the earliest of these times counts
-			at = seen
-			ok = true
+	var times []int64 // in ms
+	for field, text := range fields {
+		minimum, minimumErr := strconv.Atoi(field)
+		since, sinceErr := strconv.ParseInt(text, 10, 64)
+		if minimumErr == nil && sinceErr == nil && minimum >= version {
+			times = append(times, since)
 		}
 	}
-	return at, ok, nil
+	if len(times) == 0 {
+		return time.Time{}, false, nil
+	}
+	return time.UnixMilli(slices.Min(times)), true, nil
 }
 
 // Retirements has the highest min_decryption_version that each ring has had, with the kid of that version.
