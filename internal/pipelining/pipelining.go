@@ -11,7 +11,6 @@
 package pipelining
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,16 +23,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 )
-
-// Config configures a Client.
-type Config struct {
-	// Redis is the client that sends the commands; required. Its MaxRetries should be -1, which means
-	// no retries. Otherwise callers share no round trips, because go-redis would repeat the commands
-	// of all callers when a single answer is lost.
-	Redis redis.UniversalClient
-	// Logger; nil = slog.Default().
-	Logger *slog.Logger
-}
 
 // Client sends commands to Redis. The commands of EvalSha and Process share round trips. The other
 // methods of redis.Scripter send each command alone. A Client is safe for concurrent use.
@@ -53,14 +42,16 @@ type Client struct {
 	lastSent time.Time  // when the latest round trip began
 }
 
-// New returns a Client.
-func New(c Config) *Client {
-	single, isSingle := c.Redis.(*redis.Client) // and no cluster
+// New returns a Client that sends its commands by a client of go-redis. The MaxRetries of that client should
+// be -1, which means no retries. Otherwise callers share no round trips, because go-redis would repeat the
+// commands of all callers when a single answer is lost.
+func New(client redis.UniversalClient, log *slog.Logger) *Client {
+	single, isSingle := client.(*redis.Client) // and no cluster
 	return &Client{
-		Scripter: c.Redis,
-		redis:    c.Redis,
+		Scripter: client,
+		redis:    client,
 		shares:   isSingle && single.Options().MaxRetries == 0, // go-redis has changed -1 to 0
-		log:      cmp.Or(c.Logger, slog.Default()),
+		log:      log,
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -51,7 +52,7 @@ func TestAnswers(t *testing.T) {
 			if single, ok := server.(*redis.Client); ok {
 				single.AddHook(counter)
 			}
-			c := pipelining.New(pipelining.Config{Redis: server})
+			c := pipelining.New(server, slog.Default())
 			var callers sync.WaitGroup
 			for i := range 24 {
 				callers.Go(func() { sendCommands(t, server, c, fmt.Sprintf("%s:%d", t.Name(), i)) })
@@ -71,7 +72,7 @@ func TestAnswers(t *testing.T) {
 func TestCanceledBefore(t *testing.T) {
 	t.Parallel()
 	server := redistest.Open(t, configFor(miniredis.RunT(t).Addr()))
-	c := pipelining.New(pipelining.Config{Redis: server})
+	c := pipelining.New(server, slog.Default())
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := c.Process(canceled, redis.NewStatusCmd(canceled, "set", "key", "x")); !errors.Is(err, context.Canceled) {
@@ -152,7 +153,7 @@ func TestRefusedConnection(t *testing.T) {
 	mini := miniredis.RunT(t)
 	mini.RequireUserAuth("signet", "right")
 	server := redistest.Open(t, redisstate.Config{Addresses: []string{mini.Addr()}, Username: "signet", Password: "wrong"})
-	c := pipelining.New(pipelining.Config{Redis: server})
+	c := pipelining.New(server, slog.Default())
 	ctx := t.Context()
 	cmds := []redis.Cmder{redis.NewStringCmd(ctx, "get", "a"), redis.NewStatusCmd(ctx, "set", "b", "x"), redis.NewCmd(ctx, "incr", "c")}
 	if err := c.Process(ctx, cmds...); err != nil {
@@ -177,7 +178,7 @@ func TestSilentNode(t *testing.T) {
 		ReadTimeout: time.Minute, WriteTimeout: time.Minute,
 	})
 	defer func() { _ = server.Close() }()
-	c := pipelining.New(pipelining.Config{Redis: server})
+	c := pipelining.New(server, slog.Default())
 	if err := server.Ping(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +242,7 @@ func TestFailoverByName(t *testing.T) {
 		},
 	})
 	defer func() { _ = server.Close() }()
-	c := pipelining.New(pipelining.Config{Redis: server})
+	c := pipelining.New(server, slog.Default())
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 

@@ -1,6 +1,7 @@
 package pipelining_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,7 +106,7 @@ func newClient(t *testing.T, log *slog.Logger) (*pipelining.Client, *heldNetwork
 	t.Cleanup(func() { _ = server.Close() })
 	network := &heldNetwork{trips: make(chan trip, 100)}
 	server.AddHook(network)
-	return pipelining.New(pipelining.Config{Redis: server, Logger: log}), network
+	return pipelining.New(server, cmp.Or(log, slog.Default())), network
 }
 
 // result is what a call of Process returned.
