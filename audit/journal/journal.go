@@ -80,9 +80,7 @@ type Journal struct {
 	fsyncErr error
 	outage   waiting.Outage // logs when writes begin to fail, and when they succeed again
 
-	// Memory that is used again for each write.
-	line  []byte
-	lines []byte
+	lines []byte // the text of a write, whose memory is used again for the next one
 }
 
 // ErrNotWritten is the error of [Journal.Declare] if the records cannot be written.
@@ -154,35 +152,35 @@ func (j *Journal) write(records []audit.Record) error {
 		return errors.New("the journal is closed")
 	}
 	isBehind := slices.ContainsFunc(j.sinks, (*sink).isBehind)
-	if len(j.queue)+len(records) == 0 && !isBehind && j.fsyncErr == nil {
+	hasRecords := len(j.queue)+len(records) > 0
+	if !hasRecords && !isBehind && j.fsyncErr == nil {
 		// There is nothing to write, so nothing shows whether an outage is over. Only the next record will
 		// show it. On an idle replica, the next record is the declaration of a canary, which is a trial
 		// signature (see signer.Canary).
 		return nil
 	}
-	err := j.writeAll(records)
+	err := j.catchUp()
+	if err == nil && hasRecords {
+		err = j.extend(records)
+	}
 	j.report(err)
 	return err
 }
 
-// writeAll is write without the report of the result.
-func (j *Journal) writeAll(records []audit.Record) error {
+// catchUp writes the bytes of earlier records that the sinks lack. No record may be added unless it succeeds.
+func (j *Journal) catchUp() error {
 	if j.fsyncErr != nil { // nothing is written until Tick has called fsync with success
 		return j.fsyncErr
 	}
-	for _, s := range j.sinks { // first the bytes of earlier records that the sink lacks
+	for _, s := range j.sinks {
 		if err := s.writeOwed(); err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrNotWritten, s.name, err)
 		}
 	}
-	if len(j.queue)+len(records) == 0 {
-		return nil
-	}
-	return j.extend(records)
+	return nil
 }
 
-// extend adds the queue and the records to the chain, and writes them to all sinks. It must not be
-// called while bytes are owed to a sink.
+// extend adds the queue and the records to the chain, and writes them to all sinks.
 //
 // If the first sink takes no byte, no sink has any of the records, and extend takes them out of the
 // chain again. Otherwise they stay in the chain, and all sinks must get them later.
@@ -197,13 +195,18 @@ func (j *Journal) extend(records []audit.Record) error {
 			continue
 		}
 		err = fmt.Errorf("%w: %s: %w", ErrNotWritten, s.name, err)
-		noSinkHasAny := i == 0 && s.wroteNothing(j.lines)
+		// A write that has not returned yet may still write some bytes.
+		noSinkHasAny := i == 0 && !s.blocked && len(s.owed) == len(j.lines)
 		if noSinkHasAny {
 			s.owed = nil
 			j.seq, j.head = seqBefore, headBefore
 			return err // the queue stays as it is, and the next write tries it again
 		}
-		j.oweTo(j.sinks[i+1:])
+		// The sink that failed keeps the bytes that it has not written. The later sinks have got none.
+		for _, later := range j.sinks[i+1:] {
+			later.owed = slices.Clone(j.lines)
+		}
+		j.lines = nil // the sink that failed may still be writing them, so their memory is not used again
 		j.keep(records)
 		return err
 	}
@@ -223,19 +226,11 @@ func (j *Journal) link(records []audit.Record) {
 		r.V = audit.Version
 		r.Seq = j.seq
 		r.Replica = j.cfg.Replica
-		j.line = r.Append(j.line[:0])
-		j.head = sha256.Sum256(j.line)
-		j.lines = append(append(j.lines, j.line...), '\n')
+		begin := len(j.lines)
+		j.lines = r.Append(j.lines)
+		j.head = sha256.Sum256(j.lines[begin:])
+		j.lines = append(j.lines, '\n')
 	}
-}
-
-// oweTo is called when a sink has failed to write j.lines. That sink keeps the bytes that it has not
-// written. The later sinks have got none of them, and oweTo makes them owed the whole of j.lines.
-func (j *Journal) oweTo(later []*sink) {
-	for _, s := range later {
-		s.owed = append(s.owed, j.lines...)
-	}
-	j.lines = nil // the sink that failed may still be writing them, so their memory is not used again
 }
 
 // keep is called when the queue and the records are in the chain for good. It counts them as written,

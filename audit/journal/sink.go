@@ -59,8 +59,14 @@ func newSink(name string, w io.Writer, patience time.Duration) *sink {
 // writeOwed writes the bytes that the sink is owed. If an earlier write is still blocked, it
 // returns errBlocked at once.
 func (s *sink) writeOwed() error {
-	if s.blocked && !s.finishBlocked() {
-		return errBlocked
+	if s.blocked {
+		select {
+		case result := <-s.results: // its error does not matter, because the bytes that are left are written again
+			s.blocked = false
+			s.owed = result.rest
+		default:
+			return errBlocked
+		}
 	}
 	if len(s.owed) == 0 {
 		return nil
@@ -68,20 +74,6 @@ func (s *sink) writeOwed() error {
 	owed := s.owed
 	s.owed = nil
 	return s.write(owed)
-}
-
-// finishBlocked takes the result of the blocked write. It returns false if the write has not
-// returned yet. The error in the result does not matter, because the bytes that are left are
-// written again.
-func (s *sink) finishBlocked() (hasReturned bool) {
-	select {
-	case result := <-s.results:
-		s.blocked = false
-		s.owed = result.rest
-		return true
-	default:
-		return false
-	}
 }
 
 // write writes b, and keeps in owed the bytes that cannot be written. It must not be called while
@@ -100,10 +92,6 @@ func (s *sink) write(b []byte) error {
 		return errBlocked
 	}
 }
-
-// wroteNothing is called after a write of b that failed. It reports whether that write wrote no byte. A
-// write that has not returned yet may still write some.
-func (s *sink) wroteNothing(b []byte) bool { return !s.blocked && len(s.owed) == len(b) }
 
 // isBehind reports whether the sink lacks bytes of the chain, or may lack them because its last write
 // has not returned yet.
