@@ -80,21 +80,18 @@ func openFile(cfg Config) (*file, tail, error) {
 // could not be read there.
 var ErrNotRegular = errors.New("it is not a regular file")
 
-// checkRegular returns an ErrNotRegular if something else than a regular file is at the path.
-func checkRegular(path string) error {
-	info, err := os.Stat(path)
+// openRegular opens a file. It returns an ErrNotRegular if something else than a regular file is at the path.
+func openRegular(path string, flags int) (*os.File, error) {
+	info, err := os.Stat(path) // if there is nothing, the file may be made; opening it shows every other error
 	if err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s: %w", path, ErrNotRegular)
+		return nil, fmt.Errorf("%s: %w", path, ErrNotRegular)
 	}
-	return nil // if there is nothing, the file will be made; opening it shows every other error
+	return os.OpenFile(path, flags|syscall.O_NONBLOCK, 0o600) //nolint:gosec // G304: the operator names it. Non-blocking, not to hang on a FIFO
 }
 
 // openLocked opens or creates a file, and locks it for this process.
 func openLocked(path string) (*os.File, error) {
-	if err := checkRegular(path); err != nil {
-		return nil, err
-	}
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o600) //nolint:gosec // G304: the operator names it. Non-blocking, not to hang on a FIFO
+	f, err := openRegular(path, os.O_RDWR|os.O_APPEND|os.O_CREATE)
 	if err != nil {
 		return nil, err
 	}
@@ -186,12 +183,9 @@ func (f *file) sync(upTo int64) error {
 	if upTo <= f.doubtful {
 		return notOnDisk(errors.New("an fsync that others waited for as well has failed"))
 	}
-	if f.synced >= upTo {
-		return nil
-	}
 	written := f.written.Load() // read before the fsync, which may miss bytes that are written meanwhile
-	if f.synced == written {
-		return nil // upTo is everything, and nothing was written since the last fsync
+	if f.synced >= min(upTo, written) {
+		return nil
 	}
 	if err := f.f.Sync(); err != nil {
 		f.doubtful = written
@@ -233,10 +227,7 @@ var ErrForeign = errors.New("it does not end in an issuance record: move it away
 // it is, or of its text. Other errors mean that the file could not be read. CheckFile changes nothing, and a
 // replica may be writing to the file.
 func CheckFile(path string) error {
-	if err := checkRegular(path); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) //nolint:gosec // G304: the operator names it. Non-blocking, not to hang on a FIFO
+	f, err := openRegular(path, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
