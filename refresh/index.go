@@ -73,23 +73,19 @@ type indexAnswer struct {
 // has logged in after the revocation. So the session begins after all not-befores that apply to it, if these are
 // later than begin.
 func (s *Store) addToIndex(ctx context.Context, o Owner, notBefores []string, sid string, begin, latestEnd int64) (indexAnswer, error) {
-	ctx, cancel := s.withTimeout(ctx)
-	defer cancel()
 	keys := append([]string{s.keyspace.index(o)}, notBefores...)
-	answer, err := indexScript.Run(ctx, s.pipelined, keys, sid, s.cfg.Absolute.Milliseconds(), latestEnd, begin).StringSlice()
-	if err != nil {
-		return indexAnswer{}, unavailable("indexing a session", err)
-	}
-	parsed, err := parseIndexAnswer(answer)
-	if err != nil {
-		return indexAnswer{}, unavailable("indexing a session", err)
-	}
-	return parsed, nil
+	answer := s.run(ctx, indexScript, keys, sid, s.cfg.Absolute.Milliseconds(), latestEnd, begin)
+	added, err := parseIndexAnswer(answer)
+	return added, unavailable("indexing a session", err)
 }
 
 // parseIndexAnswer parses the answer of the index script: when the session begins, when it ends, and then pairs of
 // a sid and its score.
-func parseIndexAnswer(answer []string) (parsed indexAnswer, err error) {
+func parseIndexAnswer(cmd *redis.Cmd) (parsed indexAnswer, err error) {
+	answer, err := cmd.StringSlice()
+	if err != nil {
+		return indexAnswer{}, err
+	}
 	if len(answer) < 2 || len(answer)%2 != 0 {
 		return indexAnswer{}, errMalformedAnswer
 	}

@@ -24,13 +24,11 @@ type notBeforeChange struct {
 }
 
 func (s *Store) setNotBefore(ctx context.Context, o Owner) (notBeforeChange, error) {
-	ctx, cancel := s.withTimeout(ctx)
-	defer cancel()
 	// Redis must keep the not-before until all sessions and access tokens from before it have expired, and tokens
 	// of other issuers, see [Login]. TombstoneTTL is longer than any access token is accepted.
 	life := max(s.cfg.Absolute, s.cfg.TombstoneTTL, MaxLoginAge+s.cfg.ClockSkew) + s.cfg.ClockSkew
 	key := s.keyspace.notBefore(o)
-	answer, err := s.durable.Run(ctx, notBeforeScript, []string{key, s.keyspace.index(o)}, life.Milliseconds()).Int64Slice()
+	answer, err := s.runDurably(ctx, notBeforeScript, []string{key, s.keyspace.index(o)}, life.Milliseconds()).Int64Slice()
 	if err != nil {
 		return notBeforeChange{}, unavailable("setting a not-before", err)
 	}

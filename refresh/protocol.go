@@ -54,8 +54,6 @@ var errMalformedAnswer = errors.New("redis answered a script in an unknown form"
 // revokes the session for a reuse or a rollback. protocol.lua lists the further arguments of each
 // mode.
 func (s *Store) judge(ctx context.Context, sid, mode string, generation uint32, terms Terms, more ...any) (verdict, error) {
-	ctx, cancel := s.withTimeout(ctx)
-	defer cancel()
 	rollbackUntil := int64(0)
 	if until := s.cfg.AcceptRollbackUntil; !until.IsZero() {
 		rollbackUntil = until.UnixMilli()
@@ -63,7 +61,7 @@ func (s *Store) judge(ctx context.Context, sid, mode string, generation uint32, 
 	args := append([]any{
 		mode, strconv.FormatUint(uint64(generation), 10), terms.Grace.Milliseconds(), terms.LostAfter.Milliseconds(), rollbackUntil,
 	}, more...)
-	answer, err := protocolScript.Run(ctx, s.pipelined, []string{s.keyspace.session(sid)}, args...).StringSlice()
+	answer, err := s.run(ctx, protocolScript, []string{s.keyspace.session(sid)}, args...).StringSlice()
 	if err != nil {
 		return verdict{}, err
 	}

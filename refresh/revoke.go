@@ -96,10 +96,8 @@ func (s *Store) mayEnd(ctx context.Context, sid string, o Owner) (bool, error) {
 // bury replaces the record of a session by a tombstone, and waits until Config.ReplicasAck replicas
 // have it. It reports whether there was a record of a session, and not already a tombstone.
 func (s *Store) bury(ctx context.Context, sid, tombstone string) (ended bool, err error) {
-	ctx, cancel := s.withTimeout(ctx)
-	defer cancel()
 	keys := []string{s.keyspace.session(sid)}
-	answer, err := s.durable.Run(ctx, revokeScript, keys, tombstone, s.cfg.TombstoneTTL.Milliseconds()).Text()
+	answer, err := s.runDurably(ctx, revokeScript, keys, tombstone, s.cfg.TombstoneTTL.Milliseconds()).Text()
 	return answer == "ended", unavailable("revoking a session", err)
 }
 
