@@ -19,11 +19,11 @@ func Reparse(token string) (again string, ok bool) {
 	return encode(slices.Concat(p.signed, p.mac)), true
 }
 
-// ReparseRecord parses a record and encodes it again. revoked is true if the record is a tombstone.
+// ReparseRecord parses a record and encodes it again. For a tombstone it returns only that revoked is true.
 func ReparseRecord(text string) (again string, revoked, ok bool) {
 	r, ok := parseRecord(text)
-	if !ok {
-		return "", false, false
+	if !ok || r.revoked {
+		return "", ok, ok
 	}
-	return r.encode(), r.revoked, true
+	return r.encode(), false, true
 }

@@ -176,7 +176,7 @@ func (s *Store) endPart(ctx context.Context, o Owner, change notBeforeChange, af
 	for i, sid := range sids {
 		r, ok := parseRecord(records[i])
 		hasEnded := ok && !r.isActive(now)
-		if hasEnded && r.containsNotBefore(change.at) {
+		if hasEnded && r.notBefore == change.at {
 			// The new not-before ended this session, and a concurrent refresh has already written the
 			// tombstone.
 			ended++
