@@ -127,6 +127,14 @@ func (r *Reason) Is(target error) bool {
 
 func invalid(c Cause) error { return &Reason{Cause: c} }
 
+// causeOf returns the cause of an ErrInvalid; "" for other errors, and for none.
+func causeOf(err error) Cause {
+	if reason, ok := errors.AsType[*Reason](err); ok {
+		return reason.Cause
+	}
+	return ""
+}
+
 // unavailable returns err wrapped in [ErrUnavailable], and nil if err is nil.
 func unavailable(doing string, err error) error {
 	if err == nil {
@@ -172,16 +180,13 @@ func newMetrics(reg prometheus.Registerer) metrics {
 // measure, and passes a pointer to its own named error result: measure reads the error when the
 // function returns.
 func (s *Store) measure(operation string, began time.Time, err *error) {
-	reason, isRefusal := errors.AsType[*Reason](*err)
-	if isRefusal {
-		s.metrics.refused.WithLabelValues(string(reason.Cause)).Inc()
-	}
 	result := "error"
-	switch {
+	switch cause := causeOf(*err); {
 	case *err == nil:
 		result = "ok"
-	case isRefusal:
+	case cause != "":
 		result = "refused"
+		s.metrics.refused.WithLabelValues(string(cause)).Inc()
 	case errors.Is(*err, ErrUnavailable):
 		result = "unavailable"
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -45,23 +44,21 @@ type verdict struct {
 	record  *record // the session's record; nil = there is none, or it cannot be parsed
 }
 
-func (v verdict) time() time.Time { return time.UnixMilli(v.now).UTC() }
-
 var errMalformedAnswer = errors.New("redis answered a script in an unknown form")
 
-// judge runs the protocol script, which returns the verdict on the token of a generation. The mode
+// judge runs the protocol script, which returns the verdict on the token of an attempt. The mode
 // says what the script does then: "check" writes nothing, "commit" rotates the token, and "end"
 // revokes the session for a reuse or a rollback. protocol.lua lists the further arguments of each
 // mode.
-func (s *Store) judge(ctx context.Context, sid, mode string, generation uint32, terms Terms, more ...any) (verdict, error) {
+func (s *Store) judge(ctx context.Context, a *Attempt, mode string, more ...any) (verdict, error) {
 	rollbackUntil := int64(0)
 	if until := s.cfg.AcceptRollbackUntil; !until.IsZero() {
 		rollbackUntil = until.UnixMilli()
 	}
 	args := append([]any{
-		mode, strconv.FormatUint(uint64(generation), 10), terms.Grace.Milliseconds(), terms.LostAfter.Milliseconds(), rollbackUntil,
+		mode, a.token.generation, a.terms.Grace.Milliseconds(), a.terms.LostAfter.Milliseconds(), rollbackUntil,
 	}, more...)
-	answer, err := s.run(ctx, protocolScript, []string{s.keyspace.session(sid)}, args...).StringSlice()
+	answer, err := s.run(ctx, protocolScript, []string{s.keyspace.session(a.sid)}, args...).StringSlice()
 	if err != nil {
 		return verdict{}, err
 	}

@@ -2,6 +2,7 @@ package refresh
 
 import (
 	"context"
+	"crypto/hmac"
 	"errors"
 	"time"
 
@@ -14,19 +15,15 @@ import (
 // The token may belong to another client. The caller must compare Session.ClientID with clientID.
 func (s *Store) Inspect(ctx context.Context, token, clientID string) (session Session, err error) {
 	defer s.measure("inspect", s.cfg.Now(), &err)
-	p, err := s.authenticate(ctx, token)
+	a, err := s.present(ctx, token, clientID)
 	if err != nil {
 		return Session{}, err
 	}
-	v, err := s.check(ctx, p, s.cfg.TermsOf(clientID))
+	session, err = s.sessionFrom(ctx, a.sid, a.checked)
 	if err != nil {
 		return Session{}, err
 	}
-	session, err = s.sessionFrom(ctx, p.family.SID(), v)
-	if err != nil {
-		return Session{}, err
-	}
-	switch v.outcome { //nolint:exhaustive // with all others a refresh succeeds
+	switch a.checked.outcome { //nolint:exhaustive // with all others a refresh succeeds
 	case outcomeReuse, outcomeOvertaken: // in both cases the token was used before
 		return Session{}, invalid(CauseReuse)
 	case outcomeRolledBack:
@@ -36,6 +33,56 @@ func (s *Store) Inspect(ctx context.Context, token, clientID string) (session Se
 		return Session{}, err
 	}
 	return session, nil
+}
+
+// causeWithoutSession contains the outcomes for which there is no usable session, each with the
+// cause of the refusal.
+var causeWithoutSession = map[outcome]Cause{
+	outcomeAbsent: CauseAbsent, outcomeRevoked: CauseRevoked, outcomeExpired: CauseExpired, outcomeBad: CauseTampered,
+}
+
+// sessionFrom returns the session in the verdict's record. If the session has ended, the error says why.
+func (s *Store) sessionFrom(ctx context.Context, sid string, v verdict) (Session, error) {
+	if cause, ok := causeWithoutSession[v.outcome]; ok {
+		return Session{}, invalid(cause)
+	}
+	if v.record == nil {
+		return Session{}, unavailable("reading a session", errMalformedAnswer)
+	}
+	return s.verifiedSession(ctx, sid, v.record)
+}
+
+// verifiedSession returns the session of a record whose seal is right. It returns ErrInvalid if the
+// seal is wrong, because then another program has changed the record. A store without keys cannot
+// check seals, and trusts every record.
+func (s *Store) verifiedSession(ctx context.Context, sid string, r *record) (Session, error) {
+	session, err := r.session(sid)
+	if err != nil {
+		return Session{}, invalid(CauseTampered)
+	}
+	if s.cfg.Keys == nil {
+		return session, nil
+	}
+	keys, err := s.keysOf(ctx, r.sealVersion)
+	if errors.Is(err, ErrInvalid) && s.isFutureVersion(r.sealVersion) {
+		// keysOf returns CauseRetiredKey for every version without a key. But this version was not
+		// retired: it does not exist yet, so Signet cannot have written it.
+		return Session{}, invalid(CauseTampered)
+	}
+	if err != nil {
+		return Session{}, err
+	}
+	if !hmac.Equal(r.seal, sealOf(keys.seal, sid, r.absoluteEnd, r.body)) {
+		return Session{}, invalid(CauseTampered)
+	}
+	return session, nil
+}
+
+// isFutureVersion reports whether a version of the MAC key does not exist yet, so that it
+// cannot have sealed anything.
+func (s *Store) isFutureVersion(version int) bool {
+	newest, err := s.currentKeys()
+	return err == nil && version > newest.version
 }
 
 // activeSessions returns the sessions whose records are neither revoked nor expired. Records that

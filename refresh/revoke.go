@@ -13,49 +13,32 @@ import (
 // ErrInvalid and changes nothing. The HTTP answer must be 200 all the same (RFC 7009 section 2.2).
 func (s *Store) RevokeToken(ctx context.Context, token, clientID string) (sid string, err error) {
 	defer s.measure("revoke", s.cfg.Now(), &err)
-	p, err := s.authenticate(ctx, token)
+	a, err := s.present(ctx, token, clientID)
 	if err != nil {
 		return "", err
 	}
-	v, err := s.check(ctx, p, s.cfg.TermsOf(clientID))
-	if err != nil {
+	_, err = s.ownSession(ctx, a)
+	switch cause := causeOf(err); {
+	case err == nil:
+	case cause == CauseTampered:
+		// Another program has changed the record. Without a tombstone, the token could be used again as soon
+		// as somebody repairs the record.
+	case cause == CauseRevoked && s.cfg.ReplicasAck > 0:
+		// There is a tombstone. But the call that wrote it may have failed because too few replicas confirmed
+		// it. So it is written again, and this call waits for the replicas.
+	case cause == CauseClient, !errors.Is(err, ErrInvalid):
 		return "", err
+	default:
+		return "", nil // the session has already ended for good
 	}
-	_, err = s.ownSession(ctx, p, v, clientID)
-	reason, isRefused := errors.AsType[*Reason](err)
-	isForeign := isRefused && reason.Cause == CauseClient
-	if isForeign || err != nil && !isRefused {
-		return "", err
-	}
-	if isRefused && !s.needsTombstone(reason.Cause) {
-		return "", nil // the session has already ended
-	}
-	sid = p.family.SID()
-	ended, err := s.bury(ctx, sid, tombstone(noNotBefore))
+	ended, err := s.bury(ctx, a.sid, tombstone(noNotBefore))
 	if err != nil {
-		return sid, err // the sid is for the caller's log, because the session may have ended
+		return a.sid, err // the sid is for the caller's log, because the session may have ended
 	}
 	if !ended {
 		return "", nil
 	}
-	return sid, nil
-}
-
-// needsTombstone reports whether RevokeToken must write a tombstone although tokens of the session are
-// refused already, for this cause.
-func (s *Store) needsTombstone(cause Cause) bool {
-	switch cause { //nolint:exhaustive // with all others the session has ended for good
-	case CauseTampered:
-		// Another program has changed the record. Without a tombstone, the token could be used again as soon
-		// as somebody repairs the record.
-		return true
-	case CauseRevoked:
-		// There is a tombstone. But the call that wrote it may have failed because too few replicas confirmed
-		// it. So it is written again, and this call waits for the replicas.
-		return s.cfg.ReplicasAck > 0
-	default:
-		return false
-	}
+	return a.sid, nil
 }
 
 // Revoke ends a session, so that its refresh tokens and access tokens are refused. If o is not the
