@@ -120,17 +120,6 @@ func (s *Store) begunAfterNotBefores(ctx context.Context, sessions []Session, ch
 	}), nil
 }
 
-func (s *Store) checkNotBefores(ctx context.Context, session *Session) error {
-	notBefore, err := s.latestNotBefore(ctx, session.owner())
-	if err != nil {
-		return err
-	}
-	if session.isEndedBy(notBefore) {
-		return invalid(CauseRevoked)
-	}
-	return nil
-}
-
 func (s *Session) isEndedBy(notBefore int64) bool { return s.CreatedAt.UnixMilli() <= notBefore }
 
 // AccessToken contains the claims of an access token from which Denied decides.
@@ -154,15 +143,16 @@ type AccessToken struct {
 // If Redis cannot be asked, Denied returns an error: the answer must not count as "not denied".
 func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err error) {
 	defer s.measure("denied", s.cfg.Now(), &err)
+	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}
 	if t.SID == "" {
-		return s.deniedByIssueTime(ctx, t)
+		notBefore, err := s.latestNotBefore(ctx, owner)
+		return s.isIssuedUpTo(notBefore, t.IssuedAt), err
 	}
 	if !IsSID(t.SID) {
 		return true, nil
 	}
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
-	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}
 	keys := s.keyspace.notBefores(owner)
 	pipe := s.cfg.Redis.Pipeline()
 	readNotBefores := queueNotBefores(ctx, pipe, keys)
@@ -189,21 +179,17 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 	if session.ClientID == t.ClientID {
 		return session.isEndedBy(latestOf(notBefores, keys)), nil
 	}
-	if s.isIssuedUpTo(latestOf(notBefores, s.keyspace.clientNotBefores(owner)), t) {
+	if s.isIssuedUpTo(latestOf(notBefores, s.keyspace.clientNotBefores(owner)), t.IssuedAt) {
 		return true, nil
 	}
-	err = s.checkNotBefores(ctx, &session)
-	if errors.Is(err, ErrInvalid) {
-		return true, nil
+	notBefore, err := s.latestNotBefore(ctx, session.owner())
+	if err != nil {
+		return false, err
 	}
-	return false, err
+	return session.isEndedBy(notBefore), nil
 }
 
-func (s *Store) deniedByIssueTime(ctx context.Context, t AccessToken) (denied bool, err error) {
-	notBefore, err := s.latestNotBefore(ctx, Owner{Subject: t.Subject, ClientID: t.ClientID})
-	return s.isIssuedUpTo(notBefore, t), err
-}
-
-func (s *Store) isIssuedUpTo(notBefore int64, t AccessToken) bool {
-	return notBefore != 0 && t.IssuedAt.UnixMilli() <= notBefore+s.cfg.ClockSkew.Milliseconds()
+// isIssuedUpTo reports whether a not-before ends a token that has a time by another clock than Redis'.
+func (s *Store) isIssuedUpTo(notBefore int64, issuedAt time.Time) bool {
+	return notBefore != 0 && issuedAt.UnixMilli() <= notBefore+s.cfg.ClockSkew.Milliseconds()
 }

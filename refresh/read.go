@@ -29,8 +29,12 @@ func (s *Store) Inspect(ctx context.Context, token, clientID string) (session Se
 	case outcomeRolledBack:
 		return Session{}, invalid(CauseRolledBack)
 	}
-	if err := s.checkNotBefores(ctx, &session); err != nil {
+	notBefore, err := s.latestNotBefore(ctx, session.owner())
+	if err != nil {
 		return Session{}, err
+	}
+	if session.isEndedBy(notBefore) {
+		return Session{}, invalid(CauseRevoked)
 	}
 	return session, nil
 }
