@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/hmac"
 	"errors"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -126,22 +125,11 @@ func (s *Store) fetch(ctx context.Context, sids []string) (now int64, records []
 	return read()
 }
 
-// timeScript returns the time of the node that stores a key. The command TIME has no key, so a
+// timeScript returns the time of the node that stores a key, in ms. The command TIME has no key, so a
 // cluster client would send it to a random node. If that node were down, reading a session would
 // fail although the node with the session is up.
-const timeScript = "return redis.call('TIME')"
-
-func parseTime(answer *redis.Cmd) (time.Time, error) {
-	parts, err := answer.Int64Slice()
-	if err != nil {
-		return time.Time{}, err
-	}
-	if len(parts) != 2 {
-		return time.Time{}, errMalformedAnswer
-	}
-	seconds, microseconds := parts[0], parts[1]
-	return time.Unix(seconds, microseconds*int64(time.Microsecond)), nil
-}
+const timeScript = `local clock = redis.call('TIME')
+return tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)`
 
 // queueRecords adds commands to a pipeline that read Redis' time and the records of sessions. There
 // must be at least one sid. The caller executes the pipeline, and then calls the returned function,
@@ -153,7 +141,7 @@ func (s *Store) queueRecords(ctx context.Context, pipe redis.Pipeliner, sids []s
 		gets[i] = pipe.Get(ctx, s.keyspace.session(sid))
 	}
 	return func() (int64, []string, error) {
-		now, err := parseTime(askedTime)
+		now, err := askedTime.Int64()
 		if err != nil {
 			return 0, nil, err
 		}
@@ -165,6 +153,6 @@ func (s *Store) queueRecords(ctx context.Context, pipe redis.Pipeliner, sids []s
 			}
 			records[i] = record
 		}
-		return now.UnixMilli(), records, nil
+		return now, records, nil
 	}
 }
