@@ -18,6 +18,18 @@ import (
 // other entries: of sessions that have ended, of logins that failed before they stored a record,
 // and whatever another program writes into Redis.
 
+// entry is an entry of an index. Lists read an index from the highest score down, and entries with the same
+// score from the highest sid down.
+type entry struct {
+	begins int64 // the score, in ms
+	sid    string
+}
+
+// entryOf takes the nearest time for a score that is none, which only another program can have written.
+func entryOf(sid string, score float64) entry {
+	return entry{begins: int64(min(max(0, score), maxTime)), sid: sid}
+}
+
 // storingTime is the longest time that a login takes between writing its index entry and its
 // record. If an entry is older and has no record, it belongs to no session.
 const storingTime = time.Minute
@@ -62,8 +74,8 @@ func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) 
 }
 
 type indexAnswer struct {
-	begins, ends int64     // of the new session, in ms
-	sample       []redis.Z // other entries of the index, picked at random for prune
+	begins, ends int64   // of the new session, in ms
+	sample       []entry // other entries of the index, picked at random for prune
 }
 
 // The session begins at the time begin, in ms, or at Redis' present time if begin is 0. It lasts for
@@ -105,7 +117,7 @@ func parseIndexAnswer(cmd *redis.Cmd) (parsed indexAnswer, err error) {
 		if err != nil {
 			return indexAnswer{}, err
 		}
-		parsed.sample = append(parsed.sample, redis.Z{Member: pair[0], Score: score})
+		parsed.sample = append(parsed.sample, entryOf(pair[0], score))
 	}
 	return parsed, nil
 }
@@ -117,13 +129,12 @@ func (s *Store) prune(ctx context.Context, o Owner, added indexAnswer) {
 	// worth a look-up. The new session has usually begun just now. If it begins later, after a
 	// not-before in the future, prune only looks up some entries in vain.
 	idle := s.cfg.Idle.Milliseconds()
-	isYoung := func(entry redis.Z) bool { return entry.Score >= float64(added.begins-idle) }
+	isYoung := func(e entry) bool { return e.begins >= added.begins-idle }
 	old := slices.DeleteFunc(added.sample, isYoung)
 	if len(old) == 0 {
 		return
 	}
-	sids := sidsOf(old)
-	now, records, err := s.fetch(ctx, sids)
+	now, records, err := s.fetch(ctx, sidsOf(old))
 	if err != nil {
 		return
 	}
@@ -131,31 +142,26 @@ func (s *Store) prune(ctx context.Context, o Owner, added indexAnswer) {
 }
 
 // records[i] is the record of entries[i], or "" if there is none.
-func orphansOf(entries []redis.Z, records []string, now int64) (sids []string) {
-	for i, entry := range entries {
-		if isOrphan(entry, records[i], now) {
-			sids = append(sids, sidOf(entry))
+func orphansOf(entries []entry, records []string, now int64) (sids []string) {
+	for i, e := range entries {
+		if isOrphan(e, records[i], now) {
+			sids = append(sids, e.sid)
 		}
 	}
 	return sids
 }
 
 // now is Redis' time, in ms.
-func isOrphan(entry redis.Z, record string, now int64) bool {
-	return record == "" && entry.Score < float64(now-storingTime.Milliseconds())
+func isOrphan(e entry, record string, now int64) bool {
+	return record == "" && e.begins < now-storingTime.Milliseconds()
 }
 
-func sidsOf(entries []redis.Z) []string {
+func sidsOf(entries []entry) []string {
 	sids := make([]string, len(entries))
-	for i, entry := range entries {
-		sids[i] = sidOf(entry)
+	for i, e := range entries {
+		sids[i] = e.sid
 	}
 	return sids
-}
-
-func sidOf(entry redis.Z) string {
-	sid, _ := entry.Member.(string) // go-redis returns every member as a string
-	return sid
 }
 
 // A failure does no harm: entries that stay in the index are removed another time.

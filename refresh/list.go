@@ -70,16 +70,16 @@ func (s *Store) List(ctx context.Context, r ListRequest) (sessions []Session, ne
 		if len(found) >= room {
 			found = found[:room]
 			lastSID := found[room-1].SID
-			last := slices.IndexFunc(entries, func(entry redis.Z) bool { return sidOf(entry) == lastSID })
-			return append(sessions, found...), positionOf(entries[last]).String(), nil
+			last := slices.IndexFunc(entries, func(e entry) bool { return e.sid == lastSID })
+			return append(sessions, found...), entries[last].cursor(), nil
 		}
 		sessions = append(sessions, found...)
-		after = positionOf(entries[len(entries)-1])
+		after = entries[len(entries)-1]
 	}
-	return sessions, after.String(), nil
+	return sessions, after.cursor(), nil
 }
 
-func (s *Store) sessionsOf(ctx context.Context, o Owner, entries []redis.Z) ([]Session, error) {
+func (s *Store) sessionsOf(ctx context.Context, o Owner, entries []entry) ([]Session, error) {
 	sids := sidsOf(entries)
 	now, records, err := s.fetch(ctx, sids)
 	if err != nil {
@@ -97,21 +97,23 @@ func (s *Store) sessionsOf(ctx context.Context, o Owner, entries []redis.Z) ([]S
 
 // The newest entries come first. Scores below 0 or above maxTime are left out: only another program can have
 // written them, and a cursor cannot contain them.
-func (s *Store) entriesAfter(ctx context.Context, o Owner, after position, count int) ([]redis.Z, error) {
-	var entries []redis.Z
+func (s *Store) entriesAfter(ctx context.Context, o Owner, after entry, count int) ([]entry, error) {
+	var entries []entry
 	// Redis can only return the entries from a score on. The first of them may have the same score
-	// as the position, and come before it. If a whole part consists of such entries, the loop reads
+	// as after, and come before it. If a whole part consists of such entries, the loop reads
 	// the next part.
-	for skip := int64(0); ; skip += int64(count) {
-		part, err := s.entries(ctx, o, redis.ZRangeArgs{
-			Start: after.highestScore(), Stop: "0", Rev: true, Offset: skip, Count: int64(count),
-		})
+	query := redis.ZRangeArgs{Key: s.keyspace.index(o), ByScore: true, Rev: true, Start: after.begins, Stop: 0, Count: int64(count)}
+	for ; ; query.Offset += query.Count {
+		partCtx, cancel := s.withTimeout(ctx)
+		part, err := s.cfg.Redis.ZRangeArgsWithScores(partCtx, query).Result()
+		cancel()
 		if err != nil {
-			return nil, err
+			return nil, unavailable("reading an index of sessions", err)
 		}
-		for _, entry := range part {
-			if after.precedes(entry) && IsSID(sidOf(entry)) {
-				entries = append(entries, entry)
+		for _, z := range part {
+			sid, _ := z.Member.(string) // go-redis returns every member as a string
+			if e := entryOf(sid, z.Score); after.precedes(e) && IsSID(sid) {
+				entries = append(entries, e)
 			}
 		}
 		isLastPart := len(part) < count
@@ -121,72 +123,42 @@ func (s *Store) entriesAfter(ctx context.Context, o Owner, after position, count
 	}
 }
 
-func (s *Store) entries(ctx context.Context, o Owner, query redis.ZRangeArgs) ([]redis.Z, error) {
-	ctx, cancel := s.withTimeout(ctx)
-	defer cancel()
-	query.Key = s.keyspace.index(o)
-	query.ByScore = true
-	entries, err := s.cfg.Redis.ZRangeArgsWithScores(ctx, query).Result()
-	return entries, unavailable("reading an index of sessions", err)
+func (e entry) precedes(other entry) bool {
+	return other.begins < e.begins || other.begins == e.begins && other.sid < e.sid
 }
 
-// position is a place in an index: directly after the entry of a session. The zero value is the
-// place before the first entry. Lists read an index from the highest score down, and entries with
-// the same score from the highest sid down.
-type position struct {
-	begins int64 // the score of the entry: when the session began, in ms
-	sid    string
-}
-
-// aboveAllSIDs is greater than every sid, as Redis compares texts. A position with it comes before all entries with
-// its score.
-const aboveAllSIDs = "~"
-
-func positionOf(entry redis.Z) position {
-	return position{begins: int64(entry.Score), sid: sidOf(entry)}
-}
-
-// highestScore returns the highest score that an entry after the position can have.
-func (p position) highestScore() string {
-	if p.sid == "" {
-		return strconv.FormatInt(maxTime, 10)
-	}
-	return strconv.FormatInt(p.begins, 10)
-}
-
-func (p position) precedes(entry redis.Z) bool {
-	if p.sid == "" || entry.Score < float64(p.begins) {
-		return true
-	}
-	return entry.Score == float64(p.begins) && sidOf(entry) < p.sid
+// above returns an entry that precedes those of all sessions that began up to a time, in ms.
+func above(begins int64) entry {
+	return entry{begins: begins, sid: "~"} // greater than every sid, as Redis compares texts
 }
 
 // cursorVersion begins every cursor, so that its format can change.
 const cursorVersion = "1 "
 
-func (p position) String() string {
-	return base64.RawURLEncoding.EncodeToString([]byte(cursorVersion + strconv.FormatInt(p.begins, 10) + " " + p.sid))
+// cursor returns the cursor of the page that begins after the entry.
+func (e entry) cursor() string {
+	return base64.RawURLEncoding.EncodeToString([]byte(cursorVersion + strconv.FormatInt(e.begins, 10) + " " + e.sid))
 }
 
-// parseCursor returns ErrCursor for every text that String does not return.
-func parseCursor(text string) (position, error) {
+// parseCursor returns ErrCursor for every text that cursor does not return.
+func parseCursor(text string) (entry, error) {
 	if text == "" {
-		return position{}, nil
+		return above(maxTime), nil
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(text)
 	const maxLen = 64 // more than any cursor has
 	if err != nil || len(raw) > maxLen {
-		return position{}, ErrCursor
+		return entry{}, ErrCursor
 	}
 	beginsText, sid, _ := strings.Cut(strings.TrimPrefix(string(raw), cursorVersion), " ")
 	begins, err := strconv.ParseInt(beginsText, 10, 64)
 	if err != nil {
-		return position{}, ErrCursor
+		return entry{}, ErrCursor
 	}
-	p := position{begins: begins, sid: sid}
+	e := entry{begins: begins, sid: sid}
 	// The comparison also refuses another version, and numbers in another form, such as +5.
-	if !IsSID(sid) || p.String() != text {
-		return position{}, ErrCursor
+	if !IsSID(sid) || e.cursor() != text {
+		return entry{}, ErrCursor
 	}
-	return p, nil
+	return e, nil
 }

@@ -116,7 +116,7 @@ func (s *Store) RevokeAll(ctx context.Context, o Owner) (n int, more bool, err e
 		return 0, false, err
 	}
 	const maxFailures = 2
-	after := position{} // the next part of the index begins after this position
+	after := above(maxTime) // the next part of the index begins after this entry
 	for failures := 0; failures < maxFailures; {
 		// Reading a part takes several calls to Redis, so stop while there is time for them.
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*s.cfg.Timeout {
@@ -128,7 +128,7 @@ func (s *Store) RevokeAll(ctx context.Context, o Owner) (n int, more bool, err e
 			s.cfg.Logger.WarnContext(ctx, "counting the sessions that a not-before ended", "index", s.keyspace.index(o), "error", err)
 			continue
 		}
-		if end == (position{}) {
+		if end == (entry{}) {
 			return n, false, nil
 		}
 		n += ended
@@ -140,19 +140,19 @@ func (s *Store) RevokeAll(ctx context.Context, o Owner) (n int, more bool, err e
 
 var errNoOwner = errors.New("neither a subject nor a client is named")
 
-// endPart reads the part of an index that begins after a position. It counts the sessions that the
+// endPart reads the part of an index that begins after an entry. It counts the sessions that the
 // not-before in change has just ended, replaces their records by tombstones, and removes their entries
-// from the index. end is the position of the last entry, or the zero value if there was none.
-func (s *Store) endPart(ctx context.Context, o Owner, change notBeforeChange, after position) (ended int, end position, err error) {
+// from the index. end is the last entry, or the zero value if there was none.
+func (s *Store) endPart(ctx context.Context, o Owner, change notBeforeChange, after entry) (ended int, end entry, err error) {
 	const size = 500
 	entries, err := s.entriesAfter(ctx, o, after, size)
 	if err != nil || len(entries) == 0 {
-		return 0, position{}, err
+		return 0, entry{}, err
 	}
 	sids := sidsOf(entries)
 	now, records, err := s.fetch(ctx, sids)
 	if err != nil {
-		return 0, position{}, unavailable("reading sessions", err)
+		return 0, entry{}, unavailable("reading sessions", err)
 	}
 	var toEnd []Session           // sessions whose records are still active, although the not-before has ended them
 	var toBury, toRemove []string // sids: records to replace, and entries to remove from the index
@@ -181,14 +181,14 @@ func (s *Store) endPart(ctx context.Context, o Owner, change notBeforeChange, af
 	// Sessions that an earlier not-before had ended do not count.
 	newlyEnded, err := s.begunAfterNotBefores(ctx, toEnd, change)
 	if err != nil {
-		return 0, position{}, err
+		return 0, entry{}, err
 	}
 	// Remove the entries only after all tombstones are written: without an entry no later call would
 	// find the record. A failure is no error, because the not-before has already ended the sessions.
 	if err := s.buryAll(ctx, toBury); err == nil {
 		s.removeFromIndex(ctx, o, toRemove)
 	}
-	return ended + len(newlyEnded), positionOf(entries[len(entries)-1]), nil
+	return ended + len(newlyEnded), entries[len(entries)-1], nil
 }
 
 // buryAll replaces the records of several sessions by tombstones. Unlike bury, it does not wait for
