@@ -51,10 +51,7 @@ var errMalformedAnswer = errors.New("redis answered a script in an unknown form"
 // revokes the session for a reuse or a rollback. protocol.lua lists the further arguments of each
 // mode.
 func (s *Store) judge(ctx context.Context, a *Attempt, mode string, more ...any) (verdict, error) {
-	rollbackUntil := int64(0)
-	if until := s.cfg.AcceptRollbackUntil; !until.IsZero() {
-		rollbackUntil = until.UnixMilli()
-	}
+	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // the zero time is before 1970
 	args := append([]any{
 		mode, a.token.generation, a.terms.Grace.Milliseconds(), a.terms.LostAfter.Milliseconds(), rollbackUntil,
 	}, more...)
@@ -62,10 +59,6 @@ func (s *Store) judge(ctx context.Context, a *Attempt, mode string, more ...any)
 	if err != nil {
 		return verdict{}, err
 	}
-	return parseVerdict(answer)
-}
-
-func parseVerdict(answer []string) (verdict, error) {
 	if len(answer) != 3 {
 		return verdict{}, errMalformedAnswer
 	}
