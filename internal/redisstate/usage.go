@@ -215,22 +215,16 @@ func (c *UseCounter) Run(ctx context.Context) error {
 		Begins: "counts by kid cannot be stored; counting goes on, and they are stored later",
 		Ends:   "counts by kid are stored again",
 	}
-	tick := time.NewTicker(c.cfg.Interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			outage.LogChange(ctx, c.cfg.Logger, c.flush(ctx))
-			c.forget()
-		case <-ctx.Done():
-			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFlush)
-			defer cancel()
-			if err := c.flush(end); err != nil {
-				c.cfg.Logger.WarnContext(end, "counts by kid are incomplete: the last of them could not be stored", "error", err)
-			}
-			return nil
-		}
+	for waiting.Pause(ctx, c.cfg.Interval) {
+		outage.LogChange(ctx, c.cfg.Logger, c.flush(ctx))
+		c.forget()
 	}
+	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFlush)
+	defer cancel()
+	if err := c.flush(end); err != nil {
+		c.cfg.Logger.WarnContext(end, "counts by kid are incomplete: the last of them could not be stored", "error", err)
+	}
+	return nil
 }
 
 // flush ends at the first error, because Redis is then unavailable for the other kids too. Their counts stay
