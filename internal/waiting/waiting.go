@@ -113,18 +113,11 @@ func (w *Work[T]) Wait(ctx context.Context) (result T, err error) {
 	select {
 	case <-w.done:
 	case <-ctx.Done():
-		if !w.hasEnded() {
-			return result, context.Cause(ctx)
-		}
 	}
-	return w.result, w.err
-}
-
-func (w *Work[T]) hasEnded() bool {
 	select {
-	case <-w.done:
-		return true
+	case <-w.done: // also if ctx has ended too
+		return w.result, w.err
 	default:
-		return false
+		return result, context.Cause(ctx)
 	}
 }
