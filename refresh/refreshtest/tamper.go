@@ -1,8 +1,13 @@
 package refreshtest
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"signet/refresh"
 )
@@ -14,6 +19,7 @@ var tamperTests = map[string]func(*fixture){
 	"TamperedIndexValue":        tamperedIndexValue,
 	"TamperedRecordIsRevocable": tamperedIsRevocable,
 	"MovedRecordIsTampered":     movedRecord,
+	"ChangedBeforeEachStep":     changedBeforeEachStep,
 }
 
 // tamperedBytes: each byte of a record is changed, one at a time, and then the client refreshes. A part
@@ -57,6 +63,40 @@ func tamperedBytes(f *fixture) {
 	}
 	f.writeRecord(f.t, session.SID, record)
 	f.mustRefresh(tokens[2])
+}
+
+// changedBeforeEachStep: the record gets another body, or is deleted, just before a call of the protocol script. Each
+// step must refuse the token for the same cause. The event tells nothing from a record that cannot be trusted.
+func changedBeforeEachStep(f *fixture) {
+	f.configure(func(c *refresh.Config) { c.Grace = 0 })
+	for mode, presented := range map[string]uint32{"check": 2, "commit": 2, "end": 1} {
+		for _, cause := range []refresh.Cause{refresh.CauseTampered, refresh.CauseAbsent} {
+			tokens, session := f.generations(2)
+			changed := strings.Replace(f.readRecord(f.t, session.SID), subject, "user:bob", 1)
+			f.hooks.intercept(mode, func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+				if cause == refresh.CauseAbsent {
+					f.harness.Redis.Del(ctx, recordKey(session.SID))
+				} else {
+					f.harness.Redis.Set(ctx, recordKey(session.SID), changed, forever)
+				}
+				return next(ctx, cmd)
+			})
+			f.wantRefused(tokens[presented-1], cause)
+			f.hooks.stopIntercepting()
+
+			var want []refresh.Event
+			if cause == refresh.CauseTampered {
+				want = []refresh.Event{{Kind: refresh.EventTampered, SID: session.SID, ClientID: client, Presented: presented}}
+			}
+			for i := range f.events {
+				f.events[i].At = time.Time{}
+			}
+			if !slices.Equal(f.events, want) {
+				f.t.Fatalf("%s before %s: events %+v, want %+v", cause, mode, f.events, want)
+			}
+			f.takeEvents()
+		}
+	}
 }
 
 // recordHead returns the head of a record, which is the part before the seal. The session in the record
