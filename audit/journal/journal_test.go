@@ -2,9 +2,11 @@ package journal_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -522,6 +524,49 @@ func TestBlockedWrite(t *testing.T) {
 		const want = "start token batch revoked revoked revoked token"
 		if got := events(parse(t, stdout.bytes())); got != want {
 			t.Errorf("the events %s, want %s", got, want)
+		}
+	})
+}
+
+// slowWarnings is a log in which each warning waits until the channel is closed.
+type slowWarnings struct {
+	slog.Handler
+
+	goOn chan struct{}
+}
+
+func (h slowWarnings) Enabled(_ context.Context, level slog.Level) bool {
+	if level == slog.LevelWarn {
+		<-h.goOn
+	}
+	return false
+}
+
+// TestBlockedFile lets a write to the file block, before standard output has got anything of it. Afterwards both
+// must have the same records.
+func TestBlockedFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stdout := &limitedWriter{room: plenty}
+		log := slowWarnings{Handler: slog.DiscardHandler, goOn: make(chan struct{})}
+		j := newTestJournal(t, func(c *journal.Config) { c.Stdout, c.Logger = stdout, slog.New(log) })
+		// The next write warns that it cannot open a new file, and so it blocks.
+		renamed := j.path + ".1"
+		if err := errors.Join(os.Rename(j.path, renamed), os.Mkdir(j.path, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		j.Reopen()
+		if _, _, err := j.Declare(requests("a")); !errors.Is(err, journal.ErrNotWritten) {
+			t.Fatalf("error %v", err)
+		}
+
+		close(log.goOn)
+		synctest.Wait()
+		j.mustDeclare("b")
+		if got, want := events(readRecords(t, renamed)), "start token batch token"; got != want {
+			t.Errorf("the events %s, want %s", got, want)
+		}
+		if inFile := filetest.Read(t, renamed); !bytes.Equal(stdout.bytes(), inFile) {
+			t.Errorf("standard output has\n%s\nand the file\n%s", stdout.bytes(), inFile)
 		}
 	})
 }
