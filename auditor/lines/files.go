@@ -9,7 +9,6 @@ package lines
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -135,7 +134,7 @@ func openFile(path string, source *Source, format *Format) ([]*file, error) {
 		return []*file{f}, nil
 	}
 	defer f.close() // its sorted parts take its place
-	parts, err := f.sorted(cmp.Or(source.TempDir, os.TempDir()), format)
+	parts, err := f.sorted(source.TempDir, format)
 	if err != nil {
 		return parts, fmt.Errorf("sorting a copy by time: %w", err)
 	}
@@ -176,31 +175,35 @@ func (f *file) open(source *Source) error {
 		f.pipe = in
 		return nil
 	}
-	copied, size, err := unlinkedCopy(in, source.TempDir)
-	if err != nil {
+	if err := f.keepCopy(in, source.TempDir); err != nil {
 		return fmt.Errorf("keeping a copy: %w", err)
 	}
-	f.close() // the pipe, whose copy takes its place
-	f.handle = copied
-	f.size = size
 	return nil
 }
 
-// unlinkedCopy copies a pipe or the standard input into a temporary file. The file's name is removed at once, so that its
-// space is free again as soon as the file is closed.
-func unlinkedCopy(in io.Reader, dir string) (copied *os.File, size int64, err error) {
-	copied, err = os.CreateTemp(dir, "signet-")
+// keepCopy copies a pipe or the standard input into a temporary file, which takes its place.
+func (f *file) keepCopy(in io.Reader, dir string) error {
+	copied, err := tempFile(dir)
 	if err != nil {
-		return nil, 0, err
+		return err
 	}
-	if err := os.Remove(copied.Name()); err != nil {
-		return nil, 0, errors.Join(err, copied.Close())
-	}
-	size, err = io.Copy(copied, in)
+	f.size, err = io.Copy(copied, in)
+	f.close() // the pipe
+	f.handle = copied
+	return err
+}
+
+// tempFile creates a file in dir; "" = in os.TempDir(). The file's name is removed at once, so that its space is free again
+// as soon as the file is closed.
+func tempFile(dir string) (*os.File, error) {
+	handle, err := os.CreateTemp(dir, "signet-")
 	if err != nil {
-		return nil, 0, errors.Join(err, copied.Close())
+		return nil, err
 	}
-	return copied, size, nil
+	if err := os.Remove(handle.Name()); err != nil {
+		return nil, errors.Join(err, handle.Close())
+	}
+	return handle, nil
 }
 
 // packings are the formats of packed files that Signet does not read.
