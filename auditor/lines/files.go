@@ -240,9 +240,8 @@ func (f *file) readHead(format *Format) (isSorted bool, err error) {
 			return false, err
 		}
 	}
-	records := f.orderOf(head, format)
-	f.first = records.first
-	return records.isSorted(), nil
+	f.first, isSorted = f.orderOf(head, format)
+	return isSorted, nil
 }
 
 func (f *file) peekHead(format *Format) ([]byte, error) {
