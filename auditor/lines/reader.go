@@ -50,7 +50,7 @@ type Reader[T any] struct {
 // stream is a file that is being read. Its goroutine sends the items in chunks, because sending each alone would take
 // longer than reading it.
 type stream[T any] struct {
-	// The file's goroutine uses these:
+	// The file's goroutine uses these, and the Reader only after the last item:
 	file      *file
 	in        *bufio.Reader
 	number    int // of the line that was read last
@@ -80,8 +80,7 @@ type item[T any] struct {
 	kept   bool // false = the item has no value
 	at     time.Time
 	span   Span
-	number int   // of the last of these lines
-	err    error // why the file ends behind this item; nil = it does not end here
+	isLast bool // of the file
 }
 
 const (
@@ -137,7 +136,7 @@ func (s *stream[T]) run(ctx context.Context, parse Parser[T]) {
 		n := 0
 		for n < chunkLen && !ended {
 			s.read(&chunk[n], parse)
-			ended = chunk[n].err != nil
+			ended = chunk[n].isLast
 			n++
 		}
 		select {
@@ -169,8 +168,9 @@ const maxOrigins = 10_000
 func (s *stream[T]) read(one *item[T], parse Parser[T]) {
 	one.kept = false
 	one.span = Span{}
-	for n := 0; n < maxPassed && !one.kept && one.err == nil; n++ {
+	for n := 0; n < maxPassed && !one.kept && !one.isLast; n++ {
 		l, ok := s.nextLine(one)
+		one.isLast = s.err != nil && len(s.more) == 0
 		if !ok {
 			continue
 		}
@@ -178,7 +178,6 @@ func (s *stream[T]) read(one *item[T], parse Parser[T]) {
 		one.span.Widen(one.at)
 		s.busy = widenLast(s.busy, Span{From: one.at, To: one.at})
 	}
-	one.number = s.number
 }
 
 // MaxSilent is longer than any time in which a running replica leaves no line in either log: it has a canary signed every 45
@@ -220,7 +219,7 @@ func (r *Reader[T]) Silences() (silences []Span) {
 // sets.
 func (r *Reader[T]) advance(s *stream[T]) bool {
 	for {
-		if s.current != nil && s.current.err != nil {
+		if s.current != nil && s.current.isLast {
 			r.finish(s)
 			return false
 		}
@@ -266,17 +265,17 @@ func (r *Reader[T]) reportProgress() {
 }
 
 func (r *Reader[T]) finish(s *stream[T]) {
-	r.lines += s.current.number
+	r.lines += s.number
 	maps.Copy(r.origins, s.origins)
 	r.busy = append(r.busy, s.busy...)
-	err := s.current.err
+	err := s.err
 	var corrupt flate.CorruptInputError
 	switch {
 	case errors.Is(err, io.EOF):
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, gzip.ErrHeader), errors.Is(err, gzip.ErrChecksum), errors.As(err, &corrupt):
-		r.err = &Cut{Place: Place{File: s.file.name, Line: s.current.number}, Err: err}
+		r.err = &Cut{Place: Place{File: s.file.name, Line: s.number}, Err: err}
 	default:
-		r.err = fmt.Errorf("%s: after line %d: %w", s.file.name, s.current.number, err)
+		r.err = fmt.Errorf("%s: after line %d: %w", s.file.name, s.number, err)
 	}
 }
 
