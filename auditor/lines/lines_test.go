@@ -531,3 +531,32 @@ func TestSilentStdin(t *testing.T) {
 	}
 	r.Close()
 }
+
+// TestOriginsOfSeveralFiles: one file has records of a unit. It stays their origin although a later file, which has to be
+// sorted, has only another text of that unit.
+func TestOriginsOfSeveralFiles(t *testing.T) {
+	entry := func(unit string, text []byte) string {
+		return fmt.Sprintf(`{"_SYSTEMD_UNIT":%q,"MESSAGE":%q}`+"\n", unit, bytes.TrimSpace(text))
+	}
+	older := entry("one", logOf(2))
+	newer := entry("two", logOf(60)) + entry("one", []byte("hello")) + entry("three", []byte("hello")) + entry("two", logOf(40))
+	files, err := lines.Open(lines.Source{Paths: []string{file(t, []byte(older)), file(t, []byte(newer))}}, format)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer files.Close()
+	r := lines.Read(t.Context(), files, parse)
+	defer r.Close()
+	var all []item
+	for r.More() {
+		all = append(all, *r.Item())
+	}
+	if got := seconds(all); r.Err() != nil || !slices.Equal(got, []int{2, 40, 60}) {
+		t.Fatalf("records %v, want 2, 40 and 60, %v", got, r.Err())
+	}
+	for unit, want := range map[string]bool{"one": true, "two": true, "three": false} {
+		if got := r.HasRecordsOf(unit); got != want {
+			t.Errorf("records of the unit %s: %t, want %t", unit, got, want)
+		}
+	}
+}
