@@ -50,14 +50,13 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	r.Log = LogSummary{First: stats.From, Last: stats.To, Lines: stats.Lines, Hashed: search.hashed, Problems: stats.Problems, FirstProblems: stats.FirstProblems}
 	r.Covered = facts.Covered(stats.Span, r.readRecords.Replicas)
 	r.addSignatures(search)
-	inLog := r.verdictOfLog()
-	r.Found = inLog == Signed || inLog == PerhapsSigned
+	r.Verdict = r.verdictOfLog()
+	r.Found = r.Verdict == Signed || r.Verdict == PerhapsSigned
 	if search.hashErr != nil && !r.Found {
 		return nil, search.hashErr // a hashed line may have the signature, so "not found" would be a guess
 	}
-	r.Verdict = inLog
 	hasRecords := len(r.readRecords.Replicas) > 0
-	if inLog == Signed && hasRecords {
+	if r.Verdict == Signed && hasRecords {
 		r.Verdict = r.verdictOfRecords()
 	}
 	if !r.Found {
@@ -138,28 +137,29 @@ func (r *Report) ownInputs() []string {
 	return slices.Compact(inputs) // a repeated request has a second record with the same input
 }
 
-func (r *Report) isOfAnotherToken(sig *Signature) bool {
+func (r *Report) isOfAnotherToken(sig Signature) bool {
 	return r.Subject.Token && sig.By == ByReference
+}
+
+// OwnSignatures returns the Signatures with a result, without those of other tokens that have the same jti.
+func (r *Report) OwnSignatures(result Result) []Signature {
+	return slices.DeleteFunc(slices.Clone(r.Signatures), func(sig Signature) bool {
+		return sig.Result != result || r.isOfAnotherToken(sig)
+	})
 }
 
 // verdictOfLog returns the verdict by Vault's log alone. The signature that proves most decides.
 func (r *Report) verdictOfLog() Verdict {
-	verdict := NotFound
-	for i := range r.Signatures {
-		sig := &r.Signatures[i]
-		switch {
-		case sig.Result == ResultRefused: // proves nothing
-		case r.isOfAnotherToken(sig):
-			if verdict == NotFound {
-				verdict = AnotherToken
-			}
-		case sig.Result == ResultNoAnswer:
-			verdict = PerhapsSigned
-		default:
-			return Signed
-		}
+	mayBeSigned := func(sig Signature) bool { return sig.Result != ResultRefused }
+	switch {
+	case len(r.OwnSignatures(ResultSigned)) > 0:
+		return Signed
+	case len(r.OwnSignatures(ResultNoAnswer)) > 0:
+		return PerhapsSigned
+	case slices.ContainsFunc(r.Signatures, mayBeSigned):
+		return AnotherToken
 	}
-	return verdict
+	return NotFound
 }
 
 // declares reports whether a record with the subject's jti or input declares the subject itself.
@@ -169,7 +169,7 @@ func (r *Report) declares(record *Record) bool {
 
 // mayBeSignets reports whether Signet may have asked for a signature of the subject.
 func (r *Report) mayBeSignets(sig Signature) bool {
-	return sig.Result == ResultSigned && sig.Outside == "" && !r.isOfAnotherToken(&sig)
+	return sig.Result == ResultSigned && sig.Outside == "" && !r.isOfAnotherToken(sig)
 }
 
 // verdictOfRecords returns the verdict on a token that Vault signed: Signed, or NotAsDeclared if the
@@ -220,11 +220,7 @@ func (r *Report) doubtOfRecords(signedAt time.Time) string {
 // lastCoveredSignature returns the time of the subject's last signature in the time of the given records. The last one
 // gives the least doubt: only older records can be missing.
 func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
-	for i := range slices.Backward(r.Signatures) {
-		sig := &r.Signatures[i]
-		if sig.Result != ResultSigned || r.isOfAnotherToken(sig) {
-			continue
-		}
+	for _, sig := range slices.Backward(r.OwnSignatures(ResultSigned)) {
 		if len(r.missingAt(sig.Time, 0)) == 0 {
 			return sig.Time, true
 		}
@@ -270,23 +266,14 @@ func (r *Report) note(format string, args ...any) {
 }
 
 func (r *Report) noteSignatures(hasRecords bool) {
-	signed, ofOtherTokens := 0, 0
-	for i := range r.Signatures {
-		sig := &r.Signatures[i]
-		switch {
-		case r.isOfAnotherToken(sig):
-			ofOtherTokens++
-		case sig.Result == ResultSigned:
-			signed++
-		case sig.Result == ResultNoAnswer:
-			r.note("Vault's log has request %s without its answer: Vault may or may not have signed", sig.RequestID)
-		}
+	for _, sig := range r.OwnSignatures(ResultNoAnswer) {
+		r.note("Vault's log has request %s without its answer: Vault may or may not have signed", sig.RequestID)
 	}
-	if signed > 1 {
+	if signed := len(r.OwnSignatures(ResultSigned)); signed > 1 {
 		r.noteRepetition(signed, hasRecords)
 	}
 	switch {
-	case ofOtherTokens == 0:
+	case !slices.ContainsFunc(r.Signatures, r.isOfAnotherToken):
 	case r.Found:
 		r.note("its jti is also in Vault's log with another input: if Vault refuses a key version, Signet makes another token with the same jti for another version")
 	default:
