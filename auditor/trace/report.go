@@ -161,8 +161,8 @@ func (s *Subject) compareClaims(r *Record) []Claim {
 		{Name: "scope", Token: c.Scope, Record: r.Scope},
 		{Name: "jti", Token: c.JTI, Record: r.JTI},
 		{Name: "session", Token: c.SID, Record: r.SID},
-		{Name: "issued", Token: rfc3339OrEmpty(s.Iat), Record: rfc3339OrEmpty(issuedInRecord)},
-		{Name: "expires", Token: rfc3339OrEmpty(s.Exp), Record: rfc3339OrEmpty(expiryInRecord)},
+		{Name: "issued", Token: rfc3339(s.Iat), Record: rfc3339(issuedInRecord)},
+		{Name: "expires", Token: rfc3339(s.Exp), Record: rfc3339(expiryInRecord)},
 	}
 	for i := range all {
 		all[i].isOptional = r.Profile != "" // only a JWT for another server has a profile
@@ -183,11 +183,4 @@ func audienceText(aud any) string {
 		texts[i] = fmt.Sprint(audience)
 	}
 	return strings.Join(texts, " ")
-}
-
-func rfc3339OrEmpty(t time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return rfc3339(t)
 }

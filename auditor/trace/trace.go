@@ -162,9 +162,11 @@ func (r *Report) verdictOfLog() Verdict {
 	return NotFound
 }
 
-// declares reports whether a record with the subject's jti or input declares the subject itself.
-func (r *Report) declares(record *Record) bool {
-	return !r.Subject.Token || record.Input == r.Subject.input
+// ownRecords returns the Records that declare the subject itself, without those of other tokens that have the same jti.
+func (r *Report) ownRecords() []*Record {
+	return slices.DeleteFunc(slices.Clone(r.Records), func(record *Record) bool {
+		return r.Subject.Token && record.Input != r.Subject.input
+	})
 }
 
 // mayBeSignets reports whether Signet may have asked for a signature of the subject.
@@ -176,18 +178,18 @@ func (r *Report) mayBeSignets(sig Signature) bool {
 // token's record has other claims, or Undeclared if no record explains the signature. It also sets Claims
 // and Doubt, which explain the verdict.
 func (r *Report) verdictOfRecords() Verdict {
-	i := slices.IndexFunc(r.Records, r.declares)
-	if i >= 0 {
-		r.Claims = r.Subject.compareClaims(r.Records[i])
+	own := r.ownRecords()
+	if len(own) > 0 {
+		r.Claims = r.Subject.compareClaims(own[0])
 	}
 	// Whoever can write records can declare what another login had signed.
 	if !slices.ContainsFunc(r.Signatures, r.mayBeSignets) {
 		return Undeclared
 	}
-	if i >= 0 {
-		if slices.ContainsFunc(r.Claims, Claim.Differs) {
-			return NotAsDeclared
-		}
+	if slices.ContainsFunc(r.Claims, Claim.Differs) {
+		return NotAsDeclared
+	}
+	if len(own) > 0 {
 		return Signed
 	}
 	signedAt, isCovered := r.lastCoveredSignature()
@@ -284,12 +286,7 @@ func (r *Report) noteSignatures(hasRecords bool) {
 // noteRepetition explains why Vault signed the subject several times. Signet repeats a request if the answer is late,
 // lost or faulty, and declares the token anew each time.
 func (r *Report) noteRepetition(signed int, hasRecords bool) {
-	declared := 0
-	for _, record := range r.Records {
-		if r.declares(record) {
-			declared++
-		}
-	}
+	declared := len(r.ownRecords())
 	switch {
 	case !hasRecords:
 		r.note("it was signed %d times: Signet may have repeated a request whose answer was lost, or another program had Vault sign it too: give the issuance records to find out", signed)
@@ -318,14 +315,14 @@ func (r *Report) noteForeignKeys() {
 // session's other tokens by the same replica. That changes no verdict: a replica can move, and Vault may see the
 // addresses of several proxies.
 func (r *Report) noteOtherAddress() {
-	i := slices.IndexFunc(r.Records, r.declares)
-	if i < 0 {
+	own := r.ownRecords()
+	if len(own) == 0 {
 		return
 	}
-	replica := r.Records[i].Replica
+	replica := own[0].Replica
 	var known []string
 	for _, step := range r.Lineage {
-		if step.Replica != replica || step.JTI == r.Records[i].JTI {
+		if step.Replica != replica || step.JTI == own[0].JTI {
 			continue
 		}
 		for _, sig := range step.Signatures {
@@ -366,7 +363,7 @@ func (r *Report) noteLineage() {
 		r.note("neither the records nor Vault's log have it: compare the jti, and give the logs of its time, the records of all replicas")
 	case len(r.Records) == 0:
 		r.note("no issuance record declares it: give the records of all replicas, or it was signed outside Signet")
-	case !slices.ContainsFunc(r.Records, r.declares):
+	case len(r.ownRecords()) == 0:
 		r.note("the records with its jti declare another input: they are of another token, whose jti this one has, or this one was changed")
 	}
 	if len(r.Lineage) == 0 {
@@ -381,4 +378,10 @@ func (r *Report) noteLineage() {
 	}
 }
 
-func rfc3339(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+// rfc3339 returns "" for the zero time.
+func rfc3339(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format(time.RFC3339)
+}
