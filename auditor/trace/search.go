@@ -3,7 +3,6 @@ package trace
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -105,21 +104,13 @@ func mayBeEscaped(r rune) bool {
 // continues: other lines may have the values unhashed. searchForHashes returns an error only if ctx has ended.
 func (s *logSearch) searchForHashes(ctx context.Context) error {
 	s.hashed = true
-	hashes, err := s.hashes(ctx)
-	s.hashErr = err
-	s.searchFor(hashes) // even if there are none: this ends the parsing of every line with a hashed value
-	return ctx.Err()
-}
-
-func (s *logSearch) hashes(ctx context.Context) ([]string, error) {
-	if s.hasher == nil {
-		return nil, errors.New("values in Vault's log are hashed, and without a Vault nobody can tell what they stand for")
-	}
 	hashes, err := s.hasher.All(ctx, s.values)
 	if err != nil {
-		return nil, fmt.Errorf("values in Vault's log are hashed: %w", err)
+		s.hashErr = fmt.Errorf("values in Vault's log are hashed: %w", err)
+		hashes = nil
 	}
-	return hashes, nil
+	s.searchFor(hashes) // even if there are none: this ends the parsing of every line with a hashed value
+	return ctx.Err()
 }
 
 // entry keeps the request's signatures whose input or reference is one of the values, and the request itself if it is a

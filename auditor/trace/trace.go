@@ -28,7 +28,7 @@ type Config struct {
 	// Records are the issuance records of all replicas, if any. Run may read them twice, so TempDir must be set if one of
 	// the files is a pipe or the standard input.
 	Records lines.Source
-	// Hasher is used only if Vault's log has hashed values. nil = there is no Vault to ask.
+	// Hasher is used only if Vault's log has hashed values.
 	Hasher vaultlog.Hasher
 	// Keys has the keys by which the token's signature is checked. nil = no key is known.
 	Keys KeySource

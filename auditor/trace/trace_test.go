@@ -118,7 +118,7 @@ func (w *world) All(_ context.Context, values []string) ([]string, error) {
 	return all, nil
 }
 
-// run writes the records to two files, the older half packed, as after a log rotation. hasher may be nil.
+// run writes the records to two files, the older half packed, as after a log rotation. A nil hasher has no Vault.
 func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) {
 	w.t.Helper()
 	subject, err := trace.Parse(text)
@@ -129,6 +129,9 @@ func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) 
 		if w.records[i].Seq > 1 { // not the first of a chain
 			w.records[i].Prev = audit.Hash(sha256.Sum256(w.records[i-1].Append(nil))).String()
 		}
+	}
+	if hasher == nil {
+		hasher = refusingHasher{errors.New("no Vault is named")}
 	}
 	cfg := trace.Config{Log: lines.Source{Paths: []string{filetest.New(w.t, "audit.log", w.logText.Bytes())}}, Hasher: hasher}
 	cfg.Interest.Name = w.deployment
