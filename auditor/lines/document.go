@@ -29,10 +29,6 @@ type document struct {
 // maxValue is the length of the longest value that is kept whole: its line also has a number.
 const maxValue = MaxLine - 32
 
-func newDocument(in io.Reader, isRecord func([]byte) bool) *document {
-	return &document{in: in, isRecord: isRecord, number: 1}
-}
-
 func isDocument(head []byte, isRecord func([]byte) bool) bool {
 	head = bytes.TrimLeft(bytes.TrimPrefix(head, []byte("\ufeff")), blanks)
 	first, _, hasNewline := bytes.Cut(head, newline)

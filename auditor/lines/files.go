@@ -250,8 +250,8 @@ func (f *file) peekHead(format *Format) ([]byte, error) {
 		return nil, err
 	}
 	if f.pipe != nil {
-		f.pipe = in // holds the bytes of the head, so that a later reader gets them too
-		f.isDocument = false
+		f.pipe = in          // holds the bytes of the head, so that a later reader gets them too
+		f.isDocument = false // in has turned it into lines
 	}
 	head, err := in.Peek(headLen)
 	if len(head) == 0 && err != nil && !errors.Is(err, io.EOF) {
@@ -292,7 +292,7 @@ func (f *file) reader(buffer int, done *atomic.Int64, format *Format) (*bufio.Re
 		in = bufio.NewReaderSize(unpacked, buffer)
 	}
 	if f.isDocument {
-		in = bufio.NewReaderSize(newDocument(in, format.IsRecord), buffer)
+		in = bufio.NewReaderSize(&document{in: in, isRecord: format.IsRecord, number: 1}, buffer)
 	}
 	return in, nil
 }

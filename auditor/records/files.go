@@ -16,7 +16,9 @@ func Files(path string) (found []string) {
 	}
 	for _, entry := range entries {
 		suffix, ok := strings.CutPrefix(entry.Name(), name)
-		if !ok || !isRecordsSuffix(suffix) {
+		// Nothing may follow the name, or a suffix such as .1, -20261127.gz and .commands.
+		isOfRecords := ok && (suffix == "" || suffix[0] == '.' || suffix[0] == '-')
+		if !isOfRecords {
 			continue
 		}
 		file := filepath.Join(dir, entry.Name())
@@ -25,10 +27,4 @@ func Files(path string) (found []string) {
 		}
 	}
 	return found
-}
-
-// isRecordsSuffix says what may follow audit.file in a file's name: nothing, or a suffix such as .1, -20261127.gz and
-// .commands.
-func isRecordsSuffix(suffix string) bool {
-	return suffix == "" || suffix[0] == '.' || suffix[0] == '-'
 }

@@ -42,21 +42,18 @@ func mayBeBypass(line []byte) bool {
 	}
 }
 
-func bypassOf(e *vaultlog.Entry) (b Bypass, ok bool) {
-	what, ok := reconcile.Unlogged(e)
-	b = Bypass{Time: e.Time, What: what, RequestID: e.ID, Who: e.Who, Place: e.Place}
+// keepBypass keeps a request if it is a Bypass.
+func (s *logSearch) keepBypass(e *vaultlog.Entry) {
+	what, isBypass := reconcile.Unlogged(e)
+	if !isBypass || e.Duplicate || len(s.bypasses) >= maxBypasses {
+		return
+	}
+	b := Bypass{Time: e.Time, What: what, RequestID: e.ID, Who: e.Who, Place: e.Place}
 	if e.Key != "" {
 		b.Key = e.Mount + e.Key
 	}
 	b.deviceEnabled = strings.HasPrefix(strings.Trim(e.NonTransitPath, "/"), "sys/audit/") && e.Operation != "delete"
-	return b, ok
-}
-
-// keepBypass keeps a request if it is a Bypass.
-func (s *logSearch) keepBypass(e *vaultlog.Entry) {
-	if b, ok := bypassOf(e); ok && !e.Duplicate && len(s.bypasses) < maxBypasses {
-		s.bypasses = append(s.bypasses, b)
-	}
+	s.bypasses = append(s.bypasses, b)
 }
 
 // bypassesOf returns the bypasses up to the time when a token was issued; zero = all. It adds the first audit device that

@@ -64,7 +64,10 @@ func (r *Report) collectRecords(ctx context.Context, files *lines.Files, sid str
 		case audit.EventCanary:
 		case audit.EventBatch:
 			declared, _ := open.Settle(record.chain, record.Batch)
-			record.settle(declared)
+			for _, declaration := range declared {
+				declaration.BatchOutcome = records.OutcomeOf(record.Outcome, record.Outcomes, declaration.Seq-record.Batch)
+				declaration.BatchRequestID = record.RequestID
+			}
 		case audit.EventToken:
 			if isMentioned || inSession {
 				r.keepDeclaration(record, isMentioned, inSession)
@@ -91,14 +94,6 @@ func (r *Report) collectRecords(ctx context.Context, files *lines.Files, sid str
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Generation, b.Generation))
 	})
 	return nil
-}
-
-// settle tells the declarations of a batch what became of them. r is the record with the outcome.
-func (r *Record) settle(declared []*Record) {
-	for _, declaration := range declared {
-		declaration.BatchOutcome = records.OutcomeOf(r.Outcome, r.Outcomes, declaration.Seq-r.Batch)
-		declaration.BatchRequestID = r.RequestID
-	}
 }
 
 // addKeyRevocations is called after all records were read, because only the outcomes show which declaration led to the
