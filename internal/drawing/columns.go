@@ -109,6 +109,17 @@ func (s *Series) activeRange(c *Columns) string {
 	return ", from " + c.Name(first) + " to " + c.Name(last)
 }
 
+// sum adds up several series, for each column.
+func (c *Columns) sum(name string, all []Series) Series {
+	sum := Series{Name: name, Sums: make([]uint64, len(c.Starts))}
+	for _, s := range all {
+		for i, n := range s.Sums {
+			sum.Sums[i] += n
+		}
+	}
+	return sum
+}
+
 // Stack draws a stacked bar chart: each column has the bars of all series, one upon the other, with
 // the first series at the bottom. unit and units are the singular and the plural of what is
 // counted.
@@ -116,15 +127,11 @@ func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plo
 	const top, bottom = 14, 214 // the vertical positions between which the columns are drawn
 	p := &Plot{ID: id, Title: title, Height: bottom + datesHeight}
 	var words []string
-	sums := make([]uint64, len(c.Starts)) // of all series
 	for _, s := range all {
 		words = append(words, s.Name+": "+Counted(s.Total(), unit, units)+s.activeRange(c))
-		for i, n := range s.Sums {
-			sums[i] += n
-		}
 	}
 	p.Desc = sentence(words)
-	axisEnd := nextRound(max(1, slices.Max(sums)))
+	axisEnd := nextRound(max(1, slices.Max(c.sum("all", all).Sums)))
 	drawn := make([]float64, len(c.Starts)) // how high each column is so far
 	for _, s := range all {
 		for i, n := range s.Sums {
@@ -189,33 +196,23 @@ func (c *Columns) Strips(id, title string, all []Series) *Plot {
 // added up in a column "older". If sum is true, the last column has the sum of all series.
 func (c *Columns) Table(caption string, all []Series, sum bool) Table {
 	const ownColumns = 5
-	older := all[:max(0, len(all)-ownColumns)]
-	newer := all[len(older):]
-	t := Table{Caption: caption, Head: Columned("From (UTC)")}
-	if len(older) > 0 {
-		t.Head = append(t.Head, Numbered("older")...)
+	older := max(0, len(all)-ownColumns)
+	var shown []Series
+	if older > 0 {
+		shown = append(shown, c.sum("older", all[:older]))
 	}
-	for _, s := range newer {
-		t.Head = append(t.Head, Numbered(s.Name)...)
-	}
+	shown = append(shown, all[older:]...)
 	if sum {
-		t.Head = append(t.Head, Numbered("all")...)
+		shown = append(shown, c.sum("all", all))
+	}
+	t := Table{Caption: caption, Head: Columned("From (UTC)")}
+	for _, s := range shown {
+		t.Head = append(t.Head, Numbered(s.Name)...)
 	}
 	for i := range c.Starts {
 		row := []Field{{Text: c.Name(i), Class: "whole"}}
-		var total uint64
-		for _, s := range older {
-			total += s.Sums[i]
-		}
-		if len(older) > 0 {
-			row = append(row, Number(total))
-		}
-		for _, s := range newer {
+		for _, s := range shown {
 			row = append(row, Number(s.Sums[i]))
-			total += s.Sums[i]
-		}
-		if sum {
-			row = append(row, Number(total))
 		}
 		t.Rows = append(t.Rows, row)
 	}
