@@ -113,9 +113,6 @@ func twoDigits(n uint64) uint64 {
 	return n / unit * unit
 }
 
-// BarsMax is how many bars a plot has at most. The table beside it has all values.
-const BarsMax = 12
-
 // Value is a number with its name.
 type Value struct {
 	Name string // may be text that other people chose: Bars passes it through [Display]
@@ -129,14 +126,13 @@ func Bars(id, title string, values []Value) *Plot {
 		nameWidth  = 230 // in pixels; the rest of the row is for the number
 		nameLength = 60  // in characters, in texts that need not fit into the row
 	)
-	shown := values[:min(len(values), BarsMax)]
-	p := &Plot{ID: id, Title: title, Height: rowHeight*len(shown) + 2}
+	p := &Plot{ID: id, Title: title, Height: rowHeight*len(values) + 2}
 	highest := uint64(1)
-	for _, v := range shown {
+	for _, v := range values {
 		highest = max(highest, v.N)
 	}
 	var words []string
-	for i, v := range shown {
+	for i, v := range values {
 		top := i * rowHeight
 		name := Display(v.Name, nameLength)
 		number := grouped.Thousands(v.N)
@@ -148,9 +144,6 @@ func Bars(id, title string, values []Value) *Plot {
 		words = append(words, name+": "+number)
 	}
 	p.Desc = sentence(words)
-	if hidden := len(values) - len(shown); hidden > 0 {
-		p.Desc += " " + strconv.Itoa(hidden) + " more are in the table."
-	}
 	return p
 }
 
@@ -164,10 +157,11 @@ type Aged struct {
 }
 
 // Ages draws a horizontal bar for the age of each item, with a mark at its own limit. Only the first
-// [BarsMax] items are drawn. A vertical line through all rows shows commonLimit, and is labelled with
+// twelve items are drawn. A vertical line through all rows shows commonLimit, and is labelled with
 // limitName. Ages returns nil if there are no items.
 func Ages(id, title string, items []Aged, commonLimit time.Duration, limitName string) *Plot {
 	const (
+		rowsMax   = 12
 		rowHeight = 36
 		firstTop  = 24  // above the first row is the label of the common limit
 		nameWidth = 130 // in pixels; the rest of the row is for the field What and the age
@@ -175,7 +169,7 @@ func Ages(id, title string, items []Aged, commonLimit time.Duration, limitName s
 	if len(items) == 0 {
 		return nil
 	}
-	shown := items[:min(len(items), BarsMax)]
+	shown := items[:min(len(items), rowsMax)]
 	longest := commonLimit
 	for _, a := range shown {
 		longest = max(longest, a.Age)

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -125,41 +126,33 @@ func ringSection(i int, name string, all []drawing.Series, c columns) drawing.Se
 
 const barsShown = 10
 
-// largest returns a dimension with the barsShown largest values of another one.
-func largest(all *report.Dimension) *report.Dimension {
-	if len(all.Values) <= barsShown+1 { // a single value takes no more room than "1 other"
-		return all
-	}
-	others := report.Others{}
-	if all.Others != nil {
-		others = *all.Others
-	}
-	for _, v := range all.Values[barsShown:] {
-		others.Values++
-		others.Total += v.Total
-	}
-	return &report.Dimension{Name: all.Name, Total: all.Total, Values: all.Values[:barsShown], Others: &others}
-}
-
 // what is the heading of the table's column of values, such as "Key version".
 func barSection(d *report.Dimension, id, title, lead, what string) drawing.Section {
-	d = largest(d)
+	shown := d.Values
+	others := *cmp.Or(d.Others, &report.Others{})
+	if len(shown) > barsShown+1 { // a single value takes no more room than "1 other"
+		for _, v := range shown[barsShown:] {
+			others.Values++
+			others.Total += v.Total
+		}
+		shown = shown[:barsShown]
+	}
 	s := drawing.Section{ID: id, Title: title, Lead: lead}
 	t := drawing.Table{Caption: title, Head: append(drawing.Columned(what), drawing.Numbered("Tokens", "Share")...)}
 	share := func(n uint64) drawing.Field {
 		return drawing.Field{Text: fmt.Sprintf("%.1f %%", 100*float64(n)/float64(max(1, d.Total))), Number: true}
 	}
 	var values []drawing.Value
-	for _, v := range d.Values {
+	for _, v := range shown {
 		t.Rows = append(t.Rows, row(foreign(v.Value, 120), v.Total, share(v.Total)))
 		values = append(values, drawing.Value{Name: v.Value, N: v.Total})
 	}
-	if o := d.Others; o != nil {
-		name := drawing.Counted(o.Values, "other", "others")
-		if o.Untracked > 0 {
-			name = fmt.Sprintf("others: %s, and more that were too many to tell apart (%s)", grouped.Thousands(o.Values), drawing.Counted(o.Untracked, "token", "tokens"))
+	if others.Total > 0 {
+		name := drawing.Counted(others.Values, "other", "others")
+		if others.Untracked > 0 {
+			name = fmt.Sprintf("others: %s, and more that were too many to tell apart (%s)", grouped.Thousands(others.Values), drawing.Counted(others.Untracked, "token", "tokens"))
 		}
-		t.Rows = append(t.Rows, row(name, o.Total, share(o.Total)))
+		t.Rows = append(t.Rows, row(name, others.Total, share(others.Total)))
 	}
 	s.Tables = []drawing.Table{t}
 	if len(values) > 0 {
