@@ -167,9 +167,9 @@ type Comparison struct {
 	Seen         int `json:"seen,omitempty"`
 	// Undeclared counts the signatures in Vault's log that no record declares. Findings counts everything that was found,
 	// by kind.
-	Undeclared int             `json:"undeclared"`
-	Findings   map[string]int  `json:"findings,omitempty"`
-	Timeline   []reconcile.Row `json:"timeline,omitempty"`
+	Undeclared int                    `json:"undeclared"`
+	Findings   map[reconcile.Kind]int `json:"findings,omitempty"`
+	Timeline   []reconcile.Row        `json:"timeline,omitempty"`
 	// Listed are the first findings, kind by kind.
 	Listed   []reconcile.Finding `json:"listed,omitempty"`
 	Accepted []reconcile.Row     `json:"accepted,omitempty"`
@@ -185,7 +185,7 @@ type Comparison struct {
 // Compared adds the result of package reconcile. It may have found a second chain of records, which is whole by itself.
 func (r *Report) Compared(c Comparison) {
 	r.Comparison = c
-	if c.Findings[string(reconcile.BrokenChain)] > 0 {
+	if c.Findings[reconcile.BrokenChain] > 0 {
 		r.Summary.Chain = ChainBroken
 	}
 }

@@ -43,7 +43,7 @@ func verdictCard(c *report.Comparison) drawing.Card {
 	case reconcile.Found:
 		card.Value, card.Class = "DISAGREE", "bad"
 		for _, kind := range reconcile.Kinds {
-			if n := c.Findings[string(kind)]; n > 0 {
+			if n := c.Findings[kind]; n > 0 {
 				card.Details = append(card.Details, spaced(kind)+": "+grouped.Thousands(n))
 			}
 		}
@@ -75,11 +75,9 @@ func periodCard(r *report.Report) drawing.Card {
 	return drawing.Card{Name: "Period", Value: drawing.Age(max(0, to.Sub(from))), Details: []string{"from " + drawing.Moment(from), "to " + drawing.Moment(to)}}
 }
 
-func isCompared(c *report.Comparison) bool { return !c.From.IsZero() }
-
 func signatureCard(c *report.Comparison) drawing.Card {
 	card := drawing.Card{Name: "Signatures in Vault's log", Value: "not compared", Class: "warn"}
-	if !isCompared(c) {
+	if c.From.IsZero() { // nothing was compared
 		return card
 	}
 	card.Value, card.Class = grouped.Thousands(c.Signatures), ""
@@ -117,7 +115,7 @@ func outsideCard(r *report.Report) drawing.Card {
 	switch {
 	case len(exposed) > 0:
 		card.Value, card.Class, card.Details = "YES", "bad", exposed
-	case r.Comparison.Findings[string(reconcile.UnknownToken)] > 0:
+	case r.Comparison.Findings[reconcile.UnknownToken] > 0:
 		card.Value, card.Class, card.Details = "POSSIBLY", "bad", []string{"an API accepted a token that Signet did not issue"}
 	case len(unknown) > 0 || len(r.Keys.Origins) == 0:
 		card.Value, card.Class, card.Details = "not known", "warn", []string{"neither Vault nor its log has shown every key at the end of the period"}
@@ -131,7 +129,7 @@ func outsideCard(r *report.Report) drawing.Card {
 
 func seenCard(c *report.Comparison) drawing.Card {
 	card := drawing.Card{Name: "Tokens in the logs of APIs", Value: drawing.Counted(c.Seen, "use", "uses")}
-	switch unknown := c.Findings[string(reconcile.UnknownToken)]; {
+	switch unknown := c.Findings[reconcile.UnknownToken]; {
 	case unknown > 0:
 		card.Class, card.Details = "bad", []string{grouped.Thousands(unknown) + " that Signet did not issue"}
 	case c.Seen == 0:

@@ -46,7 +46,7 @@ func withFindings(t *testing.T) *report.Report {
 		{Kind: reconcile.UndeclaredSignature, Time: begin.Add(hour), Key: key, Who: vaultlog.Who{Role: "signet-issuer"}, Count: 9, What: hostile[0]},
 	}
 	r.Comparison = report.Comparison{
-		Verdict: string(reconcile.Found), Undeclared: 1, Findings: map[string]int{"backup": 1, "undeclared_signature": 9}, From: begin, To: begin.Add(hour),
+		Verdict: string(reconcile.Found), Undeclared: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: begin, To: begin.Add(hour),
 		Timeline: reconcile.Timeline(found), Listed: found,
 	}
 	return r

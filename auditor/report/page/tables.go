@@ -146,7 +146,7 @@ func findingSection(c *report.Comparison) drawing.Section {
 		))
 	}
 	for _, kind := range reconcile.Kinds {
-		if c.Findings[string(kind)] > 0 {
+		if c.Findings[kind] > 0 {
 			advice.Rows = append(advice.Rows, row(spaced(kind), kind.Advice()))
 		}
 		for _, command := range reconcile.Commands(c.Timeline, kind) {
