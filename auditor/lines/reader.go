@@ -112,7 +112,7 @@ func (r *Reader[T]) openNext() {
 	}
 	// A file has at most three chunks: the goroutine fills one, one is ready, and the Reader has one.
 	s := &stream[T]{
-		file: f, in: in, unwrapper: unwrapper{isRecord: r.files.format.IsRecord}, origins: maps.Clone(f.origins),
+		file: f, in: in, unwrapper: unwrapper{isRecord: r.files.format.IsRecord}, origins: map[string]bool{},
 		ready: make(chan []item[T], 1), free: make(chan []item[T], 3),
 	}
 	if f.pipe != nil {
@@ -149,13 +149,9 @@ func (s *stream[T]) run(ctx context.Context, parse Parser[T]) {
 // noteOrigin remembers the origin of a record. Their number is bounded, because a shipper may write something else into
 // the same member.
 func (s *stream[T]) noteOrigin(origin string) {
-	if origin == "" || len(s.origins) >= maxOrigins {
-		return
+	if origin != "" && len(s.origins) < maxOrigins {
+		s.origins[origin] = true
 	}
-	if s.origins == nil {
-		s.origins = map[string]bool{}
-	}
-	s.origins[origin] = true
 }
 
 // MaxDoubtful is how many damaged lines the readers of both logs keep until HasRecordsOf can tell whether they were
@@ -267,6 +263,7 @@ func (r *Reader[T]) reportProgress() {
 func (r *Reader[T]) finish(s *stream[T]) {
 	r.lines += s.number
 	maps.Copy(r.origins, s.origins)
+	maps.Copy(r.origins, s.file.origins)
 	r.busy = append(r.busy, s.busy...)
 	err := s.err
 	var corrupt flate.CorruptInputError
