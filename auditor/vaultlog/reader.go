@@ -88,39 +88,30 @@ func (r *Reader) Close() { r.in.Close() }
 // More goes to the next request. It returns false after the last one, and at an error.
 func (r *Reader) More() bool {
 	for !r.ended && r.pendingBytes <= maxPending {
-		if !r.in.More() {
-			if canContinue := r.inputStopped(); !canContinue {
-				return false
+		if r.in.More() {
+			if isAnswer := r.take(r.in.Item()); isAnswer {
+				return true
 			}
-			continue // with the next file, or to the end of the loop
+			continue
 		}
-		if isAnswer := r.take(r.in.Item()); isAnswer {
-			return true
+		var cut *lines.Cut
+		switch err := r.in.Err(); {
+		case err == nil:
+			r.ended = true
+			r.judgeDoubtful()
+			r.stats.Silences = r.in.Silences()
+		case errors.As(err, &cut): // the other files are still read
+			r.addProblem(Problem{
+				File: cut.File, Line: cut.Line + 1, What: fmt.Sprintf("the packed file is damaged here (%v): nothing after this was read", cut.Err),
+				damaged: true, toEnd: true,
+			})
+		default:
+			r.err = fmt.Errorf("reading Vault's audit log: %w", err)
+			return false
 		}
 	}
 	// All files were read, or too many requests are pending.
 	return r.giveUnanswered()
-}
-
-// inputStopped finds out why there is no next line. It returns false only after an error, which it keeps in r.err.
-func (r *Reader) inputStopped() (canContinue bool) {
-	err := r.in.Err()
-	var cut *lines.Cut
-	switch {
-	case err == nil:
-		r.ended = true
-		r.judgeDoubtful()
-		r.stats.Silences = r.in.Silences()
-	case errors.As(err, &cut): // the other files are still read
-		r.addProblem(Problem{
-			File: cut.File, Line: cut.Line + 1, What: fmt.Sprintf("the packed file is damaged here (%v): nothing after this was read", cut.Err),
-			damaged: true, toEnd: true,
-		})
-	default:
-		r.err = fmt.Errorf("reading Vault's audit log: %w", err)
-		return false
-	}
-	return true
 }
 
 // take handles the next line. If it is an answer, take makes its request the current one, and returns true.
