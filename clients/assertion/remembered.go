@@ -3,10 +3,7 @@ package assertion
 import (
 	"context"
 	"crypto/sha256"
-	"slices"
 	"time"
-
-	"signet/clients"
 )
 
 // maxRemembered is how many accepted workload tokens a Verifier remembers. The Verifier need not verify
@@ -26,7 +23,6 @@ func hashOf(text, clientID string) tokenHash { return sha256.Sum256([]byte(clien
 // acceptance depends.
 type rememberedToken struct {
 	proof  Proof
-	issuer clients.Issuer
 	set    *keySet
 	keys   *keys // the keys of set that have verified the token
 	expiry time.Time
@@ -50,14 +46,10 @@ func (v *Verifier) recall(ctx context.Context, hash tokenHash) (Proof, bool) {
 	return token.proof, true
 }
 
-// isCurrent reports whether a remembered token has not expired, and whether its client, its issuer and
-// the issuer's keys are still the same.
+// isCurrent reports whether a remembered token has not expired, and whether its client and its issuer's keys are still
+// the same. The issuer's settings are a part of the client, so a client counts as changed if they are.
 func (v *Verifier) isCurrent(ctx context.Context, token rememberedToken) bool {
-	client, _ := v.cfg.Clients.Lookup(token.proof.Client.ID)
-	if client != token.proof.Client { // the clients file was read again, perhaps with other rules
-		return false
-	}
-	if !slices.Contains(v.cfg.Clients.Issuers(token.issuer.URL), token.issuer) {
+	if !v.cfg.Clients.IsUnchanged(token.proof.Client) {
 		return false
 	}
 	if token.set.latest(ctx) != token.keys {
