@@ -21,21 +21,8 @@ type claims struct {
 	expiry, notBefore, issuedAt time.Time // zero = the assertion has no such claim
 }
 
+// decodeClaims demands only an iss. The other claims that a token needs depend on its kind.
 func decodeClaims(members []strictjson.Member) (*claims, error) {
-	c, err := decodeAny(members)
-	switch {
-	case err != nil:
-		return nil, err
-	case c.subject == "":
-		return nil, refuse("it has no sub")
-	case c.expiry.IsZero():
-		return nil, refuse("it has no exp")
-	}
-	return c, nil
-}
-
-// decodeAny returns the claims of a token that needs only an iss.
-func decodeAny(members []strictjson.Member) (*claims, error) {
 	c := &claims{}
 	_, unfit := jws.Decode(strictjson.WithoutNulls(members), map[string]any{
 		"iss": &c.issuer, "sub": &c.subject, "jti": &c.id, "aud": (*jwt.Audience)(&c.audience),
