@@ -36,14 +36,10 @@ func (f *follower) follow(n ast.Node) (resolved ast.Node, size int) {
 	switch node := n.(type) {
 	case *ast.MappingNode:
 		for _, entry := range node.Values {
-			if entry != nil {
-				_, entrySize := f.follow(entry)
-				size += entrySize
-			}
+			var valueSize int
+			entry.Value, valueSize = f.follow(entry.Value)
+			size += len(entry.Key.GetToken().Value) + valueSize + valueOverhead
 		}
-	case *ast.MappingValueNode:
-		node.Value, size = f.follow(node.Value)
-		size += len(node.Key.GetToken().Value)
 	case *ast.SequenceNode:
 		for i, item := range node.Values {
 			var itemSize int
