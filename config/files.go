@@ -38,7 +38,7 @@ func (l *loader) path(m *strictyaml.Map, key, def string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}
-	return filepath.Join(l.dir, path)
+	return filepath.Join(filepath.Dir(l.cfg.path), path)
 }
 
 // secretPath reads a setting that is the path of a file with a secret; def is the default. If def is
@@ -66,7 +66,7 @@ func (l *loader) addSecretCheck(m *strictyaml.Map, key string, s Secret) {
 		}
 		return nil
 	}
-	l.fileChecks = append(l.fileChecks, fileCheck{at: m.At(key), remedy: "provide it, readable for this user", check: check})
+	l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At(key), remedy: "provide it, readable for this user", check: check})
 }
 
 const remedyForPEM = "provide PEM files that fit, readable for this user"
@@ -84,7 +84,7 @@ func (l *loader) authority(m *strictyaml.Map) string {
 		}
 		return nil
 	}
-	l.fileChecks = append(l.fileChecks, fileCheck{at: m.At("ca_cert"), remedy: remedyForPEM, check: check})
+	l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At("ca_cert"), remedy: remedyForPEM, check: check})
 	return path
 }
 
@@ -105,8 +105,8 @@ func (l *loader) certificate(m *strictyaml.Map) (cert, key string) {
 			}
 			return nil
 		}
-		l.fileChecks = append(l.fileChecks, fileCheck{at: m.At("cert"), remedy: remedyForPEM, check: check})
-		l.certificates = append(l.certificates, certificateFiles{at: m.At("cert"), cert: cert, key: key})
+		l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At("cert"), remedy: remedyForPEM, check: check})
+		l.cfg.certificates = append(l.cfg.certificates, certificateFiles{at: m.At("cert"), cert: cert, key: key})
 	}
 	return cert, key
 }

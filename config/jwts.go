@@ -12,14 +12,13 @@ import (
 	"signet/internal/strictyaml"
 	"signet/internal/transitname"
 	"signet/signer"
-	"signet/vaultkeys/lifecycle"
 )
 
 // jwts reads the profiles of JWTs for other servers, such as GitHub. A profile has all claims of its JWTs,
-// except for exp, iat and jti, which Signet sets. Clients cannot add claims. c has the other sections.
-func (l *loader) jwts(root *strictyaml.Map, c *Config) (all []signer.Profile) {
+// except for exp, iat and jti, which Signet sets. Clients cannot add claims.
+func (l *loader) jwts(root *strictyaml.Map) (all []signer.Profile) {
 	for _, m := range root.Maps("jwts") {
-		profile := l.jwt(m, c)
+		profile := l.jwt(m)
 		for _, earlier := range all {
 			compareProfiles(m, profile, earlier)
 		}
@@ -28,7 +27,7 @@ func (l *loader) jwts(root *strictyaml.Map, c *Config) (all []signer.Profile) {
 	return all
 }
 
-func (l *loader) jwt(m *strictyaml.Map, c *Config) signer.Profile {
+func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	m.RefuseNull("ttl")
 	p := signer.Profile{
 		Name:     m.Required("name", "release-bot"),
@@ -50,14 +49,14 @@ func (l *loader) jwt(m *strictyaml.Map, c *Config) signer.Profile {
 	}
 	// A profile must not use a key of Signet's own tokens. Otherwise a JWT for another server could pass as
 	// a token of Signet.
-	isRing := slices.ContainsFunc(c.Rings, func(r lifecycle.RingConfig) bool { return r.Name == p.Key })
-	if isRing || p.Key == c.Refresh.MACKey {
+	isRing := slices.Contains(l.cfg.RingNames(), p.Key)
+	if isRing || p.Key == l.cfg.Refresh.MACKey {
 		m.Refuse("key", strictyaml.Quote(p.Key)+" signs or seals Signet's own tokens", "name a transit key that is for this alone")
 	}
 	p.KID, p.Header = jwtHeader(m.Map("header"))
-	p.Claims = jwtClaims(m, c.Issuer)
-	l.changedNumbers = append(l.changedNumbers, m.Map("header").ChangedNumbers()...)
-	l.changedNumbers = append(l.changedNumbers, m.Map("claims").ChangedNumbers()...)
+	p.Claims = jwtClaims(m, l.cfg.Issuer)
+	l.cfg.changedNumbers = append(l.cfg.changedNumbers, m.Map("header").ChangedNumbers()...)
+	l.cfg.changedNumbers = append(l.cfg.changedNumbers, m.Map("claims").ChangedNumbers()...)
 	const maxSize = 4 << 10 // bytes
 	if len(p.Header)+len(p.Claims) > maxSize {
 		m.Refuse("claims", "are, with the header, larger than 4 KiB", "write only what the other server asks for")

@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -44,22 +43,18 @@ func Load(path string) (*Config, error) {
 // Parse does the same as [Load] for data, the contents of a configuration file. path is the file's path, for
 // messages and for relative paths in the file. There need not be such a file.
 func Parse(path string, data []byte) (*Config, error) {
-	l := &loader{doc: strictyaml.Parse(data), dir: filepath.Dir(path)}
 	hash := sha256.Sum256(data)
-	c := &Config{path: path, sha256: hex.EncodeToString(hash[:])}
+	l := &loader{doc: strictyaml.Parse(data), cfg: &Config{path: path, sha256: hex.EncodeToString(hash[:])}}
 	if l.doc.Parsed() {
-		l.read(l.doc.Root(), c)
+		l.read(l.doc.Root())
 		if len(l.doc.Violations()) == 0 { // these include unknown keys, for each of which a default applies
-			l.guards(c)
+			l.guards()
 		}
 	}
 	if err := l.doc.Err(path); err != nil {
 		return nil, err
 	}
-	c.fileChecks = l.fileChecks
-	c.certificates = l.certificates
-	c.changedNumbers = l.changedNumbers
-	return c, nil
+	return l.cfg, nil
 }
 
 // loader reads one configuration file. Most of its methods, and of the functions in this package, read the
@@ -68,18 +63,13 @@ func Parse(path string, data []byte) (*Config, error) {
 // those of rules about several settings: see guards.
 type loader struct {
 	doc   *strictyaml.Document
-	dir   string            // the directory of the file; relative paths begin there
+	cfg   *Config           // has the sections that were read so far
 	rings []*strictyaml.Map // the items of the setting rings, for the guards
-
-	// Collected for the fields of Config that have the same names.
-
-	fileChecks     []fileCheck
-	certificates   []certificateFiles
-	changedNumbers []strictyaml.ChangedNumber
 }
 
 // read reads all sections. If a section is compared with another one, the other one is read first.
-func (l *loader) read(root *strictyaml.Map, c *Config) {
+func (l *loader) read(root *strictyaml.Map) {
+	c := l.cfg
 	c.Name = name(root)
 	c.Issuer = issuer(root)
 	c.Listen = l.listen(root.Map("listen"))
@@ -95,7 +85,7 @@ func (l *loader) read(root *strictyaml.Map, c *Config) {
 	c.Refresh = refresh(root.Map("refresh"), c.Name)
 	c.Clients.File = l.path(root.Map("clients"), "file", DefaultClientsFile)
 	c.Audit = l.audit(root.Map("audit"))
-	c.JWTs = l.jwts(root, c)
+	c.JWTs = l.jwts(root)
 }
 
 func name(root *strictyaml.Map) deployment.Name {
