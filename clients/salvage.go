@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"signet/internal/finding"
+	"signet/internal/regularfile"
 	"signet/internal/strictyaml"
 )
 
@@ -153,7 +154,7 @@ func keysIn(path string, data []byte) (issuers []Issuer) {
 			entry = text[id[1]:ids[n+1][0]]
 		}
 		for _, match := range keyInText.FindAllStringSubmatch(entry, -1) {
-			source := KeySource{Set: lineIndent.ReplaceAllString(match[2], ""), File: resolvePath(path, match[3])}
+			source := KeySource{Set: lineIndent.ReplaceAllString(match[2], ""), File: regularfile.Resolve(path, match[3])}
 			if len(source.credentials()) > 0 {
 				issuers = append(issuers, Issuer{URL: text[id[2]:id[3]], Keys: source})
 			}

@@ -3,11 +3,11 @@ package config
 import (
 	"cmp"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"signet/internal/authorities"
 	"signet/internal/finding"
+	"signet/internal/regularfile"
 	"signet/internal/strictyaml"
 )
 
@@ -34,11 +34,7 @@ func (c *Config) CheckFiles() error {
 // path reads a setting that is the path of a file; def is the default. A relative path begins at the
 // directory of the configuration file.
 func (l *loader) path(m *strictyaml.Map, key, def string) string {
-	path := m.String(key, def)
-	if path == "" || filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(filepath.Dir(l.cfg.path), path)
+	return regularfile.Resolve(l.cfg.path, m.String(key, def))
 }
 
 // secretPath reads a setting that is the path of a file with a secret; def is the default. If def is

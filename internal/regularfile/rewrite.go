@@ -79,13 +79,17 @@ func FollowLinks(path string) string {
 		if err != nil {
 			return path
 		}
-		if filepath.IsAbs(target) {
-			path = target
-		} else {
-			path = filepath.Join(filepath.Dir(path), target)
-		}
+		path = Resolve(path, target)
 	}
 	return path
+}
+
+// Resolve returns what a path means that stands in a file: a relative one begins at the file's directory. "" stays "".
+func Resolve(file, path string) string {
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(filepath.Dir(file), path)
 }
 
 // CopyOwner gives the file at path the owner and the group of another file. Only root can do
