@@ -67,10 +67,7 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	certificateSHA256 := certificateHash(members.CertificateSHA256, sha256.Size)
 	members.CertificateSHA1, members.CertificateSHA256 = "", "" // go-jose refuses a key for a mistake in them
 	members.spellRight()
-	spelled, err := json.Marshal(members)
-	if err != nil {
-		return jose.JSONWebKey{}, err
-	}
+	spelled, _ := json.Marshal(members) // cannot fail: the members are texts
 	var key jose.JSONWebKey
 	if key.UnmarshalJSON(spelled) != nil || !canVerify(&key) {
 		return jose.JSONWebKey{}, errUnfit
