@@ -50,16 +50,24 @@ func (s KeySource) KeyName(key jose.JSONWebKey) string {
 	return "key " + base64.RawURLEncoding.EncodeToString(thumbprint[:6])
 }
 
+// read returns the keys of a source that has a Set or a File.
+func (s KeySource) read() ([]jose.JSONWebKey, error) {
+	if s.File == "" {
+		return jws.ParseKeys([]byte(s.Set))
+	}
+	text, err := regularfile.Read(s.File, strictyaml.MaxSize)
+	if err != nil {
+		return nil, err
+	}
+	return jws.ParseKeys(text)
+}
+
 // credentials leaves out keys that cannot be read: their entry has a violation.
 func (s KeySource) credentials() (all []Credential) {
 	if s.URL != "" {
 		return []Credential{{Name: keysAtURL}}
 	}
-	text := []byte(s.Set)
-	if s.File != "" {
-		text, _ = regularfile.Read(s.File, strictyaml.MaxSize)
-	}
-	keys, _ := jws.ParseKeys(text)
+	keys, _ := s.read()
 	for _, key := range keys {
 		all = append(all, Credential{Name: s.KeyName(key), KID: key.KeyID})
 	}
