@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"regexp"
 	"strings"
 
@@ -136,6 +137,23 @@ func leading(lines []string, belongs func(line string) bool) []string {
 }
 
 func indentOf(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
+
+// hashOrComment matches comments too, so that a hash within a comment is no match by itself.
+var hashOrComment = regexp.MustCompile(`(?m)(^|\s)#.*|` + hashPrefix + `[\w-]{43}`)
+
+// hashesIn returns the hashes of secrets that stand in a text, which need not be YAML.
+func hashesIn(data []byte) map[[sha256.Size]byte]bool {
+	hashes := map[[sha256.Size]byte]bool{}
+	for _, match := range hashOrComment.FindAllString(withoutZeros(data), -1) {
+		if sum, isHash := parseHash(match); isHash {
+			hashes[sum] = true
+		}
+	}
+	return hashes
+}
+
+// withoutZeros makes UTF-16 readable, which has a zero beside each character of ASCII.
+func withoutZeros(data []byte) string { return strings.ReplaceAll(string(data), "\x00", "") }
 
 var (
 	idSetting  = regexp.MustCompile(`\bid["']?\s*:\s*["']?([\w.~@/-]+)`)
