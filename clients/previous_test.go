@@ -287,6 +287,25 @@ func TestStartBesideABrokenFile(t *testing.T) {
 	}
 }
 
+// TestLogOfKeysInABrokenFile: a key in the text of a file is no missing client, unless the client is unknown.
+func TestLogOfKeysInABrokenFile(t *testing.T) {
+	t.Parallel()
+	good := "clients:\n  - id: a\n    keys: {file: " + filetest.New(t, "key.pem", publicPEM(t, 1)) + "}\n"
+	broken := good + "  - id: b\n    ttl: 1m\n    x: 1\n"
+	for name, c := range map[string]struct{ before, after, want string }{
+		"the client goes on":       {good + "  - id: b\n", broken, "what applied before goes on"},
+		"another client is new":    {good, broken, "missing=[b] missing_count=1"},
+		"the client is new":        {"clients: []", good + "    x: 1\n", "missing=[a] missing_count=1"},
+		"its entry cannot be read": {"clients: []", strings.ReplaceAll(good, "  ", "\t"), "missing=[a] missing_count=1"},
+	} {
+		w := prepare(t, filetest.New(t, "clients.yaml", c.before))
+		filetest.Write(t, w.path, c.after)
+		if err := w.Reload(); err == nil || !strings.Contains(w.log.String(), c.want) {
+			t.Errorf("%s: got %v, want %q in\n%s", name, err, c.want, w.log)
+		}
+	}
+}
+
 func TestLargeFileIsToldOfTheDirectory(t *testing.T) {
 	t.Parallel()
 	_, err := open(t, goodA+strings.Repeat("# a comment\n", 400_000))
