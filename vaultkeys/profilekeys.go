@@ -120,10 +120,8 @@ func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer
 	if err := reading.CheckFit(); err != nil {
 		return signer.Key{}, fmt.Errorf("%w: %w", signer.ErrUnavailable, err)
 	}
-	for _, v := range reading.Versions {
-		if v.Version == profile.Version {
-			return v.Key, nil
-		}
+	if v := reading.Listed(profile.Version); v != nil {
+		return v.Key, nil
 	}
 	if reason := reading.Unusable[profile.Version]; reason != nil {
 		return signer.Key{}, fmt.Errorf("%w: %w", signer.ErrUnavailable, reason)

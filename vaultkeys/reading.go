@@ -27,7 +27,8 @@ type Reading struct {
 	// Unusable has the listed versions that are missing in Versions because the ring's algorithm cannot use
 	// their keys, by number, with the reason. Vault 2.2 Enterprise can rotate a key to another type.
 	Unusable map[int]error
-	// Situation is what follows from the reading, once [Reading.Judge] was called.
+	// Situation is what follows from the reading, once [Reading.Judge] was called. Its Ring has the numbers of Key, and
+	// only those of the Versions that may sign.
 	lifecycle.Situation
 
 	path        string
@@ -66,6 +67,16 @@ func ReadRing(ctx context.Context, vault transit.ReadWriter, paths transit.Paths
 		r.Versions = append(r.Versions, KeyVersion{Key: signer.Key{Ring: ring.Name, Version: n, Algorithm: ring.Algorithm}})
 	}
 	return r, nil
+}
+
+// Listed returns the version with a number, or nil if Versions lacks it.
+func (r *Reading) Listed(number int) *KeyVersion {
+	for i := range r.Versions {
+		if r.Versions[i].Version == number {
+			return &r.Versions[i]
+		}
+	}
+	return nil
 }
 
 func keyType(c *RingConfig) string { return transit.ParamsOf(c.Algorithm, c.RSABits).KeyType }

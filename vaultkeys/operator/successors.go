@@ -57,7 +57,7 @@ func (o *Operator) newestSuspect(ctx context.Context, state *ringState) int {
 }
 
 func (state *ringState) isJustAdded(version int) bool {
-	v := state.listed(version)
+	v := state.Listed(version)
 	return v != nil && !v.Algorithm.Symmetric() && state.Now.Sub(v.CreatedAt) < justAdded
 }
 
