@@ -98,16 +98,15 @@ func (p *ProfileKeys) Refresh(ctx context.Context, profile string) error {
 func (p *ProfileKeys) read(ctx context.Context, r *profileReader) error {
 	key, err := p.find(ctx, &r.Profile)
 	log := p.rings.cfg.Logger.With("profile", r.Name, "key", r.Key, "version", r.Version)
+	var failingSince time.Time
 	if err != nil {
+		err = fmt.Errorf("%w: %w", signer.ErrUnavailable, err)
+		failingSince = cmp.Or(r.last.Load().failingSince, time.Now())
 		log = log.With("alarm", alarmProfileKey)
 		p.rings.metrics.alarms.WithLabelValues(r.Key, alarmProfileKey).Inc()
 	}
 	r.outage.LogCause(log, err, fmt.Sprint(err))
-	last := &profileReading{key: key, err: err}
-	if err != nil {
-		last.failingSince = cmp.Or(r.last.Load().failingSince, time.Now())
-	}
-	r.last.Store(last)
+	r.last.Store(&profileReading{key: key, err: err, failingSince: failingSince})
 	return err
 }
 
@@ -115,18 +114,18 @@ func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer
 	key := &RingConfig{Name: profile.Key, Algorithm: profile.Algorithm, RSABits: profile.RSABits}
 	reading, err := ReadRing(ctx, p.rings.cfg.Vault, transit.Paths{Mount: p.rings.cfg.Mount}, key, time.Now)
 	if err != nil {
-		return signer.Key{}, fmt.Errorf("%w: %w", signer.ErrUnavailable, err)
+		return signer.Key{}, err
 	}
 	if err := reading.CheckFit(); err != nil {
-		return signer.Key{}, fmt.Errorf("%w: %w", signer.ErrUnavailable, err)
+		return signer.Key{}, err
 	}
 	if v := reading.Listed(profile.Version); v != nil {
 		return v.Key, nil
 	}
 	if reason := reading.Unusable[profile.Version]; reason != nil {
-		return signer.Key{}, fmt.Errorf("%w: %w", signer.ErrUnavailable, reason)
+		return signer.Key{}, reason
 	}
-	return signer.Key{}, fmt.Errorf("%w: key %q has no version %d: make or import it, or name another in jwts", signer.ErrUnavailable, profile.Key, profile.Version)
+	return signer.Key{}, fmt.Errorf("key %q has no version %d: make or import it, or name another in jwts", profile.Key, profile.Version)
 }
 
 // Alarms returns an alarm for each profile whose key was read and cannot sign.
