@@ -53,9 +53,8 @@ type symmetricKIDs struct {
 	latest int    // latest_version
 
 	// asked has the versions that Vault was asked about, by number. A version has no kid if Vault refused
-	// to compute the kid and no note proves it.
-	asked    map[int]KeyVersion
-	rejected map[int]string // the noted proofs that Vault did not confirm, by version
+	// to compute the kid and no note proves it. Its proof is then the last noted one that was rejected, if any.
+	asked map[int]KeyVersion
 }
 
 func newSymmetricKIDs(cfg *RingsConfig, ring *RingConfig, log *slog.Logger) *symmetricKIDs {
@@ -122,12 +121,11 @@ func (s *symmetricKIDs) split(d *transit.KeyData) (known []KeyVersion, unknown [
 //     key may have been replaced, and a read of an HS256 key does not show that.
 //   - It drops answers about versions below min_decryption_version, which are retired.
 //   - If min_encryption_version was lowered, it drops Vault's refusals to compute a kid, because Vault
-//     computes that kid again. The rejected proofs of such a kid are not needed then, and are dropped too.
+//     computes that kid again.
 func (s *symmetricKIDs) forget(d *transit.KeyData) {
 	logins := s.vault.Logins()
 	if s.asked == nil || logins != s.logins || d.Latest < s.latest {
 		s.asked = map[int]KeyVersion{}
-		s.rejected = map[int]string{}
 	}
 	s.logins = logins
 	s.latest = d.Latest
@@ -138,7 +136,6 @@ func (s *symmetricKIDs) forget(d *transit.KeyData) {
 		vaultRefused := v.KID == "" || v.KIDFrom == FromProof
 		return vaultRefused && n >= d.MinEncryption
 	})
-	maps.DeleteFunc(s.rejected, func(n int, _ string) bool { return n < d.Lowest() || n >= d.MinEncryption })
 }
 
 // askVault has Vault compute the kid of version n, unless Vault was asked for it before.
@@ -178,7 +175,7 @@ func (s *symmetricKIDs) recall(ctx context.Context, refused []int) error {
 	}
 	for _, n := range refused {
 		proof := proofs[n]
-		if proof == "" || proof == s.rejected[n] {
+		if proof == "" || proof == s.asked[n].proof {
 			continue
 		}
 		if err := s.confirm(ctx, n, proof); err != nil {
@@ -192,8 +189,8 @@ func (s *symmetricKIDs) recall(ctx context.Context, refused []int) error {
 // follows from the proof. If not, confirm remembers the proof as rejected, so that Vault is not asked
 // about it again.
 func (s *symmetricKIDs) confirm(ctx context.Context, n int, proof string) error {
-	mac, ok := decodeProof(proof)
-	if !ok {
+	mac, err := base64.StdEncoding.DecodeString(proof)
+	if err != nil || len(mac) != sha256.Size { // the text cannot be a proof
 		s.reject(n, proof)
 		return nil
 	}
@@ -209,14 +206,8 @@ func (s *symmetricKIDs) confirm(ctx context.Context, n int, proof string) error 
 	return nil
 }
 
-// decodeProof returns the MAC in a proof. It reports false if the text cannot be a proof.
-func decodeProof(proof string) (mac []byte, ok bool) {
-	mac, err := base64.StdEncoding.DecodeString(proof)
-	return mac, err == nil && len(mac) == sha256.Size
-}
-
 // reject remembers that the noted proof of version n is false, and logs it.
 func (s *symmetricKIDs) reject(n int, proof string) {
-	s.rejected[n] = proof
+	s.asked[n] = KeyVersion{proof: proof}
 	s.log.Warn("the proof of a kid that is noted in Redis is false and ignored: it was forged, or is of a former key", "version", n)
 }
