@@ -90,7 +90,7 @@ func (r *Reading) Recall(ctx context.Context, s *Shared, now time.Time) (failed 
 // in Redis if nobody has seen it before. It returns zero if Vault has no retired versions left that could be
 // trimmed, which means deleted.
 func (r *Reading) RetiredAt(ctx context.Context, s *Shared, now time.Time) (time.Time, error) {
-	if r.Key.Lowest() <= max(1, r.Key.MinAvailable) {
+	if !r.Key.HasRetired() {
 		return time.Time{}, nil
 	}
 	return s.FirstSeen.FirstSeen(ctx, retiredName(r.Config.Name), r.Key.Lowest(), now)

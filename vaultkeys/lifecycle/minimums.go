@@ -45,11 +45,7 @@ func (s *Situation) RetiresAt(version int) When {
 		fence := When{At: later(due, s.Now), Planned: true, Why: fmt.Sprintf("%s is to rise to %d first", Encryption, next)}
 		return fence.add(s.ExpiryWait())
 	}
-	fence := s.Since(Encryption, version+1)
-	if fence.At.IsZero() {
-		return fence
-	}
-	return fence.add(s.ExpiryWait())
+	return s.Since(Encryption, version+1).add(s.ExpiryWait())
 }
 
 // TrimsAt returns when the retired versions may be deleted. Until then they may have live tokens, if they were retired
