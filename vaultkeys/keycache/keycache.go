@@ -54,28 +54,20 @@ func Open(cfg Config) *Cache {
 	if path == "" {
 		return c
 	}
-	cached, err := read(path)
-	if errors.Is(err, errNotACache) {
+	cached, err := read(path) // has no keys after an error
+	c.atStart = cached
+	switch {
+	case errors.Is(err, errNotACache):
 		logger.Error("keys.cache_file names another file, which stays as it is: no JWK set is kept; name a file of its own", "file", path)
 		c.cfg.Path = "" // so that Run does not overwrite it
-		return c
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return c
-	}
-	if err != nil {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		logger.Warn("keys.cache_file is of no use: the JWK set waits for Vault", "file", path, "error", err)
-		return c
-	}
-	c.atStart = cached
-	if len(cached.keys) == 0 {
-		return c
-	}
-	if c.outdated() { // the HTTP API refuses to publish a set that is marked as outdated
+	case len(cached.keys) == 0: // there is nothing to publish
+	case c.outdated(): // the HTTP API refuses to publish a set that is marked as outdated
 		logger.Warn("until Vault answers there is no JWK set: that of keys.cache_file is so old that it may lack a key that signs", "file", path, "read", cached.readAt)
-		return c
+	default:
+		logger.Info("until Vault answers, the JWK set is that of keys.cache_file", "file", path, "read", cached.readAt)
 	}
-	logger.Info("until Vault answers, the JWK set is that of keys.cache_file", "file", path, "read", cached.readAt)
 	return c
 }
 
