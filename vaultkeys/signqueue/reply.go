@@ -46,7 +46,11 @@ type batchResult struct {
 }
 
 // newTemplate returns a request for signatures of an algorithm, without version and inputs.
-func newTemplate(params transit.Params) batchRequest {
+func newTemplate(alg signer.Algorithm) batchRequest {
+	params := transit.ParamsOf(alg, 0)
+	if alg.Symmetric() {
+		return batchRequest{Algorithm: params.HashAlgorithm} // transit/hmac has another name for hash_algorithm
+	}
 	template := batchRequest{
 		HashAlgorithm:       params.HashAlgorithm,
 		SignatureAlgorithm:  params.SignatureAlgorithm,
