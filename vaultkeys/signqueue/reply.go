@@ -80,7 +80,7 @@ var errFaulty = errors.New("faulty reply from Vault")
 
 // results returns each item's signature, or the error with which Vault refused that item. It does not
 // verify the signatures. If the reply does not fit the request, it returns errFaulty.
-func (r *batchReply) results(key laneKey, items []*item) ([]result, error) {
+func (r *batchReply) results(items []*item) ([]result, error) {
 	if len(r.Results) != len(items) {
 		return nil, fmt.Errorf("%w: %d results for %d inputs", errFaulty, len(r.Results), len(items))
 	}
@@ -94,7 +94,7 @@ func (r *batchReply) results(key laneKey, items []*item) ([]result, error) {
 			out[i].err = itemError(got.Error)
 			continue
 		}
-		sig, err := got.signature(key, items[i].req.Key)
+		sig, err := got.signature(items[i].req.Key)
 		if err != nil {
 			return nil, fmt.Errorf("%w: item %d: %w", errFaulty, i, err)
 		}
@@ -103,21 +103,21 @@ func (r *batchReply) results(key laneKey, items []*item) ([]result, error) {
 	return out, nil
 }
 
-// signature returns the raw signature, or the raw HMAC. It fails if the key version is not that of the
-// lane, or if the length does not fit the key.
-func (r *batchResult) signature(lane laneKey, key signer.Key) ([]byte, error) {
+// signature returns the raw signature, or the raw HMAC. It fails if the version or the length does not fit
+// the key.
+func (r *batchResult) signature(key signer.Key) ([]byte, error) {
 	text := r.Signature
-	if lane.alg.Symmetric() {
+	if key.Algorithm.Symmetric() {
 		text = r.HMAC
-	} else if r.KeyVersion != lane.version {
-		return nil, fmt.Errorf("key_version %d instead of %d", r.KeyVersion, lane.version)
+	} else if r.KeyVersion != key.Version {
+		return nil, fmt.Errorf("key_version %d instead of %d", r.KeyVersion, key.Version)
 	}
-	version, sig, err := transit.ParseSignature(text, transit.SignatureEncoding(lane.alg))
+	version, sig, err := transit.ParseSignature(text, transit.SignatureEncoding(key.Algorithm))
 	if err != nil {
 		return nil, err
 	}
-	if version != lane.version {
-		return nil, fmt.Errorf("prefix of version %d instead of %d", version, lane.version)
+	if version != key.Version {
+		return nil, fmt.Errorf("prefix of version %d instead of %d", version, key.Version)
 	}
 	want, err := signer.SignatureSize(key)
 	if err != nil {

@@ -186,7 +186,7 @@ func (q *Queue) checkClock(sent, date time.Time) error {
 // A faulty reply adds to the lane's faults, and a good one sets them to 0. If another runner has found a
 // fault since the request was sent, the faults stay, because this reply may be older.
 func (q *Queue) checkReply(l *lane, items []*item, reply *batchReply, faultsBefore uint64) ([]result, error) {
-	results, err := reply.results(l.key, items)
+	results, err := reply.results(items)
 	if err == nil {
 		all := q.cfg.VerifyAll || faultsBefore > 0
 		err = verify(items, results, all)
