@@ -22,13 +22,10 @@ func unanswered(err error) bool {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return true
 	}
-	var failure *vaultapi.Error
-	if !errors.As(err, &failure) {
-		return false
-	}
+	failure, ok := errors.AsType[*vaultapi.Error](err)
 	// Status 0 means that there was no answer. Other operations than "write" are those of the login,
 	// which comes before the request for signatures.
-	return failure.Status == 0 && failure.Op == "write"
+	return ok && failure.Status == 0 && failure.Op == "write"
 }
 
 // classify wraps the error of a request into one of the errors that callers of [Queue.Sign] know.

@@ -21,7 +21,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"signet/audit"
-	"signet/internal/waiting"
 	"signet/signer"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
@@ -211,14 +210,10 @@ func errGone(ctx context.Context) error {
 func (q *Queue) Close(ctx context.Context) error {
 	defer q.end()
 	q.lanes.close()
-	drained := waiting.Start(func() (struct{}, error) {
-		q.lanes.runners.Wait()
-		return struct{}{}, nil
-	})
-	if _, err := drained.Wait(ctx); err != nil {
-		q.end()
-		q.lanes.runners.Wait() // does not take long: q.life, which has ended, bounds every request to Vault
-		return fmt.Errorf("draining the signing queue: %w", err)
+	stop := context.AfterFunc(ctx, q.end)
+	q.lanes.runners.Wait() // not for long after ctx has ended: q.life bounds every request to Vault
+	if isInTime := stop(); !isInTime {
+		return fmt.Errorf("draining the signing queue: %w", context.Cause(ctx))
 	}
 	return nil
 }
