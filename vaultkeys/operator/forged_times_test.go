@@ -92,7 +92,7 @@ func TestTimesOutOfRange(t *testing.T) {
 		f.redis.uses[f.kid("es", 1)] = operator.KIDUse{Issued: 1, LastIssued: at}
 		listing := f.list()
 		listed := map[string]time.Time{
-			"the revocation":         listing.Revoked[0].At,
+			"the revocation":         listing.Revoked[0].At.Time,
 			"the creation of hs 1":   findVersion(t, listing, "hs", 1).CreatedAt.Time,
 			"the last token of es 1": findVersion(t, listing, "es", 1).Use.LastIssued.Time,
 		}
