@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"signet/internal/redisstate"
 	"signet/signer"
 	"signet/vaultkeys/operator"
 )
@@ -149,7 +150,7 @@ func TestRevokeReusedNumber(t *testing.T) {
 	f := threeVersions(t)
 	kid := f.kid("es", 1)
 	f.redis.kids["es"][1] = kid
-	f.redis.revoked[foreign] = operator.Revocation{Ring: "es", Version: 1, At: f.now}
+	f.redis.revoked[foreign] = redisstate.Revocation{Ring: "es", Version: 1, At: f.now}
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 	p, _, err := f.revoke(operator.Suspects{Version: 1})
 	if err != nil {

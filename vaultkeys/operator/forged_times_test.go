@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"signet/internal/redisstate"
 	"signet/signer"
 	"signet/vaultkeys/operator"
 )
@@ -72,7 +73,7 @@ func TestTrimWithForgedRetirement(t *testing.T) {
 func TestRotateWithForgedRevocation(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
-	f.redis.revoked[f.kid("es", 2)] = operator.Revocation{Ring: "es", Version: 2, At: f.now.Add(-24 * time.Hour)}
+	f.redis.revoked[f.kid("es", 2)] = redisstate.Revocation{Ring: "es", Version: 2, At: f.now.Add(-24 * time.Hour)}
 	// Suspects names the version to revoke. Rotate demands that a new version signs next.
 	_, out, err := f.revoke(operator.Suspects{Version: 2, Rotate: true})
 	if err != nil {
@@ -87,9 +88,9 @@ func TestTimesOutOfRange(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("es", signer.ES256), ringOf("hs", signer.HS256))
 	for _, at := range []time.Time{time.UnixMilli(0), time.UnixMilli(1 << 60), f.now.AddDate(2, 0, 0)} {
-		f.redis.revoked[foreign] = operator.Revocation{At: at} // foreign is a kid that no ring has
+		f.redis.revoked[foreign] = redisstate.Revocation{At: at} // foreign is a kid that no ring has
 		f.forgeCreation("hs", 1, at)
-		f.redis.uses[f.kid("es", 1)] = operator.KIDUse{Issued: 1, LastIssued: at}
+		f.redis.uses[f.kid("es", 1)] = redisstate.KIDUse{Issued: 1, LastIssued: at}
 		listing := f.list()
 		listed := map[string]time.Time{
 			"the revocation":         listing.Revoked[0].At.Time,
