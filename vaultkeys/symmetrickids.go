@@ -189,8 +189,8 @@ func (s *symmetricKIDs) recall(ctx context.Context, refused []int) error {
 // follows from the proof. If not, confirm remembers the proof as rejected, so that Vault is not asked
 // about it again.
 func (s *symmetricKIDs) confirm(ctx context.Context, n int, proof string) error {
-	mac, err := base64.StdEncoding.DecodeString(proof)
-	if err != nil || len(mac) != sha256.Size { // the text cannot be a proof
+	mac, ok := decodeProof(proof)
+	if !ok {
 		s.reject(n, proof)
 		return nil
 	}
@@ -204,6 +204,12 @@ func (s *symmetricKIDs) confirm(ctx context.Context, n int, proof string) error 
 	}
 	s.asked[n] = s.newVersion(n, mac, FromProof)
 	return nil
+}
+
+// decodeProof returns the MAC in a proof. It reports false if the text cannot be a proof.
+func decodeProof(proof string) (mac []byte, ok bool) {
+	mac, err := base64.StdEncoding.DecodeString(proof)
+	return mac, err == nil && len(mac) == sha256.Size
 }
 
 // reject remembers that the noted proof of version n is false, and logs it.
