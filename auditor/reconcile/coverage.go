@@ -13,7 +13,7 @@ import (
 // Without checkNotEmpty, a comparison of the wrong files would have no findings, and so look clean.
 func (r *run) checkNotEmpty() error {
 	const nothing = "there is no %s in %s: was the right file named? %s"
-	if r.recordStats.Records == 0 && len(r.findings.counted) == 0 {
+	if r.recordStats.Records == 0 && len(r.summary.Findings) == 0 {
 		return fmt.Errorf(nothing, "issuance record", strings.Join(r.cfg.Records.Paths, ", "), "")
 	}
 	if len(r.cfg.Log.Paths) > 0 && r.logStats.From.IsZero() {
@@ -29,7 +29,7 @@ func (r *run) checkCoverage() error {
 		return fmt.Errorf("%w: Vault's log was not given", ErrNotCompared)
 	}
 	asked := lines.Span{From: r.cfg.Since, To: r.cfg.Until}
-	for _, missing := range r.coverage.Missing(asked, max(lines.MaxSilent, r.cfg.Margin)) {
+	for _, missing := range r.summary.Coverage.Missing(asked, max(lines.MaxSilent, r.cfg.Margin)) {
 		r.findings.add(&Finding{Kind: NotJudged, What: missing})
 	}
 	r.addDamage(log.Gaps.In(asked))
@@ -58,7 +58,7 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 // recordedTime returns the time of which the given records have every token, as far as Vault's log does not show otherwise.
 // Its beginning is zero if they begin with Signet's first signature.
 func (r *run) recordedTime() lines.Span {
-	span := lines.Span{From: r.coverage.Records.From, To: records.Forever}
+	span := lines.Span{From: r.summary.Coverage.Records.From, To: records.Forever}
 	isFirstStart := r.logStats.From.Before(span.From) && !r.firstSigned().Before(span.From) && r.replicas.older() == ""
 	if isFirstStart {
 		span.From = time.Time{}

@@ -9,7 +9,7 @@ import (
 // judgeChains adds a finding for each chain of records that explains something, and begins and ends while another chain
 // of the same replica goes on. A new process may begin a chain before the old one ends its own, but no replica writes two
 // chains throughout. Commands do, because several may run at once.
-func (rs *replicas) judgeChains(found *findings) {
+func (rs *replicas) judgeChains() {
 	for _, by := range rs.byName {
 		if by.isCommand() {
 			continue
@@ -24,7 +24,7 @@ func (rs *replicas) judgeChains(found *findings) {
 			if c.explains.signatures == 0 {
 				says = "explains requests or tokens"
 			}
-			found.add(&Finding{
+			rs.findings.add(&Finding{
 				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.explains.signatures, Record: c.place.String(), Replica: by.name, Seq: c.seq,
 				What: "a second chain of records " + says + " in the name of " + by.name + ", which went on with its own chain: it is forged, or two replicas have one name",
 			})
@@ -34,29 +34,28 @@ func (rs *replicas) judgeChains(found *findings) {
 
 // judgeNames compares the replicas that wrote records with those of [Config.Replicas]. Neither a missing nor a further
 // replica accuses anybody: it may not have run, or be new.
-func (rs *replicas) judgeNames(found *findings) (notes []string) {
+func (rs *replicas) judgeNames() {
 	seen := rs.seen()
 	if rs.cfg.Replicas == nil {
-		if len(seen) == 0 {
-			return nil
+		if len(seen) > 0 {
+			rs.note("the records are those of " + listed(seen) + ": whether others ran is not known, unless --replicas names all")
 		}
-		return []string{"the records are those of " + listed(seen) + ": whether others ran is not known, unless --replicas names all"}
+		return
 	}
 	for _, name := range rs.notGiven() {
-		found.add(&Finding{
+		rs.findings.add(&Finding{
 			Kind: NotJudged, Replica: name,
 			What: "--replicas names " + name + ", and no given record is of it in this time: give its records or, if it did not run, leave it out",
 		})
 	}
 	for _, name := range seen {
 		if !slices.Contains(rs.cfg.Replicas, name) {
-			found.add(&Finding{
+			rs.findings.add(&Finding{
 				Kind: NotJudged, Replica: name,
 				What: "there are records of " + name + ", which --replicas does not name: name it if it is yours; if not, somebody made them up",
 			})
 		}
 	}
-	return nil
 }
 
 // seen returns the names of the replicas that wrote records in the judged time.
@@ -82,7 +81,7 @@ func (by *replica) ranIn(since, until time.Time) bool {
 
 // judgeOtherRings judges the declarations of rings that the configuration does not have. If the same replica also signs
 // with Signet's keys, the ring has left the configuration. Other replicas may be those of another deployment.
-func (rs *replicas) judgeOtherRings(found *findings) (notes []string) {
+func (rs *replicas) judgeOtherRings() {
 	ofOthers := 0
 	for _, by := range rs.sorted() {
 		switch {
@@ -90,14 +89,13 @@ func (rs *replicas) judgeOtherRings(found *findings) (notes []string) {
 		case len(by.places) == 0:
 			ofOthers += by.otherRings
 		default:
-			found.add(&Finding{
+			rs.findings.add(&Finding{
 				Kind: NotJudged, Count: by.otherRings, Replica: by.name,
 				What: "so many signatures are of rings that signet.yaml does not have, such as " + by.otherRing + ": compare this time once more with the signet.yaml of that day",
 			})
 		}
 	}
 	if ofOthers > 0 {
-		notes = append(notes, fmt.Sprintf("%d declarations are of rings that this configuration does not have: they were not looked at", ofOthers))
+		rs.note(fmt.Sprintf("%d declarations are of rings that this configuration does not have: they were not looked at", ofOthers))
 	}
-	return notes
 }

@@ -97,10 +97,10 @@ func (x *exposures) askVault(ctx context.Context) error {
 	return nil
 }
 
-func (x *exposures) finish(ctx context.Context) (notes []string) {
+func (x *exposures) finish(ctx context.Context) {
 	if x.cfg.Vault != nil && x.byID[logRawID] == nil {
 		if err := x.askVault(ctx); err != nil {
-			notes = append(notes, "Vault could not be asked whether another audit device logs secrets in the clear: "+err.Error())
+			x.note("Vault could not be asked whether another audit device logs secrets in the clear: " + err.Error())
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(x.byID)) {
@@ -108,5 +108,4 @@ func (x *exposures) finish(ctx context.Context) (notes []string) {
 			x.findings.add(x.byID[id])
 		}
 	}
-	return notes
 }

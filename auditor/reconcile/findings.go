@@ -17,27 +17,18 @@ import (
 const maxFindings = 100_000
 
 type findings struct {
-	cfg          *Config
-	whole        *wholeLog
-	kept         map[Kind][]*Finding
-	sums         map[sumID]*Finding
-	counted      map[Kind]int // with those that were not kept
-	undeclared   int          // those of which isUndeclared is true
-	ofOtherTimes []Finding    // than the judged one
+	*shared
 
-	// Findings whose requests an auditor has accepted.
-	accepted        []*Finding
-	countedAccepted int // with those that were not kept
+	kept         map[Kind][]*Finding // the summary also counts those that were not kept
+	sums         map[sumID]*Finding
+	accepted     []*Finding // an auditor has accepted their requests
+	ofOtherTimes []Finding  // than the judged one
 }
 
 // sumID is what the requests have in common that one finding sums up.
 type sumID struct {
 	kind                             Kind
 	role, displayName, address, what string
-}
-
-func newFindings(cfg *Config, whole *wholeLog) *findings {
-	return &findings{cfg: cfg, whole: whole, kept: map[Kind][]*Finding{}, sums: map[sumID]*Finding{}, counted: map[Kind]int{}}
 }
 
 // add adds a finding. If its time is not judged, it waits for judgeOutside: later lines may show that it is misdated.
@@ -65,17 +56,17 @@ func (fs *findings) judgeOutside() {
 }
 
 // dropBorrowedHosts is called after the last finding, so that none names an innocent host.
-func (fs *findings) dropBorrowedHosts(rs *replicas) {
+func (fs *findings) dropBorrowedHosts() {
 	for _, kept := range fs.kept {
 		for _, f := range kept {
-			rs.dropBorrowedHost(&f.Who)
+			fs.replicas.dropBorrowedHost(&f.Who)
 		}
 	}
 	for _, f := range fs.accepted {
-		rs.dropBorrowedHost(&f.Who)
+		fs.replicas.dropBorrowedHost(&f.Who)
 	}
 	for i := range fs.ofOtherTimes {
-		rs.dropBorrowedHost(&fs.ofOtherTimes[i].Who)
+		fs.replicas.dropBorrowedHost(&fs.ofOtherTimes[i].Who)
 	}
 }
 
@@ -92,16 +83,16 @@ func (fs *findings) keep(f *Finding) {
 		return
 	}
 	if f.isUndeclared() {
-		fs.undeclared++
+		fs.summary.Undeclared++
 	}
-	fs.counted[f.Kind]++
+	fs.summary.Findings[f.Kind]++
 	if len(fs.kept[f.Kind]) < maxFindings {
 		fs.kept[f.Kind] = append(fs.kept[f.Kind], f)
 	}
 }
 
 func (fs *findings) accept(f *Finding) {
-	fs.countedAccepted++
+	fs.summary.Accepted++
 	if len(fs.accepted) < maxFindings {
 		f.Message = f.What
 		f.Reason = fs.cfg.Accepted[f.RequestID].Reason
@@ -211,20 +202,19 @@ func (fs *findings) all() []Finding {
 	return all
 }
 
-// outsideNotes returns a note for each login and act that would be a finding at another time. Logs hold several days, and one
+// noteOutside adds a note for each login and act that would be a finding at another time. Logs hold several days, and one
 // old theft must not fail them all.
-func outsideNotes(outside []Finding) (notes []string) {
-	rows := Timeline(outside)
+func (fs *findings) noteOutside() {
+	rows := Timeline(fs.ofOtherTimes)
 	for i := range rows[:min(len(rows), maxNamed)] {
 		r := &rows[i]
 		by := ""
 		if r.Address != "" {
 			by = " by " + cmp.Or(r.Login, "an unknown login") + " from " + r.Address
 		}
-		notes = append(notes, fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", facts.Stamp(r.First), r.Count, r.Kind, by, r.What))
+		fs.note(fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", facts.Stamp(r.First), r.Count, r.Kind, by, r.What))
 	}
 	if more := len(rows) - maxNamed; more > 0 {
-		notes = append(notes, fmt.Sprintf("outside the judged time are %d more such acts: compare without --since and --until", more))
+		fs.note(fmt.Sprintf("outside the judged time are %d more such acts: compare without --since and --until", more))
 	}
-	return notes
 }

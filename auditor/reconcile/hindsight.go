@@ -61,17 +61,17 @@ func (h *hindsight) isBeforeSwitch(at time.Time) bool {
 	return len(h.formerRoles) > 0 && (h.switched.IsZero() || at.Before(h.switched))
 }
 
-func (h *hindsight) notes() (notes []string) {
+func (r *run) noteHindsight() {
+	h := &r.hindsight
 	if len(h.otherMounts) > 0 {
 		others := slices.Concat(slices.Sorted(maps.Keys(h.otherFiles)), slices.Sorted(maps.Keys(h.otherMounts)))
-		notes = append(notes, "these files and mounts are of another Vault, which has signed nothing for the given records, and were not judged: "+listed(others))
+		r.note("these files and mounts are of another Vault, which has signed nothing for the given records, and were not judged: " + listed(others))
 	}
 	if len(h.formerRoles) > 0 {
 		until := "the end of the log"
 		if !h.switched.IsZero() {
 			until = facts.Stamp(h.switched)
 		}
-		notes = append(notes, fmt.Sprintf("until %s Signet logged in only by auth/%s, which signet.yaml does not name: delete its roles when no replica needs them", until, methodOf(h.formerRoles[0])))
+		r.note(fmt.Sprintf("until %s Signet logged in only by auth/%s, which signet.yaml does not name: delete its roles when no replica needs them", until, methodOf(h.formerRoles[0])))
 	}
-	return notes
 }

@@ -13,7 +13,8 @@ import (
 
 // operatorActs has what operators did with Signet's keys and rights that is in order.
 type operatorActs struct {
-	whole        *wholeLog
+	*shared
+
 	all          []operatorAct
 	ofOtherTimes []operatorAct // than the judged one; later lines may show that one is misdated
 }
@@ -34,7 +35,7 @@ func (o *operatorActs) add(e *vaultlog.Entry, what string) {
 	act := operatorAct{who: e.Who, what: what, requestID: e.ID, at: e.Time, place: e.Place}
 	switch {
 	case e.Duplicate:
-	case o.whole.cfg.isJudged(e.Time):
+	case o.cfg.isJudged(e.Time):
 		o.count(&act)
 	case len(o.ofOtherTimes) < maxFindings:
 		o.ofOtherTimes = append(o.ofOtherTimes, act)
@@ -52,7 +53,7 @@ func (o *operatorActs) count(act *operatorAct) {
 	o.all[i].count++
 }
 
-func (o *operatorActs) notes(rs *replicas) (notes []string) {
+func (o *operatorActs) finish() {
 	for i := range o.ofOtherTimes {
 		if act := &o.ofOtherTimes[i]; o.whole.isMisdated(act.place, act.at) {
 			o.count(act)
@@ -60,13 +61,12 @@ func (o *operatorActs) notes(rs *replicas) (notes []string) {
 	}
 	for i := range o.all {
 		one := &o.all[i]
-		rs.dropBorrowedHost(&one.who)
+		o.replicas.dropBorrowedHost(&one.who)
 		login, address := cmp.Or(one.who.Name(), "an unknown login"), cmp.Or(one.who.RemoteAddress, "an unknown address")
 		times := ""
 		if one.count > 1 {
 			times = fmt.Sprintf(" %d times, first", one.count)
 		}
-		notes = append(notes, fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, one.what, times, facts.Stamp(one.at), address, one.requestID))
+		o.note(fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, one.what, times, facts.Stamp(one.at), address, one.requestID))
 	}
-	return notes
 }

@@ -40,16 +40,15 @@ func (p *publishedKeys) end(replica string, at time.Time) {
 	}
 }
 
-// notes is called after the last record.
-func (p *publishedKeys) notes() (notes []string) {
+// finish is called after the last record.
+func (p *publishedKeys) finish() {
 	for _, replica := range slices.Collect(maps.Keys(p.current)) {
 		p.end(replica, p.replicas.byName[replica].last)
 	}
 	if len(p.kids) > 0 {
-		notes = append(notes, "verifiers trusted the keys "+listed(slices.Sorted(maps.Keys(p.kids))))
+		p.note("verifiers trusted the keys " + listed(slices.Sorted(maps.Keys(p.kids))))
 	}
 	if len(p.former) > 0 {
-		notes = append(notes, "verifiers also trusted keys of keys.former, by which somebody may sign without Vault, with the thumbprints (RFC 7638) "+listed(slices.Sorted(maps.Keys(p.former))))
+		p.note("verifiers also trusted keys of keys.former, by which somebody may sign without Vault, with the thumbprints (RFC 7638) " + listed(slices.Sorted(maps.Keys(p.former))))
 	}
-	return notes
 }
