@@ -16,16 +16,15 @@ func (rs *replicas) judgeChains() {
 		}
 		for _, c := range by.chains {
 			isWithin := func(other *chain) bool { return other.From.Before(c.From) && other.To.After(c.To) }
-			explains := c.explains.signatures+c.explains.others > 0
-			if !explains || !slices.ContainsFunc(by.chains, isWithin) {
+			if c.explains.From.IsZero() || !slices.ContainsFunc(by.chains, isWithin) {
 				continue
 			}
 			says := "declares signatures"
-			if c.explains.signatures == 0 {
+			if c.declarations == 0 {
 				says = "explains requests or tokens"
 			}
 			rs.findings.add(&Finding{
-				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.explains.signatures, Record: c.place.String(), Replica: by.name, Seq: c.seq,
+				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.declarations, Record: c.place.String(), Replica: by.name, Seq: c.seq,
 				What: "a second chain of records " + says + " in the name of " + by.name + ", which went on with its own chain: it is forged, or two replicas have one name",
 			})
 		}
