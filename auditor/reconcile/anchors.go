@@ -83,16 +83,14 @@ func (a *anchors) askVault(ctx context.Context, before time.Time, isEnd bool) {
 }
 
 func (a *anchors) checkHashed(ctx context.Context, r *anchoredRequest) {
-	for _, texts := range r.logged {
-		if !a.hashes.canTell(ctx, texts.salt) {
-			continue
-		}
-		for _, one := range r.anchors {
-			if hash := a.hashes.hashOf(ctx, one.hash); hash != "" {
-				a.compare(&r.signRequest, r.by, &one, texts.references, hash)
-			}
-		}
+	texts := a.hashes.firstTellable(ctx, &r.signRequest)
+	if texts == nil {
+		a.unjudged += len(r.anchors)
 		return
 	}
-	a.unjudged += len(r.anchors)
+	for _, one := range r.anchors {
+		if hash := a.hashes.hashOf(ctx, one.hash); hash != "" {
+			a.compare(&r.signRequest, r.by, &one, texts.references, hash)
+		}
+	}
 }

@@ -12,11 +12,9 @@ import (
 )
 
 type hashCache struct {
-	hasher vaultlog.Hasher   // nil = there is no Vault to ask
-	known  map[string]string // hashes by their values
-	asked  int               // values
-
-	progress func(Stage, int64, int64)
+	cfg   *Config
+	known map[string]string // hashes by their values
+	asked int               // values
 
 	// By file of Vault's log: what the first and the latest line showed of its salt.
 	first, latest map[string]string
@@ -27,7 +25,7 @@ type hashCache struct {
 }
 
 func newHashCache(cfg *Config) *hashCache {
-	return &hashCache{hasher: cfg.Hasher, known: map[string]string{}, progress: cfg.Progress, first: map[string]string{}, latest: map[string]string{}}
+	return &hashCache{cfg: cfg, known: map[string]string{}, first: map[string]string{}, latest: map[string]string{}}
 }
 
 // learn asks Vault for the hashes of many values at once, as far as they are not known.
@@ -35,10 +33,10 @@ func (h *hashCache) learn(ctx context.Context, values []string) {
 	const valuesAtOnce = 256
 	toAsk := slices.DeleteFunc(slices.Clone(values), func(value string) bool { return h.known[value] != "" })
 	for chunk := range slices.Chunk(toAsk, valuesAtOnce) {
-		if h.hasher == nil || h.vaultErr != nil {
+		if h.cfg.Hasher == nil || h.vaultErr != nil {
 			return
 		}
-		hashes, err := h.hasher.All(ctx, chunk)
+		hashes, err := h.cfg.Hasher.All(ctx, chunk)
 		if err != nil {
 			h.vaultErr = err
 			return
@@ -47,7 +45,7 @@ func (h *hashCache) learn(ctx context.Context, values []string) {
 			h.known[value] = hashes[i]
 		}
 		h.asked += len(chunk)
-		h.progress(Hashing, int64(h.asked), 0)
+		h.cfg.Progress(Hashing, int64(h.asked), 0)
 	}
 }
 
@@ -93,21 +91,14 @@ func (h *hashCache) canTell(ctx context.Context, of salt) bool {
 	return hash != "" && slices.ContainsFunc(marshalingAlgorithms, func(value string) bool { return h.hashOf(ctx, value) == hash })
 }
 
-// truth is what can be said about a value in the log. Of several, the minimum says whether all are yes, and the maximum
-// says whether any is.
-type truth int
-
-const (
-	no      truth = iota
-	unknown       // the value is hashed, and Vault cannot be asked
-	yes
-)
-
-func truthOf(isYes bool) truth {
-	if isYes {
-		return yes
+// firstTellable returns the first texts of a request whose hashes Vault can tell; nil if there are none.
+func (h *hashCache) firstTellable(ctx context.Context, r *signRequest) *loggedTexts {
+	for i := range r.logged {
+		if h.canTell(ctx, r.logged[i].salt) {
+			return &r.logged[i]
+		}
 	}
-	return no
+	return nil
 }
 
 // parseJSON returns nil if the text is not JSON. Numbers keep their text, because Vault hashes that.
@@ -120,59 +111,55 @@ func parseJSON(text []byte) (value any) {
 	return value
 }
 
-// matches says whether a JSON value in the log, got, is what it must be. want is a string, a number, a bool, a []string,
-// or a map[string]any of such values. A nil want accepts any value, even a missing one: it stands for a setting that
-// Signet's configuration does not determine.
-func (h *hashCache) matches(ctx context.Context, got, want any) truth {
+// matches reports whether a JSON value in the log, got, is known to be what it must be. want is a string, a number, a bool, a
+// []string, or a map[string]any of such values. A nil want accepts any value, even a missing one: it stands for a setting
+// that Signet's configuration does not determine.
+func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	switch want := want.(type) {
 	case nil:
-		return yes
+		return true
 	case map[string]any:
 		return h.matchesMembers(ctx, got, want)
 	case []string:
 		return h.matchesElements(ctx, got, want)
 	}
 	if got == nil {
-		return no
+		return false
 	}
 	text := fmt.Sprint(got)
 	wanted := fmt.Sprint(want)
-	if !vaultlog.Hashed([]byte(text)) {
-		return truthOf(text == wanted)
+	if vaultlog.Hashed([]byte(text)) {
+		wanted = h.hashOf(ctx, wanted)
 	}
-	hash := h.hashOf(ctx, wanted)
-	if hash == "" {
-		return unknown
-	}
-	return truthOf(text == hash)
+	return text == wanted
 }
 
-// matchesMembers says whether got is an object with the members of want, and no others.
-func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string]any) truth {
+// matchesMembers reports whether got is an object with the members of want, and no others.
+func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string]any) bool {
 	members, isObject := got.(map[string]any)
 	if !isObject {
-		return no
+		return false
 	}
 	for name := range members {
 		if _, isWanted := want[name]; !isWanted {
-			return no
+			return false
 		}
 	}
-	all := yes
+	all := true
 	for name, value := range want {
-		all = min(all, h.matches(ctx, members[name], value))
+		all = h.matches(ctx, members[name], value) && all
 	}
 	return all
 }
 
-func (h *hashCache) matchesElements(ctx context.Context, got any, want []string) truth {
+func (h *hashCache) matchesElements(ctx context.Context, got any, want []string) bool {
 	elements, isList := got.([]any)
 	if !isList || len(elements) != len(want) {
-		return no
+		return false
 	}
-	all := yes
+	all := true
 	for i, value := range want {
-		all = min(all, h.matches(ctx, elements[i], value))
+		all = h.matches(ctx, elements[i], value) && all
 	}
 	return all
 }
