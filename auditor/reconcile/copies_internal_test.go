@@ -1,10 +1,10 @@
-package reconcile_test
+package reconcile
 
 import (
 	"testing"
 	"time"
 
-	"signet/auditor/reconcile"
+	"signet/auditor/vaultlog"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -16,10 +16,10 @@ func TestPublicKeys(t *testing.T) {
 	vault.CreateKey("es", "ecdsa-p256")
 	vault.CreateKey("another", "ecdsa-p256")
 	vault.CreateKey("hmac", "hmac")
-	keys := reconcile.PublicKeys{
-		Vault: vault,
-		Mount: "transit",
-		Own:   []reconcile.Key{{Name: "es"}, {Name: "hmac", HMAC: true}},
+	cfg := Config{
+		Vault:    vault,
+		Interest: vaultlog.Interest{Mount: "transit"},
+		Keys:     []Key{{Name: "es"}, {Name: "hmac", HMAC: true}},
 	}
 	for name, c := range map[string]struct {
 		mount, key            string
@@ -29,11 +29,11 @@ func TestPublicKeys(t *testing.T) {
 		"another key":                  {key: "another", wantKnown: true},
 		"a key without a public key":   {key: "hmac"},
 		"a key that is gone":           {key: "gone"},
-		"a key in an engine not there": {mount: "elsewhere", key: "es"},
+		"a key in an engine not there": {mount: "elsewhere/", key: "es"},
 		"a restore without a name":     {wantCopied: true, wantKnown: true},
-		"the same in another engine":   {mount: "elsewhere"},
+		"the same in another engine":   {mount: "elsewhere/"},
 	} {
-		copied, known := keys.Copied(t.Context(), c.mount, c.key)
+		copied, known := cfg.isCopy(t.Context(), foreignKey{mount: c.mount, key: c.key})
 		if copied != c.wantCopied || known != c.wantKnown {
 			t.Errorf("%s: copied %t, known %t; want %t, %t", name, copied, known, c.wantCopied, c.wantKnown)
 		}
