@@ -175,24 +175,6 @@ func fromTo(s lines.Span) string {
 // Stamp returns a time in UTC, to the second, for a message to people.
 func Stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") }
 
-// Common returns the asked time without open ends: it takes a missing end from the time that both logs cover. Both logs
-// must have been given.
-func (c *Coverage) Common(asked lines.Span) lines.Span {
-	if asked.From.IsZero() {
-		asked.From = c.Log.From
-		if c.Records.From.After(asked.From) {
-			asked.From = c.Records.From
-		}
-	}
-	if asked.To.IsZero() {
-		asked.To = c.Log.To
-		if c.Records.To.Before(asked.To) {
-			asked.To = c.Records.To
-		}
-	}
-	return lines.Span{From: asked.From.UTC(), To: asked.To.UTC()}
-}
-
 // Missing returns a sentence for each end of the asked time that a log does not reach, by more than slack. A log that was
 // not given is not checked.
 func (c *Coverage) Missing(asked lines.Span, slack time.Duration) (all []string) {

@@ -67,3 +67,17 @@ func (c *clock) finish(found *findings) {
 
 // vaultTime returns what Vault's clock showed when the replica's clock showed the given time.
 func (c *clock) vaultTime(at time.Time) time.Time { return at.Add(-c.ahead) }
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -65,15 +65,13 @@ func (r *run) recordedTime() lines.Span {
 	}
 	for _, by := range r.replicas.byName {
 		if !by.hasStopped && !by.isCommand() {
-			span.To = earlier(span.To, by.clock.vaultTime(by.last))
+			span.To = earlier(span.To, by.end())
 		}
 	}
 	logEnd := r.logStats.To
-	if later := r.logStats.Silences.In(lines.Span{From: span.To}); len(later) > 0 {
-		logEnd = later[0].From // another node may have signed from then on
+	if silences := r.logStats.Silences.In(lines.Span{From: span.To}); len(silences) > 0 {
+		logEnd = silences[0].From // another node may have signed from then on
 	}
-	if logEnd.After(span.To) {
-		span.To = logEnd
-	}
+	span.To = later(span.To, logEnd)
 	return span
 }

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"fmt"
 	"slices"
-	"time"
 )
 
 // judgeChains adds a finding for each chain of records that explains something, and begins and ends while another chain
@@ -60,7 +59,7 @@ func (rs *replicas) judgeNames() {
 // seen returns the names of the replicas that wrote records in the judged time.
 func (rs *replicas) seen() (names []string) {
 	for _, by := range rs.sorted() {
-		if !by.isCommand() && by.ranIn(rs.cfg.Since, rs.cfg.Until) {
+		if !by.isCommand() && rs.cfg.isPartlyJudged(by.begin(), by.end()) {
 			names = append(names, by.name)
 		}
 	}
@@ -71,11 +70,6 @@ func (rs *replicas) seen() (names []string) {
 func (rs *replicas) notGiven() []string {
 	seen := rs.seen()
 	return slices.DeleteFunc(slices.Clone(rs.cfg.Replicas), func(name string) bool { return slices.Contains(seen, name) })
-}
-
-func (by *replica) ranIn(since, until time.Time) bool {
-	begin, end := by.clock.vaultTime(by.first), by.clock.vaultTime(by.last)
-	return !end.Before(since) && (until.IsZero() || !begin.After(until))
 }
 
 // judgeOtherRings judges the declarations of rings that the configuration does not have. If the same replica also signs

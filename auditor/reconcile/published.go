@@ -27,9 +27,7 @@ func (p *publishedKeys) add(r *audit.Record) {
 func (p *publishedKeys) end(replica string, at time.Time) {
 	r := p.current[replica]
 	delete(p.current, replica)
-	isTooEarly := at.Before(p.cfg.Since)
-	isTooLate := !p.cfg.Until.IsZero() && r.Time.After(p.cfg.Until)
-	if isTooEarly || isTooLate {
+	if !p.cfg.isPartlyJudged(r.Time, at) {
 		return
 	}
 	for _, kid := range r.KIDs {

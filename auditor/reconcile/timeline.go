@@ -48,16 +48,10 @@ func Timeline(all []Finding) []Row {
 }
 
 func (r *Row) add(f *Finding) {
-	last := f.Last
-	if last.IsZero() {
-		last = f.Time
-	}
 	if r.Count == 0 || f.Time.Before(r.First) {
 		r.First = f.Time
 	}
-	if last.After(r.Last) {
-		r.Last = last
-	}
+	r.Last = later(cmp.Or(f.Last, f.Time), r.Last)
 	r.Count += max(1, f.Count)
 }
 
