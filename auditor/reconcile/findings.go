@@ -53,20 +53,26 @@ func (fs *findings) judgeOutside() {
 			fs.add(&waiting[i])
 		}
 	}
+	fs.noteOutside()
 }
 
-// dropBorrowedHosts is called after the last finding, so that none names an innocent host.
-func (fs *findings) dropBorrowedHosts() {
-	for _, kept := range fs.kept {
-		for _, f := range kept {
-			fs.replicas.dropBorrowedHost(&f.Who)
-		}
-	}
-	for _, f := range fs.accepted {
-		fs.replicas.dropBorrowedHost(&f.Who)
-	}
+// noteOutside adds a note for each login and act that would be a finding at another time. Logs hold several days, and one
+// old theft must not fail them all.
+func (fs *findings) noteOutside() {
 	for i := range fs.ofOtherTimes {
 		fs.replicas.dropBorrowedHost(&fs.ofOtherTimes[i].Who)
+	}
+	rows := Timeline(fs.ofOtherTimes)
+	for i := range rows[:min(len(rows), maxNamed)] {
+		r := &rows[i]
+		by := ""
+		if r.Address != "" {
+			by = " by " + cmp.Or(r.Login, "an unknown login") + " from " + r.Address
+		}
+		fs.note(fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", facts.Stamp(r.First), r.Count, r.Kind, by, r.What))
+	}
+	if more := len(rows) - maxNamed; more > 0 {
+		fs.note(fmt.Sprintf("outside the judged time are %d more such acts: compare without --since and --until", more))
 	}
 }
 
@@ -179,6 +185,7 @@ func (fs *findings) addUnsigned(b *batch, n int) {
 func (fs *findings) allAccepted() []Finding {
 	all := []Finding{} // in JSON, not null
 	for _, f := range fs.accepted {
+		fs.replicas.dropBorrowedHost(&f.Who)
 		all = append(all, *f)
 	}
 	slices.SortStableFunc(all, func(a, b Finding) int { return a.Time.Compare(b.Time) })
@@ -194,27 +201,11 @@ func (fs *findings) all() []Finding {
 			return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.Log, b.Log), strings.Compare(a.Record, b.Record))
 		})
 		for _, f := range kept {
+			fs.replicas.dropBorrowedHost(&f.Who)
 			f.Message = f.What + ": " + f.Kind.Advice()
 			f.Command = fs.cfg.commandToEnd(f)
 			all = append(all, *f)
 		}
 	}
 	return all
-}
-
-// noteOutside adds a note for each login and act that would be a finding at another time. Logs hold several days, and one
-// old theft must not fail them all.
-func (fs *findings) noteOutside() {
-	rows := Timeline(fs.ofOtherTimes)
-	for i := range rows[:min(len(rows), maxNamed)] {
-		r := &rows[i]
-		by := ""
-		if r.Address != "" {
-			by = " by " + cmp.Or(r.Login, "an unknown login") + " from " + r.Address
-		}
-		fs.note(fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", facts.Stamp(r.First), r.Count, r.Kind, by, r.What))
-	}
-	if more := len(rows) - maxNamed; more > 0 {
-		fs.note(fmt.Sprintf("outside the judged time are %d more such acts: compare without --since and --until", more))
-	}
 }
