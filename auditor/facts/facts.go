@@ -63,13 +63,14 @@ type Reader struct {
 	hasRecord  bool
 	hasRequest bool
 	isRecord   bool // the current fact is the record
-	started    bool // More was called
 }
 
 // Read returns a Reader that begins at the beginning of both logs. It calls problem for each problem of the records; nil
 // = problems are not reported.
 func (l *Logs) Read(ctx context.Context, problem func(records.Problem)) *Reader {
-	return &Reader{records: records.NewReader(ctx, l.records, problem), vault: l.vault.Read(ctx)}
+	r := &Reader{records: records.NewReader(ctx, l.records, problem), vault: l.vault.Read(ctx)}
+	r.hasRecord = r.records.More() // the first call of More reads the first request
+	return r
 }
 
 // Close stops the reading.
@@ -80,14 +81,9 @@ func (r *Reader) Close() {
 
 // More goes to the next fact. It returns false after the last one, and at an error.
 func (r *Reader) More() bool {
-	switch {
-	case !r.started:
-		r.started = true
+	if r.isRecord {
 		r.hasRecord = r.records.More()
-		r.hasRequest = r.vault.More()
-	case r.isRecord:
-		r.hasRecord = r.records.More()
-	default:
+	} else {
 		r.hasRequest = r.vault.More()
 	}
 	r.isRecord = r.recordIsNext()

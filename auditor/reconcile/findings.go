@@ -8,7 +8,6 @@ import (
 
 	"signet/auditor/facts"
 	"signet/auditor/vaultlog"
-	"signet/internal/deployment"
 	"signet/internal/shellword"
 )
 
@@ -119,7 +118,7 @@ func (c *Config) commandToEnd(f *Finding) string {
 		return ""
 	}
 	command := "signet vault secret-id revoke --for " + shellword.Quote(f.Who.Host)
-	if strings.EqualFold(f.Who.Role, cmp.Or(c.Interest.Name, deployment.Default).Keeper()) {
+	if strings.EqualFold(f.Who.Role, c.Interest.Name.Keeper()) {
 		command += " --keeper"
 	}
 	if c.Rules.Config != nil {
