@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"fmt"
 	"slices"
 )
 
@@ -35,9 +34,7 @@ func (rs *replicas) judgeChains() {
 func (rs *replicas) judgeNames() {
 	seen := rs.seen()
 	if rs.cfg.Replicas == nil {
-		if len(seen) > 0 {
-			rs.note("the records are those of " + listed(seen) + ": whether others ran is not known, unless --replicas names all")
-		}
+		rs.notes.addList("the records are those of %s: whether others ran is not known, unless --replicas names all", seen)
 		return
 	}
 	for _, name := range rs.notGiven() {
@@ -88,7 +85,5 @@ func (rs *replicas) judgeOtherRings() {
 			})
 		}
 	}
-	if ofOthers > 0 {
-		rs.note(fmt.Sprintf("%d declarations are of rings that this configuration does not have: they were not looked at", ofOthers))
-	}
+	rs.notes.addCount("%d declarations are of rings that this configuration does not have: they were not looked at", ofOthers)
 }

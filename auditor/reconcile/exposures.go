@@ -100,7 +100,7 @@ func (x *exposures) askVault(ctx context.Context) error {
 func (x *exposures) finish(ctx context.Context) {
 	if x.cfg.Vault != nil && x.byID[logRawID] == nil {
 		if err := x.askVault(ctx); err != nil {
-			x.note("Vault could not be asked whether another audit device logs secrets in the clear: " + err.Error())
+			x.notes.add("Vault could not be asked whether another audit device logs secrets in the clear: " + err.Error())
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(x.byID)) {

@@ -68,11 +68,9 @@ func (fs *findings) noteOutside() {
 		if r.Address != "" {
 			by = " by " + cmp.Or(r.Login, "an unknown login") + " from " + r.Address
 		}
-		fs.note(fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", facts.Stamp(r.First), r.Count, r.Kind, by, r.What))
+		fs.notes.add(fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", facts.Stamp(r.First), r.Count, r.Kind, by, r.What))
 	}
-	if more := len(rows) - maxNamed; more > 0 {
-		fs.note(fmt.Sprintf("outside the judged time are %d more such acts: compare without --since and --until", more))
-	}
+	fs.notes.addCount("outside the judged time are %d more such acts: compare without --since and --until", len(rows)-maxNamed)
 }
 
 // keep counts a finding, unless an auditor has accepted its request. A finding that only a record shows cannot be accepted:

@@ -63,15 +63,13 @@ func (h *hindsight) isBeforeSwitch(at time.Time) bool {
 
 func (r *run) noteHindsight() {
 	h := &r.hindsight
-	if len(h.otherMounts) > 0 {
-		others := slices.Concat(slices.Sorted(maps.Keys(h.otherFiles)), slices.Sorted(maps.Keys(h.otherMounts)))
-		r.note("these files and mounts are of another Vault, which has signed nothing for the given records, and were not judged: " + listed(others))
-	}
+	others := slices.Concat(slices.Sorted(maps.Keys(h.otherFiles)), slices.Sorted(maps.Keys(h.otherMounts)))
+	r.notes.addList("these files and mounts are of another Vault, which has signed nothing for the given records, and were not judged: %s", others)
 	if len(h.formerRoles) > 0 {
 		until := "the end of the log"
 		if !h.switched.IsZero() {
 			until = facts.Stamp(h.switched)
 		}
-		r.note(fmt.Sprintf("until %s Signet logged in only by auth/%s, which signet.yaml does not name: delete its roles when no replica needs them", until, methodOf(h.formerRoles[0])))
+		r.notes.add(fmt.Sprintf("until %s Signet logged in only by auth/%s, which signet.yaml does not name: delete its roles when no replica needs them", until, methodOf(h.formerRoles[0])))
 	}
 }

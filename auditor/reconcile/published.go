@@ -43,10 +43,6 @@ func (p *publishedKeys) finish() {
 	for _, replica := range slices.Collect(maps.Keys(p.current)) {
 		p.end(replica, p.replicas.byName[replica].last)
 	}
-	if len(p.kids) > 0 {
-		p.note("verifiers trusted the keys " + listed(slices.Sorted(maps.Keys(p.kids))))
-	}
-	if len(p.former) > 0 {
-		p.note("verifiers also trusted keys of keys.former, by which somebody may sign without Vault, with the thumbprints (RFC 7638) " + listed(slices.Sorted(maps.Keys(p.former))))
-	}
+	p.notes.addList("verifiers trusted the keys %s", slices.Sorted(maps.Keys(p.kids)))
+	p.notes.addList("verifiers also trusted keys of keys.former, by which somebody may sign without Vault, with the thumbprints (RFC 7638) %s", slices.Sorted(maps.Keys(p.former)))
 }
