@@ -141,11 +141,7 @@ func (fs *findings) addToSum(kind Kind, e *vaultlog.Entry, n int, what string) {
 		fs.sums[id] = f
 		fs.add(f)
 	}
-	f.Count += n
-	f.Last = e.Time.UTC()
-	if len(f.Requests) < maxFindings {
-		f.Requests = append(f.Requests, e.ID)
-	}
+	f.addRequest(e, n)
 }
 
 func newSignatureFinding(r *signRequest, item int, kind Kind, what string) *Finding {
