@@ -26,7 +26,6 @@ func (p *publishedKeys) add(r *audit.Record) {
 
 func (p *publishedKeys) end(replica string, at time.Time) {
 	r := p.current[replica]
-	delete(p.current, replica)
 	if !p.cfg.isPartlyJudged(r.Time, at) {
 		return
 	}
@@ -40,7 +39,7 @@ func (p *publishedKeys) end(replica string, at time.Time) {
 
 // finish is called after the last record.
 func (p *publishedKeys) finish() {
-	for _, replica := range slices.Collect(maps.Keys(p.current)) {
+	for replica := range p.current {
 		p.end(replica, p.replicas.byName[replica].last)
 	}
 	p.notes.addList("verifiers trusted the keys %s", slices.Sorted(maps.Keys(p.kids)))
