@@ -65,9 +65,9 @@ redis: {tls: {}}
 	}
 }
 
-// TestCertificateWatch lets the certificate of the API end. The watch must log that when it ends soon and when it
+// TestWatchCertificates lets the certificate of the API end. The watch must log that when it ends soon and when it
 // has ended, each once, and keep its metric at 1 until the certificate is renewed.
-func TestCertificateWatch(t *testing.T) {
+func TestWatchCertificates(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -90,8 +90,7 @@ redis: {tls: {}}
 		}
 		var log logtest.Buffer
 		metrics := prometheus.NewRegistry()
-		watch := config.NewCertificateWatch(cfg, slog.New(slog.NewTextHandler(&log, nil)), metrics)
-		go func() { _ = watch.Run(t.Context()) }()
+		go func() { _ = cfg.WatchCertificates(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), metrics) }()
 		for _, step := range []struct {
 			what  string
 			after time.Duration // the step before
