@@ -17,9 +17,9 @@ import (
 // cannot tell whether the id or the secret was wrong.
 func TestAuthenticate(t *testing.T) {
 	t.Parallel()
-	first, firstHash := newSecret(t)
-	second, secondHash := newSecret(t)
-	otherSecret, otherHash := newSecret(t)
+	first, firstHash := clients.NewSecret()
+	second, secondHash := clients.NewSecret()
+	otherSecret, otherHash := clients.NewSecret()
 	r := mustOpen(t, fileOf(t,
 		clients.Entry{ID: "two", Secrets: []string{firstHash, secondHash}},
 		clients.Entry{ID: "other", Secrets: []string{otherHash}},
@@ -81,7 +81,7 @@ func TestEverySecretAuthenticates(t *testing.T) {
 	e := clients.Entry{ID: "x"}
 	var secrets []string
 	for range maxSecrets {
-		secret, hash := newSecret(t)
+		secret, hash := clients.NewSecret()
 		secrets = append(secrets, secret)
 		e.Secrets = append(e.Secrets, hash)
 	}
@@ -98,7 +98,7 @@ func TestEverySecretAuthenticates(t *testing.T) {
 // ids exist. Authenticate must hash the secret in all cases. The test uses a wrong secret of 8 MiB, so
 // that hashing it takes nearly all of the time.
 func TestAuthenticateCostsTheSame(t *testing.T) {
-	secret, hash := newSecret(t)
+	secret, hash := clients.NewSecret()
 	r := mustOpen(t, fileOf(t, clients.Entry{ID: "x", Secrets: []string{hash}}, clients.Entry{ID: "none"}))
 	secret += strings.Repeat("A", 8<<20)
 	cost := func(id string) time.Duration {
@@ -167,7 +167,7 @@ func TestNewSecret(t *testing.T) {
 	ones := make([]int, 256) // how many secrets have the bit set
 	const n = 1000
 	for range n {
-		secret, hash := newSecret(t)
+		secret, hash := clients.NewSecret()
 		if !secretForm.MatchString(secret) || !hashForm.MatchString(hash) {
 			t.Fatalf("got secret %q and hash %q, want sgc_ and sha256:, each with 43 characters of base64url", secret, hash)
 		}
@@ -200,7 +200,7 @@ func TestNewSecret(t *testing.T) {
 
 func TestNameOfSecret(t *testing.T) {
 	t.Parallel()
-	secret, hash := newSecret(t)
+	secret, hash := clients.NewSecret()
 	if name := clients.NameOfSecret(secret); name != clients.SecretName(hash) || name != hash[:len("sha256:abc")] {
 		t.Errorf("%s is named %s", hash, name)
 	}

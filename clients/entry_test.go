@@ -133,7 +133,7 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 
 func TestEntryWithEverything(t *testing.T) {
 	t.Parallel()
-	secret, hash := newSecret(t)
+	secret, hash := clients.NewSecret()
 	e := clients.Entry{
 		ID: "backend/login@example.com", Ring: "long", Secrets: []string{hash}, Grants: []string{"issue", "refresh_token"},
 		Subjects: []string{"user:*"}, Audiences: []string{"https://api.example.com"}, Scopes: []string{"read", "orders:*"},
@@ -316,7 +316,7 @@ func TestAddToRefuses(t *testing.T) {
 // Somebody may append the whole output of `signet client new` to the file, and not only the entry.
 func TestPrintedSecret(t *testing.T) {
 	t.Parallel()
-	secret, _ := newSecret(t)
+	secret, _ := clients.NewSecret()
 	for name, c := range map[string]struct {
 		before, after string // the text around the secret
 		line          int

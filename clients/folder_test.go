@@ -39,7 +39,7 @@ func newFolder(t *testing.T, all files) string {
 // setting of this name.
 func TestFolder(t *testing.T) {
 	t.Parallel()
-	_, hash := newSecret(t)
+	_, hash := clients.NewSecret()
 	withSecret := func(id string) string { return fileOf(t, clients.Entry{ID: id, Secrets: []string{hash}}) }
 	const removed = "" // in place of a file's contents: the step removes the file
 	type step struct {
@@ -246,8 +246,8 @@ func TestCopy(t *testing.T) {
 		"copy made later":                  {changed: original, unchanged: copied},
 		"copy made later, and then edited": {changed: copied, unchanged: original},
 	} {
-		leaked, leakedHash := newSecret(t)
-		fresh, freshHash := newSecret(t)
+		leaked, leakedHash := clients.NewSecret()
+		fresh, freshHash := clients.NewSecret()
 		withSecret := func(hash string) string {
 			return fileOf(t, clients.Entry{ID: "orders", Secrets: []string{hash}}, clients.Entry{ID: "others"})
 		}
@@ -297,8 +297,8 @@ func TestCopy(t *testing.T) {
 // Only if the entry has no valid secret at all does the old secret stay valid.
 func TestSecretOfAWrongEntry(t *testing.T) {
 	t.Parallel()
-	leaked, leakedHash := newSecret(t)
-	fresh, freshHash := newSecret(t)
+	leaked, leakedHash := clients.NewSecret()
+	fresh, freshHash := clients.NewSecret()
 	entry := func(hash, moreSettings string) string {
 		return "clients: [{id: a, secrets: [\"" + hash + "\"]" + moreSettings + "}]"
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func FuzzOpen(f *testing.F) {
-	secret, hash := newSecret(f)
+	secret, hash := clients.NewSecret()
 	entry := clients.Entry{
 		ID: "x", Secrets: []string{hash}, Grants: []string{"issue"}, Subjects: []string{"user:*"}, Audiences: []string{"api"},
 		Scopes: []string{"read"}, Claims: []string{"tenant"}, Ring: "long", TTL: time.Hour, Introspect: true,
@@ -58,7 +58,7 @@ func FuzzOpen(f *testing.F) {
 // If AddSecret does not refuse a file, it may only insert text: all of the file must still be there, in the same
 // order.
 func FuzzAddSecret(f *testing.F) {
-	_, hash := newSecret(f)
+	_, hash := clients.NewSecret()
 	old := clients.Hash("old")
 	for _, text := range []string{
 		"clients:\n  - id: x\n    secrets: [" + old + "]\n", "clients:\r\n- secrets:\r\n  - '" + old + "' # a\r\n  id: x",

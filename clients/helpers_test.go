@@ -73,15 +73,6 @@ func newClient(t testing.TB, e clients.Entry) *clients.Client {
 	return c
 }
 
-func newSecret(t testing.TB) (secret, hash string) {
-	t.Helper()
-	secret, hash, err := clients.NewSecret()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return secret, hash
-}
-
 func violations(t testing.TB, err error) []finding.Finding {
 	t.Helper()
 	all, ok := errors.AsType[*clients.Error](err)

@@ -155,7 +155,7 @@ func TestReloadWithKeys(t *testing.T) {
 
 func TestIsUnchanged(t *testing.T) {
 	t.Parallel()
-	_, hash := newSecret(t)
+	_, hash := clients.NewSecret()
 	const key = `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`
 	keyFile := filetest.New(t, "key.json", key)
 	same := `issuers: [{name: ci, issuer: "https://ci.example.com"}]` + "\n" + fileOf(t, clients.Entry{ID: "same", Secrets: []string{hash}}) +

@@ -185,8 +185,8 @@ func TestReload(t *testing.T) {
 // whose hashes are in the file must be accepted.
 func TestSecretIsRotatedLive(t *testing.T) {
 	t.Parallel()
-	oldSecret, oldHash := newSecret(t)
-	freshSecret, freshHash := newSecret(t)
+	oldSecret, oldHash := clients.NewSecret()
+	freshSecret, freshHash := clients.NewSecret()
 	w := prepare(t, startFile(t))
 	for _, hashes := range [][]string{{oldHash}, {oldHash, freshHash}, {freshHash}, nil} {
 		replace(t, w.path, fileOf(t, clients.Entry{ID: "a", Secrets: hashes}))
@@ -209,7 +209,7 @@ func TestSecretIsRotatedLive(t *testing.T) {
 // also finds data that is used without a lock.
 func TestAuthenticateDuringReload(t *testing.T) {
 	t.Parallel()
-	secret, hash := newSecret(t)
+	secret, hash := clients.NewSecret()
 	versions := []string{
 		fileOf(t, clients.Entry{ID: "x", Secrets: []string{hash}, Audiences: []string{"one"}, Scopes: []string{"one"}}),
 		fileOf(t, clients.Entry{ID: "x", Secrets: []string{hash}, Audiences: []string{"two"}, Scopes: []string{"two"}}),
@@ -324,7 +324,7 @@ func TestFingerprint(t *testing.T) {
 // entry goes wrong again.
 func TestRefusedClient(t *testing.T) {
 	t.Parallel()
-	secret, hash := newSecret(t)
+	secret, hash := clients.NewSecret()
 	entry := func(more string) string {
 		return "clients: [{id: a, secrets: [\"" + hash + "\"], introspect: true" + more + "}, {id: b}]"
 	}

@@ -292,9 +292,6 @@ type Client struct {
 // NewClient returns a client with a new secret.
 func NewClient(t testing.TB, id string) Client {
 	t.Helper()
-	secret, hash, err := clients.NewSecret()
-	if err != nil {
-		t.Fatal(err)
-	}
+	secret, hash := clients.NewSecret()
 	return Client{ID: id, Secret: secret, Hash: hash}
 }

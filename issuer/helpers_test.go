@@ -151,10 +151,7 @@ func (h *harness) writeClients() {
 	for _, id := range slices.Sorted(maps.Keys(h.entries)) {
 		entry := h.entries[id]
 		entry.ID = id
-		_, hash, err := clients.NewSecret()
-		if err != nil {
-			h.t.Fatal(err)
-		}
+		_, hash := clients.NewSecret()
 		entry.Secrets = []string{hash}
 		item, err := entry.YAML()
 		if err != nil {

@@ -162,10 +162,7 @@ func (h *history) createSession(ctx context.Context) {
 
 // createFor creates a session of a subject at the client "login".
 func createFor(ctx context.Context, store *refresh.Store, subject string) (string, refresh.Session, error) {
-	family, err := refresh.NewFamily(rand.Reader)
-	if err != nil {
-		return "", refresh.Session{}, err
-	}
+	family := refresh.NewFamily()
 	return store.Create(ctx, family, refresh.Session{ClientID: "login", Subject: subject})
 }
 

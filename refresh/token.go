@@ -3,12 +3,11 @@ package refresh
 import (
 	"context"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"io"
 	"math"
 	"strings"
 )
@@ -37,12 +36,9 @@ type Family [16]byte
 
 // NewFamily draws a new family. Its SID is known before the session is
 // stored, because the first access token is signed first.
-func NewFamily(rand io.Reader) (Family, error) {
-	var f Family
-	if _, err := io.ReadFull(rand, f[:]); err != nil {
-		return Family{}, fmt.Errorf("drawing a family: %w", err)
-	}
-	return f, nil
+func NewFamily() (f Family) {
+	rand.Read(f[:])
+	return f
 }
 
 // SID returns the public id of the session, as in the `sid` claim and the sessions API. It is a

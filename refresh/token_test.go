@@ -7,12 +7,10 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
 	"testing"
-	"testing/iotest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -105,19 +103,12 @@ func bigEndian(n uint64, width int) string {
 	return string(binary.BigEndian.AppendUint64(nil, n)[8-width:])
 }
 
-// TestNewFamily: NewFamily reads 16 random bytes. If the source fails or has fewer bytes, it returns
-// an error.
 func TestNewFamily(t *testing.T) {
 	t.Parallel()
-	if f, err := refresh.NewFamily(strings.NewReader("0123456789abcdef")); err != nil || f != refresh.Family([]byte("0123456789abcdef")) {
-		t.Errorf("family %x, %v", f[:], err)
-	}
-	broken := errors.New("no entropy")
-	if _, err := refresh.NewFamily(iotest.ErrReader(broken)); !errors.Is(err, broken) {
-		t.Errorf("error %v, want %v", err, broken)
-	}
-	if _, err := refresh.NewFamily(strings.NewReader("short")); err == nil {
-		t.Error("a source with 5 bytes gave a family")
+	first, second := refresh.NewFamily(), refresh.NewFamily()
+	const half = len(first) / 2
+	if bytes.Equal(first[:half], second[:half]) || bytes.Equal(first[half:], second[half:]) {
+		t.Errorf("the families %x and %x have a half in common", first, second)
 	}
 }
 

@@ -21,10 +21,7 @@ func FirstClient(id, audience string) clients.Entry {
 // WriteClients writes a clients file with one client. It makes a secret for the client and returns
 // it. The file has only the hash of the secret.
 func WriteClients(file string, client clients.Entry) (secret string, err error) {
-	secret, hash, err := clients.NewSecret()
-	if err != nil {
-		return "", err
-	}
+	secret, hash := clients.NewSecret()
 	client.Secrets = []string{hash}
 	entry, err := client.YAML()
 	if err != nil {

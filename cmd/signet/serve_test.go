@@ -78,10 +78,7 @@ func (l *logBuffer) addresses() (public, ops string, ok bool) {
 // section listen, in YAML, such as "drain: 0s".
 func replicaFiles(t *testing.T, vault, redis, listen string) (files map[string]string, secret string) {
 	t.Helper()
-	secret, hash, err := clients.NewSecret()
-	if err != nil {
-		t.Fatal(err)
-	}
+	secret, hash := clients.NewSecret()
 	return map[string]string{
 		"signet.yaml": fmt.Sprintf(`issuer: https://tokens.example.com
 listen: {address: "127.0.0.1:0", %s}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -146,10 +145,7 @@ func (b *sessionBench) createSessions(ctx context.Context) error {
 // createSession creates the i-th session. Its texts have a typical length: the subject 21
 // characters, the client 8, the audience and the scope 30 each, and the label 20.
 func (b *sessionBench) createSession(ctx context.Context, i int) error {
-	family, err := refresh.NewFamily(rand.Reader)
-	if err != nil {
-		return err
-	}
+	family := refresh.NewFamily()
 	token, session, err := b.store.Create(ctx, family, refresh.Session{
 		ClientID: clientID, Subject: subject(i), Scope: "openid profile mail orders:rea",
 		Audience: []string{"https://api.example.com/orders"}, Label: "Firefox 131 on Linux", AuthTime: time.Now(),

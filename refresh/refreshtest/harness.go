@@ -3,7 +3,6 @@ package refreshtest
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"io"
 	"log/slog"
@@ -163,10 +162,7 @@ func (f *fixture) create() (string, refresh.Session) {
 
 func (f *fixture) createAs(t tb, session refresh.Session) (string, refresh.Session) {
 	t.Helper()
-	family, err := refresh.NewFamily(rand.Reader)
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
+	family := refresh.NewFamily()
 	token, stored, err := f.store.Create(t.Context(), family, session)
 	if err != nil {
 		t.Fatalf("creating a session: %v", err)
