@@ -57,9 +57,8 @@ type Event struct {
 	SID      string // of the session
 	ClientID string // the client that presented the token
 
-	Generation uint32    // the newest generation of the session according to Redis
-	Presented  uint32    // the generation of the token that was presented
-	At         time.Time // by Redis' clock
+	Generation uint32 // the newest generation of the session according to Redis
+	Presented  uint32 // the generation of the token that was presented
 }
 
 // report counts an event, logs it, and passes it to Config.Events.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -87,9 +86,6 @@ func changedBeforeEachStep(f *fixture) {
 			var want []refresh.Event
 			if cause == refresh.CauseTampered {
 				want = []refresh.Event{{Kind: refresh.EventTampered, SID: session.SID, ClientID: client, Presented: presented}}
-			}
-			for i := range f.events {
-				f.events[i].At = time.Time{}
 			}
 			if !slices.Equal(f.events, want) {
 				f.t.Fatalf("%s before %s: events %+v, want %+v", cause, mode, f.events, want)
