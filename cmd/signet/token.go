@@ -97,9 +97,7 @@ access token. Signet's configuration names these JWTs.`,
 	flags.StringVar(&o.secretFile, "client-secret-file", "", "the file with its secret, instead of an assertion; read anew each time")
 	flags.StringVar(&o.caCert, "ca-cert", "", "a PEM file of the authorities that may vouch for Signet (default: the system's)")
 	flags.StringVar(&out, "out", "", "the file to keep a fresh token in")
-	if err := cmd.MarkFlagRequired("issuer"); err != nil {
-		panic(err) // the flag was made above
-	}
+	require(cmd, "issuer")
 	return cmd
 }
 
