@@ -25,7 +25,7 @@ type entry struct {
 	sid    string
 }
 
-// entryOf takes the nearest time for a score that is none, which only another program can have written.
+// entryOf limits the score to the range of times. Only another program can have written one outside it.
 func entryOf(sid string, score float64) entry {
 	return entry{begins: int64(min(max(0, score), maxTime)), sid: sid}
 }

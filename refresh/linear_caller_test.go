@@ -326,7 +326,7 @@ func (c *caller) revokeAll(ctx context.Context) {
 
 // generationOf returns the generation in a token, or 0 if the text is no token.
 func generationOf(token string) uint32 {
-	const begin, end = 19, 23 // of the field, see the format in token.go
+	const begin, end = 19, 23 // of the field, see the format in store.go
 	raw, err := base64.RawURLEncoding.DecodeString(token[len("sgr_"):])
 	if err != nil || len(raw) < end {
 		return 0

@@ -104,15 +104,12 @@ func (s *Store) entriesAfter(ctx context.Context, o Owner, after entry, count in
 	// the next part.
 	query := redis.ZRangeArgs{Key: s.keyspace.index(o), ByScore: true, Rev: true, Start: after.begins, Stop: 0, Count: int64(count)}
 	for ; ; query.Offset += query.Count {
-		partCtx, cancel := s.withTimeout(ctx)
-		part, err := s.cfg.Redis.ZRangeArgsWithScores(partCtx, query).Result()
-		cancel()
+		part, err := s.readIndex(ctx, query)
 		if err != nil {
-			return nil, unavailable("reading an index of sessions", err)
+			return nil, err
 		}
-		for _, z := range part {
-			sid, _ := z.Member.(string) // go-redis returns every member as a string
-			if e := entryOf(sid, z.Score); after.precedes(e) && IsSID(sid) {
+		for _, e := range part {
+			if after.precedes(e) && IsSID(e.sid) {
 				entries = append(entries, e)
 			}
 		}
@@ -121,6 +118,21 @@ func (s *Store) entriesAfter(ctx context.Context, o Owner, after entry, count in
 			return entries, nil
 		}
 	}
+}
+
+func (s *Store) readIndex(ctx context.Context, query redis.ZRangeArgs) ([]entry, error) {
+	ctx, cancel := s.withTimeout(ctx)
+	defer cancel()
+	members, err := s.cfg.Redis.ZRangeArgsWithScores(ctx, query).Result()
+	if err != nil {
+		return nil, unavailable("reading an index of sessions", err)
+	}
+	entries := make([]entry, len(members))
+	for i, z := range members {
+		sid, _ := z.Member.(string) // go-redis returns every member as a string
+		entries[i] = entryOf(sid, z.Score)
+	}
+	return entries, nil
 }
 
 func (e entry) precedes(other entry) bool {

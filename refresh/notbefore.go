@@ -146,7 +146,10 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}
 	if t.SID == "" {
 		notBefore, err := s.latestNotBefore(ctx, owner)
-		return s.isIssuedUpTo(notBefore, t.IssuedAt), err
+		if err != nil {
+			return false, err
+		}
+		return s.isIssuedUpTo(notBefore, t.IssuedAt), nil
 	}
 	if !IsSID(t.SID) {
 		return true, nil

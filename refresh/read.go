@@ -14,7 +14,7 @@ import (
 // The token may belong to another client. The caller must compare Session.ClientID with clientID.
 func (s *Store) Inspect(ctx context.Context, token, clientID string) (session Session, err error) {
 	defer s.measure("inspect", s.cfg.Now(), &err)
-	a, err := s.present(ctx, token, clientID)
+	a, err := s.checkToken(ctx, token, clientID)
 	if err != nil {
 		return Session{}, err
 	}

@@ -13,7 +13,7 @@ import (
 // ErrInvalid and changes nothing. The HTTP answer must be 200 all the same (RFC 7009 section 2.2).
 func (s *Store) RevokeToken(ctx context.Context, token, clientID string) (sid string, err error) {
 	defer s.measure("revoke", s.cfg.Now(), &err)
-	a, err := s.present(ctx, token, clientID)
+	a, err := s.checkToken(ctx, token, clientID)
 	if err != nil {
 		return "", err
 	}
@@ -159,7 +159,7 @@ func (s *Store) endPart(ctx context.Context, o Owner, change notBeforeChange, af
 	for i, sid := range sids {
 		r, ok := parseRecord(records[i])
 		hasEnded := ok && !r.isActive(now)
-		if hasEnded && r.notBefore == change.at {
+		if hasEnded && r.revoked && r.notBefore == change.at {
 			// The new not-before ended this session, and a concurrent refresh has already written the
 			// tombstone.
 			ended++

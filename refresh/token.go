@@ -37,7 +37,7 @@ type Family [16]byte
 // NewFamily draws a new family. Its SID is known before the session is
 // stored, because the first access token is signed first.
 func NewFamily() (f Family) {
-	rand.Read(f[:])
+	_, _ = rand.Read(f[:]) // it never fails
 	return f
 }
 

@@ -27,7 +27,7 @@ func hmacOf(key []byte, message string) []byte {
 }
 
 // TestFormats creates a session and compares its token, sid and record with ones that are built
-// here according to the comments in token.go and session.go.
+// here according to the comments in store.go and session.go.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	h := startMiniredis(t)

@@ -183,8 +183,8 @@ func (f *file) sync(upTo int64) error {
 	if upTo <= f.doubtful {
 		return notOnDisk(errors.New("an fsync that others waited for as well has failed"))
 	}
-	written := f.written.Load() // read before the fsync, which may miss bytes that are written meanwhile
-	if f.synced >= min(upTo, written) {
+	written := f.written.Load()         // read before the fsync, which may miss bytes that are written meanwhile
+	if f.synced >= min(upTo, written) { // upTo may stand for everything, which is more than was written
 		return nil
 	}
 	if err := f.f.Sync(); err != nil {

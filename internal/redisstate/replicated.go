@@ -81,7 +81,8 @@ func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.Clus
 		cmd := w.runInPipeline(ctx, pipe, script, keys, args)
 		movedTo, hasMoved := redis.IsMovedError(cmd.Err())
 		movingTo, isMoving := redis.IsAskError(cmd.Err())
-		if !hasMoved && !isMoving || try == tries {
+		isRedirected := hasMoved || isMoving
+		if !isRedirected || try == tries {
 			return cmd
 		}
 		node, err := primaryAt(ctx, cluster, cmp.Or(movedTo, movingTo), keys[0])

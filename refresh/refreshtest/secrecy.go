@@ -90,7 +90,7 @@ func redisContainsNoToken(f *fixture) {
 	if err != nil {
 		f.t.Fatalf("decoding: %v", err)
 	}
-	family, mac := raw[3:19], raw[23:] // see the format in token.go
+	family, mac := raw[3:19], raw[23:] // see the format in store.go
 	secrets := []string{
 		string(family), string(mac), token[4:],
 		base64.RawURLEncoding.EncodeToString(family),
