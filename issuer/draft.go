@@ -8,6 +8,7 @@ import (
 
 	"signet/audit"
 	"signet/clients"
+	"signet/refresh"
 	"signet/signer"
 )
 
@@ -64,13 +65,37 @@ func (i *Issuer) sign(ctx context.Context, d *draft) (*Response, error) {
 	}, nil
 }
 
+// signWithRefreshToken signs a draft, and then calls store, which returns the refresh token. If store fails or panics,
+// no client gets the access token, and an issuance record says that it was withheld.
+func (i *Issuer) signWithRefreshToken(ctx context.Context, d *draft, store func() (string, refresh.Session, error)) (*Response, error) {
+	response, err := i.sign(ctx, d)
+	if err != nil {
+		return nil, err
+	}
+	hasReturned := false
+	defer func() {
+		if !hasReturned { // store has panicked
+			i.withheld(d.caller, response.token, ErrPanic)
+		}
+	}()
+	refreshToken, session, err := store()
+	hasReturned = true
+	if err != nil {
+		i.withheld(d.caller, response.token, err)
+		return nil, err
+	}
+	response.RefreshToken = refreshToken
+	response.RefreshExpiresIn = max(0, int64(session.IdleExpiresAt.Sub(i.cfg.Now())/time.Second))
+	return response, nil
+}
+
 // newTokenID returns a jti of 128 random bits. It never begins with a dash, because people pass
 // jtis to commands, which would take such a jti for a flag.
 func newTokenID() string {
 	for {
 		var bits [16]byte
-		rand.Read(bits[:])
-		var id [22]byte // an array, to save an allocation for each token
+		_, _ = rand.Read(bits[:]) // it never fails
+		var id [22]byte           // an array, to save an allocation for each token
 		base64.RawURLEncoding.Encode(id[:], bits[:])
 		if id[0] != '-' {
 			return string(id[:])
