@@ -53,8 +53,9 @@ type symmetricKIDs struct {
 	latest int    // latest_version
 
 	// asked has the versions that Vault was asked about, by number. A version has no kid if Vault refused
-	// to compute the kid and no note proves it. Its proof is then the last noted one that was rejected, if any.
-	asked map[int]KeyVersion
+	// to compute the kid and no note proves it.
+	asked    map[int]KeyVersion
+	rejected map[int]string // the noted proofs that Vault did not confirm, by version
 }
 
 func newSymmetricKIDs(cfg *RingsConfig, ring *RingConfig, log *slog.Logger) *symmetricKIDs {
@@ -121,11 +122,12 @@ func (s *symmetricKIDs) split(d *transit.KeyData) (known []KeyVersion, unknown [
 //     key may have been replaced, and a read of an HS256 key does not show that.
 //   - It drops answers about versions below min_decryption_version, which are retired.
 //   - If min_encryption_version was lowered, it drops Vault's refusals to compute a kid, because Vault
-//     computes that kid again.
+//     computes that kid again. The rejected proofs of such a kid are not needed then, and are dropped too.
 func (s *symmetricKIDs) forget(d *transit.KeyData) {
 	logins := s.vault.Logins()
 	if s.asked == nil || logins != s.logins || d.Latest < s.latest {
 		s.asked = map[int]KeyVersion{}
+		s.rejected = map[int]string{}
 	}
 	s.logins = logins
 	s.latest = d.Latest
@@ -136,6 +138,7 @@ func (s *symmetricKIDs) forget(d *transit.KeyData) {
 		vaultRefused := v.KID == "" || v.KIDFrom == FromProof
 		return vaultRefused && n >= d.MinEncryption
 	})
+	maps.DeleteFunc(s.rejected, func(n int, _ string) bool { return n < d.Lowest() || n >= d.MinEncryption })
 }
 
 // askVault has Vault compute the kid of version n, unless Vault was asked for it before.
@@ -175,7 +178,7 @@ func (s *symmetricKIDs) recall(ctx context.Context, refused []int) error {
 	}
 	for _, n := range refused {
 		proof := proofs[n]
-		if proof == "" || proof == s.asked[n].proof {
+		if proof == "" || proof == s.rejected[n] {
 			continue
 		}
 		if err := s.confirm(ctx, n, proof); err != nil {
@@ -214,6 +217,6 @@ func decodeProof(proof string) (mac []byte, ok bool) {
 
 // reject remembers that the noted proof of version n is false, and logs it.
 func (s *symmetricKIDs) reject(n int, proof string) {
-	s.asked[n] = KeyVersion{proof: proof}
+	s.rejected[n] = proof
 	s.log.Warn("the proof of a kid that is noted in Redis is false and ignored: it was forged, or is of a former key", "version", n)
 }

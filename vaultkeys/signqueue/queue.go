@@ -182,7 +182,7 @@ func (q *Queue) sign(ctx context.Context, req *signer.Request) ([]byte, error) {
 		q.startRunner(lane) //nolint:contextcheck // runs under q.life: others share the batch
 	}
 	select {
-	case r := <-it.done:
+	case r := <-it.done: // from the lane's runner, see send.go
 		return r.sig, r.err
 	case <-ctx.Done():
 		return q.leave(it)

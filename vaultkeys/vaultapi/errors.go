@@ -150,7 +150,7 @@ func (r *answerRule) fits(k call, status int, messages []string) bool {
 	}
 }
 
-// classify returns the kind of error that an answer to k is, which is no success.
+// classify returns the kind of error for an answer to k that is no success.
 func classify(k call, status int, messages []string) error {
 	for _, rule := range answers {
 		if rule.fits(k, status, messages) {

@@ -167,7 +167,7 @@ func byMethod(method, mount string, read func() (credentials, error), advice fun
 
 // newSession logs in by the auth method, or looks up a token that somebody else has made.
 func (c *Conn) newSession(ctx context.Context, sent credentials) (*session, error) {
-	if c.login.path == "" {
+	if isSupplied := c.login.path == ""; isSupplied {
 		return c.lookUp(ctx, sent)
 	}
 	at := time.Now()

@@ -77,7 +77,7 @@ func (c *Config) vaultInit(flags string) string {
 // report then has the findings up to that request.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.defaults()
-	c := &check{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, latest: map[string]int{}}
+	c := &check{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, fitsType: map[string]bool{}}
 	for _, part := range []func(context.Context) error{c.checkIssuer, c.checkKeeper, c.checkMount, c.checkAuditDevices} {
 		if err := part(ctx); err != nil {
 			return c.report, err
@@ -89,12 +89,12 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 // Its methods return an error only if the run must end (see endsRun). All other errors of requests become
 // findings.
 type check struct {
-	cfg    *Config
-	paths  transit.Paths
-	report Report
-	issuer *identity                   // nil = Vault refuses its login
-	keys   map[string]*transit.KeyData // the keys that the issuer could read, by name
-	latest map[string]int              // the latest version of each of these keys that has the right type
+	cfg      *Config
+	paths    transit.Paths
+	report   Report
+	issuer   *identity                   // nil = Vault refuses its login
+	keys     map[string]*transit.KeyData // the keys that the issuer could read, by name
+	fitsType map[string]bool             // whether one of these keys has the type that the configuration needs
 }
 
 func (c *check) judge(passed bool, severity finding.Severity, where, problem, remedy string) {
