@@ -63,14 +63,13 @@ type Reader struct {
 	hasRecord  bool
 	hasRequest bool
 	isRecord   bool // the current fact is the record
+	started    bool // More was called
 }
 
 // Read returns a Reader that begins at the beginning of both logs. It calls problem for each problem of the records; nil
 // = problems are not reported.
 func (l *Logs) Read(ctx context.Context, problem func(records.Problem)) *Reader {
-	r := &Reader{records: records.NewReader(ctx, l.records, problem), vault: l.vault.Read(ctx)}
-	r.hasRecord = r.records.More() // the first call of More reads the first request
-	return r
+	return &Reader{records: records.NewReader(ctx, l.records, problem), vault: l.vault.Read(ctx)}
 }
 
 // Close stops the reading.
@@ -81,9 +80,14 @@ func (r *Reader) Close() {
 
 // More goes to the next fact. It returns false after the last one, and at an error.
 func (r *Reader) More() bool {
-	if r.isRecord {
+	switch {
+	case !r.started:
+		r.started = true
 		r.hasRecord = r.records.More()
-	} else {
+		r.hasRequest = r.vault.More()
+	case r.isRecord:
+		r.hasRecord = r.records.More()
+	default:
 		r.hasRequest = r.vault.More()
 	}
 	r.isRecord = r.recordIsNext()

@@ -188,9 +188,12 @@ func (f *file) keepCopy(in io.Reader, dir string) error {
 		return err
 	}
 	f.size, err = io.Copy(copied, in)
+	if err != nil {
+		return errors.Join(err, copied.Close())
+	}
 	f.close() // the pipe
 	f.handle = copied
-	return err
+	return nil
 }
 
 // tempFile creates a file in dir; "" = in os.TempDir(). The file's name is removed at once, so that its space is free again

@@ -14,7 +14,8 @@ func (rs *replicas) judgeChains() {
 		}
 		for _, c := range by.chains {
 			isWithin := func(other *chain) bool { return other.From.Before(c.From) && other.To.After(c.To) }
-			if c.explains.From.IsZero() || !slices.ContainsFunc(by.chains, isWithin) {
+			explainsNothing := c.explains.From.IsZero()
+			if explainsNothing || !slices.ContainsFunc(by.chains, isWithin) {
 				continue
 			}
 			says := "declares signatures"

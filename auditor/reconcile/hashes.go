@@ -129,7 +129,7 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	text := fmt.Sprint(got)
 	wanted := fmt.Sprint(want)
 	if vaultlog.Hashed([]byte(text)) {
-		wanted = h.hashOf(ctx, wanted)
+		wanted = h.hashOf(ctx, wanted) // "" if Vault cannot be asked, which matches nothing
 	}
 	return text == wanted
 }
@@ -145,11 +145,12 @@ func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string
 			return false
 		}
 	}
-	all := true
 	for name, value := range want {
-		all = h.matches(ctx, members[name], value) && all
+		if !h.matches(ctx, members[name], value) {
+			return false
+		}
 	}
-	return all
+	return true
 }
 
 func (h *hashCache) matchesElements(ctx context.Context, got any, want []string) bool {
@@ -157,9 +158,10 @@ func (h *hashCache) matchesElements(ctx context.Context, got any, want []string)
 	if !isList || len(elements) != len(want) {
 		return false
 	}
-	all := true
 	for i, value := range want {
-		all = h.matches(ctx, elements[i], value) && all
+		if !h.matches(ctx, elements[i], value) {
+			return false
+		}
 	}
-	return all
+	return true
 }

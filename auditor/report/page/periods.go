@@ -1,7 +1,6 @@
 package page
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -129,7 +128,10 @@ const barsShown = 10
 // what is the heading of the table's column of values, such as "Key version".
 func barSection(d *report.Dimension, id, title, lead, what string) drawing.Section {
 	shown := d.Values
-	others := *cmp.Or(d.Others, &report.Others{})
+	var others report.Others
+	if d.Others != nil {
+		others = *d.Others
+	}
 	if len(shown) > barsShown+1 { // a single value takes no more room than "1 other"
 		for _, v := range shown[barsShown:] {
 			others.Values++
