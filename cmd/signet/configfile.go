@@ -34,14 +34,13 @@ func addSites(cmd *cobra.Command, sites *[]string) {
 // Its user must know which deployment it is about.
 var changesSomething = map[string]string{"changes something": "yes"}
 
-// runsService are the annotations of a command for which findConfig does nothing: a service without its
-// configuration must end, and not work as another deployment.
-var runsService = map[string]string{"runs a service": "yes"}
-
 // findConfig sets the flag --config to the result of defaultConfig, if the user has not given the flag.
+//
+// It does nothing for `signet serve` and `signet keeper`: a service without its configuration must end, and
+// not work as another deployment.
 func findConfig(cmd *cobra.Command) error {
 	flag := cmd.Flags().Lookup("config")
-	if flag == nil || flag.Changed || cmd.Annotations["runs a service"] != "" || defaultConfig() == localConfig {
+	if flag == nil || flag.Changed || runsService(cmd) || defaultConfig() == localConfig {
 		return nil
 	}
 	if cmd.Annotations["changes something"] != "" {
@@ -64,6 +63,17 @@ func defaultConfig() string {
 func isMissing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+func runsService(cmd *cobra.Command) bool {
+	switch cmd.Name() {
+	case "keeper":
+		return true
+	case "serve":
+		check, _ := cmd.Flags().GetBool("check") // it cannot fail: newServeCommand adds the flag
+		return !check
+	}
+	return false
 }
 
 // forEachSite calls do with the path of each site's configuration. If do fails for one site,

@@ -31,6 +31,7 @@ func New(to io.Writer, maxWait time.Duration) *Writer {
 	const longLine = 4 << 10 // room for the line that exceeds maxHeld
 	w := &Writer{to: to, maxWait: maxWait, lines: make([]byte, 0, maxHeld+longLine)}
 	w.timer = time.AfterFunc(maxWait, w.Flush)
+	w.timer.Stop() // Write starts it
 	return w
 }
 

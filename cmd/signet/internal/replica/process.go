@@ -1,5 +1,6 @@
 // Package replica is the process that `signet serve` runs, and the keeper that runs in it or by itself. service.go
-// connects a replica's parts, and run.go starts and ends them. keys.go reads the keys at the start.
+// connects a replica's parts, and run.go starts and ends them. keys.go reads the keys and keeps them fresh.
+// server.go has an HTTP server, and public.go its limit of connections.
 package replica
 
 import (

@@ -107,7 +107,7 @@ func (s *server) idle() map[net.Conn]time.Time {
 
 // closeUnused makes a server that shuts down close the connections on which no request has come yet. Clients and load
 // balancers open such connections in reserve. http.Server.Shutdown would wait five seconds for a request on them,
-// longer than any request may take here. It calls closeUnused in a goroutine of its own.
+// longer than any request may take here. Shutdown calls closeUnused in a goroutine of its own.
 func (s *server) closeUnused() {
 	time.Sleep(250 * time.Millisecond) // for a request that was sent just before the listener closed
 	for conn, since := range s.idle() {
