@@ -65,23 +65,19 @@ func (i *Issuer) sign(ctx context.Context, d *draft) (*Response, error) {
 	}, nil
 }
 
-// signWithRefreshToken signs a draft, and then calls store, which returns the refresh token. If store fails or panics,
-// no client gets the access token, and an issuance record says that it was withheld.
-func (i *Issuer) signWithRefreshToken(ctx context.Context, d *draft, store func() (string, refresh.Session, error)) (*Response, error) {
-	response, err := i.sign(ctx, d)
-	if err != nil {
-		return nil, err
-	}
+// withRefreshToken calls store, and adds its refresh token to the response with a signed access token. If store fails or
+// panics, no client gets the access token, and an issuance record says that it was withheld.
+func (i *Issuer) withRefreshToken(caller *Caller, response *Response, store func() (string, refresh.Session, error)) (*Response, error) {
 	hasReturned := false
 	defer func() {
 		if !hasReturned { // store has panicked
-			i.withheld(d.caller, response.token, ErrPanic)
+			i.withheld(caller, response.token, ErrPanic)
 		}
 	}()
 	refreshToken, session, err := store()
 	hasReturned = true
 	if err != nil {
-		i.withheld(d.caller, response.token, err)
+		i.withheld(caller, response.token, err)
 		return nil, err
 	}
 	response.RefreshToken = refreshToken
