@@ -52,26 +52,37 @@ func validity(c *x509.Certificate, now time.Time) string {
 	return ""
 }
 
-// WatchCertificates tells the operator when a certificate of this service was not renewed in time: by the
-// log and by a metric, which the page /status shows too. It looks every minute until ctx ends, and returns nil.
-func (c *Config) WatchCertificates(ctx context.Context, logger *slog.Logger, metrics prometheus.Registerer) error {
-	gauge := promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
+// CertificateWatch tells the operator when a certificate of this service was not renewed in time: by the
+// log and by a metric, which the page /status shows too.
+type CertificateWatch struct {
+	cfg    *Config
+	logger *slog.Logger
+	due    prometheus.Gauge
+}
+
+// NewCertificateWatch returns a watch for the certificates of a configuration. It looks at none before Run.
+func NewCertificateWatch(c *Config, logger *slog.Logger, metrics prometheus.Registerer) *CertificateWatch {
+	return &CertificateWatch{cfg: c, logger: logger, due: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
 		Name: "signet_certificate_renewal_due",
 		Help: "1 while a certificate of this process has ended or soon ends: less than a tenth of its life is left, or a week. The log says which.",
-	})
+	})}
+}
+
+// Run checks the certificates every minute until ctx ends.
+func (w *CertificateWatch) Run(ctx context.Context) error {
 	notice := waiting.Outage{
 		Begins: "a certificate was not renewed in time",
 		Ends:   "all certificates are renewed",
 		Severe: true,
 	}
 	for {
-		err := strictyaml.NewError(c.path, c.CertificatesToRenew(time.Now()))
+		err := strictyaml.NewError(w.cfg.path, w.cfg.CertificatesToRenew(time.Now()))
 		due := 0.0
 		if err != nil {
 			due = 1
 		}
-		gauge.Set(due)
-		notice.LogCause(logger, err, fmt.Sprint(err)) // the text changes, and is logged again, once the certificate has ended
+		w.due.Set(due)
+		notice.LogCause(w.logger, err, fmt.Sprint(err)) // the text changes, and is logged again, once the certificate has ended
 		if !waiting.Pause(ctx, time.Minute) {
 			return nil
 		}

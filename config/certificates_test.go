@@ -65,9 +65,9 @@ redis: {tls: {}}
 	}
 }
 
-// TestWatchCertificates lets the certificate of the API end. The watch must log that when it ends soon and when it
+// TestCertificateWatch lets the certificate of the API end. The watch must log that when it ends soon and when it
 // has ended, each once, and keep its metric at 1 until the certificate is renewed.
-func TestWatchCertificates(t *testing.T) {
+func TestCertificateWatch(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -90,7 +90,8 @@ redis: {tls: {}}
 		}
 		var log logtest.Buffer
 		metrics := prometheus.NewRegistry()
-		go func() { _ = cfg.WatchCertificates(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), metrics) }()
+		watch := config.NewCertificateWatch(cfg, slog.New(slog.NewTextHandler(&log, nil)), metrics)
+		go func() { _ = watch.Run(t.Context()) }()
 		for _, step := range []struct {
 			what  string
 			after time.Duration // the step before
