@@ -3,6 +3,7 @@ package vaultkeys
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"signet/signer"
@@ -77,6 +78,11 @@ func (r *Reading) Listed(number int) *KeyVersion {
 		}
 	}
 	return nil
+}
+
+// Lists reports whether one of Versions has the kid.
+func (r *Reading) Lists(kid string) bool {
+	return slices.ContainsFunc(r.Versions, func(v KeyVersion) bool { return v.KID == kid })
 }
 
 func keyType(c *RingConfig) string { return transit.ParamsOf(c.Algorithm, c.RSABits).KeyType }
