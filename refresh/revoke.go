@@ -22,7 +22,7 @@ func (s *Store) RevokeToken(ctx context.Context, token, clientID string) (sid st
 	case err == nil:
 	case cause == CauseTampered:
 		// Another program has changed the record. Without a tombstone, the token could be used again as soon
-		// as somebody repairs the record.
+		// as the record is repaired.
 	case cause == CauseRevoked && s.cfg.ReplicasAck > 0:
 		// There is a tombstone. But the call that wrote it may have failed because too few replicas confirmed
 		// it. So it is written again, and this call waits for the replicas.

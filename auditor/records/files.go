@@ -16,7 +16,7 @@ func Files(path string) (found []string) {
 	}
 	for _, entry := range entries {
 		suffix, ok := strings.CutPrefix(entry.Name(), name)
-		// Nothing may follow the name, or a suffix such as .1, -20261127.gz and .commands.
+		// A file of records has the name alone, or with a suffix such as .1, -20261127.gz or .commands.
 		isOfRecords := ok && (suffix == "" || suffix[0] == '.' || suffix[0] == '-')
 		if !isOfRecords {
 			continue

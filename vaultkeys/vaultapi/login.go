@@ -20,7 +20,7 @@ import (
 // or [Cert].
 type Login struct {
 	method string // for the log
-	// path is where the auth method logs in. "" = somebody else makes the token. Run then reads the
+	// path is where the auth method logs in. "" = Signet is given a token. Run then reads the
 	// credentials every few seconds, and uses a new token at once. Otherwise only the next login reads them.
 	path string
 	// read returns the credentials as they are at that moment: their files may be replaced.
