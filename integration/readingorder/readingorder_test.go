@@ -5,7 +5,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"signet/integration"
 	"signet/integration/readingorder"
@@ -48,11 +50,13 @@ func TestLongReadingOrder(t *testing.T) {
 	_, refreshToken := signet.Pair(t, stack.Demo, "user:1")
 	idle := profile(func() {})
 	token := profile(func() {
+		waitForVaultCheck(t, signet)
 		for range requests {
 			signet.ClientCredentials(t, stack.Demo)
 		}
 	})
 	refresh := profile(func() {
+		waitForVaultCheck(t, signet)
 		for range requests {
 			refreshToken = signet.Refresh(t, stack.Demo, refreshToken).String(t, "refresh_token")
 		}
@@ -85,6 +89,17 @@ func TestLongReadingOrder(t *testing.T) {
 		filetest.Write(t, path, text.String())
 	}
 	t.Log("\n" + text.String())
+}
+
+// waitForVaultCheck waits until the replica has checked Vault since its last start. The check begins at once or a
+// second later, so the idle profile may have its calls. They are subtracted, so a profile with requests must have
+// them too. The idle replica does not wait: it would do periodic work that the others may not reach.
+func waitForVaultCheck(t *testing.T, signet *integration.Signet) {
+	t.Helper()
+	integration.Eventually(t, 30*time.Second, "the replica has checked Vault", func() bool {
+		log := signet.Log()
+		return strings.LastIndex(log, `"msg":"vault check done"`) > strings.LastIndex(log, `"msg":"starting"`)
+	})
 }
 
 // readProfile returns the coverage profile that processes have left in a directory.
