@@ -356,7 +356,7 @@ func TestServeWaits(t *testing.T) {
 }
 
 // TestServeEnds starts replicas with faults that only an operator can mend. They must end at
-// once, and say what is wrong.
+// once, and say what is wrong. Their records must end with a stop, for none of them has crashed.
 func TestServeEnds(t *testing.T) {
 	t.Parallel()
 	fake, vault := fakeTransit(t)
@@ -368,6 +368,7 @@ func TestServeEnds(t *testing.T) {
 	takenAddress := fmt.Sprintf("%q", taken.Addr().String())
 	// A replica that drains before it ends would run for five minutes, and the test would fail.
 	good, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 5m")
+	good["signet.yaml"] += "audit: {file: records.jsonl}\n"
 	// replace returns the files with one text replaced, in whichever file has it.
 	replace := func(old, replacement string) map[string]string {
 		changed := map[string]string{}
@@ -391,11 +392,14 @@ func TestServeEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := startServe(t, writeConfig(t, c.files), secret)
+			config := writeConfig(t, c.files)
+			r := startServe(t, config, secret)
 			if code := r.exitCode(); code != exitFailed {
 				t.Errorf("exit code %d, want %d", code, exitFailed)
 			}
 			wantTexts(t, r.log.String(), c.wantError)
+			records := filetest.Read(t, filepath.Join(filepath.Dir(config), "records.jsonl"))
+			wantTexts(t, string(records), `"event":"start"`, `"event":"stop"`)
 		})
 	}
 }

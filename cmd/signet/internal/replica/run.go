@@ -46,11 +46,14 @@ func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Wr
 	for _, w := range cfg.Warnings() {
 		logger.WarnContext(ctx, w.Where+": "+w.Problem, "remedy", w.Remedy)
 	}
-	s, err := newService(newProcess(cfg, version, logger), stdout)
-	if err != nil {
+	s := &service{process: newProcess(cfg, version, logger)}
+	if err := s.openJournal(stdout); err != nil { // first, for all other parts write records
 		return err
 	}
-	defer s.closeRecords(ctx)
+	defer s.closeRecords(ctx) // also if the start fails: without a stop record, auditors read a crash
+	if err := s.assemble(); err != nil {
+		return err
+	}
 	return s.run(ctx)
 }
 
