@@ -75,3 +75,45 @@ func TestLogFindingsOfSentinels(t *testing.T) {
 		}
 	}
 }
+
+// TestLogFindingsCutShort stops the process while it checks a server. The log must not blame that server.
+func TestLogFindingsCutShort(t *testing.T) {
+	t.Parallel()
+	servers := redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second}
+	client, err := redisstate.Open(servers)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = client.Close() })
+	for name, c := range map[string]struct {
+		stoppedBy func(stop func()) redisstate.CheckConfig
+		blame     string
+	}{
+		"Redis": {func(stop func()) redisstate.CheckConfig {
+			return redisstate.CheckConfig{Now: func() time.Time {
+				stop()
+				return time.Now()
+			}}
+		}, "redis does not tell its time"},
+		"a Sentinel": {func(stop func()) redisstate.CheckConfig {
+			return redisstate.CheckConfig{ClockSkew: time.Hour, Sentinels: func() (redisstate.Config, error) {
+				stop()
+				return servers, nil
+			}}
+		}, "the sentinel does not say"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			var log strings.Builder
+			err := redisstate.LogFindings(ctx, client, c.stoppedBy(stop), slog.New(slog.NewTextHandler(&log, nil)))
+			if !errors.Is(err, context.Canceled) {
+				t.Errorf("error %v, want %v", err, context.Canceled)
+			}
+			if strings.Contains(log.String(), c.blame) {
+				t.Errorf("the log blames the server:\n%s", &log)
+			}
+		})
+	}
+}
