@@ -107,7 +107,6 @@ func (s *logSearch) searchForHashes(ctx context.Context) error {
 	hashes, err := s.hasher.All(ctx, s.values)
 	if err != nil {
 		s.hashErr = fmt.Errorf("values in Vault's log are hashed: %w", err)
-		hashes = nil
 	}
 	s.searchFor(hashes) // even if there are none: this ends the parsing of every line with a hashed value
 	return ctx.Err()
