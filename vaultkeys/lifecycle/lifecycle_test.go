@@ -49,7 +49,7 @@ func TestSigning(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ring := lifecycle.Ring{Versions: tc.versions, MinEncryption: tc.minEncryption}
-			if got := situation(ring, lifecycle.Policy{PublishDelay: delay}, at(tc.now)).Signing(); got != tc.want {
+			if got := situation(ring, lifecycle.Policy{PublishDelay: delay}, at(tc.now)).SigningVersion(); got != tc.want {
 				t.Fatalf("Signing = %d, want %d", got, tc.want)
 			}
 		})
@@ -100,8 +100,8 @@ func TestSigningNeverMovesBackwards(t *testing.T) {
 		r, p := drawRing(t), drawPolicy(t)
 		earlier := drawTime(t, "earlier")
 		later := earlier.Add(time.Duration(rapid.Int64Range(0, 600).Draw(t, "later")) * time.Minute)
-		before := situation(r, p, earlier).Signing()
-		after := situation(r, p, later).Signing()
+		before := situation(r, p, earlier).SigningVersion()
+		after := situation(r, p, later).SigningVersion()
 		if after < before {
 			t.Fatalf("signs with %d at %v and %d at %v", before, earlier, after, later)
 		}
@@ -112,9 +112,9 @@ func TestRaisingTheMinimumNeverMovesSigningBackwards(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		r, p, now := drawRing(t), drawPolicy(t), drawTime(t, "now")
-		before := situation(r, p, now).Signing()
+		before := situation(r, p, now).SigningVersion()
 		r.MinEncryption = rapid.IntRange(max(1, r.MinEncryption), r.Latest).Draw(t, "raised")
-		after := situation(r, p, now).Signing()
+		after := situation(r, p, now).SigningVersion()
 		if after > 0 && after < before {
 			t.Fatalf("raising the minimum moved signing from %d back to %d", before, after)
 		}
@@ -142,7 +142,7 @@ func TestSigningIsTheNewestActivated(t *testing.T) {
 		if len(activated) > 0 {
 			want = activated[len(activated)-1]
 		}
-		if got := s.Signing(); got != want {
+		if got := s.SigningVersion(); got != want {
 			t.Fatalf("Signing = %d, want %d for %+v at %v", got, want, r, now)
 		}
 		if state := s.State(want); state != lifecycle.Active {
@@ -176,7 +176,7 @@ func TestMonotonic(t *testing.T) {
 // TestSigningAllocatesNothing: Signing runs for each token.
 func TestSigningAllocatesNothing(t *testing.T) {
 	s := situation(lifecycle.Ring{Versions: []lifecycle.Version{{Number: 1}, {Number: 2}}}, lifecycle.Policy{}, at(0))
-	if n := testing.AllocsPerRun(100, func() { s.Signing() }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { s.SigningVersion() }); n != 0 {
 		t.Fatalf("%v allocations a call", n)
 	}
 }

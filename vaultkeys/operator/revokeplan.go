@@ -243,7 +243,7 @@ func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bo
 	}
 	afterwards := *state.Reading
 	afterwards.Judge(state.Now, func(kid string) bool { return state.revoked.has(kid) || slices.Contains(revokedKIDs, kid) })
-	return !state.revoked.isKnown() || afterwards.Signing() == 0
+	return !state.revoked.isKnown() || afterwards.SigningVersion() == 0
 }
 
 // signingFrom returns the version that will sign after min_encryption_version has risen to v. It
@@ -251,7 +251,7 @@ func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bo
 func (state *ringState) signingFrom(v int) int {
 	raised := state.Situation
 	raised.MinEncryption = max(raised.MinEncryption, v)
-	return cmp.Or(raised.Signing(), v)
+	return cmp.Or(raised.SigningVersion(), v)
 }
 
 func (o *Operator) revocationSteps(state *ringState, minimum int) (steps []Step) {

@@ -49,8 +49,8 @@ func KeysOf(profiles []signer.Profile) (keys []JWTKey) {
 	return keys
 }
 
-// Signing returns all keys with which the issuer signs: the rings, and the keys in c.JWTs.
-func (c *Config) Signing() []vaultkeys.RingConfig {
+// SigningKeys returns all keys with which the issuer signs: the rings, and the keys in c.JWTs.
+func (c *Config) SigningKeys() []vaultkeys.RingConfig {
 	all := slices.Clone(c.Rings)
 	for _, k := range c.JWTs {
 		all = append(all, k.RingConfig)
