@@ -142,12 +142,12 @@ func (r *Report) eachRecord(ctx context.Context, files *lines.Files, texts [][]b
 		}
 		found(&Record{Record: full, Place: record.Place, chain: record.Chain})
 	}
-	r.readRecords = in.Finish()
+	read := in.Finish()
 	// Signet's commands issue no tokens, so a missing declaration cannot be in their records.
-	r.readRecords.Replicas = slices.DeleteFunc(r.readRecords.Replicas, func(one records.Replica) bool {
+	r.replicas = slices.DeleteFunc(read.Replicas, func(one records.Replica) bool {
 		return strings.HasSuffix(one.Name, audit.Commands)
 	})
-	r.unread += r.readRecords.Torn
+	r.unread += read.Torn
 	return in.Err()
 }
 

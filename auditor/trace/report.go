@@ -39,11 +39,10 @@ type Report struct {
 
 	Covered facts.Coverage `json:"-"`
 
-	// readRecords has no replicas of Signet's commands.
-	readRecords *records.Summary
-	broken      bool // the chain of records is broken, or records could not be read
-	unread      int  // lines of the records that could not be read
-	isCut       bool // the session has more than maxRecords tokens
+	replicas []records.Replica // whose records were given, without Signet's commands
+	broken   bool              // the chain of records is broken, or records could not be read
+	unread   int               // lines of the records that could not be read
+	isCut    bool              // the session has more than maxRecords tokens
 }
 
 // Verdict says whether Vault signed the subject.

@@ -15,7 +15,6 @@ import (
 
 	"signet/auditor/facts"
 	"signet/auditor/lines"
-	"signet/auditor/records"
 	"signet/auditor/vaultlog"
 )
 
@@ -36,7 +35,7 @@ type Config struct {
 
 // Run looks for a token or a jti in the logs. If neither has it, the report says so, and there is no error.
 func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
-	r := &Report{Subject: *s, Signatures: []Signature{}, Records: []*Record{}, readRecords: &records.Summary{}}
+	r := &Report{Subject: *s, Signatures: []Signature{}, Records: []*Record{}}
 	if err := r.searchRecords(ctx, cfg.Records); err != nil {
 		return nil, err
 	}
@@ -48,15 +47,14 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 		return nil, err
 	}
 	r.Log = LogSummary{First: stats.From, Last: stats.To, Lines: stats.Lines, Hashed: search.hashed, Problems: stats.Problems, FirstProblems: stats.FirstProblems}
-	r.Covered = facts.Covered(stats.Span, r.readRecords.Replicas)
+	r.Covered = facts.Covered(stats.Span, r.replicas)
 	r.addSignatures(search)
 	r.Verdict = r.verdictOfLog()
 	r.Found = r.Verdict == Signed || r.Verdict == PerhapsSigned
 	if search.hashErr != nil && !r.Found {
 		return nil, search.hashErr // a hashed line may have the signature, so "not found" would be a guess
 	}
-	hasRecords := len(r.readRecords.Replicas) > 0
-	if r.Verdict == Signed && hasRecords {
+	if r.Verdict == Signed && r.hasRecords() {
 		r.Verdict = r.verdictOfRecords()
 	}
 	if !r.Found {
@@ -69,10 +67,13 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 			r.Verdict = NotGenuine
 		}
 	}
-	r.addNotes(search, hasRecords)
+	r.addNotes(search)
 	r.removeInputs()
 	return r, nil
 }
+
+// hasRecords reports whether records of any replica were given.
+func (r *Report) hasRecords() bool { return len(r.replicas) > 0 }
 
 // removeInputs keeps the token out of the report: under EdDSA and HS256, an input is the token without its signature.
 func (r *Report) removeInputs() {
@@ -206,16 +207,16 @@ func (r *Report) doubtOfRecords(signedAt time.Time) string {
 	if r.broken {
 		return "the chain of records is broken: signet audit reconcile says where"
 	}
-	if older := r.readRecords.Older(signedAt); older != "" {
-		return older
-	}
-	// Nothing in the records says how many replicas there are, so another one may have issued the token.
 	var given []string
-	for _, replica := range r.readRecords.Replicas {
+	for _, replica := range r.replicas {
+		if signedAt.Before(replica.From) && replica.Older != "" {
+			return replica.Older
+		}
 		if !signedAt.Before(replica.From) && !signedAt.After(replica.To) {
 			given = append(given, replica.Name)
 		}
 	}
+	// Nothing in the records says how many replicas there are, so another one may have issued the token.
 	return "records of that time were given of " + cmp.Or(strings.Join(given, ", "), "no replica") + ": give those of all other replicas before you accuse anybody"
 }
 
@@ -239,8 +240,8 @@ func (r *Report) missingAt(moment time.Time, tolerance time.Duration) []string {
 // same, and lines may be out of order.
 const slack = 10 * time.Second
 
-func (r *Report) addNotes(search *logSearch, hasRecords bool) {
-	r.noteSignatures(hasRecords)
+func (r *Report) addNotes(search *logSearch) {
+	r.noteSignatures()
 	r.noteForeignKeys()
 	r.noteOtherAddress()
 	r.noteCoverage()
@@ -258,7 +259,7 @@ func (r *Report) addNotes(search *logSearch, hasRecords bool) {
 	if r.isCut {
 		r.note("the session has more than %d records; the others are not shown", maxRecords)
 	}
-	if hasRecords {
+	if r.hasRecords() {
 		r.noteLineage()
 	}
 }
@@ -267,12 +268,12 @@ func (r *Report) note(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
-func (r *Report) noteSignatures(hasRecords bool) {
+func (r *Report) noteSignatures() {
 	for _, sig := range r.OwnSignatures(ResultNoAnswer) {
 		r.note("Vault's log has request %s without its answer: Vault may or may not have signed", sig.RequestID)
 	}
 	if signed := len(r.OwnSignatures(ResultSigned)); signed > 1 {
-		r.noteRepetition(signed, hasRecords)
+		r.noteRepetition(signed)
 	}
 	switch {
 	case !slices.ContainsFunc(r.Signatures, r.isOfAnotherToken):
@@ -285,10 +286,10 @@ func (r *Report) noteSignatures(hasRecords bool) {
 
 // noteRepetition explains why Vault signed the subject several times. Signet repeats a request if the answer is late,
 // lost or faulty, and declares the token anew each time.
-func (r *Report) noteRepetition(signed int, hasRecords bool) {
+func (r *Report) noteRepetition(signed int) {
 	declared := len(r.ownRecords())
 	switch {
-	case !hasRecords:
+	case !r.hasRecords():
 		r.note("it was signed %d times: Signet may have repeated a request whose answer was lost, or another program had Vault sign it too: give the issuance records to find out", signed)
 	case signed > declared:
 		r.note("it was signed %d times, and the records declare %d: another program may have had Vault sign it too, or records are missing: run signet audit reconcile", signed, declared)
