@@ -132,10 +132,8 @@ func parseToken(text string) (*Subject, error) {
 	signed := []byte(parts[0] + "." + parts[1])
 	s.input = base64.StdEncoding.EncodeToString(signed)
 	if params.Prehashed {
-		h := header.Alg.Hash().New()
-		h.Write(signed)
 		s.text = s.input
-		s.input = base64.StdEncoding.EncodeToString(h.Sum(nil))
+		s.input = base64.StdEncoding.EncodeToString(header.Alg.Digest(signed))
 	}
 	return s, nil
 }
