@@ -121,7 +121,8 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	case map[string]any:
 		return h.matchesMembers(ctx, got, want)
 	case []string:
-		return h.matchesElements(ctx, got, want)
+		elements, isList := got.([]any)
+		return isList && slices.EqualFunc(elements, want, func(element any, value string) bool { return h.matches(ctx, element, value) })
 	}
 	if got == nil {
 		return false
@@ -147,19 +148,6 @@ func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string
 	}
 	for name, value := range want {
 		if !h.matches(ctx, members[name], value) {
-			return false
-		}
-	}
-	return true
-}
-
-func (h *hashCache) matchesElements(ctx context.Context, got any, want []string) bool {
-	elements, isList := got.([]any)
-	if !isList || len(elements) != len(want) {
-		return false
-	}
-	for i, value := range want {
-		if !h.matches(ctx, elements[i], value) {
 			return false
 		}
 	}
