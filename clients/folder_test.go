@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"signet/clients"
 	"signet/internal/filetest"
@@ -334,12 +335,14 @@ func TestSecretOfAWrongEntry(t *testing.T) {
 // TestFolderIsWatched checks that Run notices files that are added and removed.
 func TestFolderIsWatched(t *testing.T) {
 	t.Parallel()
-	dir := newFolder(t, files{"a.yaml": goodA})
-	w := watch(t, dir)
-	replace(t, filepath.Join(dir, "b.yaml"), goodB)
-	w.until("b is there", w.has("b"))
-	remove(t, filepath.Join(dir, "a.yaml"))
-	w.until("a is gone", func() bool { return !w.has("a")() })
+	synctest.Test(t, func(t *testing.T) {
+		dir := newFolder(t, files{"a.yaml": goodA})
+		w := watch(t, dir)
+		replace(t, filepath.Join(dir, "b.yaml"), goodB)
+		w.until("b is there", w.has("b"))
+		remove(t, filepath.Join(dir, "a.yaml"))
+		w.until("a is gone", func() bool { return !w.has("a")() })
+	})
 }
 
 // TestNamesake searches a directory for another file than new.yaml that has client a.

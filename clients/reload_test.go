@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"signet/clients"
 	"signet/internal/filetest"
@@ -35,8 +36,10 @@ func TestReloadHow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := watch(t, startFile(t))
-			w.requireReloads(func(text string) { write(t, w.path, text) })
+			synctest.Test(t, func(t *testing.T) {
+				w := watch(t, startFile(t))
+				w.requireReloads(func(text string) { write(t, w.path, text) })
+			})
 		})
 	}
 }
@@ -75,18 +78,20 @@ func (m *configMap) write(text string) {
 
 func TestReloadOfSymlink(t *testing.T) {
 	t.Parallel()
-	m := configMap{t: t, dir: t.TempDir()}
-	m.write(goodA)
-	path := filepath.Join(m.dir, "clients.yaml")
-	if err := os.Symlink(filepath.Join("..data", "clients.yaml"), path); err != nil {
-		t.Fatal(err)
-	}
-	w := watch(t, path)
-	w.requireReloads(m.write)
-	m.write(bad)
-	w.untilRefused(1, "cannot be a client id") // 1 reload has failed so far
-	m.write(goodB)
-	w.until("b is there", w.has("b"))
+	synctest.Test(t, func(t *testing.T) {
+		m := configMap{t: t, dir: t.TempDir()}
+		m.write(goodA)
+		path := filepath.Join(m.dir, "clients.yaml")
+		if err := os.Symlink(filepath.Join("..data", "clients.yaml"), path); err != nil {
+			t.Fatal(err)
+		}
+		w := watch(t, path)
+		w.requireReloads(m.write)
+		m.write(bad)
+		w.untilRefused(1, "cannot be a client id") // 1 reload has failed so far
+		m.write(goodB)
+		w.until("b is there", w.has("b"))
+	})
 }
 
 func TestBadFileKeepsTheOldOne(t *testing.T) {
@@ -108,21 +113,23 @@ func TestBadFileKeepsTheOldOne(t *testing.T) {
 		for next, good := range map[string]string{"the old one again": goodA, "a new one": withNewClient} {
 			t.Run(name+", then "+next, func(t *testing.T) {
 				t.Parallel()
-				w := watch(t, startFile(t))
-				if w.isStale() || !w.counts("error", 0)() || !w.counts("ok", 0)() {
-					t.Error("the metrics at the start are not 0")
-				}
+				synctest.Test(t, func(t *testing.T) {
+					w := watch(t, startFile(t))
+					if w.isStale() || !w.counts("error", 0)() || !w.counts("ok", 0)() {
+						t.Error("the metrics at the start are not 0")
+					}
 
-				c.spoil(t, w.path)
-				w.untilRefused(1, c.want)
+					c.spoil(t, w.path)
+					w.untilRefused(1, c.want)
 
-				replace(t, w.path, good)
-				w.until("the good file is counted", w.counts("ok", 1))
-				w.until("it is not stale any more", func() bool { return !w.isStale() })
-				wantNew := good == withNewClient
-				if !w.has("a")() || w.has("new")() != wantNew {
-					t.Errorf("clients %q, want a, and client new: %t", w.IDs(), wantNew)
-				}
+					replace(t, w.path, good)
+					w.until("the good file is counted", w.counts("ok", 1))
+					w.until("it is not stale any more", func() bool { return !w.isStale() })
+					wantNew := good == withNewClient
+					if !w.has("a")() || w.has("new")() != wantNew {
+						t.Errorf("clients %q, want a, and client new: %t", w.IDs(), wantNew)
+					}
+				})
 			})
 		}
 	}
@@ -130,27 +137,29 @@ func TestBadFileKeepsTheOldOne(t *testing.T) {
 
 func TestReloadWithKeys(t *testing.T) {
 	t.Parallel()
-	w := watch(t, startFile(t))
-	keys := filepath.Join(filepath.Dir(w.path), "keys.json")
+	synctest.Test(t, func(t *testing.T) {
+		w := watch(t, startFile(t))
+		keys := filepath.Join(filepath.Dir(w.path), "keys.json")
 
-	replace(t, w.path, "clients: [{id: a}, {id: k, keys: {file: keys.json}}]")
-	w.untilRefused(1, "no such file")
-	replace(t, keys, `{"kty": "OKP", `)
-	w.untilRefused(2, "neither a JWK set")
-	replace(t, keys, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
-	w.until("k is there", w.has("k"))
+		replace(t, w.path, "clients: [{id: a}, {id: k, keys: {file: keys.json}}]")
+		w.untilRefused(1, "no such file")
+		replace(t, keys, `{"kty": "OKP", `)
+		w.untilRefused(2, "neither a JWK set")
+		replace(t, keys, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
+		w.until("k is there", w.has("k"))
 
-	remove(t, keys)
-	w.untilRefused(3, "no such file")
-	if !w.has("k")() {
-		t.Error("client k is gone with its key file")
-	}
+		remove(t, keys)
+		w.untilRefused(3, "no such file")
+		if !w.has("k")() {
+			t.Error("client k is gone with its key file")
+		}
 
-	// A restarted registry does not know the earlier clients.
-	restarted := prepare(t, w.path)
-	if restarted.has("k")() || !restarted.has("a")() || !restarted.isStale() {
-		t.Errorf("after a restart: clients %q, stale: %t", restarted.IDs(), restarted.isStale())
-	}
+		// A restarted registry does not know the earlier clients.
+		restarted := prepare(t, w.path)
+		if restarted.has("k")() || !restarted.has("a")() || !restarted.isStale() {
+			t.Errorf("after a restart: clients %q, stale: %t", restarted.IDs(), restarted.isStale())
+		}
+	})
 }
 
 func TestIsUnchanged(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -26,29 +26,36 @@ import (
 func TestRunEnds(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 
-	// The context ends after a change was applied.
-	w := prepare(t, startFile(t))
-	stop := w.run()
-	filetest.Write(t, w.path, goodB)
-	w.until("b is there", w.has("b"))
-	stop()
+	synctest.Test(t, func(t *testing.T) {
+		// The context ends after a change was applied.
+		w := prepare(t, startFile(t))
+		stop := w.run()
+		filetest.Write(t, w.path, goodB)
+		w.until("b is there", w.has("b"))
+		stop()
 
-	// The context ends while Run waits for a changed file to settle. Settle is how long a file must stay
-	// the same before the registry reads it.
-	w = prepare(t, startFile(t), func(c *clients.Config) { c.Settle = time.Hour })
-	filetest.Write(t, w.path, goodB)
-	stop = w.run()
-	stop()
+		// The context ends while Run waits for a changed file to settle: the file must stay the same for a
+		// while before the registry reads it.
+		w = prepare(t, startFile(t))
+		filetest.Write(t, w.path, goodB)
+		stop = w.run()
+		synctest.Wait()
+		began := time.Now()
+		stop()
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("Run returned %s after the end of its context", waited)
+		}
 
-	// The context has ended before Run begins, and the file is gone.
-	if err := os.RemoveAll(filepath.Dir(w.path)); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := w.Run(ctx); err != nil {
-		t.Error(err)
-	}
+		// The context has ended before Run begins, and the file is gone.
+		if err := os.RemoveAll(filepath.Dir(w.path)); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := w.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestReplacedOutside replaces a clients file, while the registry's path still leads to the old file. The
@@ -57,97 +64,94 @@ func TestRunEnds(t *testing.T) {
 // of the open file in /proc/self/fd. That path leads to the old file even after the replacement.
 func TestReplacedOutside(t *testing.T) {
 	t.Parallel()
-	path := startFile(t)
-	f, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = f.Close() })
-	w := prepare(t, fmt.Sprintf("/proc/self/fd/%d", f.Fd()))
-	w.run()
-	replace(t, path, goodB)
-	w.untilRefused(1, "mount the directory")
+	synctest.Test(t, func(t *testing.T) {
+		path := startFile(t)
+		f, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = f.Close() })
+		w := prepare(t, fmt.Sprintf("/proc/self/fd/%d", f.Fd()))
+		w.run()
+		replace(t, path, goodB)
+		w.untilRefused(1, "mount the directory")
+	})
 }
 
 // TestRunWithoutDirectory removes the directory of the clients file before Run begins. When the directory
 // and a new clients file are created again, the new file must apply.
 func TestRunWithoutDirectory(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "conf", "clients.yaml")
-	if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	filetest.Write(t, path, goodA)
-	w := prepare(t, path)
-	if err := os.RemoveAll(filepath.Dir(path)); err != nil {
-		t.Fatal(err)
-	}
-	w.run()
-	w.untilRefused(1, "no such file")
-	if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	filetest.Write(t, path, goodB)
-	w.until("b is there", w.has("b"))
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "conf", "clients.yaml")
+		if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		filetest.Write(t, path, goodA)
+		w := prepare(t, path)
+		if err := os.RemoveAll(filepath.Dir(path)); err != nil {
+			t.Fatal(err)
+		}
+		w.run()
+		w.untilRefused(1, "no such file")
+		if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		filetest.Write(t, path, goodB)
+		w.until("b is there", w.has("b"))
+	})
 }
 
 // TestComplaintIsRepeated leaves a bad file in place for three minutes. The registry must log and count
 // the error once a minute, although it checks the file much more often.
 func TestComplaintIsRepeated(t *testing.T) {
 	t.Parallel()
-	start := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
-	var minutes atomic.Int64 // the registry's clock, in minutes after start
-	var checks atomic.Int64  // how often the registry has checked the bad file
-	w := watch(t, startFile(t), func(c *clients.Config) {
-		// The registry reads the clock at each check of a bad file.
-		c.Now = func() time.Time {
-			checks.Add(1)
-			return start.Add(time.Duration(minutes.Load()) * time.Minute)
+	synctest.Test(t, func(t *testing.T) {
+		w := watch(t, startFile(t))
+		replace(t, w.path, bad)
+		for complaints := 1; complaints <= 3; complaints++ {
+			w.untilRefused(float64(complaints), "cannot be a client id")
+
+			// More checks within the same minute must not repeat the error.
+			time.Sleep(59 * time.Second)
+			logged := strings.Count(w.log.String(), "level=ERROR")
+			if logged != complaints || !w.counts("error", float64(complaints))() {
+				t.Fatalf("after %d minutes the error was logged %d times, want %d:\n%s", complaints-1, logged, complaints, w.log)
+			}
 		}
 	})
-	replace(t, w.path, bad)
-	for complaints := 1; complaints <= 3; complaints++ {
-		w.untilRefused(float64(complaints), "cannot be a client id")
-
-		// More checks within the same minute must not repeat the error.
-		before := checks.Load()
-		w.until("the file was checked ten more times", func() bool { return checks.Load() > before+10 })
-		logged := strings.Count(w.log.String(), "level=ERROR")
-		if logged != complaints || !w.counts("error", float64(complaints))() {
-			t.Fatalf("after %d minutes the error was logged %d times, want %d:\n%s", complaints-1, logged, complaints, w.log)
-		}
-		minutes.Add(1)
-	}
 }
 
 // TestHalfWrittenFile writes a clients file line by line while the registry runs. After each line the file
 // is valid, but the clients of the next lines are missing. The registry must apply the file only when it
-// has stayed the same for the time Settle, and so is complete.
+// has stayed the same for 200 ms, and so is complete.
 func TestHalfWrittenFile(t *testing.T) {
 	t.Parallel()
-	const settle = 500 * time.Millisecond // much longer than the test needs from one line to the next
-	w := watch(t, startFile(t), func(c *clients.Config) { c.Settle = settle })
-	replace(t, w.path, goodB)
-	w.until("Run has begun", w.has("b"))
-	f, err := os.Create(w.path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = f.Close() }()
-	lines := []string{goodA}
-	for i := range 200 {
-		lines = append(lines, fmt.Sprintf("  - id: n%d\n", i))
-	}
-	for _, line := range lines {
-		if _, err := f.WriteString(line); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := watch(t, startFile(t))
+		replace(t, w.path, goodB)
+		w.until("Run has begun", w.has("b"))
+		f, err := os.Create(w.path)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	w.until("the whole file is there", w.has("n199"))
-	// The first reload was for goodB, the second for the whole file. There must be no others.
-	if !w.counts("ok", 2)() || !w.counts("error", 0)() {
-		t.Errorf("the half-written file was applied:\n%s", w.log)
-	}
+		defer func() { _ = f.Close() }()
+		lines := []string{goodA}
+		for i := range 200 {
+			lines = append(lines, fmt.Sprintf("  - id: n%d\n", i))
+		}
+		for _, line := range lines {
+			if _, err := f.WriteString(line); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(150 * time.Millisecond)
+		}
+		w.until("the whole file is there", w.has("n199"))
+		// The first reload was for goodB, the second for the whole file. There must be no others.
+		if !w.counts("ok", 2)() || !w.counts("error", 0)() {
+			t.Errorf("the half-written file was applied:\n%s", w.log)
+		}
+	})
 }
 
 // TestReload calls Reload with a good file, a bad file, no file, and a file without clients.

@@ -37,14 +37,13 @@ type watched struct {
 	log     *logtest.Buffer
 }
 
-// prepare opens a registry for the clients file or the directory at path. It does not call Run. If the
-// test calls Run, the registry checks the files every few milliseconds. change may edit the configuration.
+// prepare opens a registry for the clients file or the directory at path. It does not call Run. change
+// may edit the configuration.
 func prepare(t *testing.T, path string, change ...func(*clients.Config)) *watched {
 	t.Helper()
 	w := &watched{t: t, path: path, metrics: prometheus.NewRegistry(), log: &logtest.Buffer{}}
 	c := clients.Config{
-		Path: path, Settle: time.Millisecond, PollInterval: 2 * time.Millisecond,
-		Logger: slog.New(slog.NewTextHandler(w.log, nil)), Registerer: w.metrics,
+		Path: path, Logger: slog.New(slog.NewTextHandler(w.log, nil)), Registerer: w.metrics,
 	}
 	for _, f := range change {
 		f(&c)
@@ -56,7 +55,8 @@ func prepare(t *testing.T, path string, change ...func(*clients.Config)) *watche
 	return w
 }
 
-// run calls Run in the background until the test ends or stop is called.
+// run calls Run in the background until the test ends or stop is called. Run checks the files once a second, so a
+// test that waits for it runs in synctest.Test.
 func (w *watched) run() (stop func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	done := make(chan error, 1)
@@ -77,15 +77,14 @@ func (w *watched) run() (stop func()) {
 }
 
 // watch opens a registry as prepare does, and calls Run in the background until the test ends.
-func watch(t *testing.T, path string, change ...func(*clients.Config)) *watched {
+func watch(t *testing.T, path string) *watched {
 	t.Helper()
-	w := prepare(t, path, change...)
+	w := prepare(t, path)
 	w.run()
 	return w
 }
 
-// until waits until a condition holds. It fails the test after 20 s, which is long enough for a busy
-// machine.
+// until waits until a condition holds. It fails the test after 20 s.
 func (w *watched) until(what string, condition func() bool) {
 	w.t.Helper()
 	polltest.Until(w.t, 20*time.Second, what, condition, w.log)
