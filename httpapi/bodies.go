@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"container/list"
 	"errors"
 	"io"
 	"net/http"
@@ -23,10 +24,8 @@ type bodyLimiter struct {
 	limit int64 // 0 = no limit
 
 	mu       sync.Mutex
-	held     int64                     // how many bytes all counted bodies have
-	unproven map[int64]*unfinishedBody // the counted bodies that may be ended, by their numbers
-	oldest   int64                     // no body in unproven has a lower number
-	next     int64                     // the number of the next body
+	held     int64     // how many bytes all counted bodies have
+	unproven list.List // each counted *unfinishedBody that may be ended, the oldest first
 }
 
 type unfinishedBody struct {
@@ -39,9 +38,9 @@ type unfinishedBody struct {
 
 	// The fields below belong to the limiter's mutex.
 
-	number  int64
-	counted int64 // how many bytes of it are in bodyLimiter.held; 0 = it is not counted
-	ended   bool  // by the limiter
+	place   *list.Element // in bodyLimiter.unproven
+	counted int64         // how many bytes of it are in bodyLimiter.held; 0 = it is not counted
+	ended   bool          // by the limiter
 }
 
 var errNoMemory = &issuer.Error{
@@ -75,22 +74,15 @@ func (l *bodyLimiter) count(b *unfinishedBody) bool {
 		return false
 	}
 	if b.counted == 0 && !b.isProven {
-		if l.unproven == nil {
-			l.unproven = map[int64]*unfinishedBody{}
-		}
-		b.number = l.next
-		l.next++
-		l.unproven[b.number] = b
+		b.place = l.unproven.PushBack(b)
 	}
 	l.held += b.size - b.counted
 	b.counted = b.size
-	for l.held > l.limit && len(l.unproven) > 1 {
-		if oldest := l.unproven[l.oldest]; oldest != nil {
-			l.forget(oldest)
-			oldest.ended = true
-			oldest.stop()
-		}
-		l.oldest++
+	for l.held > l.limit && l.unproven.Len() > 1 {
+		oldest, _ := l.unproven.Front().Value.(*unfinishedBody)
+		l.forget(oldest)
+		oldest.ended = true
+		oldest.stop()
 	}
 	return !b.ended
 }
@@ -99,7 +91,7 @@ func (l *bodyLimiter) forget(b *unfinishedBody) {
 	l.held -= b.counted
 	b.counted = 0
 	if !b.isProven {
-		delete(l.unproven, b.number)
+		l.unproven.Remove(b.place)
 	}
 }
 
