@@ -108,16 +108,24 @@ func Start[T any](do func() (T, error)) *Work[T] {
 	return w
 }
 
+// IsDone reports whether the work has its result.
+func (w *Work[T]) IsDone() bool {
+	select {
+	case <-w.done:
+		return true
+	default:
+		return false
+	}
+}
+
 // Wait waits for the work and returns its result. If ctx ends earlier, the error is the cause of that.
 func (w *Work[T]) Wait(ctx context.Context) (result T, err error) {
 	select {
 	case <-w.done:
 	case <-ctx.Done():
 	}
-	select {
-	case <-w.done: // also if ctx has ended too
+	if w.IsDone() { // also if ctx has ended too
 		return w.result, w.err
-	default:
-		return result, context.Cause(ctx)
 	}
+	return result, context.Cause(ctx)
 }

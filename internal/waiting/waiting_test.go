@@ -132,10 +132,16 @@ func TestWork(t *testing.T) {
 		if got, err := work.Wait(canceled); got != 0 || !errors.Is(err, context.Canceled) {
 			t.Errorf("canceled: %d, %v, want 0, %v", got, err, context.Canceled)
 		}
+		if work.IsDone() {
+			t.Error("the work is done before its function has returned")
+		}
 		for range 2 {
 			if got, err := work.Wait(t.Context()); got != 7 || !errors.Is(err, failed) {
 				t.Errorf("got %d, %v, want 7, %v", got, err, failed)
 			}
+		}
+		if !work.IsDone() {
+			t.Error("the work has a result, and is not done")
 		}
 	})
 }
