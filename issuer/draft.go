@@ -1,6 +1,7 @@
 package issuer
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -14,16 +15,17 @@ import (
 
 // draft is an access token that is yet to be signed. Each grant makes one, dates it, and passes it to sign.
 type draft struct {
-	tokenTerms
-
 	caller *Caller
+	ring   string
+	ttl    time.Duration
 	claims signer.Claims
 	record audit.Record // the token's issuance record
 }
 
-// newDraft returns a draft with the terms of the client's policy.
+// newDraft returns a draft with the ring and the life that the client's policy says, or else the configuration.
 func (i *Issuer) newDraft(caller *Caller, grant clients.Grant, claims signer.Claims) draft {
-	d := draft{tokenTerms: i.policyTerms(caller.Client), caller: caller, claims: claims, record: caller.Record}
+	ring := cmp.Or(caller.Ring, i.cfg.DefaultRing)
+	d := draft{caller: caller, ring: ring, ttl: i.policyTTL(caller.Client, ring), claims: claims, record: caller.Record}
 	d.record.Grant = string(grant)
 	return d
 }
