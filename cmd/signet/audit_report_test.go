@@ -189,6 +189,25 @@ func TestAuditReportRefuses(t *testing.T) {
 	}
 }
 
+// TestAuditReportSparesLogs names each kind of log with --out too, and by its name or a pattern as a log to read.
+func TestAuditReportSparesLogs(t *testing.T) {
+	f := newKeysFixture(t)
+	recordsFile, _ := newRecordsFile(t)
+	const content = "a line of a log\n"
+	log := filetest.New(t, "some.log", content)
+	pattern := filepath.Join(filepath.Dir(log), "some*")
+	for _, flag := range []string{"--records", "--vault-log", "--seen"} {
+		for _, named := range []string{log, pattern} {
+			_, stderr := signetExits(t, exitUsage, "audit", "report", "--config", f.config,
+				"--records", recordsFile, "--vault-log", vaultLog, flag, named, "--out", log)
+			wantTexts(t, stderr, "is one of the logs that are read")
+			if got := string(filetest.Read(t, log)); got != content {
+				t.Fatalf("%s %s: the log now has %.40q", flag, named, got)
+			}
+		}
+	}
+}
+
 // TestAuditTokens lists the fixture's five tokens, and one whose process has died. Its texts look like formulas to a
 // spreadsheet, so the CSV must have an apostrophe before them.
 func TestAuditTokens(t *testing.T) {
