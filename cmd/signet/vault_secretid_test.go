@@ -11,7 +11,7 @@ import (
 )
 
 // TestRevokeNamesHostsLockedOut revokes secret ids in dry runs. Vault has one for app2, and two for app3. The
-// command must name the hosts that keep none.
+// command must name the hosts that keep none, and a command for them that a shell can run.
 func TestRevokeNamesHostsLockedOut(t *testing.T) {
 	hosts := map[string]string{"a2": "app2", "a3": "app3", "b3": "app3"} // by accessor
 	const role = "/v1/auth/approle/role/signet-issuer/"
@@ -36,7 +36,7 @@ func TestRevokeNamesHostsLockedOut(t *testing.T) {
 	t.Setenv("VAULT_TOKEN", "operators")
 	t.Setenv("VAULT_ADDR", "")
 	t.Setenv("VAULT_NAMESPACE", "")
-	path := filetest.New(t, "signet.yaml", `issuer: https://tokens.example.com
+	path := filetest.New(t, "bob's.yaml", `issuer: https://tokens.example.com
 vault:
   address: `+server.URL+`
   insecure: true
@@ -57,8 +57,8 @@ redis: {tls: {}}
 		if want == "" && strings.Contains(stdout, warning) {
 			t.Errorf("%s: a warning, though each host keeps a secret id:\n%s", flags, stdout)
 		}
-		if want != "" && !strings.Contains(stdout, warning+want) {
-			t.Errorf("%s: no %q in\n%s", flags, warning+want, stdout)
+		if want != "" {
+			wantTexts(t, stdout, warning+want, `/bob'\''s.yaml'`)
 		}
 	}
 }
