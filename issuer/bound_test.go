@@ -18,12 +18,12 @@ func TestBoundTokens(t *testing.T) {
 	h.changePolicy("shop", func(e *clients.Entry) { e.Introspect = true })
 
 	caller := h.caller("login")
-	caller.Key = "key of login"
+	caller.BoundKey = "key of login"
 	bound, err := h.Issue(t.Context(), caller, issuer.IssueRequest{Subject: "user:alice", Scope: "profile"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if key := h.claims(bound.AccessToken).Key; key != caller.Key || bound.TokenType != "DPoP" {
+	if key := h.claims(bound.AccessToken).BoundKey; key != caller.BoundKey || bound.TokenType != "DPoP" {
 		t.Errorf("the token is bound to %q, and its type is %s", key, bound.TokenType)
 	}
 
@@ -36,16 +36,16 @@ func TestBoundTokens(t *testing.T) {
 
 	h.changePolicy("shop", func(e *clients.Entry) { e.DPoP = true })
 	found := h.introspect("shop", bound.AccessToken)
-	if found == nil || found.TokenType != "DPoP" || found.Claims.Key != caller.Key {
+	if found == nil || found.TokenType != "DPoP" || found.Claims.BoundKey != caller.BoundKey {
 		t.Errorf("a client with DPoP learns %+v", found)
 	}
 	shop := h.caller("shop")
-	shop.Key = "key of shop"
+	shop.BoundKey = "key of shop"
 	exchanged, err := h.Token(t.Context(), shop, clients.GrantTokenExchange, exchange)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if key := h.claims(exchanged.AccessToken).Key; key != shop.Key {
+	if key := h.claims(exchanged.AccessToken).BoundKey; key != shop.BoundKey {
 		t.Errorf("the new token is bound to %q, want the key of the service", key)
 	}
 }

@@ -50,7 +50,7 @@ func (d *draft) endsAtOnce() bool { return d.claims.Expiry.Unix() <= d.claims.Is
 // sign has Vault sign a draft, and then judges the client once more.
 func (i *Issuer) sign(ctx context.Context, d *draft) (*Response, error) {
 	d.claims.ID = newTokenID()
-	d.claims.Key = d.caller.Key
+	d.claims.BoundKey = d.caller.BoundKey
 	token, err := i.cfg.Signer.Sign(ctx, d.ring, d.claims, d.record)
 	if err != nil {
 		return nil, err
