@@ -51,7 +51,7 @@ func (c *content) signingBanners() (out []banner) {
 			manual: manualOfServer[server],
 		})
 	}
-	signing := c.Signing()
+	signing := c.CanaryResults()
 	for i := range c.rings {
 		r := &c.rings[i]
 		if err := signing[r.Name]; err != nil {
