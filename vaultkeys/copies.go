@@ -133,7 +133,7 @@ func (c *publicCopy) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent
 		return nil
 	}
 	ring := s.at(now)
-	for _, v := range s.Versions {
+	for _, v := range s.ListedVersions {
 		state := ring.State(v.Version) // "" = the version must not sign, such as a revoked one
 		signs := state == lifecycle.Active
 		willSign := state == lifecycle.Published

@@ -62,7 +62,7 @@ func (r *ringReader) faultsOfVersions(s *snapshot, now time.Time) []fault {
 	for _, number := range s.unknownKIDs {
 		found = append(found, fault{RingEvent: RingEvent{Ring: r.cfg.Name, Kind: alarmKIDUnknown, Version: number}})
 	}
-	for _, v := range s.Versions {
+	for _, v := range s.ListedVersions {
 		if r.rings.revoked.Has(v.KID) {
 			found = append(found, fault{RingEvent: v.event(alarmRevokedListed)})
 		}

@@ -22,18 +22,18 @@ type Reading struct {
 	// Date is the time of the answer by Vault's clock, in whole seconds; zero = a proxy has removed the
 	// header Date.
 	Date time.Time
-	// Versions has the versions that are not retired, ascending. For an HS256 ring Vault tells only their
+	// ListedVersions has the versions that are not retired, ascending. For an HS256 ring Vault tells only their
 	// numbers; [Reading.Recall] adds their kids and times.
-	Versions []KeyVersion
-	// Unusable has the listed versions that are missing in Versions because the ring's algorithm cannot use
+	ListedVersions []KeyVersion
+	// Unusable has the listed versions that are missing in ListedVersions because the ring's algorithm cannot use
 	// their keys, by number, with the reason. Vault 2.2 Enterprise can rotate a key to another type.
 	Unusable map[int]error
 	// Situation is what follows from the reading, once [Reading.Judge] was called. Its Ring has the numbers of Key, and
-	// only those of the Versions that may sign.
+	// only those of the ListedVersions that may sign.
 	lifecycle.Situation
 
 	path        string
-	unknownKIDs []int // the versions of an HS256 ring that are missing in Versions, because nobody tells their kids
+	unknownKIDs []int // the versions of an HS256 ring that are missing in ListedVersions, because nobody tells their kids
 }
 
 // ReadRing reads a ring from Vault. If the key is missing or of another type, the error is
@@ -53,7 +53,7 @@ func ReadRing(ctx context.Context, vault transit.ReadWriter, paths transit.Paths
 	r.Answered = now()
 	r.Date = meta.Date
 	if !ring.Algorithm.Symmetric() {
-		r.Versions, r.Unusable, err = listedVersions(ring, &key)
+		r.ListedVersions, r.Unusable, err = listedVersions(ring, &key)
 	}
 	if !r.fitsType() {
 		return r, r.CheckFit() // returns the error about the type
@@ -65,30 +65,32 @@ func ReadRing(ctx context.Context, vault transit.ReadWriter, paths transit.Paths
 		return r, err
 	}
 	for n := key.Lowest(); n <= key.Latest; n++ {
-		r.Versions = append(r.Versions, KeyVersion{Key: signer.Key{Ring: ring.Name, Version: n, Algorithm: ring.Algorithm}})
+		r.ListedVersions = append(r.ListedVersions, KeyVersion{Key: signer.Key{Ring: ring.Name, Version: n, Algorithm: ring.Algorithm}})
 	}
 	return r, nil
 }
 
-// Listed returns the version with a number, or nil if Versions lacks it.
+// Listed returns the version with a number, or nil if ListedVersions lacks it.
 func (r *Reading) Listed(number int) *KeyVersion {
-	for i := range r.Versions {
-		if r.Versions[i].Version == number {
-			return &r.Versions[i]
+	for i := range r.ListedVersions {
+		if r.ListedVersions[i].Version == number {
+			return &r.ListedVersions[i]
 		}
 	}
 	return nil
 }
 
-// Lists reports whether one of Versions has the kid.
+// Lists reports whether one of ListedVersions has the kid.
 func (r *Reading) Lists(kid string) bool {
-	return slices.ContainsFunc(r.Versions, func(v KeyVersion) bool { return v.KID == kid })
+	return slices.ContainsFunc(r.ListedVersions, func(v KeyVersion) bool { return v.KID == kid })
 }
 
 func keyType(c *RingConfig) string { return transit.ParamsOf(c.Algorithm, c.RSABits).KeyType }
 
 // fitsType reports whether the key, or at least one of its versions, has the type that the ring needs.
-func (r *Reading) fitsType() bool { return len(r.Versions) > 0 || r.Key.Type == keyType(r.Config) }
+func (r *Reading) fitsType() bool {
+	return len(r.ListedVersions) > 0 || r.Key.Type == keyType(r.Config)
+}
 
 // CheckFit returns [transit.ErrMisconfigured] if the key must not sign.
 func (r *Reading) CheckFit() error {
@@ -135,7 +137,7 @@ func (r *Reading) VaultTime() time.Time {
 // kid is barred, such as revoked ones, and HS256 versions whose kid is [FromProof], because Vault has fenced them.
 func (r *Reading) Judge(now time.Time, barred func(kid string) bool) {
 	r.Situation = lifecycle.Situation{Ring: r.Key.Ring, Policy: r.Config.EffectivePolicy(), Now: now}
-	for _, v := range r.Versions {
+	for _, v := range r.ListedVersions {
 		isBarred := v.KID != "" && barred(v.KID) // a version whose kid is not known is not barred
 		if v.KIDFrom != FromProof && !isBarred {
 			r.Ring.Versions = append(r.Ring.Versions, lifecycle.Version{Number: v.Version, CreatedAt: v.CreatedAt})

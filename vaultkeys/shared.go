@@ -55,17 +55,17 @@ type Retirements interface {
 	Recall(ctx context.Context, ring string) (version int, kid string, err error)
 }
 
-// RecallErrors has the errors of [Reading.Recall], one for each kind of request to Redis; nil = the
+// SyncErrors has the errors of [Reading.SyncNotes], one for each kind of request to Redis; nil = the
 // requests succeeded.
-type RecallErrors struct {
+type SyncErrors struct {
 	Fence     error // the ring's min_encryption_version could not be noted
 	KIDs      error // the HS256 versions have no kids, because Redis did not return them
 	FirstSeen error // some HS256 versions have no time, because Redis did not return it
 }
 
-// Recall writes the ring's min_encryption_version to Redis, and adds to HS256 versions the kids and times
+// SyncNotes writes the ring's min_encryption_version to Redis, and adds to HS256 versions the kids and times
 // that are stored there. For each HS256 version that was not seen before, it stores the time now.
-func (r *Reading) Recall(ctx context.Context, s *Shared, now time.Time) (failed RecallErrors) {
+func (r *Reading) SyncNotes(ctx context.Context, s *Shared, now time.Time) (failed SyncErrors) {
 	ring := r.Config.Name
 	// Vault's Date is cut to whole seconds, so the true time is up to a second later. The note must not
 	// say that the minimum was raised earlier than it was.
@@ -76,8 +76,8 @@ func (r *Reading) Recall(ctx context.Context, s *Shared, now time.Time) (failed 
 	}
 	var kids map[int]string
 	kids, failed.KIDs = s.KIDs.Recall(ctx, ring)
-	for i := range r.Versions {
-		v := &r.Versions[i]
+	for i := range r.ListedVersions {
+		v := &r.ListedVersions[i]
 		v.KID = kids[v.Version]
 		var err error
 		v.CreatedAt, err = s.FirstSeen.FirstSeen(ctx, ring, v.Version, now)

@@ -52,7 +52,7 @@ func (r *Rings) versions(s *snapshot, ring *lifecycle.Situation) []VersionState 
 	add := func(v *KeyVersion, state lifecycle.State) {
 		out = append(out, VersionState{Version: lifecycle.Version{Number: v.Version, CreatedAt: v.CreatedAt}, KID: v.KID, State: state})
 	}
-	for _, v := range s.Versions {
+	for _, v := range s.ListedVersions {
 		state := ring.State(v.Version)
 		switch {
 		case r.revoked.Has(v.KID):

@@ -50,7 +50,7 @@ func TestSigning(t *testing.T) {
 			t.Parallel()
 			ring := lifecycle.Ring{Versions: tc.versions, MinEncryption: tc.minEncryption}
 			if got := situation(ring, lifecycle.Policy{PublishDelay: delay}, at(tc.now)).SigningVersion(); got != tc.want {
-				t.Fatalf("Signing = %d, want %d", got, tc.want)
+				t.Fatalf("SigningVersion = %d, want %d", got, tc.want)
 			}
 		})
 	}
@@ -121,7 +121,7 @@ func TestRaisingTheMinimumNeverMovesSigningBackwards(t *testing.T) {
 	})
 }
 
-// TestSigningIsTheNewestActivated compares Signing with a second implementation, which follows its definition
+// TestSigningIsTheNewestActivated compares SigningVersion with a second implementation, which follows its definition
 // word by word.
 func TestSigningIsTheNewestActivated(t *testing.T) {
 	t.Parallel()
@@ -143,7 +143,7 @@ func TestSigningIsTheNewestActivated(t *testing.T) {
 			want = activated[len(activated)-1]
 		}
 		if got := s.SigningVersion(); got != want {
-			t.Fatalf("Signing = %d, want %d for %+v at %v", got, want, r, now)
+			t.Fatalf("SigningVersion = %d, want %d for %+v at %v", got, want, r, now)
 		}
 		if state := s.State(want); state != lifecycle.Active {
 			t.Fatalf("the version %d that signs is %s", want, state)
@@ -173,7 +173,7 @@ func TestMonotonic(t *testing.T) {
 	})
 }
 
-// TestSigningAllocatesNothing: Signing runs for each token.
+// TestSigningAllocatesNothing: SigningVersion runs for each token.
 func TestSigningAllocatesNothing(t *testing.T) {
 	s := situation(lifecycle.Ring{Versions: []lifecycle.Version{{Number: 1}, {Number: 2}}}, lifecycle.Policy{}, at(0))
 	if n := testing.AllocsPerRun(100, func() { s.SigningVersion() }); n != 0 {

@@ -23,9 +23,9 @@ const (
 func (s *Situation) Since(minimum Minimum, version int) When {
 	switch {
 	case minimum == Encryption && s.Observed != nil:
-		return When{At: s.observedSince(&s.Observed.Fence, version)}
+		return When{At: s.observedSince(&s.Observed.MinEncryption, version)}
 	case minimum == Decryption && s.Observed != nil:
-		return When{At: s.observedSince(&s.Observed.Retired, version)}
+		return When{At: s.observedSince(&s.Observed.MinDecryption, version)}
 	case minimum == Encryption && s.Fenced != nil:
 		return s.Fenced(version)
 	case minimum == Decryption && !s.Retired.IsZero():
@@ -84,17 +84,17 @@ func (s *Situation) ExpiryWait() time.Duration {
 // and so waits for longer at first, which is safe.
 type Observed struct {
 	At time.Time // when the keeper sent the request that Vault answered last
-	// Latest, Fence and Retired say since when the keeper has seen latest_version,
+	// Latest, MinEncryption and MinDecryption say since when the keeper has seen latest_version,
 	// min_encryption_version and min_decryption_version at their values.
-	Latest, Fence, Retired Standing
+	Latest, MinEncryption, MinDecryption Standing
 }
 
 // See notes the version numbers in an answer from Vault, with the times before and after the request.
 func (o *Observed) See(r Ring, asked, answered time.Time) {
 	o.At = asked
 	o.Latest.See(r.Latest, answered)
-	o.Fence.See(r.MinEncryption, answered)
-	o.Retired.See(r.MinDecryption, answered)
+	o.MinEncryption.See(r.MinEncryption, answered)
+	o.MinDecryption.See(r.MinDecryption, answered)
 }
 
 // observedSince returns, on the clock of Now, since when the keeper has seen a number at v or above. It returns Now if

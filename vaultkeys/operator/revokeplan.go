@@ -218,14 +218,14 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 func (r *RingRevocation) newMinimum(state *ringState, revokedKIDs []string) (minimum int, isSuspectLeft bool) {
 	highestRevoked := r.UpTo
 	isSuspectLeft = r.UpTo >= state.Key.Oldest()
-	for _, v := range state.Versions {
+	for _, v := range state.ListedVersions {
 		isKnownRevoked := v.KID != "" && slices.Contains(revokedKIDs, v.KID)
 		if isKnownRevoked || state.revoked.has(v.KID) {
 			highestRevoked = max(highestRevoked, v.Version)
 			isSuspectLeft = true
 		}
 	}
-	for _, v := range state.Versions {
+	for _, v := range state.ListedVersions {
 		if v.Version > max(highestRevoked, r.Above) {
 			return v.Version, isSuspectLeft
 		}

@@ -79,7 +79,7 @@ func (c *Config) publish(ctx context.Context, r *report) error {
 		// Versions that are newer than the used ones are printed, too, because the other server must know such
 		// a version before a profile changes to it.
 		oldestUsed := slices.Min(slices.Collect(maps.Keys(k.KIDs)))
-		for _, v := range reading.Versions {
+		for _, v := range reading.ListedVersions {
 			if v.Version < oldestUsed {
 				continue
 			}
