@@ -250,7 +250,7 @@ func (c *Canary) try(ctx context.Context, ring string) error {
 	if err != nil {
 		return err
 	}
-	_, err = followVersions(ctx, c.cfg.Keys, ring, key, func(key Key) error { return c.signWith(ctx, key) })
+	_, err = signWithRetries(ctx, c.cfg.Keys, ring, key, func(key Key) error { return c.signWith(ctx, key) })
 	return err
 }
 
