@@ -2,7 +2,7 @@ package facts
 
 import "strings"
 
-// Rules say by which rules the logs were judged, so that an auditor can tell whether he judges by the same.
+// Rules say by which rules the logs were judged, so that an auditor can tell whether two reports have the same rules.
 type Rules struct {
 	Signet   string `json:"signet"`             // the version
 	Config   *File  `json:"config,omitempty"`   // signet.yaml

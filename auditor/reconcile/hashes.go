@@ -122,7 +122,8 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 		return h.matchesMembers(ctx, got, want)
 	case []string:
 		elements, isList := got.([]any)
-		return isList && slices.EqualFunc(elements, want, func(element any, value string) bool { return h.matches(ctx, element, value) })
+		matchesElement := func(element any, value string) bool { return h.matches(ctx, element, value) }
+		return isList && slices.EqualFunc(elements, want, matchesElement)
 	}
 	if got == nil {
 		return false
