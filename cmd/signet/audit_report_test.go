@@ -189,21 +189,28 @@ func TestAuditReportRefuses(t *testing.T) {
 	}
 }
 
-// TestAuditReportSparesLogs names each kind of log with --out too, and by its name or a pattern as a log to read.
-func TestAuditReportSparesLogs(t *testing.T) {
+// TestAuditReportSparesItsInputs names each kind of file that the command reads with --out too.
+func TestAuditReportSparesItsInputs(t *testing.T) {
 	f := newKeysFixture(t)
 	recordsFile, _ := newRecordsFile(t)
-	const content = "a line of a log\n"
-	log := filetest.New(t, "some.log", content)
-	pattern := filepath.Join(filepath.Dir(log), "some*")
-	for _, flag := range []string{"--records", "--vault-log", "--seen"} {
-		for _, named := range []string{log, pattern} {
-			_, stderr := signetExits(t, exitUsage, "audit", "report", "--config", f.config,
-				"--records", recordsFile, "--vault-log", vaultLog, flag, named, "--out", log)
-			wantTexts(t, stderr, "is one of the logs that are read")
-			if got := string(filetest.Read(t, log)); got != content {
-				t.Fatalf("%s %s: the log now has %.40q", flag, named, got)
-			}
+	input := filetest.New(t, "some.log", "# a line\n")
+	pattern := filepath.Join(filepath.Dir(input), "some*")
+	for _, c := range []struct{ flag, value, out string }{
+		{"--records", input, input},
+		{"--records", pattern, input},
+		{"--vault-log", input, input},
+		{"--vault-log", pattern, input},
+		{"--seen", input, input},
+		{"--seen", pattern, input},
+		{"--accept", input, input},
+		{"--config", f.config, f.config},
+	} {
+		before := string(filetest.Read(t, c.out))
+		_, stderr := signetExits(t, exitUsage, "audit", "report", "--config", f.config,
+			"--records", recordsFile, "--vault-log", vaultLog, c.flag, c.value, "--out", c.out)
+		wantTexts(t, stderr, "is one of the files that are read")
+		if after := string(filetest.Read(t, c.out)); after != before {
+			t.Fatalf("%s %s: the file now has %.40q", c.flag, c.value, after)
 		}
 	}
 }
