@@ -91,6 +91,9 @@ redis: {tls: {}}
 		var log logtest.Buffer
 		metrics := prometheus.NewRegistry()
 		watch := config.NewCertificateWatch(cfg, slog.New(slog.NewTextHandler(&log, nil)), metrics)
+		if before, err := metrics.Gather(); err != nil || len(before) != 1 {
+			t.Errorf("before Run: %d metrics, %v; the first scrape must have the gauge", len(before), err)
+		}
 		go func() { _ = watch.Run(t.Context()) }()
 		for _, step := range []struct {
 			what  string

@@ -399,7 +399,8 @@ func TestServeEnds(t *testing.T) {
 			}
 			wantTexts(t, r.log.String(), c.wantError)
 			records := filetest.Read(t, filepath.Join(filepath.Dir(config), "records.jsonl"))
-			wantTexts(t, string(records), `"event":"start"`, `"event":"stop"`)
+			lines := strings.Split(strings.TrimSpace(string(records)), "\n")
+			wantTexts(t, lines[len(lines)-1], `"event":"stop"`)
 		})
 	}
 }
