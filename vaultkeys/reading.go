@@ -140,7 +140,7 @@ func (r *Reading) Judge(now time.Time, barred func(kid string) bool) {
 	for _, v := range r.ListedVersions {
 		isBarred := v.KID != "" && barred(v.KID) // a version whose kid is not known is not barred
 		if v.KIDFrom != FromProof && !isBarred {
-			r.Ring.Versions = append(r.Ring.Versions, lifecycle.Version{Number: v.Version, CreatedAt: v.CreatedAt})
+			r.Versions = append(r.Versions, lifecycle.Version{Number: v.Version, CreatedAt: v.CreatedAt})
 		}
 	}
 }
