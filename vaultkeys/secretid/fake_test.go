@@ -74,7 +74,8 @@ func (f *fake) List(_ context.Context, path string) (all []string, err error) {
 		for accessor := range f.tokens {
 			all = append(all, accessor)
 		}
-		all = append(all, "ended") // a token that expires before its lookup, so that the lookup fails
+		all = append(all, "ended")     // a token that expires before its lookup, so that the lookup fails
+		all = append(all, "left over") // an accessor that has outlived its token
 	}
 	if all == nil {
 		return nil, vaultapi.ErrNotFound
@@ -106,6 +107,9 @@ func (f *fake) Write(_ context.Context, path string, in, out any) (meta vaultapi
 	case "auth/token/lookup-accessor":
 		if token, ok := f.tokens[body["accessor"]]; ok {
 			return meta, recode(token, out)
+		}
+		if body["accessor"] == "left over" {
+			return meta, vaultapi.ErrPermissionDenied
 		}
 		return meta, &vaultapi.Error{Status: http.StatusForbidden, Messages: []string{"invalid accessor"}}
 	case "auth/token/revoke-accessor":

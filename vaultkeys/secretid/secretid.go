@@ -200,8 +200,13 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, a
 			Path  string            `json:"path"`
 			Notes map[string]string `json:"meta"`
 		}
-		_, err := vault.Write(ctx, "auth/token/lookup-accessor", map[string]string{"accessor": accessor}, &token)
+		_, err := vault.Write(ctx, lookupPath, map[string]string{"accessor": accessor}, &token)
 		if isEndedToken(err) {
+			continue
+		}
+		// A login that was broken off may leave an accessor without a token, until auth/token/tidy. Vault answers "permission
+		// denied" for that accessor, as if the caller lacked the right (handleUpdateLookupAccessor in vault/token_store.go).
+		if errors.Is(err, vaultapi.ErrPermissionDenied) && mayLookUp(ctx, vault) {
 			continue
 		}
 		if err != nil {
@@ -213,6 +218,14 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, a
 		}
 	}
 	return logins, nil
+}
+
+const lookupPath = "auth/token/lookup-accessor"
+
+// mayLookUp reports whether the caller may look up tokens. Only then does Vault say that a made-up accessor is invalid.
+func mayLookUp(ctx context.Context, vault Vault) bool {
+	_, err := vault.Write(ctx, lookupPath, map[string]string{"accessor": "none"}, nil)
+	return isEndedToken(err)
 }
 
 // End ends a login at once, by revoking its token. If the host's secret id is still valid, the host logs

@@ -97,7 +97,7 @@ func TestLogins(t *testing.T) {
 	if err != nil || len(logins) != 3 {
 		t.Fatalf("%d logins, %v; want 3", len(logins), err)
 	}
-	if listed := len(f.tokens) + 1; tokensSeen != listed { // the fake lists one more, which has ended
+	if listed := len(f.tokens) + 2; tokensSeen != listed { // the fake lists two more, which have ended
 		t.Errorf("progress was called %d times for %d tokens", tokensSeen, listed)
 	}
 
