@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"signet/internal/polltest"
@@ -141,6 +142,28 @@ func TestRevokedNeverRead(t *testing.T) {
 	f.load(t)
 	if slices.Contains(f.kids(t), kid) || hasAlarm() {
 		t.Errorf("after the list was read once: published %v, alarms %v; want neither the key nor the alarm", f.kids(t), f.rings.Alarms())
+	}
+}
+
+// A replica that is stopped while it reads the list must raise no alarm about the list.
+func TestRevokedCutShort(t *testing.T) {
+	t.Parallel()
+	for _, isRequired := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			list := newRevokedList()
+			list.fail()
+			f := newFixture(t, func(c *vaultkeys.RingsConfig) {
+				c.Revoked = list
+				c.RequireRevoked = isRequired
+			})
+			stopped, stop := context.WithCancel(t.Context())
+			stop()
+			if err := f.rings.Load(stopped); !errors.Is(err, signer.ErrUnavailable) {
+				t.Errorf("Load: %v", err)
+			}
+			synctest.Wait() // for reads in the background
+			f.wantAlarms(t, "")
+		})
 	}
 }
 
