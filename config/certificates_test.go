@@ -94,7 +94,11 @@ redis: {tls: {}}
 		if before, err := metrics.Gather(); err != nil || len(before) != 1 {
 			t.Errorf("before Run: %d metrics, %v; the first scrape must have the gauge", len(before), err)
 		}
-		go func() { _ = watch.Run(t.Context()) }()
+		go func() {
+			if err := watch.Run(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}()
 		for _, step := range []struct {
 			what  string
 			after time.Duration // the step before

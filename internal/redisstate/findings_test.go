@@ -52,11 +52,7 @@ func TestLogFindings(t *testing.T) {
 // with the number of all findings at the end.
 func TestLogFindingsOfSentinels(t *testing.T) {
 	t.Parallel()
-	client, err := redisstate.Open(redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = client.Close() }()
+	client := open(t, redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
 	check := redisstate.CheckConfig{
 		ClockSkew: time.Hour,
 		Sentinels: func() (redisstate.Config, error) { return redisstate.Config{}, errors.New("no password") },
@@ -80,11 +76,7 @@ func TestLogFindingsOfSentinels(t *testing.T) {
 func TestLogFindingsCutShort(t *testing.T) {
 	t.Parallel()
 	servers := redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second}
-	client, err := redisstate.Open(servers)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = client.Close() })
+	client := open(t, servers)
 	for name, c := range map[string]struct {
 		stoppedBy func(stop func()) redisstate.CheckConfig
 		blame     string
