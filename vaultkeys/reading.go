@@ -23,17 +23,17 @@ type Reading struct {
 	// header Date.
 	Date time.Time
 	// ListedVersions has the versions that are not retired, ascending. For an HS256 ring Vault tells only their
-	// numbers; [Reading.Recall] adds their kids and times.
+	// numbers; [Reading.SyncNotes] adds their kids and times.
 	ListedVersions []KeyVersion
 	// Unusable has the listed versions that are missing in ListedVersions because the ring's algorithm cannot use
 	// their keys, by number, with the reason. Vault 2.2 Enterprise can rotate a key to another type.
 	Unusable map[int]error
-	// Situation is what follows from the reading, once [Reading.Judge] was called. Its Ring has the numbers of Key, and
-	// only those of the ListedVersions that may sign.
+	// Situation is what follows from the reading, once [Reading.Judge] was called. Its Ring has the numbers of Key. Its
+	// Versions are only those of ListedVersions that may sign.
 	lifecycle.Situation
 
 	path        string
-	unknownKIDs []int // the versions of an HS256 ring that are missing in ListedVersions, because nobody tells their kids
+	unknownKIDs []int // the versions of an HS256 ring that are missing in ListedVersions, because their kids are not known
 }
 
 // ReadRing reads a ring from Vault. If the key is missing or of another type, the error is

@@ -356,7 +356,7 @@ func TestServeWaits(t *testing.T) {
 }
 
 // TestServeEnds starts replicas with faults that only an operator can mend. They must end at
-// once, and say what is wrong. Their records must end with a stop, for none of them has crashed.
+// once, and name the fault. Their records must end with a stop, for no replica has crashed.
 func TestServeEnds(t *testing.T) {
 	t.Parallel()
 	fake, vault := fakeTransit(t)
