@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"signet/clients"
-	"signet/internal/filetest"
 	"signet/internal/finding"
+	"signet/testutil/filetest"
 )
 
 func open(t testing.TB, text string) (*clients.Registry, error) {

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"signet/clients"
-	"signet/internal/filetest"
 	"signet/internal/strictjson"
+	"signet/testutil/filetest"
 )
 
 func publicKey(seed byte) ed25519.PublicKey {

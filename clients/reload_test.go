@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"signet/clients"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // There are three rounds: a registry that watched the wrong file would notice the first change and miss the next.

@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"signet/internal/authorities"
 	"signet/internal/finding"
 	"signet/internal/strictyaml"
+	"signet/internal/tlsutil"
 	"signet/internal/waiting"
 )
 
@@ -26,7 +26,7 @@ type certificateFiles struct {
 // time now, or soon will. Certificates that cannot be read are left out: see [Config.CheckFiles].
 func (c *Config) CertificatesToRenew(now time.Time) (found []finding.Finding) {
 	for _, files := range c.certificates {
-		pair, err := authorities.LoadPair(files.cert, files.key)
+		pair, err := tlsutil.LoadPair(files.cert, files.key)
 		if err != nil {
 			continue
 		}

@@ -12,11 +12,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"signet/config"
-	"signet/internal/filetest"
-	"signet/internal/logtest"
-	"signet/internal/metrictest"
-	"signet/internal/pemtest"
 	"signet/internal/strictyaml"
+	"signet/testutil/filetest"
+	"signet/testutil/logtest"
+	"signet/testutil/metrictest"
+	"signet/testutil/pemtest"
 )
 
 // TestCertificatesToRenew looks at two certificates at different times. Each is valid for two hours, and so

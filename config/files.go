@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"strings"
 
-	"signet/internal/authorities"
 	"signet/internal/finding"
 	"signet/internal/regularfile"
 	"signet/internal/strictyaml"
+	"signet/internal/tlsutil"
 )
 
 // fileCheck is a check of a secret or a certificate to which a setting refers.
@@ -75,7 +75,7 @@ func (l *loader) authority(m *strictyaml.Map) string {
 		return ""
 	}
 	check := func() error {
-		if _, err := authorities.Load(path); err != nil {
+		if _, err := tlsutil.Load(path); err != nil {
 			return fmt.Errorf("loading the authorities: %w", err)
 		}
 		return nil
@@ -96,7 +96,7 @@ func (l *loader) certificate(m *strictyaml.Map) (cert, key string) {
 		m.Refuse("key", "stands without cert", "give both files, or neither")
 	case cert != "":
 		check := func() error {
-			if _, err := authorities.LoadPair(cert, key); err != nil {
+			if _, err := tlsutil.LoadPair(cert, key); err != nil {
 				return fmt.Errorf("loading the certificate and its key: %w", err)
 			}
 			return nil

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"signet/config"
-	"signet/internal/filetest"
-	"signet/internal/pemtest"
 	"signet/internal/strictyaml"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
 )
 
 // TestCheckFiles loads a configuration with the paths of certificates, keys and a token. Only some of these

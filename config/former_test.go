@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 
 	"signet/config"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // Members of JWKs. The keys are those of RFC 7515 appendix A.3, RFC 7517 appendix A.1 and RFC 8037 appendix

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"signet/internal/filetest"
 	"signet/internal/strictyaml"
+	"signet/testutil/filetest"
 )
 
 // FuzzParse parses files of any text. Parse must not panic. If it refuses a file, each violation must be

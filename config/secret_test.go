@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"signet/config"
-	"signet/internal/filetest"
 	"signet/internal/strictyaml"
+	"signet/testutil/filetest"
 )
 
 // TestSecretRead reads secrets from files and environment variables. No error may repeat the secret.

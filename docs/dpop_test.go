@@ -14,7 +14,7 @@ import (
 	"github.com/chromedp/cdproto/storage"
 	"github.com/chromedp/chromedp"
 
-	"signet/internal/browsertest"
+	"signet/testutil/browsertest"
 )
 
 // proofRequest is a request that a page has sent by dpop.js.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestStatusPicture compares VERSION with the version that docs/statuspicture has written into the picture.

@@ -20,8 +20,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"signet/integration"
-	"signet/internal/filetest"
-	"signet/internal/pemtest"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
 )
 
 var asymmetricAlgorithms = []string{"ES256", "ES384", "ES512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "EdDSA"}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/realtest"
+	"signet/testutil/realtest"
 )
 
 // Backend says where Vault and Redis come from.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/realtest"
+	"signet/testutil/realtest"
 )
 
 // signal sends a signal to a replica, whose first line in the log has its process id.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // Balancer is a running HAProxy with the configuration of deploy/haproxy.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/mackeys"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // composeTimeout is how long the test may take, without the clean-up.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 // Devstack is a running devstack: a replica of Signet with a Vault and a Redis, for development, as

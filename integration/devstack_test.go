@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestDevstackKeepsItsState starts the devstack, stops it, and starts it again with the same --data

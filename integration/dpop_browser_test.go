@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"signet/integration"
-	"signet/internal/browsertest"
+	"signet/testutil/browsertest"
 )
 
 const browserScript = `(async () => {

@@ -15,7 +15,7 @@ import (
 
 	"signet/config"
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // madeSomething matches the lines by which `signet init` reports what it did.

@@ -22,9 +22,9 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/integration"
-	"signet/internal/filetest"
-	"signet/internal/pemtest"
-	"signet/internal/redistest"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
+	"signet/testutil/redistest"
 )
 
 // cluster stands in for a Kubernetes cluster with one service account. It issues tokens, and

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"signet/auditor/trace"
+	"signet/admin/auditor/trace"
 	"signet/clients"
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestLongTwoNames runs two deployments with different names on one Vault and one Redis. No

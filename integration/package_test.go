@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
-	"signet/internal/realtest"
-	"signet/internal/redistest"
+	"signet/testutil/filetest"
+	"signet/testutil/realtest"
+	"signet/testutil/redistest"
 )
 
 // host simulates another host by a directory, which is its root. Packages are installed into the

@@ -9,8 +9,8 @@ import (
 
 	"signet/integration"
 	"signet/integration/vaultinittest"
-	"signet/internal/filetest"
-	"signet/internal/pemtest"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
 )
 
 func TestPolicies(t *testing.T) {

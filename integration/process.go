@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/logtest"
-	"signet/internal/polltest"
-	"signet/internal/realtest"
+	"signet/testutil/logtest"
+	"signet/testutil/polltest"
+	"signet/testutil/realtest"
 )
 
 // Child is a process that ends with its test. It also ends if the test binary is killed.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 // Proxy forwards TCP connections to a server until a test cuts them. Tests use it for an

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // shells are the commands that start the shells in which people paste commands. Their flags

@@ -10,9 +10,9 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/wait"
 
-	"signet/internal/realtest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
+	"signet/testutil/realtest"
+	"signet/testutil/redistest"
 )
 
 // Redis is a running Redis server, with a client for tests that read or change its data.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/realtest"
+	"signet/testutil/realtest"
 )
 
 // TestLongRevokedStaysDead revokes a key, and then restores a snapshot of Vault from before the

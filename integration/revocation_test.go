@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // With the token that installs Signet, which may not add a version, nothing may happen. With the others another

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // customMounts is a Vault in which transit and AppRole are not mounted at their default paths, and

@@ -18,8 +18,8 @@ import (
 	"github.com/testcontainers/testcontainers-go/wait"
 
 	"signet/integration"
-	"signet/internal/filetest"
-	"signet/internal/redistest"
+	"signet/testutil/filetest"
+	"signet/testutil/redistest"
 )
 
 const (

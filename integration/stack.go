@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"signet/clients"
-	"signet/internal/realtest"
-	"signet/internal/redistest"
+	"signet/testutil/realtest"
+	"signet/testutil/redistest"
 )
 
 // Options are the options of New. Their zero values are valid, and so is a nil *Options.

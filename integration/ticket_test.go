@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // ticketConfig is a configuration with everything for which `signet vault init` prepares Vault:

@@ -17,7 +17,7 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/wait"
 
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 const rootToken = "root"

@@ -18,14 +18,14 @@ import (
 
 	"signet/audit"
 	"signet/clients"
-	"signet/internal/filetest"
-	"signet/internal/metrictest"
 	"signet/internal/redisstate"
 	"signet/issuer"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/signer"
 	"signet/signer/signertest"
+	"signet/testutil/filetest"
+	"signet/testutil/metrictest"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 
 	"signet/audit"
 	"signet/clients"
-	"signet/internal/filetest"
 	"signet/issuer"
 	"signet/refresh"
 	"signet/signer"
+	"signet/testutil/filetest"
 )
 
 func TestClientCredentials(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redistest"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
+	"signet/testutil/redistest"
 )
 
 // TestSilentNode: one node of a cluster stops answering. Sessions whose keys are all on other nodes

@@ -8,8 +8,8 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/redistest"
 	"signet/refresh/refreshtest"
+	"signet/testutil/redistest"
 )
 
 // TestMiniredis runs the conformance suite with miniredis, which needs no Redis on this machine.

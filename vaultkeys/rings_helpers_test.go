@@ -12,9 +12,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"pgregory.net/rapid"
 
-	"signet/internal/clocktest"
-	"signet/internal/metrictest"
 	"signet/signer"
+	"signet/testutil/clocktest"
+	"signet/testutil/metrictest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"

@@ -7,8 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"signet/internal/clocktest"
 	"signet/signer"
+	"signet/testutil/clocktest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaulttest"
 )

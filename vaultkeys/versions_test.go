@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/pemtest"
 	"signet/signer"
+	"signet/testutil/pemtest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaulttest"

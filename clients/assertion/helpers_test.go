@@ -20,7 +20,7 @@ import (
 
 	"signet/clients"
 	"signet/clients/assertion"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 const (

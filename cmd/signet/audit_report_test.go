@@ -10,10 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/auditor/report"
 	"signet/audit"
 	"signet/audit/recordstest"
-	"signet/auditor/report"
-	"signet/internal/filetest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
 )
 
 // newRecordsFile writes the records of a replica that started an hour ago, issued one token and stopped.
@@ -37,7 +38,7 @@ func newRecordsFile(t *testing.T) (path string, records *recordstest.Chain) {
 }
 
 // vaultLog is that of a real Vault. It has no requests about the key "es" of the tests.
-const vaultLog = "../../auditor/report/testdata/vault-1.21.2.log"
+const vaultLog = "../../admin/auditor/report/testdata/vault-1.21.2.log"
 
 func TestAuditReport(t *testing.T) {
 	f := newKeysFixture(t)
@@ -51,9 +52,9 @@ func TestAuditReport(t *testing.T) {
 
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
-	wantTexts(t, stdout, out+": 1 token of 1 declaration, chain intact, 0 events to look at, key ages ok")
+	clitest.WantTexts(t, stdout, out+": 1 token of 1 declaration, chain intact, 0 events to look at, key ages ok")
 	// The client's name must be escaped. The age of the key must come from Vault, and have a date.
-	wantTexts(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
+	clitest.WantTexts(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
 	info, err := os.Stat(out)
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +63,7 @@ func TestAuditReport(t *testing.T) {
 		t.Errorf("the report names clients and subjects, and has mode %v", info.Mode())
 	}
 
-	wantTexts(t, makeReport(path, "--format", "csv"), "tokens_by_client,<b>orders,1\n")
+	clitest.WantTexts(t, makeReport(path, "--format", "csv"), "tokens_by_client,<b>orders,1\n")
 
 	pattern := filepath.Join(filepath.Dir(path), "rec*.jsonl")
 	stdout = makeReport(pattern, "--format", "json", "--period", "week")
@@ -113,9 +114,9 @@ func TestAuditReportOfBrokenChain(t *testing.T) {
 	filetest.Write(t, path, records.Text())
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout, stderr := signetExits(t, exitFound, "audit", "report", "--config", f.config, "--records", path, "--out", out)
-	wantTexts(t, stdout, "chain broken")
-	wantTexts(t, stderr, "broken in 1 place: signet audit reconcile")
-	wantTexts(t, string(filetest.Read(t, out)), `role="alert"`)
+	clitest.WantTexts(t, stdout, "chain broken")
+	clitest.WantTexts(t, stderr, "broken in 1 place: signet audit reconcile")
+	clitest.WantTexts(t, string(filetest.Read(t, out)), `role="alert"`)
 }
 
 // TestAuditReportOfHashedLog: without --reconcile, the report must have the command that compares the logs at its top.
@@ -123,17 +124,17 @@ func TestAuditReportOfHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
 	stdout, stderr := signetExits(t, exitDone, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "the report.html")
-	wantTexts(t, stdout, "compared with Vault's log: not compared\n")
+	clitest.WantTexts(t, stdout, "compared with Vault's log: not compared\n")
 	const command = "signet audit report --out='the report.html' --records='records*' --vault-log=audit.log --reconcile"
-	wantTexts(t, stderr, "note: the logs were not compared, for Vault's is hashed. This does it:\n  "+command+"\n")
+	clitest.WantTexts(t, stderr, "note: the logs were not compared, for Vault's is hashed. This does it:\n  "+command+"\n")
 	page := string(filetest.Read(t, "the report.html"))
-	wantTexts(t, page, "The logs were not compared", html.EscapeString(command))
+	clitest.WantTexts(t, page, "The logs were not compared", html.EscapeString(command))
 	if strings.Index(page, "The logs were not compared") > strings.Index(page, ">Verdict<") {
 		t.Error("the report says it only after its verdict")
 	}
 
 	_, stderr = signetExits(t, exitDone, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "csv")
-	wantTexts(t, stderr, "--format=csv --records='records*' --vault-log=audit.log --reconcile\n")
+	clitest.WantTexts(t, stderr, "--format=csv --records='records*' --vault-log=audit.log --reconcile\n")
 }
 
 // TestAuditReportOfAnotherTime: without records of its time, the report must not say that the chain is intact.
@@ -147,8 +148,8 @@ func TestAuditReportOfAnotherTime(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "report.html")
 		args := []string{"audit", "report", "--config", f.config, "--records", path, "--out", out}
 		stdout, stderr := signetExits(t, exitFailed, append(args, span...)...)
-		wantTexts(t, stdout, "chain no records")
-		wantTexts(t, stderr, "give the files that do")
+		clitest.WantTexts(t, stdout, "chain no records")
+		clitest.WantTexts(t, stderr, "give the files that do")
 	}
 }
 
@@ -182,7 +183,7 @@ func TestAuditReportRefuses(t *testing.T) {
 	} {
 		flags := strings.Fields(strings.NewReplacer("RECORDS", recordsFile, "LOG", vaultLog, "EMPTY", empty).Replace(line))
 		stdout, stderr := signetExits(t, c.code, append([]string{"audit", "report", "--config", f.config}, flags...)...)
-		wantTexts(t, stderr, c.wantError)
+		clitest.WantTexts(t, stderr, c.wantError)
 		if stdout != "" {
 			t.Errorf("%q: stdout: %s", line, stdout)
 		}
@@ -208,7 +209,7 @@ func TestAuditReportSparesItsInputs(t *testing.T) {
 		before := string(filetest.Read(t, c.out))
 		_, stderr := signetExits(t, exitUsage, "audit", "report", "--config", f.config,
 			"--records", recordsFile, "--vault-log", vaultLog, c.flag, c.value, "--out", c.out)
-		wantTexts(t, stderr, "is one of the files that are read")
+		clitest.WantTexts(t, stderr, "is one of the files that are read")
 		if after := string(filetest.Read(t, c.out)); after != before {
 			t.Fatalf("%s %s: the file now has %.40q", c.flag, c.value, after)
 		}
@@ -255,12 +256,12 @@ func TestAuditTokens(t *testing.T) {
 		}
 	}
 	csv := list(exitDone, "--key-version", "2", "-o", "csv")
-	wantTexts(t, csv, ",'-x,'=cmd,'@a,b https://ledger,es,2,")
+	clitest.WantTexts(t, csv, ",'-x,'=cmd,'@a,b https://ledger,es,2,")
 	if !strings.HasPrefix(csv, "time,jti,") {
 		t.Errorf("the CSV does not begin with the names of its columns:\n%s", csv)
 	}
 	table := list(exitDone, "--key-version", "1")
-	wantTexts(t, table, "jti-4")
+	clitest.WantTexts(t, table, "jti-4")
 	if lines := strings.Count(table, "\n"); lines != 1+5 {
 		t.Errorf("%d lines, want the header and 5 tokens:\n%s", lines, table)
 	}

@@ -6,7 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"signet/auditor/vaultlog/vaultlogtest"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/cmd/signet/internal/clitest"
 )
 
 // journalOf returns a log as journalctl -o json writes it without --all: with null in place of each text of more than
@@ -46,10 +47,10 @@ func TestJournalWithoutLongLines(t *testing.T) {
 	f.vaultLog.Reset()
 	f.vaultLog.WriteString(withTheft)
 	stdout, _ := f.reconcile(exitFailed)
-	wantTexts(t, stdout, "damaged_log: 2\n", "journalctl --all")
+	clitest.WantTexts(t, stdout, "damaged_log: 2\n", "journalctl --all")
 
 	f.vaultLog.Reset()
 	f.vaultLog.WriteString(honest)
 	stdout, _ = f.reconcile(exitDone)
-	wantTexts(t, stdout, "no findings")
+	clitest.WantTexts(t, stdout, "no findings")
 }

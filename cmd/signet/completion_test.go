@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestCompletion presses TAB behind flags. The shell must get their values, and no names of files (:4).

@@ -7,8 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"signet/internal/filetest"
-	"signet/internal/realtest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+	"signet/testutil/realtest"
 )
 
 // TestFindsInstalledConfig runs commands without --config on a host that has /etc/signet/signet.yaml. A
@@ -18,9 +19,9 @@ import (
 func TestFindsInstalledConfig(t *testing.T) {
 	t.Parallel()
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
-	installed := newDir(t, map[string]string{"signet.yaml": goodConfig, "clients.yaml": "clients: [{id: a}]\n"})
+	installed := clitest.NewDir(t, map[string]string{"signet.yaml": goodConfig, "clients.yaml": "clients: [{id: a}]\n"})
 	empty := t.TempDir()
-	withLocal := newDir(t, map[string]string{"signet.yaml": goodConfig, "clients.yaml": "clients: [{id: a}]\n"})
+	withLocal := clitest.NewDir(t, map[string]string{"signet.yaml": goodConfig, "clients.yaml": "clients: [{id: a}]\n"})
 	withLink := t.TempDir()
 	if err := os.Symlink("nowhere.yaml", filepath.Join(withLink, "signet.yaml")); err != nil {
 		t.Fatal(err)
@@ -82,7 +83,7 @@ func TestFindsInstalledConfig(t *testing.T) {
 func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})
-	installed := newDir(t, map[string]string{"signet.yaml": goodConfig + "audit: {file: issuance.jsonl}\n"})
+	installed := clitest.NewDir(t, map[string]string{"signet.yaml": goodConfig + "audit: {file: issuance.jsonl}\n"})
 	otherToken := strings.NewReplacer(`"jti":"-jti"`, `"jti":"other"`, `"input":"`, `"input":"b3Ro`)
 	records := filepath.Join(installed, "issuance.jsonl")
 	before := otherToken.Replace(string(filetest.Read(t, f.recordPath)))
@@ -98,5 +99,5 @@ func TestTraceInstalledConfig(t *testing.T) {
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	wantTexts(t, string(out), "note: there is no signet.yaml; using /etc/signet/signet.yaml, and issuance records only if --records names them\n")
+	clitest.WantTexts(t, string(out), "note: there is no signet.yaml; using /etc/signet/signet.yaml, and issuance records only if --records names them\n")
 }

@@ -1,15 +1,16 @@
 package main
 
 import (
-	"bufio"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/alicebob/miniredis/v2"
 
-	"signet/internal/filetest"
-	"signet/setup"
+	"signet/admin/setup"
+	"signet/cmd/signet/internal/clitest"
+	"signet/cmd/signet/internal/setupcmd"
+	"signet/testutil/filetest"
 )
 
 // clearInitEnvironment unsets the environment variables that `signet init` reads.
@@ -17,68 +18,6 @@ func clearInitEnvironment(t *testing.T) {
 	t.Helper()
 	for _, name := range []string{"VAULT_TOKEN", "VAULT_ADDR", "VAULT_NAMESPACE", "VAULT_CACERT", "REDIS_PASSWORD"} {
 		t.Setenv(name, "")
-	}
-}
-
-// TestInitAsks answers all questions of `signet init`. Each answer must be in the new signet.yaml.
-func TestInitAsks(t *testing.T) {
-	t.Parallel()
-	conversation := []struct{ question, answer, written string }{
-		{
-			question: "The URL that tokens name as their issuer (http://127.0.0.1:8080 to try it here)",
-			answer:   "https://tokens.example.com",
-			written:  `issuer: "https://tokens.example.com"`,
-		},
-		{
-			question: "Vault's URL",
-			answer:   "https://vault.example.com:8200",
-			written:  `address: "https://vault.example.com:8200"`,
-		},
-		{
-			question: "Redis's host:port",
-			answer:   "redis.example.com:6379",
-			written:  `addresses: ["redis.example.com:6379"]`,
-		},
-	}
-	questions, answers := "", ""
-	for _, c := range conversation {
-		questions += c.question + ": "
-		answers += c.answer + "\n"
-	}
-
-	var o initOptions
-	var asked strings.Builder
-	if err := o.ask(t.Context(), bufio.NewReader(strings.NewReader(answers)), &asked); err != nil {
-		t.Fatal(err)
-	}
-	if asked.String() != questions {
-		t.Errorf("asked %q, want %q", &asked, questions)
-	}
-	files, err := o.Configuration(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range conversation {
-		if text := string(files["signet.yaml"]); !strings.Contains(text, c.written) {
-			t.Errorf("%s: %s: no %s in\n%s", c.question, c.answer, c.written, text)
-		}
-	}
-}
-
-// TestInitAsksOnlyWhatIsMissing gives two of three values by flags, so that only one question must
-// be asked. The user answers it with an empty line, which must count as no answer.
-func TestInitAsksOnlyWhatIsMissing(t *testing.T) {
-	t.Parallel()
-	o := initOptions{Options: setup.Options{Issuer: "https://t", Redis: "r:1"}}
-	var asked strings.Builder
-	if err := o.ask(t.Context(), bufio.NewReader(strings.NewReader("\n")), &asked); err != nil {
-		t.Fatal(err)
-	}
-	if asked.String() != "Vault's URL: " {
-		t.Errorf("asked %q", &asked)
-	}
-	if got := strings.Join(o.unanswered(), " "); got != "--vault" {
-		t.Errorf("unanswered: %s", got)
 	}
 }
 
@@ -110,7 +49,7 @@ func TestInitIgnoresRedisPassword(t *testing.T) {
 			clearVaultToken(t) // so the dry run asks no Vault
 			t.Setenv("REDIS_PASSWORD", "new")
 			text := strings.Replace(goodConfig, "redis: {tls: {}}\n", "redis: "+c.redis+"\n", 1)
-			dir := newDir(t, map[string]string{"signet.yaml": text, "redis_password": c.stored})
+			dir := clitest.NewDir(t, map[string]string{"signet.yaml": text, "redis_password": c.stored})
 
 			_, stderr := signetExits(t, exitDone, "init", "--dir", dir, "--dry-run")
 			if ignored := strings.Contains(stderr, "Ignored: REDIS_PASSWORD"); ignored != c.wantIgnored {
@@ -131,12 +70,12 @@ func TestInitNamesRedisPassword(t *testing.T) {
 	for password, want := range map[string]string{
 		"":      "redis at " + redis.Addr() + " wants a password, and nothing was written: set REDIS_PASSWORD",
 		"wrong": "redis at " + redis.Addr() + " refuses the password in REDIS_PASSWORD, and nothing was written",
-		"right": nowhere, // no Vault answers there
+		"right": clitest.Nowhere, // no Vault answers there
 	} {
 		t.Setenv("REDIS_PASSWORD", password)
-		_, stderr := signetExits(t, exitFailed, "init", "--dir", dir, "--issuer", "https://t", "--vault", nowhere, "--redis", redis.Addr())
-		wantTexts(t, stderr, want)
-		if exists(filepath.Join(dir, "signet.yaml")) {
+		_, stderr := signetExits(t, exitFailed, "init", "--dir", dir, "--issuer", "https://t", "--vault", clitest.Nowhere, "--redis", redis.Addr())
+		clitest.WantTexts(t, stderr, want)
+		if setupcmd.Exists(filepath.Join(dir, "signet.yaml")) {
 			t.Errorf("with the password %q, signet.yaml was written", password)
 		}
 	}
@@ -147,14 +86,14 @@ func TestInitNamesRedisPassword(t *testing.T) {
 // the preview must ask there too.
 func TestInitPreviewAsksTheVaultOfTheConfiguration(t *testing.T) {
 	clearInitEnvironment(t)
-	address, _ := fakeVault(t, 0) // its namespace is "team"
+	address, _ := clitest.FakeVault(t, 0) // its namespace is "team"
 	t.Setenv("VAULT_TOKEN", "operators")
-	t.Setenv("VAULT_ADDR", nowhere)
+	t.Setenv("VAULT_ADDR", clitest.Nowhere)
 	t.Setenv("VAULT_NAMESPACE", "another")
-	dir := newDir(t, map[string]string{"signet.yaml": strings.Replace(goodConfig,
+	dir := clitest.NewDir(t, map[string]string{"signet.yaml": strings.Replace(goodConfig,
 		`address: "https://vault.example.com:8200"`, `address: "`+address+`", insecure: true, namespace: team`, 1)})
 	stdout, _ := signetExits(t, exitDone, "init", "--dir", dir, "--dry-run")
-	wantTexts(t, stdout, "transit/keys/signet-es256")
+	clitest.WantTexts(t, stdout, "transit/keys/signet-es256")
 }
 
 // TestInitForReplicaKeepsThisHostsLogin runs `signet init --for` with a signet.yaml whose secret id

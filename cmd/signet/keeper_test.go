@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/alicebob/miniredis/v2"
+
+	"signet/cmd/signet/internal/clitest"
 )
 
 // TestKeeper runs `signet keeper` with the files of a host that may not sign. /readyz must fail
@@ -55,7 +57,7 @@ func TestKeeperWithoutSection(t *testing.T) {
 	if code := r.exitCode(); code != exitFailed {
 		t.Errorf("exit code %d, want %d", code, exitFailed)
 	}
-	wantTexts(t, r.log.String(), "has no keeper section: write `keeper:")
+	clitest.WantTexts(t, r.log.String(), "has no keeper section: write `keeper:")
 }
 
 // TestServeWithKeeper runs `signet serve` with a keeper section. The process must then also run a

@@ -19,7 +19,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"signet/internal/filetest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
 )
 
 // publisher serves the two documents of a replica, and has the directory that they are copied to.
@@ -63,7 +64,7 @@ func (p *publisher) publish(t *testing.T, wantCode int, flags []string, texts ..
 	t.Helper()
 	args := []string{"keys", "publish", "--from", p.url + "/eu/", "--out", p.out}
 	stdout, stderr := signetExits(t, wantCode, append(args, flags...)...)
-	wantTexts(t, stdout+stderr, texts...)
+	clitest.WantTexts(t, stdout+stderr, texts...)
 	return stdout
 }
 
@@ -244,7 +245,7 @@ func TestPublishFromUntrusted(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	t.Cleanup(server.Close)
 	_, stderr := signetExits(t, exitFailed, "keys", "publish", "--from", server.URL, "--out", t.TempDir())
-	wantTexts(t, stderr, "name the PEM file of its authority with --ca-cert")
+	clitest.WantTexts(t, stderr, "name the PEM file of its authority with --ca-cert")
 }
 
 // TestPublishUnderUmask publishes under the umask of a hardened host, which would let only the

@@ -7,8 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"signet/internal/filetest"
-	"signet/internal/realtest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+	"signet/testutil/realtest"
 )
 
 // TestCheckAsRoot runs `signet serve --check` as root, in a directory that belongs to the user
@@ -59,7 +60,7 @@ func TestCheckAsRoot(t *testing.T) {
 			if err != nil || !strings.HasSuffix(string(output), " is valid\n") {
 				t.Errorf("%v\n%s", err, output)
 			}
-			wantTexts(t, string(output), c.wantNote...)
+			clitest.WantTexts(t, string(output), c.wantNote...)
 			if c.wantNote == nil && strings.Contains(string(output), "note: ") {
 				t.Errorf("it has a note:\n%s", output)
 			}
@@ -67,30 +68,10 @@ func TestCheckAsRoot(t *testing.T) {
 	}
 }
 
-// TestCheckWritable checks paths at which `signet serve` could write its records, and some at which
-// it could not.
-func TestCheckWritable(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	file := filepath.Join(dir, "file")
-	filetest.Write(t, file, "")
-	for path, wantError := range map[string]bool{
-		"":                                      false, // no file is configured
-		file:                                    false,
-		filepath.Join(dir, "new"):               false,
-		filepath.Join(dir, "new", "dir", "new"): false, // `signet serve` makes the missing directories
-		filepath.Join(file, "new"):              true,  // a file is no directory
-	} {
-		if err := checkWritable(path); (err != nil) != wantError {
-			t.Errorf("%q: %v, want an error: %v", path, err, wantError)
-		}
-	}
-}
-
 func TestCheckNotesPlainHTTP(t *testing.T) {
 	t.Parallel()
 	for address, wantNote := range map[string]bool{":8080": true, "127.0.0.1:8080": false} {
-		dir := newDir(t, map[string]string{"signet.yaml": strings.Replace(goodConfig, "127.0.0.1:0", address, 1), "clients.yaml": "clients: []\n"})
+		dir := clitest.NewDir(t, map[string]string{"signet.yaml": strings.Replace(goodConfig, "127.0.0.1:0", address, 1), "clients.yaml": "clients: []\n"})
 		_, stderr := signetExits(t, exitDone, "serve", "--check", "--without-secrets", "--config", filepath.Join(dir, "signet.yaml"))
 		if strings.Contains(stderr, "plain HTTP") != wantNote {
 			t.Errorf("%s: want a note about plain HTTP: %v, got:\n%s", address, wantNote, stderr)

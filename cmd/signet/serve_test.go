@@ -27,11 +27,12 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/clients"
-	"signet/internal/filetest"
-	"signet/internal/logtest"
-	"signet/internal/pemtest"
-	"signet/internal/polltest"
-	"signet/internal/redistest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+	"signet/testutil/logtest"
+	"signet/testutil/pemtest"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -224,7 +225,7 @@ func TestServe(t *testing.T) {
 	if code := r.probe("/metrics"); code != 200 {
 		t.Errorf("metrics: %d", code)
 	}
-	wantTexts(t, r.page("/status"), `<dd><span class="value">signs</span>`, "1 token in the last hour")
+	clitest.WantTexts(t, r.page("/status"), `<dd><span class="value">signs</span>`, "1 token in the last hour")
 	if code, err := r.jwks(); code != 200 || err != nil {
 		t.Errorf("jwks: %d, %v", code, err)
 	}
@@ -333,7 +334,7 @@ func TestServeWaits(t *testing.T) {
 	files["signet.yaml"] = shortDelay + "keys: {stale_if_error: 1m}\n"
 	r := startServe(t, writeConfig(t, files), secret)
 	r.waitListening()
-	wantTexts(t, r.log.String(), `"level":"WARN","msg":"rings[0].publish_delay: 10m is shorter`) // as `serve --check` warns
+	clitest.WantTexts(t, r.log.String(), `"level":"WARN","msg":"rings[0].publish_delay: 10m is shorter`) // as `serve --check` warns
 	r.waitUntil("it has tried", func() bool { return strings.Contains(r.log.String(), "not read yet") })
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/readyz/sign": 503} {
 		if code := r.probe(path); code != want {
@@ -397,10 +398,10 @@ func TestServeEnds(t *testing.T) {
 			if code := r.exitCode(); code != exitFailed {
 				t.Errorf("exit code %d, want %d", code, exitFailed)
 			}
-			wantTexts(t, r.log.String(), c.wantError)
+			clitest.WantTexts(t, r.log.String(), c.wantError)
 			records := filetest.Read(t, filepath.Join(filepath.Dir(config), "records.jsonl"))
 			lines := strings.Split(strings.TrimSpace(string(records)), "\n")
-			wantTexts(t, lines[len(lines)-1], `"event":"stop"`)
+			clitest.WantTexts(t, lines[len(lines)-1], `"event":"stop"`)
 		})
 	}
 }

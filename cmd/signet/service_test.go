@@ -7,7 +7,7 @@ import (
 
 	"github.com/alicebob/miniredis/v2"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestClientsFingerprint runs two replicas with the same clients, and compares their metrics

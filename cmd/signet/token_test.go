@@ -15,9 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/filetest"
-	"signet/internal/logtest"
-	"signet/internal/polltest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/cmd/signet/internal/tokencmd"
+	"signet/testutil/filetest"
+	"signet/testutil/logtest"
+	"signet/testutil/polltest"
 )
 
 // podToken stands for the token of a pod's service account, by which a workload proves who it is.
@@ -33,20 +35,12 @@ func newTokenEndpoint(t *testing.T, answer http.HandlerFunc) string {
 	return server.URL
 }
 
-// answers returns a handler that always gives the same answer.
-func answers(status int, body string) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(status)
-		_, _ = w.Write([]byte(body))
-	}
-}
-
 // TestTokenProvesTheWorkload gets tokens with an assertion and with a secret. The token endpoint
 // must receive the secret in the Authorization header, and the assertion in the form. Each row has
 // the whole text that it must receive: the user and the password of the header, and then the form.
 func TestTokenProvesTheWorkload(t *testing.T) {
 	t.Parallel()
-	dir := newDir(t, map[string]string{"jwt": podToken + "\n", "secret": "s%c:ret\n"})
+	dir := clitest.NewDir(t, map[string]string{"jwt": podToken + "\n", "secret": "s%c:ret\n"})
 	received := make(chan string, 1)
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 		user, password, _ := r.BasicAuth()
@@ -54,7 +48,7 @@ func TestTokenProvesTheWorkload(t *testing.T) {
 			t.Error(err)
 		}
 		received <- fmt.Sprintf("%s:%s %s", user, password, r.PostForm.Encode())
-		answers(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
+		clitest.Answers(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
 	})
 	const assertion = "client_assertion=" + podToken + "&client_assertion_type=urn%3Aietf%3Aparams%3Aoauth%3Aclient-assertion-type%3Ajwt-bearer"
 	for _, c := range []struct {
@@ -89,18 +83,18 @@ func TestTokenProvesTheWorkload(t *testing.T) {
 func TestTokenFromAnAnswer(t *testing.T) {
 	t.Parallel()
 	const jwt = "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln"
-	dir := newDir(t, map[string]string{"one": `{"count":1,"value":"` + jwt + `"}`, "two": jwt + "\n" + strings.Replace(jwt, "c2ln", "c2lo", 1)})
+	dir := clitest.NewDir(t, map[string]string{"one": `{"count":1,"value":"` + jwt + `"}`, "two": jwt + "\n" + strings.Replace(jwt, "c2ln", "c2lo", 1)})
 	received := make(chan string, 1)
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 		received <- r.PostFormValue("client_assertion")
-		answers(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
+		clitest.Answers(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
 	})
 	signetExits(t, exitDone, "token", "--issuer", issuer, "--assertion-file", dir+"/one")
 	if got := <-received; got != jwt {
 		t.Errorf("the endpoint received %q, want %q", got, jwt)
 	}
 	_, stderr := signetExits(t, exitFailed, "token", "--issuer", issuer, "--assertion-file", dir+"/two")
-	wantTexts(t, stderr, "2 JWTs, and none was sent")
+	clitest.WantTexts(t, stderr, "2 JWTs, and none was sent")
 }
 
 // TestTokenForAnotherServer gets a JWT for another server with --jwt. The fake Signet accepts two
@@ -108,7 +102,7 @@ func TestTokenFromAnAnswer(t *testing.T) {
 // The fake refuses all other clients.
 func TestTokenForAnotherServer(t *testing.T) {
 	t.Parallel()
-	dir := newDir(t, map[string]string{"jwt": podToken, "secret": "s"})
+	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "s"})
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/jwts/bot", func(w http.ResponseWriter, r *http.Request) {
 		client, _, _ := r.BasicAuth()
@@ -116,10 +110,10 @@ func TestTokenForAnotherServer(t *testing.T) {
 		hasBody := r.ContentLength != 0 // this endpoint takes no parameters
 		isAllowed := isPod || client == "release"
 		if hasBody || !isAllowed {
-			answers(403, `{"status":403,"detail":"not yours","error":"access_denied"}`)(w, r)
+			clitest.Answers(403, `{"status":403,"detail":"not yours","error":"access_denied"}`)(w, r)
 			return
 		}
-		answers(200, `{"jwt":"eyJ.j.w","expires_in":540}`)(w, r)
+		clitest.Answers(200, `{"jwt":"eyJ.j.w","expires_in":540}`)(w, r)
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
@@ -135,7 +129,7 @@ func TestTokenForAnotherServer(t *testing.T) {
 	} {
 		args := []string{"token", "--issuer", server.URL, "--jwt", "bot"}
 		stdout, stderr := signetExits(t, want.code, append(args, strings.Fields(flags)...)...)
-		wantTexts(t, stdout+stderr, want.text)
+		clitest.WantTexts(t, stdout+stderr, want.text)
 	}
 }
 
@@ -144,14 +138,16 @@ func TestTokenForAnotherServer(t *testing.T) {
 // must never have a credential.
 func TestTokenSaysWhatIsWrong(t *testing.T) {
 	t.Parallel()
-	dir := newDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "no JWT"})
+	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "no JWT"})
 	bySecret := "--client orders --client-secret-file " + dir + "/secret"
 	byAssertion := "--assertion-file " + dir + "/jwt"
 	closed := httptest.NewServer(http.NotFoundHandler())
 	closed.Close()
-	untrusted := httptest.NewTLSServer(answers(200, "{}"))
+	untrusted := httptest.NewTLSServer(clitest.Answers(200, "{}"))
 	t.Cleanup(untrusted.Close)
-	serving := func(status int, body string) (issuer string) { return newTokenEndpoint(t, answers(status, body)) }
+	serving := func(status int, body string) (issuer string) {
+		return newTokenEndpoint(t, clitest.Answers(status, body))
+	}
 	const refusal = `{"error":"invalid_client","error_description":"client authentication failed"}`
 
 	for name, c := range map[string]struct {
@@ -192,7 +188,7 @@ func TestTokenSaysWhatIsWrong(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			stdout, stderr := signetExits(t, c.code, append([]string{"token", "--issuer", c.issuer}, strings.Fields(c.flags)...)...)
-			wantTexts(t, stderr, c.wantError)
+			clitest.WantTexts(t, stderr, c.wantError)
 			if stdout != "" {
 				t.Errorf("stdout: %s", stdout)
 			}
@@ -211,7 +207,7 @@ func TestTokenForTheAPIServer(t *testing.T) {
 	var received atomic.Int64
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 		received.Add(1)
-		answers(200, `{"access_token":"abc","expires_in":1}`)(w, r)
+		clitest.Answers(200, `{"access_token":"abc","expires_in":1}`)(w, r)
 	})
 	encode := base64.RawURLEncoding.EncodeToString
 	for claims, wantSent := range map[string]bool{
@@ -224,12 +220,12 @@ func TestTokenForTheAPIServer(t *testing.T) {
 		jwt := encode([]byte(`{"alg":"RS256"}`)) + "." + encode([]byte(claims)) + "." + encode([]byte("signature"))
 		file := filetest.New(t, "token", jwt)
 		before := received.Load()
-		request := tokenRequest{
-			issuer:         issuer,
-			assertionFile:  file,
-			assertionGiven: false, // so this file counts as the default one
+		request := tokencmd.TokenRequest{
+			Issuer:         issuer,
+			AssertionFile:  file,
+			AssertionGiven: false, // so this file counts as the default one
 		}
-		_, _, err := request.get(t.Context())
+		_, _, err := request.Get(t.Context())
 		sent := received.Load() > before
 		if sent != wantSent {
 			t.Errorf("%s: sent: %v, want %v", claims, sent, wantSent)
@@ -244,23 +240,23 @@ func TestTokenForTheAPIServer(t *testing.T) {
 			t.Errorf("%s: no error", claims)
 			continue
 		}
-		wantTexts(t, err.Error(), file+" is not for "+issuer+", and was not sent", `serviceAccountToken: {path: token, audience: "`+issuer+`"}`)
+		clitest.WantTexts(t, err.Error(), file+" is not for "+issuer+", and was not sent", `serviceAccountToken: {path: token, audience: "`+issuer+`"}`)
 		if strings.Contains(err.Error(), jwt) {
 			t.Errorf("%s: the error has the token: %v", claims, err)
 		}
 	}
 	help, _ := signetExits(t, exitDone, "token", "--help")
-	wantTexts(t, help, "serviceAccountToken: {path: token, audience:")
+	clitest.WantTexts(t, help, "serviceAccountToken: {path: token, audience:")
 }
 
 // TestTokenTrustsAnAuthority gets a token from a server whose certificate is only trusted because
 // of --ca-cert.
 func TestTokenTrustsAnAuthority(t *testing.T) {
 	t.Parallel()
-	server := httptest.NewTLSServer(answers(200, `{"access_token":"abc","expires_in":1}`))
+	server := httptest.NewTLSServer(clitest.Answers(200, `{"access_token":"abc","expires_in":1}`))
 	t.Cleanup(server.Close)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	dir := newDir(t, map[string]string{"ca.pem": string(ca), "jwt": podToken})
+	dir := clitest.NewDir(t, map[string]string{"ca.pem": string(ca), "jwt": podToken})
 	stdout, _ := signetExits(t, exitDone, "token", "--issuer", server.URL, "--ca-cert", dir+"/ca.pem", "--assertion-file", dir+"/jwt")
 	if stdout != "abc\n" {
 		t.Errorf("stdout: %q", stdout)
@@ -273,17 +269,17 @@ func TestTokenTrustsAnAuthority(t *testing.T) {
 // exit code 0.
 func TestTokenFile(t *testing.T) {
 	t.Parallel()
-	dir := newDir(t, map[string]string{"jwt": podToken})
+	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
 	file := filepath.Join(dir, "token")
 	var requests atomic.Int64
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 		switch n := requests.Add(1); n {
 		case 1, 3:
-			answers(503, `{"error":"temporarily_unavailable","error_description":"try later"}`)(w, r)
+			clitest.Answers(503, `{"error":"temporarily_unavailable","error_description":"try later"}`)(w, r)
 		case 4: // after the first token even a refusal does not end the command
-			answers(401, `{"error":"invalid_client","error_description":"no"}`)(w, r)
+			clitest.Answers(401, `{"error":"invalid_client","error_description":"no"}`)(w, r)
 		default:
-			answers(200, fmt.Sprintf(`{"access_token":"token-%d","expires_in":1}`, n))(w, r)
+			clitest.Answers(200, fmt.Sprintf(`{"access_token":"token-%d","expires_in":1}`, n))(w, r)
 		}
 	})
 	ctx, stop := context.WithCancel(t.Context())
@@ -347,57 +343,14 @@ func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 // must end at once.
 func TestTokenFileNeedsABeginning(t *testing.T) {
 	t.Parallel()
-	dir := newDir(t, map[string]string{"jwt": podToken})
-	refuses := newTokenEndpoint(t, answers(401, `{"error":"invalid_client","error_description":"no"}`))
-	grants := newTokenEndpoint(t, answers(200, `{"access_token":"abc","expires_in":1}`))
+	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
+	refuses := newTokenEndpoint(t, clitest.Answers(401, `{"error":"invalid_client","error_description":"no"}`))
+	grants := newTokenEndpoint(t, clitest.Answers(200, `{"access_token":"abc","expires_in":1}`))
 	for _, c := range []struct{ issuer, file, wantError string }{
 		{issuer: refuses, file: dir + "/token", wantError: "invalid_client"},
 		{issuer: grants, file: "/nowhere/token", wantError: "/nowhere"},
 	} {
 		_, stderr := signetExits(t, exitFailed, "token", "--issuer", c.issuer, "--assertion-file", dir+"/jwt", "--out", c.file)
-		wantTexts(t, stderr, c.wantError)
-	}
-}
-
-// TestTokenTimes checks the two random times of the command. A token must be renewed after a half
-// to two thirds of its life. The longest pause after a failure must double with each failure, up to
-// a minute, and the pause must be a half to the whole of it.
-func TestTokenTimes(t *testing.T) {
-	t.Parallel()
-	for range 1000 { // the times are random
-		const life = 5 * time.Minute
-		if d := renewAfter(life); d < life/2 || d > life*2/3+time.Second {
-			t.Fatalf("a token of %v is renewed after %v", life, d)
-		}
-		for failures, longest := range map[int]time.Duration{
-			0:    time.Second,
-			1:    2 * time.Second,
-			5:    32 * time.Second,
-			6:    time.Minute,
-			1000: time.Minute,
-		} {
-			if d := retryAfter(failures); d <= longest/2 || d > longest {
-				t.Fatalf("after %d failures the next try is in %v, want %v to %v", failures, d, longest/2, longest)
-			}
-		}
-	}
-}
-
-// TestSidecar parses the command line of the pod in docs/kubernetes.md. The command must accept its
-// flags, and write a file.
-func TestSidecar(t *testing.T) {
-	t.Parallel()
-	page := string(filetest.Read(t, "../../docs/kubernetes.md"))
-	_, rest, _ := strings.Cut(page, "args: [token, ")
-	line, _, _ := strings.Cut(rest, "]\n")
-	cmd := newTokenCommand()
-	if err := cmd.ParseFlags(strings.Split(line, ", ")); err != nil {
-		t.Fatalf("%q: %v", line, err)
-	}
-	if err := cmd.ValidateRequiredFlags(); err != nil {
-		t.Errorf("%q: %v", line, err)
-	}
-	if !cmd.Flags().Changed("out") {
-		t.Errorf("%q writes no file", line)
+		clitest.WantTexts(t, stderr, c.wantError)
 	}
 }

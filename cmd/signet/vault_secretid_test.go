@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"signet/internal/filetest"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
 )
 
 // TestRevokeNamesHostsLockedOut revokes secret ids in dry runs. Vault has one for app2, and two for app3. The
@@ -18,7 +19,7 @@ func TestRevokeNamesHostsLockedOut(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case role + "secret-id":
-			answers(http.StatusOK, `{"data":{"keys":["a2","a3","b3"]}}`)(w, r)
+			clitest.Answers(http.StatusOK, `{"data":{"keys":["a2","a3","b3"]}}`)(w, r)
 		case role + "secret-id-accessor/lookup":
 			var asked struct {
 				Accessor string `json:"secret_id_accessor"`
@@ -26,9 +27,9 @@ func TestRevokeNamesHostsLockedOut(t *testing.T) {
 			if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
 				t.Error(err)
 			}
-			answers(http.StatusOK, `{"data":{"secret_id_accessor":"`+asked.Accessor+`","metadata":{"host":"`+hosts[asked.Accessor]+`"}}}`)(w, r)
+			clitest.Answers(http.StatusOK, `{"data":{"secret_id_accessor":"`+asked.Accessor+`","metadata":{"host":"`+hosts[asked.Accessor]+`"}}}`)(w, r)
 		default:
-			answers(http.StatusOK, `{"data":{}}`)(w, r)
+			clitest.Answers(http.StatusOK, `{"data":{}}`)(w, r)
 		}
 	}))
 	t.Cleanup(server.Close)
@@ -58,7 +59,7 @@ redis: {tls: {}}
 			t.Errorf("%s: a warning, though each host keeps a secret id:\n%s", flags, stdout)
 		}
 		if want != "" {
-			wantTexts(t, stdout, warning+want, `/bob'\''s.yaml'`)
+			clitest.WantTexts(t, stdout, warning+want, `/bob'\''s.yaml'`)
 		}
 	}
 }
@@ -68,10 +69,10 @@ redis: {tls: {}}
 func TestNewSecretIDOfNewRole(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/auth/approle/login" {
-			answers(http.StatusBadRequest, `{"errors":["invalid role or secret ID"]}`)(w, r)
+			clitest.Answers(http.StatusBadRequest, `{"errors":["invalid role or secret ID"]}`)(w, r)
 			return
 		}
-		answers(http.StatusOK, `{"data":{"secret_id":"new","secret_id_accessor":"a"}}`)(w, r)
+		clitest.Answers(http.StatusOK, `{"data":{"secret_id":"new","secret_id_accessor":"a"}}`)(w, r)
 	}))
 	t.Cleanup(server.Close)
 	clearVaultToken(t)
@@ -87,24 +88,6 @@ redis: {tls: {}}
 	for flags, want := range map[string]string{"": "--credentials-dir", "--keeper": "--keeper-credentials-dir"} {
 		args := append([]string{"vault", "secret-id", "new", "--config", path}, strings.Fields(flags)...)
 		_, stderr := signetExits(t, exitFailed, args...)
-		wantTexts(t, stderr, "`signet vault init --config "+path+" "+want+" DIR` makes it again")
-	}
-}
-
-// TestReadVaultToken: the token may come alone, or in the output of vault write -wrap-ttl.
-func TestReadVaultToken(t *testing.T) {
-	const token = "hvs.CAESIJx-0a1b2c3d4e5f6g7h8i9j0k_lmnopqrstuvwx"
-	for text, want := range map[string]string{
-		token + "\n": token,
-		"Key                 Value\n---                 -----\nwrapping_token:     " + token + "\nwrapping_accessor:  x\n": token,
-		"{\n  \"wrap_info\": {\n    \"token\": \"" + token + ".nsid1\",\n":                                                 token + ".nsid1",
-		"s.abcdefghijklmnopqrstuvwx":      "s.abcdefghijklmnopqrstuvwx",
-		"a token of another kind\nsecond": "a token of another kind",
-		"":                                "",
-	} {
-		got, err := readVaultToken(t.Context(), strings.NewReader(text))
-		if err != nil || got != want {
-			t.Errorf("%q: %q, want %q, %v", text, got, want, err)
-		}
+		clitest.WantTexts(t, stderr, "`signet vault init --config "+path+" "+want+" DIR` makes it again")
 	}
 }

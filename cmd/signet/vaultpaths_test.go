@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"signet/cmd/signet/internal/clitest"
 )
 
 // TestVaultInitFromElsewhere runs `signet vault init` in the directory above that of
@@ -15,12 +17,12 @@ func TestVaultInitFromElsewhere(t *testing.T) {
 		appRoleLogin = "auth: {method: approle, role_id: {file: credentials/role_id}, secret_id: {file: credentials/secret_id}}"
 	)
 	config := strings.Replace(goodConfig, tokenLogin, appRoleLogin, 1)
-	configDir := newDir(t, map[string]string{"signet.yaml": config})
+	configDir := clitest.NewDir(t, map[string]string{"signet.yaml": config})
 	clearVaultToken(t) // so the command prints commands for Vault, with these files
 	t.Chdir(filepath.Dir(configDir))
 	relative := filepath.Join(filepath.Base(configDir), "signet.yaml")
 	stdout, _ := signetExits(t, exitDone, "vault", "init", "--dry-run", "--config", relative)
 	for _, file := range []string{"role_id", "secret_id"} {
-		wantTexts(t, stdout, `"`+filepath.Join(configDir, "credentials", file)+`"`)
+		clitest.WantTexts(t, stdout, `"`+filepath.Join(configDir, "credentials", file)+`"`)
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 	"signet/clients"
 	"signet/config"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestChart renders the chart with each file of values/, and checks the objects: the names in them

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"sigs.k8s.io/yaml"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // podPatch is a patch for the pods of both Deployments. It sets, replaces and removes fields. It adds

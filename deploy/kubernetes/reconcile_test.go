@@ -12,7 +12,7 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestReconcile checks the CronJob that runs `signet audit reconcile` every night. This command

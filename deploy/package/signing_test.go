@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"testing"
 
-	"signet/internal/filetest"
-	"signet/internal/realtest"
+	"signet/testutil/filetest"
+	"signet/testutil/realtest"
 )
 
 // buildSigned is a shell script. It creates an OpenPGP key, and has build.sh pack a small tree and

@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 // clusterGrants are the rules of the user signet that only the nodes of a cluster need.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/polltest"
-	"signet/internal/redistest"
 	"signet/refresh"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
 )
 
 // TestCluster starts a cluster of three masters with a replica each. The servers run with

@@ -9,10 +9,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/polltest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
 	"signet/refresh"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
 )
 
 // startWithUsers starts a server with users.acl. It returns a client of the user signet, and a function that changes a

@@ -16,9 +16,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/filetest"
-	"signet/internal/polltest"
 	"signet/internal/redisstate"
+	"signet/testutil/filetest"
+	"signet/testutil/polltest"
 )
 
 // TestMain keeps the client library's messages about refused commands out of the output.

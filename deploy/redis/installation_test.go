@@ -8,9 +8,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/filetest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
+	"signet/testutil/filetest"
+	"signet/testutil/redistest"
 )
 
 // installation has the files that the configuration files in this directory refer to.

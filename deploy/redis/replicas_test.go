@@ -8,10 +8,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/polltest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
 	"signet/refresh"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
 )
 
 // testRevocationWithoutReplicas halts all replicas. The clients require that a replica confirms

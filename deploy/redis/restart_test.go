@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/filetest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
 	"signet/refresh"
+	"signet/testutil/filetest"
+	"signet/testutil/redistest"
 )
 
 // restartable starts a server with an append-only file and these users. It returns a function that opens a store as a user.

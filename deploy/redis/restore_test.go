@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/filetest"
-	"signet/internal/polltest"
-	"signet/internal/redistest"
 	"signet/refresh"
+	"signet/testutil/filetest"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
 )
 
 // TestRestoreUnderSentinel restores a backup by the steps of docs/redis.md. A failover precedes the

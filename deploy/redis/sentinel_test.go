@@ -11,9 +11,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/polltest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
 )
 
 const masterName = "mymaster" // the name of the primary in sentinel.conf

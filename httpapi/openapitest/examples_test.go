@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"signet/httpapi/openapitest"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestEveryCodeHasAnExample checks that docs/openapi.yaml has an example of each error code in

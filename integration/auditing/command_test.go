@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // auditor runs the audit commands as an auditor does, with a Vault token that has only the policy

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // statusCounter asks a replica for tokens, and counts the answers by their HTTP status.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"signet/auditor/lines"
-	"signet/auditor/vaultlog"
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/vaultlog"
 	"signet/integration"
-	"signet/internal/realtest"
+	"signet/testutil/realtest"
 )
 
 // ring is the name of the key with which the replicas sign tokens.
@@ -196,7 +196,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 // scanLog calls visit for each request in Vault's log.
 func scanLog(t *testing.T, stack *integration.Stack, visit func(*vaultlog.Entry)) {
 	t.Helper()
-	log := lines.Source{Paths: []string{stack.Vault.AuditLog(t)}}
+	log := logscan.Source{Paths: []string{stack.Vault.AuditLog(t)}}
 	_, err := vaultlog.Scan(t.Context(), log, vaultlog.Interest{}, func(e *vaultlog.Entry) error {
 		visit(e)
 		return nil

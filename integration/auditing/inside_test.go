@@ -20,7 +20,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // margin is the --margin of the comparisons in this file: the longest time between a declaration

@@ -22,7 +22,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 	"signet/vaultkeys/mackeys"
 )
 

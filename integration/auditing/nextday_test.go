@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // On the next day, signet.yaml has another ring in place of one of its rings. The key of the new ring is imported.

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
-	"signet/internal/pemtest"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
 )
 
 const innocentHost = "innocent"

@@ -11,7 +11,7 @@ import (
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // night is a time that is judged by itself, with what the auditor gets of it.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // record has the members of an issuance record that the tests need.

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // spy stands between the replicas and Vault, and sees their Vault tokens, as root does on their hosts.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // rootByUnsealKey is the path by which Vault makes a root token. It asks for no login, but for the unseal key.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"signet/auditor/lines"
-	"signet/auditor/reconcile"
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/reconcile"
 )
 
 // TestAuditTargets prints the result of a program that must be 10 times as fast as jq, and use at
@@ -65,7 +65,7 @@ func TestWrittenAudit(t *testing.T) {
 		t.Errorf("%+v", written)
 	}
 	r, err := reconcile.Run(t.Context(), reconcile.Config{
-		Log: lines.Source{Paths: []string{filepath.Join(dir, logFile)}}, Records: lines.Source{Paths: []string{filepath.Join(dir, recordsFile)}}, Keys: []reconcile.Key{{Name: auditRing}},
+		Log: logscan.Source{Paths: []string{filepath.Join(dir, logFile)}}, Records: logscan.Source{Paths: []string{filepath.Join(dir, recordsFile)}}, Keys: []reconcile.Key{{Name: auditRing}},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/admin/vaultinit"
 	"signet/audit"
-	"signet/auditor/vaultlog/vaultlogtest"
-	"signet/vaultkeys/vaultinit"
 )
 
 const (

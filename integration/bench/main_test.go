@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // TestArguments runs the command with wrong arguments. Each must be an error before anything is

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 // TestLongSessions runs the benchmark's section "sessions" with a real Redis. Only the figures for the

@@ -10,9 +10,9 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"signet/admin/vaultinit"
 	"signet/integration/bench/floor"
 	"signet/integration/bench/loadgen"
-	"signet/vaultkeys/vaultinit"
 )
 
 // tokenConfig says how much to measure in the section tokens.

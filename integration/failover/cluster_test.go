@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 const slots = 16384 // of every Redis Cluster

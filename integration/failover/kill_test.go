@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/realtest"
+	"signet/testutil/realtest"
 )
 
 // outageCount returns how many primaries a test kills: ten in a soak, else the given number.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // redisMove moves the data of one Redis to another by the commands of docs/redis.md.

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"signet/integration"
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 // node is a redis-server. A test may kill it and start it again, with the same port and

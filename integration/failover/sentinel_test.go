@@ -10,8 +10,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/internal/filetest"
-	"signet/internal/redistest"
+	"signet/testutil/filetest"
+	"signet/testutil/redistest"
 )
 
 const masterName = "sessions" // the Sentinels' name for the primary

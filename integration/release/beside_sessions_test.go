@@ -15,9 +15,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/internal/filetest"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
+	"signet/testutil/filetest"
 )
 
 // TestSessionsBeside compares two sessions while an installation is upgraded. The first session is

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 // These expressions match lines of a command's help.

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // provokeEvents has a replica do everything that leaves a trace in the issuance records, in Redis

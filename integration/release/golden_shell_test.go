@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 // shell runs commands of signet in a directory that has several configurations.

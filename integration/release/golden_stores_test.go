@@ -15,7 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
-	"signet/internal/filetest"
+	"signet/testutil/filetest"
 )
 
 var labelName = regexp.MustCompile(`[{,](\w+)="`)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"signet/internal/logtest"
+	"signet/testutil/logtest"
 	"signet/vaultkeys/vaultapi"
 )
 

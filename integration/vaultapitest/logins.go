@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/polltest"
+	"signet/testutil/polltest"
 	"signet/vaultkeys/vaultapi"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/polltest"
+	"signet/testutil/polltest"
 	"signet/vaultkeys/vaultapi"
 )
 

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"signet/admin/vaultinit"
 	"signet/integration"
 	"signet/signer"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/vaultapi"
-	"signet/vaultkeys/vaultinit"
 )
 
 // suite has a Vault that vaultinit has prepared, and a token of each role.

@@ -18,7 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/internal/jws"
-	"signet/internal/pemtest"
+	"signet/testutil/pemtest"
 )
 
 type publicKey interface{ Equal(crypto.PublicKey) bool }

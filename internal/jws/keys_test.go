@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"signet/internal/jws"
-	"signet/internal/pemtest"
+	"signet/testutil/pemtest"
 )
 
 // TestParsePEM: PEM with keys that verify signatures is read, also between other lines. If one of

@@ -13,9 +13,9 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/internal/finding"
-	"signet/internal/polltest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
 )
 
 // usualCheck allows a difference between the clocks that is never reached, however busy the machine is.

@@ -17,12 +17,12 @@ import (
 
 	"github.com/alicebob/miniredis/v2"
 
-	"signet/internal/filetest"
-	"signet/internal/logtest"
-	"signet/internal/polltest"
-	"signet/internal/realtest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
+	"signet/testutil/filetest"
+	"signet/testutil/logtest"
+	"signet/testutil/polltest"
+	"signet/testutil/realtest"
+	"signet/testutil/redistest"
 )
 
 // TestOpenRefuses opens clients with one unusable file each.

@@ -10,8 +10,8 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/polltest"
 	"signet/internal/redisstate"
+	"signet/testutil/polltest"
 )
 
 // storeUses stores what was noted, as Run does when its replica stops.

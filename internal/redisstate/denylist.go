@@ -6,7 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/pipelining"
+	"signet/internal/redispipe"
 )
 
 // Denylist has the ids of access tokens that were revoked one by one. It keeps each until its token would
@@ -15,9 +15,9 @@ import (
 type Denylist struct {
 	namespace
 
-	pipelined *pipelining.Client // for Denied, which every introspection calls, and for UseOnce
-	durable   ReplicatedWriter   // for Deny
-	timeout   time.Duration      // of a pipelined command
+	pipelined *redispipe.Client // for Denied, which every introspection calls, and for UseOnce
+	durable   ReplicatedWriter  // for Deny
+	timeout   time.Duration     // of a pipelined command
 }
 
 func (d *Denylist) key(jti string) string { return d.prefix + "jti:" + jti }

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
+	"signet/testutil/redistest"
 )
 
 // TestDenylist denies tokens for different lengths of time, and checks how long Redis keeps each denial.

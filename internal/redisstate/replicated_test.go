@@ -11,9 +11,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/polltest"
 	"signet/internal/redisstate"
-	"signet/internal/redistest"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
 )
 
 // replaceScript sets a key and returns its value before. It writes even if the value stays the same.

@@ -16,10 +16,10 @@ import (
 	"github.com/redis/go-redis/v9"
 	"pgregory.net/rapid"
 
-	"signet/internal/logtest"
-	"signet/internal/metrictest"
 	"signet/internal/redisstate"
 	"signet/signer"
+	"signet/testutil/logtest"
+	"signet/testutil/metrictest"
 )
 
 const interval = 10 * time.Second

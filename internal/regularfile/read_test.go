@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"signet/internal/filetest"
-	"signet/internal/realtest"
 	"signet/internal/regularfile"
+	"signet/testutil/filetest"
+	"signet/testutil/realtest"
 )
 
 // TestRead: a file of five bytes is read up to one byte more than the limit, also through a

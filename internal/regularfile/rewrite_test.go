@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"signet/internal/filetest"
 	"signet/internal/regularfile"
+	"signet/testutil/filetest"
 )
 
 func TestRewrite(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"signet/internal/clocktest"
 	"signet/internal/waiting"
+	"signet/testutil/clocktest"
 )
 
 // TestPause: a pause of a second lasts a second, or until the context ends.

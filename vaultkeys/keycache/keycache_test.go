@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"signet/internal/filetest"
 	"signet/signer"
+	"signet/testutil/filetest"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 )

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
-	"signet/internal/authorities"
+	"signet/internal/tlsutil"
 )
 
 // proxy is the proxy that the environment names for Vault: HTTPS_PROXY, unless NO_PROXY has
@@ -40,7 +40,7 @@ func newProxy(address *url.URL, c Config) (*proxy, error) {
 	}
 	trust := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CACert != "" {
-		authority, err := authorities.Load(c.CACert)
+		authority, err := tlsutil.Load(c.CACert)
 		if err != nil {
 			return nil, fmt.Errorf("reading vault's CA certificate: %w", err)
 		}

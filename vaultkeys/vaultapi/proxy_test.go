@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"signet/internal/filetest"
-	"signet/internal/pemtest"
-	"signet/internal/redistest"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
+	"signet/testutil/redistest"
 	"signet/vaultkeys/vaultapi"
 )
 

@@ -1,0 +1,299 @@
+// Package logscantest writes a log in the forms in which people keep logs: as container runtimes, log
+// shippers, syslog and terminals write them. The records are the same in all forms.
+package logscantest
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"unicode/utf8"
+)
+
+// Form is a form in which a log of JSON lines is kept.
+type Form struct {
+	Name string
+	// Convert returns a plain log in this form. chained is true for issuance records, whose bytes must not change.
+	// Records of another log may get their members in another order.
+	Convert func(log []byte, chained bool) []byte
+}
+
+// partLen is the length of the parts into which container runtimes cut a line.
+const partLen = 16 << 10
+
+// Forms are all forms. The first one, plain, leaves the log as it is.
+var Forms = []Form{
+	{"plain", func(log []byte, _ bool) []byte { return log }},
+	{"CRLF", func(log []byte, _ bool) []byte { return bytes.ReplaceAll(log, []byte("\n"), []byte("\r\n")) }},
+	// The runtime marks a line with F (full), or with P (partial) if the next line of the same stream goes
+	// on with it. Between two parts, the runtime writes a line of the program's other output stream.
+	{"containerd", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, at string) []byte {
+			for len(line) > partLen {
+				b = fmt.Appendf(b, "%s stdout P %s\n%s stderr F {\"level\":\"INFO\"}\n", at, line[:partLen], at)
+				line = line[partLen:]
+			}
+			return fmt.Appendf(b, "%s stdout F %s\n", at, line)
+		})
+	}},
+	{"Docker", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, at string) []byte {
+			for _, part := range parts(append(bytes.Clone(line), '\n')) { // the last part has the newline, and so shows the end of the line
+				b = fmt.Appendf(b, `{"log":%s,"stream":"stdout","time":"%s"}`+"\n", quoted(part), at)
+			}
+			return b
+		})
+	}},
+	// The parts of a line come between those of another container's line.
+	{"Fluent Bit, two containers", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+			const format = `{"stream":"stdout","logtag":%q,"log":%s,"kubernetes":{"pod_name":%q}}` + "\n"
+			all := parts(line)
+			for _, part := range all[:len(all)-1] {
+				b = fmt.Appendf(b, format+format, "P", quoted(part), "a", "P", quoted("a part "), "b")
+			}
+			return fmt.Appendf(b, format+format, "F", quoted(all[len(all)-1]), "a", "F", quoted("and the end"), "b")
+		})
+	}},
+	{"FireLens", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+			all := parts(line)
+			if len(all) == 1 {
+				return fmt.Appendf(b, `{"source":"stdout","log":%s,"container_name":"/a"}`+"\n", quoted(line))
+			}
+			for i, part := range all {
+				const format = `{"partial_message":"true","partial_id":"%x","partial_ordinal":"%d","partial_last":"%t","source":"stdout","log":%s,"container_name":"/a"}`
+				b = fmt.Appendf(b, format+"\n", len(line), i+1, i == len(all)-1, quoted(part))
+			}
+			return b
+		})
+	}},
+	{"Fluent Bit", shipped(`{"date":1.5,"log":%s}`)},
+	{"Fluent Bit from containers", shipped(`{"time":"2026-11-27T12:00:00Z","stream":"stdout","_p":"F","log":%s}`)},
+	{"Filebeat", shipped(`{"@timestamp":"2026-11-27T12:00:00Z","host":{"name":"a"},"message":%s}`)},
+	{"journalctl", shipped(`{"PRIORITY":"6","MESSAGE":%s,"_HOSTNAME":"a"}`)},
+	{"syslog", func(log []byte, _ bool) []byte {
+		return prefixed(log, "<134>1 2026-11-27T12:00:00.000Z host-1 signet 4711 - [meta sequenceId=\"1\"] ")
+	}},
+	{"prefix", func(log []byte, _ bool) []byte { return prefixed(log, "@cee: ") }},
+	{"compose", func(log []byte, _ bool) []byte { return prefixed(log, "\x1b[36msignet-1  |\x1b[0m ") }},
+	// Other programs write lines between the records.
+	{"mixed", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, at string) []byte {
+			return fmt.Appendf(b, "{\"time\":%q,\"level\":\"INFO\",\"msg\":\"request\",\"status\":200}\n%s\n==> [INFO] core: {done}\n", at, line)
+		})
+	}},
+	{"aws logs tail --format json", func(log []byte, chained bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, at string) []byte {
+			if !chained {
+				var indented bytes.Buffer
+				must(json.Indent(&indented, line, "", "    "))
+				line = indented.Bytes()
+			}
+			return fmt.Appendf(b, "%s a %s\n", at, line)
+		})
+	}},
+	{"another order", func(log []byte, chained bool) []byte {
+		if chained {
+			return log
+		}
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte { return append(append(b, Backwards(line)...), '\n') })
+	}},
+	{"numbers with a fraction", func(log []byte, chained bool) []byte {
+		if chained {
+			return log
+		}
+		return regexp.MustCompile(`([:,\[]\d+)([,\]}])`).ReplaceAll(log, []byte("$1.0$2"))
+	}},
+	{"Firehose, without newlines", func(log []byte, _ bool) []byte { return bytes.ReplaceAll(log, []byte("\n"), nil) }},
+	{"CloudWatch by Firehose", inOneValue(`{"messageType":"DATA_MESSAGE","logGroup":"a","logEvents":[`, `{"id":"1","timestamp":1,"message":%s}`, `]}`)},
+	{"CloudWatch by its command", indented(inOneValue(`{"events":[`, `{"timestamp":1,"message":%s}`, `]}`))},
+	{"Google Cloud", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+			return fmt.Appendf(b, `{"insertId":"a","jsonPayload":%s,"severity":"INFO"}`+"\n", line)
+		})
+	}},
+	{"Google's Ops Agent", func(log []byte, chained bool) []byte {
+		if chained {
+			return log
+		}
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+			var members map[string]json.RawMessage
+			if json.Unmarshal(line, &members) != nil || members["time"] == nil {
+				return fmt.Appendf(b, "%s\n", line)
+			}
+			at := members["time"]
+			delete(members, "time")
+			payload, err := json.Marshal(members)
+			must(err)
+			return fmt.Appendf(b, `{"insertId":"a","jsonPayload":%s,"timestamp":%s}`+"\n", payload, at)
+		})
+	}},
+	{"Azure", shipped(`{"TimeGenerated":"2026-11-27T12:00:00Z","LogMessage":%s}`)},
+	{"Elasticsearch", shipped(`{"_index":"logs","_source":{"message":%s},"sort":[1]}`)},
+	{"Splunk", shipped(`{"preview":false,"result":{"_raw":%s}}`)},
+	{"CSV", func(log []byte, _ bool) []byte {
+		out := []byte("@timestamp,message\n")
+		return append(out, convertLines(log, func(b []byte, line []byte, at string) []byte {
+			return fmt.Appendf(b, "%s,\"%s\"\n", at, bytes.ReplaceAll(line, []byte{'"'}, []byte(`""`)))
+		})...)
+	}},
+	{"Grafana", indented(inOneValue(`[`, `{"line":%s,"fields":{}}`, `]`))},
+	{"OpenTelemetry", shipped(`{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":%s}}]}]}]}`)},
+	{"Loki's API", inOneValue(`{"status":"success","data":{"resultType":"streams","result":[{"stream":{"app":"a"},"values":[`, `["1795780800000000000",%s]`, `]}]}}`)},
+	{"Elasticsearch, an answer", inOneValue(`{"took":1,"hits":{"total":{"value":5},"hits":[`, `{"_index":"a","_source":{"message":%s,"tags":[]}}`, `]}}`)},
+	{"CloudWatch Logs Insights", indented(inOneValue(`{"results":[`, `[{"field":"@timestamp","value":"2026-11-27 12:00:00.000"},{"field":"@message","value":%s},{"field":"@ptr","value":"a"}]`, `],"status":"Complete"}`))},
+	{"Azure, an answer", inOneValue(`{"tables":[{"name":"PrimaryResult","columns":[{"name":"LogMessage","type":"string"}],"rows":[`, `["2026-11-27T12:00:00Z",%s]`, `]}]}`)},
+	{"Datadog", inOneValue(`{"data":[`, `{"id":"a","type":"log","attributes":{"service":"a","message":%s}}`, `],"meta":{"status":"done"}}`)},
+	{"Kafka", shipped(`{"topic":"a","partition":0,"offset":1,"key":null,"payload":%s}`)},
+	{"Docker's file in another shipper's", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, at string) []byte {
+			docker := fmt.Appendf(nil, `{"log":%s,"stream":"stdout","time":"%s"}`, quoted(append(bytes.Clone(line), '\n')), at)
+			return fmt.Appendf(b, `{"@timestamp":"%s","message":%s}`+"\n", at, quoted(docker))
+		})
+	}},
+	{"GELF", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+			short := line[:min(len(line), 250)]
+			for !utf8.Valid(short) {
+				short = short[:len(short)-1]
+			}
+			return fmt.Appendf(b, `{"version":"1.1","short_message":%s,"full_message":%s}`+"\n", quoted(short), quoted(line))
+		})
+	}},
+	{"jq without -r", shipped(`%s`)},
+	{"jq -s", indented(inOneValue(`[`, `%s`, `]`))},
+	{"journalctl -o json-pretty", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+			return fmt.Appendf(b, "{\n\t\"_HOSTNAME\" : \"a\",\n\t\"MESSAGE\" : %s\n}\n", quoted(line))
+		})
+	}},
+	{"journalctl -o json-sse", shipped("data: {\"MESSAGE\":%s}\n")},
+	{"journalctl -o json-seq", shipped("\x1e{\"MESSAGE\":%s}")},
+	{"journalctl -o export", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+			return fmt.Appendf(b, "__REALTIME_TIMESTAMP=1\n_HOSTNAME=a\nMESSAGE=%s\n\n", line)
+		})
+	}},
+	{"gcloud's YAML", func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, at string) []byte {
+			return fmt.Appendf(b, "---\ninsertId: a\ntextPayload: '%s'\ntimestamp: '%s'\n", bytes.ReplaceAll(line, []byte{'\''}, []byte("''")), at)
+		})
+	}},
+	// A loss of power can leave NUL bytes at the end of a file.
+	{"NUL tail", func(log []byte, _ bool) []byte { return append(bytes.Clone(log), make([]byte, 3000)...) }},
+}
+
+// convertLines returns a log with each of its lines in another form. appendLine appends a line without its newline to b.
+// at is a time as container runtimes write it.
+func convertLines(log []byte, appendLine func(b []byte, line []byte, at string) []byte) (out []byte) {
+	for line := range bytes.Lines(log) {
+		out = appendLine(out, bytes.TrimSuffix(line, []byte{'\n'}), "2026-11-27T12:00:00.000000001Z")
+	}
+	return out
+}
+
+// parts cuts a text as Docker does: no character is cut in two.
+func parts(text []byte) (all [][]byte) {
+	for len(text) > partLen {
+		n := partLen
+		for !utf8.RuneStart(text[n]) {
+			n--
+		}
+		all = append(all, text[:n])
+		text = text[n:]
+	}
+	return append(all, text)
+}
+
+// shipped returns a [Form.Convert] that puts each line as a string into a JSON object. format is the object, with %s in
+// place of the string.
+func shipped(format string) func([]byte, bool) []byte {
+	return func(log []byte, _ bool) []byte {
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+			return fmt.Appendf(b, format+"\n", quoted(line))
+		})
+	}
+}
+
+// inOneValue returns a [Form.Convert] that makes one JSON value of the log. format is what the value has for each line,
+// with %s in place of the line as a string.
+func inOneValue(begin, format, end string) func([]byte, bool) []byte {
+	return func(log []byte, chained bool) []byte {
+		lines := bytes.TrimSuffix(shipped(format)(log, chained), []byte{'\n'})
+		return slices.Concat([]byte(begin), bytes.ReplaceAll(lines, []byte{'\n'}, []byte{','}), []byte(end+"\n"))
+	}
+}
+
+// indented returns a [Form.Convert] that writes the JSON value of another one over many lines.
+func indented(convert func([]byte, bool) []byte) func([]byte, bool) []byte {
+	return func(log []byte, chained bool) []byte {
+		var b bytes.Buffer
+		must(json.Indent(&b, convert(log, chained), "", "    "))
+		return b.Bytes()
+	}
+}
+
+func prefixed(log []byte, prefix string) []byte {
+	return convertLines(log, func(b []byte, line []byte, _ string) []byte {
+		return append(append(append(b, prefix...), line...), '\n')
+	})
+}
+
+// Backwards returns JSON with the members of each object from Z to A. Vault writes "time" and "type" last, and OpenBao
+// writes them first.
+func Backwards(raw []byte) []byte {
+	switch {
+	case bytes.HasPrefix(raw, []byte{'['}):
+		var elements []json.RawMessage
+		must(json.Unmarshal(raw, &elements))
+		var out [][]byte
+		for _, element := range elements {
+			out = append(out, Backwards(element))
+		}
+		return joined('[', out, ']')
+	case bytes.HasPrefix(raw, []byte{'{'}):
+		var members map[string]json.RawMessage
+		must(json.Unmarshal(raw, &members))
+		var out [][]byte
+		for _, name := range slices.Backward(slices.Sorted(maps.Keys(members))) {
+			out = append(out, slices.Concat(quoted(name), []byte{':'}, Backwards(members[name])))
+		}
+		return joined('{', out, '}')
+	}
+	return raw
+}
+
+func joined(open byte, parts [][]byte, end byte) []byte {
+	return slices.Concat([]byte{open}, bytes.Join(parts, []byte{','}), []byte{end})
+}
+
+func quoted[T ~string | ~[]byte](text T) []byte {
+	out, err := json.Marshal(string(text))
+	must(err) // no string is refused
+	return out
+}
+
+// must panics on an error. A log that a test wrote is JSON, so there is none.
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+// Packed returns the content of a gzip file, with one gzip member for each part, as `cat a.gz b.gz`
+// makes it.
+func Packed[T ~string | ~[]byte](parts ...T) []byte {
+	var b bytes.Buffer
+	for _, part := range parts {
+		z := gzip.NewWriter(&b)
+		if _, err := z.Write([]byte(part)); errors.Join(err, z.Close()) != nil {
+			panic(err) // a buffer takes everything
+		}
+	}
+	return b.Bytes()
+}

@@ -1,0 +1,265 @@
+package logscan
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// search finds the records in a text, in whatever JSON a shipper or a log store has put around them. It
+// searches from the outside in, and never inside a record: the sender of a request to Vault can write
+// another line of the log into a header, which Vault logs.
+type search struct {
+	isRecord func(object []byte) bool
+	found    [][]byte
+	loss     string
+	origin   string
+	rank     int // see ranks
+}
+
+const maxDepth = 32
+
+// text searches all JSON in a text. JSON that is cut off can only be a record.
+func (s *search) text(text []byte, depth int) {
+	if isTable(text) {
+		s.row(text, depth)
+		return
+	}
+	before := len(s.found)
+	for {
+		from := valueWithRecord(text)
+		between := text[:max(0, from)]
+		if from < 0 {
+			between = text
+		}
+		// A } that closes nothing ends a value whose beginning was cut off. The records found before it are parts of that value.
+		if bytes.Count(between, []byte{'}'}) > bytes.Count(between, []byte{'{'}) {
+			s.found = s.found[:before]
+		}
+		if from < 0 {
+			return
+		}
+		text = text[from:]
+		end := (&scanner{}).end(text)
+		switch {
+		case end >= 0:
+			s.value(text[:end], depth)
+			text = text[end:]
+		case text[0] == '"': // the rest of the line is a text whose end was cut off
+			s.text(unquoteBegin(text), depth+1)
+			return
+		case s.isRecord(text):
+			s.found = append(s.found, trimObject(text))
+			return
+		default: // the end of the JSON around the records was cut off
+			text = text[1:]
+		}
+	}
+}
+
+func unquoteBegin(text []byte) []byte {
+	const longestEscape = len(`\u0000`)
+	last := max(1, len(text)-longestEscape)
+	if escape := bytes.IndexByte(text[last:], '\\'); escape >= 0 { // it may be cut off too
+		text = text[:last+escape]
+	}
+	text = append(bytes.TrimRight(slices.Clip(text), `\`), '"')
+	unquoted, _ := jsontext.AppendUnquote(nil, text) // replaces invalid UTF-8, as encoding/json does
+	return unquoted
+}
+
+// valueWithRecord returns where the first JSON object or JSON string that can have a record begins; -1 if there is none.
+// Loki writes labels before a line, such as {app="vault"}, which are no JSON.
+func valueWithRecord(text []byte) int {
+	for at := 0; ; at++ {
+		next := bytes.IndexByte(text[at:], '{')
+		if next < 0 {
+			return -1
+		}
+		at += next
+		inside := bytes.TrimLeft(text[at+1:], blanks)
+		if bytes.HasPrefix(inside, []byte{'"'}) {
+			return at
+		}
+		if quote := bytes.LastIndexByte(text[:at], '"'); quote >= 0 && bytes.HasPrefix(inside, []byte(`\"`)) {
+			return quote
+		}
+	}
+}
+
+func (s *search) value(value []byte, depth int) {
+	if depth > maxDepth || len(value) == 0 {
+		return
+	}
+	switch value[0] {
+	case '{':
+		if s.isRecord(value) {
+			s.found = append(s.found, slices.Clip(value))
+			return
+		}
+		s.object(value, depth+1)
+	case '[':
+		if text := textOfNumbers(value); text != nil {
+			s.text(text, depth+1)
+			return
+		}
+		for element := range values(value) {
+			s.value(element, depth+1)
+		}
+	case '"':
+		if bytes.IndexByte(value, '{') >= 0 {
+			text, _ := jsontext.AppendUnquote(nil, value) // replaces invalid UTF-8, as encoding/json does
+			s.text(text, depth+1)
+		}
+	}
+}
+
+func (s *search) object(object []byte, depth int) {
+	before, holders := len(s.found), 0
+	var timestamp []byte
+	for name, member := range Members(object) {
+		if name == "timestamp" && member[0] == '"' {
+			timestamp = member
+		}
+		s.noteMember(name, member)
+		n := len(s.found)
+		s.value(member, depth)
+		if len(s.found) > n {
+			holders++
+		}
+	}
+	if holders > 1 {
+		s.removeParts(before)
+	}
+	if len(s.found) == before {
+		s.noteEntry(object)
+	}
+	if timestamp != nil && len(s.found) == before+1 {
+		s.found[before] = withTime(s.found[before], timestamp)
+	}
+}
+
+// withTime gives a record its time back. The receiver vault_audit of Google's Ops Agent moves it into the timestamp of the
+// log entry around the record (apps/vault.go of GoogleCloudPlatform/ops-agent).
+func withTime(record, timestamp []byte) []byte {
+	for name := range Members(record) {
+		if name == "time" {
+			return record
+		}
+	}
+	return slices.Concat([]byte(`{"time":`), timestamp, []byte{','}, record[1:])
+}
+
+// noteEntry notes the origin and the loss of a text where the names of members do not say it: OpenTelemetry writes a
+// member as an object with its key and its value, and an entry of the journal that was read too early has no MESSAGE.
+func (s *search) noteEntry(object []byte) {
+	var key, value []byte
+	isOfJournal, hasText := false, false
+	for name, member := range Members(object) {
+		switch name {
+		case "key":
+			key = member
+		case "value":
+			value = member
+		case "__REALTIME_TIMESTAMP":
+			isOfJournal = true
+		}
+		wasRenamed := strings.ContainsFunc(name, unicode.IsLower) // a shipper may have given the text another name
+		hasText = hasText || wasRenamed || name == "MESSAGE"
+	}
+	if len(key) > 0 && len(value) > 0 && value[0] == '{' {
+		s.noteMember(string(bytes.Trim(key, `"`)), valueOfOpenTelemetry(value))
+	}
+	if isOfJournal && !hasText {
+		s.loss = leftOut
+	}
+}
+
+// valueOfOpenTelemetry returns the JSON in an object such as {"stringValue":"a"}. An empty object stands for null.
+func valueOfOpenTelemetry(object []byte) []byte {
+	for _, value := range Members(object) {
+		return value
+	}
+	return []byte("null")
+}
+
+// removeParts leaves only the whole line of the last records. A log store may also have members with the same line again,
+// with its beginning as a short message, or with a text in it, such as a header.
+func (s *search) removeParts(before int) {
+	inside := search{isRecord: s.isRecord}
+	for _, record := range s.found[before:] {
+		for member := range values(record) {
+			inside.value(member, 0)
+		}
+	}
+	isPart := map[string]bool{}
+	for _, record := range inside.found {
+		isPart[string(record)] = true
+	}
+	sorted := slices.SortedFunc(slices.Values(s.found[before:]), bytes.Compare)
+	for i, next := range sorted[1:] {
+		if len(sorted[i]) < len(next) && bytes.HasPrefix(next, sorted[i]) {
+			isPart[string(sorted[i])] = true
+		}
+	}
+	whole := slices.DeleteFunc(s.found[before:], func(record []byte) bool {
+		isKnown := isPart[string(record)]
+		isPart[string(record)] = true // a second member may have the same record
+		return isKnown
+	})
+	s.found = s.found[:before+len(whole)]
+}
+
+// textOfNumbers returns the text of a JSON array of bytes; nil if value is no such array. journalctl writes a text so if
+// it has a character that cannot be printed.
+func textOfNumbers(value []byte) []byte {
+	if len(value) < 2 || value[1] < '0' || value[1] > '9' {
+		return nil
+	}
+	var text []byte
+	for element := range values(value) {
+		n := Text(element).Int()
+		if n > 255 {
+			return nil
+		}
+		text = append(text, byte(n)) //nolint:gosec // G115: n is at most 255
+	}
+	return text
+}
+
+// isTable reports whether a text is a row of a CSV file with JSON in a cell. There, each quote is doubled.
+func isTable(text []byte) bool {
+	_, inside, ok := bytes.Cut(text, []byte(`{""`))
+	return ok && len(inside) > 0 && bytes.IndexByte([]byte(`:,}" `), inside[0]) < 0
+}
+
+func (s *search) row(row []byte, depth int) {
+	before, holders := len(s.found), 0
+	for {
+		from := bytes.IndexByte(row, '"')
+		if from < 0 {
+			break
+		}
+		row = row[from+1:]
+		to := 0
+		for to < len(row) && (row[to] != '"' || bytes.HasPrefix(row[to:], []byte(`""`))) {
+			if row[to] == '"' {
+				to++
+			}
+			to++
+		}
+		to = min(to, len(row))
+		n := len(s.found)
+		s.text(bytes.ReplaceAll(row[:to], []byte(`""`), []byte(`"`)), depth+1)
+		if len(s.found) > n {
+			holders++
+		}
+		row = row[min(to+1, len(row)):]
+	}
+	if holders > 1 {
+		s.removeParts(before)
+	}
+}

@@ -1,0 +1,100 @@
+package reconcile_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/audit"
+)
+
+// TestClocks compares logs of a replica whose clock is wrong, or is set while it works. There must be no finding but a
+// theft.
+func TestClocks(t *testing.T) {
+	for name, c := range map[string]struct{ before, after time.Duration }{ // how far the replica's clock is ahead
+		"right":           {},
+		"ahead":           {before: 30 * time.Second, after: 30 * time.Second},
+		"behind":          {before: -30 * time.Second, after: -30 * time.Second},
+		"far ahead":       {before: 20 * time.Minute, after: 20 * time.Minute},
+		"far behind":      {before: -20 * time.Minute, after: -20 * time.Minute},
+		"set forward":     {after: 40 * time.Second},
+		"set back":        {before: 40 * time.Second},
+		"far set forward": {after: time.Hour},
+	} {
+		forEachForm(t, func(t *testing.T, form logForm) {
+			for _, isTheft := range []bool{false, true} {
+				w := newWorld(form)
+				w.start("r1")
+				work := func(ahead time.Duration) {
+					for range 30 {
+						w.pass(time.Second)
+						w.issueWithClock(ahead)
+					}
+				}
+				work(c.before)
+				if isTheft {
+					w.signUndeclared(ring).by = thief
+				}
+				work(c.after)
+				w.extendLog()
+				var want kinds
+				if isTheft {
+					want = kinds{reconcile.UndeclaredSignature}
+				}
+				w.compare(t).wantKinds(t, name, want...)
+			}
+		})
+	}
+}
+
+func (w *world) issueWithClock(ahead time.Duration) {
+	now := w.now
+	w.now = now.Add(ahead)
+	b := w.declare("r1", w.newToken(ring))
+	w.now = now
+	w.sign(b)
+	w.now = now.Add(ahead + 2*time.Millisecond)
+	w.outcome(b, audit.OutcomeIssued)
+	w.now = now.Add(3 * time.Millisecond)
+}
+
+// TestLateRecords: the last records of r2 have not arrived. What its login signs within an hour after them is not judged.
+// Later signatures are findings, and so are those of a login that no record knows.
+func TestLateRecords(t *testing.T) {
+	login := func(replica string) vaultlogtest.Login {
+		return vaultlogtest.Login{Accessor: replica, SecretID: replica}
+	}
+	for name, c := range map[string]struct {
+		after time.Duration // the time between the last given record of r2 and the signatures
+		by    vaultlogtest.Login
+		want  kinds
+	}{
+		"by its login":             {after: 30 * time.Second, by: login("r2"), want: kinds{reconcile.NotJudged}},
+		"after a restart, at once": {after: 5 * time.Second, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"after a restart":          {after: 2 * time.Minute, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotJudged}},
+		"an hour later":            {after: 61 * time.Minute, by: login("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"by another login":         {after: 30 * time.Second, by: thief, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"by the login of r1":       {after: 30 * time.Second, by: login("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+	} {
+		forEachForm(t, func(t *testing.T, form logForm) {
+			w := newWorld(form)
+			issue := func(replica string) {
+				b := w.declare(replica, w.newToken(ring))
+				w.sign(b).by = login(replica)
+				w.outcome(b, audit.OutcomeIssued)
+				w.pass(time.Second)
+			}
+			w.start("r1")
+			w.start("r2")
+			issue("r1")
+			issue("r2")
+			w.pass(c.after)
+			w.signUndeclaredBatch(ring, 3).by = c.by
+			w.pass(time.Minute)
+			issue("r1")
+			w.compare(t).wantKinds(t, name, c.want...)
+		})
+	}
+}

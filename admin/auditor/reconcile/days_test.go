@@ -1,0 +1,131 @@
+package reconcile_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/reconcile"
+	"signet/audit"
+)
+
+// TestSumsOfDays: something happens on the first day, and perhaps again on the second, which alone is judged. A finding
+// that sums up several requests or tokens must count only those of that day.
+func TestSumsOfDays(t *testing.T) {
+	refreshEnded := func(w *world) { w.refresh("s1", "user:alice") }
+	for name, c := range map[string]struct {
+		before func(w *world) // once, on the first day
+		act    func(w *world) // perhaps on both days
+		want   reconcile.Kind
+	}{
+		"a logout undone": {
+			before: func(w *world) {
+				w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1", ClientID: "login"})
+				w.pass(time.Minute)
+			},
+			act:  refreshEnded,
+			want: reconcile.EndedSession,
+		},
+		"a restored key signs": {
+			before: func(w *world) { w.request("update", "transit/restore/innocent") },
+			act:    func(w *world) { w.signUndeclared("innocent") },
+			want:   reconcile.UndeclaredSignature,
+		},
+		"another version signs, in a hashed log": {
+			before: nothing,
+			act: func(w *world) {
+				w.form = hashedLog
+				b := w.declare("r1", w.newToken(hmacRing))
+				w.sign(b).version = 3
+				w.outcome(b, audit.OutcomeIssued)
+			},
+			want: reconcile.WrongVersion,
+		},
+		"another login": {
+			before: nothing,
+			act: func(w *world) {
+				b := w.declare("r1", w.newToken(ring))
+				w.sign(b).by.Role = "nightly-issuer"
+				w.outcome(b, audit.OutcomeIssued)
+			},
+			want: reconcile.OtherLogin,
+		},
+	} {
+		for _, again := range []bool{false, true} {
+			w := worldWith(clearLog, func(w *world) {
+				c.before(w)
+				c.act(w)
+			})
+			w.pass(24 * time.Hour)
+			midnight := w.now
+			w.pass(time.Minute)
+			w.issueTokens("r1", ring, 1)
+			var want kinds
+			if again {
+				c.act(w)
+				want = kinds{c.want}
+			}
+			w.issueTokens("r1", ring, 1)
+			w.issueTokens("r2", ring, 1)
+			cfg := w.config()
+			cfg.Since = midnight
+			got := compare(t, cfg, t.TempDir())
+			got.wantKinds(t, name, want...)
+			if again && len(got.findings) == 1 && (got.findings[0].Time.Before(midnight) || got.findings[0].Count > 1) {
+				t.Errorf("%s: the finding has parts of the day before: %+v", name, got.findings[0])
+			}
+		}
+	}
+}
+
+// TestDamageOfDays: a torn line of the first day does not concern the next one, although the same file is given.
+func TestDamageOfDays(t *testing.T) {
+	w := worldWith(clearLog, nothing)
+	firstDay := w.now
+	w.pass(24 * time.Hour)
+	midnight := w.now
+	w.pass(time.Second)
+	for range 3 {
+		w.issueTokens("r1", ring, 1)
+		w.issueTokens("r2", ring, 1)
+	}
+	rows := strings.SplitAfter(string(w.log()), "\n")
+	rows[8] = rows[8][:200] + "\n"
+	torn := strings.Join(rows, "")
+	for name, c := range map[string]struct {
+		since, until time.Time
+		want         kinds
+	}{
+		"the first day": {until: firstDay, want: kinds{reconcile.DamagedLog}},
+		"the next day":  {since: midnight},
+	} {
+		cfg := w.config()
+		cfg.Log.Stdin = bytes.NewReader([]byte(torn))
+		cfg.Since = c.since
+		cfg.Until = c.until
+		compare(t, cfg, t.TempDir()).wantKinds(t, name, c.want...)
+	}
+}
+
+func TestCountsOfDays(t *testing.T) {
+	w := worldWith(clearLog, func(w *world) {
+		w.issueAfterLostAnswer(w.newToken(ring))
+		b := w.declare("r1", w.newToken(ring))
+		w.sign(b)
+		w.outcome(b, audit.OutcomeDiscarded)
+		w.declare("r1", w.newToken(ring)) // without an outcome
+	})
+	w.pass(24 * time.Hour)
+	midnight := w.now
+	w.issueTokens("r1", ring, 1)
+	cfg := w.config()
+	cfg.Since = midnight
+	got := compare(t, cfg, t.TempDir())
+	if want := (counts{signatures: 1, declarations: 1}); countsOf(&got.summary) != want {
+		t.Errorf("%+v, want %+v", countsOf(&got.summary), want)
+	}
+	if strings.Contains(got.notes, "r2 from") {
+		t.Errorf("a replica is named that did nothing in the judged time: %s", got.notes)
+	}
+}

@@ -1,0 +1,66 @@
+package reconcile_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/admin/auditor/reconcile"
+)
+
+// readState adds a replica's read of a key, whose state has the given members besides the versions.
+func (w *world) readState(key, members string) {
+	w.request("read", "transit/keys/"+key).answer = []byte(`{"latest_version":1,"min_decryption_version":1,` + members + `}`)
+}
+
+// TestExposedKey: no request in the log has exposed the key. Each night must find its state, until an auditor accepts it.
+func TestExposedKey(t *testing.T) {
+	for state, want := range map[string]reconcile.Kind{
+		`"imported_key":true`:           reconcile.Import,
+		`"exportable":true`:             reconcile.KeyConfig,
+		`"allow_plaintext_backup":true`: reconcile.KeyConfig,
+		`"backup_info":{"version":1}`:   reconcile.Backup,
+		`"restore_info":{"version":1}`:  reconcile.Restore,
+	} {
+		w := worldWith(hashedLog, func(w *world) {
+			for range 3 {
+				w.readState(hmacRing, state)
+			}
+		})
+		got := w.compare(t)
+		got.wantKinds(t, state, want)
+		if f := got.findings[0]; f.Who.Name() != "" || f.Command != "" {
+			t.Errorf("%s: a replica is accused, which only read the key: %+v", state, f)
+		}
+		cfg := w.config()
+		cfg.Accepted = map[string]reconcile.Acceptance{string(want) + ":" + hmacRing: {}}
+		compare(t, cfg, t.TempDir()).wantKinds(t, state+", accepted")
+	}
+}
+
+func TestExposureWithItsCause(t *testing.T) {
+	w := worldWith(clearLog, func(w *world) {
+		w.request("update", "transit/keys/"+hmacRing+"/import").by = admin
+		w.readState(hmacRing, `"imported_key":true`)
+	})
+	got := w.compare(t)
+	got.wantKinds(t, "an import, and its state", reconcile.Import)
+	cfg := w.config()
+	cfg.Accepted = map[string]reconcile.Acceptance{got.findings[0].RequestID: {}}
+	compare(t, cfg, t.TempDir()).wantKinds(t, "the request was accepted")
+
+	cfg = w.config()
+	cfg.Keys[1].Imported = true
+	compare(t, cfg, t.TempDir()).wantKinds(t, "the configuration declares the import")
+}
+
+// TestRawLog: the device had log_raw before the log begins.
+func TestRawLog(t *testing.T) {
+	w := worldWith(clearLog, nothing)
+	for token, want := range map[string]kinds{"hvs.CAESIJ": {reconcile.AuditDeviceChanged}, "[REDACTED]": nil} {
+		log := regexp.MustCompile(`"client_token":"[^"]*"`).ReplaceAllString(string(w.log()), `"client_token":"`+token+`"`)
+		cfg := w.config()
+		cfg.Log.Stdin = strings.NewReader(log)
+		compare(t, cfg, t.TempDir()).wantKinds(t, token, want...)
+	}
+}

@@ -1,0 +1,46 @@
+package reconcile_test
+
+import (
+	"slices"
+	"testing"
+
+	"signet/admin/auditor/reconcile"
+	"signet/admin/vaultinit"
+	"signet/config"
+)
+
+// TestOwnRoles demands the names in lower case, with their auth methods.
+func TestOwnRoles(t *testing.T) {
+	made := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
+	for name, c := range map[string]struct {
+		auth  config.Auth
+		given []string
+		want  []reconcile.OwnRole // nil = not known
+	}{
+		"an AppRole": {
+			auth: config.Auth{Method: config.AuthAppRole},
+			want: []reconcile.OwnRole{{Name: "signet-issuer", Method: "kubernetes"}, {Name: "shop", Method: "kubernetes"}},
+		},
+		"a role in the configuration, and one of the auditor's": {
+			auth:  config.Auth{Method: config.AuthKubernetes, Mount: "k8s/prod", Role: "Billing"},
+			given: []string{"nightly"},
+			want: []reconcile.OwnRole{
+				{Name: "billing", Method: "k8s/prod"}, {Name: "nightly"}, {Name: "signet-issuer", Method: "kubernetes"}, {Name: "shop", Method: "kubernetes"},
+			},
+		},
+		"another program's token": {
+			auth: config.Auth{Method: config.AuthTokenFile},
+			want: nil,
+		},
+		"another program's token, and one of the auditor's": {
+			auth:  config.Auth{Method: config.AuthTokenFile},
+			given: []string{"agent"},
+			want:  []reconcile.OwnRole{{Name: "agent"}, {Name: "signet-issuer"}, {Name: "shop"}},
+		},
+	} {
+		got := reconcile.OwnRolesOf(&config.Config{Vault: config.Vault{Auth: c.auth}}, made, c.given)
+		if !slices.Equal(got, c.want) || (got == nil) != (c.want == nil) {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}

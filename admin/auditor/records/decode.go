@@ -1,0 +1,64 @@
+package records
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"signet/admin/auditor/logscan"
+	"signet/audit"
+)
+
+// decode decodes all members of a record. Shippers that have no types for it write a number as a string, or with a
+// fraction or an exponent, and a list as a string with commas.
+func decode(text []byte) (audit.Record, error) {
+	var full audit.Record
+	err := json.Unmarshal(text, &full)
+	if err == nil {
+		return full, nil
+	}
+	full = audit.Record{}
+	var members map[string]logscan.Text
+	logscan.Decode(text, &members)
+	fields := reflect.ValueOf(&full).Elem()
+	for i := range fields.NumField() {
+		name, _, _ := strings.Cut(fields.Type().Field(i).Tag.Get("json"), ",")
+		if member := members[name]; member != nil && !set(fields.Field(i), member) {
+			return audit.Record{}, fmt.Errorf("reading a record: %w", err)
+		}
+	}
+	return full, nil
+}
+
+func set(field reflect.Value, member logscan.Text) bool {
+	switch field.Kind() { //nolint:exhaustive // a Record has no others
+	case reflect.String:
+		field.SetString(string(member))
+	case reflect.Int, reflect.Int64:
+		n, ok := member.WholeNumber()
+		field.SetInt(n)
+		return ok
+	case reflect.Uint32, reflect.Uint64:
+		n, ok := member.WholeNumber()
+		if !ok || n < 0 || field.OverflowUint(uint64(n)) {
+			return false
+		}
+		field.SetUint(uint64(n))
+	case reflect.Slice:
+		var texts []string
+		if json.Unmarshal(member, &texts) != nil {
+			texts = strings.Split(string(member), ",")
+		}
+		field.Set(reflect.MakeSlice(field.Type(), len(texts), len(texts)))
+		for i, text := range texts {
+			field.Index(i).SetString(text)
+		}
+	default: // Time is the only field of another kind
+		at := member.Time()
+		field.Set(reflect.ValueOf(at))
+		return !at.IsZero()
+	}
+	return true
+}

@@ -1,0 +1,105 @@
+package records_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/records"
+	"signet/audit"
+	"signet/audit/recordstest"
+	"signet/testutil/filetest"
+)
+
+// chain writes the records of one replica, a second apart.
+type chain struct {
+	recordstest.Chain
+
+	at time.Time // of the last record
+}
+
+func newChain(replica string) *chain {
+	return &chain{Chain: recordstest.Chain{Replica: replica}, at: time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)}
+}
+
+func (c *chain) add(r audit.Record) {
+	c.at = c.at.Add(time.Second)
+	c.Add(c.at, r)
+}
+
+func (c *chain) start() *chain { return c.startAfterTorn(0) }
+
+// startAfterTorn adds the start record of a process that found half a record at the end of its file.
+func (c *chain) startAfterTorn(bytes int) *chain {
+	c.add(audit.Record{Event: audit.EventStart, Build: "test", Torn: bytes})
+	return c
+}
+
+// recordsPerToken is for the declaration and the outcome.
+const recordsPerToken = 2
+
+// tokens adds the records of n tokens, each in a batch of its own.
+func (c *chain) tokens(n int) *chain {
+	for range n {
+		batch := c.Seq + 1 // which is its first record's
+		c.add(audit.Record{
+			Event: audit.EventToken, Batch: batch, JTI: fmt.Sprint("jti-", batch), ClientID: "orders", Subject: "user:zoë", Ring: "signet-es256",
+			KeyVersion: 1, Input: "aW5wdXQ=", Audience: []string{"https://a.example", "https://b.example"}, Expiry: 1795780000,
+		})
+		c.add(audit.Record{Event: audit.EventBatch, Batch: batch, Items: 1, Outcome: audit.OutcomeIssued, RequestID: "id"})
+	}
+	return c
+}
+
+func fiveTokens() *chain { return newChain("r1").start().tokens(5) }
+
+const inFiveTokens = 1 + 5*recordsPerToken
+
+// newProcess lets a process begin a new chain, because it writes to standard output.
+func (c *chain) newProcess() *chain {
+	c.Anew()
+	return c
+}
+
+// take returns the lines that were added since the last call.
+func (c *chain) take() []string {
+	lines := c.Lines
+	c.Lines = nil
+	return lines
+}
+
+func text(lines ...string) string { return strings.Join(lines, "\n") + "\n" }
+
+type result struct {
+	records  int
+	problems []string // each as "<kind> <file>:<line> <replica>/<seq>: <sentence>"
+	summary  *records.Summary
+}
+
+// readTexts reads files with these contents, which are called a, b and so on.
+func readTexts(t *testing.T, contents ...string) result {
+	t.Helper()
+	dir := t.TempDir()
+	var paths []string
+	for i, content := range contents {
+		path := filepath.Join(dir, string(rune('a'+i)))
+		filetest.Write(t, path, content)
+		paths = append(paths, path)
+	}
+	var out result
+	problem := func(p records.Problem) {
+		out.problems = append(out.problems, fmt.Sprintf("%s %s:%d %s/%d: %s", p.Kind, filepath.Base(p.Place.File), p.Place.Line, p.Replica, p.Seq, p.What))
+	}
+	var err error
+	out.summary, err = records.Read(t.Context(), logscan.Source{Paths: paths}, problem, func(*records.Record) error {
+		out.records++
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}

@@ -1,0 +1,101 @@
+package records_test
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/records"
+	"signet/audit"
+	"signet/testutil/filetest"
+)
+
+func everyMember() audit.Record {
+	return audit.Record{
+		V: 1, Seq: 12, Time: time.Date(2028, 2, 29, 23, 59, 59, 123456000, time.UTC), Replica: "r", Event: audit.EventToken, Batch: 11, JTI: "j", Grant: "issue",
+		SID: "s", Generation: 4294967295, ClientID: "c", Auth: "basic", Subject: "zoë", Audience: []string{"a", "b"}, Scope: "x y", IssuedAt: 1, Expiry: 1795780000,
+		Ring: "ring", KID: "k", KeyVersion: 3, Input: "aW4=", Remote: "::1", TraceID: "t", RequestID: "id", Items: 5, Outcome: audit.OutcomeIssued,
+		Outcomes: []audit.Outcome{audit.OutcomeIssued, audit.OutcomeDiscarded}, Kind: "kind", Endpoint: "e", Code: "c", Reason: "r", Owner: "o",
+		Presented: 7, Count: 8, Digest: "d", Build: "b", Torn: 9, Prev: strings.Repeat("A", 43),
+	}
+}
+
+// compareWithEncodingJSON fails the test if a record has other values than encoding/json finds. It returns the number of
+// records.
+func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
+	t.Helper()
+	source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(text)}
+	_, err := records.Read(t.Context(), source, nil, func(r *records.Record) error {
+		n++
+		want, err := r.Full()
+		isFromSignet := err == nil && bytes.Equal(want.Append(nil), r.Text)
+		if !isFromSignet {
+			return nil // the two decoders may differ: encoding/json ignores the case of names
+		}
+		if r.Seq != want.Seq || r.Batch != want.Batch || !r.Time.Equal(want.Time) || r.KeyVersion != want.KeyVersion || r.Torn != want.Torn ||
+			string(r.Replica) != want.Replica || string(r.JTI) != want.JTI || string(r.ClientID) != want.ClientID || string(r.Ring) != want.Ring ||
+			string(r.Input) != want.Input || string(r.RequestID) != want.RequestID || r.Event != want.Event ||
+			r.Outcome != want.Outcome || string(r.Prev) != want.Prev || !slices.Equal(r.Outcomes, want.Outcomes) {
+			t.Errorf("%s:\n%+v, encoding/json: %+v", r.Text, r, want)
+		}
+		return nil
+	})
+	isGzip := bytes.HasPrefix(text, []byte{0x1f, 0x8b})
+	if err != nil && !isGzip { // a damaged packed file is an error
+		t.Fatal(err)
+	}
+	return n
+}
+
+func TestEveryMember(t *testing.T) {
+	r := everyMember()
+	for _, value := range []string{"a", `a\b`, `a"`, "ä", "a\tb", "\xff", "\x00", ""} {
+		for _, member := range []*string{&r.JTI, &r.Grant, &r.ClientID, &r.Ring, &r.Input, &r.RequestID, &r.Audience[1]} {
+			*member = value
+			if n := compareWithEncodingJSON(t, append(r.Append(nil), '\n')); n != 1 {
+				t.Errorf("%q: %d records", value, n)
+			}
+		}
+	}
+	r.Prev, r.Outcomes, r.Audience = "", nil, nil
+	compareWithEncodingJSON(t, append(r.Append(nil), '\n'))
+}
+
+func FuzzRead(f *testing.F) {
+	c := newChain("r").start().tokens(2)
+	f.Add([]byte(text(c.Lines...)))
+	// The end of a chain, a line that is no record, an empty line, and half a record.
+	f.Add([]byte(text(c.Lines[2:]...) + "x\n\n" + c.Lines[0][:20]))
+	r := everyMember()
+	f.Add(r.Append(nil))
+	// A record that a container runtime has split into two lines (the CRI log format).
+	f.Add([]byte("2026-11-27T12:00:00.1Z stdout P " + c.Lines[0][:30] + "\n2026-11-27T12:00:00.1Z stdout F " + c.Lines[0][30:]))
+	f.Fuzz(func(t *testing.T, b []byte) { compareWithEncodingJSON(t, b) })
+}
+
+func BenchmarkRead(b *testing.B) {
+	c := newChain("replica-1").start()
+	for range 20_000 {
+		batch := c.Seq + 1
+		for range 8 {
+			c.add(audit.Record{
+				Event: audit.EventToken, Batch: batch, JTI: strings.Repeat("j", 22), Grant: "issue", SID: strings.Repeat("s", 22), ClientID: "c", Auth: "basic",
+				Subject: "user:alice", Audience: []string{"a", "b"}, Scope: "profile orders:read", IssuedAt: 1, Expiry: 1795780000,
+				Ring: "ring", KID: strings.Repeat("k", 43), KeyVersion: 3, Input: strings.Repeat("i", 44), Remote: "::1", TraceID: "t",
+			})
+		}
+		c.add(audit.Record{Event: audit.EventBatch, Batch: batch, Items: 8, Outcome: audit.OutcomeIssued, RequestID: strings.Repeat("r", 36)})
+	}
+	content := text(c.Lines...)
+	source := logscan.Source{Paths: []string{filetest.New(b, "records", content)}}
+	b.SetBytes(int64(len(content)))
+	for b.Loop() {
+		s, err := records.Read(b.Context(), source, func(p records.Problem) { b.Error(p) }, func(*records.Record) error { return nil })
+		if err != nil || s.Records != len(c.Lines) {
+			b.Fatal(s, err)
+		}
+	}
+}

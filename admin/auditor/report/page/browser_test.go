@@ -1,0 +1,104 @@
+package page_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"signet/admin/auditor/keychange"
+	"signet/admin/auditor/logmerge"
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/records"
+	"signet/admin/auditor/report"
+	reportpage "signet/admin/auditor/report/page"
+	"signet/admin/auditor/vaultlog"
+	"signet/testutil/browsertest"
+	"signet/testutil/filetest"
+)
+
+var aBreak = records.Problem{Replica: "signet-0", Place: logscan.Place{File: "records.jsonl", Line: 41}, What: "record seq 40 was changed"}
+
+// TestPageInBrowser has package browsertest check five pages.
+func TestPageInBrowser(t *testing.T) {
+	broken := month(t)
+	broken.Problem(aBreak)
+	browsertest.Look(t,
+		browsertest.Page{Name: "month", HTML: render(t, month(t).Report()), Plots: 7},
+		browsertest.Page{Name: "broken", HTML: render(t, broken.Report()), Plots: 7},
+		browsertest.Page{Name: "findings", HTML: render(t, withFindings(t)), Plots: 6},
+		browsertest.Page{Name: "small", HTML: render(t, small(t)), Plots: 6},
+		browsertest.Page{Name: "empty", HTML: render(t, newHistory(begin).Report())},
+	)
+}
+
+// withFindings returns a report after a key was taken out of Vault, with two of ten findings.
+func withFindings(t *testing.T) *report.Report {
+	t.Helper()
+	const key, requestID = "signet-es256", "8d5b3a52-2f7e-4a35-9d51-d8ab3c1f5a11"
+	mallory := vaultlog.Who{DisplayName: "userpass-mallory", Role: hostile[0], EntityID: "0b5f4c1e-6a44-4f0f-9a9c-4e4b7e3a2d10", RemoteAddress: "10.0.0.9"}
+	r := small(t)
+	r.Keys.Changes.Listed = append(r.Keys.Changes.Listed, report.Change{Time: begin, Key: key, Kind: keychange.BackedUp, Who: mallory, RequestID: requestID})
+	found := []reconcile.Finding{
+		{Kind: reconcile.Backup, Time: begin, Key: key, Who: mallory, RequestID: requestID, What: "a key was taken out of Vault, with all its versions"},
+		{Kind: reconcile.UndeclaredSignature, Time: begin.Add(hour), Key: key, Who: vaultlog.Who{Role: "signet-issuer"}, Count: 9, What: hostile[0]},
+	}
+	r.Comparison = report.Comparison{
+		Verdict: string(reconcile.Found), Undeclared: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: begin, To: begin.Add(hour),
+		Timeline: reconcile.Timeline(found), Listed: found,
+	}
+	return r
+}
+
+// TestColumnWhat: on a screen of 1,200 pixels, the column that says what was found must be visible without scrolling.
+func TestColumnWhat(t *testing.T) {
+	file := filetest.New(t, "report.html", string(render(t, withFindings(t))))
+	browser := browsertest.Start(t)
+	if err := chromedp.Do(browser, chromedp.EmulateViewport(1200, 900), chromedp.Navigate("file://"+file)); err != nil {
+		t.Fatal(err)
+	}
+	const hiddenPart = `(() => {
+	  const column = [...document.querySelectorAll("th")].find(e => e.textContent === "What");
+	  return column.getBoundingClientRect().right - column.closest(".scroll").getBoundingClientRect().right;
+	})()`
+	hidden, err := chromedp.Run(browser, chromedp.Evaluate[float64](hiddenPart))
+	if err != nil || hidden > 0 {
+		t.Errorf("%v pixels of the column are hidden: %v", hidden, err)
+	}
+}
+
+func TestRules(t *testing.T) {
+	r := withFindings(t)
+	r.Rules = logmerge.Rules{Signet: "0.6.0", Config: &logmerge.File{File: "signet.yaml", SHA256: "00fe"}, Accepted: &logmerge.File{File: "accepted.txt", SHA256: "00fd"}}
+	r.Comparison.Accepted = []reconcile.Row{{Kind: reconcile.Restore, First: begin, Last: begin, Count: 1, Login: "root", What: "a key was restored", Reason: "<the move>", AcceptedBy: "Ada"}}
+	r.Sources.Command = "signet audit report --since=yesterday"
+	r.Comparison.Notes = []string{"the records are those of app1"}
+	page := string(render(t, r))
+	for _, want := range []string{"0.6.0", "signet.yaml", "00fe", "accepted.txt", "00fd", "a key was restored", "&lt;the move&gt;", ">Ada<", "--since=yesterday", "the records are those of app1"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page does not have %q", want)
+		}
+	}
+}
+
+func TestOrderOfFindings(t *testing.T) {
+	page := string(render(t, withFindings(t)))
+	for _, want := range []string{"Key taken out of Vault", "DISAGREE", "What no log can show", "signet-issuer", "revoke the login"} {
+		at := strings.Index(page, want)
+		if at < 0 {
+			t.Fatalf("the page does not have %q, or not in this order", want)
+		}
+		page = page[at:]
+	}
+}
+
+func render(t *testing.T, r *report.Report) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	if err := reportpage.Write(&out, r); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}

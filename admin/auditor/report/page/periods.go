@@ -1,0 +1,220 @@
+package page
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"signet/admin/auditor/report"
+	"signet/internal/grouped"
+	"signet/internal/htmlpage"
+)
+
+// columns are the columns of all plots over time. Each stands for one period of the report, or for several if there are
+// too many to draw.
+type columns struct {
+	htmlpage.Columns
+	per string // such as "hour" or "3 hours"
+}
+
+// columnsOf returns no columns if nothing was counted.
+func columnsOf(r *report.Report) columns {
+	c := columns{Columns: htmlpage.Columns{Length: r.Period.Length(), ShortLayout: "Jan 2, 2006", LongLayout: "2006-01-02"}, per: string(r.Period)}
+	if r.Period == report.Hour {
+		c.ShortLayout, c.LongLayout = "Jan 2 15:04", "2006-01-02 15:04"
+	}
+	if r.From.IsZero() || r.To.IsZero() || r.To.Before(r.From) {
+		return c
+	}
+	from := r.Period.Floor(r.From)
+	periods := int64(r.To.Sub(from)/c.Length) + 1
+	lastStart := from.Add(time.Duration(periods-1) * c.Length)
+	if lastStart.Equal(r.To) && periods > 1 {
+		periods-- // the time of the report ends before To, so a period that starts at To is empty
+	}
+	n := periods
+	perColumn := (periods + htmlpage.ColumnsMax - 1) / htmlpage.ColumnsMax // rounded up
+	if perColumn > 1 {
+		c.per = fmt.Sprintf("%d %ss", perColumn, r.Period)
+		c.Length = time.Duration(perColumn) * c.Length
+		n = (periods + perColumn - 1) / perColumn // rounded up
+	}
+	for i := range n {
+		c.Starts = append(c.Starts, from.Add(time.Duration(i)*c.Length))
+	}
+	return c
+}
+
+// sum adds up several lists of counts, for each column.
+func (c *columns) sum(periods ...[]report.Count) []uint64 {
+	sums := make([]uint64, len(c.Starts))
+	if len(sums) == 0 {
+		return sums
+	}
+	for _, counts := range periods {
+		for _, n := range counts {
+			sums[c.Index(n.Start)] += n.Count
+		}
+	}
+	return sums
+}
+
+// ringSections returns a section for each ring, with a plot of its tokens over time by key version. One or two columns
+// would show no course of time: then it returns one section with a bar for each key version.
+func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
+	versions := r.Dimension(report.TokensByKeyVersion)
+	if len(c.Starts) < 3 {
+		return []htmlpage.Section{barSection(versions, "versions", "Tokens by key version", "Issued tokens by the key version that signed them.", "Key version")}
+	}
+	rings := map[string]map[int]htmlpage.Series{} // by name and version
+	for _, v := range versions.Values {
+		name, number, ok := splitVersion(v.Value)
+		if !ok {
+			continue
+		}
+		if rings[name] == nil {
+			rings[name] = map[int]htmlpage.Series{}
+		}
+		rings[name][number] = htmlpage.Series{Name: fmt.Sprint("v", number), Class: htmlpage.Colour(number), Sums: c.sum(v.Periods)}
+	}
+	for _, name := range slices.Sorted(maps.Keys(rings)) {
+		var all []htmlpage.Series
+		for _, number := range slices.Sorted(maps.Keys(rings[name])) {
+			all = append(all, rings[name][number])
+		}
+		out = append(out, ringSection(len(out), htmlpage.Display(name, 60), all, c))
+	}
+	if versions.Others != nil && len(out) > 0 {
+		out[0].Lead += fmt.Sprintf(" Not drawn: %s of other key versions.", htmlpage.Counted(versions.Others.Total, "token", "tokens"))
+	}
+	return out
+}
+
+// splitVersion splits a value of [report.TokensByKeyVersion], such as "signet-es256 v3". ok is false if the report has
+// cut it, because the ring's name is too long.
+func splitVersion(value string) (ring string, version int, ok bool) {
+	i := strings.LastIndex(value, " v")
+	if i < 0 {
+		return "", 0, false
+	}
+	version, err := strconv.Atoi(value[i+len(" v"):])
+	return value[:i], version, err == nil
+}
+
+// all has the versions, the oldest first.
+func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.Section {
+	const inLegend = 12 // the highest number of versions in the legend
+	s := htmlpage.Section{
+		ID: fmt.Sprintf("ring-%d", i), Title: "Tokens by key version: " + name,
+		Lead: fmt.Sprintf("Issued tokens, a column for every %s and a colour for every key version. A rotation is one colour handing over to the next.", c.per),
+	}
+	older := max(0, len(all)-inLegend)
+	for _, v := range all[older:] {
+		s.Legend = append(s.Legend, htmlpage.LegendEntry{Class: v.Class, Text: v.Name})
+	}
+	if older > 0 {
+		s.Legend = append(s.Legend, htmlpage.LegendEntry{Text: fmt.Sprintf("and %d older", older)})
+	}
+	s.Plot = c.Stack(s.ID+"-plot", "Tokens of "+name+" over time by key version", all, "token", "tokens")
+	s.Tables = []htmlpage.Table{c.Table("Tokens of "+name+", a row for every "+c.per, all, true)}
+	return s
+}
+
+const barsShown = 10
+
+// what is the heading of the table's column of values, such as "Key version".
+func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Section {
+	shown := d.Values
+	var others report.Others
+	if d.Others != nil {
+		others = *d.Others
+	}
+	if len(shown) > barsShown+1 { // a single value takes no more room than "1 other"
+		for _, v := range shown[barsShown:] {
+			others.Values++
+			others.Total += v.Total
+		}
+		shown = shown[:barsShown]
+	}
+	s := htmlpage.Section{ID: id, Title: title, Lead: lead}
+	t := htmlpage.Table{Caption: title, Head: append(htmlpage.Columned(what), htmlpage.Numbered("Tokens", "Share")...)}
+	share := func(n uint64) htmlpage.Field {
+		return htmlpage.Field{Text: fmt.Sprintf("%.1f %%", 100*float64(n)/float64(max(1, d.Total))), Number: true}
+	}
+	var values []htmlpage.Value
+	for _, v := range shown {
+		t.Rows = append(t.Rows, row(foreign(v.Value, 120), v.Total, share(v.Total)))
+		values = append(values, htmlpage.Value{Name: v.Value, N: v.Total})
+	}
+	if others.Total > 0 {
+		name := htmlpage.Counted(others.Values, "other", "others")
+		if others.Untracked > 0 {
+			name = fmt.Sprintf("others: %s, and more that were too many to tell apart (%s)", grouped.Thousands(others.Values), htmlpage.Counted(others.Untracked, "token", "tokens"))
+		}
+		t.Rows = append(t.Rows, row(name, others.Total, share(others.Total)))
+	}
+	s.Tables = []htmlpage.Table{t}
+	if len(values) > 0 {
+		s.Plot = htmlpage.Bars(id+"-plot", title, values)
+	}
+	return s
+}
+
+// securitySection draws each kind with its own scale, so that a thousand refusals do not hide one reuse.
+func securitySection(r *report.Report, c columns) htmlpage.Section {
+	s := htmlpage.Section{
+		ID: "security", Title: "Refusals and security events",
+		Lead: fmt.Sprintf("Each row has its own scale; a column for every %s.", c.per),
+	}
+	if len(c.Starts) == 0 {
+		return s
+	}
+	var all []htmlpage.Series
+	for _, row := range []struct{ name, class, dimension string }{
+		{"Refusals", "c1", report.RefusedByCode},
+		{"Authentication failures", "c2", report.AuthenticationFailedByCode},
+		{"Security events", "bad", report.Refresh},
+		{"Revocations", "c5", report.Revoked},
+	} {
+		d := r.Dimension(row.dimension)
+		var periods [][]report.Count
+		for _, v := range d.Values {
+			// Most unusual refreshes come from lost answers.
+			if row.dimension != report.Refresh || report.Security(v.Value) {
+				periods = append(periods, v.Periods)
+			}
+		}
+		if d.Others != nil {
+			periods = append(periods, d.Others.Periods)
+		}
+		all = append(all, htmlpage.Series{Name: row.name, Class: row.class, Sums: c.sum(periods...)})
+	}
+	s.Plot = c.Strips("security-plot", "Refusals and security events over time", all)
+	s.Tables = []htmlpage.Table{c.Table("Refusals and security events, a row for every "+c.per, all, false)}
+	return s
+}
+
+func countTables(r *report.Report) (out []htmlpage.Table) {
+	for _, d := range []struct{ name, caption, what string }{
+		{report.RefusedByCode, "Refusals by code", "Code"},
+		{report.RefusedByClient, "Refusals by client", "Client"},
+		{report.AuthenticationFailedByCode, "Authentication failures by code", "Code"},
+		{report.AuthenticationFailedByClient, "Authentication failures by the client claimed", "Client as claimed"},
+		{report.Refresh, "Refreshes that were not plain", "Kind"},
+		{report.Revoked, "Revocations", "What was ended"},
+		{report.SessionsEnded, "Sessions ended by revocations", "What was ended"},
+		{report.Withheld, "Signed and not handed out", "Reason"},
+		{report.LostRecords, "Records lost", "Replica"},
+		{report.ClientsFile, "The clients file was read", "Result"},
+		{report.Commands, "Commands that changed something", "Command"},
+		{report.RingsSeen, "Changes of rings as replicas saw them", "Change"},
+	} {
+		if counts := r.Dimension(d.name); counts.Total > 0 {
+			out = append(out, countTable(counts, 120, d.caption, d.what, "Count"))
+		}
+	}
+	return out
+}

@@ -1,0 +1,304 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"signet/admin/auditor/keychange"
+	"signet/admin/auditor/logmerge"
+	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/report"
+	"signet/audit"
+	"signet/internal/grouped"
+	"signet/internal/htmlpage"
+	"signet/vaultkeys/lifecycle"
+)
+
+// row returns a row of a table. The values may be texts, numbers, times and fields.
+func row(values ...any) []htmlpage.Field {
+	out := make([]htmlpage.Field, 0, len(values))
+	for _, v := range values {
+		switch v := v.(type) {
+		case htmlpage.Field:
+			out = append(out, v)
+		case time.Time:
+			out = append(out, htmlpage.At(v))
+		case int:
+			out = append(out, htmlpage.Number(v))
+		case uint64:
+			out = append(out, htmlpage.Number(v))
+		default:
+			out = append(out, htmlpage.Plain(fmt.Sprint(v)))
+		}
+	}
+	return out
+}
+
+// foreign returns a field with a text that Signet's callers or Vault's users chose.
+func foreign(text string, limit int) htmlpage.Field {
+	return htmlpage.Plain(htmlpage.Display(text, limit))
+}
+
+// leftOut returns the note below a table that lacks the n earliest entries.
+func leftOut(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return grouped.Thousands(n) + " earlier ones are counted and not listed."
+}
+
+// what and counted are the headings of the columns. Values are cut to limit characters.
+func countTable(d *report.Dimension, limit int, caption, what, counted string) htmlpage.Table {
+	t := htmlpage.Table{Caption: caption, Head: append(htmlpage.Columned(what), htmlpage.Numbered(counted)...)}
+	for _, v := range d.Values {
+		t.Rows = append(t.Rows, row(foreign(v.Value, limit), v.Total))
+	}
+	if d.Others != nil {
+		t.Rows = append(t.Rows, row("others", d.Others.Total))
+	}
+	return t
+}
+
+var verdicts = map[report.AgeVerdict]struct{ text, class string }{
+	report.WithinLimits:       {"OK", "good"},
+	report.UnknownAge:         {"age unknown", "warn"},
+	report.OverRotationPeriod: {"over the rotation period", "warn"},
+	report.OverCryptoperiod:   {"OVER THE CRYPTOPERIOD", "bad"},
+}
+
+var sources = map[report.Source]string{
+	report.FromVault: "Vault", report.FromLog: "Vault's log", report.FromRecords: "the records",
+}
+
+func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }
+
+func ageSection(k *report.Keys) htmlpage.Section {
+	t := htmlpage.Table{
+		Caption: "Key versions",
+		Head:    htmlpage.Columned("Key version", "State", "Created (UTC)", "Age", "Rotation period", "Last token", "Age by then", "Verdict", "Told by"),
+	}
+	var bars []htmlpage.Aged
+	for i := range k.Versions {
+		v := &k.Versions[i]
+		t.Rows = append(t.Rows, ageRow(v))
+		if v.AgeSeconds != nil {
+			bars = append(bars, ageBar(v))
+		}
+	}
+	return htmlpage.Section{
+		ID: "ages", Title: "Key ages", Wide: true,
+		Lead: "The age of each key version against its ring's rotation period and the cryptoperiod: the two years for which a key may sign at most (NIST SP 800-57). " +
+			"A version that only verifies is not judged, but for its age at its last token.",
+		Legend: htmlpage.AgeLegend, Tables: []htmlpage.Table{t},
+		Plot: htmlpage.Ages("ages-plot", "Key ages against the cryptoperiod", bars, seconds(k.CryptoperiodSeconds), "cryptoperiod"),
+	}
+}
+
+func ageRow(v *report.VersionAge) []htmlpage.Field {
+	age := func(n *int64) string {
+		if n == nil {
+			return "unknown"
+		}
+		return htmlpage.Age(seconds(*n))
+	}
+	lastToken, ageByThen := htmlpage.Plain("none counted"), ""
+	if !v.LastSigned.IsZero() {
+		lastToken, ageByThen = htmlpage.At(v.LastSigned), age(v.AgeLastSigned)
+	}
+	source := sources[v.Source]
+	if !v.AsOf.IsZero() {
+		source += ", " + htmlpage.Moment(v.AsOf)
+	}
+	verdict := verdicts[v.Verdict]
+	return row(
+		fmt.Sprintf("%s v%d", htmlpage.Display(v.Ring, 60), v.Version), cmp.Or(string(v.State), "not listed"), v.CreatedAt, age(v.AgeSeconds),
+		htmlpage.Age(seconds(v.RotationPeriodSeconds)), lastToken, ageByThen, htmlpage.Field{Text: verdict.text, Class: verdict.class}, source,
+	)
+}
+
+// ageBar needs a version whose age is known.
+func ageBar(v *report.VersionAge) htmlpage.Aged {
+	verdict := verdicts[v.Verdict]
+	class := verdict.class
+	mayStillSign := v.State == lifecycle.Active || v.State == lifecycle.Published
+	if v.Verdict == report.WithinLimits && !mayStillSign {
+		class = "idle" // the limits do not apply to a version that only verifies
+	}
+	return htmlpage.Aged{
+		Name: v.Ring, What: strings.TrimSpace(fmt.Sprintf("v%d %s", v.Version, v.State)), Age: seconds(*v.AgeSeconds),
+		Limit: seconds(v.RotationPeriodSeconds), Class: class, Verdict: verdict.text,
+	}
+}
+
+func findingSection(c *report.Comparison) htmlpage.Section {
+	timeline := htmlpage.Table{
+		Caption: "Findings by login, address and act",
+		Head:    slices.Concat(htmlpage.Columned("First (UTC)", "Last (UTC)"), htmlpage.Numbered("Count"), htmlpage.Columned("Finding", "What", "Login", "Address", "Request or records")),
+	}
+	advice := htmlpage.Table{Caption: "What to do", Head: htmlpage.Columned("Finding", "Do")}
+	for i := range c.Timeline {
+		r := &c.Timeline[i]
+		timeline.Rows = append(timeline.Rows, row(
+			r.First, r.Last, r.Count, spaced(r.Kind), foreign(r.What, 300), foreign(r.Login, 80), foreign(r.Address, 60), foreign(cmp.Or(r.Request, r.Replica), 120),
+		))
+	}
+	for _, kind := range reconcile.Kinds {
+		if c.Findings[kind] > 0 {
+			advice.Rows = append(advice.Rows, row(spaced(kind), kind.Advice()))
+		}
+		for _, command := range reconcile.Commands(c.Timeline, kind) {
+			advice.Rows = append(advice.Rows, row(spaced(kind), foreign(command, 300)))
+		}
+	}
+	return htmlpage.Section{
+		ID: "findings", Title: "Findings", Wide: true, Tables: []htmlpage.Table{timeline, advice},
+		Lead: "Requests to Vault and tokens that belong to no issuance record, and records that belong to no request. With --format json, this report lists the first 500 one by one, with their ids for --accept.",
+	}
+}
+
+func spaced(kind reconcile.Kind) string { return strings.ReplaceAll(string(kind), "_", " ") }
+
+func takenTable(k *report.Keys) htmlpage.Table {
+	t := htmlpage.Table{Caption: "Keys taken out of Vault", Head: htmlpage.Columned("Time (UTC)", "Key", "How", "By", "Vault request")}
+	for i := range k.Changes.Listed {
+		c := &k.Changes.Listed[i]
+		if c.Kind == keychange.Exported || c.Kind == keychange.BackedUp {
+			how := strings.ReplaceAll(string(c.Kind), "_", " ")
+			t.Rows = append(t.Rows, row(c.Time, foreign(c.Key, 60), how, foreign(c.Name(), 80), foreign(c.RequestID, 60)))
+		}
+	}
+	return t
+}
+
+func changeSection(r *report.Report) htmlpage.Section {
+	s := htmlpage.Section{ID: "changes", Title: "Rotations and other changes of keys", Lead: "From Vault's audit log, which names the login. " +
+		"The keeper and operators make new versions, end the signing by old ones (min encryption raised), retire them (min decryption raised) and delete them (trimmed). " +
+		"A version that is retired while its tokens may be valid is an emergency: they end with it."}
+	if r.Coverage.VaultLog == nil {
+		s.Lead = "Vault's audit log was not read, so who changed keys is not known: give it with --vault-log."
+		return s
+	}
+	all := htmlpage.Table{
+		Caption: "Changes of keys", Note: leftOut(r.Keys.Changes.LeftOut),
+		Head: htmlpage.Columned("Time (UTC)", "Key", "Change", "Detail", "By", "Entity", "Address", "Vault request"),
+	}
+	for _, c := range r.Keys.Changes.Listed {
+		kind := htmlpage.Field{Text: strings.ReplaceAll(string(c.Kind), "_", " ")}
+		switch {
+		case c.Kind.Alarm():
+			kind.Class, kind.Text = "bad", "ALARM: "+kind.Text
+		case c.Emergency:
+			kind.Class, kind.Text = "warn", "emergency: "+kind.Text
+		}
+		if c.Unanswered {
+			kind.Text += " (asked; the log has no answer)"
+		}
+		all.Rows = append(all.Rows, row(
+			c.Time, foreign(c.Key, 60), kind, foreign(c.Detail, 120), foreign(c.Name(), 80), identity(c.EntityID),
+			foreign(c.RemoteAddress, 60), foreign(c.RequestID, 60),
+		))
+	}
+	s.Tables = []htmlpage.Table{countTable(r.Dimension(report.Rotations), 160, "Rotations by who made them", "Who", "Rotations"), all}
+	return s
+}
+
+// identity returns a field with the id of an entity in Vault, or the beginning of its hash, which must stay on one line.
+func identity(text string) htmlpage.Field {
+	const kept = len("hmac-sha256:") + 8
+	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > kept {
+		return htmlpage.Field{Text: text[:kept] + "…", Class: "whole"}
+	}
+	return htmlpage.Field{Text: htmlpage.Display(text, 60), Class: "whole"}
+}
+
+func eventTable(e *report.Events) htmlpage.Table {
+	t := htmlpage.Table{
+		Caption: "Security events and revocations, one by one", Note: leftOut(e.LeftOut),
+		Head: htmlpage.Columned("Time (UTC)", "Event", "By", "Subject", "Session or token", "Reason", "Record"),
+	}
+	for _, event := range e.Listed {
+		if event.Logout() {
+			continue
+		}
+		t.Rows = append(t.Rows, row(
+			event.Time, foreign(event.Kind, 60), foreign(cmp.Or(event.ClientID, event.User), 60), foreign(cmp.Or(event.Subject, event.Owner), 60),
+			foreign(cmp.Or(event.SID, event.JTI), 60), foreign(event.Reason, 80), fmt.Sprintf("%s, seq %d", htmlpage.Display(event.Replica, 40), event.Seq),
+		))
+	}
+	return t
+}
+
+func coverageTable(c *report.Coverage) htmlpage.Table {
+	t := htmlpage.Table{
+		Caption: "Records by replica",
+		Head:    append(htmlpage.Columned("Replica", "From (UTC)", "To (UTC)"), htmlpage.Numbered("Records", "First seq", "Starts", "Stops", "Torn ends", "Chain breaks")...),
+		Note:    "First seq above 1: the records begin in the middle of a chain, older files were not given. Torn ends: a process died while it wrote.",
+	}
+	for _, r := range c.Replicas {
+		broken := htmlpage.Number(r.Breaks)
+		if r.Breaks > 0 {
+			broken.Class = "bad"
+		}
+		t.Rows = append(t.Rows, row(foreign(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, broken))
+	}
+	if v := c.VaultLog; v != nil {
+		t.Note += fmt.Sprintf(" Vault's audit log was read from %s to %s.", htmlpage.Moment(v.From), htmlpage.Moment(v.To))
+	}
+	return t
+}
+
+func breakTable(b *report.Breaks) htmlpage.Table {
+	t := htmlpage.Table{
+		Caption: "Where the chain is broken",
+		Head:    slices.Concat(htmlpage.Columned("File"), htmlpage.Numbered("Line"), htmlpage.Columned("Replica", "What")),
+	}
+	for _, listed := range b.Listed {
+		line := htmlpage.Field{Text: fmt.Sprint(listed.Line), Number: true}
+		t.Rows = append(t.Rows, row(foreign(listed.File, 160), line, foreign(listed.Replica, 80), foreign(listed.Problem, 300)))
+	}
+	if hidden := b.Count - len(b.Listed); hidden > 0 {
+		t.Note = fmt.Sprintf("and %s more: `signet audit reconcile` lists all.", grouped.Thousands(hidden))
+	}
+	return t
+}
+
+func outcomeTable(r *report.Report) htmlpage.Table {
+	t := htmlpage.Table{
+		Caption: "Issuance records by what became of them",
+		Head:    append(htmlpage.Columned("Outcome"), htmlpage.Numbered("Tokens", "Test signatures")...),
+	}
+	for _, o := range []struct{ name, text string }{
+		{string(audit.OutcomeIssued), "issued"},
+		{string(audit.OutcomeDiscarded), "discarded: handed to nobody"},
+		{string(audit.OutcomeUnknown), "unknown: Vault's answer did not arrive"},
+		{report.NoOutcome, "none: the process died, or the records end before it"},
+	} {
+		t.Rows = append(t.Rows, row(o.text, r.Dimension(report.Declarations).Of(o.name), r.Dimension(report.Canaries).Of(o.name)))
+	}
+	return t
+}
+
+func rulesTable(rules *logmerge.Rules) htmlpage.Table {
+	t := htmlpage.Table{Caption: "Rules by which the logs were judged", Head: htmlpage.Columned("Rules", "Version or SHA-256")}
+	t.Rows = append(t.Rows, row("Signet", rules.Signet))
+	for _, f := range []*logmerge.File{rules.Config, rules.Accepted} {
+		if f != nil {
+			t.Rows = append(t.Rows, row(foreign(f.File, 160), f.SHA256))
+		}
+	}
+	return t
+}
+
+func sourceTable(s *report.Sources) htmlpage.Table {
+	t := htmlpage.Table{
+		Caption: "Files, as far as they reached when they were read",
+		Head:    slices.Concat(htmlpage.Columned("File", "Log"), htmlpage.Numbered("Bytes"), htmlpage.Columned("SHA-256")),
+	}
+	for _, f := range s.Files {
+		t.Rows = append(t.Rows, row(foreign(f.File, 160), f.Log, f.Bytes, f.SHA256))
+	}
+	return t
+}

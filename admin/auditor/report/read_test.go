@@ -1,0 +1,247 @@
+package report_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/keychange"
+	"signet/admin/auditor/logmerge"
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/logscan/logscantest"
+	"signet/admin/auditor/report"
+	"signet/admin/auditor/vaultlog"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/audit"
+	"signet/audit/recordstest"
+	"signet/testutil/filetest"
+	"signet/vaultkeys/lifecycle"
+)
+
+var november = time.Date(2026, 11, 27, 0, 0, 0, 0, time.UTC)
+
+// chained returns the text of a chain with these records, a second apart.
+func chained(all ...audit.Record) []byte {
+	chain := recordstest.Chain{Replica: "signet-0"}
+	for i, r := range all {
+		chain.Add(november.Add(time.Duration(i)*time.Second), r)
+	}
+	return []byte(chain.Text())
+}
+
+func declaration(client string, batch uint64) audit.Record {
+	return audit.Record{
+		Event: audit.EventToken, Batch: batch, JTI: client, Grant: "client_credentials", ClientID: client, Auth: "client_secret_basic",
+		Audience: []string{"https://a.example", "b"}, Ring: "signet-es256", KID: "k", KeyVersion: 2, Input: "aW5wdXQ=",
+	}
+}
+
+// someRecords returns nine records: two batches, of whose four tokens three were issued, and some events.
+func someRecords() []audit.Record {
+	return []audit.Record{
+		{Event: audit.EventStart, Build: "v1"},
+		declaration("orders", 2), declaration("<script>", 2), declaration("orders", 2),
+		{Event: audit.EventBatch, Batch: 2, Items: 3, Outcomes: []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued}},
+		declaration("billing", 6),
+		{Event: audit.EventRefused, ClientID: "orders", Endpoint: "token", Code: "invalid_scope"},
+		{Event: audit.EventBatch, Batch: 6, Items: 1, Outcome: audit.OutcomeIssued, RequestID: "r"},
+		{Event: audit.EventRefresh, Kind: "reuse", SID: "s", ClientID: "login"},
+	}
+}
+
+func reportOfRecords(t *testing.T, paths ...string) *report.Report {
+	t.Helper()
+	c := report.New(report.Config{Now: november})
+	readLogs(t, c, logscan.Source{Paths: paths}, logscan.Source{}, vaultlog.Interest{})
+	return c.Report()
+}
+
+func readVaultLog(t *testing.T, c *report.Collector, path string, interest vaultlog.Interest) {
+	t.Helper()
+	noRecords := logscan.Source{Paths: []string{filetest.New(t, "none", "")}}
+	readLogs(t, c, noRecords, logscan.Source{Paths: []string{path}}, interest)
+}
+
+// readLogs passes both logs to a Collector, as package reconcile does.
+func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, interest vaultlog.Interest) {
+	t.Helper()
+	logs, err := logmerge.Open(issued, vault, interest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logs.Close()
+	in := logs.Read(t.Context(), c.Problem)
+	defer in.Close()
+	for in.More() {
+		c.Fact(in)
+	}
+	if in.Err() != nil {
+		t.Fatal(in.Err())
+	}
+	log := in.Log()
+	c.Finish(&log, in.Finish())
+}
+
+// TestRecords: the file may have been rotated after the fourth record, within a batch.
+func TestRecords(t *testing.T) {
+	all := chained(someRecords()...)
+	rows := bytes.SplitAfter(all, []byte{'\n'})
+	older, newer := bytes.Join(rows[:4], nil), bytes.Join(rows[4:], nil)
+	for name, paths := range map[string][]string{
+		"one file":                   {filetest.New(t, "a", all)},
+		"two files, the newer first": {filetest.New(t, "b.gz", logscantest.Packed(newer)), filetest.New(t, "a", older)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := reportOfRecords(t, paths...)
+			want := report.Summary{Tokens: 3, Declared: 4, Replicas: 1, Chain: report.ChainIntact, Reuse: 1, Refused: 1, Keys: report.UnknownAge}
+			if r.Summary != want {
+				t.Errorf("summary %+v\nwant    %+v", r.Summary, want)
+			}
+			wantTotals(t, r, report.TokensByClient, map[string]uint64{"orders": 2, "billing": 1})
+			wantTotals(t, r, report.TokensByAudience, map[string]uint64{"https://a.example": 3, "b": 3})
+		})
+	}
+}
+
+// TestBrokenRecords: the report must have one break of the chain, at the line that shows it.
+func TestBrokenRecords(t *testing.T) {
+	all := chained(someRecords()...)
+	rows := bytes.SplitAfter(all, []byte{'\n'})
+	for name, c := range map[string]struct {
+		content []byte
+		line    int
+	}{
+		"a value changed":             {bytes.Replace(all, []byte("invalid_scope"), []byte("invalid_grant"), 1), 8}, // the line after it
+		"a text for a number":         {bytes.Replace(all, []byte(`"kind":"reuse"`), []byte(`"kind":"reuse","items":"one"`), 1), 9},
+		"a record of a later version": {slices.Concat(bytes.Join(rows[:3], nil), []byte("{\"v\":2}\n"), bytes.Join(rows[3:], nil)), 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filetest.New(t, "records.jsonl", c.content)
+			r := reportOfRecords(t, path)
+			if r.Summary.Chain != report.ChainBroken || r.Coverage.Breaks.Count != 1 {
+				t.Fatalf("%s: %+v", r.Summary.Chain, r.Coverage.Breaks)
+			}
+			if b := r.Coverage.Breaks.Listed[0]; b.Line != c.line || b.File != path || b.Problem == "" {
+				t.Errorf("%+v, want line %d of %s", b, c.line, path)
+			}
+		})
+	}
+}
+
+// TestMissingRecords: a note must say that older records are missing. If the declarations of a batch are, another note
+// must say that its tokens were not counted.
+func TestMissingRecords(t *testing.T) {
+	rows := bytes.SplitAfter(chained(someRecords()...), []byte{'\n'})
+	r := reportOfRecords(t, filetest.New(t, "without the first", bytes.Join(rows[1:], nil)))
+	if r.Summary.Chain != report.ChainIntact || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "before number 2") {
+		t.Errorf("%s, %q", r.Summary.Chain, r.Notes)
+	}
+	r = reportOfRecords(t, filetest.New(t, "rotated within a batch", bytes.Join(rows[4:], nil)))
+	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.HasPrefix(n, "The tokens of 1 batches were not counted") }) {
+		t.Errorf("%q", r.Notes)
+	}
+}
+
+const realLog = "testdata/vault-1.21.2.log"
+
+// TestVaultLog reads the hashed log of a real Vault, in which a key was changed in every way that Vault allows.
+func TestVaultLog(t *testing.T) {
+	policy := lifecycle.Policy{PublishDelay: time.Hour, RotationPeriod: 24 * time.Hour}
+	c := report.New(report.Config{Now: november, Rings: []lifecycle.RingConfig{{Name: "signet-hs256", Policy: policy}}})
+	readVaultLog(t, c, realLog, vaultlog.Interest{Keys: []string{"signet-es256", "signet-hs256"}})
+	r := c.Report()
+	var got []string
+	for _, change := range r.Keys.Changes.Listed {
+		got = append(got, fmt.Sprintf("%s %s: %s", change.Key, change.Kind, change.Detail))
+		if change.DisplayName != "token" || change.RemoteAddress != "127.0.0.1" || change.RequestID == "" || change.Accessor == "" {
+			t.Errorf("the report does not say who made the change: %+v", change)
+		}
+	}
+	want := []string{
+		"signet-es256 created: ",
+		"signet-es256 rotated: latest_version 2",
+		"signet-es256 min_encryption_raised: min_encryption_version 0 to 2",
+		"signet-es256 min_decryption_raised: min_decryption_version 1 to 2",
+		"signet-es256 trimmed: min_available_version 2",
+		"signet-es256 rotated: latest_version 3",
+		"signet-es256 both_minimums_raised: min_encryption_version 2 to 3, min_decryption_version 2 to 3",
+		"signet-es256 minimums_lowered: min_decryption_version 3 to 2",
+		"signet-es256 configured: sets allow_plaintext_backup and exportable",
+		"signet-es256 exported: ",
+		"signet-es256 backed_up: ",
+		"signet-es256 configured: sets deletion_allowed",
+		"signet-es256 deleted: ",
+		"signet-hs256 created: ",
+		"signet-hs256 rotated: latest_version 2",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got\n  %s\nwant\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
+	}
+	// The emergency is both_minimums_raised. The alarms are the six changes from minimums_lowered
+	// to deleted.
+	if s := r.Summary; s.Rotations != 3 || s.Emergencies != 1 || s.Alarms != 6 {
+		t.Errorf("%+v, want 3 rotations, 1 emergency, 6 alarms", s)
+	}
+	if v := r.Keys.Versions; len(v) != 2 || v[0].AgeSeconds == nil || v[0].Source != report.FromLog || v[0].Verdict != report.WithinLimits {
+		t.Errorf("%+v", v)
+	}
+	if log := r.Coverage.VaultLog; log == nil || log.From.IsZero() || !log.From.Before(log.To) {
+		t.Errorf("%+v", log)
+	}
+}
+
+// TestReadDuringChange: a read is answered before the request that raises the key's minimums, and has the new ones
+// already. The report must list the change all the same.
+func TestReadDuringChange(t *testing.T) {
+	var log bytes.Buffer
+	writer := vaultlogtest.New(&log, vaultlogtest.Config{})
+	request := func(r vaultlogtest.Request, minimum int) {
+		r.ID = fmt.Sprint(r.Time.UnixNano())
+		r.Response = fmt.Appendf(nil, `{"latest_version":2,"min_decryption_version":%d,"min_encryption_version":%d}`, minimum, minimum)
+		if err := writer.Request(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const path = "transit/keys/signet-es256"
+	request(vaultlogtest.Request{Time: november, Operation: "read", Path: path}, 1)
+	request(vaultlogtest.Request{
+		Time: november.Add(time.Second), Took: time.Second, Path: path + "/config", Data: []byte(`{"min_decryption_version":2,"min_encryption_version":2}`),
+	}, 2)
+	// Behind the read.
+	answerAt := bytes.LastIndex(log.Bytes(), []byte(`{"auth"`))
+	answer := bytes.Clone(log.Bytes()[answerAt:])
+	log.Truncate(answerAt)
+	request(vaultlogtest.Request{Time: november.Add(1500 * time.Millisecond), Operation: "read", Path: path}, 2)
+	log.Write(answer)
+
+	c := report.New(report.Config{Now: november})
+	readVaultLog(t, c, filetest.New(t, "audit.log", log.Bytes()), vaultlog.Interest{})
+	if all := c.Report().Keys.Changes.Listed; len(all) != 1 || all[0].Kind != keychange.BothMinimumsRaised || !all[0].Emergency {
+		t.Errorf("%+v", all)
+	}
+}
+
+func TestVaultLogWithProblems(t *testing.T) {
+	path := filetest.New(t, "audit.log", append([]byte("no JSON\n"), filetest.Read(t, realLog)...))
+	c := report.New(report.Config{Now: november})
+	readVaultLog(t, c, path, vaultlog.Interest{})
+	notes := c.Report().Notes
+	if len(notes) != 1 || !strings.Contains(notes[0], "1 lines of Vault's audit log could not be read") || !strings.Contains(notes[0], path+":1") {
+		t.Errorf("%q", notes)
+	}
+}
+
+// TestCreationTimes reads the real log up to the first trim. Vault does not hash the creation times of versions.
+func TestCreationTimes(t *testing.T) {
+	untilTrim, _, _ := bytes.Cut(filetest.Read(t, realLog), []byte(`/trim"`))
+	wholeLines := untilTrim[:bytes.LastIndexByte(untilTrim, '\n')+1]
+	c := report.New(report.Config{Now: november, Rings: []lifecycle.RingConfig{{Name: "signet-es256", Policy: lifecycle.Policy{RotationPeriod: time.Hour}}}})
+	readVaultLog(t, c, filetest.New(t, "audit.log", wholeLines), vaultlog.Interest{})
+	v := c.Report().Keys.Versions
+	if len(v) != 1 || v[0].Version != 2 || v[0].State != lifecycle.Active || v[0].CreatedAt.Format(time.RFC3339Nano) != "2026-11-27T22:39:55.65895Z" {
+		t.Errorf("%+v", v)
+	}
+}

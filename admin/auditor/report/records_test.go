@@ -1,0 +1,336 @@
+package report_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"signet/admin/auditor/report"
+	"signet/audit"
+	"signet/vaultkeys"
+)
+
+func TestOnlyIssuedTokensCount(t *testing.T) {
+	j := newJournal(report.Config{})
+	j.issue(begin, token("a"), token("b"))
+	// Vault refused to sign this token, so it was declared again.
+	refused := j.declare(begin, token("a"))
+	j.outcome(begin, refused, 1, audit.OutcomeDiscarded)
+	j.issue(begin, token("a"))
+	mixed := j.declare(begin, token("c"), token("d"), token("e"))
+	j.outcome(begin, mixed, 3, audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued)
+	j.declare(begin, token("without outcome"))
+	r := j.Report()
+	wantTotals(t, r, report.TokensByClient, map[string]uint64{"a": 2, "b": 1, "c": 1, "e": 1})
+	wantTotals(t, r, report.Declarations, map[string]uint64{"issued": 5, "discarded": 1, "unknown": 1, report.NoOutcome: 1})
+	if s := r.Summary; s.Tokens != 5 || s.Declared != 8 || s.NoOutcome != 1 {
+		t.Errorf("summary %+v", s)
+	}
+}
+
+// TestTokensByAllDimensions: the last token has no client, grant and audience, and must be counted for "(none)".
+func TestTokensByAllDimensions(t *testing.T) {
+	j := newJournal(report.Config{})
+	j.issue(begin,
+		audit.Record{ClientID: "a", Grant: "issue", Audience: []string{"x", "y"}, Ring: "es", KeyVersion: 3},
+		audit.Record{ClientID: "b", Grant: "refresh_token", Audience: []string{"x"}, Ring: "ed", KeyVersion: 1},
+		audit.Record{Ring: "es", KeyVersion: 4})
+	r := j.Report()
+	for dimension, want := range map[string]map[string]uint64{
+		report.TokensByClient:     {"a": 1, "b": 1, "(none)": 1},
+		report.TokensByAudience:   {"x": 2, "y": 1, "(none)": 1},
+		report.TokensByGrant:      {"issue": 1, "refresh_token": 1, "(none)": 1},
+		report.TokensByRing:       {"es": 2, "ed": 1},
+		report.TokensByKeyVersion: {"es v3": 1, "es v4": 1, "ed v1": 1},
+	} {
+		wantTotals(t, r, dimension, want)
+	}
+}
+
+// TestOtherEvents adds records of each event that is no token, and canaries with every outcome.
+func TestOtherEvents(t *testing.T) {
+	j := newJournal(report.Config{})
+	for _, r := range []audit.Record{
+		{Event: audit.EventStart, Torn: 17},
+		{Event: audit.EventRefused, ClientID: "a", Code: "invalid_scope"},
+		{Event: audit.EventAuthenticationFailed, ClientID: "a", Code: "invalid_client", Count: 40},
+		{Event: audit.EventAuthenticationFailed, ClientID: "a", Code: "invalid_client"},
+		{Event: audit.EventRevoked, ClientID: "a", Subject: "user:b", Count: 3},
+		{Event: audit.EventRevoked, ClientID: "a", SID: "s", Count: 1},
+		{Event: audit.EventRevoked, ClientID: "a", JTI: "j"},
+		{Event: audit.EventRevoked, Owner: "a", Count: 2},
+		{Event: audit.EventRefresh, Kind: "reuse", ClientID: "a"},
+		{Event: audit.EventRefresh, Kind: "tampered"},
+		{Event: audit.EventRefresh, Kind: "rolled_back"},
+		{Event: audit.EventRefresh, Kind: "foreign_client"},
+		{Event: audit.EventRefresh, Kind: "grace"},
+		{Event: audit.EventRefresh, Kind: "roll_forward"},
+		{Event: audit.EventWithheld, JTI: "j", Reason: "redis"},
+		{Event: audit.EventLost, Count: 9},
+		{Event: audit.EventRefused, Code: "invalid_scope", Count: 6},
+		{Event: audit.EventKeys, Kind: vaultkeys.EventPublished, Ring: "es"},
+		{Event: audit.EventKeys, Kind: vaultkeys.EventSigning, Ring: "es"},
+		{Event: audit.EventKeys, Kind: vaultkeys.EventRetired, Ring: "es"},
+		{Event: audit.EventKeys, Kind: "version_vanished", Ring: "es"},
+		{Event: audit.EventClients, Kind: "refused", Reason: "line 4"},
+		{Event: audit.EventStop},
+	} {
+		j.add(begin, r)
+	}
+	for _, outcome := range []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeDiscarded} {
+		batch := j.declare(begin, audit.Record{Event: audit.EventCanary})
+		j.outcome(begin, batch, 1, outcome)
+	}
+
+	r := j.Report()
+	s := r.Summary
+	const (
+		lost           = 9 // records
+		failedCanaries = 2 // unknown and discarded
+		ringAlarms     = 1 // version_vanished
+		alarms         = lost + failedCanaries + ringAlarms
+	)
+	want := report.Summary{
+		Replicas: 1, Chain: report.ChainIntact, Reuse: 1, OtherSecurity: 3, Revocations: 4, Logouts: 3, Alarms: alarms, Refused: 1 + 6,
+		AuthenticationFailed: 40 + 1, Canaries: 3, CanariesFailed: failedCanaries, Keys: report.UnknownAge,
+	}
+	if s != want {
+		t.Errorf("summary %+v\nwant    %+v", s, want)
+	}
+	if want := s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + alarms; s.Events() != want {
+		t.Errorf("%d events to look at, want %d", s.Events(), want)
+	}
+	wantTotals(t, r, report.Revoked, map[string]uint64{"subject": 1, "session": 1, "token": 1, "client": 1})
+	wantTotals(t, r, report.SessionsEnded, map[string]uint64{"subject": 3, "session": 1, "client": 2})
+	wantTotals(t, r, report.Processes, map[string]uint64{"started": 1, "torn": 1, "stopped": 1})
+	wantTotals(t, r, report.Withheld, map[string]uint64{"redis": 1})
+	wantTotals(t, r, report.ClientsFile, map[string]uint64{"refused": 1})
+	wantTotals(t, r, report.RingsSeen, map[string]uint64{"published": 1, "signing": 1, "retired": 1, "version_vanished": 1})
+	// 4 revocations, 4 refresh events (not grace and roll_forward), 1 withheld, 1 lost, 1 of a
+	// ring.
+	if n := len(r.Events.Listed); n != 11 {
+		t.Errorf("%d events listed, want 11", n)
+	}
+}
+
+// TestSameNumbersAgain: two processes write to standard output, and number their records from 1, so their batches have
+// the same number. The first process died before it wrote an outcome. That of the second must not count for the first
+// one's token.
+func TestSameNumbersAgain(t *testing.T) {
+	j := newJournal(report.Config{})
+	for process := range 2 {
+		at := begin.Add(time.Duration(process) * hour)
+		j.seq["signet-0"] = 0
+		j.add(at, audit.Record{Event: audit.EventStart})
+		j.declare(at, token(fmt.Sprint("process ", process)))
+	}
+	const batch, items = 2, 1 // record 1 is the start
+	j.outcome(begin.Add(hour), batch, items, audit.OutcomeIssued)
+	r := j.Report()
+	wantTotals(t, r, report.TokensByClient, map[string]uint64{"process 1": 1})
+	wantTotals(t, r, report.Declarations, map[string]uint64{"issued": 1, report.NoOutcome: 1})
+}
+
+// TestHalfABatch: of two declarations, the first is in an older file that was not given. The second must get the second
+// outcome, "unknown".
+func TestHalfABatch(t *testing.T) {
+	const batch, items = 4, 2 // the declarations are the records 4 and 5
+	j := newJournal(report.Config{})
+	second := token("second")
+	second.Event, second.Batch = audit.EventToken, batch
+	j.seq["signet-0"] = batch
+	j.add(begin, second)
+	j.outcome(begin, batch, items, audit.OutcomeIssued, audit.OutcomeUnknown)
+	wantTotals(t, j.Report(), report.Declarations, map[string]uint64{"unknown": 1})
+}
+
+// TestSinceAndUntil: only hours 1 and 2 of 0 to 4 must be counted, but the coverage is that of all records.
+func TestSinceAndUntil(t *testing.T) {
+	j := newJournal(report.Config{Since: begin.Add(hour), Until: begin.Add(3 * hour)})
+	for i := range 5 {
+		at, name := begin.Add(time.Duration(i)*hour), fmt.Sprint("hour ", i)
+		j.issue(at, token(name))
+		j.add(at, audit.Record{Event: audit.EventRefused, Code: name})
+	}
+	r := j.Report()
+	wantTotals(t, r, report.TokensByClient, map[string]uint64{"hour 1": 1, "hour 2": 1})
+	wantTotals(t, r, report.RefusedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
+	const perHour = 3 // declaration, outcome and refusal
+	if c := r.Coverage.Replicas[0]; c.Records != 5*perHour || !c.From.Equal(begin) || !c.To.Equal(begin.Add(4*hour)) {
+		t.Errorf("coverage %+v", c)
+	}
+	if !r.From.Equal(begin.Add(hour)) || !r.To.Equal(begin.Add(3*hour)) {
+		t.Errorf("from %v to %v", r.From, r.To)
+	}
+}
+
+// TestOthers: of seven clients, the Collector counts four separately, and lists two.
+func TestOthers(t *testing.T) {
+	tokens := []int{5, 4, 3, 2, 1, 1, 1} // by client
+	j := newJournal(report.Config{Shown: 2, Distinct: 4})
+	for client, n := range tokens {
+		for range n {
+			j.issue(begin, token(fmt.Sprint("client-", client)))
+		}
+	}
+	d := j.Report().Dimension(report.TokensByClient)
+	if len(d.Values) != 2 || d.Values[0].Total != 5 || d.Values[1].Total != 4 || d.Total != 17 {
+		t.Errorf("values %+v, total %d", d.Values, d.Total)
+	}
+	const (
+		hidden    = 3 + 2     // of the third and the fourth client
+		untracked = 1 + 1 + 1 // of the last three
+	)
+	o := d.Others
+	if o == nil || o.Values != 2 || o.Untracked != untracked || o.Total != hidden+untracked {
+		t.Fatalf("others %+v", o)
+	}
+	if len(o.Periods) != 1 || o.Periods[0].Count != hidden+untracked {
+		t.Errorf("periods %+v", o.Periods)
+	}
+}
+
+// TestLongValuesAreCut: names that differ only in the last character must stay different.
+func TestLongValuesAreCut(t *testing.T) {
+	j := newJournal(report.Config{})
+	long := strings.Repeat("é", 5000) // of two bytes
+	j.issue(begin, token(long+"1"), token(long+"2"))
+	values := j.Report().Dimension(report.TokensByClient).Values
+	if len(values) != 2 {
+		t.Fatalf("%+v", values)
+	}
+	if v := values[0].Value; len(v) > 260 || !strings.HasPrefix(v, "ééé") || !strings.Contains(v, "(10001 bytes") {
+		t.Errorf("%q", v)
+	}
+}
+
+// TestManyValues: nothing may be missing in the totals.
+func TestManyValues(t *testing.T) {
+	const many, distinct = 100_000, 1000
+	j := newJournal(report.Config{Distinct: distinct})
+	for i := range many {
+		j.declare(begin, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
+	}
+	if s := j.Report().Summary; s.Declared != many || s.NoOutcome != many {
+		t.Errorf("summary %+v", s)
+	}
+
+	j = newJournal(report.Config{Distinct: distinct})
+	for i := range many {
+		j.add(begin, audit.Record{Event: audit.EventAuthenticationFailed, ClientID: fmt.Sprint(i), Code: "invalid_client", Replica: fmt.Sprint("r", i%20_000)})
+		j.add(begin, audit.Record{Event: audit.EventRefresh, Kind: "reuse", Replica: "r0"})
+	}
+	r := j.Report()
+	if d := r.Dimension(report.AuthenticationFailedByClient); d.Total != many || d.Others.Untracked != many-distinct {
+		t.Errorf("total %d, others %+v", d.Total, d.Others)
+	}
+	if e := r.Events; len(e.Listed)+e.LeftOut != many || len(e.Listed) > 1000 {
+		t.Errorf("%d events listed, %d left out", len(e.Listed), e.LeftOut)
+	}
+}
+
+// TestNothingIsLost: the counts by period must add up to the totals, and the totals to what was added, at any times, in
+// any order and with any configuration.
+func TestNothingIsLost(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		unit := rapid.SampledFrom([]report.Unit{"", report.Hour, report.Day, report.Week}).Draw(t, "unit")
+		j := newJournal(report.Config{Unit: unit, Shown: rapid.IntRange(1, 4).Draw(t, "shown"), Distinct: rapid.IntRange(1, 6).Draw(t, "distinct")})
+		span := rapid.SampledFrom([]time.Duration{hour, 3 * day, 90 * day, 1000 * day}).Draw(t, "span")
+		var issued, refused uint64
+		for range rapid.IntRange(0, 60).Draw(t, "events") {
+			at := begin.Add(time.Duration(rapid.Int64Range(-int64(span), int64(span)).Draw(t, "at")))
+			if rapid.Bool().Draw(t, "token") {
+				n := rapid.IntRange(1, 4).Draw(t, "n")
+				all := make([]audit.Record, n)
+				for i := range all {
+					all[i] = token(fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "client")))
+				}
+				j.issue(at, all...)
+				issued += uint64(n)
+				continue
+			}
+			j.add(at, audit.Record{Event: audit.EventRefused, Code: fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "code"))})
+			refused++
+		}
+		r := j.Report()
+		for name, want := range map[string]uint64{report.TokensByClient: issued, report.TokensByAudience: issued, report.RefusedByCode: refused} {
+			checkSums(t, r, r.Dimension(name), want)
+		}
+		if unit != "" && r.Period != unit {
+			t.Fatalf("counted by the %s instead of the %s", r.Period, unit)
+		}
+	})
+}
+
+// checkSums fails the test if a dimension's periods are not in order, or if its counts do not add up to want.
+func checkSums(t *rapid.T, r *report.Report, d *report.Dimension, want uint64) {
+	var all uint64
+	checkValue := func(value string, total uint64, periods []report.Count) {
+		var sum uint64
+		for i, p := range periods {
+			sum += p.Count
+			if !r.Period.Floor(p.Start).Equal(p.Start) {
+				t.Fatalf("%s of %s: %v is not the start of a period", value, d.Name, p.Start)
+			}
+			if i > 0 && !periods[i-1].Start.Before(p.Start) {
+				t.Fatalf("%s of %s: period %v is not in order", value, d.Name, p.Start)
+			}
+		}
+		if sum != total {
+			t.Fatalf("%s of %s: the periods have %d, the total is %d", value, d.Name, sum, total)
+		}
+		all += sum
+	}
+	for _, v := range d.Values {
+		checkValue(v.Value, v.Total, v.Periods)
+	}
+	if o := d.Others; o != nil {
+		checkValue("others", o.Total, o.Periods)
+	}
+	if all != want || d.Total != want {
+		t.Fatalf("%s: %d in values, total %d, want %d", d.Name, all, d.Total, want)
+	}
+}
+
+func TestUnitBySpan(t *testing.T) {
+	for _, c := range []struct {
+		span time.Duration
+		want report.Unit
+	}{{0, report.Hour}, {72 * hour, report.Hour}, {73 * hour, report.Day}, {92 * day, report.Day}, {93 * day, report.Week}} {
+		j := newJournal(report.Config{})
+		j.issue(begin, token("a"))
+		j.issue(begin.Add(c.span), token("a"))
+		if r := j.Report(); r.Period != c.want {
+			t.Errorf("%v is counted by the %s, want %s", c.span, r.Period, c.want)
+		}
+		given := newJournal(report.Config{Since: begin, Until: begin.Add(c.span)}).Report()
+		if given.Period != c.want {
+			t.Errorf("--since and --until %v apart are counted by the %s, want %s", c.span, given.Period, c.want)
+		}
+	}
+}
+
+// TestFloor: 2 March 2026 is a Monday.
+func TestFloor(t *testing.T) {
+	for _, c := range []struct {
+		unit     report.Unit
+		at, want string
+	}{
+		{report.Week, "2026-03-02T00:00:00Z", "2026-03-02T00:00:00Z"},
+		{report.Week, "2026-03-08T23:59:59Z", "2026-03-02T00:00:00Z"},
+		{report.Week, "1969-12-28T23:59:59Z", "1969-12-22T00:00:00Z"},
+		{report.Day, "1969-12-31T23:59:59Z", "1969-12-31T00:00:00Z"},
+		{report.Hour, "2026-03-08T23:59:59+05:30", "2026-03-08T18:00:00Z"},
+	} {
+		at, err := time.Parse(time.RFC3339, c.at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.unit.Floor(at).Format(time.RFC3339); got != c.want {
+			t.Errorf("the %s of %s begins %s, want %s", c.unit, c.at, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package trace_test
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/trace"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/testutil/filetest"
+	"signet/vaultkeys"
+)
+
+// TestBypasses traces a token that was issued at noon, and whose signature is not in Vault's log. The report must list
+// another request if it explains that. One after noon does so only if it switched an audit device on: until then,
+// signatures may not have been logged.
+func TestBypasses(t *testing.T) {
+	beforeToken, afterToken := noon.Add(-time.Minute), noon.Add(time.Hour)
+	for name, c := range map[string]struct {
+		operation, path string
+		at              time.Time
+		want            string // "" = no bypass
+	}{
+		"key exported":         {"read", "transit/export/signing-key/signet-es256", beforeToken, "taken out of Vault"},
+		"key backed up":        {"read", "transit/backup/signet-es256", beforeToken, "with all its versions"},
+		"key restored":         {"update", "transit/restore/signet-es256", beforeToken, "was restored"},
+		"raw storage read":     {"read", "sys/raw/logical/x", beforeToken, "storage was read directly"},
+		"device switched off":  {"delete", "sys/audit/file", beforeToken, "an audit device was disabled"},
+		"device on again":      {"update", "sys/audit/file", afterToken, "an audit device was enabled"},
+		"key exported later":   {"read", "transit/export/signing-key/signet-es256", afterToken, ""},
+		"public key exported":  {"read", "transit/export/public-key/signet-es256", beforeToken, ""},
+		"mounts read":          {"read", "sys/mounts", beforeToken, ""},
+		"hash of a value read": {"update", "sys/audit-hash/file", beforeToken, ""},
+	} {
+		// Other tokens are signed an hour before and two hours after noon, so the log covers noon.
+		w := newWorld(t, true)
+		w.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
+		admin := vaultlogtest.Login{Role: "admin", Address: "10.0.0.5"}
+		if err := w.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, By: admin}); err != nil {
+			t.Fatal(err)
+		}
+		w.sign(noon.Add(2*time.Hour), batchWith("b3RoZXI=", "jti-3"))
+		r := w.mustRun(token("ES256", "jti-1", ""))
+		if r.Verdict != trace.NotFound {
+			t.Errorf("%s: %s", name, r.Verdict)
+		}
+		if c.want == "" {
+			if len(r.Bypasses) != 0 {
+				t.Errorf("%s: %+v, want no bypass", name, r.Bypasses)
+			}
+			continue
+		}
+		if len(r.Bypasses) != 1 {
+			t.Errorf("%s: %+v, want one bypass", name, r.Bypasses)
+			continue
+		}
+		b := r.Bypasses[0]
+		if !strings.Contains(b.What, c.want) || b.Name() != admin.Role || b.RemoteAddress != admin.Address {
+			t.Errorf("%s: %+v, want %q by %+v", name, b, c.want, admin)
+		}
+	}
+}
+
+func TestSignatureCheck(t *testing.T) {
+	own, other := newKey(t), newKey(t)
+	// As if a signature by the other key had been replaced.
+	kid, err := vaultkeys.Thumbprint(other.Public())
+	if err != nil {
+		t.Fatal(err)
+	}
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: own, KeyID: kid}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	signed, err := signer.Sign([]byte(`{"jti":"jti-1"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	compact, err := signed.CompactSerialize()
+	if err != nil {
+		t.Fatal(err)
+	}
+	subject, err := trace.Parse(compact)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// A trace needs a log.
+	w := newWorld(t, true)
+	w.sign(noon, batchWith("b3RoZXI=", "jti-2"))
+	log := logscan.Source{Paths: []string{filetest.New(t, "audit.log", w.logText.Bytes())}}
+	for name, c := range map[string]struct {
+		keys []jose.JSONWebKey // nil = no source of keys
+		want trace.CheckResult
+	}{
+		"its key":                  {[]jose.JSONWebKey{{Key: own.Public(), KeyID: kid}}, trace.SignatureValid},
+		"another key with its kid": {[]jose.JSONWebKey{{Key: other.Public(), KeyID: kid}}, trace.SignatureInvalid},
+		// Keys from PEM have no kid.
+		"its key, from PEM":            {[]jose.JSONWebKey{{Key: own.Public()}}, trace.SignatureValid},
+		"the key of its kid, from PEM": {[]jose.JSONWebKey{{Key: other.Public()}}, trace.SignatureInvalid},
+		"any other key, from PEM":      {[]jose.JSONWebKey{{Key: newKey(t).Public()}}, trace.SignatureNotChecked},
+		"another kid":                  {[]jose.JSONWebKey{{Key: other.Public(), KeyID: "k2"}}, trace.SignatureNotChecked},
+		"no keys":                      {nil, trace.SignatureNotChecked},
+	} {
+		cfg := trace.Config{Log: log}
+		if c.keys != nil {
+			cfg.Keys = func(context.Context) ([]jose.JSONWebKey, string, error) { return c.keys, "keys.json", nil }
+		}
+		r, err := trace.Run(t.Context(), cfg, subject)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Check.Result != c.want || r.Check.Detail == "" {
+			t.Errorf("%s: %+v, want %s and a reason", name, r.Check, c.want)
+		}
+	}
+}
+
+func newKey(t *testing.T) *ecdsa.PrivateKey {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return key
+}

@@ -1,0 +1,923 @@
+package trace_test
+
+import (
+	"bytes"
+	"context"
+	"crypto"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/logscan/logscantest"
+	"signet/admin/auditor/trace"
+	"signet/admin/auditor/vaultlog"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/audit"
+	"signet/internal/deployment"
+	"signet/testutil/filetest"
+)
+
+var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+
+// token returns a compact JWS that was issued at noon, with a signature that is not valid.
+func token(alg, jti, sid string) string {
+	header := fmt.Sprintf(`{"alg":%q,"kid":"k1","typ":"at+jwt"}`, alg)
+	claims := fmt.Sprintf(`{"jti":%q,"sid":%q,"iat":%d,"exp":%d}`, jti, sid, noon.Unix(), noon.Add(time.Hour).Unix())
+	return compact(header, claims)
+}
+
+func compact(header, claims string) string {
+	encode := func(part string) string { return base64.RawURLEncoding.EncodeToString([]byte(part)) }
+	return encode(header) + "." + encode(claims) + "." + encode("sig")
+}
+
+// input returns what Signet sends to Vault to have a token signed: the signing input (RFC 7515 section 5.1), or its
+// digest if hash is not 0.
+func input(tb testing.TB, token string, hash crypto.Hash) string {
+	tb.Helper()
+	sent := []byte(token[:strings.LastIndexByte(token, '.')])
+	if hash != 0 {
+		h := hash.New()
+		h.Write(sent)
+		sent = h.Sum(nil)
+	}
+	return base64.StdEncoding.EncodeToString(sent)
+}
+
+// clearKeys are not hashed in a readable log.
+var clearKeys = []string{"input", "reference", "key_version"}
+
+// world has the two logs that a trace reads: Vault's audit log, and the issuance records of the replica signet-1.
+type world struct {
+	t       *testing.T
+	cfg     vaultlogtest.Config
+	log     *vaultlogtest.Log
+	logText bytes.Buffer // written by log
+
+	records []audit.Record
+	seq     uint64 // of the last record; 0 = the next record begins a chain
+	// Its older records are missing.
+	hasOtherReplica bool
+	deployment      deployment.Name // "" = the trace does not know it
+}
+
+// If readable is false, Vault's log has hashes in place of the inputs and references.
+func newWorld(t *testing.T, readable bool) *world {
+	w := &world{t: t}
+	if readable {
+		w.cfg.Clear = clearKeys
+	}
+	w.log = vaultlogtest.New(&w.logText, w.cfg)
+	return w
+}
+
+// sign logs a request to sign, by version 3 of signet-es256 unless the batch has another key.
+func (w *world) sign(at time.Time, b vaultlogtest.Batch) {
+	w.t.Helper()
+	b.Time = at
+	if b.Key == "" {
+		b.Key, b.Version = "signet-es256", 3
+	}
+	if err := w.log.Write(b); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// declare records the declarations of one batch, and its outcome.
+func (w *world) declare(at time.Time, outcome audit.Outcome, tokens ...audit.Record) {
+	batch := w.seq + 1 // which is its first record's
+	for _, r := range tokens {
+		r.Event, r.Batch, r.Ring, r.KeyVersion = audit.EventToken, batch, "signet-es256", 3
+		w.record(at, r)
+	}
+	w.record(at.Add(time.Millisecond), audit.Record{Event: audit.EventBatch, Batch: batch, Items: len(tokens), Outcome: outcome, RequestID: "vault-request"})
+}
+
+func (w *world) record(at time.Time, r audit.Record) {
+	w.seq++
+	r.V, r.Seq, r.Time, r.Replica = audit.Version, w.seq, at, "signet-1"
+	w.records = append(w.records, r)
+}
+
+// All makes the world a [vaultlog.Hasher].
+func (w *world) All(_ context.Context, values []string) ([]string, error) {
+	var all []string
+	for _, v := range values {
+		all = append(all, w.log.Hash(v))
+	}
+	return all, nil
+}
+
+// run writes the records to two files, the older half packed, as after a log rotation. A nil hasher has no Vault.
+func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) {
+	w.t.Helper()
+	subject, err := trace.Parse(text)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for i := 1; i < len(w.records); i++ {
+		if w.records[i].Seq > 1 { // not the first of a chain
+			w.records[i].Prev = audit.Hash(sha256.Sum256(w.records[i-1].Append(nil))).String()
+		}
+	}
+	if hasher == nil {
+		hasher = refusingHasher{errors.New("no Vault is named")}
+	}
+	cfg := trace.Config{Log: logscan.Source{Paths: []string{filetest.New(w.t, "audit.log", w.logText.Bytes())}}, Hasher: hasher}
+	cfg.Interest.Name = w.deployment
+	if half := len(w.records) / 2; len(w.records) > 0 {
+		cfg.Records.Paths = []string{
+			filetest.New(w.t, "records.1.gz", logscantest.Packed(textOf(w.records[:half]))),
+			filetest.New(w.t, "records", textOf(w.records[half:])),
+		}
+	}
+	if w.hasOtherReplica {
+		const seq = 3131 // above 1 = there are older records
+		r := audit.Record{V: audit.Version, Seq: seq, Time: noon.Add(time.Minute), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
+		cfg.Records.Paths = append(cfg.Records.Paths, filetest.New(w.t, "other-replica", textOf([]audit.Record{r})))
+	}
+	return trace.Run(w.t.Context(), cfg, subject)
+}
+
+func (w *world) mustRun(text string) *trace.Report {
+	w.t.Helper()
+	r, err := w.run(text, w)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return r
+}
+
+func textOf(records []audit.Record) (b []byte) {
+	for i := range records {
+		b = append(records[i].Append(b), '\n')
+	}
+	return b
+}
+
+// batchWith returns a batch of three items, of which the second has the input, and the jti as its reference. Where a test
+// traces a jti, the input can be any base64.
+func batchWith(input, jti string) vaultlogtest.Batch {
+	return vaultlogtest.Batch{Items: []vaultlogtest.Item{
+		{Input: "YQ==", Reference: "other-1"}, {Input: input, Reference: jti}, {Input: "Yg==", Reference: "other-2"},
+	}}
+}
+
+func otherBatch() vaultlogtest.Batch {
+	return vaultlogtest.Batch{Items: []vaultlogtest.Item{{Input: "YQ==", Reference: "other"}}}
+}
+
+func wantNote(t *testing.T, r *trace.Report, part string) {
+	t.Helper()
+	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, part) }) {
+		t.Errorf("no note has %q: %q", part, r.Notes)
+	}
+}
+
+// TestByToken traces a token of every algorithm, in a readable and in a hashed log.
+func TestByToken(t *testing.T) {
+	for _, c := range []struct {
+		alg  string
+		hash crypto.Hash // 0 = Vault gets the signing input itself
+		verb string
+	}{
+		{"ES256", crypto.SHA256, "sign"},
+		{"ES384", crypto.SHA384, "sign"},
+		{"ES512", crypto.SHA512, "sign"},
+		{"RS256", crypto.SHA256, "sign"},
+		{"RS384", crypto.SHA384, "sign"},
+		{"RS512", crypto.SHA512, "sign"},
+		{"PS256", crypto.SHA256, "sign"},
+		{"PS384", crypto.SHA384, "sign"},
+		{"PS512", crypto.SHA512, "sign"},
+		{"EdDSA", 0, "sign"},
+		{"HS256", 0, "hmac"},
+	} {
+		for _, readable := range []bool{true, false} {
+			t.Run(fmt.Sprint(c.alg, " readable ", readable), func(t *testing.T) {
+				w := newWorld(t, readable)
+				text := token(c.alg, "jti-1", "")
+				b := batchWith(input(t, text, c.hash), "jti-1")
+				b.Verb, b.ID = c.verb, "request-1"
+				w.sign(noon.Add(-time.Hour), otherBatch())
+				w.sign(noon, b)
+				r := w.mustRun(text)
+				if !r.Found || len(r.Signatures) != 1 {
+					t.Fatalf("want one signature: %+v", r)
+				}
+				got := r.Signatures[0]
+				if got.EntityID == "" {
+					t.Error("no entity id")
+				}
+				// Any entity id, port and file will do.
+				want := trace.Signature{
+					Time: noon.Add(time.Millisecond), RequestID: "request-1", Path: "transit/" + c.verb + "/signet-es256", Key: "signet-es256", KeyVersion: 3,
+					Result: trace.ResultSigned, Item: 2, Items: 3, By: trace.ByBoth,
+					Role: "the issuer (signet-issuer)", Accessor: w.log.Hash("accessor"), EntityID: got.EntityID, DisplayName: "approle",
+					Policies: []string{"signet-issuer"}, RemoteAddr: "127.0.0.1", RemotePort: got.RemotePort,
+					Place: logscan.Place{File: got.File, Line: 4}, // the answer in the second request
+				}
+				if c.verb == "hmac" {
+					want.KeyVersion = 0 // which is not in the answer to an HMAC
+				}
+				if !reflect.DeepEqual(got, want) {
+					t.Errorf("got  %+v\nwant %+v", got, want)
+				}
+				if r.Log.Hashed == readable && c.verb == "sign" {
+					t.Errorf("hashed: %v, want %v", r.Log.Hashed, !readable)
+				}
+			})
+		}
+	}
+}
+
+// root is the login of Vault's administrator, as Vault logs it.
+var root = vaultlogtest.Login{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
+
+// TestSignedAsText traces tokens whose signing input somebody sent to Vault as it is, and not its digest, as
+// Signet does.
+func TestSignedAsText(t *testing.T) {
+	for _, alg := range []string{"ES256", "ES384", "ES512", "RS256", "PS512"} {
+		for _, readable := range []bool{true, false} {
+			w := newWorld(t, readable)
+			text := token(alg, "jti-1", "")
+			w.sign(noon.Add(-time.Hour), otherBatch())
+			w.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: input(t, text, 0)}}, By: root})
+			r := w.mustRun(text)
+			if r.Verdict != trace.Signed || len(r.Signatures) != 1 || r.Signatures[0].RequestID != "by-hand" || r.Signatures[0].By != trace.ByInput {
+				t.Errorf("%s, readable %v: %s, %+v, want the signature of the text", alg, readable, r.Verdict, r.Signatures)
+			}
+		}
+	}
+}
+
+// TestByJTI traces a jti, which is found by the reference in Vault's log. If a record declares the
+// jti, the record's input finds the signature as well, and the report has the record.
+func TestByJTI(t *testing.T) {
+	for _, readable := range []bool{true, false} {
+		w := newWorld(t, readable)
+		w.sign(noon, batchWith("aW4=", "jti-1"))
+		r := w.mustRun("jti-1")
+		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
+			t.Errorf("readable %v, without records: %+v, want one signature, found by reference", readable, r)
+		}
+
+		w.declare(noon, audit.OutcomeIssued,
+			audit.Record{JTI: "other", Input: "YQ=="},
+			audit.Record{JTI: "jti-1", Input: "aW4=", ClientID: "shop", Subject: "alice", Grant: "client_credentials"})
+		r = w.mustRun("jti-1")
+		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByBoth || len(r.Records) != 1 {
+			t.Fatalf("readable %v, with records: %+v, want one record, and one signature found by both", readable, r)
+		}
+		record := r.Records[0]
+		if record.ClientID != "shop" || record.BatchOutcome != audit.OutcomeIssued || record.BatchRequestID != "vault-request" || record.Line == 0 {
+			t.Errorf("%+v", record)
+		}
+		if record.Input != "" { // it may be the token without its signature
+			t.Errorf("the report has the input %s", record.Input)
+		}
+	}
+}
+
+// TestRetries traces a token that Signet declared twice, because Vault's answer to the first request did not arrive.
+// Vault's log has three requests to sign it: the first without an answer. The report must list and explain all three.
+func TestRetries(t *testing.T) {
+	w := newWorld(t, true)
+	text := token("ES256", "jti-1", "")
+	in := input(t, text, crypto.SHA256)
+	lost := batchWith(in, "jti-1")
+	lost.Lost, lost.ID = true, "lost"
+	w.sign(noon, lost)
+	for range 2 {
+		w.sign(noon.Add(time.Second), batchWith(in, "jti-1"))
+	}
+	w.declare(noon, audit.OutcomeUnknown, audit.Record{JTI: "jti-1", Input: in})
+	w.declare(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	r := w.mustRun(text)
+	if !r.Found || len(r.Signatures) != 3 || len(r.Records) != 2 || r.Signatures[0].Result != trace.ResultNoAnswer {
+		t.Fatalf("%+v, want three signatures, the first without an answer, and two records", r)
+	}
+	if r.Records[0].BatchOutcome != audit.OutcomeUnknown || r.Records[1].BatchOutcome != audit.OutcomeIssued {
+		t.Errorf("%+v, want the outcomes unknown and issued", r.Records)
+	}
+	wantNote(t, r, "signed 2 times")
+	wantNote(t, r, "lost without its answer")
+}
+
+// TestOutcomeOfNextProcess traces a token whose process died before it wrote the outcome. Both this process and the next
+// one write to standard output, so both number their records from 1. The outcome of the next process's batch 2 must not
+// count for the traced token, which is in batch 2 of the first process.
+func TestOutcomeOfNextProcess(t *testing.T) {
+	w := newWorld(t, true)
+	w.record(noon, audit.Record{Event: audit.EventStart})
+	w.record(noon, audit.Record{Event: audit.EventToken, Batch: 2, JTI: "jti-1", Input: "aW4="})
+	w.seq = 0
+	w.record(noon.Add(time.Second), audit.Record{Event: audit.EventStart})
+	w.declare(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
+	w.sign(noon, otherBatch())
+
+	r := w.mustRun("jti-1")
+	if len(r.Records) != 1 || r.Records[0].BatchOutcome != "" {
+		t.Errorf("%+v, want one record without an outcome", r.Records)
+	}
+}
+
+// TestSignedMoreOftenThanDeclared: the report must warn, and not call one of the signatures a retry.
+func TestSignedMoreOftenThanDeclared(t *testing.T) {
+	w := newWorld(t, true)
+	text := token("ES256", "jti-1", "")
+	in := input(t, text, crypto.SHA256)
+	for range 2 {
+		w.sign(noon, batchWith(in, "jti-1"))
+	}
+	wantNote(t, w.mustRun(text), "give the issuance records to find out")
+
+	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
+	wantNote(t, w.mustRun(text), "signed 2 times, and the records declare 0")
+
+	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	wantNote(t, w.mustRun(text), "signed 2 times, and the records declare 1")
+	wantNote(t, w.mustRun("jti-1"), "signed 2 times, and the records declare 1")
+}
+
+// wantEvents traces jti-1, which Vault signed.
+func wantEvents(t *testing.T, w *world, want bool) {
+	t.Helper()
+	r := w.mustRun("jti-1")
+	if r.Verdict != trace.Signed {
+		t.Errorf("verdict %s", r.Verdict)
+	}
+	if (len(r.Events) > 0) != want {
+		t.Errorf("events %+v, want any: %t", r.Events, want)
+	}
+}
+
+// TestRevokedWithOthers traces a token of alice at the client shop. All tokens of a subject, a client or both may have
+// been revoked.
+func TestRevokedWithOthers(t *testing.T) {
+	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
+	for name, c := range map[string]struct {
+		at    time.Time
+		event audit.Record // Subject and Owner: whose tokens were revoked, and at which client
+		ends  bool         // it revoked the traced token
+	}{
+		"its subject":          {after, audit.Record{Event: audit.EventRevoked, Subject: "alice"}, true},
+		"its client":           {after, audit.Record{Event: audit.EventRevoked, Owner: "shop"}, true},
+		"both, by a command":   {after, audit.Record{Event: audit.EventCommand, Subject: "alice", Owner: "shop"}, true},
+		"before it was issued": {before, audit.Record{Event: audit.EventRevoked, Subject: "alice"}, false},
+		"another subject":      {after, audit.Record{Event: audit.EventRevoked, Subject: "bob"}, false},
+		"at another client":    {after, audit.Record{Event: audit.EventRevoked, Subject: "alice", Owner: "desk"}, false},
+		"one other token":      {after, audit.Record{Event: audit.EventRevoked, Subject: "alice", JTI: "jti-2"}, false},
+		"another command":      {after, audit.Record{Event: audit.EventCommand, Ring: "es"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, true)
+			w.sign(noon, batchWith("aW4=", "jti-1"))
+			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", Subject: "alice", ClientID: "shop"})
+			w.record(c.at, c.event)
+			wantEvents(t, w, c.ends)
+		})
+	}
+}
+
+// TestKeyRevoked traces a token that was signed with version 3 of signet-es256, whose kid is k1. The flag --version of
+// `signet keys revoke` revokes a version and all earlier ones.
+func TestKeyRevoked(t *testing.T) {
+	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
+	for name, c := range map[string]struct {
+		at    time.Time
+		flags string
+		ends  bool
+	}{
+		"its version":                {after, "--ring=signet-es256 --version=3 --yes=true", true},
+		"its version, without ring":  {after, "--version=3", true},
+		"a later version":            {after, "--ring=signet-es256 --version=4", true},
+		"an earlier version":         {after, "--ring=signet-es256 --version=2", false},
+		"another ring":               {after, "--ring=signet-hs256 --version=3", false},
+		"its kid":                    {after, "--kid=k1", true},
+		"another kid":                {after, "--kid=k2", false},
+		"all":                        {after, "--all=true", true},
+		"all of its ring":            {after, "--ring=signet-es256 --all=true", true},
+		"all of another ring":        {after, "--ring=signet-hs256 --all=true", false},
+		"all up to an earlier one":   {after, "--ring=signet-es256 --all=true --version=2", false},
+		"all, before it was issued":  {before, "--all=true", false},
+		"a command without any flag": {after, "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, true)
+			w.sign(noon, batchWith("aW4=", "jti-1"))
+			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", KID: "k1"})
+			w.record(c.at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: strings.Fields(c.flags)})
+			wantEvents(t, w, c.ends)
+		})
+	}
+}
+
+// TestKeyRevokedWhileSigning: a token was declared with version 3 of a key, which then was revoked, and issued with
+// version 4. The report must not say that the token's key was revoked.
+func TestKeyRevokedWhileSigning(t *testing.T) {
+	const oldInput, newInput = "b2xk", "aW4=" // the kid is in the token's header
+	w := newWorld(t, true)
+	w.declare(noon, audit.OutcomeDiscarded, audit.Record{JTI: "jti-1", Input: oldInput})
+	w.record(noon.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: []string{"--version=3"}})
+	secondDeclaration := len(w.records)
+	w.declare(noon.Add(2*time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: newInput})
+	w.records[secondDeclaration].KeyVersion = 4 // declare has set 3
+	w.sign(noon.Add(2*time.Second), batchWith(newInput, "jti-1"))
+
+	r := w.mustRun("jti-1")
+	if len(r.Records) != 2 {
+		t.Errorf("%d records, want 2", len(r.Records))
+	}
+	if len(r.Events) != 0 {
+		t.Errorf("events %+v, want none", r.Events)
+	}
+}
+
+// TestForgedToken has the jti of an honest token, whose signature and record must not count as its own.
+func TestForgedToken(t *testing.T) {
+	for _, readable := range []bool{true, false} {
+		t.Run(fmt.Sprint("readable ", readable), func(t *testing.T) {
+			w := newWorld(t, readable)
+			honest, forged := token("ES256", "jti-1", ""), token("ES256", "jti-1", "admin")
+			in := input(t, honest, crypto.SHA256)
+			w.sign(noon, batchWith(in, "jti-1"))
+
+			r := w.mustRun(forged)
+			if r.Found || r.Verdict != trace.AnotherToken || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
+				t.Errorf("forged, without records: %+v, want another token's signature, found by reference", r)
+			}
+
+			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+			if r := w.mustRun(honest); !r.Found || r.Signatures[0].By != trace.ByBoth || len(r.Notes) != 0 {
+				t.Errorf("honest: %+v, want a signature found by both, and no note", r)
+			}
+			r = w.mustRun(forged)
+			if r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference || len(r.Records) != 1 {
+				t.Errorf("forged: %+v, want the honest token's signature, found by reference, and its record", r)
+			}
+			wantNote(t, r, "not what Vault signed")
+			wantNote(t, r, "declare another input")
+		})
+	}
+}
+
+// TestRefusedItemsAreNoSignatures: the report must list the request, but not say that the token was signed.
+func TestRefusedItemsAreNoSignatures(t *testing.T) {
+	w := newWorld(t, true)
+	text := token("ES256", "jti-1", "")
+	b := batchWith(input(t, text, crypto.SHA256), "jti-1")
+	b.Items[1].Error = "refused"
+	w.sign(noon, b)
+	r := w.mustRun(text)
+	if r.Found || len(r.Signatures) != 1 || r.Signatures[0].Result != trace.ResultRefused {
+		t.Errorf("%+v, want one refused signature", r)
+	}
+}
+
+// TestAnotherKey: a token was declared with Signet's key and signed with another one.
+func TestAnotherKey(t *testing.T) {
+	w := newWorld(t, true)
+	text := token("ES256", "jti-1", "")
+	in := input(t, text, crypto.SHA256)
+	b := batchWith(in, "jti-1")
+	b.Key, b.Version, b.Hash = "rogue", 1, "sha2-256"
+	w.sign(noon, b)
+	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	r := w.mustRun(text)
+	if !r.Found || r.Signatures[0].Key != "rogue" || r.Signatures[0].Path != "transit/sign/rogue/sha2-256" {
+		t.Errorf("%+v", r)
+	}
+	wantNote(t, r, "which no record of this token declares")
+}
+
+// TestLineage traces the third of a session's four tokens. Vault's log lacks the signature of the second.
+func TestLineage(t *testing.T) {
+	// Generations count the refreshes.
+	const traced, unsigned = 2, 1
+	w := newWorld(t, false)
+	text := token("ES256", "jti-2", "sid-1")
+	for generation := range 4 {
+		at := noon.Add(time.Duration(generation) * time.Minute)
+		jti, in, grant := fmt.Sprint("jti-", generation), fmt.Sprintf("aW4%d", generation), "refresh_token"
+		if generation == traced {
+			in = input(t, text, crypto.SHA256)
+		}
+		if generation == 0 {
+			grant = "issue"
+		}
+		w.declare(at, audit.OutcomeIssued,
+			audit.Record{JTI: jti, SID: "sid-1", Generation: uint32(generation), Grant: grant, Input: in},
+			audit.Record{JTI: "x" + jti, SID: "sid-2", Input: "eA=="})
+		if generation != unsigned {
+			w.sign(at, batchWith(in, jti))
+		}
+	}
+	// Another session has an event too.
+	w.record(noon.Add(time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-1", Kind: "reuse", ClientID: "shop"})
+	w.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRevoked, JTI: "jti-2", ClientID: "shop"})
+	w.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-2", Kind: "reuse"})
+
+	for name, subject := range map[string]string{"token": text, "jti": "jti-2"} {
+		r := w.mustRun(subject)
+		if !r.Found || len(r.Lineage) != 4 || len(r.Records) != 1 || r.Records[0].JTI != "jti-2" {
+			t.Fatalf("%s: %+v", name, r)
+		}
+		for generation, step := range r.Lineage {
+			signatures := 1
+			if generation == unsigned {
+				signatures = 0
+			}
+			if step.JTI != fmt.Sprint("jti-", generation) || len(step.Signatures) != signatures || step.BatchOutcome != audit.OutcomeIssued {
+				t.Errorf("%s: generation %d: %+v, want %d signatures", name, generation, step, signatures)
+			}
+		}
+		if r.Lineage[0].Grant != "issue" {
+			t.Errorf("%s: the session begins with the grant %s", name, r.Lineage[0].Grant)
+		}
+		if len(r.Events) != 2 || r.Events[0].Kind != "reuse" || r.Events[1].Event != audit.EventRevoked {
+			t.Errorf("%s: events %+v, want the reuse and the revocation", name, r.Events)
+		}
+	}
+
+	const perLogin = 3 // two declarations and an outcome
+	w.records = w.records[perLogin:]
+	wantNote(t, w.mustRun(text), "do not reach back to the login")
+}
+
+// TestCoverage: the notes must say whether the log reaches to noon, when the token was issued.
+func TestCoverage(t *testing.T) {
+	for name, c := range map[string]struct {
+		from, to time.Duration // of the log, from noon
+		want     string
+	}{
+		"log begins later": {time.Hour, 2 * time.Hour, "give the older files too"},
+		"log ends before":  {-2 * time.Hour, -time.Hour, "give the newer files too"},
+		"log has noon":     {-time.Hour, time.Hour, "was not signed by this Vault"},
+	} {
+		w := newWorld(t, true)
+		w.sign(noon.Add(c.from), otherBatch())
+		w.sign(noon.Add(c.to), otherBatch())
+		r := w.mustRun(token("ES256", "jti-1", ""))
+		if r.Found || len(r.Signatures) != 0 {
+			t.Errorf("%s: %+v", name, r)
+		}
+		wantNote(t, r, c.want)
+	}
+}
+
+func TestNothingInTheLogs(t *testing.T) {
+	w := newWorld(t, true)
+	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "other"})
+	wantNote(t, w.mustRun("jti-1"), "neither the records nor Vault's log have it")
+
+	w = newWorld(t, true)
+	w.logText.WriteString("nothing of Vault\n")
+	r := w.mustRun("jti-1")
+	wantNote(t, r, "no line of an audit device")
+	wantNote(t, r, "1 lines of Vault's log could not be read")
+}
+
+type refusingHasher struct{ err error }
+
+func (r refusingHasher) All(context.Context, []string) ([]string, error) { return nil, r.err }
+
+// TestHashedWithoutVault: without the hashes there must be an error, unless another part of the log is readable and has
+// the token.
+func TestHashedWithoutVault(t *testing.T) {
+	w := newWorld(t, false)
+	text := token("ES256", "jti-1", "")
+	in := input(t, text, crypto.SHA256)
+	w.sign(noon, batchWith(in, "jti-1"))
+
+	if _, err := w.run(text, nil); err == nil || !strings.Contains(err.Error(), "hashed") {
+		t.Errorf("without a Vault: %v", err)
+	}
+	denied := errors.New("denied")
+	if _, err := w.run(text, refusingHasher{denied}); !errors.Is(err, denied) {
+		t.Errorf("with a Vault that refuses: %v", err)
+	}
+
+	// Then the mount's setting was changed.
+	w.cfg.Clear = clearKeys
+	w.log = vaultlogtest.New(&w.logText, w.cfg)
+	w.sign(noon, batchWith(in, "jti-1"))
+	r, err := w.run(text, refusingHasher{denied})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !r.Found || len(r.Signatures) != 1 {
+		t.Errorf("%+v, want the readable signature", r)
+	}
+	wantNote(t, r, "denied")
+}
+
+// TestHashedReferences: Vault writes such a log if the mount's audit_non_hmac_request_keys has only "input".
+func TestHashedReferences(t *testing.T) {
+	w := newWorld(t, true)
+	w.cfg.Clear = []string{"input"}
+	w.log = vaultlogtest.New(&w.logText, w.cfg)
+	w.sign(noon.Add(-time.Hour), otherBatch())
+	w.sign(noon, batchWith("aW4=", "jti-1"))
+	r := w.mustRun("jti-1")
+	if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
+		t.Errorf("%+v, want one signature, found by reference", r)
+	}
+}
+
+// TestNeverRepeatsTheToken: for EdDSA and HS256, Vault gets the token without its signature as the input. The report must
+// have neither.
+func TestNeverRepeatsTheToken(t *testing.T) {
+	for alg, hash := range map[string]crypto.Hash{"EdDSA": 0, "HS256": 0, "ES256": crypto.SHA256} {
+		w := newWorld(t, true)
+		text := token(alg, "jti-1", "sid-1")
+		in := input(t, text, hash)
+		w.sign(noon, batchWith(in, "jti-1"))
+		w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", SID: "sid-1", Input: in})
+		r := w.mustRun(text)
+		if !r.Found || len(r.Records) != 1 || len(r.Lineage) != 1 {
+			t.Errorf("%s: %+v", alg, r)
+		}
+		report, err := json.Marshal(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, part := range append(strings.Split(text, ".")[:2], in) {
+			if bytes.Contains(report, []byte(part)) {
+				t.Errorf("%s: the report has %q", alg, part)
+			}
+		}
+	}
+}
+
+// TestComparisonWithRecords: if the records do not reach to noon, when the token was signed, a missing declaration proves
+// nothing.
+func TestComparisonWithRecords(t *testing.T) {
+	claims := fmt.Sprintf(`{"jti":"jti-1","sub":"user:alice","client_id":"shop","aud":["https://[::1]/","b"],"iat":%d,"exp":%d}`, noon.Unix(), noon.Add(time.Hour).Unix())
+	text := compact(`{"alg":"ES256"}`, claims)
+	honest := audit.Record{
+		JTI: "jti-1", Subject: "user:alice", ClientID: "shop", Audience: []string{"https://[::1]/", "b"}, IssuedAt: noon.Unix(), Expiry: noon.Add(time.Hour).Unix(),
+		Input: input(t, text, crypto.SHA256),
+	}
+	ofBob, ofAnotherToken := honest, honest
+	ofBob.Subject = "user:bob"
+	ofAnotherToken.Input = "b3RoZXI="
+	const onlyFirstReplica = "records of that time were given of signet-1: give those of all other replicas"
+	for name, c := range map[string]struct {
+		record *audit.Record // nil = none declares the token
+		// The records begin after the signature.
+		beginLater bool
+		// They may have the declaration.
+		hasOtherReplica bool
+		verdict         trace.Verdict
+		differs         string // the name of the claim
+		doubt           string // its beginning
+	}{
+		"as declared":                   {record: &honest, verdict: trace.Signed},
+		"another subject":               {record: &ofBob, verdict: trace.NotAsDeclared, differs: "subject"},
+		"another token with its jti":    {record: &ofAnotherToken, verdict: trace.Undeclared, doubt: onlyFirstReplica},
+		"no record":                     {verdict: trace.Undeclared, doubt: onlyFirstReplica},
+		"no record, perhaps elsewhere":  {hasOtherReplica: true, verdict: trace.Undeclared, doubt: "replica signet-9: records before number 3131 were not given"},
+		"no record, and none from noon": {beginLater: true, verdict: trace.Signed},
+	} {
+		for _, devices := range []int{1, 2} { // they log the same, which must count once
+			w := newWorld(t, true)
+			w.sign(noon, batchWith(honest.Input, "jti-1"))
+			w.logText.Write(bytes.Repeat(w.logText.Bytes(), devices-1))
+			w.hasOtherReplica = c.hasOtherReplica
+			if !c.beginLater {
+				w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+			}
+			if c.record != nil {
+				w.declare(noon, audit.OutcomeIssued, *c.record)
+			}
+			// The records reach beyond noon.
+			w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart})
+
+			r := w.mustRun(text)
+			differs := "" // the names of the claims
+			for _, claim := range r.Claims {
+				if claim.Differs() {
+					differs += claim.Name
+				}
+			}
+			name := fmt.Sprintf("%s, %d devices", name, devices)
+			if r.Verdict != c.verdict || differs != c.differs {
+				t.Errorf("%s: %s, other claims: %q, want %s, %q", name, r.Verdict, differs, c.verdict, c.differs)
+			}
+			if !strings.HasPrefix(r.Doubt, c.doubt) || c.doubt == "" && r.Doubt != "" {
+				t.Errorf("%s: the doubt is %q, want %q", name, r.Doubt, c.doubt)
+			}
+			if len(r.Signatures) != 1 {
+				t.Errorf("%s: %d signatures", name, len(r.Signatures))
+			}
+		}
+	}
+}
+
+// TestMadeUpRecord traces a token that Vault signed at noon, and that a record declares. The record explains the
+// signature only if a login with Signet's policies asked for it, and as Signet does.
+func TestMadeUpRecord(t *testing.T) {
+	text := token("ES256", "jti-1", "sid-1")
+	digest := vaultlogtest.Item{Input: input(t, text, crypto.SHA256), Reference: "jti-1"}
+	asText := vaultlogtest.Item{Input: input(t, text, 0)}
+	honest := audit.Record{JTI: "jti-1", SID: "sid-1", IssuedAt: noon.Unix(), Expiry: noon.Add(time.Hour).Unix(), Input: digest.Input}
+	ofOtherSession, withoutSession := honest, honest
+	ofOtherSession.SID = "sid-2"
+	withoutSession.SID = ""
+	ofClient := honest // which the token does not name
+	ofClient.ClientID = "shop"
+	ofProfile := ofClient
+	ofProfile.Profile = "github"
+	const noPolicy = "its login has none of Signet's policies"
+	for name, c := range map[string]struct {
+		deployment deployment.Name // "" = not known
+		item       vaultlogtest.Item
+		by         vaultlogtest.Login
+		record     audit.Record
+		verdict    trace.Verdict
+		outside    string
+	}{
+		"by Signet":                      {"signet", digest, vaultlogtest.Login{}, honest, trace.Signed, ""},
+		"by a role of the operator's":    {"signet", digest, vaultlogtest.Login{Role: "ours", Policies: []string{"default", "signet-issuer"}}, honest, trace.Signed, ""},
+		"by an unknown deployment":       {"", digest, vaultlogtest.Login{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Signed, ""},
+		"by another deployment":          {"signet", digest, vaultlogtest.Login{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Undeclared, noPolicy},
+		"by root":                        {"signet", digest, root, honest, trace.Undeclared, noPolicy},
+		"by root, unknown deployment":    {"", digest, root, honest, trace.Undeclared, noPolicy},
+		"by root, as a text":             {"signet", asText, root, honest, trace.Undeclared, noPolicy},
+		"by a thief, as a text":          {"signet", asText, vaultlogtest.Login{}, honest, trace.Undeclared, "the token's text was signed"},
+		"the record has another session": {"signet", digest, vaultlogtest.Login{}, ofOtherSession, trace.NotAsDeclared, ""},
+		"the record has no session":      {"signet", digest, vaultlogtest.Login{}, withoutSession, trace.NotAsDeclared, ""},
+		"the record has a client":        {"signet", digest, vaultlogtest.Login{}, ofClient, trace.NotAsDeclared, ""},
+		"a JWT for another server":       {"signet", digest, vaultlogtest.Login{}, ofProfile, trace.Signed, ""},
+	} {
+		for _, readable := range []bool{true, false} {
+			w := newWorld(t, readable)
+			w.deployment = c.deployment
+			w.declare(noon, audit.OutcomeIssued, c.record)
+			w.sign(noon, vaultlogtest.Batch{Single: c.item == asText, Items: []vaultlogtest.Item{c.item}, By: c.by})
+			r := w.mustRun(text)
+			if r.Verdict != c.verdict || r.Doubt != "" || len(r.Signatures) != 1 {
+				t.Errorf("%s, readable %v: %s, doubt %q, %+v, want %s", name, readable, r.Verdict, r.Doubt, r.Signatures, c.verdict)
+				continue
+			}
+			if got := r.Signatures[0].Outside; !strings.HasPrefix(got, c.outside) || c.outside == "" && got != "" {
+				t.Errorf("%s, readable %v: outside Signet: %q, want %q", name, readable, got, c.outside)
+			}
+		}
+	}
+}
+
+// TestOtherAddress traces the second token of a session. The first one was signed for the same replica from 127.0.0.1.
+func TestOtherAddress(t *testing.T) {
+	for address, wantsNote := range map[string]bool{"127.0.0.1": false, "10.0.0.66": true} {
+		w := newWorld(t, true)
+		for jti, from := range map[string]string{"jti-1": "127.0.0.1", "jti-2": address} {
+			in := base64.StdEncoding.EncodeToString([]byte(jti))
+			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: jti, SID: "sid-1", Input: in})
+			b := batchWith(in, jti)
+			b.By.Address = from
+			w.sign(noon, b)
+		}
+		r := w.mustRun("jti-2")
+		hasNote := slices.ContainsFunc(r.Notes, func(n string) bool {
+			return strings.Contains(n, "came from 10.0.0.66, and those of signet-1 for the other tokens of this session from 127.0.0.1")
+		})
+		if r.Verdict != trace.Signed || hasNote != wantsNote {
+			t.Errorf("from %s: %s, %q, want a note: %v", address, r.Verdict, r.Notes, wantsNote)
+		}
+	}
+}
+
+// TestReplicasOfDoubt traces a token that was signed at noon, and that the records of two replicas do not
+// declare. The records of signet-2 end before noon, so the doubt must not name signet-2 among the replicas
+// whose records are there.
+func TestReplicasOfDoubt(t *testing.T) {
+	w := newWorld(t, true)
+	text := token("ES256", "jti-1", "")
+	w.sign(noon, batchWith(input(t, text, crypto.SHA256), "jti-1"))
+	w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+	w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStop})
+	w.seq = 0 // in a chain of its own
+	w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+	w.records[2].Replica = "signet-2"
+
+	r := w.mustRun(text)
+	if r.Verdict != trace.Undeclared || !strings.Contains(r.Doubt, "given of signet-1:") {
+		t.Errorf("verdict %s, doubt %q, want %s, and signet-1 alone", r.Verdict, r.Doubt, trace.Undeclared)
+	}
+}
+
+// TestSignedBeforeTheRecords traces a token that was signed an hour before the first given record. At noon another token
+// with the same jti was signed and declared, which says nothing of the traced one.
+func TestSignedBeforeTheRecords(t *testing.T) {
+	w := newWorld(t, true)
+	traced, another := token("ES256", "jti-1", ""), token("ES256", "jti-1", "sid-1")
+	w.sign(noon.Add(-time.Hour), batchWith(input(t, traced, crypto.SHA256), "jti-1"))
+	anotherInput := input(t, another, crypto.SHA256)
+	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: anotherInput})
+	w.sign(noon, batchWith(anotherInput, "jti-1"))
+	w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart}) // beyond noon
+	if r := w.mustRun(traced); r.Verdict != trace.Signed {
+		t.Errorf("verdict %s, want %s", r.Verdict, trace.Signed)
+	}
+}
+
+// TestBadRecordFiles: a file that cannot be opened is an error, and a note says how many lines cannot be read.
+func TestBadRecordFiles(t *testing.T) {
+	w := newWorld(t, true)
+	w.sign(noon, batchWith("aW4=", "jti-1"))
+	log := filetest.New(t, "audit.log", w.logText.Bytes())
+	subject, err := trace.Parse("jti-1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := func(records string) (*trace.Report, error) {
+		return trace.Run(t.Context(), trace.Config{Log: logscan.Source{Paths: []string{log}}, Records: logscan.Source{Paths: []string{records}}}, subject)
+	}
+	if _, err := run(filepath.Join(t.TempDir(), "missing")); !errors.Is(err, os.ErrNotExist) {
+		t.Error(err)
+	}
+	if _, err := run(t.TempDir()); err == nil || !strings.Contains(err.Error(), "is a directory: name the files in it") {
+		t.Error(err)
+	}
+
+	const (
+		anotherProgram = `{"msg":"jti-1"}`
+		torn           = `{"v":1,"jti":"jti-1",`
+		laterVersion   = `{"v":9,"jti":"jti-1"}`
+		expiryNoNumber = `{"v":1,"seq":1,"time":"2026-03-01T12:00:00.000000Z","replica":"r","event":"token","batch":1,"jti":"jti-1","exp":"soon","prev":null}`
+	)
+	r, err := run(filetest.New(t, "records", strings.Join([]string{anotherProgram, torn, laterVersion, expiryNoNumber, "other\n"}, "\n")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantNote(t, r, "3 lines of the issuance records") // without those of other programs
+}
+
+// TestParseErrors: the errors must not repeat the text.
+func TestParseErrors(t *testing.T) {
+	parts := strings.Split(token("ES256", "jti-1", "sid-1"), ".")
+	for name, c := range map[string]struct{ text, want string }{
+		"empty":                {" \n", "neither"},
+		"two parts":            {parts[0] + "." + parts[1], "is none"},
+		"cut header":           {parts[0][:10], "is none"},
+		"header no base64":     {"a!." + parts[1] + ".c", "is none"},
+		"header no JSON":       {"YQ." + parts[1] + ".c", "is none"},
+		"claims no JSON":       {parts[0] + ".YQ.c", "is none"},
+		"alg none":             {token("none", "j", ""), "alg"},
+		"alg of an encryption": {token("RSA-OAEP", "j", ""), "alg"},
+		"five parts, as a JWE": {parts[0] + ".a.b.c.d", "is none"},
+		"two jtis":             {"jti-1 jti-2", "neither a token nor a jti"},
+		"too long":             {strings.Repeat("a", 300), "neither a token nor a jti"},
+		"refresh token":        {"sgr_" + strings.Repeat("a", 73), "refresh token"},
+	} {
+		_, err := trace.Parse(c.text)
+		if err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v", name, err)
+		}
+		if err != nil && len(c.text) > 20 && strings.Contains(err.Error(), c.text[:20]) {
+			t.Errorf("%s: the error repeats the text: %v", name, err)
+		}
+	}
+}
+
+func TestParseSubject(t *testing.T) {
+	s, err := trace.Parse(" " + token("ES256", "jti-1", "sid-1") + "\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !s.Token || s.JTI != "jti-1" || s.SID != "sid-1" || s.KID != "k1" || !s.Iat.Equal(noon) || !s.Exp.Equal(noon.Add(time.Hour)) {
+		t.Errorf("%+v", s)
+	}
+	const jti = "xF3kq0c1TtqdM5aDkRzAKA"
+	if s, err = trace.Parse(jti); err != nil || s.Token || s.JTI != jti {
+		t.Errorf("%+v %v", s, err)
+	}
+}
+
+// FuzzParse: an error must not repeat the text.
+func FuzzParse(f *testing.F) {
+	for _, s := range []string{token("ES256", "j", "s"), token("EdDSA", "", ""), "jti", "", "a.b.c", "eyJ"} {
+		f.Add(s)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		s, err := trace.Parse(text)
+		if err == nil && !s.Token && s.JTI == "" {
+			t.Errorf("%q is nothing to look for", text)
+		}
+		if err != nil && len(text) > 40 && strings.Contains(err.Error(), text) {
+			t.Errorf("the error repeats the text: %v", err)
+		}
+	})
+}

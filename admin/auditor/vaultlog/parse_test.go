@@ -1,0 +1,170 @@
+package vaultlog_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/logscan/logscantest"
+	"signet/admin/auditor/vaultlog"
+	"signet/testutil/filetest"
+)
+
+// realLines returns the lines of two logs of a real Vault 1.21.2: that at [realLog] has requests for signatures, and the
+// other one those of an operator, such as rotations and policies.
+func realLines(tb testing.TB) [][]byte {
+	tb.Helper()
+	packed := filetest.Read(tb, "testdata/vault-1.21.2.log.gz")
+	unpacked, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	ofOperator, err := io.ReadAll(unpacked)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	all := append(filetest.Read(tb, realLog), ofOperator...)
+	lines := bytes.Split(bytes.TrimSpace(all), []byte("\n"))
+	if len(lines) < 150 { // the files have been cut
+		tb.Fatalf("only %d lines", len(lines))
+	}
+	return lines
+}
+
+type decodedLine struct {
+	Type    string
+	Time    string
+	Error   string
+	Request *struct {
+		ID, Path, Operation string
+		Data                map[string]any // Vault distinguishes upper and lower case in names
+	}
+}
+
+// compareWithEncodingJSON fails the test if an entry has other values than encoding/json finds. It returns how many
+// entries were compared.
+func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
+	tb.Helper()
+	all, _ := scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(line)}, vaultlog.Interest{})
+	for i := range all {
+		e := &all[i]
+		var want decodedLine
+		if json.Unmarshal(line, &want) != nil || want.Request == nil {
+			continue // fuzzing has made several lines, or JSON that Vault would not write
+		}
+		if e.ID != want.Request.ID || e.Path != want.Request.Path || e.Operation != want.Request.Operation {
+			tb.Errorf("%q:\n%+v, encoding/json: %+v", line, e.Entry, want.Request)
+		}
+		if want.Error != "" && e.Error != want.Error { // else e.Error may be from the answer's data
+			tb.Errorf("%q: error %q, encoding/json: %q", line, e.Error, want.Error)
+		}
+		check(tb, "answered", e.Answered, want.Type == "response")
+		batch, _ := want.Request.Data["batch_input"].([]any)
+		for j := range min(len(batch), len(e.items)) {
+			fields, _ := batch[j].(map[string]any)
+			if input, ok := fields["input"].(string); ok {
+				check(tb, "input", e.items[j].input, input)
+			}
+		}
+		compared++
+	}
+	return compared
+}
+
+func TestRealLinesAreReadAsByEncodingJSON(t *testing.T) {
+	compared := 0
+	for _, line := range realLines(t) {
+		compared += compareWithEncodingJSON(t, line)
+	}
+	if compared < 100 {
+		t.Errorf("only %d entries were compared", compared)
+	}
+}
+
+// TestMembersInAnyOrder scans a real log, and the same log with the members of all its JSON objects in the opposite
+// order.
+func TestMembersInAnyOrder(t *testing.T) {
+	var log, backwards []byte
+	for _, line := range realLines(t) {
+		log = append(append(log, line...), '\n')
+		backwards = append(append(backwards, logscantest.Backwards(line)...), '\n')
+	}
+	if !bytes.HasPrefix(backwards, []byte(`{"type":"`)) { // Vault writes "type" last
+		t.Fatalf("the order is not the opposite one: %.100s", backwards)
+	}
+	want, wantStats := scanText(t, log, vaultlog.Interest{})
+	got, stats := scanText(t, backwards, vaultlog.Interest{})
+	if len(got) != len(want) || len(got) == 0 {
+		t.Fatalf("%d entries, want %d", len(got), len(want))
+	}
+	if stats.Problems != wantStats.Problems || !stats.From.Equal(wantStats.From) || !stats.To.Equal(wantStats.To) {
+		t.Errorf("%+v, want %+v", stats, wantStats)
+	}
+	for i := range got {
+		if !sameEntry(got[i], want[i]) {
+			t.Errorf("%+v, want %+v", got[i], want[i])
+		}
+	}
+}
+
+func scanLine(tb testing.TB, line string) ([]entry, vaultlog.Stats) {
+	tb.Helper()
+	return scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: strings.NewReader(line + "\n")}, vaultlog.Interest{})
+}
+
+// TestUnexpectedValues: a value of another type than Vault expects counts as missing, or is kept as its JSON text, but
+// each element of the batch must still be an item. The answers have no result, as if Vault had wrapped them, so all items
+// count as signed.
+func TestUnexpectedValues(t *testing.T) {
+	for request, want := range map[string][]item{
+		`{"batch_input":[{"reference":"r","input":"i"},{},null,7,{"input":null,"x":{"input":"no"}}]}`: {
+			{input: "i", reference: "r", signed: true}, {signed: true}, {signed: true}, {signed: true}, {signed: true},
+		},
+		`{"batch_input":{"input":"i"}}`:                                {{signed: true}},
+		`{"batch_input":[],"input":5.5e3}`:                             nil,
+		`{"input":5.5e3,"reference":[1]}`:                              {{input: "5.5e3", reference: "[1]", signed: true}},
+		`{ "input" : "a\u0062\ud83d\ude00" , "reference" : "\"\\\/" }`: {{input: "ab😀", reference: `"\/`, signed: true}},
+		`{"Input":"no","input":"i"}`:                                   {{input: "i", signed: true}}, // Vault distinguishes the case
+		`null`:                                                         {{signed: true}},
+		`"x"`:                                                          {{signed: true}},
+	} {
+		line := `{"request":{"id":"i","path":"transit/sign/k","data":` + request + `},"response":{},"time":"2026-03-01T12:00:00Z","type":"response"}`
+		all, stats := scanLine(t, line)
+		if len(all) != 1 || stats.Problems != 0 || !slices.Equal(all[0].items, want) {
+			t.Errorf("%s: %+v, %+v, want the items %+v", request, all, stats, want)
+		}
+	}
+}
+
+func TestInvalidLines(t *testing.T) {
+	for _, line := range []string{
+		`{"a":1{"b":2}}`, `{"a":[1,]}`, `{"a":1,}`, `{"a":tru}`, `{"a":"` + "\x01" + `"}`, `{"request":{"path":"\x"}}`,
+		`{}`, `{"request":null,"type":"response"}`,
+	} {
+		if all, stats := scanLine(t, line); len(all) != 0 || stats.Problems != 1 {
+			t.Errorf("%s: %+v, %+v", line, all, stats)
+		}
+	}
+}
+
+func FuzzLog(f *testing.F) {
+	for i, line := range realLines(f) {
+		if i%8 < 2 { // a quarter of the requests, with their answers
+			f.Add(line)
+		}
+	}
+	// As container runtimes log it: CRI, in two parts, and Docker.
+	f.Add([]byte("2026-03-01T12:00:00.1Z stdout P {\"request\":{\"id\"\n2026-03-01T12:00:00.1Z stdout F :\"x\"}}\n"))
+	f.Add([]byte(`{"log":"{\"request\":{}}\n","stream":"stdout","time":"t"}`))
+	f.Fuzz(func(t *testing.T, log []byte) {
+		isGzip := bytes.HasPrefix(log, []byte{0x1f, 0x8b})
+		if !isGzip { // a damaged gzip header is an error
+			compareWithEncodingJSON(t, log)
+		}
+	})
+}

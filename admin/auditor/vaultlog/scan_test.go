@@ -1,0 +1,968 @@
+package vaultlog_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/logscan/logscantest"
+	"signet/admin/auditor/vaultlog"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/testutil/filetest"
+)
+
+var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+
+type item struct {
+	input, reference string
+	version          int
+	signed           bool
+}
+
+// entry is a copy of a [vaultlog.Entry], whose memory the scan uses again.
+type entry struct {
+	vaultlog.Entry
+	items []item
+}
+
+func copyOf(e *vaultlog.Entry) entry {
+	c := entry{Entry: *e}
+	c.Items = nil
+	c.RequestData = bytes.Clone(e.RequestData)
+	c.ResponseData = bytes.Clone(e.ResponseData)
+	c.KeyVersion = bytes.Clone(e.KeyVersion)
+	for _, it := range e.Items {
+		c.items = append(c.items, item{input: string(it.Input), reference: string(it.Reference), version: it.KeyVersion, signed: it.Signed})
+	}
+	return c
+}
+
+func scan(tb testing.TB, source logscan.Source, interest vaultlog.Interest) ([]entry, vaultlog.Stats) {
+	tb.Helper()
+	var all []entry
+	stats, err := vaultlog.Scan(tb.Context(), source, interest, func(e *vaultlog.Entry) error {
+		all = append(all, copyOf(e))
+		return nil
+	})
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return all, stats
+}
+
+func scanText(tb testing.TB, log []byte, interest vaultlog.Interest) ([]entry, vaultlog.Stats) {
+	tb.Helper()
+	return scan(tb, logscan.Source{Paths: []string{filetest.New(tb, "audit.log", log)}}, interest)
+}
+
+func check[T comparable](tb testing.TB, what string, got, want T) {
+	tb.Helper()
+	if got != want {
+		tb.Errorf("%s is %v, want %v", what, got, want)
+	}
+}
+
+// batches returns the log of n requests, a second apart, of which the first has the number from. Each asks for two
+// signatures, of which Vault makes the first. The request's id, and the input and the reference of that signature,
+// contain the number.
+func batches(tb testing.TB, cfg vaultlogtest.Config, from, n int) []byte {
+	tb.Helper()
+	var b bytes.Buffer
+	log := vaultlogtest.New(&b, cfg)
+	for i := from; i < from+n; i++ {
+		err := log.Write(vaultlogtest.Batch{
+			Time: noon.Add(time.Duration(i) * time.Second), ID: vaultlogtest.ID(uint64(i)), Key: "signet-es256", Version: 3,
+			Items: []vaultlogtest.Item{
+				{Input: fmt.Sprint("in", i), Reference: fmt.Sprint("jti", i)},
+				{Input: "x", Reference: "y", Error: "bad"},
+			},
+		})
+		if err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return b.Bytes()
+}
+
+func oneRequest(tb testing.TB, cfg vaultlogtest.Config, r vaultlogtest.Request) []byte {
+	tb.Helper()
+	r.Time = noon
+	var b bytes.Buffer
+	if err := vaultlogtest.New(&b, cfg).Request(r); err != nil {
+		tb.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+// numbers returns the numbers that batches gave the requests, in hexadecimal.
+func numbers(all []entry) (out []string) {
+	for i := range all { // 00000000-0000-0000-0000-00000000003c is the id of number 3c
+		out = append(out, strings.TrimLeft(all[i].ID, "0-"))
+	}
+	return out
+}
+
+func unanswered(e entry) bool { return !e.Answered }
+
+// sameEntry does not compare RequestData and ResponseData.
+func sameEntry(a, b entry) bool {
+	return a.ID == b.ID && a.Line == b.Line && a.Time.Equal(b.Time) && a.Path == b.Path && a.Error == b.Error &&
+		a.Accessor == b.Accessor && slices.Equal(a.items, b.items)
+}
+
+func TestEntry(t *testing.T) {
+	cfg := vaultlogtest.Config{Clear: clearKeys, RemotePort: 4711}
+	all, stats := scanText(t, batches(t, cfg, 1, 1), vaultlog.Interest{})
+	if len(all) != 1 || stats.Lines != 2 || stats.Problems != 0 {
+		t.Fatalf("%d entries, %+v", len(all), stats)
+	}
+	e := all[0]
+	asked := noon.Add(time.Second)
+	answered := asked.Add(time.Millisecond)
+	check(t, "time", e.Time.UTC(), answered)
+	check(t, "id", e.ID, vaultlogtest.ID(1))
+	check(t, "operation", e.Operation, "update")
+	check(t, "path", e.Path, "transit/sign/signet-es256")
+	check(t, "verb", e.Verb, "sign")
+	check(t, "key", e.Key, "signet-es256")
+	check(t, "rest", e.Rest, "")
+	check(t, "error", e.Error, "")
+	check(t, "line", e.Line, 2)
+	check(t, "answered", e.Answered, true)
+
+	check(t, "accessor", e.Accessor, vaultlogtest.New(nil, cfg).Hash("accessor"))
+	check(t, "display name", e.DisplayName, "approle")
+	check(t, "policies", fmt.Sprint(e.Policies), "[signet-issuer]")
+	check(t, "remote address", e.RemoteAddress, "127.0.0.1")
+	check(t, "remote port", e.RemotePort, 4711)
+	if e.EntityID == "" {
+		t.Error("no entity id")
+	}
+
+	check(t, "key version", string(e.KeyVersion), "3")
+	want := []item{{input: "in1", reference: "jti1", version: 3, signed: true}, {input: "x", reference: "y"}}
+	if !slices.Equal(e.items, want) {
+		t.Errorf("items are %+v, want %+v", e.items, want)
+	}
+	if !bytes.HasPrefix(e.RequestData, []byte(`{"batch_input":[{"input":"in1"`)) {
+		t.Errorf("request data %s", e.RequestData)
+	}
+	if !bytes.HasPrefix(e.ResponseData, []byte(`{"batch_results":[{"signature":"hmac-`)) {
+		t.Errorf("response data %s", e.ResponseData)
+	}
+	if !stats.From.Equal(asked) || !stats.To.Equal(answered) {
+		t.Errorf("the log is from %v to %v", stats.From, stats.To)
+	}
+}
+
+const realLog = "vaultlogtest/testdata/vault-1.21.2.log"
+
+// TestRealLog reads what a real Vault wrote about requests of every form. The same requests were sent to two mounts:
+// "clear", whose inputs are logged readably, and "transit", whose inputs are hashed.
+func TestRealLog(t *testing.T) {
+	ofMount := func(mount string) []entry {
+		all, stats := scan(t, logscan.Source{Paths: []string{realLog}}, vaultlog.Interest{Mount: mount})
+		// The scan also returns signatures by keys of the other mount.
+		all = slices.DeleteFunc(all, func(e entry) bool { return e.Mount != "" })
+		if stats.Problems != 0 || slices.ContainsFunc(all, unanswered) {
+			t.Fatalf("%+v", stats)
+		}
+		return all
+	}
+	readable, hashed := ofMount("/clear/"), ofMount("")
+	const refused = "1 error occurred:\n\t* invalid request\n\n"
+	for i, want := range []struct {
+		path, rest, err string
+		items           []item
+	}{
+		{path: "sign/signet-es256", items: []item{
+			{input: "dpLDrTVAu4A8Ags67mbNiIcSMjTqDG5xQ8Ct1z/0Me0=", reference: "jti-one", version: 1, signed: true},
+			{input: "P8TM/nRYcOLA2Z9x8w/wZWyN7dQcwdfT03aw2+aF4vM=", reference: "jti-two", version: 1, signed: true},
+		}},
+		{path: "sign/signet-es256", items: []item{
+			{input: "i1udsME9skJWyCmqNkqpDG0uujGLkjKkq5MTuVTTVV8=", reference: "jti-three", version: 1, signed: true},
+			{input: "!!", reference: "jti-four"},
+		}},
+		{path: "sign/signet-es256", items: []item{ // the key does not have this version
+			{input: "IisL1R/O9+ZcLmLbLtZUVwE7q1a+b6/rGe4R1FMVPIA=", reference: "jti-five"},
+		}},
+		{path: "sign/signet-es256/sha2-512", rest: "sha2-512", items: []item{
+			{input: "RHeNgjZeSvaBxA1fDu9c9vWJnT8KwzUFCn7Wd5zz9nQ=", reference: "jti-six", version: 1, signed: true},
+		}},
+		{path: "sign/signet-eddsa", items: []item{
+			{input: "b25l", reference: "<jti-ä&seven>\u2028\"\\\n\t\x01\x7f", version: 1, signed: true},
+		}},
+		{path: "hmac/signet-hs256", items: []item{{input: "b25l", reference: "jti-eight", signed: true}, {input: "!", reference: "jti-nine"}}},
+		{path: "sign/signet-none", err: refused, items: []item{{input: "b25l", reference: "jti-ten"}}}, // there is no such key
+		{path: "sign/signet-es256", err: refused}, // the batch is empty
+		// The last two requests have no batch_input.
+		{path: "sign/signet-eddsa", items: []item{{input: "b25l", version: 1, signed: true}}},
+		{path: "hmac/signet-hs256", items: []item{{input: "b25l", signed: true}}},
+	} {
+		e := readable[i]
+		if e.Path != "clear/"+want.path || e.Rest != want.rest || e.Error != want.err || !slices.Equal(e.items, want.items) {
+			t.Errorf("entry %d is %s %q %q %+v, want %+v", i, e.Path, e.Rest, e.Error, e.items, want)
+		}
+	}
+	if len(hashed) != len(readable) {
+		t.Fatalf("%d hashed entries, %d readable ones", len(hashed), len(readable))
+	}
+	for i := range hashed {
+		for j, it := range hashed[i].items {
+			want := readable[i].items[j]
+			if !vaultlog.Hashed([]byte(it.input)) || it.version != want.version || it.signed != want.signed {
+				t.Errorf("item %d of entry %d is %+v, and readably %+v", j, i, it, want)
+			}
+		}
+	}
+}
+
+// TestInterest logs a request to each of these paths, and scans the log four times. After each path, the table names the
+// scans that must return the request.
+func TestInterest(t *testing.T) {
+	const (
+		allKeys    = 1 << iota // of the mount "transit"
+		oneKey                 // "signet-es256" of that mount
+		otherMount             // "transit2"
+		namespace              // "team", which has transit mounts of its own
+
+		none = 0
+		all  = allKeys | oneKey | otherMount | namespace
+	)
+	requests := []struct {
+		path  string
+		scans int
+	}{
+		// Requests that sign, or bring a key into Vault: it may be a copy of Signet's, so its name and its mount do not
+		// matter.
+		{"transit/sign/signet-es256", allKeys | oneKey | otherMount},
+		{"transit/sign/signet-es256/sha2-512", allKeys | oneKey | otherMount},
+		{"transit/sign/other", allKeys | oneKey | otherMount},
+		{"transit/hmac/signet-es256", allKeys | oneKey | otherMount},
+		{"transit/restore", allKeys | oneKey | otherMount},
+		{"transit/restore/other", allKeys | oneKey | otherMount},
+		{"transit2/sign/signet-es256", allKeys | oneKey | otherMount},
+
+		// Other requests for Signet's key, or for no key.
+		{"transit/keys/signet-es256", allKeys | oneKey},
+		{"transit/keys/signet-es256/rotate", allKeys | oneKey},
+		{"transit/keys/signet-es256/config", allKeys | oneKey},
+		{"transit/keys", allKeys | oneKey},
+		{"transit/export/signing-key/signet-es256", allKeys | oneKey},
+		{"transit/backup/signet-es256", allKeys | oneKey},
+		{"transit/datakey/plaintext/signet-es256", allKeys | oneKey},
+		{"transit/random", allKeys | oneKey},
+		{"transit/cache-config", allKeys | oneKey},
+
+		// Other requests for another key.
+		{"transit/keys/other", allKeys},
+		{"transit/verify/other", allKeys},
+		{"transit/export/signing-key/other", allKeys},
+		{"transit/backup/other", allKeys},
+		{"transit/datakey/plaintext/other", allKeys},
+
+		// Requests outside transit that can change keys, the rights to use them, or the logging. Vault ignores the case
+		// in the names of policies and roles. \u212a is the Kelvin sign, whose lower case is also k.
+		{"sys/audit", all},
+		{"sys/audit/file", all},
+		{"sys/policies/acl/signet-issuer", all},
+		{"sys/policy/signet-keeper", all},
+		{"auth/approle/role/signet-issuer", all},
+		{"sys/policies/acl/Signet-Issuer", all},
+		{"sys/policy/SIGNET-\u212aeeper", all},
+		{"auth/approle/role/SIGNET-issuer/policies", all},
+		{"auth/approle/role/signet-issuer/secret-id", all},
+		{"auth/a/b/role/signet-x", all},
+		{"sys/mounts/transit/tune", all},
+		{"sys/mounts", all},
+		{"sys/remount", all},
+		{"sys/storage/raft/snapshot", all},
+		{"sys/storage/raft/snapshot-force", all},
+		{"sys/raw/x", all},
+		{"sys/config/auditing/request-headers/x", all},
+		{"sys/generate-root/update", all},
+		{"sys/auth/approle/tune", all},
+		{"sys/plugins/catalog/secret/transit", all},
+		{"sys/storage/raft/bootstrap/answer", all},
+
+		// Requests that change nothing of that.
+		{"sys/audit-hash/file", none},
+		{"sys/policies/acl/other", none},
+		{"auth/approle/role/other", none},
+		{"auth/approle/login", none},
+		{"sys/generate-root/attempt", none},
+		{"sys/internal/counters/activity", none},
+		{"sys/health", none},
+	}
+	var b bytes.Buffer
+	log := vaultlogtest.New(&b, vaultlogtest.Config{})
+	for _, r := range requests {
+		if err := log.Request(vaultlogtest.Request{Time: noon, Path: r.path, By: vaultlogtest.Login{Policies: []string{"others"}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, c := range map[string]struct {
+		scan     int
+		interest vaultlog.Interest
+	}{
+		"all keys":    {scan: allKeys, interest: vaultlog.Interest{}},
+		"one key":     {scan: oneKey, interest: vaultlog.Interest{Keys: []string{"signet-es256"}}},
+		"other mount": {scan: otherMount, interest: vaultlog.Interest{Mount: "transit2"}},
+		"namespace":   {scan: namespace, interest: vaultlog.Interest{Namespace: "team"}},
+	} {
+		var got, want []string
+		entries, _ := scanText(t, b.Bytes(), c.interest)
+		for i := range entries {
+			got = append(got, entries[i].Path)
+		}
+		for _, r := range requests {
+			if r.scans&c.scan != 0 {
+				want = append(want, r.path)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s:\ngot  %q\nwant %q", name, got, want)
+		}
+	}
+}
+
+func TestPathParts(t *testing.T) {
+	type parts struct{ verb, key, rest string }
+	for path, want := range map[string]parts{
+		"transit/sign/k":               {"sign", "k", ""},
+		"transit/sign/k/sha2-512":      {"sign", "k", "sha2-512"},
+		"transit/keys/k/config":        {"keys", "k", "config"},
+		"transit/keys/":                {"keys", "", ""},
+		"transit/export/signing-key/k": {"export", "k", "signing-key"},
+		"transit/export/hmac-key/k/1":  {"export", "k", "hmac-key/1"},
+		"transit/restore/k":            {"restore", "k", ""},
+		"transit/restore":              {"restore", "", ""},
+		"transit/random/32":            {"random", "", "32"},
+		"transit/":                     {"", "", ""},
+	} {
+		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: path}), vaultlog.Interest{})
+		check(t, path, parts{all[0].Verb, all[0].Key, all[0].Rest}, want)
+	}
+}
+
+// TestNamespaces: each namespace has transit mounts of its own. But a request to a namespace above Signet's may name the
+// rest of the namespace in its path, or concern audit devices, which belong to the root namespace.
+func TestNamespaces(t *testing.T) {
+	for _, c := range []struct {
+		requestNamespace, path, signetNamespace string
+		ofInterest                              bool
+	}{
+		{"team/a", "transit/sign/k", "team/a", true},
+		{"team/a", "transit/sign/k", "/team/a/", true},
+		{"team/a", "team/a/transit/sign/k", "team/a", true},
+		{"team", "a/transit/sign/k", "team/a", true},
+		{"", "team/a/transit/sign/k", "team/a", true},
+		{"", "transit/sign/k", "team/a", false},
+		{"team/b", "transit/sign/k", "team/a", false},
+		{"team/ab", "transit/sign/k", "team/a", false},
+		{"team/a/x", "transit/sign/k", "team/a", false},
+		{"team/a", "transit/sign/k", "", false},
+		{"", "sys/audit/file", "team/a", true},
+		{"team", "sys/policies/acl/signet-x", "team/a", true},
+		{"team/b", "sys/policies/acl/signet-x", "team/a", false},
+	} {
+		log := oneRequest(t, vaultlogtest.Config{Namespace: c.requestNamespace}, vaultlogtest.Request{Path: c.path})
+		all, _ := scanText(t, log, vaultlog.Interest{Namespace: c.signetNamespace, Keys: []string{"k"}})
+		name := fmt.Sprintf("%q in %q for a Signet in %q", c.path, c.requestNamespace, c.signetNamespace)
+		check(t, name+": of interest", len(all) == 1, c.ofInterest)
+		if len(all) == 1 && strings.HasSuffix(c.path, "/k") {
+			check(t, name+": key", all[0].Key, "k")
+		}
+	}
+}
+
+// TestUnanswered scans 400 requests. Number 10 stands at the very beginning of the log, far from its answer, which may
+// also be in another file. The answer of number 141 is missing: that request must come last.
+func TestUnanswered(t *testing.T) {
+	const n, moved, unansweredNumber = 400, 10, 141
+	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Clear: clearKeys}, 1, n), []byte("\n"))
+	requestRow := func(number int) int { return 2 * (number - 1) }
+	answerRow := func(number int) int { return requestRow(number) + 1 }
+	cut := func(row int) []byte { // removes and returns a row
+		text := rows[row]
+		rows[row] = nil
+		return text
+	}
+	cut(answerRow(unansweredNumber))
+	movedRequest := cut(requestRow(moved))
+	whole := slices.Concat(movedRequest, bytes.Join(rows, nil))
+
+	// The log must be so long that the moved request and its answer are not read together.
+	const readAtOnce = 256 << 10 // by package logscan
+	if len(whole) < 2*readAtOnce {
+		t.Fatalf("the log has only %d bytes", len(whole))
+	}
+
+	middle := bytes.IndexByte(whole[len(whole)/2:], '\n') + len(whole)/2 + 1 // the second half
+	path, first, second := filetest.New(t, "all", whole), filetest.New(t, "first", whole[:middle]), filetest.New(t, "second", whole[middle:])
+	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "in another order": {second, first}} {
+		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Interest{})
+		if len(all) != n || slices.IndexFunc(all, unanswered) != n-1 || stats.Overflow != 0 {
+			t.Fatalf("%s: %d entries, %+v", name, len(all), stats)
+		}
+		last := all[n-1]
+		check(t, name+": id of the last one", last.ID, vaultlogtest.ID(unansweredNumber))
+		if want := []item{{input: "in141", reference: "jti141"}, {input: "x", reference: "y"}}; !slices.Equal(last.items, want) {
+			t.Errorf("%s: its items are %+v, want %+v", name, last.items, want)
+		}
+		if last.Line == 0 || last.File == "" {
+			t.Errorf("%s: its place is %s:%d", name, last.File, last.Line)
+		}
+		if !slices.IsSortedFunc(all[:n-1], func(a, b entry) int { return a.Time.Compare(b.Time) }) {
+			t.Errorf("%s: out of order", name)
+		}
+	}
+}
+
+// TestMissingAnswersAreBounded scans more requests without answers than may be pending. The oldest must be returned
+// before the end, so that the memory stays bounded.
+func TestMissingAnswersAreBounded(t *testing.T) {
+	const requestLen = 1 << 20
+	const tooMany = 8 // more than fit
+	const n = vaultlog.MaxPending/requestLen + tooMany
+	var b bytes.Buffer
+	log := vaultlogtest.New(&b, vaultlogtest.Config{})
+	for range n {
+		err := log.Write(vaultlogtest.Batch{
+			Time: noon, Key: "k", Version: 1, Lost: true,
+			Items: []vaultlogtest.Item{{Input: "i", Reference: "r"}, {Input: "j"}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	userAgent := []byte("Go-http-client/1.1") // in every line
+	padded := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
+	all, stats := scanText(t, padded, vaultlog.Interest{})
+	if len(all) != n || !unanswered(all[0]) || !unanswered(all[n-1]) {
+		t.Errorf("%d entries, want %d without answers", len(all), n)
+	}
+	// Each line is a little longer than requestLen.
+	if stats.Overflow < tooMany || stats.Overflow > tooMany+2 {
+		t.Errorf("%d were returned early, want %d or a little more", stats.Overflow, tooMany)
+	}
+}
+
+// TestProblems scans logs of three requests, most of them with a line that is torn or is not from an audit device.
+func TestProblems(t *testing.T) {
+	good := batches(t, vaultlogtest.Config{}, 1, 3)
+	rows := bytes.SplitAfter(good, []byte("\n"))
+	tooLong := bytes.Repeat([]byte("a"), logscan.MaxLine+10)
+	for name, c := range map[string]struct {
+		log     []byte
+		entries int
+		line    int    // of the problem
+		problem string // "" = none
+		damaged bool   // see [vaultlog.Stats]
+	}{
+		"no newline at the end": {log: bytes.TrimSuffix(good, []byte("\n")), entries: 3},
+		// Vault may still be writing the line.
+		"torn at the end": {log: good[:len(good)-40], entries: 3, line: 6, problem: "torn"},
+		"torn in the middle": {
+			log: slices.Concat(rows[0], rows[1][:500], []byte("\n"), rows[2], rows[3]), entries: 2,
+			line: 2, problem: "torn", damaged: true,
+		},
+		"text":            {log: slices.Concat([]byte("hello\n\n"), good), entries: 3, line: 1, problem: "no JSON"},
+		"prefix":          {log: slices.Concat([]byte("vault: "), good), entries: 3},
+		"another program": {log: slices.Concat([]byte("{\"level\":\"info\"}\n"), good), entries: 3, line: 1, problem: "no line of Vault's audit log"},
+		"NULs":            {log: slices.Concat(make([]byte, 600<<10), []byte("\n"), good), entries: 3, line: 1, problem: "NUL bytes"},
+		"empty lines":     {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\n\n")), entries: 3},
+		"CRLF":            {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), entries: 3},
+		"nothing":         {},
+		"too long": {
+			log: slices.Concat(rows[0], rows[1], []byte(`{"a":"`), tooLong, []byte("\"}\n"), rows[2], rows[3]), entries: 2,
+			line: 3, problem: "32 MiB", damaged: true,
+		},
+		// Even at the end: when Vault has written the rest, the line is still too long.
+		"too long, at the end": {log: slices.Concat(rows[0], rows[1], tooLong), entries: 1, line: 3, problem: "32 MiB", damaged: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filetest.New(t, "audit.log", c.log)
+			all, stats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Interest{})
+			check(t, "number of entries", len(all), c.entries)
+			if c.problem == "" {
+				check(t, "number of problems", stats.Problems, 0)
+				return
+			}
+			if stats.Problems != 1 || len(stats.FirstProblems) != 1 {
+				t.Fatalf("%d problems, want 1: %v", stats.Problems, stats.FirstProblems)
+			}
+			p := stats.FirstProblems[0]
+			if p.File != path || p.Line != c.line || !strings.Contains(p.What, c.problem) || !strings.HasPrefix(p.String(), path+":") {
+				t.Errorf("%v, want %q at line %d", p, c.problem, c.line)
+			}
+			check(t, "damaged", stats.Damaged == 1, c.damaged)
+			check(t, "number of damages listed", len(stats.FirstDamaged), stats.Damaged)
+		})
+	}
+	t.Run("many", func(t *testing.T) { // the first 20 are described
+		_, stats := scanText(t, bytes.Repeat([]byte("x\n"), 5_000), vaultlog.Interest{})
+		if stats.Problems != 5_000 || len(stats.FirstProblems) != 20 || stats.FirstProblems[19].Line != 20 {
+			t.Errorf("%d, %v", stats.Problems, stats.FirstProblems)
+		}
+	})
+}
+
+// TestLostText: a shipper has left out the text of one line. It is damage if it is of the same unit as the others, or if
+// it names none.
+func TestLostText(t *testing.T) {
+	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
+	for name, c := range map[string]struct {
+		format string // with %s in place of the text
+		lost   string // instead of the text; "" = the whole member is missing
+	}{
+		"journalctl":             {`{"PRIORITY":"6","MESSAGE":%s,"_SYSTEMD_UNIT":"vault.service"}`, `null`},
+		"Filebeat":               {`{"message":%s,"systemd":{"unit":"vault.service"},"event":{"kind":"event"}}`, `null`},
+		"OpenTelemetry":          {`{"body":{"kvlistValue":{"values":[{"key":"MESSAGE","value":%s},{"key":"_SYSTEMD_UNIT","value":{"stringValue":"vault.service"}}]}}}`, `{}`},
+		"Elasticsearch":          {`{"_index":"logs","_source":{"message":%s,"container_name":"vault.service"}}`, `null`},
+		"an entry read too soon": {`{"__REALTIME_TIMESTAMP":"1","_SYSTEMD_UNIT":"vault.service","MESSAGE":%s}`, ``},
+		"no unit":                {`{"MESSAGE":%s}`, `null`},
+	} {
+		for _, unit := range []string{"vault.service", "backup.service"} {
+			var log []string
+			for _, row := range rows {
+				log = append(log, fmt.Sprintf(c.format, strconv.Quote(row)))
+			}
+			log[2] = fmt.Sprintf(c.format, c.lost)
+			if c.lost == "" {
+				log[2] = strings.Replace(log[2], `,"MESSAGE":`, "", 1)
+			}
+			log[2] = strings.Replace(log[2], "vault.service", unit, 1)
+			want := 1
+			if unit == "backup.service" && name != "no unit" {
+				want = 0
+			}
+			all, stats := scanText(t, []byte(strings.Join(log, "\n")+"\n"), vaultlog.Interest{})
+			if len(all) != 3 || stats.Damaged != want {
+				t.Errorf("%s, %s: %d requests, want 3, and %d damaged lines, want %d: %v", name, unit, len(all), stats.Damaged, want, stats.FirstProblems)
+			}
+			if want == 1 && !strings.Contains(fmt.Sprint(stats.FirstDamaged), "journalctl --all") {
+				t.Errorf("%s: it does not say what to do: %v", name, stats.FirstDamaged)
+			}
+		}
+	}
+}
+
+// TestNotices: a notice stands in place of one of Vault's lines, or of another program's.
+func TestNotices(t *testing.T) {
+	const (
+		short   = "Dec 18 15:21:04 host %s[12]: %s"
+		inJSON  = `{"SYSLOG_IDENTIFIER":%q,"MESSAGE":%q}`
+		journal = "systemd-journald"
+	)
+	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
+	for name, c := range map[string]struct {
+		format         string
+		program, other string // who wrote the notice
+		notice         string
+		otherNotice    string
+		want           string // what to do
+	}{
+		"not printable": {short, "vault", "backup", "[4.2K blob data]", "[4.2K blob data]", "journalctl --all"},
+		"dropped": {
+			short, journal, journal, "Suppressed 60 messages from vault.service", "Suppressed 60 messages from backup.service", "LogRateLimitIntervalSec=0",
+		},
+		"dropped, as JSON": {
+			inJSON, journal, journal, "Suppressed 60 messages from vault.service", "Suppressed 60 messages from backup.service", "LogRateLimitIntervalSec=0",
+		},
+	} {
+		logWith := func(program, notice string) []byte {
+			var log strings.Builder
+			for i, row := range rows {
+				fmt.Fprintf(&log, c.format+"\n", "vault", row)
+				if i == 2 {
+					fmt.Fprintf(&log, c.format+"\n", program, notice)
+				}
+			}
+			return []byte(log.String())
+		}
+		for _, matters := range []func([]byte) bool{nil, func([]byte) bool { return false }} {
+			_, stats := scanText(t, logWith(c.program, c.notice), vaultlog.Interest{Matters: matters})
+			if stats.Damaged != 1 || !strings.Contains(fmt.Sprint(stats.FirstDamaged), c.want) {
+				t.Errorf("%s: %d damaged lines, want 1 with %q: %v", name, stats.Damaged, c.want, stats.FirstProblems)
+			}
+			if _, stats = scanText(t, logWith(c.other, c.otherNotice), vaultlog.Interest{Matters: matters}); stats.Damaged != 0 {
+				t.Errorf("%s, of another program: %d damaged lines: %v", name, stats.Damaged, stats.FirstProblems)
+			}
+		}
+	}
+}
+
+// TestCutLineWithoutInterest: a line that was cut off may have had what the caller looks for.
+func TestCutLineWithoutInterest(t *testing.T) {
+	rows := strings.SplitAfter(string(batches(t, vaultlogtest.Config{}, 1, 3)), "\n")
+	rows[2] = rows[2][:len(rows[2])/2] + "\n"
+	all, stats := scanText(t, []byte(strings.Join(rows, "")), vaultlog.Interest{Matters: func([]byte) bool { return false }})
+	if len(all) > 0 || stats.Damaged != 1 {
+		t.Errorf("%d requests, want none, and %d damaged lines, want 1: %v", len(all), stats.Damaged, stats.FirstProblems)
+	}
+}
+
+// TestCutLines: a shipper has cut off one long line, anywhere.
+func TestCutLines(t *testing.T) {
+	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
+	timeFirst := func(row string) string { // as OpenBao writes lines
+		auth, rest, _ := strings.Cut(row, `,"time":`)
+		return `{"time":` + strings.TrimSuffix(rest, "}") + "," + auth[1:] + "}"
+	}
+	for name, c := range map[string]struct {
+		wrap func(text string) string
+		mark string // in place of the rest
+	}{
+		"plain":   {wrap: func(text string) string { return text }},
+		"rsyslog": {wrap: func(text string) string { return "<134>Dec 18 15:21:04 host vault[12]: " + text }},
+		"AWS":     {wrap: func(text string) string { return `{"timestamp":1,"message":` + strconv.Quote(text) + `}` }, mark: "[Truncated...]"},
+		"Fluentd": {wrap: func(text string) string { return `{"container_name":"vault","log":` + strconv.Quote(text) + `}` }},
+		"Filebeat": {wrap: func(text string) string {
+			return `{"message":` + strconv.Quote(text) + `,"log":{"flags":["truncated"]}}`
+		}},
+		"Datadog": {wrap: func(text string) string {
+			return `{"id":"a","attributes":{"service":"vault","message":` + strconv.Quote(text) + `}}`
+		}, mark: "...TRUNCATED..."},
+		"Google": {wrap: func(text string) string {
+			return `{"split":{"index":0,"totalSplits":2,"uid":"a"},"textPayload":` + strconv.Quote(text) + `}`
+		}},
+		"Splunk's CSV": {wrap: func(text string) string {
+			return `"2026-12-18T15:21:04.000+0000","` + strings.ReplaceAll(text, `"`, `""`) + `",vault`
+		}},
+		"Graylog": {wrap: func(text string) string {
+			return `{"version":"1.1","host":"a","short_message":` + strconv.Quote(text) + `,"_container_name":"vault"}`
+		}, mark: "…"},
+	} {
+		for _, order := range []func(string) string{func(row string) string { return row }, timeFirst} {
+			for cut := 100; cut < len(rows[2])-1; cut += 97 {
+				log := ""
+				for i, row := range rows {
+					row = order(row)
+					if i == 2 {
+						row = row[:cut] + c.mark
+					}
+					log += c.wrap(row) + "\n"
+				}
+				if _, stats := scanText(t, []byte(log), vaultlog.Interest{}); stats.Damaged != 1 {
+					t.Errorf("%s, cut after %d bytes: %d damaged lines, want 1: %v\n%s", name, cut, stats.Damaged, stats.FirstProblems, order(rows[2])[:cut])
+				}
+			}
+		}
+	}
+}
+
+// TestLongLine is just below the limit of 32 MiB.
+func TestLongLine(t *testing.T) {
+	good := batches(t, vaultlogtest.Config{}, 1, 2)
+	long := bytes.Replace(good, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
+	all, stats := scanText(t, long, vaultlog.Interest{})
+	if len(all) != 2 || stats.Problems != 0 || all[1].Line != 4 {
+		t.Errorf("%d entries, %+v", len(all), stats)
+	}
+}
+
+// TestDamagedGzip: the damage must be reported, and the other file read.
+func TestDamagedGzip(t *testing.T) {
+	packed := logscantest.Packed(batches(t, vaultlogtest.Config{}, 1, 50))
+	corrupt := bytes.Clone(packed)
+	corrupt[len(corrupt)/2] ^= 0xff
+	const goodNumber = 60
+	good := filetest.New(t, "good", batches(t, vaultlogtest.Config{}, goodNumber, 1))
+	for name, content := range map[string][]byte{
+		"cut":      packed[:len(packed)-20],
+		"corrupt":  corrupt,
+		"checksum": slices.Concat(packed[:len(packed)-8], make([]byte, 8)),
+		"trailing": slices.Concat(packed, []byte("not gzip")),
+	} {
+		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), good}}, vaultlog.Interest{})
+		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "damaged") {
+			t.Errorf("%s: the damage is not reported: %s", name, problems)
+		}
+		if !slices.Contains(numbers(all), fmt.Sprintf("%x", goodNumber)) {
+			t.Errorf("%s: the request of the good file is not among %d entries", name, len(all))
+		}
+	}
+}
+
+// TestHashedHMACs checks [vaultlog.Item.Signed] for HMACs in a hashed log, see emptyHash. Until the hash of the empty
+// text is known, every HMAC counts as made.
+func TestHashedHMACs(t *testing.T) {
+	good, failed := vaultlogtest.Item{Input: "i"}, vaultlogtest.Item{Input: "j", Error: "no"}
+	signature := vaultlogtest.Batch{Key: "k", Version: 1, Items: []vaultlogtest.Item{good}}
+	hmacs := func(items ...vaultlogtest.Item) vaultlogtest.Batch {
+		return vaultlogtest.Batch{Verb: "hmac", Key: "k", Version: 1, Items: items}
+	}
+	for name, c := range map[string]struct {
+		batches []vaultlogtest.Batch
+		signed  []bool
+	}{
+		"hash not known":          {batches: []vaultlogtest.Batch{hmacs(failed)}, signed: []bool{true}},
+		"from a signature":        {batches: []vaultlogtest.Batch{signature, hmacs(failed), hmacs(good)}, signed: []bool{true, false, true}},
+		"from the same request":   {batches: []vaultlogtest.Batch{hmacs(good, failed)}, signed: []bool{true, false}},
+		"from the request before": {batches: []vaultlogtest.Batch{hmacs(failed, failed, good), hmacs(failed)}, signed: []bool{false, false, true, false}},
+	} {
+		var b bytes.Buffer
+		log := vaultlogtest.New(&b, vaultlogtest.Config{})
+		for _, batch := range c.batches {
+			batch.Time = noon
+			if err := log.Write(batch); err != nil {
+				t.Fatal(err)
+			}
+		}
+		all, _ := scanText(t, b.Bytes(), vaultlog.Interest{})
+		var got []bool
+		for i := range all {
+			for _, it := range all[i].items {
+				got = append(got, it.signed)
+			}
+		}
+		if !slices.Equal(got, c.signed) {
+			t.Errorf("%s: %v, want %v", name, got, c.signed)
+		}
+	}
+}
+
+func onlyEntry(t *testing.T, line string) entry {
+	t.Helper()
+	all, _ := scanLine(t, line)
+	if len(all) != 1 {
+		t.Fatalf("%d entries in %s", len(all), line)
+	}
+	return all[0]
+}
+
+// TestUnevenResults: an input without a result, and a result without an input, must each be an item of its own, so that
+// no signature is missed. An input without a result counts as signed, unless there is an error.
+func TestUnevenResults(t *testing.T) {
+	for name, c := range map[string]struct {
+		request, response string // the members "data"
+		items             []item
+		err               string
+	}{
+		"more results than inputs": {
+			request:  `{"batch_input":[{"input":"a"}]}`,
+			response: `{"batch_results":[{"key_version":1},{"key_version":2}]}`,
+			items:    []item{{input: "a", version: 1, signed: true}, {version: 2, signed: true}},
+		},
+		"fewer results than inputs": {
+			request:  `{"batch_input":[{"input":"a"},{"input":"b"}]}`,
+			response: `{"batch_results":[{"key_version":1}]}`,
+			items:    []item{{input: "a", version: 1, signed: true}, {input: "b", signed: true}},
+		},
+		"input in another case": { // Vault distinguishes upper and lower case
+			request:  `{"batch_input":[{"input":"a"},{"Input":"b"}]}`,
+			response: `{"batch_results":[{"key_version":1}]}`,
+			items:    []item{{input: "a", version: 1, signed: true}, {signed: true}},
+		},
+		"batch_input in another case": { // a request for a single signature, without an input
+			request:  `{"Batch_Input":[{"input":"a"}]}`,
+			response: `{"key_version":1,"signature":"s"}`,
+			items:    []item{{version: 1, signed: true}},
+		},
+		"an input that is no string": {
+			request:  `{"input":["a"]}`,
+			response: `{"error":"hmac-sha256:x"}`,
+			items:    []item{{input: `["a"]`}},
+			err:      "hmac-sha256:x",
+		},
+	} {
+		e := onlyEntry(t, fmt.Sprintf(`{"request":{"data":%s,"id":"i","operation":"update","path":"transit/sign/k"},`+
+			`"response":{"data":%s},"time":"2026-03-01T12:00:00Z","type":"response"}`, c.request, c.response))
+		if !slices.Equal(e.items, c.items) {
+			t.Errorf("%s: the items are %+v, want %+v", name, e.items, c.items)
+		}
+		check(t, name+": error", e.Error, c.err)
+	}
+}
+
+// TestWrapped reads answers that were wrapped (X-Vault-Wrap-TTL). They have no result in the log, and yet Vault has
+// signed, unless there is an error. The lines are as Vault 1.21.2 writes them.
+func TestWrapped(t *testing.T) {
+	const (
+		wrapped = `"response":{"mount_point":"transit/","mount_type":"transit","wrap_info":{"creation_path":"transit/sign/k","ttl":60}}`
+		refused = `"error":"1 error occurred: permission denied","response":{"data":{"error":"hmac-sha256:x"}}`
+	)
+	for _, c := range []struct {
+		verb, data string // of the request
+		answer     string
+		items      []item
+	}{
+		{
+			verb: "sign", data: `{"batch_input":[{"input":"a","reference":"r"},{"input":"b"}]}`, answer: wrapped,
+			items: []item{{input: "a", reference: "r", signed: true}, {input: "b", signed: true}},
+		},
+		{verb: "sign", data: `{"input":"a"}`, answer: wrapped, items: []item{{input: "a", signed: true}}},
+		{verb: "hmac", data: `{"batch_input":[{"input":"a"}]}`, answer: wrapped, items: []item{{input: "a", signed: true}}},
+		{verb: "hmac", data: `{"input":"a"}`, answer: wrapped, items: []item{{input: "a", signed: true}}},
+		{verb: "sign", data: `{"batch_input":[{"input":"a"}]}`, answer: refused, items: []item{{input: "a"}}},
+		{verb: "sign", data: `{"input":"a"}`, answer: refused, items: []item{{input: "a"}}},
+	} {
+		line := fmt.Sprintf(`{"request":{"data":%s,"id":"i","operation":"update","path":"transit/%s/k","wrap_ttl":60},`+
+			`%s,"time":"2026-03-01T12:00:00Z","type":"response"}`, c.data, c.verb, c.answer)
+		if e := onlyEntry(t, line); !slices.Equal(e.items, c.items) {
+			t.Errorf("%s: the items are %+v, want %+v", line, e.items, c.items)
+		}
+	}
+}
+
+func TestProcessorsDoNotMatter(t *testing.T) {
+	const n = 400
+	path := filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))
+	before := runtime.GOMAXPROCS(1)
+	defer runtime.GOMAXPROCS(before)
+	want, wantStats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Interest{})
+	if first := numbers(want)[:3]; !slices.Equal(first, []string{"1", "2", "3"}) {
+		t.Fatal(first)
+	}
+	for _, processors := range []int{2, 7} {
+		runtime.GOMAXPROCS(processors)
+		got, stats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Interest{})
+		if len(got) != n || !slices.EqualFunc(got, want, sameEntry) {
+			t.Errorf("%d processors: the %d entries differ from those with one processor", processors, len(got))
+			continue
+		}
+		for i := range got {
+			if !bytes.Equal(got[i].RequestData, want[i].RequestData) || !bytes.Equal(got[i].ResponseData, want[i].ResponseData) {
+				t.Errorf("%d processors: entry %d has other data", processors, i)
+			}
+		}
+		check(t, fmt.Sprint("what was read with ", processors, " processors"), fmt.Sprint(stats), fmt.Sprint(wantStats))
+	}
+}
+
+// TestDuplicate scans logs that have a request more than once: in a copy of a file, in the log of another audit device,
+// and in files that overlap.
+func TestDuplicate(t *testing.T) {
+	log := batches(t, vaultlogtest.Config{}, 1, 5)
+	otherDevice := batches(t, vaultlogtest.Config{Clear: clearKeys}, 1, 5)
+	path := filetest.New(t, "a", log)
+	pathAnd := func(content []byte) []string { return []string{path, filetest.New(t, "b", content)} }
+	for name, files := range map[string][]string{
+		"the file twice": {path, path},
+		"a copy":         pathAnd(log),
+		"a packed copy":  pathAnd(logscantest.Packed(log)),
+		"the beginning":  pathAnd(log[:len(log)/2]),
+		"the end":        pathAnd(log[bytes.IndexByte(log, '\n')+1:]),
+		"another device": pathAnd(otherDevice),
+		"joined":         {filetest.New(t, "b", slices.Concat(log, log))},
+	} {
+		all, _ := scan(t, logscan.Source{Paths: files}, vaultlog.Interest{})
+		all = slices.DeleteFunc(all, func(e entry) bool { return e.Duplicate })
+		if got := numbers(all); !slices.Equal(got, []string{"1", "2", "3", "4", "5"}) {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+// TestScanEnds with the error of the caller, the context or the reader.
+func TestScanEnds(t *testing.T) {
+	const n = 400
+	source := logscan.Source{Paths: []string{filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))}}
+	t.Run("by the caller", func(t *testing.T) {
+		enough := errors.New("enough")
+		calls := 0
+		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Interest{}, func(*vaultlog.Entry) error {
+			calls++
+			if calls == 10 {
+				return enough
+			}
+			return nil
+		})
+		if !errors.Is(err, enough) || calls != 10 {
+			t.Errorf("%d calls, %v", calls, err)
+		}
+	})
+	t.Run("by the context", func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		calls := 0
+		_, err := vaultlog.Scan(ctx, source, vaultlog.Interest{}, func(*vaultlog.Entry) error {
+			calls++
+			cancel()
+			return nil
+		})
+		if !errors.Is(err, context.Canceled) || calls == n {
+			t.Errorf("%d calls, %v", calls, err)
+		}
+	})
+	t.Run("by the disk", func(t *testing.T) {
+		broken := errors.New("broken")
+		source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: &failingReader{content: []byte("{}\n"), err: broken}}
+		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Interest{}, nil)
+		if !errors.Is(err, broken) {
+			t.Error(err)
+		}
+	})
+}
+
+type failingReader struct {
+	content []byte
+	err     error
+}
+
+func (f *failingReader) Read(p []byte) (int, error) {
+	if len(f.content) == 0 {
+		return 0, f.err
+	}
+	n := copy(p, f.content)
+	f.content = f.content[n:]
+	return n, nil
+}
+
+func TestHashed(t *testing.T) {
+	hash := vaultlogtest.New(nil, vaultlogtest.Config{}).Hash("x")
+	for v, want := range map[string]bool{
+		hash: true, hash[:75]: false, hash + "0": false, "": false, strings.ToUpper(hash): false,
+		"hmac-sha256:" + strings.Repeat("g", 64): false, "hmac-sha512:" + strings.Repeat("0", 64): false,
+	} {
+		check(t, fmt.Sprintf("Hashed(%q)", v), vaultlog.Hashed([]byte(v)), want)
+	}
+	for i := len("hmac-sha256:"); i < len(hash); i++ {
+		v := []byte(hash)
+		for char := range 256 {
+			v[i] = byte(char)
+			want := strings.IndexByte("0123456789abcdef", byte(char)) >= 0
+			check(t, fmt.Sprintf("Hashed(%q)", v), vaultlog.Hashed(v), want)
+		}
+	}
+}
+
+// TestNames of logins for a deployment called "shop". Only the names of its own roles say what the role is for.
+func TestNames(t *testing.T) {
+	for role, want := range map[string]string{
+		"shop-issuer": "the issuer (shop-issuer)", "shop-keeper": "the keeper (shop-keeper)", "Shop-Issuer": "the issuer (Shop-Issuer)",
+		"nightly-issuer": "nightly-issuer", "signet-issuer": "signet-issuer",
+		vaultlogtest.NoRole: "approle", // the display name
+	} {
+		request := vaultlogtest.Request{Path: "transit/sign/k", By: vaultlogtest.Login{Role: role}}
+		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, request), vaultlog.Interest{Name: "shop"})
+		if len(all) != 1 {
+			t.Fatalf("%s: %d entries", role, len(all))
+		}
+		check(t, "name of "+role, all[0].Name(), want)
+	}
+}
+
+// TestTokenMadeByHand: whoever makes a token without an auth method also writes its metadata, so these name nobody.
+func TestTokenMadeByHand(t *testing.T) {
+	for want, by := range map[string]vaultlogtest.Login{
+		"the issuer (signet-issuer) of app1": {Host: "app1"},
+		"a token made by hand":               {Host: "app1", DisplayName: "token-approle"},
+		"a root token":                       {Host: "app1", DisplayName: "token", Policies: []string{"root"}},
+		"root":                               {Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}},
+	} {
+		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: "transit/sign/k", By: by}), vaultlog.Interest{})
+		if len(all) != 1 {
+			t.Fatalf("%s: %d entries", want, len(all))
+		}
+		check(t, "name", all[0].Name(), want)
+	}
+}

@@ -1,0 +1,158 @@
+package vaultlogtest_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/testutil/filetest"
+)
+
+// recording is testdata/vault-1.21.2.json: the requests that were sent to a real Vault 1.21.2, and its answers.
+// testdata/vault-1.21.2.log is the audit log of these requests.
+type recording struct {
+	EntityID string    `json:"entity_id"`
+	Issued   time.Time `json:"issued"`
+	// Hashes are from that Vault's sys/audit-hash. It refuses to hash the empty text, whose hash is from the log, where
+	// every signed item has it as its error.
+	Hashes map[string]string `json:"hashes"`
+	Cases  []recordedCase    `json:"cases"`
+}
+
+type recordedCase struct {
+	Name    string            `json:"name"`
+	Mount   string            `json:"mount"`
+	Verb    string            `json:"verb"`
+	Key     string            `json:"key"`
+	Rest    string            `json:"rest"` // behind the key's name in the path, such as /sha2-512
+	Version int               `json:"version"`
+	Params  map[string]string `json:"params"`
+	Single  bool              `json:"single"`
+	Items   []struct {
+		Input     string `json:"input"`
+		Reference string `json:"reference"`
+	} `json:"items"`
+	Results []struct {
+		Signature string `json:"signature"`
+		HMAC      string `json:"hmac"`
+		Error     string `json:"error"`
+	} `json:"results"`
+	Errors []string `json:"errors"` // of the whole request
+}
+
+type loggedLine struct {
+	Time    time.Time `json:"time"`
+	Error   string    `json:"error"`
+	Request struct {
+		ID            string `json:"id"`
+		RemotePort    int    `json:"remote_port"`
+		MountAccessor string `json:"mount_accessor"`
+	} `json:"request"`
+}
+
+// TestLinesAreVaults: each line must be the same as Vault's, byte by byte.
+func TestLinesAreVaults(t *testing.T) {
+	var rec recording
+	decode(t, filetest.Read(t, "testdata/vault-1.21.2.json"), &rec)
+	lines := bytes.SplitAfter(filetest.Read(t, "testdata/vault-1.21.2.log"), []byte("\n"))
+	if len(rec.Cases) < 20 { // the file has been cut
+		t.Fatalf("only %d cases", len(rec.Cases))
+	}
+	for i := range rec.Cases {
+		c := &rec.Cases[i]
+		requestLine, responseLine := lines[2*i], lines[2*i+1]
+		t.Run(c.Mount+" "+c.Name, func(t *testing.T) {
+			var request, response loggedLine
+			decode(t, requestLine, &request)
+			decode(t, responseLine, &response)
+			var got bytes.Buffer
+			log := vaultlogtest.New(&got, configOf(t, &rec, c, &request))
+			if err := log.Write(batchOf(c, &request, &response)); err != nil {
+				t.Fatal(err)
+			}
+			if want := string(requestLine) + string(responseLine); got.String() != want {
+				t.Errorf("the lines differ\ngot  %s\nwant %s", got.String(), want)
+			}
+		})
+	}
+}
+
+func configOf(t *testing.T, rec *recording, c *recordedCase, request *loggedLine) vaultlogtest.Config {
+	cfg := vaultlogtest.Config{
+		Mount: c.Mount, RemotePort: request.Request.RemotePort, MountAccessor: request.Request.MountAccessor,
+		EntityID: rec.EntityID, Issued: rec.Issued,
+		Hash: func(value string) string {
+			h, ok := rec.Hashes[value]
+			if !ok {
+				t.Errorf("no hash of %q was recorded", value)
+			}
+			return h
+		},
+	}
+	if c.Mount == "clear" { // these parameters are in its audit_non_hmac_request_keys
+		cfg.Clear = []string{"input", "reference", "key_version"}
+	}
+	return cfg
+}
+
+func batchOf(c *recordedCase, request, response *loggedLine) vaultlogtest.Batch {
+	b := vaultlogtest.Batch{
+		Time: request.Time, Took: response.Time.Sub(request.Time), ID: request.Request.ID,
+		Verb: c.Verb, Key: c.Key, Hash: strings.TrimPrefix(c.Rest, "/"), Version: c.Version, Params: c.Params,
+		Single: c.Single,
+		// If Vault refuses the whole request, its log has two texts: a general one such as "invalid request" in the
+		// clear, and the hash of the reason that Vault answered to the caller.
+		Error:   response.Error,
+		Refused: strings.Join(c.Errors, ""),
+	}
+	for i, recorded := range c.Items {
+		it := vaultlogtest.Item{Input: recorded.Input, Reference: recorded.Reference}
+		if i < len(c.Results) {
+			result := c.Results[i]
+			it.Signature = result.Signature + result.HMAC // one of them is empty
+			it.Error = result.Error
+		}
+		b.Items = append(b.Items, it)
+	}
+	return b
+}
+
+// TestDefaults: the lines must have the defaults that Config, Batch and Request promise.
+func TestDefaults(t *testing.T) {
+	var got bytes.Buffer
+	log := vaultlogtest.New(&got, vaultlogtest.Config{})
+	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	if err := log.Write(vaultlogtest.Batch{Time: at, Key: "k", Version: 2, Items: []vaultlogtest.Item{{Input: "aQ==", Reference: "j"}}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := log.Request(vaultlogtest.Request{Time: at, Path: "sys/mounts/transit/tune", Lost: true}); err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(got.String(), "\n")
+	if len(lines) != 4 || lines[3] != "" {
+		t.Fatalf("%d lines, want 3", len(lines)-1)
+	}
+	for i, want := range []string{
+		`"time":"2026-03-01T12:00:00Z","type":"request"}`,
+		`"time":"2026-03-01T12:00:00.001Z","type":"response"}`,
+		`"mount_type":"system"`,
+	} {
+		if !json.Valid([]byte(lines[i])) || !strings.Contains(lines[i], want) {
+			t.Errorf("line %d has no %s: %s", i, want, lines[i])
+		}
+	}
+	const hashLen = len("hmac-sha256:") + 64
+	if hash := log.Hash("j"); len(hash) != hashLen || !strings.Contains(lines[1], hash) {
+		t.Errorf("the reference's hash %s is not in %s", hash, lines[1])
+	}
+}
+
+func decode(t *testing.T, b []byte, v any) {
+	t.Helper()
+	if err := json.Unmarshal(b, v); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,58 @@
+package jwkscopy_test
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"signet/admin/jwkscopy"
+	"signet/signer"
+)
+
+// TestKeysOrder: the first key of each algorithm must stay the first, because it is the one that signs.
+func TestKeysOrder(t *testing.T) {
+	t.Parallel()
+	served := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{
+		{KeyID: "rs", Algorithm: "RS256"}, {KeyID: "z", Algorithm: "ES256"}, {KeyID: "a", Algorithm: "ES256"},
+	}}
+	for only, want := range map[signer.Algorithm][]string{
+		"":           {"z", "a", "rs"},
+		signer.ES256: {"z", "a"},
+		signer.EdDSA: nil,
+	} {
+		var kids []string
+		for _, k := range jwkscopy.Keys(served, only) {
+			kids = append(kids, k.KID)
+		}
+		if !slices.Equal(kids, want) {
+			t.Errorf("algorithm %q: the copy has %v, want %v", only, kids, want)
+		}
+	}
+}
+
+// TestCannotWriteJWKS: the discovery document must not be written either, because it would announce keys that
+// are not there.
+func TestCannotWriteJWKS(t *testing.T) {
+	t.Parallel()
+	public, _, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "jwks.json", "in the way"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	keys := []signer.Key{{KID: "ed", Algorithm: signer.EdDSA, Public: public}}
+	if _, err := jwkscopy.Write(dir, "https://tokens.example.com", keys); err == nil {
+		t.Error("no error")
+	}
+	if _, err := os.Stat(filepath.Join(dir, "openid-configuration")); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the discovery document: %v", err)
+	}
+}

@@ -1,0 +1,287 @@
+package keyadmin_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"signet/admin/keyadmin"
+	"signet/internal/redisstate"
+	"signet/signer"
+	"signet/testutil/logtest"
+	"signet/vaultkeys"
+	"signet/vaultkeys/lifecycle"
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaulttest"
+)
+
+const (
+	interval = 10 * time.Second
+	skew     = 5 * time.Second
+	delay    = 10 * time.Minute
+	maxTTL   = 10 * time.Minute
+	margin   = time.Minute
+	period   = time.Hour
+
+	// retireWait is the time from the rise of min_encryption_version until the older versions may
+	// retire: their last tokens have expired by then.
+	retireWait = maxTTL + margin
+	// noteDelay is by how much later than the true time Redis notes a rise of min_encryption_version.
+	// Vault's time comes from the HTTP header Date, which is cut to whole seconds, so the reader adds
+	// a second. Otherwise a version could retire too early.
+	noteDelay = time.Second
+)
+
+var policy = lifecycle.Policy{
+	PublishDelay: delay, MaxTTL: maxTTL, RotationPeriod: period, RetireMargin: margin,
+	RefreshInterval: interval, ClockSkew: skew,
+}
+
+type redis struct {
+	vaultkeys.KIDs // nil, because an Operator does not call the methods that are missing below
+
+	err        error
+	revoked    map[string]redisstate.Revocation
+	kids       map[string]map[int]string
+	fences     map[string]lifecycle.Watermark
+	largest    time.Duration
+	uses       map[string]redisstate.KIDUse
+	successors []string // such as "es 2"
+
+	// "hs 1" is when version 1 of the HS256 ring hs was first seen, and "es:retired 2" when
+	// min_decryption_version 2 of the ring es was.
+	firstSeen map[string]time.Time
+}
+
+func (r *redis) List(context.Context) (map[string]redisstate.Revocation, error) {
+	return maps.Clone(r.revoked), r.err
+}
+
+func (r *redis) Revoke(_ context.Context, kid string, what redisstate.Revocation) error {
+	if _, ok := r.revoked[kid]; !ok && r.err == nil {
+		r.revoked[kid] = what
+	}
+	return r.err
+}
+
+func (r *redis) NoteSuccessor(_ context.Context, ring string, version int) error {
+	if r.err == nil {
+		r.successors = append(r.successors, ring+" "+strconv.Itoa(version))
+	}
+	return r.err
+}
+
+func (r *redis) IsSuccessor(_ context.Context, ring string, version int) (bool, error) {
+	return slices.Contains(r.successors, ring+" "+strconv.Itoa(version)), r.err
+}
+
+func (r *redis) Recall(_ context.Context, ring string) (map[int]string, error) {
+	return r.kids[ring], r.err
+}
+
+func (r *redis) Remember(_ context.Context, ring string, version int, kid string) error {
+	if r.err == nil {
+		r.kids[ring][version] = kid
+	}
+	return r.err
+}
+
+func (r *redis) See(_ context.Context, ring string, minEncryption int, now time.Time) error {
+	if r.err == nil {
+		s := r.fences[ring]
+		s.Observe(minEncryption, now)
+		r.fences[ring] = s
+	}
+	return r.err
+}
+
+func (r *redis) Since(_ context.Context, ring string, version int) (time.Time, bool, error) {
+	s := r.fences[ring]
+	// For returns how long the value has stood at a given time. The given time minus this duration is the
+	// time of the rise, whatever the given time is.
+	anyTime := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	stood, ok := s.HeldFor(version, anyTime)
+	return anyTime.Add(-stood), ok && r.err == nil, r.err
+}
+
+func (r *redis) FirstSeen(_ context.Context, name string, version int, now time.Time) (time.Time, error) {
+	id := name + " " + strconv.Itoa(version)
+	if r.err != nil {
+		return time.Time{}, r.err
+	}
+	if _, ok := r.firstSeen[id]; !ok {
+		r.firstSeen[id] = now
+	}
+	return r.firstSeen[id], nil
+}
+
+func (r *redis) Largest(context.Context, string) (time.Duration, error) { return r.largest, r.err }
+
+func (r *redis) Read(_ context.Context, kids ...string) (map[string]redisstate.KIDUse, error) {
+	out := map[string]redisstate.KIDUse{}
+	for _, kid := range kids {
+		if use, ok := r.uses[kid]; ok {
+			out[kid] = use
+		}
+	}
+	return out, r.err
+}
+
+// The fake Vault accepts parameters only as strings, as Signet's policies demand.
+type fixture struct {
+	t       *testing.T
+	now     time.Time
+	clock   sync.Mutex // held while now changes, and while Vault reads it in the background
+	vault   *vaulttest.Fake
+	redis   *redis
+	retired vaulttest.Retirements
+	log     *logtest.Buffer
+	cfg     keyadmin.Config
+	steps   []keyadmin.Step // the writes since the last plan was carried out
+}
+
+func ringOf(name string, alg signer.Algorithm) vaultkeys.RingConfig {
+	return vaultkeys.RingConfig{Name: name, Algorithm: alg, Policy: policy}
+}
+
+var errDown = errors.New("redis is down")
+
+// newFixture returns a fixture in which each ring has one version, which is an hour old.
+func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
+	t.Helper()
+	if len(rings) == 0 {
+		rings = []vaultkeys.RingConfig{ringOf("es", signer.ES256)}
+	}
+	f := &fixture{
+		t: t, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), log: &logtest.Buffer{},
+		redis: &redis{
+			revoked: map[string]redisstate.Revocation{}, kids: map[string]map[int]string{"es": {}, "hs": {}, "hs2": {}}, fences: map[string]lifecycle.Watermark{},
+			firstSeen: map[string]time.Time{}, largest: maxTTL, uses: map[string]redisstate.KIDUse{},
+		},
+	}
+	f.vault = vaulttest.New(func() time.Time {
+		f.clock.Lock()
+		defer f.clock.Unlock()
+		return f.now
+	})
+	f.vault.Strict = true
+	for _, r := range rings {
+		f.vault.CreateKey(r.Name, transit.ParamsOf(r.Algorithm, r.RSABits).KeyType)
+	}
+	f.cfg = keyadmin.Config{
+		Vault: f.vault, Rings: rings, Revoked: f.redis, Uses: f.redis, Patience: time.Hour,
+		Pause: func(ctx context.Context, d time.Duration) bool {
+			f.advance(d)
+			return ctx.Err() == nil
+		},
+		Shared: vaultkeys.Shared{KIDs: f.redis, Fences: f.redis, FirstSeen: f.redis, MaxTTLs: f.redis, Retirements: &f.retired},
+		Now:    func() time.Time { return f.now }, Logger: slog.New(slog.NewTextHandler(f.log, nil)),
+		Did: func(s keyadmin.Step) { f.steps = append(f.steps, s) },
+	}
+	f.noteInRedis()
+	f.advance(time.Hour)
+	return f
+}
+
+func (f *fixture) advance(d time.Duration) {
+	f.clock.Lock()
+	defer f.clock.Unlock()
+	f.now = f.now.Add(d)
+}
+
+func (f *fixture) operator() *keyadmin.Operator { return keyadmin.New(f.cfg) }
+
+// Whoever reads a ring notes the time of each new version and minimum in Redis, and a listing reads all
+// rings.
+func (f *fixture) noteInRedis() {
+	f.t.Helper()
+	f.list()
+}
+
+func (f *fixture) forgeFence(ring string, version int, at time.Time) {
+	forged := lifecycle.Watermark{}
+	forged.Observe(version, at)
+	f.redis.fences[ring] = forged
+}
+
+func (f *fixture) forgeRetirement(ring string, version int, at time.Time) {
+	f.redis.firstSeen[fmt.Sprintf("%s:retired %d", ring, version)] = at
+}
+
+func (f *fixture) forgeCreation(ring string, version int, at time.Time) {
+	f.redis.firstSeen[fmt.Sprintf("%s %d", ring, version)] = at
+}
+
+type minimums = vaulttest.Minimums
+
+func (f *fixture) setMinimums(ring string, m minimums) { f.vault.SetMinimums(ring, m) }
+
+func (f *fixture) list() *keyadmin.Listing {
+	f.t.Helper()
+	listing, err := f.operator().List(f.t.Context(), "")
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return listing
+}
+
+type state struct {
+	Latest int `json:"latest_version"`
+	MinDec int `json:"min_decryption_version"`
+	MinEnc int `json:"min_encryption_version"`
+	Avail  int `json:"min_available_version"`
+}
+
+func (f *fixture) state(ring string) (s state) {
+	f.t.Helper()
+	if _, err := f.vault.Read(f.t.Context(), "transit/keys/"+ring, &s); err != nil {
+		f.t.Fatal(err)
+	}
+	return s
+}
+
+func (f *fixture) wantState(ring string, want state) {
+	f.t.Helper()
+	if got := f.state(ring); got != want {
+		f.t.Fatalf("ring %s is %+v, want %+v; written: %v\n%s", ring, got, want, f.steps, f.log)
+	}
+}
+
+func (f *fixture) kid(ring string, version int) string {
+	f.t.Helper()
+	kid, err := vaultkeys.Thumbprint(f.vault.Public(ring, version))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return kid
+}
+
+func (f *fixture) firstHMACKID() string {
+	f.t.Helper()
+	kid, err := vaultkeys.SymmetricKID(f.t.Context(), &transit.Constants{Vault: f.vault}, "hs", 1)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return kid
+}
+
+func (f *fixture) wantRevokedKIDs(kids ...string) {
+	f.t.Helper()
+	got := slices.Sorted(maps.Keys(f.redis.revoked))
+	slices.Sort(kids)
+	if !slices.Equal(got, kids) {
+		f.t.Fatalf("the revoked list is %q, want %q", got, kids)
+	}
+}
+
+// With answerLost, Vault carries the request out, and only the answer is lost.
+func (f *fixture) failRequest(n int, answerLost bool, err error) *vaulttest.FailingConn {
+	return &vaulttest.FailingConn{Conn: f.vault, N: n, AnswerLost: answerLost, Fail: func() error { return err }}
+}

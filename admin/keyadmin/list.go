@@ -1,0 +1,236 @@
+package keyadmin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"signet/internal/redisstate"
+	"signet/signer"
+	"signet/vaultkeys"
+	"signet/vaultkeys/lifecycle"
+)
+
+// List reads one ring, or all rings if ring is empty. If some rings cannot be read, List returns the others, and
+// an error that joins the reasons.
+func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
+	rings := o.cfg.Rings
+	if ring != "" {
+		cfg, err := o.ring(ring)
+		if err != nil {
+			return nil, err
+		}
+		rings = []vaultkeys.RingConfig{*cfg}
+	}
+	out := Listing{Rings: []RingListing{}, Revoked: []RevokedKID{}, Notes: Notes{}} // empty lists in the JSON, and not null
+	var errs []error
+	var states []*ringState
+	for i := range rings {
+		state, err := o.readRing(ctx, &rings[i])
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		states = append(states, state)
+		out.Rings = append(out.Rings, o.ringListing(ctx, state))
+		out.Notes.addAll(state.notes) // at the end, because ringListing adds notes to the state
+	}
+	revoked := o.readRevoked(ctx, &out.Notes)
+	for _, kid := range revoked.with(nil) {
+		out.Revoked = append(out.Revoked, revoked.entry(kid, states))
+	}
+	slices.SortFunc(out.Revoked, func(a, b RevokedKID) int { return cmp.Or(a.At.Compare(b.At.Time), cmp.Compare(a.KID, b.KID)) })
+	out.Complete = len(out.Rings) == len(o.cfg.Rings)
+	return &out, errors.Join(errs...)
+}
+
+func (o *Operator) ringListing(ctx context.Context, state *ringState) RingListing {
+	config := state.Config
+	out := RingListing{
+		Name:           config.Name,
+		Algorithm:      config.Algorithm,
+		Now:            Moment{state.Now},
+		Ring:           state.Key.Ring,
+		RotationPeriod: Seconds(config.Policy.RotationPeriod),
+	}
+	uses := o.uses(ctx, state)
+	for _, v := range slices.Backward(state.ListedVersions) {
+		out.Versions = append(out.Versions, versionListing(state, &v, uses))
+	}
+	out.Versions = append(out.Versions, unlistedRows(state)...)
+	return out
+}
+
+// uses has the counters by kid; nil = they are not known.
+func versionListing(state *ringState, v *vaultkeys.KeyVersion, uses map[string]redisstate.KIDUse) VersionListing {
+	row := VersionListing{
+		Version: v.Version, KID: v.KID, State: state.versionState(v), CreatedAt: Moment{v.CreatedAt}, PublicKey: v.JWK(),
+		SignsFrom:  When(state.SignsFrom(v.Version)),
+		SignsUntil: When(state.SignsUntil(v.Version)),
+		RetiresAt:  When(state.RetiresAt(v.Version)),
+	}
+	if !v.CreatedAt.IsZero() {
+		age := Seconds(max(0, state.Now.Sub(v.CreatedAt)))
+		row.Age = &age
+		row.Over = state.AgeLimitExceeded(v.Version, v.CreatedAt)
+	}
+	if uses != nil {
+		use := uses[v.KID]
+		row.Use = &Use{
+			Issued: use.Issued, Introspected: use.Introspected, Fetched: use.Fetched,
+			LastIssued: Moment{zeroIfImplausible(use.LastIssued, state.Now)},
+		}
+	}
+	return row
+}
+
+func unlistedRows(state *ringState) []VersionListing {
+	var out []VersionListing
+	for n := state.Key.MinLive() - 1; n >= 1; n-- {
+		gone := When{Reason: "Vault lists it no more"}
+		row := VersionListing{Version: n, KID: state.notedKIDs()[n], State: lifecycle.Retired, SignsFrom: gone, SignsUntil: gone, RetiresAt: gone}
+		if n < state.Key.MinAvailable {
+			row.State = lifecycle.Trimmed
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+// A listed version that may not sign is revoked.
+func (state *ringState) versionState(v *vaultkeys.KeyVersion) lifecycle.State {
+	return cmp.Or(state.State(v.Version), lifecycle.Revoked)
+}
+
+func (o *Operator) uses(ctx context.Context, state *ringState) map[string]redisstate.KIDUse {
+	var kids []string
+	for _, v := range state.ListedVersions {
+		if v.KID != "" {
+			kids = append(kids, v.KID)
+		}
+	}
+	if len(kids) == 0 {
+		return nil
+	}
+	uses, err := o.cfg.Uses.Read(ctx, kids...)
+	if err != nil {
+		state.notes.add("the counters of kids are not known (%v)", err)
+		return nil
+	}
+	return uses
+}
+
+// entry describes a revoked kid: the lists that have it, and its state in the rings that were read.
+func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
+	revocation, inRedis := r.redis[kid]
+	entry := RevokedKID{KID: kid, Ring: revocation.Ring, Version: revocation.Version, At: Moment{revocation.At}}
+	if slices.Contains(r.config, kid) {
+		entry.Lists = append(entry.Lists, "config")
+	}
+	if inRedis {
+		entry.Lists = append(entry.Lists, "redis")
+	}
+	for _, state := range states {
+		if state.Lists(kid) {
+			entry.ListedBy = state.Config.Name
+		}
+		if state.Config.Name == entry.Ring {
+			entry.IsUntrimmed = state.Key.IsRetired(entry.Version)
+		}
+	}
+	return entry
+}
+
+// Listing shows rings and the revoked list. Its JSON is what `signet keys list -o json` prints, a released format.
+type Listing struct {
+	Rings   []RingListing `json:"rings"`
+	Revoked []RevokedKID  `json:"revoked"`
+	// Complete is set if all rings of the configuration were read. If it is not set, a revoked kid that
+	// no ring here lists may still be in Vault, in a ring that was not read.
+	Complete bool  `json:"-"`
+	Notes    Notes `json:"notes"`
+}
+
+// RingListing shows one ring.
+type RingListing struct {
+	Name           string           `json:"ring"`
+	Algorithm      signer.Algorithm `json:"algorithm"`
+	Now            Moment           `json:"time"` // Vault's clock
+	lifecycle.Ring                  // the latest version and the minimums; its field Versions is not in the JSON
+	RotationPeriod Seconds          `json:"rotation_period_seconds"`
+	Versions       []VersionListing `json:"versions"` // newest first
+}
+
+// VersionListing shows one version. Values that are not known, or do not apply, are null in the
+// JSON.
+type VersionListing struct {
+	Version    int                `json:"version"`
+	KID        string             `json:"kid,omitempty"`
+	State      lifecycle.State    `json:"state"`
+	CreatedAt  Moment             `json:"created_at"` // Vault's creation time; for HS256 the time when it was first seen
+	SignsFrom  When               `json:"signs_from"`
+	SignsUntil When               `json:"signs_until"`
+	RetiresAt  When               `json:"retires_at"`
+	Age        *Seconds           `json:"age_seconds"`
+	Over       lifecycle.AgeLimit `json:"over,omitempty"` // the limit that the age exceeds; only for a version that signs, or will sign
+	Use        *Use               `json:"use"`
+	PublicKey  json.RawMessage    `json:"public_key,omitempty"` // as a JSON Web Key; none for HS256
+}
+
+// Use counts how often a kid was used.
+type Use struct {
+	Issued       int64  `json:"issued"`
+	Introspected int64  `json:"introspected"`
+	Fetched      int64  `json:"jwks_fetches"`
+	LastIssued   Moment `json:"last_issued"`
+}
+
+// When is a [lifecycle.Estimate] in JSON.
+type When lifecycle.Estimate
+
+// MarshalJSON implements json.Marshaler.
+func (w When) MarshalJSON() ([]byte, error) {
+	return json.Marshal(struct {
+		At      Moment `json:"at"`
+		Planned bool   `json:"planned,omitempty"`
+		Reason  string `json:"reason,omitempty"`
+	}{At: Moment{w.At}, Planned: w.Planned, Reason: w.Reason})
+}
+
+// Moment is a time. Its JSON is in UTC, or null for the zero time, which means "not known".
+type Moment struct{ time.Time }
+
+// MarshalJSON implements json.Marshaler.
+func (m Moment) MarshalJSON() ([]byte, error) {
+	if m.IsZero() {
+		return []byte("null"), nil
+	}
+	return m.UTC().MarshalJSON()
+}
+
+// Seconds is a duration. Its JSON is a number of whole seconds.
+type Seconds time.Duration
+
+// MarshalJSON implements json.Marshaler.
+func (s Seconds) MarshalJSON() ([]byte, error) {
+	return json.Marshal(int64(time.Duration(s) / time.Second))
+}
+
+// RevokedKID is an entry of the revoked list, which has the kids of the configuration's revoked_kids and
+// those that were revoked in Redis.
+type RevokedKID struct {
+	KID     string   `json:"kid"`
+	Ring    string   `json:"ring,omitempty"`
+	Version int      `json:"version,omitempty"`
+	At      Moment   `json:"at"`
+	Lists   []string `json:"lists"` // the lists that have the kid: config, redis, or both
+	// ListedBy is the ring in which Vault still lists the key, although a revocation deletes it; "" = none.
+	// Replicas raise an alarm about such a key.
+	ListedBy string `json:"still_listed_by,omitempty"`
+	// IsUntrimmed means that Vault does not list the version, and has it all the same: an operator could lower
+	// min_decryption_version, and it would verify again.
+	IsUntrimmed bool `json:"-"`
+}

@@ -1,0 +1,146 @@
+package keyadmin_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/keyadmin"
+	"signet/signer"
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultapi"
+)
+
+// interruptedVault calls interrupt before its request number n.
+type interruptedVault struct {
+	transit.ReadWriter
+	n         int
+	interrupt func()
+}
+
+func (v *interruptedVault) count() {
+	v.n--
+	if v.n == 0 {
+		v.interrupt()
+	}
+}
+
+func (v *interruptedVault) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
+	v.count()
+	return v.ReadWriter.Read(ctx, path, out)
+}
+
+func (v *interruptedVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
+	v.count()
+	return v.ReadWriter.Write(ctx, path, in, out)
+}
+
+// Two more runs come before each request of a run in turn. Version 2 must outlast all three.
+func TestRevokeAllThreeTimesAtOnce(t *testing.T) {
+	t.Parallel()
+	for name, all := range map[string]keyadmin.Suspects{"--all": {All: true}, "--all --rotate": {All: true, Rotate: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for n := 1; ; n++ {
+				f := newFixture(t)
+				leaked := f.kid("es", 1)
+				vault := &interruptedVault{ReadWriter: f.vault, n: n, interrupt: func() {
+					f.cfg.Vault = f.vault
+					for range 2 {
+						if _, _, err := f.revoke(all); err != nil {
+							t.Error(err)
+						}
+					}
+				}}
+				f.cfg.Vault = vault
+				_, out, err := f.revoke(all)
+				if err != nil {
+					t.Fatalf("before request %d: %v", n, err)
+				}
+				if s := f.state("es"); s.Avail != 2 || s.MinDec != 2 || out.Signs["es"] < 2 {
+					t.Errorf("before request %d: the ring is %+v and signs with %d, want version 1 deleted, and 2 kept", n, s, out.Signs["es"])
+				}
+				f.wantRevokedKIDs(leaked)
+				if wasInterrupted := vault.n <= 0; !wasInterrupted {
+					return
+				}
+			}
+		})
+	}
+}
+
+// The second run begins while the first one waits, and each adds a version.
+func TestRevokeAllTwiceAtOnceWithHS256(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, ringOf("hs", signer.HS256))
+	all := keyadmin.Suspects{All: true}
+	leaked := f.firstHMACKID()
+	second := f.operator()
+	var secondPlan *keyadmin.Revocations
+	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool {
+		var err error
+		secondPlan, err = second.PlanRevoke(ctx, all)
+		return err == nil
+	}
+	f.cfg.Vault = &interruptedVault{ReadWriter: f.vault, n: 5, interrupt: func() { // two readings have two requests each
+		if _, err := second.Revoke(t.Context(), secondPlan); err != nil {
+			t.Error(err)
+		}
+	}}
+	if _, _, err := f.revoke(all); err != nil {
+		t.Fatal(err)
+	}
+	f.wantState("hs", state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2})
+	f.wantRevokedKIDs(leaked)
+}
+
+func TestRevokeAllSparesOnlyNewSuccessors(t *testing.T) {
+	t.Parallel()
+	all := keyadmin.Suspects{All: true}
+	for name, c := range map[string]struct {
+		algorithm signer.Algorithm
+		between   func(f *fixture) // after a first revocation has added version 2
+		second    keyadmin.Suspects
+		oldest    int
+	}{
+		"just added":            {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, all, 2},
+		"added a while ago":     {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, all, 3},
+		"named":                 {signer.ES256, func(*fixture) {}, keyadmin.Suspects{All: true, Version: 2}, 3},
+		"below a usual version": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, all, 4},
+		"without a note":        {signer.ES256, func(f *fixture) { f.redis.successors = nil }, all, 3},
+		"in another Vault":      {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, all, 3},
+		"not dated by Vault":    {signer.HS256, func(*fixture) {}, all, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t, ringOf("hs", c.algorithm))
+			if _, _, err := f.revoke(all); err != nil {
+				t.Fatal(err)
+			}
+			c.between(f)
+			plan, _, err := f.revoke(c.second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			f.wantState("hs", state{Latest: c.oldest, MinDec: c.oldest, MinEnc: c.oldest, Avail: c.oldest})
+			saysSo := slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.Contains(note, "version 2 stays") })
+			if isSpared := c.oldest == 2; saysSo != isSpared {
+				t.Errorf("version 2 is spared: %t, and the notes are %q", isSpared, plan.Notes)
+			}
+		})
+	}
+}
+
+// The other run has Vault's answer, and its note comes a moment later.
+func TestRevokeAllWaitsForTheNote(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.vault.Rotate("es")
+	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool { return f.redis.NoteSuccessor(ctx, "es", 2) == nil }
+	if _, _, err := f.revoke(keyadmin.Suspects{All: true}); err != nil {
+		t.Fatal(err)
+	}
+	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
+}

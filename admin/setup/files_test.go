@@ -1,0 +1,51 @@
+package setup_test
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"testing"
+
+	"signet/admin/setup"
+)
+
+// TestWriteArchive unpacks an archive. It must have the files, readable only by the user of this process.
+func TestWriteArchive(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"signet.yaml": "name: shop\n", "credentials/secret_id": "s\n"}
+	written := setup.Files{}
+	for name, content := range files {
+		written[name] = []byte(content)
+	}
+	var out bytes.Buffer
+	if err := written.WriteArchive(&out); err != nil {
+		t.Fatal(err)
+	}
+	unpacked := map[string]string{}
+	for archive := tar.NewReader(&out); ; {
+		header, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if header.Uid != os.Getuid() || header.Mode&0o077 != 0 {
+			t.Errorf("%s belongs to the user %d, and has the mode %o", header.Name, header.Uid, header.Mode)
+		}
+		if header.Typeflag != tar.TypeReg {
+			continue
+		}
+		content, err := io.ReadAll(archive)
+		if err != nil {
+			t.Fatal(err)
+		}
+		unpacked[header.Name] = string(content)
+	}
+	if !maps.Equal(unpacked, files) {
+		t.Errorf("the archive has %q, want %q", unpacked, files)
+	}
+}

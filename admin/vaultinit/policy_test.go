@@ -1,0 +1,210 @@
+package vaultinit_test
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/admin/vaultinit"
+	"signet/signer"
+	"signet/testutil/filetest"
+	"signet/vaultkeys"
+)
+
+var update = flag.Bool("update", false, "write deploy/vault anew")
+
+// TestDeployedPolicies: people read and copy the files in deploy/vault.
+func TestDeployedPolicies(t *testing.T) {
+	policies, err := vaultinit.Policies(vaultinit.Config{Rings: []vaultkeys.RingConfig{{Name: "signet-es256", Algorithm: signer.ES256}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(policies) != 3 {
+		t.Fatalf("%d policies, want 3", len(policies))
+	}
+	// The operators' file also shows the blocks of an HS256 ring.
+	keyOperator, err := vaultinit.KeyOperator(vaultinit.Config{Rings: []vaultkeys.RingConfig{
+		{Name: "signet-es256", Algorithm: signer.ES256}, {Name: "signet-hs256", Algorithm: signer.HS256},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range append(policies, keyOperator) {
+		file := filepath.Join("..", "..", "deploy", "vault", strings.TrimPrefix(p.Name, "signet-")+".hcl")
+		if *update {
+			if err := os.WriteFile(file, []byte(p.Text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		onDisk, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatalf("%v: go test ./admin/vaultinit -update writes it", err)
+		}
+		if string(onDisk) != p.Text {
+			t.Errorf("%s is not what vault init writes; go test ./admin/vaultinit -update writes it anew. Rendered:\n%s", file, p.Text)
+		}
+	}
+}
+
+func TestIssuerWritesOnlyToItsRings(t *testing.T) {
+	var rings []vaultkeys.RingConfig
+	writable := []string{"auth/token/renew-self", "auth/token/revoke-self", "sys/capabilities-self", "engine/hmac/macs"}
+	for _, alg := range signer.Algorithms() {
+		name := "r-" + strings.ToLower(string(alg))
+		rings = append(rings, vaultkeys.RingConfig{Name: name, Algorithm: alg, RSABits: 4096})
+		if alg.Symmetric() {
+			writable = append(writable, "engine/hmac/"+name, "engine/verify/"+name)
+		} else {
+			writable = append(writable, "engine/sign/"+name)
+		}
+	}
+	policies, err := vaultinit.Policies(vaultinit.Config{Mount: "engine", MACKey: "macs", Rings: rings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	issuer := policies[0]
+	blocks := pathBlocks(t, issuer.Text)
+	for path, block := range blocks {
+		mayWrite := strings.Contains(block, `"update"`)
+		if want := slices.Contains(writable, path); mayWrite != want {
+			t.Errorf("the issuer may write to %s: %v, want %v", path, mayWrite, want)
+		}
+		for _, never := range []string{"create", "delete", "sudo", "list", "patch"} {
+			if strings.Contains(block, `"`+never+`"`) {
+				t.Errorf("%s allows %s", path, never)
+			}
+		}
+	}
+	for _, path := range writable {
+		if blocks[path] == "" {
+			t.Errorf("the issuer's policy does not have %s", path)
+		}
+	}
+
+	for _, r := range rings {
+		for _, p := range policies {
+			if pathBlocks(t, p.Text)["engine/keys/"+r.Name] == "" {
+				t.Errorf("%s may not read %s", p.Name, r.Name)
+			}
+		}
+	}
+	for path, params := range map[string][]string{
+		"engine/sign/r-es512":   {`"hash_algorithm"       = ["sha2-512"]`, `"prehashed"            = ["true"]`},
+		"engine/sign/r-ps384":   {`"salt_length"          = ["hash"]`, `"signature_algorithm"  = ["pss"]`, `"hash_algorithm"       = ["sha2-384"]`},
+		"engine/sign/r-rs256":   {`"signature_algorithm"  = ["pkcs1v15"]`},
+		"engine/sign/r-eddsa":   {`required_parameters = ["key_version", "marshaling_algorithm"]`},
+		"engine/hmac/r-hs256":   {`"algorithm"   = ["sha2-256"]`, `"input"       = ["c2lnbmV0LWtpZA=="]`}, // base64 of signet-kid
+		"engine/verify/r-hs256": {`"hmac"           = ["vault:v*"]`},
+	} {
+		for _, param := range params {
+			if !strings.Contains(blocks[path], param) {
+				t.Errorf("%s lacks %s:\n%s", path, param, blocks[path])
+			}
+		}
+	}
+}
+
+// A path must not have two blocks, because Vault would merge them into a weaker one.
+func pathBlocks(t *testing.T, text string) map[string]string {
+	t.Helper()
+	out := map[string]string{}
+	for _, block := range strings.Split("\n"+text, "\npath \"")[1:] {
+		path, rest, _ := strings.Cut(block, "\"")
+		if out[path] != "" {
+			t.Errorf("%s stands twice", path)
+		}
+		out[path], _, _ = strings.Cut(rest, "\n}\n")
+	}
+	return out
+}
+
+func dedicated(c *vaultinit.Config) { c.DedicatedMount = true }
+
+func TestDedicatedMount(t *testing.T) {
+	f := newFake()
+	mustRun(t, f, nil)
+	if out := mustRun(t, f, dedicated); !strings.Contains(out, "changed      audit log      sys/mounts/transit/tune (readable: input, reference, key_version)") {
+		t.Errorf("the report:\n%s", out)
+	}
+	wantWrites(t, f, "sys/mounts/transit/tune")
+	mustRun(t, f, dedicated)
+	wantWrites(t, f)
+	mustRun(t, f, nil)
+	wantWrites(t, f)
+}
+
+func TestDedicatedMountFromTheStart(t *testing.T) {
+	f := newFake()
+	mustRun(t, f, dedicated)
+	if f.writes[0] != "sys/mounts/transit" || f.writes[1] != "sys/mounts/transit/tune" {
+		t.Errorf("written: %v", f.writes)
+	}
+}
+
+// TestOwnMount: a new engine must log its requests readably from the start; an existing one must stay as it
+// is.
+func TestOwnMount(t *testing.T) {
+	ownMount := func(c *vaultinit.Config) { c.Mount = "signet" }
+	countReadable := func(f *fake) int {
+		mount, _ := f.stored["sys/mounts"]["signet/"].(map[string]any)
+		config, _ := mount["config"].(map[string]any)
+		keys, _ := config["audit_non_hmac_request_keys"].([]any)
+		return len(keys)
+	}
+	f := newFake()
+	out := mustRun(t, f, ownMount)
+	if n := countReadable(f); n != len(vaultinit.ClearRequestKeys) {
+		t.Errorf("%d members are readable, want %d: %v", n, len(vaultinit.ClearRequestKeys), f.stored["sys/mounts"])
+	}
+	if !strings.Contains(out, "readable in Vault's audit log: input, reference, key_version") {
+		t.Errorf("the report does not say what is readable:\n%s", out)
+	}
+	f = newFake()
+	f.store("sys/mounts/signet", map[string]any{"type": "transit"})
+	mustRun(t, f, ownMount)
+	if countReadable(f) != 0 {
+		t.Error("the existing engine was changed")
+	}
+}
+
+func TestDedicatedMountKeepsOthers(t *testing.T) {
+	f := newFake()
+	mustRun(t, f, nil)
+	f.store("sys/mounts/transit/tune", map[string]any{"audit_non_hmac_request_keys": []any{"context", "input"}})
+	mustRun(t, f, dedicated)
+	mount, _ := f.stored["sys/mounts"]["transit/"].(map[string]any)
+	config, _ := mount["config"].(map[string]any)
+	keys, _ := config["audit_non_hmac_request_keys"].([]any)
+	// The list keeps its two members, and gets the two of ClearRequestKeys that it lacks.
+	if len(keys) != 4 || keys[0] != "context" || keys[1] != "input" {
+		t.Errorf("now readable: %v", keys)
+	}
+}
+
+// TestReleasedPolicies checks that [vaultinit.Written] still has the policies that the first
+// release wrote for one ES256 ring. Otherwise `signet audit reconcile` would take those writes
+// for misuse. Whoever changes a policy keeps its template in templates/released.
+func TestReleasedPolicies(t *testing.T) {
+	cfg := vaultinit.Config{Rings: []vaultkeys.RingConfig{{Name: "signet-es256", Algorithm: signer.ES256}}}
+	// A ring that was added since then must not make these policies unknown, wherever it stands.
+	added := []vaultkeys.RingConfig{{Name: "added", Algorithm: signer.EdDSA}}
+	wantReleased(t, vaultinit.Config{Rings: slices.Concat(cfg.Rings, added)})
+	wantReleased(t, vaultinit.Config{Rings: slices.Concat(added, cfg.Rings)})
+}
+
+func wantReleased(t *testing.T, cfg vaultinit.Config) {
+	t.Helper()
+	written, err := vaultinit.Written(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, file := range map[string]string{"signet-issuer": "issuer", "signet-keeper": "keeper", "signet-auditor": "auditor"} {
+		text := filetest.Read(t, "testdata/released/"+file+".hcl")
+		if !slices.Contains(written, vaultinit.Policy{Name: name, Text: string(text)}) {
+			t.Errorf("the text of %s that was released is not known any more", name)
+		}
+	}
+}

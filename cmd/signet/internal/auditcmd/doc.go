@@ -1,0 +1,2 @@
+// Package auditcmd implements `signet audit`.
+package auditcmd

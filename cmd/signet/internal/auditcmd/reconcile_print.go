@@ -1,0 +1,170 @@
+package auditcmd
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"signet/admin/auditor/reconcile"
+	"signet/cmd/signet/internal/cli"
+)
+
+// writeComparison prints the findings and the summary. The timeline has at most limit rows. If all is set, each finding follows
+// with its request ids.
+func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
+	if len(r.Findings) > 0 {
+		rows := reconcile.Timeline(r.Findings)
+		t.Row("FIRST", "LAST", "COUNT", "LOGIN", "ADDRESS", "REQUEST OR RECORDS", "FOUND")
+		writeTimeline(t, rows, limit, false)
+		writeAdvice(t, &r.Summary, rows)
+	}
+	if len(r.Accepted) > 0 {
+		t.Row()
+		t.Row("Accepted, and so no findings:")
+		t.Row("FIRST", "LAST", "COUNT", "LOGIN", "ADDRESS", "REQUEST", "REASON", "FOUND")
+		writeTimeline(t, reconcile.Timeline(r.Accepted), limit, true)
+		t.Row()
+	}
+	if all {
+		writeFindings(t, r)
+	}
+	writeSummary(t, r)
+}
+
+// writeTimeline prints rows, and those of accepted findings with their reasons.
+func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted bool) {
+	for i := range rows[:min(len(rows), limit)] {
+		r := &rows[i]
+		source := r.Request
+		if source == "" && r.Replica != "" {
+			source = "records of " + r.Replica
+		}
+		cells := []any{r.First, r.Last, r.Count, shortHash(r.Login), r.Address, source}
+		if areAccepted {
+			reason := cmp.Or(r.Reason, "no reason was given")
+			if r.AcceptedBy != "" {
+				reason += " (" + r.AcceptedBy + ")"
+			}
+			cells = append(cells, reason)
+		}
+		t.Row(append(cells, r.What)...)
+	}
+	if lacking := len(rows) - limit; lacking > 0 {
+		t.Row(fmt.Sprintf("and %d more rows; --all shows them", lacking))
+	}
+}
+
+// shortHash cuts a hash, which stands for a login without a name.
+func shortHash(text string) string {
+	const kept = len("hmac-sha256:") + 8
+	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > kept {
+		return text[:kept] + "..."
+	}
+	return text
+}
+
+func writeAdvice(t cli.Table, s *reconcile.Summary, rows []reconcile.Row) {
+	for _, kind := range reconcile.Kinds {
+		if n := s.Findings[kind]; n > 0 {
+			t.Row()
+			t.Row(fmt.Sprintf("%s: %d", kind, n))
+			t.Row("  " + kind.Advice())
+		}
+		for _, command := range reconcile.Commands(rows, kind) {
+			t.Row("  " + command)
+		}
+	}
+	t.Row()
+	t.Row("--all and -o json show the request ids, by which --accept takes what is in order.")
+}
+
+func writeFindings(t cli.Table, r *reconcile.Result) {
+	for i := range r.Findings {
+		f := &r.Findings[i]
+		t.Row(fmt.Sprintf("%s  %s  %s", cli.UTC(f.Time), f.Kind, strings.Join(findingDetails(f), ", ")))
+		t.Row("  requests: " + cmp.Or(strings.Join(f.Requests, " "), f.RequestID, cli.None))
+	}
+	for _, kind := range reconcile.Kinds {
+		kept := 0
+		for i := range r.Findings {
+			if r.Findings[i].Kind == kind {
+				kept++
+			}
+		}
+		if more := r.Summary.Findings[kind] - kept; more > 0 {
+			t.Row(fmt.Sprintf("and %d more of %s, which were only counted", more, kind))
+		}
+	}
+}
+
+// findingDetails returns what the timeline does not say of a finding.
+func findingDetails(f *reconcile.Finding) (details []string) {
+	item := ""
+	if f.Item != nil {
+		item = fmt.Sprint(*f.Item)
+	}
+	for _, part := range []struct{ name, value string }{
+		{"", f.Log},
+		{"", f.Record},
+		{"", strings.TrimSpace(f.Operation + " " + f.Path)},
+		{"item ", item},
+		{"key ", f.Key},
+		{"version ", numberOrEmpty(f.KeyVersion)},
+		{"jti ", f.JTI},
+		{"client ", f.ClientID},
+		{"by ", f.Who.Name()},
+		{"from ", f.Who.RemoteAddress},
+		{"entity ", f.Who.EntityID},
+		{"accessor ", f.Who.Accessor},
+		{"sessions: ", numberOrEmpty(f.Sessions)},
+	} {
+		if part.value != "" {
+			details = append(details, part.name+part.value)
+		}
+	}
+	return details
+}
+
+func numberOrEmpty(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprint(n)
+}
+
+// writeSummary calls the signatures of [reconcile.Key.Constants] those of checks and labels.
+func writeSummary(t cli.Table, r *reconcile.Result) {
+	s := &r.Summary
+	t.Row(&s.Coverage)
+	for _, r := range s.Replicas {
+		chain := "chain whole"
+		if !r.Intact {
+			chain = "chain BROKEN"
+		}
+		t.Row(fmt.Sprintf("  %s: from %s to %s, %s, %s", r.Name, cli.UTC(r.From), cli.UTC(r.To), cli.Plural(r.Records, "record"), chain))
+	}
+	for _, note := range s.Notes {
+		t.Row("note: " + note)
+	}
+	t.Row(fmt.Sprintf("%d signatures, %d declarations: %d honest retries, %d discarded, %d of unknown outcome, %d without one, %d canaries; %d signatures of checks and labels; %d not covered by the log; %d accepted",
+		s.Signatures, s.Declarations, s.Retries, s.Discarded, s.Unknown, s.NoOutcome, s.Canaries, s.Known, s.NotCovered, s.Accepted))
+	if s.Seen > 0 {
+		t.Row("the logs of APIs have a token of Signet's " + cli.Plural(s.Seen, "time"))
+	}
+	t.Row(&r.Rules)
+	period := fmt.Sprintf("from %s to %s", cli.UTC(s.From), cli.UTC(s.To))
+	switch s.Verdict {
+	case reconcile.Found:
+		t.Row(cli.Plural(s.Total(), "finding") + " " + period)
+	case reconcile.NotProven:
+		var kinds []string // they say what could not be judged
+		for _, kind := range reconcile.Kinds {
+			if s.Findings[kind] > 0 {
+				kinds = append(kinds, string(kind))
+			}
+		}
+		t.Row(fmt.Sprintf("no findings %s, but not proven: see %s above", period, strings.Join(kinds, " and ")))
+	case reconcile.Clean:
+		t.Row("no findings " + period)
+	}
+}

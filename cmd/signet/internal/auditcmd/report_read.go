@@ -1,0 +1,181 @@
+package auditcmd
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/report"
+	"signet/cmd/signet/internal/cli"
+	"signet/config"
+	"signet/vaultkeys"
+	"signet/vaultkeys/transit"
+)
+
+// makeReport reads the logs, compares them as `signet audit reconcile` does, and asks Vault for the state of the keys. A
+// hashed log is compared only with --reconcile, because scripts rely on the exit code.
+func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
+	cfg, err := config.Load(o.configPath)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.needRecords(cfg.Audit); err != nil {
+		return nil, err
+	}
+	toCompare, err := o.reconcileConfig(cmd, cfg)
+	if err != nil {
+		return nil, err
+	}
+	// After reconcileConfig, which replaces the patterns of --seen by files.
+	for _, path := range slices.Concat(o.records, o.vaultLogs, o.seen, []string{o.accept, cfg.Path()}) {
+		if cli.IsSameFile(path, o.out) {
+			return nil, cli.Usagef("--out %s is one of the files that are read: name another file", o.out)
+		}
+	}
+	collector := report.New(report.Config{
+		Since: o.asked.From,
+		Until: o.asked.To,
+		Unit:  report.Unit(o.period),
+		Rings: cfg.Rings,
+		Keys:  toCompare.Keys,
+		Now:   time.Now(),
+	})
+	toCompare.ClearOnly = !o.reconcile && len(o.seen) == 0
+	toCompare.Listener = collector // gets the lines of both logs
+	compared, err := o.compare(cmd, toCompare)
+	if err != nil {
+		return nil, err
+	}
+	readKeys(cmd.Context(), cli.AsOperator(cmd, cfg), toCompare.Keys[len(cfg.Rings):], collector) // the rings come first
+	r := collector.Report()
+	r.Compared(compared)
+	r.Rules = toCompare.Rules
+	r.Sources = report.Sources{Issuer: cfg.Issuer, Files: o.sourceFiles(), Command: o.command}
+	for i := range r.Sources.Files {
+		f := &r.Sources.Files[i]
+		if err := addHash(f); err != nil {
+			return nil, fmt.Errorf("hashing %s: %w", f.File, err)
+		}
+	}
+	return r, cmd.Context().Err()
+}
+
+// Without --reconcile, logs that were read but cannot be compared are no error. The report then says why.
+func (o *reportOptions) compare(cmd *cobra.Command, toCompare *reconcile.Config) (report.Comparison, error) {
+	result, err := runComparison(cmd, toCompare)
+	if err == nil {
+		return comparisonForReport(result), nil
+	}
+	canReport := errors.Is(err, reconcile.ErrNotCompared) && !o.reconcile && cmd.Context().Err() == nil
+	if !canReport {
+		return report.Comparison{}, err
+	}
+	c := report.Comparison{Verdict: report.NotCompared, Why: err.Error()}
+	if errors.Is(err, reconcile.ErrHashed) {
+		c.Why = "Vault's log is hashed: --reconcile compares it"
+		c.Command = o.command + " --reconcile"
+	}
+	return c, nil
+}
+
+// mostListed is how many findings a report lists.
+const mostListed = 500
+
+func comparisonForReport(result *reconcile.Result) report.Comparison {
+	s := &result.Summary
+	c := report.Comparison{
+		Verdict:      string(s.Verdict),
+		Signatures:   s.Signatures,
+		Declarations: s.Declarations,
+		Seen:         s.Seen,
+		Undeclared:   s.Undeclared,
+		Findings:     s.Findings,
+		Timeline:     reconcile.Timeline(result.Findings),
+		Listed:       result.Findings[:min(len(result.Findings), mostListed)],
+		Accepted:     reconcile.Timeline(result.Accepted),
+		Notes:        s.Notes,
+		From:         s.From,
+		To:           s.To,
+	}
+	if s.Verdict == reconcile.NotProven {
+		c.Why = result.Findings[0].Message // all findings then are about what could not be judged
+	}
+	return c
+}
+
+func (o *reportOptions) sourceFiles() (files []report.SourceFile) {
+	for _, path := range o.records {
+		files = append(files, report.SourceFile{Log: "records", File: path})
+	}
+	for _, path := range o.vaultLogs {
+		files = append(files, report.SourceFile{Log: "vault_log", File: path})
+	}
+	for _, path := range o.seen {
+		files = append(files, report.SourceFile{Log: "seen", File: path})
+	}
+	return files
+}
+
+// addHash adds the size and the SHA-256 of a file, by which an auditor can later recognize the file. It ignores
+// lines that are added to a log meanwhile.
+func addHash(source *report.SourceFile) error {
+	info, err := os.Stat(source.File)
+	if err != nil || !info.Mode().IsRegular() {
+		return nil // standard input or a pipe, which cannot be read again
+	}
+	f, err := os.Open(source.File)
+	if err != nil {
+		return err
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	h := sha256.New()
+	n, err := io.Copy(h, io.LimitReader(f, info.Size()))
+	source.Bytes = int(n)
+	source.SHA256 = hex.EncodeToString(h.Sum(nil))
+	return err
+}
+
+// If a key cannot be read, the report has the origin and the ages that follow from Vault's log. others are the keys that
+// are no ring.
+func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.Key, collector *report.Collector) {
+	cfg := login.Config
+	if err := login.Connect(ctx, 0); err != nil {
+		collector.Note("Key ages are not from Vault itself: %v.", err)
+		return
+	}
+	if login.IsElsewhere() {
+		collector.Note("The keys were read from the Vault at %s (VAULT_ADDR), not from that of the configuration, %s.", login.Vault.Address, cfg.Vault.Address)
+	}
+	paths := transit.Paths{Mount: cfg.Vault.TransitMount}
+	for i := range cfg.Rings {
+		ring := &cfg.Rings[i]
+		reading, err := vaultkeys.ReadRing(ctx, login.Conn, paths, ring, time.Now)
+		if err != nil {
+			collector.Note("Ring %s was not read from Vault: %v.", ring.Name, err)
+			continue
+		}
+		revoked := map[int]bool{}
+		for _, v := range reading.ListedVersions { // versions of HS256 have no kid
+			revoked[v.Version] = slices.Contains(cfg.Keys.RevokedKIDs, v.KID)
+		}
+		collector.KeyState(ring.Name, reading.VaultTime(), &reading.Key, revoked)
+	}
+	for _, key := range others {
+		name := key.Name
+		state, _, err := transit.ReadKey(ctx, login.Conn, name, paths.Key(name))
+		if err != nil {
+			collector.Note("Key %s was not read from Vault: %v.", name, err)
+			continue
+		}
+		collector.KeyState(name, time.Now(), &state, nil)
+	}
+}

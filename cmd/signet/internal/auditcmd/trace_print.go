@@ -1,0 +1,291 @@
+package auditcmd
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"signet/admin/auditor/trace"
+	"signet/audit"
+	"signet/cmd/signet/internal/cli"
+	"signet/refresh"
+)
+
+// writeTrace prints a report in blocks. An empty row ends a block. Each block has its own width of columns.
+func writeTrace(t cli.Table, r *trace.Report) {
+	verdict, reasons := traceVerdict(r)
+	t.Row(verdict)
+	for _, reason := range reasons {
+		t.Row(reason)
+	}
+	if r.Check != nil {
+		t.Row(checkText(r.Check))
+	}
+	t.Row()
+	writeClaims(t, r.Claims)
+	for i := range r.Signatures {
+		writeSignature(t, &r.Signatures[i])
+	}
+	for _, record := range r.Records {
+		writeRecord(t, record)
+	}
+	writeLineage(t, r.Lineage)
+	writeEvents(t, r.Events)
+	for i := range r.Bypasses {
+		t.Row("note: " + bypassText(&r.Bypasses[i]))
+	}
+	for _, note := range r.Notes {
+		t.Row("note: " + note)
+	}
+	t.Row(&r.Covered)
+	t.Row(&r.Rules)
+}
+
+func checkText(c *trace.Check) string {
+	result := map[trace.CheckResult]string{
+		trace.SignatureValid:      "Its signature is valid, ",
+		trace.SignatureInvalid:    "Its signature is NOT VALID, ",
+		trace.SignatureNotChecked: "Its signature was not checked: ",
+	}[c.Result]
+	return result + c.Detail
+}
+
+func bypassText(b *trace.Bypass) string {
+	text := fmt.Sprintf("%s, at %s by %s from %s, request %s", b.What, cli.UTC(b.Time), cli.OrNone(b.Name()), cli.OrNone(b.RemoteAddress), b.RequestID)
+	if b.Key != "" {
+		text = b.Key + ": " + text
+	}
+	return text
+}
+
+// traceVerdict returns the verdict in a short sentence, and the reasons that it needs.
+func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
+	subject := "the token"
+	if !r.Subject.Token {
+		subject = "a token of this jti"
+	}
+	ended := endText(r)
+	switch r.Verdict {
+	case trace.Signed:
+		if r.Covered.Records.From.IsZero() {
+			ended += "; no issuance records were looked at" // except those of Signet's commands, which may have ended the token
+		}
+		return "SIGNED: Vault signed " + subject + ended, nil
+	case trace.NotAsDeclared:
+		for _, c := range r.Claims {
+			if c.Differs() {
+				reasons = append(reasons, fmt.Sprintf("The token says %s %s, and its record %s", c.Name, c.Token, cli.OrNone(c.Record)))
+			}
+		}
+		return "SIGNED, NOT AS DECLARED: the token is not what its record says" + ended, reasons
+	case trace.Undeclared:
+		if r.Doubt == "" {
+			return "SIGNED, PERHAPS OUTSIDE SIGNET: no record explains the signature of " + subject, []string{"Vault signed it" + signedFor(r)}
+		}
+		return "SIGNED, PERHAPS OUTSIDE SIGNET: no given record declares " + subject,
+			[]string{"Vault signed it" + signedFor(r), "Its record may be missing: " + r.Doubt}
+	case trace.NotGenuine:
+		did := "was asked to sign"
+		if len(r.OwnSignatures(trace.ResultSigned)) > 0 {
+			did = "signed"
+		}
+		return "NOT GENUINE: the token's signature is not valid, although Vault " + did + " its header and claims", nil
+	case trace.PerhapsSigned:
+		return "PERHAPS SIGNED: Vault was asked to sign " + subject + ", and its log has no answer" + ended, nil
+	case trace.AnotherToken:
+		return "NOT SIGNED: what Vault signed under this jti is another token", nil
+	case trace.NotFound:
+	}
+	return "NOT FOUND: Vault's log, as it was given, has no signature of " + subject, nil
+}
+
+// signedFor returns the part of a sentence that says which role asked Vault for the signature, from
+// which address, and why that was not Signet. It returns "" if the log has no role.
+func signedFor(r *trace.Report) string {
+	for _, s := range r.OwnSignatures(trace.ResultSigned) {
+		if s.Role == "" {
+			continue
+		}
+		text := " for " + s.Role + " from " + cli.OrNone(s.RemoteAddr)
+		if s.Outside != "" {
+			text += ", and not for Signet: " + s.Outside
+		}
+		return text
+	}
+	return ""
+}
+
+// endText says how the token ended, in the end of a sentence; "" if nothing ended it.
+//
+// The first event that ended the token is reported. An event before the token was issued did not end the token, but only
+// its session. It is reported in addition, because a token should not be issued for an ended session.
+func endText(r *trace.Report) string {
+	var issued time.Time // zero = there is no record of the token, and every event counts
+	// If Signet asked Vault again for the same signature, there are several records. The last one counts.
+	for _, record := range r.Records {
+		issued = record.Time
+	}
+	sessionEnded := ""
+	for _, event := range r.Events {
+		if event.Event == audit.EventWithheld && event.JTI == r.Subject.JTI {
+			return sessionEnded + ", and it was handed to nobody"
+		}
+		how := howEnded(event, r.Subject.JTI)
+		if how == "" {
+			continue
+		}
+		if !event.Time.Before(issued) {
+			return sessionEnded + ", and " + how + " at " + exactTime(event.Time)
+		}
+		sessionEnded = ", issued " + delayText(issued.Sub(event.Time)) + " after its session was ended"
+	}
+	return sessionEnded
+}
+
+// delayText returns a duration in seconds, and from two minutes on in Go's own text, such as "2m5s".
+func delayText(d time.Duration) string {
+	if d < 2*time.Minute {
+		return fmt.Sprintf("%.0f s", d.Seconds())
+	}
+	return d.Round(time.Second).String()
+}
+
+// howEnded says how an event of this token or its session ended the token; "" if it did not.
+func howEnded(e *trace.Record, jti string) string {
+	if e.Event == audit.EventRefresh && e.Kind == string(refresh.EventReuse) {
+		return "its session ended by reuse of a refresh token"
+	}
+	if e.Event == audit.EventRefresh && e.Kind == string(refresh.EventRolledBack) {
+		return "its session ended because Redis was rolled back"
+	}
+	isRevocation := e.Event == audit.EventRevoked || e.Event == audit.EventCommand
+	failed := e.Reason != ""
+	ofAnotherToken := e.JTI != "" && e.JTI != jti // of the same session, which stays active
+	if !isRevocation || failed || ofAnotherToken {
+		return ""
+	}
+	if e.Event == audit.EventCommand && e.Kind == audit.KeysRevoke {
+		return "its key was revoked"
+	}
+	return "it was revoked"
+}
+
+// exactTime returns a time with microseconds, so that it can be found in both logs.
+func exactTime(t time.Time) string {
+	if t.IsZero() {
+		return cli.None
+	}
+	return t.UTC().Format("2006-01-02T15:04:05.000000Z")
+}
+
+// writeSignature prints a row for each member: there are more than fit into the width of a terminal.
+func writeSignature(t cli.Table, s *trace.Signature) {
+	result := string(s.Result)
+	if s.Error != "" {
+		result += ": " + s.Error
+	}
+	t.Row("VAULT'S LOG", s.Place)
+	t.Row("  result", result)
+	t.Row("  time", exactTime(s.Time))
+	t.Row("  Vault request id", s.RequestID)
+	t.Row("  path", s.Path)
+	t.Row("  key", s.Key)
+	t.Row("  key version", cli.KeyVersion(s.KeyVersion))
+	t.Row("  role", s.Role)
+	t.Row("  entity", s.EntityID)
+	t.Row("  accessor", s.Accessor)
+	t.Row("  display name", s.DisplayName)
+	t.Row("  policies", strings.Join(s.Policies, ","))
+	t.Row("  remote address", s.RemoteAddr)
+	t.Row("  item", fmt.Sprintf("%d of %d in the request", s.Item, s.Items))
+	t.Row("  found by", s.By)
+	if s.Outside != "" {
+		t.Row("  not for Signet", s.Outside)
+	}
+	t.Row()
+}
+
+func writeClaims(t cli.Table, all []trace.Claim) {
+	if len(all) == 0 {
+		return
+	}
+	t.Row("CLAIM", "THE TOKEN SAYS", "ITS RECORD SAYS")
+	for _, c := range all {
+		mark := ""
+		if c.Differs() {
+			mark = "DIFFERENT"
+		}
+		t.Cells(append(cli.CellsOf("  "+c.Name, c.Token, c.Record), mark))
+	}
+	t.Row()
+}
+
+func writeRecord(t cli.Table, r *trace.Record) {
+	t.Row("ISSUANCE RECORD", r.Place)
+	t.Row("  outcome", r.BatchOutcome)
+	t.Row("  time", exactTime(r.Time))
+	t.Row("  replica", r.Replica)
+	t.Row("  jti", r.JTI)
+	t.Row("  client", r.ClientID)
+	t.Row("  authenticated by", strings.TrimSpace(cli.OrNone(r.Auth)+" "+r.AuthIssuer+" "+r.AuthSubject))
+	t.Row("  subject", r.Subject)
+	t.Row("  audience", strings.Join(r.Audience, " "))
+	t.Row("  scope", r.Scope)
+	t.Row("  grant", strings.TrimSpace(r.Grant+" "+r.Profile))
+	if r.FromJTI != "" {
+		t.Row("  exchanged for", r.FromJTI)
+	}
+	if r.FromIssuer != "" {
+		t.Row("  login at", r.FromIssuer+" as "+r.FromSubject)
+	}
+	t.Row("  session", r.SID)
+	expires := cli.None
+	if r.Expiry != 0 {
+		expires = cli.UTC(time.Unix(r.Expiry, 0))
+	}
+	t.Row("  expires", expires)
+	t.Row("  key, version", r.Ring+", "+cli.KeyVersion(r.KeyVersion))
+	t.Row("  Vault request id", r.BatchRequestID)
+	t.Row("  remote address", r.Remote)
+	t.Row("  trace id", r.TraceID)
+	t.Row()
+}
+
+// writeLineage prints a row for each token of the session. The column SESSION has the times of their records.
+func writeLineage(t cli.Table, steps []trace.Step) {
+	if len(steps) == 0 {
+		return
+	}
+	t.Row("SESSION", "GENERATION", "GRANT", "JTI", "OUTCOME", "KEY VERSION", "VAULT REQUEST", "SIGNED AT", "RECORD")
+	for _, s := range steps {
+		request, signedAt := cli.None, cli.None
+		if len(s.Signatures) > 0 {
+			request, signedAt = s.Signatures[0].RequestID, exactTime(s.Signatures[0].Time)
+		}
+		if len(s.Signatures) > 1 {
+			signedAt += fmt.Sprintf(" and %d more", len(s.Signatures)-1)
+		}
+		t.Row(exactTime(s.Time), s.Generation, grantOf(s.Record), s.JTI, s.BatchOutcome, cli.KeyVersion(s.KeyVersion), request, signedAt, s.Place)
+	}
+	t.Row()
+}
+
+// grantOf returns the grant by which a token was issued, and the login if it was at another issuer.
+func grantOf(r *trace.Record) string {
+	if r.FromIssuer == "" {
+		return r.Grant
+	}
+	return r.Grant + ", login " + cmp.Or(r.FromJTI, r.FromSubject) + " at " + r.FromIssuer
+}
+
+func writeEvents(t cli.Table, events []*trace.Record) {
+	if len(events) == 0 {
+		return
+	}
+	t.Row("EVENT", "AT", "KIND", "BY", "REASON", "RECORD")
+	for _, e := range events {
+		t.Row(e.Event, exactTime(e.Time), e.Kind, cmp.Or(e.FromIssuer, e.ClientID, e.User), e.Reason, e.Place)
+	}
+	t.Row()
+}

@@ -1,0 +1,2 @@
+// Package cli holds what all commands share: flags, output, prompts, exit errors and the operator's login to Vault.
+package cli

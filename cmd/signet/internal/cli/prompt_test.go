@@ -1,0 +1,92 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/cmd/signet/internal/clitest"
+)
+
+// TestConfirm asks the user to type "es", and gives several answers. Only an answer whose first
+// line is "es" must count as a confirmation. Blanks around the word do not matter.
+func TestConfirm(t *testing.T) {
+	for answer, want := range map[string]error{
+		"es\n":     nil,
+		" es \n":   nil,
+		"es":       nil, // the input ends without a newline
+		"yes\n":    errNotConfirmed,
+		"\n":       errNotConfirmed,
+		"":         errNotConfirmed,
+		"no\nes\n": errNotConfirmed,
+	} {
+		var out bytes.Buffer
+		err := new(PlanOptions).Confirm(t.Context(), strings.NewReader(answer), &out, "Do this?", "es")
+		if !errors.Is(err, want) {
+			t.Errorf("%q: %v, want %v", answer, err, want)
+		}
+		clitest.WantTexts(t, out.String(), "Do this? Type es to go on:")
+	}
+}
+
+// TestConfirmCancelled asks for a confirmation after ctx has ended, as it does at Ctrl-C. confirm
+// must return errNotConfirmed at once: both if nobody answers, and if the answer is the right word.
+func TestConfirmCancelled(t *testing.T) {
+	silent, keyboard := io.Pipe()
+	defer func() { _ = keyboard.Close() }()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, in := range []io.Reader{silent, strings.NewReader("yes\n")} {
+		if err := new(PlanOptions).Confirm(ctx, in, io.Discard, "Do this?", "yes"); !errors.Is(err, errNotConfirmed) {
+			t.Error(err)
+		}
+	}
+}
+
+// TestIsTerminal checks that every character device except /dev/null counts as a terminal.
+// /dev/zero stands for a terminal, because a test may have none.
+func TestIsTerminal(t *testing.T) {
+	for path, want := range map[string]bool{
+		os.DevNull:  false,
+		"/dev/zero": true,
+		os.Args[0]:  false, // a regular file
+	} {
+		file, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := IsTerminal(file); got != want {
+			t.Errorf("%s: %v, want %v", path, got, want)
+		}
+		_ = file.Close()
+	}
+	if IsTerminal(strings.NewReader("")) {
+		t.Error("a reader that is no file is taken for a terminal")
+	}
+}
+
+// TestDurationText writes durations. The text must have the largest unit, and the next smaller one
+// unless that is 0.
+func TestDurationText(t *testing.T) {
+	const day = 24 * time.Hour
+	for d, want := range map[time.Duration]string{
+		0:                                  "0s",
+		time.Second:                        "1s",
+		61 * time.Second:                   "1m1s",
+		time.Hour:                          "1h",
+		90 * time.Minute:                   "1h30m",
+		25 * time.Hour:                     "1d1h",
+		day + time.Minute:                  "1d",
+		12*day + 3*time.Hour + time.Minute: "12d3h",
+		90 * day:                           "90d",
+	} {
+		if got := DurationText(d); got != want {
+			t.Errorf("%v: %s, want %s", d, got, want)
+		}
+	}
+}

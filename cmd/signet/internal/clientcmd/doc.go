@@ -1,0 +1,2 @@
+// Package clientcmd implements `signet client`.
+package clientcmd

@@ -1,0 +1,2 @@
+// Package clitest holds fixtures that the tests of several commands share.
+package clitest

@@ -1,0 +1,2 @@
+// Package keyscmd implements `signet keys`.
+package keyscmd

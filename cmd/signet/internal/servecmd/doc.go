@@ -1,0 +1,2 @@
+// Package servecmd implements `signet serve` and `signet keeper`.
+package servecmd

@@ -1,0 +1,2 @@
+// Package sessionscmd implements `signet sessions`.
+package sessionscmd

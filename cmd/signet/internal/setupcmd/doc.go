@@ -1,0 +1,2 @@
+// Package setupcmd implements `signet init` and `signet vault`.
+package setupcmd

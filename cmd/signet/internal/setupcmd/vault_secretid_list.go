@@ -1,0 +1,67 @@
+package setupcmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/secretid"
+	"signet/cmd/signet/internal/cli"
+)
+
+// secretIDJSON is an entry of `signet vault secret-id list -o json`.
+type secretIDJSON struct {
+	Accessor string    `json:"accessor"`
+	Host     string    `json:"host,omitempty"`
+	Made     time.Time `json:"made"`
+	Ends     time.Time `json:"ends,omitzero"`
+	ThisHost bool      `json:"this_host"` // this host logs in with it
+}
+
+func newSecretIDListCommand() *cobra.Command {
+	var f secretIDFlags
+	var format cli.Format
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List the secret ids, with the hosts that they were made for",
+		Long: `List the secret ids of the issuer's or the keeper's role, the oldest first, with the hosts
+that they were made for. An accessor names a secret id, and nobody can log in with it.`,
+		Example: `  signet vault secret-id list --config signet.yaml
+  signet vault secret-id list --config signet.yaml --keeper -o json`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := f.connect(cmd)
+			if err != nil {
+				return err
+			}
+			ids, err := secretid.List(cmd.Context(), r.login.Conn, r.path)
+			if err != nil {
+				return r.login.Hint(fmt.Errorf("listing the secret ids: %w", err))
+			}
+			own, err := r.ownAccessor(cmd.Context())
+			if err != nil {
+				cmd.PrintErrf("note: %v\n", err) // own is "" then, and no entry is marked as this host's
+			}
+			all := []secretIDJSON{}
+			for _, id := range ids {
+				all = append(all, secretIDJSON{Accessor: id.Accessor, Host: id.Host(), Made: id.Made, Ends: id.Ends, ThisHost: id.Accessor == own})
+			}
+			return format.Show(cmd, all, func(t cli.Table) { writeSecretIDs(t, ids, own) })
+		},
+	}
+	f.add(cmd)
+	format.AddFlags(cmd)
+	return cmd
+}
+
+// writeSecretIDs prints the secret ids, and marks the one that this host uses. own is its accessor; "" = no entry is marked.
+func writeSecretIDs(t cli.Table, ids []secretid.Info, own string) {
+	t.Row("ACCESSOR", "HOST", "MADE", "ENDS")
+	for _, id := range ids {
+		host := cli.OrNone(id.Host())
+		if id.Accessor == own {
+			host += " (used by this host)"
+		}
+		t.Row(id.Accessor, host, id.Made, id.Ends)
+	}
+}

@@ -1,0 +1,2 @@
+// Package tokencmd implements `signet token`.
+package tokencmd

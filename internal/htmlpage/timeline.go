@@ -1,0 +1,141 @@
+package htmlpage
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// Timeline has rows of bars over time, and numbered events above them. The time is not to scale:
+// the distance between two events grows with the logarithm of the hours between them, so that an
+// hour stays visible beside a quarter of a year.
+type Timeline struct {
+	ID, Title, Desc string
+	// Width is the smallest width of the plot on a screen, in pixels. Texts that do not fit into
+	// their bars then are left out.
+	Width    int
+	From, To time.Time
+	Now      time.Time
+	Events   []Event // ascending
+	Rows     []Row
+}
+
+// Event is a moment with a number. A table beside the plot explains the number.
+type Event struct {
+	At     time.Time
+	Number int
+}
+
+// Row has bars in one line, with its name above them.
+type Row struct {
+	Name string
+	Bars []Bar
+}
+
+// Bar is a period of time in a row. The part outside the timeline is not drawn.
+type Bar struct {
+	From, To time.Time
+	Class    string
+	Text     string // stands in the bar, if it fits
+	Tip      string // shown while the mouse is over the bar
+}
+
+// Plot draws the timeline.
+func (l *Timeline) Plot() *Plot {
+	const (
+		dotRadius  = 9
+		top        = 2*dotRadius + 4 // of the first row
+		nameHeight = 18
+		barHeight  = 24
+		rowHeight  = nameHeight + barHeight + 4
+		linesTop   = top - 4
+		letter     = 8 // the width of a letter
+	)
+	p := &Plot{ID: l.ID, Title: l.Title, Desc: l.Desc}
+	scale := l.scale()
+	for i, r := range l.Rows {
+		rowTop := top + i*rowHeight
+		barTop := rowTop + nameHeight
+		p.Texts = append(p.Texts, Text{X: percent(margin), Y: barTop - 5, Anchor: "start", Class: "name title", Text: r.Name})
+		for _, b := range r.Bars {
+			from, to := scale.position(b.From), scale.position(b.To)
+			width := to - from
+			if width < 0.05 { // percent: the bar would be invisible, or is outside the timeline
+				continue
+			}
+			p.Rects = append(p.Rects, Rect{
+				X: percent(from), W: percent(width), Y: strconv.Itoa(barTop), H: strconv.Itoa(barHeight), Class: "mark " + b.Class, Tip: b.Tip,
+			})
+			widthInPixels := width / 100 * float64(l.Width)
+			if b.Text != "" && widthInPixels > float64(letter*len(b.Text)) {
+				p.Texts = append(p.Texts, Text{X: percent((from + to) / 2), Y: barTop + barHeight/2 + 4, Anchor: "middle", Text: b.Text})
+			}
+		}
+	}
+	bottom := top + len(l.Rows)*rowHeight
+	p.Height = bottom + 16 // with room for the word "now"
+	now := percent(scale.position(l.Now))
+	p.Lines = append(p.Lines, Line{X1: now, X2: now, Y1: linesTop, Y2: bottom, Class: "now"})
+	p.Texts = append(p.Texts, Text{X: now, Y: bottom + 12, Anchor: "middle", Class: "now", Text: "now"})
+	for _, e := range l.Events {
+		x := percent(scale.position(e.At))
+		p.Lines = append(p.Lines, Line{X1: x, X2: x, Y1: linesTop, Y2: bottom, Class: "grid"})
+		p.Dots = append(p.Dots, Dot{X: x, Y: linesTop - dotRadius, R: dotRadius, Class: "dot"})
+		p.Texts = append(p.Texts, Text{X: x, Y: top - dotRadius, Anchor: "middle", Class: "dot", Text: strconv.Itoa(e.Number)})
+	}
+	return p
+}
+
+// scale says where a moment is drawn. It has the horizontal positions of some moments, ascending.
+// Between two of them, positions are proportional to the time.
+type scale []scalePoint
+
+type scalePoint struct {
+	at time.Time
+	x  float64 // in percent
+}
+
+// margin is the room at both ends, for half of an event's dot, in percent.
+const margin = 3.5
+
+// scale returns positions for the events, for Now, and for the ends of the timeline.
+func (l *Timeline) scale() scale {
+	s := scale{{at: l.From}, {at: l.To}, {at: l.Now}}
+	for _, e := range l.Events {
+		s = append(s, scalePoint{at: e.At})
+	}
+	s = slices.DeleteFunc(s, func(p scalePoint) bool { return p.at.Before(l.From) || p.at.After(l.To) })
+	slices.SortFunc(s, func(a, b scalePoint) int { return a.at.Compare(b.at) })
+	s = slices.CompactFunc(s, func(a, b scalePoint) bool { return a.at.Equal(b.at) })
+
+	// First compute positions in any unit. The 1 keeps moments apart that are close together.
+	for i := 1; i < len(s); i++ {
+		hours := s[i].at.Sub(s[i-1].at).Hours()
+		s[i].x = s[i-1].x + 1 + math.Log10(1+hours)
+	}
+	// Then turn them into percent.
+	length := cmp.Or(s[len(s)-1].x, 1) // with a single moment, the length is 0
+	for i := range s {
+		s[i].x = margin + (100-2*margin)*s[i].x/length
+	}
+	return s
+}
+
+// position returns the position of a moment, in percent. A moment outside the scale gets the
+// position of the nearer end.
+func (s scale) position(at time.Time) float64 {
+	i, found := slices.BinarySearchFunc(s, at, func(p scalePoint, at time.Time) int { return p.at.Compare(at) })
+	switch {
+	case found:
+		return s[i].x
+	case i == 0:
+		return s[0].x
+	case i == len(s):
+		return s[i-1].x
+	}
+	before, after := s[i-1], s[i]
+	part := float64(at.Sub(before.at)) / float64(after.at.Sub(before.at))
+	return before.x + (after.x-before.x)*part
+}

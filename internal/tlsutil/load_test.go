@@ -1,0 +1,109 @@
+package tlsutil_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"io/fs"
+	"net"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"signet/internal/tlsutil"
+	"signet/testutil/filetest"
+	"signet/testutil/redistest"
+)
+
+// TestLoad: Load finds the certificate in a file that begins with a byte order mark. A missing file
+// and one without certificates are errors.
+func TestLoad(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	path := filepath.Join(t.TempDir(), "ca.pem")
+	if _, err := tlsutil.Load(path); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("no file: %v, want %v", err, fs.ErrNotExist)
+	}
+	filetest.Write(t, path, "no PEM\n")
+	if _, err := tlsutil.Load(path); err == nil || !strings.Contains(err.Error(), "no certificate in "+path) {
+		t.Errorf("a file without certificates: %v", err)
+	}
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	filetest.Write(t, path, "\ufeff"+string(certificate))
+	pool, err := tlsutil.Load(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := len(pool.Subjects()); n != 1 { //nolint:staticcheck // SA1019: exact for a pool that is not the system's
+		t.Errorf("%d certificates in the pool, want 1", n)
+	}
+}
+
+// TestDialer: a server has a certificate of the authority "right". A connection to the server succeeds
+// if the CA file contains this authority at that time. While the file contains no certificate,
+// connections trust the authority that was in the file before.
+func TestDialer(t *testing.T) {
+	t.Parallel()
+	wrong, right := redistest.Certificates(t), redistest.Certificates(t)
+	pair, err := tlsutil.LoadPair(right.Cert, right.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewUnstartedServer(nil)
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
+	server.StartTLS()
+	defer server.Close()
+
+	caFile := filepath.Join(t.TempDir(), "ca.pem")
+	if _, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("no file: %v, want %v", err, fs.ErrNotExist)
+	}
+	filetest.Write(t, caFile, filetest.Read(t, wrong.CA))
+	dial, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name     string
+		content  string // a file whose content is copied to caFile
+		succeeds bool
+	}{
+		{name: "another authority", content: wrong.CA, succeeds: false},
+		{name: "the server's authority", content: right.CA, succeeds: true},
+		{name: "a key in place of a certificate", content: right.Key, succeeds: true},
+		{name: "the other authority again", content: wrong.CA, succeeds: false},
+	} {
+		filetest.Write(t, caFile, filetest.Read(t, c.content))
+		conn, err := dial(t.Context(), "tcp", server.Listener.Addr().String())
+		if succeeds := err == nil; succeeds != c.succeeds {
+			t.Errorf("%s: %v, want that the connection succeeds: %v", c.name, err, c.succeeds)
+		}
+		if err == nil {
+			_ = conn.Close()
+		}
+	}
+}
+
+// TestRemedy gives Remedy the errors of package x509. Only for an unknown authority may it advise to trust one.
+func TestRemedy(t *testing.T) {
+	t.Parallel()
+	certificate := &x509.Certificate{DNSNames: []string{"a.example.com"}}
+	for want, errs := range map[string][]error{
+		"name it": {x509.UnknownAuthorityError{}},
+		"renew the server's certificate, or correct the clock of this machine": {x509.CertificateInvalidError{Reason: x509.Expired}},
+		"use a name of the server that its certificate has": {
+			x509.HostnameError{Certificate: certificate, Host: "b.example.com"},
+			x509.HostnameError{Certificate: certificate, Host: "127.0.0.1"},
+			x509.HostnameError{Certificate: &x509.Certificate{}, Host: "b.example.com"},
+		},
+	} {
+		for _, err := range errs {
+			if got := tlsutil.Remedy(&tls.CertificateVerificationError{Err: err}, "name it"); got != want {
+				t.Errorf("%v: %q, want %q", err, got, want)
+			}
+		}
+	}
+}

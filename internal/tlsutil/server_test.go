@@ -1,0 +1,93 @@
+package tlsutil
+
+import (
+	"bytes"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
+)
+
+// TestCertificateReload replaces the two files of a certificate one after the other, and then
+// damages and removes the certificate. Handshakes must get the last valid pair each time. While the
+// files cannot be used, the log must have one line for each cause, and not one for each handshake.
+func TestCertificateReload(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	certFile, keyFile := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	var log bytes.Buffer
+	logger := slog.New(slog.NewTextHandler(&log, nil))
+	_, err := newCertificate(certFile, keyFile, logger)
+	if err == nil || !strings.Contains(err.Error(), certFile) {
+		t.Errorf("without files: %v", err)
+	}
+	cert1, key1 := pemtest.Pair(t, "one.example.com")
+	cert2, key2 := pemtest.Pair(t, "two.example.com")
+	filetest.Write(t, certFile, cert1)
+	filetest.Write(t, keyFile, key1)
+	c, err := newCertificate(certFile, keyFile, logger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantName := func(name string) {
+		t.Helper()
+		got, err := c.get(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Leaf.Subject.CommonName != name {
+			t.Errorf("the certificate is for %s, want %s", got.Leaf.Subject.CommonName, name)
+		}
+	}
+	// wantNameWhenDue makes a handshake at a time when the files are to be read again.
+	wantNameWhenDue := func(name string) {
+		t.Helper()
+		c.due.Store(0)
+		wantName(name)
+	}
+	wantName("one.example.com")
+	wantNameWhenDue("one.example.com")
+
+	// A renewal replaces the certificate first. Until the key is replaced too, they do not belong
+	// together.
+	filetest.Write(t, certFile, cert2)
+	wantName("one.example.com") // the files are not read at every handshake
+	wantNameWhenDue("one.example.com")
+	if !strings.Contains(log.String(), "level=ERROR") {
+		t.Errorf("a half-renewed pair is not in the log: %s", &log)
+	}
+	filetest.Write(t, keyFile, key2)
+	wantNameWhenDue("two.example.com")
+
+	// The certificate is damaged, and then removed.
+	filetest.Write(t, certFile, "")
+	wantNameWhenDue("two.example.com")
+	if err := os.Remove(certFile); err != nil {
+		t.Fatal(err)
+	}
+	log.Reset()
+	wantNameWhenDue("two.example.com")
+	wantNameWhenDue("two.example.com")
+	if n := strings.Count(log.String(), "level=ERROR"); n != 1 {
+		t.Errorf("%d lines about a missing file, want 1: %s", n, &log)
+	}
+
+	// A valid pair ends the outage.
+	filetest.Write(t, certFile, cert1)
+	filetest.Write(t, keyFile, key1)
+	wantNameWhenDue("one.example.com")
+
+	// The clock is set back by an hour, and the certificate is renewed soon after.
+	filetest.Write(t, certFile, cert2)
+	filetest.Write(t, keyFile, key2)
+	c.due.Store(time.Now().Add(time.Hour).UnixNano())
+	wantName("two.example.com")
+	if strings.Contains(log.String(), "PRIVATE KEY") {
+		t.Error("the key is in the log")
+	}
+}

@@ -1,0 +1,305 @@
+// Package browsertest checks pages in a headless Chromium: that nothing overlaps or
+// is cut off, on a narrow and on a wide screen, in light and dark colours and on paper,
+// and that a page runs no script and loads nothing.
+//
+// It is for tests only. If SIGNET_SCREENSHOTS names a directory, the screenshots are
+// kept there.
+package browsertest
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/cdproto/runtime"
+	"github.com/chromedp/chromedp"
+
+	"signet/testutil/realtest"
+)
+
+// Page is a page to check.
+type Page struct {
+	Name  string
+	HTML  []byte
+	Plots int // how many plots it must have
+}
+
+// The widths of screens, and of a sheet of A4 without its margins, in CSS pixels.
+const (
+	phone   = 400
+	desktop = 1400
+	paper   = 718
+)
+
+// view is a medium on which a page is checked.
+type view struct {
+	width  int64
+	colour string // light or dark for a screen, print for paper
+}
+
+var views = []view{{phone, "light"}, {phone, "dark"}, {desktop, "light"}, {desktop, "dark"}, {paper, "print"}}
+
+// Look checks pages on every medium, and fails the test for each fault.
+func Look(t *testing.T, pages ...Page) {
+	t.Helper()
+	b := start(t, pages)
+	for _, p := range pages {
+		for _, v := range views {
+			b.checkLayout(&p, v)
+		}
+		b.checkPrint(&p)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.messages) > 0 {
+		t.Errorf("the browser reported %q", b.messages)
+	}
+	for _, url := range b.requests {
+		if !strings.HasPrefix(url, b.url+"/") && url != "data:," { // data:, is the empty icon of a page
+			t.Errorf("a page loaded %s", url)
+		}
+	}
+	if len(b.requests) < len(views)*len(pages) { // each view loads the page
+		t.Errorf("the browser reported %d requests for %d pages: it does not report all", len(b.requests), len(pages))
+	}
+}
+
+// browser is a Chromium, and the server that has the pages.
+type browser struct {
+	*testing.T
+	ctx context.Context //nolint:containedctx // chromedp keeps the browser in it
+	url string          // of the server
+
+	mu       sync.Mutex // guards what follows
+	messages []string   // from the console and from dialogs, and errors: a correct page has none
+	requests []string   // the URLs that the pages loaded
+}
+
+// Start starts a browser. The result is a context for chromedp, which ends with the test.
+func Start(t *testing.T) context.Context {
+	t.Helper()
+	var program string
+	for _, name := range []string{"chromium", "google-chrome"} {
+		if found, err := exec.LookPath(name); err == nil {
+			program = found
+			break
+		}
+	}
+	realtest.Need(t, program != "", "chromium or google-chrome (apt-get install chromium)")
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(program), chromedp.NoSandbox,
+		chromedp.Flag("disable-dev-shm-usage", true), chromedp.WSURLReadTimeout(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	t.Cleanup(cancel)
+	ctx, cancel = chromedp.NewExecAllocator(ctx, options...)
+	t.Cleanup(cancel)
+	ctx, cancel = chromedp.NewContext(ctx)
+	t.Cleanup(cancel)
+	if err := chromedp.Do(ctx); err != nil {
+		t.Fatalf("starting %s: %v", program, err)
+	}
+	return ctx
+}
+
+// start starts a browser and the server that has the pages. They end with the test.
+func start(t *testing.T, pages []Page) *browser {
+	t.Helper()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, p := range pages {
+			if r.URL.Path == "/"+p.Name {
+				_, _ = w.Write(p.HTML)
+			}
+		}
+	}))
+	t.Cleanup(server.Close)
+	ctx := Start(t)
+	b := &browser{T: t, ctx: ctx, url: server.URL}
+	if err := chromedp.Listen(ctx, b.note); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := chromedp.Call(ctx, network.Enable, network.EnableParams{}); err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// note stores the messages and requests that the browser reports.
+func (b *browser) note(event any) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch e := event.(type) {
+	case *runtime.EventConsoleAPICalled:
+		b.messages = append(b.messages, fmt.Sprint("console ", e.Type, " ", e.Args))
+	case *runtime.EventExceptionThrown:
+		b.messages = append(b.messages, "exception: "+e.ExceptionDetails.Text)
+	case *log.EventEntryAdded:
+		b.messages = append(b.messages, fmt.Sprint("log ", e.Entry.Level, " ", e.Entry.Text))
+	case *network.EventRequestWillBeSent:
+		b.requests = append(b.requests, e.Request.URL)
+	case *page.EventJavascriptDialogOpening:
+		b.messages = append(b.messages, "dialog: "+e.Message)
+	}
+}
+
+// box is the place of an element, in pixels of the page.
+type box struct{ Left, Top, Right, Bottom float64 }
+
+// overlaps reports whether two boxes overlap by more than half a pixel.
+func (b *box) overlaps(o *box) bool {
+	const allowed = 0.5
+	return b.Left < o.Right-allowed && o.Left < b.Right-allowed && b.Top < o.Bottom-allowed && o.Top < b.Bottom-allowed
+}
+
+// sticksOutOf reports whether a part of box b is outside of box o. Parts of letters may be outside by up to
+// a pixel.
+func (b *box) sticksOutOf(o *box) bool {
+	const allowed = 1
+	return b.Left < o.Left-allowed || b.Right > o.Right+allowed || b.Top < o.Top-allowed || b.Bottom > o.Bottom+allowed
+}
+
+type plotBox struct {
+	ID     string
+	Box    box
+	Labels []labelBox
+	Marks  int // how many bars can be seen
+}
+
+type labelBox struct {
+	Text string
+	Box  box
+}
+
+// measure is a script that returns a plotBox for each plot of the page.
+const measure = `(() => {
+  const box = e => { const b = e.getBoundingClientRect(); return {Left: b.left + scrollX, Top: b.top + scrollY, Right: b.right + scrollX, Bottom: b.bottom + scrollY}; };
+  return [...document.querySelectorAll("svg")].map(s => ({
+    ID: s.id, Box: box(s), Marks: [...s.querySelectorAll("rect")].filter(r => r.getBoundingClientRect().width > 0 && r.getBoundingClientRect().height > 0).length,
+    Labels: [...s.querySelectorAll("text")].map(t => ({Text: t.textContent, Box: box(t)})),
+  }));
+})()`
+
+// checkLayout opens a page on a medium. It checks that the page is not too wide, that it has one h1 and
+// all plots, and each plot by checkPlot.
+func (b *browser) checkLayout(p *Page, v view) {
+	b.Helper()
+	name := fmt.Sprintf("%s-%d-%s", p.Name, v.width, v.colour)
+	media := emulation.SetEmulatedMediaParams{Media: "screen", Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: v.colour}}}
+	if v.colour == "print" {
+		media = emulation.SetEmulatedMediaParams{Media: "print"}
+	}
+	if _, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, media); err != nil {
+		b.Fatal(err)
+	}
+	if err := chromedp.Do(b.ctx, chromedp.EmulateViewport(v.width, 900), chromedp.Navigate(b.url+"/"+p.Name)); err != nil {
+		b.Fatalf("%s: %v", name, err)
+	}
+	plots := run(b, chromedp.Evaluate[[]plotBox](measure))
+	width := run(b, chromedp.Evaluate[int64](`document.documentElement.scrollWidth`))
+	headings := run(b, chromedp.Evaluate[int64](`document.querySelectorAll("h1").length`))
+	b.save(name+".png", run(b, chromedp.FullScreenshot(100))) // 100 = PNG
+	if width > v.width {
+		b.Errorf("%s: the page is %d pixels wide", name, width)
+	}
+	if headings != 1 {
+		b.Errorf("%s: the page has %d elements h1", name, headings)
+	}
+	if len(plots) != p.Plots {
+		b.Errorf("%s: %d plots instead of %d", name, len(plots), p.Plots)
+	}
+	for i := range plots {
+		b.checkPlot(name, &plots[i], float64(v.width))
+	}
+}
+
+// run returns the result of an action in the browser.
+func run[T any](b *browser, a chromedp.Action[T]) T {
+	b.Helper()
+	result, err := chromedp.Run(b.ctx, a)
+	if err != nil {
+		b.Fatal(err)
+	}
+	return result
+}
+
+// checkPlot checks that a plot is on the page and not empty, and that each label is in the plot and
+// on no other.
+func (b *browser) checkPlot(name string, p *plotBox, pageWidth float64) {
+	b.Helper()
+	isEmpty := p.Box.Right <= p.Box.Left || p.Box.Bottom <= p.Box.Top
+	leavesPage := p.Box.Left < 0 || math.Floor(p.Box.Right) > pageWidth
+	if isEmpty || leavesPage {
+		b.Errorf("%s: plot %s stands at %+v", name, p.ID, p.Box)
+	}
+	if p.Marks == 0 || len(p.Labels) == 0 {
+		b.Errorf("%s: plot %s has %d marks and %d labels", name, p.ID, p.Marks, len(p.Labels))
+	}
+	for i := range p.Labels {
+		label := &p.Labels[i]
+		if label.Box.sticksOutOf(&p.Box) {
+			b.Errorf("%s: plot %s: %q at %+v leaves %+v", name, p.ID, label.Text, label.Box, p.Box)
+		}
+		for j := range i {
+			if other := &p.Labels[j]; label.Box.overlaps(&other.Box) {
+				b.Errorf("%s: plot %s: %q and %q overlap", name, p.ID, label.Text, other.Text)
+			}
+		}
+	}
+}
+
+// headings is a script that returns the lines that must not be the last ones of a sheet of paper.
+const headings = `[...document.querySelectorAll("h1, h2, caption, thead tr")].map(e => [...e.childNodes].map(n => n.textContent).join(" "))`
+
+// checkPrint checks that no sheet of the printed page ends with a heading. It needs pdftotext.
+func (b *browser) checkPrint(p *Page) {
+	b.Helper()
+	program := realtest.NeedProgram(b, "poppler-utils", "pdftotext")
+	// The size of A4 is in inches.
+	result, err := chromedp.Call(b.ctx, page.PrintToPDF, page.PrintToPDFParams{PrintBackground: new(true), PaperWidth: 8.27, PaperHeight: 11.69})
+	if err != nil {
+		b.Fatal(err)
+	}
+	file := b.save(p.Name+".pdf", result.Data)
+	text, err := exec.CommandContext(b.ctx, program, "-layout", file, "-").Output()
+	if err != nil {
+		b.Fatalf("%s: %v", program, err)
+	}
+	words := func(line string) string { return strings.Join(strings.Fields(line), " ") }
+	isHeading := map[string]bool{}
+	for _, h := range run(b, chromedp.Evaluate[[]string](headings)) {
+		isHeading[words(h)] = true
+	}
+	sheets := strings.Split(strings.TrimRight(string(text), "\f"), "\f")
+	for i, sheet := range sheets {
+		lines := strings.Split(strings.TrimSpace(sheet), "\n")
+		if last := words(lines[len(lines)-1]); isHeading[last] {
+			b.Errorf("%s: sheet %d of %d ends with the heading %q", p.Name, i+1, len(sheets), last)
+		}
+	}
+}
+
+// save writes a file to the directory of the screenshots, or to a temporary one, and returns its
+// path.
+func (b *browser) save(name string, content []byte) string {
+	b.Helper()
+	dir := os.Getenv("SIGNET_SCREENSHOTS")
+	if dir == "" {
+		dir = b.TempDir()
+	}
+	file := filepath.Join(dir, name)
+	if err := os.WriteFile(file, content, 0o600); err != nil {
+		b.Fatal(err)
+	}
+	return file
+}

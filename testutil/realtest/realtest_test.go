@@ -1,0 +1,105 @@
+package realtest_test
+
+import (
+	"flag"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"signet/testutil/realtest"
+)
+
+// fakeTest is a test that records whether it was skipped or failed. Skipf and Fatalf end the goroutine
+// that calls them, as those of a real test do.
+type fakeTest struct {
+	testing.TB
+
+	outcome string
+}
+
+func (*fakeTest) Helper() {}
+
+func (t *fakeTest) Skipf(format string, args ...any) {
+	t.outcome = "skipped: " + fmt.Sprintf(format, args...)
+	runtime.Goexit()
+}
+
+func (t *fakeTest) Fatalf(format string, args ...any) {
+	t.outcome = "failed: " + fmt.Sprintf(format, args...)
+	runtime.Goexit()
+}
+
+// TestNeed: a test needs openssl. Whether it runs, is skipped or fails depends on -short, on
+// SIGNET_TEST_STRICT, and on whether openssl was found.
+func TestNeed(t *testing.T) {
+	short := flag.Lookup("test.short").Value
+	before := short.String()
+	t.Cleanup(func() { _ = short.Set(before) })
+	for _, c := range []struct {
+		short, strict string // the flag and the variable
+		found         bool
+		want          string // the beginning of the outcome
+	}{
+		{short: "false", strict: "", found: true, want: "runs"},
+		{short: "false", strict: "1", found: true, want: "runs"},
+		{short: "false", strict: "", found: false, want: "skipped: needs openssl"},
+		{short: "false", strict: "1", found: false, want: "failed: SIGNET_TEST_STRICT=1 demands openssl"},
+		{short: "true", strict: "", found: true, want: "skipped: needs openssl: run it without -short"},
+		{short: "true", strict: "", found: false, want: "skipped: needs openssl: run it without -short"},
+		{short: "true", strict: "1", found: true, want: "failed: SIGNET_TEST_STRICT=1 leaves nothing out"},
+		{short: "true", strict: "1", found: false, want: "failed: SIGNET_TEST_STRICT=1 leaves nothing out"},
+	} {
+		t.Setenv("SIGNET_TEST_STRICT", c.strict)
+		if err := short.Set(c.short); err != nil {
+			t.Fatal(err)
+		}
+		got := outcome(t, func(fake testing.TB) { realtest.Need(fake, c.found, "openssl") })
+		if !strings.HasPrefix(got, c.want) {
+			t.Errorf("-short=%s, strict %q, found %t: %s, want %s", c.short, c.strict, c.found, got, c.want)
+		}
+	}
+}
+
+// outcome runs a test that asks for a program, and returns whether it was skipped, failed or "runs". The test
+// has a goroutine of its own, because Skipf and Fatalf end the goroutine.
+func outcome(t *testing.T, ask func(fake testing.TB)) string {
+	t.Helper()
+	fake := &fakeTest{TB: t}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		ask(fake)
+		fake.outcome = "runs"
+	}()
+	<-done
+	return fake.outcome
+}
+
+// TestNeedProgram asks for programs, and for libraries that a program must load. What this machine lacks must
+// skip the test, and the reason must name the package.
+func TestNeedProgram(t *testing.T) {
+	t.Setenv("SIGNET_TEST_STRICT", "")
+	realtest.Use(t, "sh")
+	for name, c := range map[string]struct {
+		program []string
+		want    string
+	}{
+		"a program":         {[]string{"sh"}, "runs"},
+		"a library":         {[]string{"sh", "-c", "exit 0"}, "runs"},
+		"a missing program": {[]string{"no-such-program"}, "skipped: needs no-such-program (apt-get install PACKAGE)"},
+		"a missing library": {[]string{"sh", "-c", "exit 1"}, "skipped: needs sh (apt-get install PACKAGE)"},
+	} {
+		var path string
+		got := outcome(t, func(fake testing.TB) {
+			path = realtest.NeedProgram(fake, "PACKAGE", c.program[0], c.program[1:]...)
+		})
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+		if got == "runs" && filepath.Base(path) != "sh" {
+			t.Errorf("%s: the path is %q", name, path)
+		}
+	}
+}
