@@ -3,13 +3,14 @@ package main
 import (
 	"testing"
 
+	"signet/cmd/signet/internal/clitest"
 	"signet/testutil/filetest"
 )
 
 // TestCompletion presses TAB behind flags. The shell must get their values, and no names of files (:4).
 func TestCompletion(t *testing.T) {
 	t.Parallel()
-	config := filetest.New(t, "signet.yaml", goodConfig)
+	config := filetest.New(t, "signet.yaml", clitest.ValidConfig)
 	for _, c := range []struct {
 		args []string
 		want string
@@ -24,7 +25,7 @@ func TestCompletion(t *testing.T) {
 		{[]string{"keys", "list", "--config", "/nowhere/signet.yaml", "--ring"}, ":4\n"},
 	} {
 		args := append([]string{"__complete"}, c.args...)
-		if stdout, _ := signetExits(t, exitDone, append(args, "")...); stdout != c.want {
+		if stdout, _ := signet.Run(t, clitest.ExitOK, append(args, "")...); stdout != c.want {
 			t.Errorf("%q: got %q, want %q", c.args, stdout, c.want)
 		}
 	}

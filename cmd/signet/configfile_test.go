@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/filetest"
 	"signet/testutil/realtest"
 )
 
@@ -19,9 +18,9 @@ import (
 func TestFindsInstalledConfig(t *testing.T) {
 	t.Parallel()
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
-	installed := clitest.NewDir(t, map[string]string{"signet.yaml": goodConfig, "clients.yaml": "clients: [{id: a}]\n"})
+	installed := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a}]\n"})
 	empty := t.TempDir()
-	withLocal := clitest.NewDir(t, map[string]string{"signet.yaml": goodConfig, "clients.yaml": "clients: [{id: a}]\n"})
+	withLocal := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a}]\n"})
 	withLink := t.TempDir()
 	if err := os.Symlink("nowhere.yaml", filepath.Join(withLink, "signet.yaml")); err != nil {
 		t.Fatal(err)
@@ -68,36 +67,11 @@ func TestFindsInstalledConfig(t *testing.T) {
 			const script = `mount -t tmpfs tmpfs /etc && cp -r "$1" /etc/signet && cd "$2" && shift 2 && exec "$@"`
 			args := append([]string{"--mount", "sh", "-ec", script, "sh", installed, c.dir, os.Args[0]}, strings.Fields(c.args)...)
 			cmd := exec.CommandContext(t.Context(), "unshare", args...)
-			cmd.Env = append(os.Environ(), asMain+"=1")
+			cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
 			out, err := cmd.CombinedOutput()
 			if string(out) != c.want {
 				t.Errorf("%v\ngot  %s\nwant %s", err, out, c.want)
 			}
 		})
 	}
-}
-
-// TestTraceInstalledConfig traces a token without --config on a host that has /etc/signet/signet.yaml,
-// whose records do not have the token. The exit code must be that without a configuration, because
-// scripts rely on it.
-func TestTraceInstalledConfig(t *testing.T) {
-	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
-	f := newTraceFixture(t, []string{"input", "reference"})
-	installed := clitest.NewDir(t, map[string]string{"signet.yaml": goodConfig + "audit: {file: issuance.jsonl}\n"})
-	otherToken := strings.NewReplacer(`"jti":"-jti"`, `"jti":"other"`, `"input":"`, `"input":"b3Ro`)
-	records := filepath.Join(installed, "issuance.jsonl")
-	before := otherToken.Replace(string(filetest.Read(t, f.recordPath)))
-	after := strings.Replace(before, "12:00:00", "12:00:01", 1) // so that the records cover the time of the signature
-	filetest.Write(t, records, before+after)
-	f.trace(exitFound, f.token, "-", "--vault-log", f.logPath, "--records", records)
-
-	const script = `mount -t tmpfs tmpfs /etc && cp -r "$1" /etc/signet && shift && exec "$@"`
-	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "sh", "-ec", script, "sh", installed,
-		os.Args[0], "audit", "trace", "--vault-log", f.logPath, "--", f.token)
-	cmd.Env = append(os.Environ(), asMain+"=1")
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
-	clitest.WantTexts(t, string(out), "note: there is no signet.yaml; using /etc/signet/signet.yaml, and issuance records only if --records names them\n")
 }

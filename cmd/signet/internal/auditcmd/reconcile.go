@@ -222,7 +222,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		OwnRoles:   reconcile.OwnRolesOf(cfg, roles, o.roles),
 		Replicas:   o.replicas,
 		Accepted:   accepted,
-		Rules:      logmerge.Rules{Signet: cli.Version, Config: configFile(cfg), Accepted: acceptedFile},
+		Rules:      logmerge.Rules{Signet: cli.Version(cmd), Config: configFile(cfg), Accepted: acceptedFile},
 		Progress:   reconcileProgress(cmd.ErrOrStderr()),
 	}
 	if hasToken { // a log that is not hashed can be read without Vault

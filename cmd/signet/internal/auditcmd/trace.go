@@ -130,7 +130,7 @@ func auditTrace(cmd *cobra.Command, o traceOptions) error {
 		if err != nil {
 			return err
 		}
-		report.Rules = logmerge.Rules{Signet: cli.Version, Config: configFile(cfg)}
+		report.Rules = logmerge.Rules{Signet: cli.Version(cmd), Config: configFile(cfg)}
 		err = o.format.Show(cmd, report, func(t cli.Table) {
 			if i > 0 {
 				t.Row()

@@ -1,18 +1,292 @@
 package auditcmd
 
 import (
+	"bytes"
+	"crypto/ed25519"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+
 	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/trace"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
+	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+	"signet/testutil/realtest"
 )
+
+// traceFixture has a token, its signature in Vault's audit log, and its issuance record. By EdDSA, Vault gets the text to
+// sign, and not its hash. So both logs have the whole token except for its signature, and the command must not print
+// that.
+type traceFixture struct {
+	t          *testing.T
+	dir        string
+	token      string
+	logPath    string
+	recordPath string
+}
+
+func newTraceFixture(t *testing.T, clearMembers []string) *traceFixture {
+	t.Helper()
+	dir := t.TempDir()
+	t.Chdir(dir) // where there is no signet.yaml
+	t.Setenv("HOME", dir)
+	for _, name := range []string{"VAULT_TOKEN", "VAULT_ADDR", "VAULT_NAMESPACE"} {
+		t.Setenv(name, "")
+	}
+
+	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	encode := func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
+	signed := encode(`{"alg":"EdDSA","kid":"k1"}`) + "." + encode(fmt.Sprintf(`{"jti":"-jti","sid":"s","client_id":"shop","sub":"user:\u001b[31malice","iat":%d}`, at.Unix()))
+	input := base64.StdEncoding.EncodeToString([]byte(signed))
+
+	var log bytes.Buffer
+	err := vaultlogtest.New(&log, vaultlogtest.Config{Clear: clearMembers}).Write(vaultlogtest.Batch{
+		Time: at, ID: "request-1", Key: "signet-eddsa", Version: 7, Items: []vaultlogtest.Item{{Input: input, Reference: "-jti"}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	record := audit.Record{
+		V: 1, Seq: 1, Time: at, Replica: "signet-1", Event: audit.EventToken, Batch: 1, JTI: "-jti", SID: "s", Grant: "issue", ClientID: "shop",
+		Subject: "user:\x1b[31malice", IssuedAt: at.Unix(), Ring: "signet-eddsa", KeyVersion: 7, Input: input,
+	}
+	return &traceFixture{
+		t:          t,
+		dir:        dir,
+		token:      signed + ".c2ln", // "sig" in base64
+		logPath:    filetest.New(t, "audit.log", log.Bytes()),
+		recordPath: filetest.New(t, "records.jsonl", append(record.Append(nil), '\n')),
+	}
+}
+
+// trace runs `signet audit trace`. It ends the test if the exit code is not wantCode, and fails it if the command prints
+// the token.
+func (f *traceFixture) trace(wantCode int, stdin string, args ...string) (stdout, stderr string) {
+	f.t.Helper()
+	f.setStdin(stdin)
+	stdout, stderr = signet.Run(f.t, wantCode, append([]string{"audit", "trace"}, args...)...)
+	withoutSignature := f.token[:strings.LastIndexByte(f.token, '.')]
+	inBase64 := base64.StdEncoding.EncodeToString([]byte(f.token))[:40] // as both logs have it
+	for _, secret := range []string{f.token, withoutSignature, inBase64} {
+		if strings.Contains(stdout+stderr, secret) {
+			f.t.Errorf("%q: the token is printed", args)
+		}
+	}
+	return stdout, stderr
+}
+
+func (f *traceFixture) setStdin(text string) {
+	f.t.Helper()
+	read, write, err := os.Pipe()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	if _, err := write.WriteString(text); err != nil {
+		f.t.Fatal(err)
+	}
+	_ = write.Close()
+	before := os.Stdin
+	os.Stdin = read
+	f.t.Cleanup(func() {
+		os.Stdin = before
+		_ = read.Close()
+	})
+}
+
+func TestAuditTrace(t *testing.T) {
+	f := newTraceFixture(t, clearLog)
+
+	// The token from standard input.
+	stdout, stderr := f.trace(clitest.ExitOK, f.token+"\n", "-", "--vault-log", f.logPath, "--records", f.recordPath)
+	if !strings.HasPrefix(stdout, "SIGNED: Vault signed the token\nIts signature was not checked: ") {
+		t.Errorf("it does not begin with the verdict:\n%s", stdout)
+	}
+	clitest.WantTexts(t, stdout,
+		// From Vault's log, whose second line is the answer.
+		"request-1", "signet-eddsa", "approle", "127.0.0.1", "1 of 1 in the request", f.logPath+":2",
+		// From the record.
+		"shop", "user:?[31malice", "SESSION", f.recordPath+":1",
+	)
+	clitest.WantTexts(t, stderr, "there is no signet.yaml")
+	if strings.Contains(stderr, "arguments") {
+		t.Errorf("it warns of an argument: %s", stderr)
+	}
+
+	// A mail with the token, in two lines, and another one, which Vault did not sign.
+	other := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"EdDSA"}`)) + "." + base64.RawURLEncoding.EncodeToString([]byte(`{"jti":"other"}`)) + ".c2ln"
+	stdout, _ = f.trace(clitest.ExitFailed, "The first:\r\n"+f.token[:20]+"=\r\n"+f.token[20:]+"\r\n\r\nBearer "+other+".\r\n", "-", "--vault-log", f.logPath)
+	clitest.WantTexts(t, stdout, "TOKEN 1 OF 2, jti -jti\nSIGNED: ", "\n\nTOKEN 2 OF 2, jti other\nNOT FOUND")
+
+	// The token as an argument.
+	stdout, stderr = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "-o", "json", f.token)
+	var report struct {
+		Found      bool
+		Signatures []struct {
+			RequestID  string `json:"request_id"`
+			KeyVersion int    `json:"key_version"`
+		}
+	}
+	if err := json.Unmarshal([]byte(stdout), &report); err != nil {
+		t.Fatalf("%v in %s", err, stdout)
+	}
+	if !report.Found || len(report.Signatures) != 1 || report.Signatures[0].KeyVersion != 7 {
+		t.Errorf("%+v, want one signature with version 7", report)
+	}
+	clitest.WantTexts(t, stderr, "others on this host can see arguments")
+
+	// The jti, which begins with a dash; then with the log from standard input.
+	stdout, _ = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--", "-jti")
+	clitest.WantTexts(t, stdout, "found by")
+	f.trace(clitest.ExitOK, string(filetest.Read(t, f.logPath)), "--vault-log", "-", "--", "-jti")
+
+	// A jti that is not in the log.
+	stdout, stderr = f.trace(clitest.ExitFailed, "", "another-jti", "--vault-log", f.logPath)
+	clitest.WantTexts(t, stderr, "no signature of it was found")
+	if strings.Contains(stdout, "VAULT'S LOG") {
+		t.Errorf("it shows a signature:\n%s", stdout)
+	}
+}
+
+// TestTraceWithoutItsReplica traces an honest token, without the records of the replica that issued it. The verdict must
+// not accuse anybody: it must name the replica whose records were given, if there is one.
+func TestTraceWithoutItsReplica(t *testing.T) {
+	f := newTraceFixture(t, clearLog)
+	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // of the signature
+	records := func(replica string, event audit.Record) string {
+		chain := recordstest.Chain{Replica: replica}
+		chain.Add(at.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+		chain.Add(at.Add(time.Minute), event)
+		return filetest.New(t, replica, chain.Text())
+	}
+
+	ofAnother := records("signet-2", audit.Record{Event: audit.EventStop})
+	stdout, _ := f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", ofAnother)
+	verdict, reasons, _ := strings.Cut(stdout, "\n")
+	if want := "SIGNED, PERHAPS OUTSIDE SIGNET: no given record declares the token"; verdict != want {
+		t.Errorf("%s, want %s", verdict, want)
+	}
+	clitest.WantTexts(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records of that time were given of signet-2: give those of all other replicas")
+
+	// They issue no tokens, so nothing can be compared. They may have revoked the token.
+	ofCommands := records("signet-2"+audit.Commands, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
+	stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", ofCommands)
+	verdict, _, _ = strings.Cut(stdout, "\n")
+	if want := "SIGNED: Vault signed the token, and it was revoked at 2026-03-01T12:01:00.000000Z; no issuance records were looked at"; verdict != want {
+		t.Errorf("with records of commands alone: %s, want %s", verdict, want)
+	}
+}
+
+// TestTraceChangedSignature traces a token with the signature that Vault made, and with another one. Both
+// have the same header and claims, which are in Vault's log.
+func TestTraceChangedSignature(t *testing.T) {
+	f := newTraceFixture(t, clearLog)
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys, err := json.Marshal(jose.JSONWebKey{Key: public, KeyID: "k1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	signed := f.token[:strings.LastIndexByte(f.token, '.')]
+	genuine := signed + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte(signed)))
+	args := []string{"-", "--vault-log", f.logPath, "--records", f.recordPath, "--jwks", filetest.New(t, "keys.json", keys)}
+
+	stdout, _ := f.trace(clitest.ExitOK, genuine, args...)
+	clitest.WantTexts(t, stdout, "SIGNED: Vault signed the token\nIts signature is valid, ")
+
+	changed := signed + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte("another text")))
+	stdout, stderr := f.trace(clitest.ExitFound, changed, args...)
+	clitest.WantTexts(t, stdout, "NOT GENUINE: the token's signature is not valid, although Vault signed its header and claims\n")
+	clitest.WantTexts(t, stderr, "the token's signature is not valid")
+
+	stdout, _ = f.trace(clitest.ExitOK, genuine[:len(genuine)-5], args...)
+	clitest.WantTexts(t, stdout, "Its signature was not checked: its signature has not the length of EdDSA: copy the whole token")
+}
+
+// TestTraceBackToLogin: a session began with a login at another issuer. The output must name it, and who ended it.
+func TestTraceBackToLogin(t *testing.T) {
+	f := newTraceFixture(t, clearLog)
+	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // of the signature
+	chain := recordstest.Chain{Replica: "signet-1"}
+	chain.Add(at.Add(-time.Minute), audit.Record{
+		Event: audit.EventToken, Batch: 1, JTI: "first", SID: "s", Grant: "token_exchange", ClientID: "portal", Subject: "okta:alice", Ring: "signet-eddsa",
+		FromIssuer: "okta", FromSubject: "alice\x1b[31m", FromJTI: "ID.7",
+	})
+	chain.Add(at, audit.Record{
+		Event: audit.EventToken, Batch: 2, JTI: "-jti", SID: "s", Grant: "refresh_token", ClientID: "portal", Subject: "okta:alice", Ring: "signet-eddsa",
+	})
+	chain.Add(at.Add(time.Minute), audit.Record{Event: audit.EventRevoked, Kind: "session", SID: "s", ClientID: "portal", FromIssuer: "okta", FromSubject: "alice"})
+	stdout, _ := f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--records", filetest.New(t, "records", chain.Text()), "--", "-jti")
+	clitest.WantTexts(t, stdout, "token_exchange, login ID.7 at okta", "session  okta")
+	stdout, _ = f.trace(clitest.ExitFailed, "", "--vault-log", f.logPath, "--records", filetest.New(t, "records", chain.Text()), "--", "first")
+	clitest.WantTexts(t, stdout, "okta as alice?[31m")
+}
+
+func TestAuditTraceWrongUsage(t *testing.T) {
+	f := newTraceFixture(t, hashedLog)
+	for _, c := range []struct {
+		wantError string
+		args      []string
+	}{
+		{"name a token or a jti", nil},
+		{"2 arguments instead of one", []string{f.token, f.recordPath, "--vault-log", f.logPath}},
+		{"--vault-log FILE", []string{"jti"}},
+		{"says nothing", []string{"jti", "--vault-log", ""}},
+		{"only one of the token", []string{"jti", "--vault-log", "-", "--records", "-"}},
+		{"only one of the token", []string{"-", "--vault-log", f.logPath, "--records", "-"}},
+		{"only one of the token", []string{"-", "--vault-log", "-"}},
+		{"--audit-device", []string{"jti", "--vault-log", f.logPath, "--audit-device", "/"}},
+		{"use table or json", []string{"jti", "--vault-log", f.logPath, "-o", "yaml"}},
+		{"is none", []string{"eyJhbGciOi", "--vault-log", f.logPath}},                   // looks like a token
+		{"neither a token nor a jti is given", []string{"-", "--vault-log", f.logPath}}, // an empty standard input
+		{"there is no such file", []string{"jti", "--vault-log", f.dir + "/missing*"}},
+	} {
+		_, stderr := f.trace(clitest.ExitUsage, "", c.args...)
+		clitest.WantTexts(t, stderr, c.wantError)
+	}
+	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", filepath.Join(f.dir, "missing"))
+	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--config", filepath.Join(f.dir, "missing.yaml"))
+}
+
+// TestTraceInstalledConfig traces a token without --config on a host that has /etc/signet/signet.yaml,
+// whose records do not have the token. The exit code must be that without a configuration, because
+// scripts rely on it.
+func TestTraceInstalledConfig(t *testing.T) {
+	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
+	f := newTraceFixture(t, []string{"input", "reference"})
+	installed := clitest.NewDir(t, map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: issuance.jsonl}\n"})
+	otherToken := strings.NewReplacer(`"jti":"-jti"`, `"jti":"other"`, `"input":"`, `"input":"b3Ro`)
+	records := filepath.Join(installed, "issuance.jsonl")
+	before := otherToken.Replace(string(filetest.Read(t, f.recordPath)))
+	after := strings.Replace(before, "12:00:00", "12:00:01", 1) // so that the records cover the time of the signature
+	filetest.Write(t, records, before+after)
+	f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", records)
+
+	const script = `mount -t tmpfs tmpfs /etc && cp -r "$1" /etc/signet && shift && exec "$@"`
+	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "sh", "-ec", script, "sh", installed,
+		os.Args[0], "audit", "trace", "--vault-log", f.logPath, "--", f.token)
+	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+	clitest.WantTexts(t, string(out), "note: there is no signet.yaml; using /etc/signet/signet.yaml, and issuance records only if --records names them\n")
+}
 
 // TestTraceSignedForAnother prints the report about a token that root had signed, and whose jti is that of an honest
 // token. The verdict must name root alone.

@@ -9,18 +9,18 @@ import (
 
 // Complete registers fixed shell completions for a flag.
 func Complete(cmd *cobra.Command, flag string, values ...string) {
-	CompleteFunc(cmd, flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+	completeFunc(cmd, flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// CompleteFunc registers a shell completion function for a flag.
-func CompleteFunc(cmd *cobra.Command, flag string, values cobra.CompletionFunc) {
+// completeFunc registers a shell completion function for a flag.
+func completeFunc(cmd *cobra.Command, flag string, values cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, values); err != nil {
 		panic(err) // the command does not have the flag, or offers values already
 	}
 }
 
-// CompleteRings returns the rings of the configuration; none if it cannot be read.
-func CompleteRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
+// completeRings returns the rings of the configuration; none if it cannot be read.
+func completeRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 	cfg, err := config.Load(configToComplete(cmd))
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp

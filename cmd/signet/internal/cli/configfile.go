@@ -35,11 +35,11 @@ func AddSitesFlag(cmd *cobra.Command, sites *[]string) {
 // Its user must know which deployment it is about.
 var Mutating = map[string]string{"changes something": "yes"}
 
-// FindConfig sets the flag --config to the result of defaultConfig, if the user has not given the flag.
+// findConfig sets the flag --config to the result of defaultConfig, if the user has not given the flag.
 //
 // It does nothing for `signet serve` and `signet keeper`: a service without its configuration must end, and
 // not work as another deployment.
-func FindConfig(cmd *cobra.Command) error {
+func findConfig(cmd *cobra.Command) error {
 	flag := cmd.Flags().Lookup("config")
 	if flag == nil || flag.Changed || runsService(cmd) || defaultConfig() == LocalConfig {
 		return nil

@@ -30,12 +30,12 @@ func WithoutLineNumbers(err error) error {
 // a command wraps ErrFound in another error, run prints the text of that error.
 var ErrFound = errors.New("violations found")
 
-// ErrUsage leads to exitUsage. It is wrapped around every error in the command line itself.
-var ErrUsage = errors.New("wrong usage")
+// errUsage leads to exitUsage. It is wrapped around every error in the command line itself.
+var errUsage = errors.New("wrong usage")
 
 // Usagef returns an error in the command line.
 func Usagef(format string, args ...any) error {
-	return fmt.Errorf("%w: %w", ErrUsage, fmt.Errorf(format, args...))
+	return fmt.Errorf("%w: %w", errUsage, fmt.Errorf(format, args...))
 }
 
 // MarkViolations wraps an error that lists violations in a file in ErrFound, so that the program ends

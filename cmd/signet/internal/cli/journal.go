@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"os/user"
@@ -38,27 +37,27 @@ func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, failed err
 		r.Reason = failed.Error()
 	}
 	if a.File == "" {
-		printRecord(cmd.ErrOrStderr(), a, r, "which audit.file would keep")
+		printRecord(cmd, a, r, "which audit.file would keep")
 		return
 	}
-	if err := keepRecords(a, r); err != nil {
-		printRecord(cmd.ErrOrStderr(), a, r, fmt.Sprintf("which could not be kept (%v)", err))
+	if err := keepRecords(cmd, a, r); err != nil {
+		printRecord(cmd, a, r, fmt.Sprintf("which could not be kept (%v)", err))
 	}
 }
 
 // AuditDerived writes the records of the constants that Vault has derived for a command into the file of
 // [AuditCommand]. If there is no such file, or it cannot be written, there are no records: the command
 // may only have read the keys, and whoever may do that need not be able to write records.
-func AuditDerived(a config.Audit, derived []audit.Record) {
+func AuditDerived(cmd *cobra.Command, a config.Audit, derived []audit.Record) {
 	if a.File != "" && len(derived) > 0 {
-		_ = keepRecords(a, derived...)
+		_ = keepRecords(cmd, a, derived...)
 	}
 }
 
 // keepRecords writes records of a command into the file for them beside audit.file.
-func keepRecords(a config.Audit, records ...audit.Record) error {
+func keepRecords(cmd *cobra.Command, a config.Audit, records ...audit.Record) error {
 	file := a.File + audit.Commands
-	if err := writeRecords(a, journal.Config{File: file}, records...); err != nil {
+	if err := writeRecords(cmd, a, journal.Config{File: file}, records...); err != nil {
 		return err
 	}
 	regularfile.CopyOwner(file, a.File) // so that a reader of the service's records can read these too
@@ -66,19 +65,19 @@ func keepRecords(a config.Audit, records ...audit.Record) error {
 }
 
 // printRecord prints the record of a command. why says why the record is printed, and not in a file.
-func printRecord(out io.Writer, a config.Audit, r audit.Record, why string) {
+func printRecord(cmd *cobra.Command, a config.Audit, r audit.Record, why string) {
 	var lines bytes.Buffer
-	_ = writeRecords(a, journal.Config{Stdout: &lines}, r) // writing to a buffer does not fail
+	_ = writeRecords(cmd, a, journal.Config{Stdout: &lines}, r) // writing to a buffer does not fail
 	if all := bytes.Split(lines.Bytes(), []byte("\n")); len(all) > 1 {
 		commandRecord := all[1] // the first record is the start of this process
-		_, _ = fmt.Fprintf(out, "record of this command, %s: %s\n", why, commandRecord)
+		cmd.PrintErrf("record of this command, %s: %s\n", why, commandRecord)
 	}
 }
 
 // writeRecords opens the journal of a command for some records. c only says where they go.
-func writeRecords(a config.Audit, c journal.Config, records ...audit.Record) error {
+func writeRecords(cmd *cobra.Command, a config.Audit, c journal.Config, records ...audit.Record) error {
 	c.Replica = a.Replica + audit.Commands
-	c.Build = Version
+	c.Build = Version(cmd)
 	c.Fsync = journal.Always
 	c.Logger = slog.New(slog.DiscardHandler)
 	j, err := journal.Open(c)

@@ -67,7 +67,7 @@ func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return connect.Vault(l.Vault, Version, vaultapi.Config{
+	return connect.Vault(l.Vault, Version(l.Cmd), vaultapi.Config{
 		Login:    vaultapi.Token(func() (string, error) { return token, nil }),
 		Timeout:  timeout,
 		UseProxy: true,

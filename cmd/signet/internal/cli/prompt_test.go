@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"signet/cmd/signet/internal/clitest"
 )
 
 // TestConfirm asks the user to type "es", and gives several answers. Only an answer whose first
@@ -30,7 +28,9 @@ func TestConfirm(t *testing.T) {
 		if !errors.Is(err, want) {
 			t.Errorf("%q: %v, want %v", answer, err, want)
 		}
-		clitest.WantTexts(t, out.String(), "Do this? Type es to go on:")
+		if want := "Do this? Type es to go on:"; !strings.Contains(out.String(), want) {
+			t.Errorf("got prompt %q, want %q", &out, want)
+		}
 	}
 }
 

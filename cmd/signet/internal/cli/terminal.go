@@ -25,33 +25,33 @@ import (
 	"signet/internal/waiting"
 )
 
-// CheckedOutput is the standard output of a command. It remembers the first error of a write, with which run ends the
+// checkedOutput is the standard output of a command. It remembers the first error of a write, with which run ends the
 // program. So a command prints by cmd.Printf, and looks at an error only where it must then do something else.
-type CheckedOutput struct {
+type checkedOutput struct {
 	io.Writer
 
-	Err error // nil = all could be written
+	err error // nil = all could be written
 }
 
 // Write implements io.Writer.
-func (o *CheckedOutput) Write(text []byte) (int, error) {
+func (o *checkedOutput) Write(text []byte) (int, error) {
 	n, err := o.Writer.Write(text)
-	o.Err = cmp.Or(o.Err, err)
+	o.err = cmp.Or(o.err, err)
 	return n, err
 }
 
 // OutputError returns an error if a part of what the command has printed could not be written. A command that changes something
 // asks before: else a full disk could swallow the plan, or a secret that is shown only once.
 func OutputError(out io.Writer) error {
-	if checked, ok := out.(*CheckedOutput); ok {
-		return checked.Err
+	if checked, ok := out.(*checkedOutput); ok {
+		return checked.err
 	}
 	return nil
 }
 
 // Stdout returns the standard output of a command as the program has it, such as a terminal.
 func Stdout(cmd *cobra.Command) io.Writer {
-	if checked, ok := cmd.OutOrStdout().(*CheckedOutput); ok {
+	if checked, ok := cmd.OutOrStdout().(*checkedOutput); ok {
 		return checked.Writer
 	}
 	return cmd.OutOrStdout()

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"signet/config"
 	"signet/internal/background"
 	"signet/server/connect"
@@ -18,12 +20,13 @@ const CheckTimeout = 10 * time.Second
 // OwnLogins is for commands that check Signet's own logins. open returns a connection to Vault with
 // such a login, and starts the login in the background. end must be called after the check. It
 // revokes the Vault tokens of all these connections.
-func OwnLogins(ctx context.Context, v config.Vault) (open func(config.Auth) (*vaultapi.Conn, error), end func()) {
+func OwnLogins(cmd *cobra.Command, v config.Vault) (open func(config.Auth) (*vaultapi.Conn, error), end func()) {
+	ctx := cmd.Context()
 	workCtx, cancel := context.WithCancel(ctx)
 	work := background.New()
 	logger := slog.New(slog.DiscardHandler)
 	open = func(auth config.Auth) (*vaultapi.Conn, error) {
-		conn, err := connect.Vault(v, Version, vaultapi.Config{Login: connect.Login(auth), Timeout: CheckTimeout, Logger: logger})
+		conn, err := connect.Vault(v, Version(cmd), vaultapi.Config{Login: connect.Login(auth), Timeout: CheckTimeout, Logger: logger})
 		if err == nil {
 			work.Spawn(workCtx, "login", conn.Run)
 		}

@@ -46,8 +46,8 @@ replicas' log has the same name as credential, with the address of every request
 	return cmd
 }
 
-// ClientList is what `signet client list -o json` prints.
-type ClientList struct {
+// clientList is what `signet client list -o json` prints.
+type clientList struct {
 	UsesSince time.Time      `json:"uses_since,omitzero"` // earlier uses are not known; zero = none are
 	Clients   []listedClient `json:"clients"`
 }
@@ -75,7 +75,7 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 	for _, refused := range registry.Refused() {
 		cmd.PrintErrf("warning: replicas refuse this:\n%v\n", refused)
 	}
-	list := ClientList{Clients: []listedClient{}}
+	list := clientList{Clients: []listedClient{}}
 	for _, entry := range registry.List() {
 		client := listedClient{ID: entry.Client.ID, File: entry.File, Line: entry.Line, Refused: entry.Client.Refused, Credentials: []listedCredential{}}
 		for _, credential := range entry.Client.Credentials() {
@@ -92,7 +92,7 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 }
 
 // readUses adds the last uses from Redis to the list.
-func (l *ClientList) readUses(ctx context.Context, cfg *config.Config) error {
+func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 	logger := slog.New(slog.DiscardHandler)
 	redis, err := connect.Redis(cfg.Redis, logger)
 	if err != nil {
@@ -122,7 +122,7 @@ func (l *ClientList) readUses(ctx context.Context, cfg *config.Config) error {
 }
 
 // noteOnUses says which uses the list cannot have. err is that of readUses.
-func (l *ClientList) noteOnUses(err error) string {
+func (l *clientList) noteOnUses(err error) string {
 	switch {
 	case err != nil:
 		return fmt.Sprintf("warning: the last uses are not known: %v", err)
@@ -132,7 +132,7 @@ func (l *ClientList) noteOnUses(err error) string {
 	return "note: uses are known since " + cli.UTC(l.UsesSince) + " UTC, up to a minute late, and not from replicas older than 0.7.0"
 }
 
-func (l *ClientList) fill(t cli.Table) {
+func (l *clientList) fill(t cli.Table) {
 	t.Row("CLIENT", "FILE", "CREDENTIAL", "LAST USED", "FROM")
 	for _, client := range l.Clients {
 		place := fmt.Sprintf("%s:%d", client.File, client.Line)
@@ -148,7 +148,7 @@ func (l *ClientList) fill(t cli.Table) {
 	}
 }
 
-func (l *ClientList) lastUse(c listedCredential) string {
+func (l *clientList) lastUse(c listedCredential) string {
 	switch {
 	case !c.LastUsedAt.IsZero():
 		return cli.UTC(c.LastUsedAt)

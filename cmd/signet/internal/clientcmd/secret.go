@@ -134,7 +134,7 @@ func printLastUses(cmd *cobra.Command, file, id string, hashes []string) {
 	for _, hash := range hashes {
 		client.Credentials = append(client.Credentials, listedCredential{Credential: clients.Credential{Name: clients.SecretName(hash)}})
 	}
-	list := ClientList{Clients: []listedClient{client}}
+	list := clientList{Clients: []listedClient{client}}
 	err := errors.New("no signet.yaml that names this file was found; `signet client list --config FILE` shows them")
 	if cfg := configOf(file); cfg != nil {
 		waiting.Pause(cmd.Context(), redisstate.UseDelay) // else a secret that was used just now could look unused

@@ -1,2 +1,3 @@
-// Package clitest holds fixtures that the tests of several commands share.
+// Package clitest runs commands the way package main does, and provides the fixtures
+// that the tests of several command groups share.
 package clitest

@@ -97,7 +97,7 @@ func (k *keys) command(words string) string {
 
 // close records the kids that Vault has derived, and closes the connection to Redis.
 func (k *keys) close() {
-	cli.AuditDerived(k.cfg.Audit, k.derived)
+	cli.AuditDerived(k.cmd, k.cfg.Audit, k.derived)
 	_ = k.redis.Close()
 }
 

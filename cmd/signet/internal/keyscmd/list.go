@@ -97,7 +97,7 @@ func (k *keys) printTable(l *keyadmin.Listing) {
 	if len(l.Revoked) > 0 {
 		k.revokedRows(t, l)
 	}
-	_ = t.Flush() // see CheckedOutput
+	_ = t.Flush() // cli.Run reports write errors
 }
 
 func (k *keys) revokedRows(t cli.Table, l *keyadmin.Listing) {

@@ -49,7 +49,7 @@ ops.address.`,
 			if ops != "" {
 				cfg.Ops.Address = ops
 			}
-			return server.Keep(cmd.Context(), cfg, cli.Version, logger)
+			return server.Keep(cmd.Context(), cfg, cli.Version(cmd), logger)
 		},
 	}
 	flags := cmd.Flags()

@@ -60,7 +60,7 @@ merged has no secrets: add --without-secrets there.`,
 			if err != nil {
 				return err
 			}
-			return server.Serve(cmd.Context(), cfg, cli.Version, cli.Stdout(cmd), logger)
+			return server.Serve(cmd.Context(), cfg, cli.Version(cmd), cli.Stdout(cmd), logger)
 		},
 	}
 	flags := cmd.Flags()

@@ -154,8 +154,8 @@ number of its newest refresh token.`,
 	return cmd
 }
 
-// ClientCount is a client in `signet sessions list`.
-type ClientCount struct {
+// clientCount is a client in `signet sessions list`.
+type clientCount struct {
 	ClientID string `json:"client_id"`
 	Sessions int    `json:"sessions"`
 	// LastUsedAt is the last time at which any of the sessions was used; zero = there are none.
@@ -167,16 +167,16 @@ func (s *sessions) count(ctx context.Context, format cli.Format) error {
 	if err != nil {
 		return fmt.Errorf("reading the clients: %w", err)
 	}
-	counts := []ClientCount{}
+	counts := []clientCount{}
 	for _, id := range registry.IDs() {
 		n, last, err := s.countOwner(ctx, refresh.Owner{ClientID: id})
 		if err != nil {
 			return err
 		}
-		counts = append(counts, ClientCount{ClientID: id, Sessions: n, LastUsedAt: last.UTC().Truncate(time.Second)})
+		counts = append(counts, clientCount{ClientID: id, Sessions: n, LastUsedAt: last.UTC().Truncate(time.Second)})
 	}
 	result := struct {
-		Clients []ClientCount `json:"clients"`
+		Clients []clientCount `json:"clients"`
 	}{counts}
 	return format.Show(s.cmd, result, func(t cli.Table) {
 		t.Row("CLIENT", "SESSIONS", "LAST USED")

@@ -272,7 +272,7 @@ func (o *initOptions) preview(cmd *cobra.Command, cfg *config.Config, newFiles s
 	if newFiles != nil {
 		cmd.Printf("# ---- %s ----\n%s\n", cfg.Path(), newFiles["signet.yaml"])
 	}
-	if !Exists(cfg.Clients.File) {
+	if !exists(cfg.Clients.File) {
 		cli.PrintDone(cmd, "would write", "clients", cfg.Clients.File+", with the client "+o.client)
 	}
 	return o.prepareVault(cmd, cfg, newFiles)
@@ -379,8 +379,7 @@ func (o *initOptions) removeConfiguration(cmd *cobra.Command, path string, newFi
 	return nil
 }
 
-// Exists reports whether path names a file or directory.
-func Exists(path string) bool {
+func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
@@ -389,7 +388,7 @@ func Exists(path string) bool {
 // secret. If there is a clients file already, writeFirstClient leaves it as it is and returns "".
 func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (secret string, err error) {
 	file := cfg.Clients.File
-	if Exists(file) {
+	if exists(file) {
 		if _, err := cli.ReadClients(cfg); err != nil {
 			return "", cli.MarkViolations(err)
 		}
@@ -418,7 +417,7 @@ func (o *initOptions) printNextSteps(cmd *cobra.Command, cfg *config.Config, sec
 	}
 	serve := "signet serve --config " + shellword.Quote(cfg.Path())
 	sudo := ""
-	if o.Dir == "/etc/signet" && Exists("/run/systemd/system") { // the package's service runs there
+	if o.Dir == "/etc/signet" && exists("/run/systemd/system") { // the package's service runs there
 		serve = "sudo systemctl enable --now signet"
 		sudo = "sudo -E " // with -E, sudo keeps the operator's VAULT_TOKEN
 	}

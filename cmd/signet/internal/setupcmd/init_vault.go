@@ -35,10 +35,10 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 			return plan.Confirm(ctx, o.answers, cmd.ErrOrStderr(), "Do this in Vault?", "yes")
 		},
 	}
-	if needsCredentials(ctx, cfg.Vault, cfg.Vault.Auth, cfg.Name.Issuer()) {
+	if needsCredentials(cmd, cfg.Vault, cfg.Vault.Auth, cfg.Name.Issuer()) {
 		v.CredentialsDir = filepath.Dir(cfg.Vault.Auth.SecretID.File)
 	}
-	if cfg.Keeper != nil && needsCredentials(ctx, cfg.Vault, cfg.Keeper.Auth, cfg.Name.Keeper()) {
+	if cfg.Keeper != nil && needsCredentials(cmd, cfg.Vault, cfg.Keeper.Auth, cfg.Name.Keeper()) {
 		v.KeeperCredentialsDir = filepath.Dir(cfg.Keeper.Auth.SecretID.File)
 	}
 	if err := (workloadFlags{}).apply(&v, cfg); err != nil {
@@ -54,12 +54,12 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 
 // needsCredentials logs in as the configuration says, to see whether the login needs a new role id and secret id.
 // policy is the policy in Vault that the login must have.
-func needsCredentials(ctx context.Context, v config.Vault, auth config.Auth, policy string) bool {
+func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, policy string) bool {
 	var login vaultinit.Login
 	connect.SetLogin(&login, auth)
-	open, end := cli.OwnLogins(ctx, v)
+	open, end := cli.OwnLogins(cmd, v)
 	defer end()
-	return login.NeedsCredentials(ctx, policy, func() (transit.ReadWriter, error) { return open(auth) })
+	return login.NeedsCredentials(cmd.Context(), policy, func() (transit.ReadWriter, error) { return open(auth) })
 }
 
 // checkResult checks Vault as `signet vault check` does, and then Redis. It prints the findings,

@@ -116,7 +116,7 @@ type justPrepared bool
 // Vault's version, and about Vault's user lockout, which should be off for AppRoles.
 func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
-	open, end := cli.OwnLogins(ctx, cfg.Vault)
+	open, end := cli.OwnLogins(login.Cmd, cfg.Vault)
 	defer end()
 	check := connect.VaultCheck(cfg)
 	check.ConnectIssuer = func() (transit.ReadWriter, error) { return open(cfg.Vault.Auth) }

@@ -137,7 +137,7 @@ func (r *appRole) file() (string, error) {
 //
 // A wrapping token shows a secret id only once. So write calls secretID only after it has made sure
 // that there is room on the disk.
-func (r *appRole) write(ctx context.Context, file string, secretID func() (string, error)) error {
+func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string, error)) error {
 	older, statErr := os.Stat(file)
 	var secretIDErr error // the error of secretID, which is returned as it is
 	err := regularfile.Replace(file, func(f *os.File) error {
@@ -158,7 +158,7 @@ func (r *appRole) write(ctx context.Context, file string, secretID func() (strin
 		if err := overwrite(f, secret+"\n"); err != nil {
 			return err
 		}
-		return r.checkLogin(ctx, f.Name())
+		return r.checkLogin(cmd, f.Name())
 	})
 	if secretIDErr != nil {
 		return secretIDErr
@@ -180,19 +180,19 @@ func overwrite(f *os.File, text string) error {
 // checkLogin logs in with the secret id in a file and the role id of this host. It returns an
 // error if Vault refuses them, and nil if it could not find out: if Vault does not answer, or
 // if this host has no role id yet.
-func (r *appRole) checkLogin(ctx context.Context, secretIDFile string) error {
+func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	if _, err := r.auth.RoleID.Read(); err != nil {
 		return nil
 	}
 	auth := r.auth
 	auth.SecretID = config.Secret{File: secretIDFile}
-	open, end := cli.OwnLogins(ctx, r.cfg.Vault)
+	open, end := cli.OwnLogins(cmd, r.cfg.Vault)
 	defer end()
 	conn, err := open(auth)
 	if err != nil {
 		return err
 	}
-	_, err = conn.Read(ctx, "auth/token/lookup-self", nil)
+	_, err = conn.Read(cmd.Context(), "auth/token/lookup-self", nil)
 	if !errors.Is(err, vaultapi.ErrLoginRefused) {
 		return nil
 	}

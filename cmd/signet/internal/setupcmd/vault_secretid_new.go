@@ -78,7 +78,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("making a secret id: %w", err)
 	}
-	err = r.write(ctx, file, func() (string, error) { return made.ID, nil })
+	err = r.write(cmd, file, func() (string, error) { return made.ID, nil })
 	if err != nil {
 		return r.destroyAfter(ctx, err, made.Accessor)
 	}

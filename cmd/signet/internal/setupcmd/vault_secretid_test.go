@@ -1,9 +1,96 @@
 package setupcmd
 
 import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
 )
+
+// TestRevokeNamesHostsLockedOut revokes secret ids in dry runs. Vault has one for app2, and two for app3. The
+// command must name the hosts that keep none, and a command for them that a shell can run.
+func TestRevokeNamesHostsLockedOut(t *testing.T) {
+	hosts := map[string]string{"a2": "app2", "a3": "app3", "b3": "app3"} // by accessor
+	const role = "/v1/auth/approle/role/signet-issuer/"
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case role + "secret-id":
+			clitest.Answers(http.StatusOK, `{"data":{"keys":["a2","a3","b3"]}}`)(w, r)
+		case role + "secret-id-accessor/lookup":
+			var asked struct {
+				Accessor string `json:"secret_id_accessor"`
+			}
+			if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
+				t.Error(err)
+			}
+			clitest.Answers(http.StatusOK, `{"data":{"secret_id_accessor":"`+asked.Accessor+`","metadata":{"host":"`+hosts[asked.Accessor]+`"}}}`)(w, r)
+		default:
+			clitest.Answers(http.StatusOK, `{"data":{}}`)(w, r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	clitest.ClearVaultToken(t)
+	t.Setenv("VAULT_TOKEN", "operators")
+	t.Setenv("VAULT_ADDR", "")
+	t.Setenv("VAULT_NAMESPACE", "")
+	path := filetest.New(t, "bob's.yaml", `issuer: https://tokens.example.com
+vault:
+  address: `+server.URL+`
+  insecure: true
+  auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}
+rings: [{name: signet-es256}]
+redis: {tls: {}}
+`)
+	for flags, want := range map[string]string{
+		"--for app2":                             "for app2: replicas there cannot log in",
+		"--for app3":                             "for app3: ",
+		"--accessor a3":                          "", // app3 keeps b3
+		"--accessor a3 --accessor b3 --for app2": "for app2, app3: ",
+		"--logins":                               "", // no secret id ends
+	} {
+		args := append([]string{"vault", "secret-id", "revoke", "--dry-run", "--config", path}, strings.Fields(flags)...)
+		stdout, _ := signet.Run(t, clitest.ExitOK, args...)
+		const warning = "No secret id is left "
+		if want == "" && strings.Contains(stdout, warning) {
+			t.Errorf("%s: a warning, though each host keeps a secret id:\n%s", flags, stdout)
+		}
+		if want != "" {
+			clitest.WantTexts(t, stdout, warning+want, `/bob'\''s.yaml'`)
+		}
+	}
+}
+
+// TestNewSecretIDOfNewRole makes secret ids after both roles were deleted and made again. Vault refuses them
+// together with the old role ids. The error must name the command that writes new role ids, too.
+func TestNewSecretIDOfNewRole(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/auth/approle/login" {
+			clitest.Answers(http.StatusBadRequest, `{"errors":["invalid role or secret ID"]}`)(w, r)
+			return
+		}
+		clitest.Answers(http.StatusOK, `{"data":{"secret_id":"new","secret_id_accessor":"a"}}`)(w, r)
+	}))
+	t.Cleanup(server.Close)
+	clitest.ClearVaultToken(t)
+	t.Setenv("VAULT_TOKEN", "operators")
+	t.Setenv("VAULT_ADDR", "")
+	t.Setenv("VAULT_NAMESPACE", "")
+	path := clitest.WriteConfig(t, map[string]string{"role_id": "old", "keepers_role_id": "old", "signet.yaml": `issuer: https://tokens.example.com
+vault: {address: "` + server.URL + `", insecure: true, auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}}
+keeper: {vault: {auth: {method: approle, role_id: {file: keepers_role_id}, secret_id: {file: keepers_secret_id}}}}
+rings: [{name: signet-es256}]
+redis: {tls: {}}
+`})
+	for flags, want := range map[string]string{"": "--credentials-dir", "--keeper": "--keeper-credentials-dir"} {
+		args := append([]string{"vault", "secret-id", "new", "--config", path}, strings.Fields(flags)...)
+		_, stderr := signet.Run(t, clitest.ExitFailed, args...)
+		clitest.WantTexts(t, stderr, "`signet vault init --config "+path+" "+want+" DIR` makes it again")
+	}
+}
 
 // TestReadVaultToken: the token may come alone, or in the output of vault write -wrap-ttl.
 func TestReadVaultToken(t *testing.T) {

@@ -45,8 +45,8 @@ Such a token is printed by signet vault secret-id new --for, and by vault write
 				return err
 			}
 			tokenUsed := false // true = the token has shown the secret id, and cannot do so again
-			err = r.write(cmd.Context(), file, func() (string, error) {
-				secret, err := unwrap(cmd.Context(), r.cfg.Vault, token)
+			err = r.write(cmd, file, func() (string, error) {
+				secret, err := unwrap(cmd, r.cfg.Vault, token)
 				tokenUsed = err == nil
 				return secret, err
 			})
@@ -88,9 +88,10 @@ func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 }
 
 // unwrap returns the secret id that a wrapping token shows.
-func unwrap(ctx context.Context, v config.Vault, token string) (string, error) {
+func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
+	ctx := cmd.Context()
 	login := vaultapi.Token(func() (string, error) { return token, nil })
-	conn, err := connect.Vault(v, cli.Version, vaultapi.Config{Login: login, Timeout: cli.CheckTimeout})
+	conn, err := connect.Vault(v, cli.Version(cmd), vaultapi.Config{Login: login, Timeout: cli.CheckTimeout})
 	if err != nil {
 		return "", err
 	}

@@ -1,10 +1,9 @@
 package setupcmd
 
 import (
-	"bytes"
-	"errors"
 	"net/http/httptest"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -12,8 +11,50 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/config"
+	"signet/server/connect"
+	"signet/signer"
 	"signet/testutil/filetest"
 )
+
+// TestProfilesThatShareAKey configures profiles of JWTs that sign with the same key. The configuration
+// for `signet vault init` must have this key only once. For each key version it must have all kids of
+// the profiles, and each kid only once.
+func TestProfilesThatShareAKey(t *testing.T) {
+	t.Parallel()
+	cfg := &config.Config{JWTs: []signer.Profile{
+		{Name: "a", Key: "shared", Version: 1, KID: "kid-a"},
+		{Name: "b", Key: "shared", Version: 1, KID: "kid-b"},
+		{Name: "c", Key: "shared", Version: 1, KID: "kid-b"},
+		{Name: "d", Key: "shared", Version: 2, KID: ""},
+	}}
+	keys := connect.VaultInitConfig(cfg, vaultinit.Config{}).JWTs
+	if len(keys) != 1 {
+		t.Fatalf("%d keys, want 1: %+v", len(keys), keys)
+	}
+	want := map[int][]string{1: {"kid-a", "kid-b"}, 2: {""}}
+	if got := keys[0].KIDs; !reflect.DeepEqual(got, want) {
+		t.Errorf("kids %v, want %v", got, want)
+	}
+}
+
+// TestVaultInitFromElsewhere runs `signet vault init` in the directory above that of
+// signet.yaml, which has relative paths. What the command prints must name the files beside
+// signet.yaml, and not files in the working directory.
+func TestVaultInitFromElsewhere(t *testing.T) {
+	const (
+		tokenLogin   = "auth: {method: token, token: {file: token}}"
+		appRoleLogin = "auth: {method: approle, role_id: {file: credentials/role_id}, secret_id: {file: credentials/secret_id}}"
+	)
+	config := strings.Replace(clitest.ValidConfig, tokenLogin, appRoleLogin, 1)
+	configDir := clitest.NewDir(t, map[string]string{"signet.yaml": config})
+	clitest.ClearVaultToken(t) // so the command prints commands for Vault, with these files
+	t.Chdir(filepath.Dir(configDir))
+	relative := filepath.Join(filepath.Base(configDir), "signet.yaml")
+	stdout, _ := signet.Run(t, clitest.ExitOK, "vault", "init", "--dry-run", "--config", relative)
+	for _, file := range []string{"role_id", "secret_id"} {
+		clitest.WantTexts(t, stdout, `"`+filepath.Join(configDir, "credentials", file)+`"`)
+	}
+}
 
 // stayingSealed is a value for sealedFor of FakeVault. It is more requests than any test sends, so
 // the fake Vault stays sealed.
@@ -32,7 +73,7 @@ type vaultInitEnv struct {
 
 // vaultInitDryRun runs `signet vault init --dry-run` with more flags. The last flag wins, so with
 // --dry-run=false the run is not a dry run.
-func vaultInitDryRun(t *testing.T, env vaultInitEnv, flags ...string) (stdout, stderr string, err error) {
+func vaultInitDryRun(t *testing.T, wantCode int, env vaultInitEnv, flags ...string) (stdout, stderr string) {
 	t.Helper()
 	home := t.TempDir()
 	t.Setenv("HOME", home)
@@ -54,14 +95,7 @@ rings:
   - {name: signet-es256, algorithm: ES256}
 redis: {tls: {}}
 `)
-	cmd := NewVault()
-	cmd.SilenceErrors, cmd.SilenceUsage = true, true
-	var out, errs bytes.Buffer
-	cmd.SetOut(&out)
-	cmd.SetErr(&errs)
-	cmd.SetArgs(append([]string{"init", "--config", path, "--dry-run"}, flags...))
-	err = cmd.ExecuteContext(t.Context())
-	return out.String(), errs.String(), err
+	return signet.Run(t, wantCode, append([]string{"vault", "init", "--config", path, "--dry-run"}, flags...)...)
 }
 
 // TestVaultInitFindsTheOperator gives the operator's token in VAULT_TOKEN and in the home
@@ -81,10 +115,7 @@ func TestVaultInitFindsTheOperator(t *testing.T) {
 		"VAULT_NAMESPACE":                           {configAddress: address, namespace: "team", token: "operators"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stdout, _, err := vaultInitDryRun(t, env)
-			if err != nil {
-				t.Fatal(err)
-			}
+			stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)
 			clitest.WantTexts(t, stdout, "would make   key            transit/keys/signet-es256", "address: "+env.configAddress)
 		})
 	}
@@ -131,13 +162,10 @@ func TestVaultInitSaysWhatIsWrong(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stdout, _, err := vaultInitDryRun(t, c.env)
-			if err == nil {
-				t.Fatalf("no error:\n%s", stdout)
-			}
-			clitest.WantTexts(t, err.Error(), c.wantError...)
-			if c.env.token != "" && strings.Contains(err.Error(), c.env.token) {
-				t.Errorf("the token is in the error: %v", err)
+			_, stderr := vaultInitDryRun(t, clitest.ExitFailed, c.env)
+			clitest.WantTexts(t, stderr, c.wantError...)
+			if c.env.token != "" && strings.Contains(stderr, c.env.token) {
+				t.Errorf("the token is in the error: %s", stderr)
 			}
 		})
 	}
@@ -147,14 +175,9 @@ func TestVaultInitSaysWhatIsWrong(t *testing.T) {
 // put one. A dry run must succeed, and print commands for other people to run.
 func TestVaultInitNeedsAToken(t *testing.T) {
 	env := vaultInitEnv{configAddress: clitest.Nowhere}
-	_, _, err := vaultInitDryRun(t, env, "--dry-run=false") // not a dry run
-	if err == nil || !strings.Contains(err.Error(), "set VAULT_TOKEN") {
-		t.Errorf("%v, want an error that says where to put a token", err)
-	}
-	stdout, _, err := vaultInitDryRun(t, env)
-	if err != nil {
-		t.Error(err)
-	}
+	_, stderr := vaultInitDryRun(t, clitest.ExitFailed, env, "--dry-run=false") // not a dry run
+	clitest.WantTexts(t, stderr, "set VAULT_TOKEN")
+	stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)
 	clitest.WantTexts(t, stdout, "vault write transit/keys/signet-es256 ")
 }
 
@@ -164,19 +187,20 @@ func TestVaultInitNeedsAToken(t *testing.T) {
 func TestVaultInitExitCode(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, c := range map[string]struct {
-		token string
-		flags []string
-		want  error
+		token     string
+		flags     []string
+		want      int
+		wantError string
 	}{
-		"something to do":   {token: "operators", flags: []string{"--exit-code"}, want: cli.ErrFound},
-		"without the flag":  {token: "operators", want: nil},
-		"without a token":   {flags: []string{"--exit-code"}, want: cli.ErrNoOperatorToken},
-		"without --dry-run": {token: "operators", flags: []string{"--exit-code", "--dry-run=false"}, want: cli.ErrUsage},
+		"something to do":   {token: "operators", flags: []string{"--exit-code"}, want: clitest.ExitFound},
+		"without the flag":  {token: "operators", want: clitest.ExitOK},
+		"without a token":   {flags: []string{"--exit-code"}, want: clitest.ExitFailed, wantError: cli.ErrNoOperatorToken.Error()},
+		"without --dry-run": {token: "operators", flags: []string{"--exit-code", "--dry-run=false"}, want: clitest.ExitUsage},
 	} {
-		stdout, _, err := vaultInitDryRun(t, vaultInitEnv{configAddress: address, token: c.token}, c.flags...)
-		if !errors.Is(err, c.want) {
-			t.Errorf("%s: %v, want %v\n%s", name, err, c.want, stdout)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, stderr := vaultInitDryRun(t, c.want, vaultInitEnv{configAddress: address, token: c.token}, c.flags...)
+			clitest.WantTexts(t, stderr, c.wantError)
+		})
 	}
 }
 
@@ -185,10 +209,7 @@ func TestVaultInitExitCode(t *testing.T) {
 // it waits.
 func TestVaultInitWaits(t *testing.T) {
 	address, requests := clitest.FakeVault(t, 2)
-	stdout, stderr, err := vaultInitDryRun(t, vaultInitEnv{configAddress: address, token: "operators"}, "--wait", "1m")
-	if err != nil {
-		t.Fatal(err)
-	}
+	stdout, stderr := vaultInitDryRun(t, clitest.ExitOK, vaultInitEnv{configAddress: address, token: "operators"}, "--wait", "1m")
 	const fewest = 5 // two while Vault is sealed, the one that succeeds, and at least two for the work
 	if n := requests.Load(); n < fewest {
 		t.Errorf("%d requests, want at least %d", n, fewest)

@@ -36,7 +36,7 @@ const podVolume = `  containers:
 
 // New returns the command `signet token`.
 func New() *cobra.Command {
-	var o TokenRequest
+	var o tokenRequest
 	var out string
 	cmd := &cobra.Command{
 		Use:   "token --issuer URL",
@@ -65,7 +65,7 @@ access token. Signet's configuration names these JWTs.`,
 
   signet token --issuer https://tokens.example.com --client release --client-secret-file secret --jwt release-bot`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.AssertionGiven = cmd.Flags().Changed("assertion-file")
+			o.assertionGiven = cmd.Flags().Changed("assertion-file")
 			// With an empty name, the command would get an access token of Signet. The user would then send
 			// the access token to the other server.
 			if cmd.Flags().Changed("jwt") && o.jwt == "" {
@@ -75,12 +75,12 @@ access token. Signet's configuration names these JWTs.`,
 				return err
 			}
 			if out != "" {
-				if cli.IsSameFile(out, o.secretFile) || cli.IsSameFile(out, o.AssertionFile) {
+				if cli.IsSameFile(out, o.secretFile) || cli.IsSameFile(out, o.assertionFile) {
 					return cli.Usagef("--out names the file that proves who this is: the token would replace it")
 				}
 				return keepToken(cmd, &o, out)
 			}
-			token, _, err := o.Get(cmd.Context())
+			token, _, err := o.get(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -89,11 +89,11 @@ access token. Signet's configuration names these JWTs.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.Issuer, "issuer", "", "where Signet is, such as https://tokens.example.com (required)")
+	flags.StringVar(&o.issuer, "issuer", "", "where Signet is, such as https://tokens.example.com (required)")
 	flags.StringArrayVar(&o.audiences, "audience", nil, "who the token is for (default: the client's first audience); may repeat")
 	flags.StringArrayVar(&o.scopes, "scope", nil, "what it is for (default: the client's own scopes); may repeat")
 	flags.StringVar(&o.jwt, "jwt", "", "the name of a JWT for another server")
-	flags.StringVar(&o.AssertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "a JWT of the platform that says who this is; read anew each time")
+	flags.StringVar(&o.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "a JWT of the platform that says who this is; read anew each time")
 	flags.StringVar(&o.client, "client", "", "the client's id: with a secret, or if an assertion proves several clients")
 	flags.StringVar(&o.secretFile, "client-secret-file", "", "the file with its secret, instead of an assertion; read anew each time")
 	flags.StringVar(&o.caCert, "ca-cert", "", "a PEM file of the authorities that may vouch for Signet (default: the system's)")
@@ -108,7 +108,7 @@ access token. Signet's configuration names these JWTs.`,
 // Before the first token, keepToken returns an error unless it is an outage, because the command
 // line may be wrong. After the first token, it tries again after every error: the command line has
 // worked, so somebody may repair what has changed since.
-func keepToken(cmd *cobra.Command, o *TokenRequest, out string) error {
+func keepToken(cmd *cobra.Command, o *tokenRequest, out string) error {
 	ctx := cmd.Context()
 	written := false
 	failures := 0 // since the last success
@@ -141,8 +141,8 @@ func keepToken(cmd *cobra.Command, o *TokenRequest, out string) error {
 
 // writeToken gets a token and writes it into the file out. It writes no newline after the token,
 // because some programs would take the newline for a part of the token.
-func writeToken(ctx context.Context, o *TokenRequest, out string) (life time.Duration, err error) {
-	token, life, err := o.Get(ctx)
+func writeToken(ctx context.Context, o *tokenRequest, out string) (life time.Duration, err error) {
+	token, life, err := o.get(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -168,16 +168,16 @@ func retryAfter(failures int) time.Duration {
 	return longest - rand.N(longest/2) //nolint:gosec // G404: it is no secret
 }
 
-// TokenRequest is what a workload asks Signet for, and how it proves who it is: by a secret if
+// tokenRequest is what a workload asks Signet for, and how it proves who it is: by a secret if
 // secretFile is set, or else by an assertion.
-type TokenRequest struct {
-	Issuer, caCert string
+type tokenRequest struct {
+	issuer, caCert string
 
 	audiences, scopes []string
 	jwt               string // the profile of a JWT for another server; "" = an access token
 
-	AssertionFile  string
-	AssertionGiven bool // --assertion-file was given; false = assertionFile is the default
+	assertionFile  string
+	assertionGiven bool // --assertion-file was given; false = assertionFile is the default
 	client         string
 	secretFile     string
 }
@@ -185,11 +185,11 @@ type TokenRequest struct {
 // The same request may succeed later, although nobody has changed anything.
 var errAway = errors.New("no token from Signet")
 
-func (o *TokenRequest) check() error {
-	if !isIssuerURL(o.Issuer) {
+func (o *tokenRequest) check() error {
+	if !isIssuerURL(o.issuer) {
 		return cli.Usagef("--issuer must be the URL of Signet's issuer, such as https://tokens.example.com")
 	}
-	if o.secretFile != "" && (o.client == "" || o.AssertionGiven) {
+	if o.secretFile != "" && (o.client == "" || o.assertionGiven) {
 		return cli.Usagef("--client-secret-file belongs to a --client, and takes the place of --assertion-file")
 	}
 	if o.jwt == "" {
@@ -212,12 +212,12 @@ func isIssuerURL(text string) bool {
 	return isHTTP && !strings.ContainsAny(text, "?#")
 }
 
-// Get asks Signet for a token. life is how long the token is still valid. Platforms replace the
+// get asks Signet for a token. life is how long the token is still valid. Platforms replace the
 // files of assertions and secrets, so get reads them at each call.
-func (o *TokenRequest) Get(ctx context.Context) (token string, life time.Duration, err error) {
+func (o *tokenRequest) get(ctx context.Context) (token string, life time.Duration, err error) {
 	proof, err := o.readProof()
 	if err != nil {
-		return "", 0, fmt.Errorf("%w; name another file with --assertion-file, or --client and --client-secret-file; a pod gets /var/run/secrets/signet/token by\n"+podVolume, err, o.Issuer)
+		return "", 0, fmt.Errorf("%w; name another file with --assertion-file, or --client and --client-secret-file; a pod gets /var/run/secrets/signet/token by\n"+podVolume, err, o.issuer)
 	}
 	client, err := tlsutil.NewClient(o.caCert)
 	if err != nil {
@@ -232,7 +232,7 @@ func (o *TokenRequest) Get(ctx context.Context) (token string, life time.Duratio
 	}
 	resp, err := client.Do(req)
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "", 0, fmt.Errorf("the certificate of %s is not trusted: %w; %s", o.Issuer, bad.Err, tlsutil.Remedy(bad, "name the file of its authority with --ca-cert"))
+		return "", 0, fmt.Errorf("the certificate of %s is not trusted: %w; %s", o.issuer, bad.Err, tlsutil.Remedy(bad, "name the file of its authority with --ca-cert"))
 	}
 	if err != nil {
 		return "", 0, fmt.Errorf("%w: %w; see whether --issuer is right and can be reached from here", errAway, err)
@@ -250,7 +250,7 @@ func (o *TokenRequest) Get(ctx context.Context) (token string, life time.Duratio
 // Without --assertion-file, readProof reads the default file of Kubernetes. That file may have a
 // token for another server, such as the API server of Kubernetes. Signet must not get such a token,
 // so readProof returns an error then.
-func (o *TokenRequest) readProof() (string, error) {
+func (o *tokenRequest) readProof() (string, error) {
 	if o.secretFile != "" {
 		secret, err := config.Secret{File: o.secretFile}.Read()
 		return strings.TrimSpace(secret), err // no secret begins with a blank
@@ -259,16 +259,16 @@ func (o *TokenRequest) readProof() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	isDefaultFile := !o.AssertionGiven
-	if isDefaultFile && !hasAudience(proof, o.Issuer) {
-		return "", fmt.Errorf("%s is not for %s, and was not sent", o.AssertionFile, o.Issuer)
+	isDefaultFile := !o.assertionGiven
+	if isDefaultFile && !hasAudience(proof, o.issuer) {
+		return "", fmt.Errorf("%s is not for %s, and was not sent", o.assertionFile, o.issuer)
 	}
 	return proof, nil
 }
 
 // readAssertion finds the assertion in the whole answer of a platform too, as GitHub gives it.
-func (o *TokenRequest) readAssertion() (string, error) {
-	file := config.Secret{File: o.AssertionFile}
+func (o *tokenRequest) readAssertion() (string, error) {
+	file := config.Secret{File: o.assertionFile}
 	text, err := file.ReadLines()
 	if err != nil {
 		return "", err
@@ -281,12 +281,12 @@ func (o *TokenRequest) readAssertion() (string, error) {
 	case 1:
 		return found[0], nil
 	}
-	return "", fmt.Errorf("%s has %d JWTs, and none was sent: keep only the one that says who this is", o.AssertionFile, len(found))
+	return "", fmt.Errorf("%s has %d JWTs, and none was sent: keep only the one that says who this is", o.assertionFile, len(found))
 }
 
 // endpoint returns the URL for an access token, or for a JWT for another server if --jwt names one.
-func (o *TokenRequest) endpoint() string {
-	issuer := strings.TrimRight(o.Issuer, "/")
+func (o *tokenRequest) endpoint() string {
+	issuer := strings.TrimRight(o.issuer, "/")
 	if o.jwt != "" {
 		return issuer + "/v1/jwts/" + url.PathEscape(o.jwt)
 	}
@@ -296,7 +296,7 @@ func (o *TokenRequest) endpoint() string {
 // newHTTPRequest returns the request to the endpoint. A secret is always sent in the Authorization
 // header (RFC 6749 section 2.3.1). An assertion is sent in that header if the request is for a JWT
 // for another server, and in the form if it is for an access token.
-func (o *TokenRequest) newHTTPRequest(ctx context.Context, proof string) (*http.Request, error) {
+func (o *tokenRequest) newHTTPRequest(ctx context.Context, proof string) (*http.Request, error) {
 	body := "" // the endpoint for JWTs takes no parameters
 	if o.jwt == "" {
 		body = o.form(proof).Encode()
@@ -317,7 +317,7 @@ func (o *TokenRequest) newHTTPRequest(ctx context.Context, proof string) (*http.
 
 // form returns the form for the token endpoint. The form contains the assertion (RFC 7523 section
 // 2.2), but never a secret.
-func (o *TokenRequest) form(proof string) url.Values {
+func (o *tokenRequest) form(proof string) url.Values {
 	form := url.Values{
 		"grant_type": {"client_credentials"},
 		"audience":   o.audiences,

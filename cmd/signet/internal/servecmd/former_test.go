@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"encoding/json"
@@ -27,7 +27,7 @@ import (
 // warn of its own key in the file. When this key is revoked, it must not stay published.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
-	_, former := newJWKs(t)
+	_, former := clitest.NewJWKs(t)
 	former.KeyID = "2021 key"
 	former.CertificateThumbprintSHA1 = []byte("20 bytes of a SHA-1.")
 	former.CertificateThumbprintSHA256 = []byte("and these are 32 of a SHA-256...")
@@ -35,12 +35,12 @@ func TestFormerIssuer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fake, vault := fakeTransit(t)
+	fake, vault := clitest.FakeTransit(t)
 	files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
 	files["former.json"] = string(file)
 	files["signet.yaml"] += fmt.Sprintf("keys: {refresh_interval: 100ms, cache_file: cache.json, former: {file: former.json, until: %s}}\n",
 		time.Now().Add(time.Hour).Format(time.RFC3339)) + "audit: {file: records}\n"
-	path := writeConfig(t, files)
+	path := clitest.WriteConfig(t, files)
 	dir := filepath.Dir(path)
 
 	r := startServe(t, path, secret)
@@ -98,7 +98,7 @@ func copyKeys(t *testing.T, r *runningReplica) (kids []string, text string) {
 		return code == 200
 	})
 	dir := t.TempDir()
-	signetExits(t, exitDone, "keys", "publish", "--from", "http://"+r.public, "--out", dir)
+	signet.Run(t, clitest.ExitOK, "keys", "publish", "--from", "http://"+r.public, "--out", dir)
 	text = string(filetest.Read(t, filepath.Join(dir, ".well-known", "jwks.json")))
 	var set jose.JSONWebKeySet
 	if err := json.Unmarshal([]byte(text), &set); err != nil {

@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"fmt"
@@ -55,8 +55,8 @@ func TestSessionTerms(t *testing.T) {
 		},
 	} {
 		name := fmt.Sprintf("refresh: %s, entry: %s", c.refresh, c.entry)
-		path := writeConfig(t, map[string]string{
-			"signet.yaml":  goodConfig + "refresh: " + c.refresh + "\n",
+		path := clitest.WriteConfig(t, map[string]string{
+			"signet.yaml":  clitest.ValidConfig + "refresh: " + c.refresh + "\n",
 			"token":        "x",
 			"clients.yaml": "clients: [{id: app, " + c.entry + "}]\n",
 		})
@@ -81,7 +81,7 @@ func TestSessionTerms(t *testing.T) {
 		}
 
 		// `serve --check` must warn as the log does.
-		_, stderr := signetExits(t, exitDone, "serve", "--check", "--config", path)
+		_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--config", path)
 		for _, text := range []string{stderr, log.String()} {
 			clitest.WantTexts(t, text, c.wantWarning)
 			// A warning about a value beyond the limit says which value applies.

@@ -1,4 +1,4 @@
-package main
+package sessionscmd
 
 import (
 	"encoding/json"
@@ -14,12 +14,9 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/alicebob/miniredis/v2/server"
 
-	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/records"
 	"signet/audit"
 	"signet/audit/schematest"
 	"signet/cmd/signet/internal/clitest"
-	"signet/cmd/signet/internal/sessionscmd"
 	"signet/config"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
@@ -87,7 +84,7 @@ func (f *sessionsFixture) isActive(token string) bool {
 func (f *sessionsFixture) sessions(wantCode int, args ...string) (stdout, stderr string) {
 	f.t.Helper()
 	args = append([]string{"sessions"}, args...)
-	return signetExits(f.t, wantCode, append(args, "--config", f.config)...)
+	return signet.Run(f.t, wantCode, append(args, "--config", f.config)...)
 }
 
 // TestSessionsWait makes Redis delay one answer for twice the configured timeout. `signet serve`
@@ -104,7 +101,7 @@ func TestSessionsWait(t *testing.T) {
 			}
 			return false // miniredis then carries out the command
 		})
-		stdout, _ := f.sessions(exitDone, args...)
+		stdout, _ := f.sessions(clitest.ExitOK, args...)
 		clitest.WantTexts(t, stdout, "1") // the number of sessions
 	}
 }
@@ -117,7 +114,7 @@ func TestSessionsList(t *testing.T) {
 	_, sidOfBob := f.login("user:bob", "login", "\x1b[2J\tx") // a terminal would obey this label
 	f.login("user:alice", "gone", "")                         // a client that is no longer in the file
 
-	stdout, _ := f.sessions(exitDone, "list")
+	stdout, _ := f.sessions(clitest.ExitOK, "list")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
 	if len(lines) != 3 {
 		t.Fatalf("want the header and two clients:\n%s", stdout)
@@ -129,19 +126,19 @@ func TestSessionsList(t *testing.T) {
 		t.Errorf("want no session of orders: %s", lines[2])
 	}
 
-	stdout, _ = f.sessions(exitDone, "list", "--subject", "user:alice")
+	stdout, _ = f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
 	clitest.WantTexts(t, stdout, "Firefox on Linux")
 	if strings.Count(stdout, "user:alice") != 2 || strings.Contains(stdout, "bob") {
 		t.Errorf("want the two sessions of alice:\n%s", stdout)
 	}
 
-	stdout, _ = f.sessions(exitDone, "list", "--client", "login")
+	stdout, _ = f.sessions(clitest.ExitOK, "list", "--client", "login")
 	clitest.WantTexts(t, stdout, sidOfBob)
 	if strings.Contains(stdout, "\x1b") {
 		t.Errorf("%q has control characters", stdout)
 	}
 
-	stdout, stderr := f.sessions(exitDone, "list", "--client", "login", "--limit", "1", "-o", "json")
+	stdout, stderr := f.sessions(clitest.ExitOK, "list", "--client", "login", "--limit", "1", "-o", "json")
 	var list struct {
 		Sessions []struct {
 			SID     string `json:"sid"`
@@ -157,9 +154,9 @@ func TestSessionsList(t *testing.T) {
 	}
 	clitest.WantTexts(t, stderr, "more than 1")
 
-	stdout, _ = f.sessions(exitDone, "list", "-o", "json")
+	stdout, _ = f.sessions(clitest.ExitOK, "list", "-o", "json")
 	var counts struct {
-		Clients []sessionscmd.ClientCount `json:"clients"`
+		Clients []clientCount `json:"clients"`
 	}
 	if err := json.Unmarshal([]byte(stdout), &counts); err != nil {
 		t.Fatalf("%v in %s", err, stdout)
@@ -185,13 +182,13 @@ func TestCommandsLeaveRecords(t *testing.T) {
 	_, sid := f.login("user:alice", "login", "")
 	f.login("user:bob", "login", "")
 
-	f.sessions(exitDone, "revoke", "--sid", sid, "--yes")
-	f.sessions(exitDone, "revoke", "--subject", "user:bob", "--dry-run")
-	if _, stderr := f.sessions(exitDone, "revoke", "--subject", "user:bob", "--yes"); stderr != "" {
+	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes")
+	f.sessions(clitest.ExitOK, "revoke", "--subject", "user:bob", "--dry-run")
+	if _, stderr := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:bob", "--yes"); stderr != "" {
 		t.Errorf("stderr: %s", stderr)
 	}
 
-	left := readCommandRecords(t, serviceFile+".commands", audit.EventCommand)
+	left := clitest.ReadCommandRecords(t, serviceFile+".commands", audit.EventCommand)
 	if len(left) != 2 {
 		t.Fatalf("%d records of commands, want 2: %+v", len(left), left)
 	}
@@ -207,32 +204,11 @@ func TestCommandsLeaveRecords(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	stdout, stderr := f.sessions(exitDone, "revoke", "--subject", "user:carol", "--yes")
+	stdout, stderr := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:carol", "--yes")
 	clitest.WantTexts(t, stdout, "Sessions ended: 1.")
 	clitest.WantTexts(t, stderr, "could not be kept")
 	_, record, _ := strings.Cut(stderr, ": {") // the record is the JSON object at the end
 	schematest.Check(t, []byte("{"+record))
-}
-
-// readCommandRecords reads a file of records of commands, checks that it is one whole chain, and returns
-// the records of an event.
-func readCommandRecords(t *testing.T, path string, event audit.Event) (found []audit.Record) {
-	t.Helper()
-	schematest.Check(t, filetest.Read(t, path))
-	summary, err := records.Read(t.Context(), logscan.Source{Paths: []string{path}}, nil, func(r *records.Record) error {
-		full, err := r.Full()
-		if full.Event == event {
-			found = append(found, full)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(summary.Replicas) != 1 || !summary.Replicas[0].Intact {
-		t.Errorf("%+v, want one whole chain", summary.Replicas)
-	}
-	return found
 }
 
 // TestSessionsRevoke revokes one session by its sid, then all sessions of a subject, and then all
@@ -249,21 +225,21 @@ func TestSessionsRevoke(t *testing.T) {
 		}
 	}
 
-	stdout, _ := f.sessions(exitDone, "revoke", "--subject", "user:alice", "--dry-run")
+	stdout, _ := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--dry-run")
 	clitest.WantTexts(t, stdout, "of user:alice (2 now)")
 	wantActive(aliceAtLogin, true, "alice at login")
 
-	f.sessions(exitDone, "revoke", "--sid", sid, "--yes")
-	f.sessions(exitDone, "revoke", "--sid", sid, "--yes") // may be repeated
+	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes")
+	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes") // may be repeated
 	wantActive(aliceAtLogin, false, "alice at login")
 	wantActive(aliceAtOther, true, "alice at other")
 
-	stdout, _ = f.sessions(exitDone, "revoke", "--subject", "user:alice", "--yes")
+	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--yes")
 	clitest.WantTexts(t, stdout, "Sessions ended: 1.")
 	wantActive(aliceAtOther, false, "alice at other")
 	wantActive(bobAtLogin, true, "bob at login")
 
-	stdout, _ = f.sessions(exitDone, "revoke", "--client", "login", "--yes")
+	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--client", "login", "--yes")
 	clitest.WantTexts(t, stdout, "Sessions ended: 1.")
 	wantActive(bobAtLogin, false, "bob at login")
 
@@ -291,7 +267,7 @@ func TestSessionsRefuse(t *testing.T) {
 		"list --client x --limit -1":                  "--limit",
 		"list -o yaml":                                "use table or json",
 	} {
-		_, stderr := f.sessions(exitUsage, strings.Fields(line)...)
+		_, stderr := f.sessions(clitest.ExitUsage, strings.Fields(line)...)
 		clitest.WantTexts(t, stderr, wantError)
 	}
 	if !f.isActive(token) {
@@ -306,7 +282,7 @@ func TestSessionsWithoutRedis(t *testing.T) {
 	address := f.redis.Addr()
 	f.redis.Close()
 	for _, line := range []string{"list", "list --subject x", "revoke --yes --subject x"} {
-		_, stderr := f.sessions(exitFailed, strings.Fields(line)...)
+		_, stderr := f.sessions(clitest.ExitFailed, strings.Fields(line)...)
 		clitest.WantTexts(t, stderr, address)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package auditcmd
 
 import (
 	"encoding/json"
@@ -38,15 +38,15 @@ func newRecordsFile(t *testing.T) (path string, records *recordstest.Chain) {
 }
 
 // vaultLog is that of a real Vault. It has no requests about the key "es" of the tests.
-const vaultLog = "../../admin/auditor/report/testdata/vault-1.21.2.log"
+const vaultLog = "../../../../admin/auditor/report/testdata/vault-1.21.2.log"
 
 func TestAuditReport(t *testing.T) {
-	f := newKeysFixture(t)
+	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
 	makeReport := func(records string, flags ...string) (stdout string) {
 		t.Helper()
-		args := []string{"audit", "report", "--config", f.config, "--records", records, "--vault-log", vaultLog}
-		stdout, _ = signetExits(t, exitDone, append(args, flags...)...)
+		args := []string{"audit", "report", "--config", f.Config, "--records", records, "--vault-log", vaultLog}
+		stdout, _ = signet.Run(t, clitest.ExitOK, append(args, flags...)...)
 		return stdout
 	}
 
@@ -84,11 +84,11 @@ func TestAuditReport(t *testing.T) {
 
 // TestAuditReportWithoutVault: the report must say why it does not have the ages of keys.
 func TestAuditReportWithoutVault(t *testing.T) {
-	f := newKeysFixture(t)
+	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
 	wantNote := func(name string) {
 		t.Helper()
-		stdout, _ := signetExits(t, exitDone, "audit", "report", "--config", f.config, "--records", path, "--format", "json")
+		stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", path, "--format", "json")
 		var r report.Report
 		if err := json.Unmarshal([]byte(stdout), &r); err != nil {
 			t.Fatalf("%s: %v in %s", name, err, stdout)
@@ -100,20 +100,20 @@ func TestAuditReportWithoutVault(t *testing.T) {
 			t.Errorf("%s: the ages are %s, want %s", name, r.Summary.Keys, report.UnknownAge)
 		}
 	}
-	f.vault.Seal(true)
+	f.Vault.Seal(true)
 	wantNote("sealed")
-	clearVaultToken(t)
+	clitest.ClearVaultToken(t)
 	wantNote("no token")
 }
 
 // TestAuditReportOfBrokenChain: the report must be written nevertheless.
 func TestAuditReportOfBrokenChain(t *testing.T) {
-	f := newKeysFixture(t)
+	f := clitest.NewDeployment(t)
 	path, records := newRecordsFile(t)
 	records.Lines = slices.Delete(records.Lines, 2, 3) // the outcome of the token
 	filetest.Write(t, path, records.Text())
 	out := filepath.Join(t.TempDir(), "report.html")
-	stdout, stderr := signetExits(t, exitFound, "audit", "report", "--config", f.config, "--records", path, "--out", out)
+	stdout, stderr := signet.Run(t, clitest.ExitFound, "audit", "report", "--config", f.Config, "--records", path, "--out", out)
 	clitest.WantTexts(t, stdout, "chain broken")
 	clitest.WantTexts(t, stderr, "broken in 1 place: signet audit reconcile")
 	clitest.WantTexts(t, string(filetest.Read(t, out)), `role="alert"`)
@@ -123,7 +123,7 @@ func TestAuditReportOfBrokenChain(t *testing.T) {
 func TestAuditReportOfHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
-	stdout, stderr := signetExits(t, exitDone, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "the report.html")
+	stdout, stderr := signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "the report.html")
 	clitest.WantTexts(t, stdout, "compared with Vault's log: not compared\n")
 	const command = "signet audit report --out='the report.html' --records='records*' --vault-log=audit.log --reconcile"
 	clitest.WantTexts(t, stderr, "note: the logs were not compared, for Vault's is hashed. This does it:\n  "+command+"\n")
@@ -133,21 +133,21 @@ func TestAuditReportOfHashedLog(t *testing.T) {
 		t.Error("the report says it only after its verdict")
 	}
 
-	_, stderr = signetExits(t, exitDone, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "csv")
+	_, stderr = signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "csv")
 	clitest.WantTexts(t, stderr, "--format=csv --records='records*' --vault-log=audit.log --reconcile\n")
 }
 
 // TestAuditReportOfAnotherTime: without records of its time, the report must not say that the chain is intact.
 func TestAuditReportOfAnotherTime(t *testing.T) {
-	f := newKeysFixture(t)
+	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
 	for _, span := range [][]string{
 		{"--since", time.Now().Format(time.RFC3339)},
 		{"--until", time.Now().Add(-2 * time.Hour).Format(time.RFC3339)},
 	} {
 		out := filepath.Join(t.TempDir(), "report.html")
-		args := []string{"audit", "report", "--config", f.config, "--records", path, "--out", out}
-		stdout, stderr := signetExits(t, exitFailed, append(args, span...)...)
+		args := []string{"audit", "report", "--config", f.Config, "--records", path, "--out", out}
+		stdout, stderr := signet.Run(t, clitest.ExitFailed, append(args, span...)...)
 		clitest.WantTexts(t, stdout, "chain no records")
 		clitest.WantTexts(t, stderr, "give the files that do")
 	}
@@ -155,34 +155,34 @@ func TestAuditReportOfAnotherTime(t *testing.T) {
 
 // In the command lines of TestAuditReportRefuses, RECORDS, LOG and EMPTY stand for the paths of files.
 func TestAuditReportRefuses(t *testing.T) {
-	f := newKeysFixture(t)
+	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
 	empty := filetest.New(t, "empty", "")
 	for line, c := range map[string]struct {
 		code      int
 		wantError string
 	}{
-		"":                               {exitUsage, "name the file with --out"},
-		"--format csv":                   {exitUsage, "name the issuance records"},
-		"--records RECORDS --format xml": {exitUsage, "use html, json or csv"},
-		"--records RECORDS --format csv --period month":                                            {exitUsage, "use hour, day or week"},
-		"--records RECORDS --format csv --since tomorrow":                                          {exitUsage, "write a time such as"},
-		"--records RECORDS --format csv --until October":                                           {exitUsage, "write a time such as"},
-		"--records RECORDS --format csv --since 2026-10-02T00:00:00Z --until 2026-10-01T00:00:00Z": {exitUsage, "is not before"},
-		"--records - --vault-log - --format csv":                                                   {exitUsage, "standard input"},
-		"--records= --format csv":                                                                  {exitUsage, "an empty file name"},
-		"--records RECORDS --format csv more":                                                      {exitUsage, `unknown argument "more"`},
+		"":                               {clitest.ExitUsage, "name the file with --out"},
+		"--format csv":                   {clitest.ExitUsage, "name the issuance records"},
+		"--records RECORDS --format xml": {clitest.ExitUsage, "use html, json or csv"},
+		"--records RECORDS --format csv --period month":                                            {clitest.ExitUsage, "use hour, day or week"},
+		"--records RECORDS --format csv --since tomorrow":                                          {clitest.ExitUsage, "write a time such as"},
+		"--records RECORDS --format csv --until October":                                           {clitest.ExitUsage, "write a time such as"},
+		"--records RECORDS --format csv --since 2026-10-02T00:00:00Z --until 2026-10-01T00:00:00Z": {clitest.ExitUsage, "is not before"},
+		"--records - --vault-log - --format csv":                                                   {clitest.ExitUsage, "standard input"},
+		"--records= --format csv":                                                                  {clitest.ExitUsage, "an empty file name"},
+		"--records RECORDS --format csv more":                                                      {clitest.ExitUsage, `unknown argument "more"`},
 
-		"--records /nowhere/r --format csv":                     {exitFailed, "/nowhere/r"},
-		"--records RECORDS --vault-log /nowhere/v --format csv": {exitFailed, "/nowhere/v"},
-		"--records RECORDS --out /nowhere/report.html":          {exitFailed, "/nowhere"},
-		"--records LOG --vault-log RECORDS --format csv":        {exitFailed, "there is no issuance record in " + vaultLog + ": was the right file named?"},
-		"--records RECORDS --vault-log RECORDS --format csv":    {exitFailed, "there is no line of an audit device in " + recordsFile + ": was the right file named?"},
-		"--records EMPTY --format csv":                          {exitFailed, "there is no issuance record in " + empty},
-		"--records RECORDS --vault-log EMPTY --format csv":      {exitFailed, "there is no line of an audit device in " + empty},
+		"--records /nowhere/r --format csv":                     {clitest.ExitFailed, "/nowhere/r"},
+		"--records RECORDS --vault-log /nowhere/v --format csv": {clitest.ExitFailed, "/nowhere/v"},
+		"--records RECORDS --out /nowhere/report.html":          {clitest.ExitFailed, "/nowhere"},
+		"--records LOG --vault-log RECORDS --format csv":        {clitest.ExitFailed, "there is no issuance record in " + vaultLog + ": was the right file named?"},
+		"--records RECORDS --vault-log RECORDS --format csv":    {clitest.ExitFailed, "there is no line of an audit device in " + recordsFile + ": was the right file named?"},
+		"--records EMPTY --format csv":                          {clitest.ExitFailed, "there is no issuance record in " + empty},
+		"--records RECORDS --vault-log EMPTY --format csv":      {clitest.ExitFailed, "there is no line of an audit device in " + empty},
 	} {
 		flags := strings.Fields(strings.NewReplacer("RECORDS", recordsFile, "LOG", vaultLog, "EMPTY", empty).Replace(line))
-		stdout, stderr := signetExits(t, c.code, append([]string{"audit", "report", "--config", f.config}, flags...)...)
+		stdout, stderr := signet.Run(t, c.code, append([]string{"audit", "report", "--config", f.Config}, flags...)...)
 		clitest.WantTexts(t, stderr, c.wantError)
 		if stdout != "" {
 			t.Errorf("%q: stdout: %s", line, stdout)
@@ -192,7 +192,7 @@ func TestAuditReportRefuses(t *testing.T) {
 
 // TestAuditReportSparesItsInputs names each kind of file that the command reads with --out too.
 func TestAuditReportSparesItsInputs(t *testing.T) {
-	f := newKeysFixture(t)
+	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
 	input := filetest.New(t, "some.log", "# a line\n")
 	pattern := filepath.Join(filepath.Dir(input), "some*")
@@ -204,10 +204,10 @@ func TestAuditReportSparesItsInputs(t *testing.T) {
 		{"--seen", input, input},
 		{"--seen", pattern, input},
 		{"--accept", input, input},
-		{"--config", f.config, f.config},
+		{"--config", f.Config, f.Config},
 	} {
 		before := string(filetest.Read(t, c.out))
-		_, stderr := signetExits(t, exitUsage, "audit", "report", "--config", f.config,
+		_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "report", "--config", f.Config,
 			"--records", recordsFile, "--vault-log", vaultLog, c.flag, c.value, "--out", c.out)
 		clitest.WantTexts(t, stderr, "is one of the files that are read")
 		if after := string(filetest.Read(t, c.out)); after != before {
@@ -227,10 +227,10 @@ func TestAuditTokens(t *testing.T) {
 	f.writeLogs()
 	list := func(wantCode int, flags ...string) string {
 		t.Helper()
-		stdout, _ := signetExits(t, wantCode, append([]string{"audit", "tokens", "--records", "records*"}, flags...)...)
+		stdout, _ := signet.Run(t, wantCode, append([]string{"audit", "tokens", "--records", "records*"}, flags...)...)
 		return stdout
 	}
-	list(exitUsage, "--audience", "") // from a shell variable that is not set
+	list(clitest.ExitUsage, "--audience", "") // from a shell variable that is not set
 	for flags, want := range map[string]int{
 		"":                             6,
 		"--ring es --key-version 1":    5,
@@ -243,7 +243,7 @@ func TestAuditTokens(t *testing.T) {
 		"--since 2026-03-01T12:00:30Z": 4, // one each at 12:00:30 and 12:00:40, and two at 12:00:50
 		"--until 2026-03-01T12:00:30Z": 2,
 	} {
-		text := list(exitDone, append(strings.Fields(flags), "-o", "json")...)
+		text := list(clitest.ExitOK, append(strings.Fields(flags), "-o", "json")...)
 		var out struct{ Tokens []audit.Record }
 		if err := json.Unmarshal([]byte(text), &out); err != nil {
 			t.Fatalf("%s: %v in %s", flags, err, text)
@@ -255,16 +255,16 @@ func TestAuditTokens(t *testing.T) {
 			t.Errorf("%s: the list has what was signed:\n%s", flags, text)
 		}
 	}
-	csv := list(exitDone, "--key-version", "2", "-o", "csv")
+	csv := list(clitest.ExitOK, "--key-version", "2", "-o", "csv")
 	clitest.WantTexts(t, csv, ",'-x,'=cmd,'@a,b https://ledger,es,2,")
 	if !strings.HasPrefix(csv, "time,jti,") {
 		t.Errorf("the CSV does not begin with the names of its columns:\n%s", csv)
 	}
-	table := list(exitDone, "--key-version", "1")
+	table := list(clitest.ExitOK, "--key-version", "1")
 	clitest.WantTexts(t, table, "jti-4")
 	if lines := strings.Count(table, "\n"); lines != 1+5 {
 		t.Errorf("%d lines, want the header and 5 tokens:\n%s", lines, table)
 	}
-	list(exitFailed, "--since", "2026-02-01") // the records begin later
-	list(exitUsage, "-o", "yaml")
+	list(clitest.ExitFailed, "--since", "2026-02-01") // the records begin later
+	list(clitest.ExitUsage, "-o", "yaml")
 }

@@ -1,4 +1,4 @@
-package main
+package clientcmd
 
 import (
 	"encoding/json"
@@ -13,7 +13,6 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/clients"
-	"signet/cmd/signet/internal/clientcmd"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil/filetest"
 )
@@ -28,7 +27,7 @@ func newTeams(t *testing.T, files map[string]string) teams {
 	t.Helper()
 	f := teams{dir: t.TempDir(), redis: miniredis.RunT(t)}
 	settings := fmt.Sprintf("redis: {addresses: [%q], insecure: true}\nclients: {file: clients}", f.redis.Addr())
-	filetest.Write(t, filepath.Join(f.dir, "signet.yaml"), strings.Replace(goodConfig, "redis: {tls: {}}", settings, 1))
+	filetest.Write(t, filepath.Join(f.dir, "signet.yaml"), strings.Replace(clitest.ValidConfig, "redis: {tls: {}}", settings, 1))
 	if err := os.Mkdir(f.file(""), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -66,12 +65,12 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 `,
 	})
 	list := []string{"client", "list", "--config", filepath.Join(f.dir, "signet.yaml")}
-	stdout, stderr := signetExits(t, exitDone, list...)
+	stdout, stderr := signet.Run(t, clitest.ExitOK, list...)
 	clitest.WantTexts(t, stdout+stderr, "unknown", "no replica of 0.7.0 or later has run")
 
 	f.use(t, "orders", clients.SecretName(old), "10.0.3.7")
 	f.use(t, "cards", "key kPrK_qmx", "\x1b[2J")
-	stdout, stderr = signetExits(t, exitDone, list...)
+	stdout, stderr = signet.Run(t, clitest.ExitOK, list...)
 	clitest.WantTexts(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "uses are known since 20")
 	got := regexp.MustCompile(`  +`).ReplaceAllString(regexp.MustCompile(`20\S+ \d\S+`).ReplaceAllString(stdout, "TIME"), "|")
 	want := `CLIENT|FILE|CREDENTIAL|LAST USED|FROM
@@ -87,8 +86,8 @@ dead|shop.yaml:4|-|-|-
 	}
 
 	f.redis.Close()
-	stdout, stderr = signetExits(t, exitDone, append(list, "-o", "json")...)
-	var listed clientcmd.ClientList
+	stdout, stderr = signet.Run(t, clitest.ExitOK, append(list, "-o", "json")...)
+	var listed clientList
 	if err := json.Unmarshal([]byte(stdout), &listed); err != nil || len(listed.Clients) != 4 || strings.Contains(stdout, "uses_since") {
 		t.Errorf("without Redis: %v\n%s", err, stdout)
 	}
@@ -105,13 +104,13 @@ func TestDropOldSecretInUse(t *testing.T) {
 	uses := []string{"The old secret " + clients.SecretName(old) + " was last used 2h", "from 10.0.3.7", "No use of the new secret"}
 	secret := []string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders"}
 
-	signetExits(t, exitUsage, append(secret, "--dry-run")...)
-	_, stderr := signetExits(t, exitDone, append(secret, "--drop-old", "--dry-run")...)
+	signet.Run(t, clitest.ExitUsage, append(secret, "--dry-run")...)
+	_, stderr := signet.Run(t, clitest.ExitOK, append(secret, "--drop-old", "--dry-run")...)
 	clitest.WantTexts(t, stderr, uses...)
 	if got := string(filetest.Read(t, f.file("shop.yaml"))); got != before {
 		t.Errorf("after --dry-run the file has\n%s", got)
 	}
-	_, stderr = signetExits(t, exitDone, append(secret, "--drop-old")...)
+	_, stderr = signet.Run(t, clitest.ExitOK, append(secret, "--drop-old")...)
 	clitest.WantTexts(t, stderr, append(uses, line)...)
 	if got := string(filetest.Read(t, f.file("shop.yaml"))); strings.Contains(got, old) {
 		t.Errorf("the file still has the old secret:\n%s", got)
@@ -131,12 +130,12 @@ func TestClientNewWarns(t *testing.T) {
 		{"elsewhere", "--ttl 9h", filepath.Join(f.dir, "other.yaml"), ""},
 	} {
 		args := []string{"client", "new", "--file", c.file, "--id", c.id, "--grant", "client_credentials", "--audience", "https://a"}
-		_, stderr := signetExits(t, exitDone, append(args, strings.Fields(c.flags)...)...)
+		_, stderr := signet.Run(t, clitest.ExitOK, append(args, strings.Fields(c.flags)...)...)
 		if !strings.Contains(stderr, c.want) || strings.Contains(stderr, "replicas refuse the client") != (c.want != "") {
 			t.Errorf("%s: got %q, want %q", c.id, stderr, c.want)
 		}
 		clitest.WantTexts(t, string(filetest.Read(t, c.file)), "id: "+c.id)
 	}
-	_, stderr := signetExits(t, exitDone, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
+	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
 	clitest.WantTexts(t, stderr, "replicas do not find the client")
 }

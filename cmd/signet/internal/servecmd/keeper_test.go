@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"strings"
@@ -14,7 +14,7 @@ import (
 // keys. Package keeper has the tests of rotation and retirement.
 func TestKeeper(t *testing.T) {
 	t.Parallel()
-	fake, vault := fakeTransit(t)
+	fake, vault := clitest.FakeTransit(t)
 	fake.Seal(true)
 	// With "drain: 0s", a replica stops at once.
 	files, _ := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
@@ -22,7 +22,7 @@ func TestKeeper(t *testing.T) {
 	files["keeper-token"] = "hvs.KEEPER"
 	delete(files, "token")        // of the login that may sign
 	delete(files, "clients.yaml") // a keeper has no clients
-	r := startCommand(t, "", "keeper", "--config", writeConfig(t, files), "--ops-address", "127.0.0.1:0")
+	r := startCommand(t, "", "keeper", "--config", clitest.WriteConfig(t, files), "--ops-address", "127.0.0.1:0")
 	r.waitListening()
 	r.waitUntil("it has tried", func() bool { return strings.Contains(r.log.String(), "keeper: failing") })
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/readyz/sign": 404, "/status": 404, "/metrics": 200} {
@@ -36,7 +36,7 @@ func TestKeeper(t *testing.T) {
 		t.Errorf("it serves keys: %d", code)
 	}
 	r.stop()
-	if code := r.exitCode(); code != exitDone {
+	if code := r.exitCode(); code != clitest.ExitOK {
 		t.Errorf("exit code %d", code)
 	}
 	if strings.Contains(r.log.String(), "hvs.") {
@@ -51,11 +51,11 @@ const keeperSection = "keeper: {vault: {auth: {method: token_file, token_file: k
 // error must say what to write there.
 func TestKeeperWithoutSection(t *testing.T) {
 	t.Parallel()
-	_, vault := fakeTransit(t)
+	_, vault := clitest.FakeTransit(t)
 	files, _ := replicaFiles(t, vault, "127.0.0.1:1", "drain: 0s")
-	r := startCommand(t, "", "keeper", "--config", writeConfig(t, files))
-	if code := r.exitCode(); code != exitFailed {
-		t.Errorf("exit code %d, want %d", code, exitFailed)
+	r := startCommand(t, "", "keeper", "--config", clitest.WriteConfig(t, files))
+	if code := r.exitCode(); code != clitest.ExitFailed {
+		t.Errorf("exit code %d, want %d", code, clitest.ExitFailed)
 	}
 	clitest.WantTexts(t, r.log.String(), "has no keeper section: write `keeper:")
 }
@@ -64,11 +64,11 @@ func TestKeeperWithoutSection(t *testing.T) {
 // keeper, which reads the rings with a login of its own.
 func TestServeWithKeeper(t *testing.T) {
 	t.Parallel()
-	_, vault := fakeTransit(t)
+	_, vault := clitest.FakeTransit(t)
 	files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
 	files["signet.yaml"] += keeperSection
 	files["keeper-token"] = "hvs.KEEPER"
-	r := startServe(t, writeConfig(t, files), secret)
+	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
 	r.waitUntil("it is ready", func() bool { return r.probe("/readyz") == 200 })
 	r.waitUntil("the keeper has read the ring", func() bool {
@@ -77,7 +77,7 @@ func TestServeWithKeeper(t *testing.T) {
 			strings.Contains(metrics, `signet_vault_requests_total{login="keeper",operation="read_key",result="ok"}`)
 	})
 	r.stop()
-	if code := r.exitCode(); code != exitDone {
+	if code := r.exitCode(); code != clitest.ExitOK {
 		t.Errorf("exit code %d", code)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,18 +36,6 @@ import (
 	"signet/testutil/redistest"
 	"signet/vaultkeys/vaulttest"
 )
-
-// fakeTransit starts a fake of Vault's transit engine behind HTTP, with the keys that a replica
-// needs.
-func fakeTransit(t *testing.T) (fake *vaulttest.Fake, address string) {
-	t.Helper()
-	fake = vaulttest.New(nil)
-	fake.CreateKey("signet-es256", "ecdsa-p256")
-	fake.CreateKey("signet-refresh", "hmac")
-	server := httptest.NewServer(fake)
-	t.Cleanup(server.Close)
-	return fake, server.URL
-}
 
 // runningReplica is `signet serve` or `signet keeper`, run in this process until the test calls stop.
 type runningReplica struct {
@@ -113,7 +102,7 @@ func startCommand(t *testing.T, secret string, args ...string) *runningReplica {
 		client: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}},
 	}
 	go func() {
-		r.code <- run(ctx, append(args, "--log-level", "debug"), io.Discard, r.log)
+		r.code <- signet.Exec(ctx, append(args, "--log-level", "debug"), io.Discard, r.log)
 	}()
 	t.Cleanup(func() {
 		stop()
@@ -212,9 +201,9 @@ func (r *runningReplica) do(method, target string, form url.Values) (code int, e
 // waiting one.
 func TestServe(t *testing.T) {
 	t.Parallel()
-	fake, vault := fakeTransit(t)
+	fake, vault := clitest.FakeTransit(t)
 	files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 700ms")
-	r := startServe(t, writeConfig(t, files), secret)
+	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
 
 	// While the replica runs, it answers all kinds of requests.
@@ -264,7 +253,7 @@ func TestServe(t *testing.T) {
 	if err := <-answered; err != nil {
 		t.Errorf("the request that was under way: %v", err)
 	}
-	if code := r.exitCode(); code != exitDone {
+	if code := r.exitCode(); code != clitest.ExitOK {
 		t.Errorf("exit code %d", code)
 	}
 
@@ -299,7 +288,7 @@ func holdSignature(fake *vaulttest.Fake) (asked <-chan struct{}, answer func()) 
 // replica must become ready without a restart.
 func TestVaultsAuthorityReplaced(t *testing.T) {
 	t.Parallel()
-	_, vault := fakeTransit(t)
+	_, vault := clitest.FakeTransit(t)
 	target, err := url.Parse(vault)
 	if err != nil {
 		t.Fatal(err)
@@ -309,7 +298,7 @@ func TestVaultsAuthorityReplaced(t *testing.T) {
 	files, secret := replicaFiles(t, server.URL, miniredis.RunT(t).Addr(), "drain: 0s")
 	files["signet.yaml"] = strings.Replace(files["signet.yaml"], "insecure: true, auth", "ca_cert: ca.pem, auth", 1)
 	files["ca.pem"], _ = pemtest.Pair(t, "the old authority")
-	path := writeConfig(t, files)
+	path := clitest.WriteConfig(t, files)
 	r := startServe(t, path, secret)
 	r.waitListening()
 	r.waitUntil("the log has the remedy", func() bool {
@@ -325,14 +314,14 @@ func TestVaultsAuthorityReplaced(t *testing.T) {
 // Redis still does not run.
 func TestServeWaits(t *testing.T) {
 	t.Parallel()
-	fake, vault := fakeTransit(t)
+	fake, vault := clitest.FakeTransit(t)
 	fake.Seal(true)
 	files, secret := replicaFiles(t, vault, "127.0.0.1:"+redistest.FreePort(t), "drain: 0s")
 	// A publish_delay of 10m leads to a warning, which must be in the log. This delay is valid only with
 	// a short stale_if_error, because it must be longer than verifiers may keep an old JWK set.
 	shortDelay := strings.Replace(files["signet.yaml"], "algorithm: ES256}", "publish_delay: 10m}", 1)
 	files["signet.yaml"] = shortDelay + "keys: {stale_if_error: 1m}\n"
-	r := startServe(t, writeConfig(t, files), secret)
+	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
 	clitest.WantTexts(t, r.log.String(), `"level":"WARN","msg":"rings[0].publish_delay: 10m is shorter`) // as `serve --check` warns
 	r.waitUntil("it has tried", func() bool { return strings.Contains(r.log.String(), "not read yet") })
@@ -351,7 +340,7 @@ func TestServeWaits(t *testing.T) {
 		return code == 200
 	})
 	r.stop()
-	if code := r.exitCode(); code != exitDone {
+	if code := r.exitCode(); code != clitest.ExitOK {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -360,7 +349,7 @@ func TestServeWaits(t *testing.T) {
 // once, and name the fault. Their records must end with a stop, for no replica has crashed.
 func TestServeEnds(t *testing.T) {
 	t.Parallel()
-	fake, vault := fakeTransit(t)
+	fake, vault := clitest.FakeTransit(t)
 	taken, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -393,10 +382,10 @@ func TestServeEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			config := writeConfig(t, c.files)
+			config := clitest.WriteConfig(t, c.files)
 			r := startServe(t, config, secret)
-			if code := r.exitCode(); code != exitFailed {
-				t.Errorf("exit code %d, want %d", code, exitFailed)
+			if code := r.exitCode(); code != clitest.ExitFailed {
+				t.Errorf("exit code %d, want %d", code, clitest.ExitFailed)
 			}
 			clitest.WantTexts(t, r.log.String(), c.wantError)
 			records := filetest.Read(t, filepath.Join(filepath.Dir(config), "records.jsonl"))
@@ -409,12 +398,12 @@ func TestServeEnds(t *testing.T) {
 // TestServeTLS sends requests over TLS. The replica must speak HTTP/2, and must refuse TLS 1.1.
 func TestServeTLS(t *testing.T) {
 	t.Parallel()
-	_, vault := fakeTransit(t)
+	_, vault := clitest.FakeTransit(t)
 	cert, key := pemtest.Pair(t, "localhost")
 	files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s, tls: {cert: cert.pem, key: key.pem}")
 	files["cert.pem"] = cert
 	files["key.pem"] = key
-	r := startServe(t, writeConfig(t, files), secret)
+	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM([]byte(cert))
@@ -447,11 +436,11 @@ func TestServeTLS(t *testing.T) {
 // it drain, here for five minutes, and the second must end it at once.
 func TestSecondSignal(t *testing.T) {
 	t.Parallel()
-	_, vault := fakeTransit(t)
+	_, vault := clitest.FakeTransit(t)
 	files, _ := replicaFiles(t, vault, "127.0.0.1:1", "drain: 5m") // there is no Redis: this test needs none
 	log := &logBuffer{}
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "--config", writeConfig(t, files))
-	cmd.Env = append(os.Environ(), asMain+"=1")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "--config", clitest.WriteConfig(t, files))
+	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -499,7 +488,7 @@ func TestServeLogsOutageOnce(t *testing.T) {
 	}))
 	t.Cleanup(proxy.Close)
 	files, secret := replicaFiles(t, proxy.URL, miniredis.RunT(t).Addr(), "drain: 0s")
-	r := startServe(t, writeConfig(t, files), secret)
+	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
 	r.waitUntil("it has tried some times", func() bool { return requests.Load() >= 15 })
 	for text, want := range map[string]int{
@@ -511,4 +500,36 @@ func TestServeLogsOutageOnce(t *testing.T) {
 			t.Errorf("%q is in the log %d times, want %d: %s", text, got, want, r.log)
 		}
 	}
+}
+
+// TestClientsFingerprint runs two replicas with the same clients, and compares their metrics
+// signet_clients_fingerprint. At first the metrics must be the same. After a change of the first
+// replica's clients file they must differ. After the same change at the second replica they must be
+// the same again.
+func TestClientsFingerprint(t *testing.T) {
+	t.Parallel()
+	_, vault := clitest.FakeTransit(t)
+	files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
+	paths := []string{clitest.WriteConfig(t, files), clitest.WriteConfig(t, files)}
+	replicas := []*runningReplica{startServe(t, paths[0], secret), startServe(t, paths[1], secret)}
+	for _, r := range replicas {
+		r.waitListening()
+	}
+	line := regexp.MustCompile("(?m)^signet_clients_fingerprint [1-9].*$")
+	same := func() bool {
+		a := line.FindString(replicas[0].page("/metrics"))
+		b := line.FindString(replicas[1].page("/metrics"))
+		return a != "" && a == b
+	}
+	if !same() {
+		t.Error("the fingerprints of the same clients differ")
+	}
+	removeClients := func(i int) {
+		t.Helper()
+		filetest.Write(t, filepath.Join(filepath.Dir(paths[i]), "clients.yaml"), "clients: []\n")
+	}
+	removeClients(0)
+	replicas[0].waitUntil("the fingerprints differ", func() bool { return !same() })
+	removeClients(1)
+	replicas[1].waitUntil("the fingerprints are the same", same)
 }

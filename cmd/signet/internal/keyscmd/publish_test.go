@@ -1,10 +1,9 @@
-package main
+package keyscmd
 
 import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/rsa"
 	"encoding/json"
 	"io/fs"
 	"net/http"
@@ -63,7 +62,7 @@ func newPublisher(t *testing.T, keys ...jose.JSONWebKey) *publisher {
 func (p *publisher) publish(t *testing.T, wantCode int, flags []string, texts ...string) (stdout string) {
 	t.Helper()
 	args := []string{"keys", "publish", "--from", p.url + "/eu/", "--out", p.out}
-	stdout, stderr := signetExits(t, wantCode, append(args, flags...)...)
+	stdout, stderr := signet.Run(t, wantCode, append(args, flags...)...)
 	clitest.WantTexts(t, stdout+stderr, texts...)
 	return stdout
 }
@@ -76,33 +75,17 @@ func (p *publisher) read(t *testing.T, name string) string {
 	return string(filetest.Read(t, p.path(name)))
 }
 
-// newJWKs returns two public keys, whose kids are "es" and "rs".
-func newJWKs(t *testing.T) (es256, rs256 jose.JSONWebKey) {
-	t.Helper()
-	ec, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rs, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
-	es256 = jose.JSONWebKey{Key: &ec.PublicKey, KeyID: "es", Algorithm: "ES256", Use: "sig"}
-	rs256 = jose.JSONWebKey{Key: &rs.PublicKey, KeyID: "rs", Algorithm: "RS256", Use: "sig"}
-	return es256, rs256
-}
-
 // TestKeysPublish publishes a copy four times: with one key, with a second key, with the same two
 // keys in another order, and after the second key was revoked. Each time the command must report
 // which keys are new or gone. If only the order has changed, it must not write the files again.
 func TestKeysPublish(t *testing.T) {
 	t.Parallel()
-	es, rs := newJWKs(t)
+	es, rs := clitest.NewJWKs(t)
 	p := newPublisher(t)
 
 	// The first copy has one key.
 	p.set.Keys = []jose.JSONWebKey{es}
-	p.publish(t, exitDone, nil, "new: es, ES256", "has 1 key of https://tokens.example.com/eu")
+	p.publish(t, clitest.ExitOK, nil, "new: es, ES256", "has 1 key of https://tokens.example.com/eu")
 	wantDiscovery := `{"id_token_signing_alg_values_supported":["ES256"],"issuer":"https://tokens.example.com/eu",` +
 		`"jwks_uri":"https://tokens.example.com/eu/.well-known/jwks.json","response_types_supported":["id_token"],"subject_types_supported":["public"]}`
 	if got := p.read(t, "openid-configuration"); got != wantDiscovery {
@@ -120,7 +103,7 @@ func TestKeysPublish(t *testing.T) {
 
 	// The replica gets a second key.
 	p.set.Keys = []jose.JSONWebKey{rs, es}
-	stdout := p.publish(t, exitDone, nil, "new: rs, RS256", "has 2 keys")
+	stdout := p.publish(t, clitest.ExitOK, nil, "new: rs, RS256", "has 2 keys")
 	if strings.Contains(stdout, "new: es") {
 		t.Errorf("a key that was there before is called new:\n%s", stdout)
 	}
@@ -132,7 +115,7 @@ func TestKeysPublish(t *testing.T) {
 		t.Fatal(err)
 	}
 	slices.Reverse(p.set.Keys)
-	stdout = p.publish(t, exitDone, nil)
+	stdout = p.publish(t, clitest.ExitOK, nil)
 	if strings.Count(stdout, "\n") != 1 { // one line has the number of keys, and each change has a line
 		t.Errorf("it reports changes:\n%s", stdout)
 	}
@@ -149,7 +132,7 @@ func TestKeysPublish(t *testing.T) {
 
 	// The second key was revoked.
 	p.set.Keys = []jose.JSONWebKey{es}
-	p.publish(t, exitDone, nil, "gone: rs, RS256: it may be revoked", "has 1 key")
+	p.publish(t, clitest.ExitOK, nil, "gone: rs, RS256: it may be revoked", "has 1 key")
 	if strings.Contains(p.read(t, "jwks.json"), "RS256") || strings.Contains(p.read(t, "openid-configuration"), "RS256") {
 		t.Error("the revoked key is still there")
 	}
@@ -160,30 +143,30 @@ func TestKeysPublish(t *testing.T) {
 // error for each.
 func TestKeysPublishByRing(t *testing.T) {
 	t.Parallel()
-	es, rs := newJWKs(t)
+	es, rs := clitest.NewJWKs(t)
 	p := newPublisher(t)
 	p.set.Keys = []jose.JSONWebKey{es, rs}
-	withSecondRing := strings.Replace(goodConfig, "ES256}]", "ES256}, {name: clouds, algorithm: RS256}]", 1)
-	config := writeConfig(t, map[string]string{
+	withSecondRing := strings.Replace(clitest.ValidConfig, "ES256}]", "ES256}, {name: clouds, algorithm: RS256}]", 1)
+	config := clitest.WriteConfig(t, map[string]string{
 		"signet.yaml":  withSecondRing,
 		"token":        "x",
 		"clients.yaml": "clients: []\n",
 	})
-	p.publish(t, exitDone, []string{"--ring", "clouds", "--config", config}, "has 1 key")
+	p.publish(t, clitest.ExitOK, []string{"--ring", "clouds", "--config", config}, "has 1 key")
 	if set := p.read(t, "jwks.json"); strings.Contains(set, "ES256") || !strings.Contains(set, `"kid":"rs"`) {
 		t.Errorf("the ring's set is %s", set)
 	}
 
-	p.publish(t, exitUsage, []string{"--out="}, "--out is empty")
-	p.publish(t, exitUsage, []string{"--ring", "other", "--config", config}, `has no ring "other"`)
-	p.publish(t, exitFailed, []string{"--ring", "clouds", "--config", "nowhere.yaml"}, "--ring needs the configuration", "nowhere.yaml")
+	p.publish(t, clitest.ExitUsage, []string{"--out="}, "--out is empty")
+	p.publish(t, clitest.ExitUsage, []string{"--ring", "other", "--config", config}, `has no ring "other"`)
+	p.publish(t, clitest.ExitFailed, []string{"--ring", "clouds", "--config", "nowhere.yaml"}, "--ring needs the configuration", "nowhere.yaml")
 }
 
 // TestKeysPublishRefuses publishes a good copy, and then lets the replica serve something that
 // must not be published. The command must fail, and leave the copy as it was.
 func TestKeysPublishRefuses(t *testing.T) {
 	t.Parallel()
-	es, _ := newJWKs(t)
+	es, _ := clitest.NewJWKs(t)
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -195,32 +178,32 @@ func TestKeysPublishRefuses(t *testing.T) {
 	}{
 		"no key": {
 			change:    func(p *publisher) { p.set.Keys = []jose.JSONWebKey{} },
-			code:      exitFailed,
+			code:      clitest.ExitFailed,
 			wantError: "with an empty set, clouds refuse every token",
 		},
 		"a replica that has not read its keys yet": {
 			change:    func(p *publisher) { p.status = http.StatusServiceUnavailable },
-			code:      exitFailed,
+			code:      clitest.ExitFailed,
 			wantError: "jwks.json: it is answered with 503",
 		},
 		"a private key": {
 			change:    func(p *publisher) { p.set.Keys[0].Key = private },
-			code:      exitFailed,
+			code:      clitest.ExitFailed,
 			wantError: "no public key that can be published",
 		},
 		"another issuer": {
 			change:    func(p *publisher) { p.issuer = "https://staging.example.com/eu" },
-			code:      exitFailed,
+			code:      clitest.ExitFailed,
 			wantError: `documents of "https://tokens.example.com/eu"`,
 		},
 		"no issuer": {
 			change:    func(p *publisher) { p.issuer = "" },
-			code:      exitFailed,
+			code:      clitest.ExitFailed,
 			wantError: "--from must lead to Signet",
 		},
 		"a connection without TLS, on which keys can be changed": {
 			change:    func(p *publisher) { p.url = "http://signet.internal" },
-			code:      exitUsage,
+			code:      clitest.ExitUsage,
 			wantError: "--from must be an https URL",
 		},
 	} {
@@ -228,7 +211,7 @@ func TestKeysPublishRefuses(t *testing.T) {
 			t.Parallel()
 			p := newPublisher(t)
 			p.set.Keys = []jose.JSONWebKey{es}
-			p.publish(t, exitDone, nil)
+			p.publish(t, clitest.ExitOK, nil)
 			set, discovery := p.read(t, "jwks.json"), p.read(t, "openid-configuration")
 			c.change(p)
 			p.publish(t, c.code, nil, c.wantError)
@@ -244,7 +227,7 @@ func TestKeysPublishRefuses(t *testing.T) {
 func TestPublishFromUntrusted(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	t.Cleanup(server.Close)
-	_, stderr := signetExits(t, exitFailed, "keys", "publish", "--from", server.URL, "--out", t.TempDir())
+	_, stderr := signet.Run(t, clitest.ExitFailed, "keys", "publish", "--from", server.URL, "--out", t.TempDir())
 	clitest.WantTexts(t, stderr, "name the PEM file of its authority with --ca-cert")
 }
 
@@ -252,15 +235,15 @@ func TestPublishFromUntrusted(t *testing.T) {
 // owner read the files. A web server that runs as another user must be able to read all of
 // them.
 func TestPublishUnderUmask(t *testing.T) {
-	es, _ := newJWKs(t)
+	es, _ := clitest.NewJWKs(t)
 	p := newPublisher(t, es)
 	p.out = filepath.Join(p.out, "srv", "www") // the command must make both directories
 
-	// A shell sets the umask, and then runs the test binary, which runs as signet if asMain is set.
+	// A shell sets the umask, and then runs the test binary, which runs as signet if clitest.AsMain is set.
 	const underUmask = `umask 077 && exec "$0" "$@"`
 	testBinary := os.Args[0]
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", underUmask, testBinary, "keys", "publish", "--from", p.url+"/eu/", "--out", p.out)
-	cmd.Env = append(os.Environ(), asMain+"=1")
+	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -1,4 +1,4 @@
-package main
+package clientcmd
 
 import (
 	"encoding/json"
@@ -29,7 +29,7 @@ func TestClientSecret(t *testing.T) {
 	}
 	run := func(flags ...string) string {
 		t.Helper()
-		stdout, stderr := signetExits(t, exitDone, append([]string{"client", "secret", "--file", link, "--id", "orders"}, flags...)...)
+		stdout, stderr := signet.Run(t, clitest.ExitOK, append([]string{"client", "secret", "--file", link, "--id", "orders"}, flags...)...)
 		if stderr != "" && !strings.Contains(stderr, "the last uses are not known: no signet.yaml") {
 			t.Errorf("stderr: %s", stderr)
 		}
@@ -85,18 +85,18 @@ func TestClientSecretRefuses(t *testing.T) {
 		code int
 		want string
 	}{
-		"--id orders":                                    {exitUsage, `required flag(s) "file" not set`},
-		"--file= --id orders":                            {exitUsage, "--file says nothing: give it a value"},
-		"--file DIR --id orders":                         {exitUsage, "is a directory: name a file in it, such as "},
-		"--file DIR/none.yaml --id orders":               {exitFailed, "there is no " + dir + "/none.yaml: "},
-		"--file DIR/link --id orders":                    {exitFailed, "there is no " + dir + "/link: "},
-		"--file DIR/clients.yaml --id a":                 {exitFailed, dir + `/clients.yaml stays as it is: it has no client "a"`},
-		"--file DIR/wrong.yaml --id orders":              {exitFailed, "wrong.yaml:1: clients[orders].grant: unknown key"},
-		"--file DIR/clients.yaml --drop-old":             {exitUsage, `required flag(s) "id" not set`},
-		"--file DIR/clients.yaml --drop-old --id orders": {exitFailed, "the client orders has no secret"},
+		"--id orders":                                    {clitest.ExitUsage, `required flag(s) "file" not set`},
+		"--file= --id orders":                            {clitest.ExitUsage, "--file says nothing: give it a value"},
+		"--file DIR --id orders":                         {clitest.ExitUsage, "is a directory: name a file in it, such as "},
+		"--file DIR/none.yaml --id orders":               {clitest.ExitFailed, "there is no " + dir + "/none.yaml: "},
+		"--file DIR/link --id orders":                    {clitest.ExitFailed, "there is no " + dir + "/link: "},
+		"--file DIR/clients.yaml --id a":                 {clitest.ExitFailed, dir + `/clients.yaml stays as it is: it has no client "a"`},
+		"--file DIR/wrong.yaml --id orders":              {clitest.ExitFailed, "wrong.yaml:1: clients[orders].grant: unknown key"},
+		"--file DIR/clients.yaml --drop-old":             {clitest.ExitUsage, `required flag(s) "id" not set`},
+		"--file DIR/clients.yaml --drop-old --id orders": {clitest.ExitFailed, "the client orders has no secret"},
 	} {
 		args := strings.Fields("client secret " + strings.ReplaceAll(line, "DIR", dir))
-		stdout, stderr := signetExits(t, c.code, args...)
+		stdout, stderr := signet.Run(t, c.code, args...)
 		clitest.WantTexts(t, stderr, c.want)
 		if stdout != "" {
 			t.Errorf("%s: stdout: %s", line, stdout)

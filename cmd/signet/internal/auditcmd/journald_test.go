@@ -1,4 +1,4 @@
-package main
+package auditcmd
 
 import (
 	"encoding/json"
@@ -41,16 +41,16 @@ func TestJournalWithoutLongLines(t *testing.T) {
 	if err := f.log.Write(theft); err != nil {
 		t.Fatal(err)
 	}
-	f.reconcile(exitFound)
+	f.reconcile(clitest.ExitFound)
 	withTheft := journalOf(t, f.vaultLog.String(), "vault.service")
 
 	f.vaultLog.Reset()
 	f.vaultLog.WriteString(withTheft)
-	stdout, _ := f.reconcile(exitFailed)
+	stdout, _ := f.reconcile(clitest.ExitFailed)
 	clitest.WantTexts(t, stdout, "damaged_log: 2\n", "journalctl --all")
 
 	f.vaultLog.Reset()
 	f.vaultLog.WriteString(honest)
-	stdout, _ = f.reconcile(exitDone)
+	stdout, _ = f.reconcile(clitest.ExitOK)
 	clitest.WantTexts(t, stdout, "no findings")
 }

@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+)
+
+// NewRoot returns the root command, with the given subcommands and `signet version`.
+func NewRoot(version string, commands ...*cobra.Command) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "signet",
+		Short: "Sign JWTs with keys that never leave HashiCorp Vault",
+		Long: `Signet signs JWTs with keys that never leave HashiCorp Vault's transit engine,
+serves their public keys, and keeps refresh tokens in Redis.`,
+		Example: `  signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis redis.example.com:6379
+  signet serve --config signet.yaml`,
+		SilenceUsage:  true,
+		SilenceErrors: true,
+	}
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return Usagef("%w; see %s --help", err, cmd.CommandPath())
+	})
+	root.AddCommand(commands...)
+	root.AddCommand(newVersionCommand())
+	root.Version = version
+	root.SetVersionTemplate(versionLine(version))
+	root.Flags().Bool("version", false, "print the version") // cobra would add one that is also called -v
+	addCommonRules(root)
+	return root
+}
+
+// noArgs refuses arguments that are not flags. Someone who writes "config FILE" instead of
+// "--config FILE" must not silently get the default.
+func noArgs(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return Usagef("unknown argument %q; see %s --help", args[0], cmd.CommandPath())
+	}
+	return nil
+}
+
+// addCommonRules gives a command and those below it what all commands have in common. They refuse arguments,
+// unless they have set Args themselves. Errors in arguments and missing flags become wrong usage. A command that
+// only groups others shows its help. Before a command runs, findConfig finds its configuration, and after the flag
+// --ring the shell offers the rings.
+func addCommonRules(cmd *cobra.Command) {
+	for _, child := range cmd.Commands() {
+		addCommonRules(child)
+	}
+	if cmd.HasSubCommands() && cmd.RunE == nil {
+		cmd.Args = noArgs
+		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+		return
+	}
+	if cmd.Flags().Lookup("ring") != nil {
+		completeFunc(cmd, "ring", completeRings)
+	}
+	if cmd.Args == nil {
+		cmd.Args = noArgs
+	}
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if err := cmd.ValidateRequiredFlags(); err != nil {
+			return Usagef("%w; see %s --help", err, cmd.CommandPath())
+		}
+		return findConfig(cmd)
+	}
+}

@@ -1,0 +1,5 @@
+package sessionscmd
+
+import "signet/cmd/signet/internal/clitest"
+
+var signet = clitest.New(New)
