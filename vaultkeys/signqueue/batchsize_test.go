@@ -17,7 +17,7 @@ const (
 	timeout = 2 * second // of a request, as in newQueue
 )
 
-// With a slow key, requests to Vault are small, so that each takes about a quarter of the timeout.
+// With a slow key, batches shrink until each takes about a quarter of the timeout.
 func TestBatchSizeAdaptsToKey(t *testing.T) {
 	const perItem = 20 * ms
 	synctest.Test(t, func(t *testing.T) {
@@ -35,10 +35,10 @@ func TestBatchSizeAdaptsToKey(t *testing.T) {
 				t.Fatal(got.err)
 			}
 		}
-		const longest = timeout/4*5/4 + perItem // a request may be larger by a quarter, rounded up, than one that was quick enough
+		const longest = timeout/4*5/4 + perItem // a fast batch grows by a quarter, rounded up
 		for i, batch := range s.batches() {
 			if took := time.Duration(len(batch)) * perItem; took > longest {
-				t.Errorf("request %d asks for %d signatures, which take %v, want %v at most", i, len(batch), took, longest)
+				t.Errorf("request %d: %d signatures take %v, want at most %v", i, len(batch), took, longest)
 			}
 		}
 		closeQueue(t, q)
@@ -48,11 +48,10 @@ func TestBatchSizeAdaptsToKey(t *testing.T) {
 type vaultSpeed struct {
 	fixed   time.Duration
 	perItem time.Duration
-	pause   time.Duration // for one request in twenty, drawn at random
+	pause   time.Duration // added to one request in twenty
 }
 
-// With a slow key, each signature takes long. With a slow disk, to which Vault writes its audit log, each
-// request takes long.
+// A slow key adds latency per signature, and a slow audit log disk adds it per request.
 var (
 	fast        = vaultSpeed{fixed: ms, perItem: ms / 20}
 	fastRSA     = vaultSpeed{fixed: ms, perItem: ms}
@@ -60,20 +59,17 @@ var (
 	slowKey     = vaultSpeed{fixed: ms, perItem: 20 * ms}
 	verySlowKey = vaultSpeed{fixed: ms, perItem: 300 * ms}
 	slowDisk    = vaultSpeed{fixed: 300 * ms, perItem: ms / 20}
-	noReply     = vaultSpeed{fixed: time.Hour}
+	hung        = vaultSpeed{fixed: time.Hour}
 )
 
-// TestBatchSizeTracksLatency: if each request takes long, whatever its size, requests stay large: with a slow
-// disk, many small requests would take longer than a few large ones.
-//
-// The largest size is 128. Where sizes are limited by the time, a request should take a quarter of the
-// timeout, which is 500 ms: that is 25 signatures with slowKey, and one with verySlowKey.
+// If latency is independent of size, as with a slow disk, batches stay large. Otherwise they
+// shrink to a quarter of the timeout: 25 signatures with slowKey, and one with verySlowKey.
 func TestBatchSizeTracksLatency(t *testing.T) {
 	for name, c := range map[string]struct {
 		alg              signer.Algorithm
-		first, then      vaultSpeed    // the speeds in the first and in the second half minute
-		minMean, maxMean float64       // limits of the mean size in the last 20 seconds
-		longest          time.Duration // limit of the time of a request in the last 20 seconds
+		first, then      vaultSpeed    // for 30 seconds each
+		minMean, maxMean float64       // batch size in the last 20 seconds
+		longest          time.Duration // maximum latency in the last 20 seconds
 	}{
 		"fast":               {alg: signer.ES256, first: fast, then: fast, minMean: 127, maxMean: 128, longest: 10 * ms},
 		"fast RSA":           {alg: signer.RS256, first: fastRSA, then: fastRSA, minMean: 127, maxMean: 128, longest: 150 * ms},
@@ -123,13 +119,13 @@ func TestBatchSizeTracksLatency(t *testing.T) {
 			alg: signer.ES256, first: vaultSpeed{fixed: 1500 * ms, perItem: ms / 20}, then: fast,
 			minMean: 127, maxMean: 128, longest: 10 * ms,
 		},
-		"there was no reply":   {alg: signer.ES256, first: noReply, then: fast, minMean: 127, maxMean: 128, longest: 10 * ms},
+		"after a hang":         {alg: signer.ES256, first: hung, then: fast, minMean: 127, maxMean: 128, longest: 10 * ms},
 		"the key was slow":     {alg: signer.RS256, first: slowKey, then: fasterRSA, minMean: 127, maxMean: 128, longest: 100 * ms},
 		"the key becomes slow": {alg: signer.RS256, first: fasterRSA, then: slowKey, minMean: 10, maxMean: 22, longest: 750 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(50) {
-				mean, longest := simulatePace(c.alg, c.first, c.then, rand.New(rand.NewPCG(seed, 0)))
+				mean, longest := simulateSizer(c.alg, c.first, c.then, rand.New(rand.NewPCG(seed, 0)))
 				if mean < c.minMean || mean > c.maxMean {
 					t.Errorf("seed %d: mean size %.1f, want %v to %v", seed, mean, c.minMean, c.maxMean)
 				}
@@ -141,9 +137,9 @@ func TestBatchSizeTracksLatency(t *testing.T) {
 	}
 }
 
-// simulatePace simulates a minute in which there are always more signatures to ask for than fit into a
-// request. It returns the mean size and the longest time of the requests in the last 20 seconds.
-func simulatePace(alg signer.Algorithm, first, then vaultSpeed, random *rand.Rand) (mean float64, longest time.Duration) {
+// simulateSizer simulates a minute with a permanent backlog. It returns the mean batch size
+// and the maximum latency in the last 20 seconds.
+func simulateSizer(alg signer.Algorithm, first, then vaultSpeed, random *rand.Rand) (mean float64, longest time.Duration) {
 	p := signqueue.NewBatchSizer(alg, 128)
 	var items, requests int
 	for now := time.Duration(0); now < 60*second; {
@@ -169,19 +165,18 @@ func simulatePace(alg signer.Algorithm, first, then vaultSpeed, random *rand.Ran
 	return float64(items) / float64(requests), longest
 }
 
-// TestBatchSizerOutlivesLane: after the queue has deleted the lane of a key version, requests are small all the
-// same, for this version and for the next one.
+// The learned batch size survives the deletion of an idle lane and a key rotation.
 func TestBatchSizerOutlivesLane(t *testing.T) {
 	const perItem = 20 * ms
 	synctest.Test(t, func(t *testing.T) {
 		s := newSpy()
-		s.CreateKey(batchRing, "ecdsa-p256") // the queue assumes that such a key is fast
+		s.CreateKey(batchRing, "ecdsa-p256") // starts at the maximum batch size
 		s.Rotate(batchRing)
 		s.duration = func(items int) time.Duration { return time.Duration(items) * perItem }
 		q := newQueue(s, oneAtATime)
 		signMany := func(version int) {
 			key := keyOf(s.Fake, batchRing, version, signer.ES256)
-			outs := []<-chan outcome{signAndSettle(t.Context(), q, request(key, "first"))} // the others wait for it, and leave together
+			outs := []<-chan outcome{signAndSettle(t.Context(), q, request(key, "first"))} // the rest queue behind it
 			for i := range 150 {
 				outs = append(outs, signAsync(t.Context(), q, request(key, fmt.Sprint(i))))
 			}
@@ -198,7 +193,7 @@ func TestBatchSizerOutlivesLane(t *testing.T) {
 		signMany(1)
 		signMany(2)
 		for _, r := range s.requests()[before:] {
-			if n := len(r.references()); n > 32 { // 25 take 500 ms, a quarter of the timeout; some requests are larger
+			if n := len(r.references()); n > 32 { // 25 take a quarter of the timeout; allow for growth
 				t.Errorf("version %s: %d signatures in one request", r.KeyVersion, n)
 			}
 		}
@@ -206,8 +201,8 @@ func TestBatchSizerOutlivesLane(t *testing.T) {
 	})
 }
 
-// TestVaultBecomesSlow: the requests for 128 signatures that are under way time out. Their signatures are
-// asked for only once more, so the next requests must be small enough: nearly all callers get theirs.
+// Full batches time out when Vault suddenly slows down. Items get only one retry, so the
+// next batches must be small enough for nearly all of them to succeed.
 func TestVaultBecomesSlow(t *testing.T) {
 	for _, perItem := range []time.Duration{60 * ms, 100 * ms, 150 * ms} {
 		synctest.Test(t, func(t *testing.T) {
@@ -229,11 +224,11 @@ func TestVaultBecomesSlow(t *testing.T) {
 				return failed
 			}
 			if n := countFailures(); n > 0 {
-				t.Errorf("%d signatures fail while Vault is fast", n)
+				t.Errorf("%d signatures failed while Vault was fast", n)
 			}
 			speed.perItem = perItem
 			if n := countFailures(); n > 40 {
-				t.Errorf("%v a signature: %d of 400 fail, want at most 40", perItem, n)
+				t.Errorf("%v per signature: %d of 400 failed, want at most 40", perItem, n)
 			}
 			closeQueue(t, q)
 		})
