@@ -21,7 +21,7 @@ func (s *service) runRings(ctx context.Context) error {
 		err := s.rings.Load(ctx)
 		// The list of revoked kids is in Redis. If Load fails because of the list, the replica must
 		// say that it waits for Redis, and not for Vault.
-		s.awaitsRedis.Store(errors.Is(err, vaultkeys.ErrRevokedUnread))
+		s.awaitsRedis.Store(errors.Is(err, vaultkeys.ErrRevokedUnavailable))
 		return err
 	}
 	if err := s.load(ctx, "key rings", readRings); err != nil {
@@ -98,7 +98,7 @@ func (s *service) loadRemedy(err error) string {
 		return "unseal Vault, and it goes on"
 	case errors.Is(err, vaultapi.ErrLoginRefused):
 		return "signet vault check says what is wrong with this login"
-	case errors.Is(err, vaultkeys.ErrRevokedUnread):
+	case errors.Is(err, vaultkeys.ErrRevokedUnavailable):
 		return "it goes on once Redis answers; if Redis is running, redis.addresses may be wrong"
 	}
 	return "it goes on once Vault answers; if Vault is running, vault.address may be wrong: " + s.cfg.Vault.Address

@@ -105,7 +105,7 @@ func (s *service) assemble() error {
 		Issuer:              cfg.Issuer,
 		AwaitedServer:       s.awaitedServer,
 		NotRead:             s.whyNotRead,
-		Rings:               s.rings.States,
+		Rings:               s.rings.Status,
 		Alarms:              s.alarms,
 		CanaryResults:       s.canary.Status,
 		RedisFault:          s.redisCanary.Fault,
@@ -127,7 +127,7 @@ func (s *service) countRecords() int64 {
 // newAPI makes the HTTP server and the use cases behind it.
 func (s *service) newAPI() *httpapi.Server {
 	cfg := s.cfg
-	clockCheck := clocks.Check{DiffersFromVault: s.rings.ClockInDoubt, RedisTime: s.shared.Time, Skew: cfg.Keys.ClockSkew}
+	clockCheck := clocks.Check{DiffersFromVault: s.rings.ClockSkewed, RedisTime: s.shared.Time, Skew: cfg.Keys.ClockSkew}
 	assertions := assertion.New(assertion.Config{
 		Clients:    s.registry,
 		Audiences:  []string{cfg.Issuer, httpapi.TokenEndpoint(cfg.Issuer)},
@@ -231,7 +231,7 @@ func (s *service) connectVault() error {
 	}
 	s.rings = vaultkeys.NewRings(vaultkeys.RingsConfig{
 		Vault:           s.vault,
-		SecretIDEnds:    s.vault.SecretIDEnds,
+		SecretIDExpiry:  s.vault.SecretIDEnds,
 		Mount:           cfg.Vault.TransitMount,
 		Rings:           cfg.Rings,
 		RefreshInterval: cfg.Keys.RefreshInterval,
@@ -242,10 +242,10 @@ func (s *service) connectVault() error {
 		RequireRevoked:  cfg.Keys.RequireRevokedList,
 		Revoked:         s.shared.Revoked,
 		KIDs:            s.shared.KIDs,
-		JWKSCopies:      cfg.Keys.Copies,
+		JWKSMirrors:     cfg.Keys.Copies,
 		Former:          vaultkeys.FormerIssuer{Keys: formerKeys, Until: cfg.Keys.Former.Until},
 		Events:          s.noteRing,
-		Note:            s.journal.Note,
+		Emit:            s.journal.Note,
 		OnReadFailure:   s.suspectRing,
 		Logger:          s.logger,
 		Registerer:      s.metrics,
@@ -263,7 +263,7 @@ func (s *service) connectVault() error {
 		Mount:           cfg.Vault.TransitMount,
 		Key:             cfg.Refresh.MACKey,
 		RefreshInterval: cfg.Keys.RefreshInterval,
-		Note:            s.journal.Note,
+		Emit:            s.journal.Note,
 		Logger:          s.logger,
 		Registerer:      s.metrics,
 	})

@@ -18,7 +18,7 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// kidNotes implements vaultkeys.KIDs in memory. In the product the notes are in Redis, and all replicas
+// kidNotes implements vaultkeys.KIDStore in memory. In the product the notes are in Redis, and all replicas
 // share them.
 //
 // For an HS256 version, there are notes of its kid and of a proof. The proof is the HMAC of
@@ -37,7 +37,7 @@ func newKIDNotes() *kidNotes {
 	return &kidNotes{kids: map[string]map[int]string{}, proofs: map[string]map[int]string{}}
 }
 
-func (n *kidNotes) Remember(_ context.Context, ring string, version int, kid string) error {
+func (n *kidNotes) Save(_ context.Context, ring string, version int, kid string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err != nil {
@@ -48,7 +48,7 @@ func (n *kidNotes) Remember(_ context.Context, ring string, version int, kid str
 	return nil
 }
 
-func (n *kidNotes) RememberProof(_ context.Context, ring string, version int, proof string) error {
+func (n *kidNotes) SaveProof(_ context.Context, ring string, version int, proof string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err == nil {
@@ -65,7 +65,7 @@ func setNote(notes map[string]map[int]string, ring string, version int, text str
 	notes[ring][version] = text
 }
 
-func (n *kidNotes) Recall(_ context.Context, ring string) (map[int]string, error) {
+func (n *kidNotes) Load(_ context.Context, ring string) (map[int]string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if ring == n.broken {
@@ -74,7 +74,7 @@ func (n *kidNotes) Recall(_ context.Context, ring string) (map[int]string, error
 	return maps.Clone(n.kids[ring]), n.err
 }
 
-func (n *kidNotes) RecallProofs(_ context.Context, ring string) (map[int]string, error) {
+func (n *kidNotes) LoadProofs(_ context.Context, ring string) (map[int]string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return maps.Clone(n.proofs[ring]), n.err
@@ -102,7 +102,7 @@ func newFencedFixture(t *testing.T) (f *fixture, notes *kidNotes, fencedKID stri
 }
 
 // withNotes configures a replica that uses notes.
-func withNotes(notes vaultkeys.KIDs) func(*vaultkeys.RingsConfig) {
+func withNotes(notes vaultkeys.KIDStore) func(*vaultkeys.RingsConfig) {
 	return func(c *vaultkeys.RingsConfig) { c.KIDs = notes }
 }
 

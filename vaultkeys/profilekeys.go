@@ -87,7 +87,7 @@ func (p *ProfileKeys) SigningKey(profile string) (signer.Key, error) {
 // Refresh reads a profile's key again, as [Rings.Refresh] does a ring. If the local clock may be wrong, Refresh also reads the rings,
 // because their reads compare the clock with Vault's.
 func (p *ProfileKeys) Refresh(ctx context.Context, profile string) error {
-	if p.rings.ClockInDoubt() {
+	if p.rings.ClockSkewed() {
 		if err := p.rings.Load(ctx); err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer
 	if err != nil {
 		return signer.Key{}, err
 	}
-	if err := reading.CheckFit(); err != nil {
+	if err := reading.Validate(); err != nil {
 		return signer.Key{}, err
 	}
 	if v := reading.Listed(profile.Version); v != nil {

@@ -16,7 +16,7 @@ func TestSecretIDEnds(t *testing.T) {
 	t.Parallel()
 	const week = 7 * 24 * time.Hour
 	var ends time.Time // when the secret id of the present login ends; zero = never
-	f := newFixture(t, func(c *vaultkeys.RingsConfig) { c.SecretIDEnds = func() time.Time { return ends } }, ring("es", signer.ES256))
+	f := newFixture(t, func(c *vaultkeys.RingsConfig) { c.SecretIDExpiry = func() time.Time { return ends } }, ring("es", signer.ES256))
 	f.load(t)
 	start := f.Now()
 	firstEnd := start.Add(week + time.Second)

@@ -45,7 +45,7 @@ var policy = lifecycle.Policy{
 }
 
 type redis struct {
-	vaultkeys.KIDs // nil, because an Operator does not call the methods that are missing below
+	vaultkeys.KIDStore // nil, because an Operator does not call the methods that are missing below
 
 	err        error
 	revoked    map[string]redisstate.Revocation
@@ -82,18 +82,18 @@ func (r *redis) IsSuccessor(_ context.Context, ring string, version int) (bool, 
 	return slices.Contains(r.successors, ring+" "+strconv.Itoa(version)), r.err
 }
 
-func (r *redis) Recall(_ context.Context, ring string) (map[int]string, error) {
+func (r *redis) Load(_ context.Context, ring string) (map[int]string, error) {
 	return r.kids[ring], r.err
 }
 
-func (r *redis) Remember(_ context.Context, ring string, version int, kid string) error {
+func (r *redis) Save(_ context.Context, ring string, version int, kid string) error {
 	if r.err == nil {
 		r.kids[ring][version] = kid
 	}
 	return r.err
 }
 
-func (r *redis) See(_ context.Context, ring string, minEncryption int, now time.Time) error {
+func (r *redis) Observe(_ context.Context, ring string, minEncryption int, now time.Time) error {
 	if r.err == nil {
 		s := r.fences[ring]
 		s.Observe(minEncryption, now)
@@ -181,7 +181,7 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 			f.advance(d)
 			return ctx.Err() == nil
 		},
-		Shared: vaultkeys.Shared{KIDs: f.redis, Fences: f.redis, FirstSeen: f.redis, MaxTTLs: f.redis, Retirements: &f.retired},
+		Shared: vaultkeys.Shared{KIDs: f.redis, Deactivations: f.redis, FirstSeen: f.redis, MaxTTLs: f.redis, Retirements: &f.retired},
 		Now:    func() time.Time { return f.now }, Logger: slog.New(slog.NewTextHandler(f.log, nil)),
 		Did: func(s keyadmin.Step) { f.steps = append(f.steps, s) },
 	}

@@ -92,7 +92,7 @@ func New(cfg Config) *Operator {
 		cfg.Now = time.Now
 	}
 	if cfg.OtherVault {
-		cfg.Shared.Fences = otherVault{}
+		cfg.Shared.Deactivations = otherVault{}
 		cfg.Shared.FirstSeen = otherVault{}
 	}
 	paths := transit.Paths{Mount: cfg.Mount}
@@ -135,7 +135,7 @@ type otherVault struct{}
 
 var errOtherVault = errors.New("the times in Redis are those of another Vault")
 
-func (otherVault) See(context.Context, string, int, time.Time) error { return errOtherVault }
+func (otherVault) Observe(context.Context, string, int, time.Time) error { return errOtherVault }
 
 func (otherVault) Since(context.Context, string, int) (at time.Time, ok bool, err error) {
 	return time.Time{}, false, errOtherVault

@@ -106,7 +106,7 @@ func (o *Operator) carryOut(ctx context.Context, ring *vaultkeys.RingConfig, ste
 				o.rememberRetirement(ctx, state)
 			}
 			return nil
-		case err == nil && writeErr != nil && state.Answered.Sub(written) >= transit.LongestLag:
+		case err == nil && writeErr != nil && state.ReceivedAt.Sub(written) >= transit.LongestLag:
 			return writeErr // Vault has not carried it out
 		case err != nil && !mayBeRepeated(err):
 			return err
@@ -125,7 +125,7 @@ func (o *Operator) rememberRetirement(ctx context.Context, state *ringState) {
 	if o.cfg.OtherVault || lowest.KID == "" {
 		return
 	}
-	if err := o.cfg.Shared.Retirements.Remember(ctx, state.Config.Name, lowest.Version, lowest.KID); err != nil {
+	if err := o.cfg.Shared.Retirements.Save(ctx, state.Config.Name, lowest.Version, lowest.KID); err != nil {
 		o.cfg.Logger.Warn("keys: Redis does not remember the retirement: for now, keepers leave it to whoever lowers min_decryption_version",
 			"ring", state.Config.Name, "error", err)
 	}

@@ -249,7 +249,7 @@ func TestRetirementIsRemembered(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
-			version, kid, _ := f.retired.Recall(t.Context(), "es")
+			version, kid, _ := f.retired.Load(t.Context(), "es")
 			if version != c.remembered {
 				t.Errorf("remembered %d, want %d\n%s", version, c.remembered, f.log)
 			}

@@ -241,8 +241,8 @@ func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bo
 	if !isSuspectLeft || hasNewer {
 		return false
 	}
-	afterwards := *state.Reading
-	afterwards.Judge(state.Now, func(kid string) bool { return state.revoked.has(kid) || slices.Contains(revokedKIDs, kid) })
+	afterwards := *state.KeyRead
+	afterwards.Evaluate(state.Now, func(kid string) bool { return state.revoked.has(kid) || slices.Contains(revokedKIDs, kid) })
 	return !state.revoked.isKnown() || afterwards.SigningVersion() == 0
 }
 

@@ -17,7 +17,7 @@ import (
 
 // ringState is a reading of a ring from Vault, with the notes about the ring in Redis, and what follows from both.
 type ringState struct {
-	*vaultkeys.Reading // its Now is Vault's clock, from the header Date: up to a second before the answer
+	*vaultkeys.KeyRead // its Now is Vault's clock, from the header Date: up to a second before the answer
 
 	notes Notes
 
@@ -98,14 +98,14 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 		return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
 	}
 	now := reading.VaultTime()
-	state := &ringState{Reading: reading}
+	state := &ringState{KeyRead: reading}
 	for _, number := range slices.Sorted(maps.Keys(reading.Unusable)) {
 		state.notes.add("%v: Signet does not use it", reading.Unusable[number])
 	}
 	state.revoked = o.readRevoked(ctx, &state.notes)
-	failed := state.SyncNotes(ctx, &o.cfg.Shared, now)
-	state.fenceNoted = failed.Fence == nil
-	state.notes.addUnknown("since when min_encryption_version stands cannot be remembered", failed.Fence)
+	failed := state.SyncShared(ctx, &o.cfg.Shared, now)
+	state.fenceNoted = failed.Deactivation == nil
+	state.notes.addUnknown("since when min_encryption_version stands cannot be remembered", failed.Deactivation)
 	state.notes.addUnknown(timesUnknown, failed.FirstSeen)
 	state.notes.addUnknown(kidsUnknown, failed.KIDs)
 	if ring.Algorithm.Symmetric() {
@@ -115,7 +115,7 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	}
 	retired, err := state.RetiredAt(ctx, &o.cfg.Shared, now)
 	state.notes.addUnknown(timesUnknown, err)
-	state.Judge(now, state.revoked.has)
+	state.Evaluate(now, state.revoked.has)
 	retired = zeroIfImplausible(retired, now)
 	if !retired.IsZero() {
 		state.RetiredSince = state.notBefore(state.Key.MinLive(), retired, lifecycle.MinDecryptionVersion)
@@ -146,7 +146,7 @@ func (state *ringState) below(n int) []vaultkeys.KeyVersion {
 }
 
 func (o *Operator) notedFence(ctx context.Context, state *ringState, v int) lifecycle.Estimate {
-	since, ok, err := o.cfg.Shared.Fences.Since(ctx, state.Config.Name, v)
+	since, ok, err := o.cfg.Shared.Deactivations.Since(ctx, state.Config.Name, v)
 	since = zeroIfImplausible(since, state.Now)
 	if err != nil {
 		return lifecycle.Estimate{Reason: fmt.Sprintf("unknown when min_encryption_version was raised (%v)", err)}
@@ -201,12 +201,12 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 			continue
 		}
 		if computed == "" {
-			v.KIDFrom = vaultkeys.FromNote
+			v.KIDFrom = vaultkeys.FromRecord
 			continue
 		}
 		v.KID = computed
 		if noted == "" && !o.cfg.OtherVault {
-			err := o.cfg.Shared.KIDs.Remember(ctx, state.Config.Name, v.Version, computed)
+			err := o.cfg.Shared.KIDs.Save(ctx, state.Config.Name, v.Version, computed)
 			state.notes.addUnknown("the kids of HS256 versions cannot be remembered", err)
 		}
 		if noted != "" && noted != computed {
@@ -231,7 +231,7 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 }
 
 func (o *Operator) recallKIDs(ctx context.Context, state *ringState) map[int]string {
-	noted, err := o.cfg.Shared.KIDs.Recall(ctx, state.Config.Name)
+	noted, err := o.cfg.Shared.KIDs.Load(ctx, state.Config.Name)
 	state.notes.addUnknown(kidsUnknown, err)
 	return noted
 }

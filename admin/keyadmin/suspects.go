@@ -131,7 +131,7 @@ func (state *ringState) byNumber(number int) []vaultkeys.KeyVersion {
 	if listed := state.Listed(number); listed != nil {
 		return []vaultkeys.KeyVersion{*listed}
 	}
-	noted := unlistedVersion(state, number, state.notedKIDs()[number], vaultkeys.FromNote)
+	noted := unlistedVersion(state, number, state.notedKIDs()[number], vaultkeys.FromRecord)
 	var out []vaultkeys.KeyVersion
 	if noted.KID != "" {
 		out = append(out, noted)
@@ -169,7 +169,7 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	}
 	for n, noted := range state.notedKIDs() {
 		if noted == kid && state.Key.IsRetired(n) {
-			return []vaultkeys.KeyVersion{unlistedVersion(state, n, kid, vaultkeys.FromNote)}
+			return []vaultkeys.KeyVersion{unlistedVersion(state, n, kid, vaultkeys.FromRecord)}
 		}
 	}
 	return nil
@@ -184,7 +184,7 @@ func (o *Operator) dropUnprovenKIDs(ctx context.Context, ring *RingRevocation, s
 	var errs []error
 	var kept []vaultkeys.KeyVersion
 	for _, v := range ring.SuspectVersions {
-		if v.KIDFrom == vaultkeys.FromNote && v.KID != "" {
+		if v.KIDFrom == vaultkeys.FromRecord && v.KID != "" {
 			err := o.readRemaining(ctx, states) // to compare the kid with those of all rings
 			errs = append(errs, err)
 		}
@@ -247,7 +247,7 @@ func (state *ringState) provesKID(v *vaultkeys.KeyVersion, states map[string]*ri
 			}
 			isSameVersion := name == ring && other.Version == v.Version
 			// Two suspect versions may have the same forged note. Then their kid kills no good key.
-			isSuspectToo := other.KIDFrom == vaultkeys.FromNote && asked.covers(name, other.Version)
+			isSuspectToo := other.KIDFrom == vaultkeys.FromRecord && asked.covers(name, other.Version)
 			if isSameVersion || isSuspectToo {
 				continue
 			}

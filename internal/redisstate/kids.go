@@ -21,14 +21,14 @@ const proofSuffix = ".proof"
 // The value is a hash of version -> kid and version.proof -> proof.
 func (k *KIDs) key(ring string) string { return k.prefix + "kids:" + ring }
 
-// Remember stores the kid of a version in place of an earlier one. After a key was deleted or restored,
+// Save stores the kid of a version in place of an earlier one. After a key was deleted or restored,
 // Vault gives the same version numbers to new keys. An empty kid removes the stored one.
-func (k *KIDs) Remember(ctx context.Context, ring string, version int, kid string) error {
+func (k *KIDs) Save(ctx context.Context, ring string, version int, kid string) error {
 	return k.remember(ctx, ring, strconv.Itoa(version), kid)
 }
 
-// RememberProof stores the proof of a version's kid, in place of an earlier proof.
-func (k *KIDs) RememberProof(ctx context.Context, ring string, version int, proof string) error {
+// SaveProof stores the proof of a version's kid, in place of an earlier proof.
+func (k *KIDs) SaveProof(ctx context.Context, ring string, version int, proof string) error {
 	return k.remember(ctx, ring, strconv.Itoa(version)+proofSuffix, proof)
 }
 
@@ -36,17 +36,17 @@ func (k *KIDs) remember(ctx context.Context, ring, field, text string) error {
 	return unavailable("remembering a kid", k.client.HSet(ctx, k.key(ring), field, text).Err())
 }
 
-// Recall returns the stored kids of a ring, by version. It leaves out texts that are no kids, because every program
+// Load returns the stored kids of a ring, by version. It leaves out texts that are no kids, because every program
 // that may write to Redis can have written them.
-func (k *KIDs) Recall(ctx context.Context, ring string) (map[int]string, error) {
+func (k *KIDs) Load(ctx context.Context, ring string) (map[int]string, error) {
 	kids, err := k.recall(ctx, ring, "")
 	maps.DeleteFunc(kids, func(_ int, text string) bool { return !signer.IsKID(text) })
 	return kids, err
 }
 
-// RecallProofs returns the stored proofs of a ring, by version. The caller must check them, because every
+// LoadProofs returns the stored proofs of a ring, by version. The caller must check them, because every
 // program that may write to Redis can have written them.
-func (k *KIDs) RecallProofs(ctx context.Context, ring string) (map[int]string, error) {
+func (k *KIDs) LoadProofs(ctx context.Context, ring string) (map[int]string, error) {
 	return k.recall(ctx, ring, proofSuffix)
 }
 

@@ -8,12 +8,12 @@ import (
 	"signet/internal/waiting"
 )
 
-// WarnWithout logs a warning if no keeper runs. It is for a replica, which keeps no rings itself. seen asks Redis
+// WarnIfAbsent logs a warning if no keeper runs. It is for a replica, which keeps no rings itself. seen asks Redis
 // whether any keeper has the lease.
 //
-// A keeper may start later than the replica, so WarnWithout asks for a minute, with a pause before each time. If Redis
+// A keeper may start later than the replica, so WarnIfAbsent asks for a minute, with a pause before each time. If Redis
 // fails, it gives up without a warning: a keeper may be running.
-func WarnWithout(ctx context.Context, seen func(context.Context) (bool, error), logger *slog.Logger) error {
+func WarnIfAbsent(ctx context.Context, seen func(context.Context) (bool, error), logger *slog.Logger) error {
 	const searches = 12
 	for range searches {
 		if !waiting.Pause(ctx, 5*time.Second) {

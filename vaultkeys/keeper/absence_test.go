@@ -28,7 +28,7 @@ func TestWarnWithout(t *testing.T) {
 		} {
 			began = time.Now()
 			var log strings.Builder
-			if err := keeper.WarnWithout(t.Context(), c.seen, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
+			if err := keeper.WarnIfAbsent(t.Context(), c.seen, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 			if warns := strings.Contains(log.String(), "nobody keeps the key rings"); warns != c.warns {

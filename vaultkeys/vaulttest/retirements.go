@@ -16,8 +16,8 @@ type retirement struct {
 	kid     string
 }
 
-// Remember replaces the version that is remembered for a ring.
-func (r *Retirements) Remember(_ context.Context, ring string, version int, kid string) error {
+// Save replaces the version that is remembered for a ring.
+func (r *Retirements) Save(_ context.Context, ring string, version int, kid string) error {
 	if r.Err != nil {
 		return r.Err
 	}
@@ -28,7 +28,7 @@ func (r *Retirements) Remember(_ context.Context, ring string, version int, kid 
 	return nil
 }
 
-// Recall returns the version that is remembered for a ring, and its kid; 0 and "" = none.
-func (r *Retirements) Recall(_ context.Context, ring string) (version int, kid string, err error) {
+// Load returns the version that is remembered for a ring, and its kid; 0 and "" = none.
+func (r *Retirements) Load(_ context.Context, ring string) (version int, kid string, err error) {
 	return r.rings[ring].version, r.rings[ring].kid, r.Err
 }
