@@ -313,8 +313,8 @@ func TestListWithABug(t *testing.T) {
 // refusals are recorded.
 func TestListRefusalsAreNoted(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Notes{}
-	s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Note })
+	notes := &schematest.Recorder{}
+	s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Emit })
 	s.redis.SetError("LOADING")
 	body := listOf(goodJSON, `{"subject":"admin:root"}`, `{"subject":"user:bob","refresh":true}`, `{"sub":"x"}`)
 	s.listAnswers(s.send(s.tokensRequest("login", body)))
@@ -329,7 +329,7 @@ func TestListRefusalsAreNoted(t *testing.T) {
 		}
 		// Reason, Remote and TraceID were checked above, so the wanted record copies them.
 		want := audit.Record{
-			Event: audit.EventRefused, ClientID: "login", Endpoint: "/v1/tokens", Code: wantCodes[i],
+			Event: audit.EventRejected, ClientID: "login", Endpoint: "/v1/tokens", Code: wantCodes[i],
 			Reason: r.Reason, Remote: r.Remote, TraceID: r.TraceID,
 		}
 		if !reflect.DeepEqual(r, want) {

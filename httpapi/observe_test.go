@@ -252,15 +252,15 @@ func TestRefusalsAreNoted(t *testing.T) {
 	}{
 		"scope": {
 			client: "orders", path: "/oauth2/token", body: "grant_type=client_credentials&scope=nope",
-			want: audit.Record{Event: audit.EventRefused, ClientID: "orders", Code: "invalid_scope"},
+			want: audit.Record{Event: audit.EventRejected, ClientID: "orders", Code: "invalid_scope"},
 		},
 		"grant": {
 			client: "login", path: "/oauth2/token", body: "grant_type=client_credentials",
-			want: audit.Record{Event: audit.EventRefused, ClientID: "login", Code: "unauthorized_client"},
+			want: audit.Record{Event: audit.EventRejected, ClientID: "login", Code: "unauthorized_client"},
 		},
 		"refresh token": {
 			client: "login", path: "/oauth2/token", body: "grant_type=refresh_token&refresh_token=sgr_x",
-			want: audit.Record{Event: audit.EventRefused, ClientID: "login", Code: "invalid_grant"},
+			want: audit.Record{Event: audit.EventRejected, ClientID: "login", Code: "invalid_grant"},
 		},
 		"wrong secret": {
 			path: "/oauth2/token", body: "grant_type=client_credentials&client_id=orders&client_secret=bad",
@@ -302,8 +302,8 @@ func TestRefusalsAreNoted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			notes := &schematest.Notes{}
-			s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Note })
+			notes := &schematest.Recorder{}
+			s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Emit })
 			r := request(http.MethodPost, c.path, c.body)
 			r.Header.Set("X-Request-Id", "req-1")
 			if c.client != "" {

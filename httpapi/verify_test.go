@@ -26,8 +26,8 @@ func verifyRequest(method, query, token string) *http.Request {
 // "profile mail". Only if the caller may pass, the headers of the answer say whose token it is.
 func TestVerify(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Notes{}
-	s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Note })
+	notes := &schematest.Recorder{}
+	s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Emit })
 	token, refreshToken := s.login()
 	notes.Take(t) // the records of the login do not count
 	const ours = "?audience=https%3A%2F%2Fapi.example.com"

@@ -95,11 +95,11 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 	h.store = refreshtest.New(refresh.Config{
 		Redis: redisClient, Timeout: 10 * time.Second, Keys: h.macKeys, Grace: grace, Idle: idle, Absolute: absolute,
 		ClockSkew: skew, Now: h.clock, Logger: slog.New(slog.DiscardHandler),
-		TermsOf: func(clientID string) refresh.Terms {
+		PolicyFor: func(clientID string) refresh.SessionPolicy {
 			if clientID == "phone" {
-				return refresh.Terms{Idle: absolute, Grace: absolute, LostAfter: grace}
+				return refresh.SessionPolicy{Idle: absolute, Grace: absolute, LostAfter: grace}
 			}
-			return refresh.Terms{Idle: idle, Grace: grace}
+			return refresh.SessionPolicy{Idle: idle, Grace: grace}
 		},
 	})
 	h.signer = signer.New(signer.Config{Keys: h.holder, Backend: h.holder, Issuer: issuerURL, ClockSkew: skew, Now: h.clock})
@@ -130,7 +130,7 @@ func policies() map[string]clients.Entry {
 		"wide": {
 			Grants: []string{"issue", "client_credentials"}, Subjects: []string{"*"}, Audiences: []string{api},
 		},
-		// The client phone may present a used refresh token again for hours, see TermsOf in
+		// The client phone may present a used refresh token again for hours, see PolicyFor in
 		// newHarness.
 		"phone": {Grants: []string{"issue", "refresh_token"}, Subjects: []string{"user:*"}, Audiences: []string{api}},
 		"admin": {Sessions: "all"},

@@ -204,11 +204,11 @@ func TestIssueListDeadline(t *testing.T) {
 // that nobody got it, and neither of them is counted.
 func TestIssueListForACallerWhoIsGone(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Notes{}
+	notes := &schematest.Recorder{}
 	usage := &keyUsage{}
 	h := newHarness(t, func(c *issuer.Config) {
 		c.ListWidth = 1
-		c.Note = notes.Note
+		c.Note = notes.Emit
 		c.Usage = usage
 	})
 	ctx, leave := context.WithCancel(t.Context())
@@ -233,7 +233,7 @@ func TestIssueListForACallerWhoIsGone(t *testing.T) {
 	}
 	for i, r := range got {
 		wantRecord(t, r, audit.Record{
-			Event: audit.EventWithheld, JTI: h.holder.Requests()[i].Record.JTI, ClientID: "login",
+			Event: audit.EventUndelivered, JTI: h.holder.Requests()[i].Record.JTI, ClientID: "login",
 			Subject: requests[i].Subject, Reason: "temporarily_unavailable",
 		})
 		if hasSession := r.SID != ""; hasSession != requests[i].Refresh {
@@ -251,9 +251,9 @@ func TestIssueListForACallerWhoIsGone(t *testing.T) {
 // request fails, and a record says that nobody got its access token.
 func TestIssueListSessionLost(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Notes{}
+	notes := &schematest.Recorder{}
 	h := newHarness(t, func(c *issuer.Config) {
-		c.Note = notes.Note
+		c.Note = notes.Emit
 		c.Sessions = &failingSessions{Sessions: c.Sessions, isDown: true}
 	})
 	requests := requestsForUsers(3)
@@ -295,9 +295,9 @@ func (p *panickingSessions) Commit(ctx context.Context, a *refresh.Attempt) (str
 // nobody got that token.
 func TestIssueListSurvivesAPanic(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Notes{}
+	notes := &schematest.Recorder{}
 	h := newHarness(t, func(c *issuer.Config) {
-		c.Note = notes.Note
+		c.Note = notes.Emit
 		c.Sessions = &panickingSessions{Sessions: c.Sessions, hasBug: true}
 	})
 	requests := requestsForUsers(3)
@@ -320,12 +320,12 @@ func TestIssueListSurvivesAPanic(t *testing.T) {
 // token.
 func TestPanicAfterTheSignature(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Notes{}
+	notes := &schematest.Recorder{}
 	sessions := &panickingSessions{}
 	h := newHarness(t, func(c *issuer.Config) {
 		sessions.Sessions = c.Sessions
 		c.Sessions = sessions
-		c.Note = notes.Note
+		c.Note = notes.Emit
 	})
 	login := h.login()
 	sessions.hasBug = true

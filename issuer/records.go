@@ -9,7 +9,7 @@ import (
 // signature, so without this record an auditor would count the token as one that a client got.
 func (i *Issuer) withheld(caller *Caller, token signer.Token, err error) {
 	r := caller.Record
-	r.Event = audit.EventWithheld
+	r.Event = audit.EventUndelivered
 	r.JTI = token.Claims.ID
 	r.SID = token.Claims.SessionID
 	r.Subject = token.Claims.Subject

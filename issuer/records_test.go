@@ -89,12 +89,12 @@ func (f *failingSessions) Commit(ctx context.Context, a *refresh.Attempt) (strin
 // token, and a record says so and why. A login that succeeds leaves no such record.
 func TestWithheld(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Notes{}
+	notes := &schematest.Recorder{}
 	sessions := &failingSessions{}
 	h := newHarness(t, func(c *issuer.Config) {
 		sessions.Sessions = c.Sessions
 		c.Sessions = sessions
-		c.Note = notes.Note
+		c.Note = notes.Emit
 	})
 	login := h.login()
 	if got := notes.Take(t); len(got) != 0 {
@@ -112,7 +112,7 @@ func TestWithheld(t *testing.T) {
 
 // wantWithheld fails the test unless there is exactly one new record, which says that the client
 // login did not get the token of a session. Subject and Reason must be those of want.
-func wantWithheld(t *testing.T, notes *schematest.Notes, want audit.Record) {
+func wantWithheld(t *testing.T, notes *schematest.Recorder, want audit.Record) {
 	t.Helper()
 	got := notes.Take(t)
 	if len(got) != 1 {
@@ -121,7 +121,7 @@ func wantWithheld(t *testing.T, notes *schematest.Notes, want audit.Record) {
 	if got[0].JTI == "" || got[0].SID == "" {
 		t.Errorf("record %+v, want one with jti and sid", got[0])
 	}
-	want.Event = audit.EventWithheld
+	want.Event = audit.EventUndelivered
 	want.ClientID = "login"
 	wantRecord(t, got[0], want)
 }
@@ -148,8 +148,8 @@ func wantRecord(t *testing.T, got, want audit.Record) {
 // what was ended and by which client. A request that ends nothing or is refused leaves none.
 func TestRecordsOfRevocations(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Notes{}
-	h := newHarness(t, func(c *issuer.Config) { c.Note = notes.Note })
+	notes := &schematest.Recorder{}
+	h := newHarness(t, func(c *issuer.Config) { c.Note = notes.Emit })
 	ctx := t.Context()
 	// wantRevoked fails the test unless err is nil and there is exactly one new record, which is want.
 	wantRevoked := func(err error, want audit.Record) {

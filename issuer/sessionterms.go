@@ -7,7 +7,7 @@ import (
 	"signet/refresh"
 )
 
-// lostAfter is the value of refresh.Terms.LostAfter. It must be longer than any request takes. It must also be
+// lostAfter is the value of refresh.SessionPolicy.LostAfter. It must be longer than any request takes. It must also be
 // longer than the tabs of a browser need to refresh with the same token, because all tabs must get the same new
 // token.
 const lostAfter = 30 * time.Second
@@ -17,8 +17,8 @@ const lostAfter = 30 * time.Second
 //
 // LostAfter is set only if the client's own entry has a long grace. It lets a used refresh token be exchanged until
 // the grace ends, also by somebody who has stolen it, so the operator must choose it for each client.
-func SessionTerms(defaults refresh.Terms, registry *clients.Registry) func(clientID string) refresh.Terms {
-	return func(clientID string) refresh.Terms {
+func SessionTerms(defaults refresh.SessionPolicy, registry *clients.Registry) func(clientID string) refresh.SessionPolicy {
+	return func(clientID string) refresh.SessionPolicy {
 		terms := defaults
 		client, known := registry.Lookup(clientID)
 		if !known {

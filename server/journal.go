@@ -101,7 +101,7 @@ func (s *service) closeRecords(ctx context.Context) {
 }
 
 func (s *service) noteRefresh(e refresh.Event) {
-	s.journal.Note(audit.Record{
+	s.journal.Emit(audit.Record{
 		Event:      audit.EventRefresh,
 		Kind:       string(e.Kind),
 		SID:        e.SID,
@@ -112,7 +112,7 @@ func (s *service) noteRefresh(e refresh.Event) {
 }
 
 func (s *service) noteRing(e vaultkeys.RingEvent) {
-	s.journal.Note(audit.Record{Event: audit.EventKeys, Kind: e.Kind, Ring: e.Ring, KeyVersion: e.Version, KID: e.KID})
+	s.journal.Emit(audit.Record{Event: audit.EventKeys, Kind: e.Kind, Ring: e.Ring, KeyVersion: e.Version, KID: e.KID})
 }
 
 // notePublished writes a record of the published keys the first time that there are any, whenever they have changed, and
@@ -123,7 +123,7 @@ func (s *service) notePublished(ctx context.Context) error {
 		set := s.keySet()
 		if now := publishedNoteOf(set.ETag, time.Now()); set.Loaded && !set.Outdated && now != noted {
 			noted = now
-			s.journal.Note(publishedRecord(set.Keys, s.rings.FormerKeys()))
+			s.journal.Emit(publishedRecord(set.Keys, s.rings.FormerKeys()))
 		}
 		if !waiting.Pause(ctx, s.cfg.Keys.RefreshInterval) {
 			return nil
@@ -168,5 +168,5 @@ func (s *service) noteClients(l clients.Loaded) {
 		r.Kind = "refused"
 		r.Reason = "the file is bad or unreadable; the last good one applies"
 	}
-	s.journal.Note(r)
+	s.journal.Emit(r)
 }

@@ -90,8 +90,8 @@ func (s *service) loadRemedy(err error) string {
 	switch {
 	case strings.Contains(err.Error(), "failed to verify certificate"): // crypto/tls says so; its error type is lost on the way
 		return tlsutil.Remedy(err, "trust the server's certificate: put its authority into vault.ca_cert or redis.tls.ca_cert, which are read again for each connection")
-	case redisstate.Refused(err):
-		return redisstate.RefusedRemedy
+	case redisstate.IsAccessDenied(err):
+		return redisstate.AccessDeniedRemedy
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
 		return "signet vault init: the policy of this login does not cover a key of the configuration"
 	case errors.Is(err, vaultapi.ErrSealed):

@@ -119,7 +119,7 @@ func (s *service) spawnBackground(ctx context.Context) {
 		return
 	}
 	s.work.Spawn(ctx, "look for a keeper", func(ctx context.Context) error {
-		return keeper.WarnIfAbsent(ctx, s.shared.KeeperSeen, s.logger)
+		return keeper.WarnIfAbsent(ctx, s.shared.HasKeeper, s.logger)
 	})
 }
 

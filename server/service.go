@@ -149,8 +149,8 @@ func (s *service) newAPI() *httpapi.Server {
 		CanaryResults:  s.canary.Status,
 		Rings:          cfg.RingNames(),
 		Status:         s.status.Write,
-		Note:           s.journal.Note,
-		Used:           s.shared.ClientUses.Note,
+		Note:           s.journal.Emit,
+		Used:           s.shared.ClientUses.Record,
 		TrustedProxies: cfg.Listen.TrustedProxies,
 		NonceSecrets:   s.macKeys,
 		ClockCheck:     clockCheck,
@@ -179,8 +179,8 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 	cfg := s.cfg
 	sessions := connect.SessionsConfig(cfg, s.redis, s.logger)
 	sessions.Keys = s.macKeys
-	sessions.TermsOf = issuer.SessionTerms(refresh.Terms{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}, s.registry)
-	sessions.JustWoken = s.standstill.JustWoken
+	sessions.PolicyFor = issuer.SessionTerms(refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}, s.registry)
+	sessions.RecentlyResumed = s.standstill.JustWoken
 	sessions.Events = s.noteRefresh
 	sessions.Registerer = s.metrics
 	return issuer.New(issuer.Config{
@@ -207,7 +207,7 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 		ClockCheck:  clockCheck,
 		Ready:       s.rings.Ready,
 		Usage:       s.usage,
-		Note:        s.journal.Note,
+		Note:        s.journal.Emit,
 		Registerer:  s.metrics,
 	})
 }
@@ -245,7 +245,7 @@ func (s *service) connectVault() error {
 		JWKSMirrors:     cfg.Keys.Copies,
 		Former:          vaultkeys.FormerIssuer{Keys: formerKeys, Until: cfg.Keys.Former.Until},
 		Events:          s.noteRing,
-		Emit:            s.journal.Note,
+		Emit:            s.journal.Emit,
 		OnReadFailure:   s.suspectRing,
 		Logger:          s.logger,
 		Registerer:      s.metrics,
@@ -263,7 +263,7 @@ func (s *service) connectVault() error {
 		Mount:           cfg.Vault.TransitMount,
 		Key:             cfg.Refresh.MACKey,
 		RefreshInterval: cfg.Keys.RefreshInterval,
-		Emit:            s.journal.Note,
+		Emit:            s.journal.Emit,
 		Logger:          s.logger,
 		Registerer:      s.metrics,
 	})

@@ -71,7 +71,7 @@ func (r *redis) Revoke(_ context.Context, kid string, what redisstate.Revocation
 	return r.err
 }
 
-func (r *redis) NoteSuccessor(_ context.Context, ring string, version int) error {
+func (r *redis) MarkSuccessor(_ context.Context, ring string, version int) error {
 	if r.err == nil {
 		r.successors = append(r.successors, ring+" "+strconv.Itoa(version))
 	}

@@ -151,8 +151,8 @@ type RevokedList interface {
 	List(ctx context.Context) (map[string]redisstate.Revocation, error)
 	// Revoke puts a kid on the list. If the kid is there already, its entry stays as it is.
 	Revoke(ctx context.Context, kid string, what redisstate.Revocation) error
-	// NoteSuccessor notes for a minute that a revocation has added a version, and IsSuccessor reads that note.
-	NoteSuccessor(ctx context.Context, ring string, version int) error
+	// MarkSuccessor notes for a minute that a revocation has added a version, and IsSuccessor reads that note.
+	MarkSuccessor(ctx context.Context, ring string, version int) error
 	IsSuccessor(ctx context.Context, ring string, version int) (bool, error)
 }
 

@@ -138,7 +138,7 @@ func TestRevokeAllWaitsForTheNote(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.Rotate("es")
-	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool { return f.redis.NoteSuccessor(ctx, "es", 2) == nil }
+	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool { return f.redis.MarkSuccessor(ctx, "es", 2) == nil }
 	if _, _, err := f.revoke(keyadmin.Suspects{All: true}); err != nil {
 		t.Fatal(err)
 	}

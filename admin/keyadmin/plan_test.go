@@ -567,7 +567,7 @@ func (v *laggingVault) Write(ctx context.Context, path string, in, out any) (vau
 	if _, err := v.ReadWriter.Read(ctx, "transit/keys/es", &v.old); err != nil {
 		return vaultapi.Meta{}, err
 	}
-	v.staleReads = 3 // any number of reads that takes less than Config.Patience
+	v.staleReads = 3 // any number of reads that takes less than Config.WriteTimeout
 	meta, err := v.ReadWriter.Write(ctx, path, in, out)
 	if v.loseAnswers {
 		return vaultapi.Meta{}, vaultapi.ErrUnavailable

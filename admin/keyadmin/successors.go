@@ -19,7 +19,7 @@ func (o *Operator) noteSuccessor(ctx context.Context, ring string, version int) 
 	if o.cfg.OtherVault {
 		return
 	}
-	if err := o.cfg.Revoked.NoteSuccessor(ctx, ring, version); err != nil {
+	if err := o.cfg.Revoked.MarkSuccessor(ctx, ring, version); err != nil {
 		o.cfg.Logger.Warn("keys: a revocation that runs at the same time may delete the new version", "ring", ring, "version", version, "error", err)
 	}
 }

@@ -61,9 +61,9 @@ func openFile(cfg Config) (*file, tail, error) {
 	f, err := openLocked(cfg.File)
 	// A process that was just killed may still hold the lock when its supervisor starts the next
 	// process. So openFile tries again, by default for 3 seconds.
-	deadline := time.Now().Add(3 * cfg.Patience)
+	deadline := time.Now().Add(3 * cfg.WriteTimeout)
 	for errors.Is(err, errLocked) && time.Now().Before(deadline) {
-		time.Sleep(min(50*time.Millisecond, cfg.Patience))
+		time.Sleep(min(50*time.Millisecond, cfg.WriteTimeout))
 		f, err = openLocked(cfg.File)
 	}
 	if err != nil {
@@ -220,10 +220,10 @@ type tail struct {
 // of a token have at most 4 KiB, and are encoded in base64 twice.
 const maxLine = 1 << 20
 
-// ErrForeign means that the file belongs to another program, so no records are written to it.
-var ErrForeign = errors.New("it does not end in an issuance record: move it away, or name another file")
+// ErrNotJournal means that the file belongs to another program, so no records are written to it.
+var ErrNotJournal = errors.New("it does not end in an issuance record: move it away, or name another file")
 
-// CheckFile returns an [ErrNotRegular] or an [ErrForeign] if [Open] would refuse the file at path because of what
+// CheckFile returns an [ErrNotRegular] or an [ErrNotJournal] if [Open] would refuse the file at path because of what
 // it is, or of its text. Other errors mean that the file could not be read. CheckFile changes nothing, and a
 // replica may be writing to the file.
 func CheckFile(path string) error {
@@ -240,7 +240,7 @@ func CheckFile(path string) error {
 
 // readTail finds the last record of a file. Half a record may follow it, if a process or the
 // machine died during a write. If the file ends in anything else, it belongs to another program,
-// and readTail returns ErrForeign.
+// and readTail returns ErrNotJournal.
 func readTail(f *os.File) (tail, error) {
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {
@@ -260,7 +260,7 @@ func readTail(f *os.File) (tail, error) {
 	if len(whole) == 0 { // there is only one line, or the last line is longer than any record
 		isTooLong := from > 0
 		if isTooLong || !halfWritten(rest) {
-			return tail{}, ErrForeign
+			return tail{}, ErrNotJournal
 		}
 	}
 	t, err := lastRecord(whole)
@@ -293,12 +293,12 @@ func halfWritten(line []byte) bool {
 	return bytes.HasPrefix(line, []byte(`{"v":`)) || len(bytes.Trim(line, "\x00")) == 0
 }
 
-// tailOf returns the tail of a file whose last line is this record, or ErrForeign if the line is no
+// tailOf returns the tail of a file whose last line is this record, or ErrNotJournal if the line is no
 // record.
 func tailOf(line []byte) (tail, error) {
 	var r audit.Record
 	if err := json.Unmarshal(line, &r); err != nil || r.V != audit.Version || r.Seq == 0 {
-		return tail{}, ErrForeign
+		return tail{}, ErrNotJournal
 	}
 	return tail{seq: r.Seq, hash: sha256.Sum256(line)}, nil
 }

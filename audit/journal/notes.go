@@ -19,7 +19,7 @@ const maxNotes = 1024
 
 // Anybody can send requests whose authentication fails, and any client can send requests that are
 // refused. Their records must not fill the disk. So above this rate, such events get no record of
-// their own, but are summed up: see [Journal.Note].
+// their own, but are summed up: see [Journal.Emit].
 const (
 	floodRate  = 20  // records a second, for each of the two events
 	floodBurst = 100 // records at once
@@ -32,14 +32,14 @@ type flood struct {
 	endpoint, code string
 }
 
-// Note records an event that is no declaration and no outcome. The caller sets the members of the
+// Emit records an event that is no declaration and no outcome. The caller sets the members of the
 // event; the journal adds the others. Note does not wait until the record is written. Run writes it
 // a moment later, or the next declaration does.
 //
 // While nothing can be written, notes wait, see maxNotes. Further notes are given up, and their
 // number is recorded later. If there are too many refusals or failed authentications, their number
 // is recorded once a second.
-func (j *Journal) Note(r audit.Record) {
+func (j *Journal) Emit(r audit.Record) {
 	r.Time = j.cfg.Now()
 	j.notes.add(r)
 }
@@ -65,7 +65,7 @@ func newNotes(registerer prometheus.Registerer) *notes {
 		}),
 		limits: map[audit.Event]*rate.Limiter{
 			audit.EventAuthenticationFailed: rate.NewLimiter(floodRate, floodBurst),
-			audit.EventRefused:              rate.NewLimiter(floodRate, floodBurst),
+			audit.EventRejected:             rate.NewLimiter(floodRate, floodBurst),
 		},
 		floods: map[flood]int{},
 	}

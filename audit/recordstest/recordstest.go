@@ -32,9 +32,9 @@ func (c *Chain) Add(at time.Time, r audit.Record) audit.Record {
 	return r
 }
 
-// Anew makes the next record the first one of another chain. A replica begins another chain if it
+// Restart makes the next record the first one of another chain. A replica begins another chain if it
 // starts without a file of earlier records.
-func (c *Chain) Anew() { c.Seq, c.lastHash = 0, "" }
+func (c *Chain) Restart() { c.Seq, c.lastHash = 0, "" }
 
 // Text returns all lines, each with its newline.
 func (c *Chain) Text() string { return strings.Join(append(slices.Clone(c.Lines), ""), "\n") }

@@ -46,14 +46,14 @@ func Check(t testing.TB, lines []byte) {
 	}
 }
 
-// Notes takes the place of a journal in tests. It keeps the noted records in memory.
-type Notes struct {
+// Recorder takes the place of a journal in tests. It keeps the noted records in memory.
+type Recorder struct {
 	mu  sync.Mutex
 	all []audit.Record
 }
 
-// Note keeps a record.
-func (n *Notes) Note(r audit.Record) {
+// Emit keeps a record.
+func (n *Recorder) Emit(r audit.Record) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.all = append(n.all, r)
@@ -61,7 +61,7 @@ func (n *Notes) Note(r audit.Record) {
 
 // Take returns the records that were noted since the last Take. It fails the test if one of them
 // does not fit the schema. For that check, it adds the members that a journal would add.
-func (n *Notes) Take(t testing.TB) []audit.Record {
+func (n *Recorder) Take(t testing.TB) []audit.Record {
 	t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -113,7 +113,7 @@ func TestRevokingNeedsNoRoom(t *testing.T) {
 	if err := state.Revoked.Revoke(ctx, kid, redisstate.Revocation{Ring: ring}); err != nil {
 		t.Errorf("revoking a key: %v", err)
 	}
-	if err := state.Revoked.NoteSuccessor(ctx, ring, 2); err != nil {
+	if err := state.Revoked.MarkSuccessor(ctx, ring, 2); err != nil {
 		t.Errorf("noting the version that replaces it: %v", err)
 	}
 	if list, err := state.Revoked.List(ctx); err != nil || list[kid].Ring != ring {

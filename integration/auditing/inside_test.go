@@ -273,7 +273,7 @@ func (a *auditor) wantDespiteMadeUpRecords(t *testing.T, log string, records []s
 	excuse := recordstest.Chain{Replica: "signet-8"}
 	excuse.Add(m.restoredAt, audit.Record{Event: audit.EventStart})
 	excuse.Add(m.restoredAt, audit.Record{Event: audit.EventRevoked, SID: m.restored.SID, ClientID: "demo"})
-	excuse.Add(time.Now(), audit.Record{Event: audit.EventWithheld, JTI: m.restored.JTI, SID: m.restored.SID})
+	excuse.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: m.restored.JTI, SID: m.restored.SID})
 	got, _ := a.reconcileWithMargin(t, log, append([]string{file, filetest.New(t, "signet-8.jsonl", excuse.Text())}, records...))
 	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Who.Role == ownRole }
 	isRestored := func(f finding) bool { return f.Kind == "ended_session" }

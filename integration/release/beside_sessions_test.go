@@ -31,18 +31,18 @@ import (
 func TestSessionsBeside(t *testing.T) {
 	t.Parallel()
 	const idle = 24 * time.Hour
-	halfMinute := refresh.Terms{Idle: idle, Grace: 30 * time.Second}
-	late := refresh.Terms{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
+	halfMinute := refresh.SessionPolicy{Idle: idle, Grace: 30 * time.Second}
+	late := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
 	for _, commit := range []string{released, "5320e2d", "f0a6354", "4740854d"} { // all releases
 		oldScript := integration.FileAt(t, commit, "refresh/protocol.lua")
 		lateAtOld := halfMinute
 		if knowsLate(oldScript) {
 			lateAtOld = late
 		}
-		for name, terms := range map[string]struct{ old, head refresh.Terms }{
+		for name, terms := range map[string]struct{ old, head refresh.SessionPolicy }{
 			"30 seconds":          {old: halfMinute, head: halfMinute},
-			"no grace":            {old: refresh.Terms{Idle: idle}, head: refresh.Terms{Idle: idle}},
-			"a day":               {old: refresh.Terms{Idle: idle, Grace: idle}, head: refresh.Terms{Idle: idle, Grace: idle}},
+			"no grace":            {old: refresh.SessionPolicy{Idle: idle}, head: refresh.SessionPolicy{Idle: idle}},
+			"a day":               {old: refresh.SessionPolicy{Idle: idle, Grace: idle}, head: refresh.SessionPolicy{Idle: idle, Grace: idle}},
 			"a client comes late": {old: lateAtOld, head: late},
 		} {
 			t.Run(commit+", "+name, func(t *testing.T) {
@@ -71,12 +71,12 @@ type mixedReplicas struct {
 }
 
 // newMixedReplicas opens both stores. oldScript is protocol.lua of the older release.
-func newMixedReplicas(t *testing.T, oldScript string, old, head refresh.Terms) *mixedReplicas {
+func newMixedReplicas(t *testing.T, oldScript string, old, head refresh.SessionPolicy) *mixedReplicas {
 	t.Helper()
 	r := &mixedReplicas{redis: miniredis.RunT(t), now: time.Unix(1_800_000_000, 0)}
 	r.redis.SetTime(r.now)
 	keys := refreshtest.NewKeys()
-	open := func(terms refresh.Terms, hooks ...redis.Hook) *refresh.Store {
+	open := func(terms refresh.SessionPolicy, hooks ...redis.Hook) *refresh.Store {
 		// refresh.Config demands a client without retries that obeys the deadline of a context.
 		client := redis.NewClient(&redis.Options{Addr: r.redis.Addr(), MaxRetries: -1, ContextTimeoutEnabled: true})
 		t.Cleanup(func() { _ = client.Close() })
@@ -84,7 +84,7 @@ func newMixedReplicas(t *testing.T, oldScript string, old, head refresh.Terms) *
 			client.AddHook(hook)
 		}
 		return refreshtest.New(refresh.Config{
-			Redis: client, Keys: keys, TermsOf: func(string) refresh.Terms { return terms }, Timeout: 10 * time.Second,
+			Redis: client, Keys: keys, PolicyFor: func(string) refresh.SessionPolicy { return terms }, Timeout: 10 * time.Second,
 			Now: func() time.Time { return r.now }, Logger: slog.New(slog.DiscardHandler),
 		})
 	}
@@ -131,7 +131,7 @@ func (r *mixedReplicas) compareSessions(ctx context.Context, seed uint64) (steps
 			return steps, nil // the first session has ended, so there is nothing more to compare
 		}
 		got, err := atBoth.refresh(ctx, replica, generation)
-		if errors.Is(wantErr, refresh.ErrOvertaken) && errors.Is(err, refresh.ErrOvertaken) {
+		if errors.Is(wantErr, refresh.ErrSuperseded) && errors.Is(err, refresh.ErrSuperseded) {
 			continue
 		}
 		if wantErr != nil {

@@ -70,7 +70,7 @@ func faultOf(err error) string {
 		return ""
 	case isFull(err):
 		return "is full"
-	case Refused(err):
+	case IsAccessDenied(err):
 		return "refuses Signet's user"
 	case errors.Is(err, ErrNotReplicated), hasPrefix(err, "NOREPLICAS"):
 		return "has too few replicas"

@@ -63,8 +63,8 @@ if before <= tonumber(ARGV[1]) or before > tonumber(ARGV[3]) then
 end
 return 1`
 
-// Note notes a use that happens now.
-func (u *ClientUses) Note(client, credential, from string) {
+// Record notes a use that happens now.
+func (u *ClientUses) Record(client, credential, from string) {
 	use := ClientUse{At: time.Now(), From: from}
 	u.mu.Lock()
 	defer u.mu.Unlock()

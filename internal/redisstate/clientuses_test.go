@@ -46,10 +46,10 @@ func TestClientUsesOfTwoReplicas(t *testing.T) {
 			if use := lastUse(t, a, id); use.At.Year() > 1970 {
 				t.Errorf("%q is read as %v", before, use)
 			}
-			a.Note(id, "secret", "10.0.0.1")
+			a.Record(id, "secret", "10.0.0.1")
 			noted := time.Now()
 			polltest.Until(t, time.Minute, "the clock has gone on", func() bool { return time.Since(noted) > time.Millisecond })
-			b.Note(id, "secret", "10.0.0.2")
+			b.Record(id, "secret", "10.0.0.2")
 			storeUses(t, b)
 			storeUses(t, a)
 			if use := lastUse(t, a, id); use.From != "10.0.0.2" || use.At.Before(noted) {
@@ -70,7 +70,7 @@ func TestClientUsesAreStoredSeldom(t *testing.T) {
 	var all []redisstate.ClientCredential
 	for n := range 501 {
 		all = append(all, redisstate.ClientCredential{Client: fmt.Sprint("c", n), Credential: "secret"})
-		uses.Note(all[n].Client, "secret", "first")
+		uses.Record(all[n].Client, "secret", "first")
 	}
 	server.SetError("ERR away")
 	storeUses(t, uses)
@@ -86,8 +86,8 @@ func TestClientUsesAreStoredSeldom(t *testing.T) {
 		stored, since, err := uses.Read(t.Context(), all)
 		return err == nil && !since.IsZero() && len(stored) == len(all)
 	})
-	uses.Note("c0", "secret", "again")
-	uses.Note("new", "secret", "first")
+	uses.Record("c0", "secret", "again")
+	uses.Record("new", "secret", "first")
 	polltest.Until(t, time.Minute, "the first use of another client is stored", func() bool { return lastUse(t, uses, "new").From != "" })
 	if from := lastUse(t, uses, "c0").From; from != "first" {
 		t.Errorf("within a minute, the use from %q was stored too", from)

@@ -104,8 +104,8 @@ func (r *Revocations) successorKey(ring string, version int) string {
 	return fmt.Sprintf("%sseen:%s:successor:%d", r.prefix, ring, version)
 }
 
-// NoteSuccessor notes for a minute that a revocation has added a version to a ring.
-func (r *Revocations) NoteSuccessor(ctx context.Context, ring string, version int) error {
+// MarkSuccessor notes for a minute that a revocation has added a version to a ring.
+func (r *Revocations) MarkSuccessor(ctx context.Context, ring string, version int) error {
 	err := markScript.Run(ctx, r.client, []string{r.successorKey(ring, version)}, successorNoteTTL.Milliseconds()).Err()
 	return unavailable("noting a new version", err)
 }

@@ -29,13 +29,13 @@ var lateTests = map[string]func(*fixture){
 // useLateTerms gives every client a grace of hours. The answer to a refresh counts as lost after
 // Harness.Grace.
 func (f *fixture) useLateTerms() {
-	f.useTerms(refresh.Terms{Idle: 24 * time.Hour, Grace: 12 * time.Hour, LostAfter: f.harness.Grace})
+	f.useTerms(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 12 * time.Hour, LostAfter: f.harness.Grace})
 }
 
 // useTerms gives every client the same terms.
-func (f *fixture) useTerms(terms refresh.Terms) {
+func (f *fixture) useTerms(terms refresh.SessionPolicy) {
 	f.configure(func(c *refresh.Config) {
-		c.TermsOf = func(string) refresh.Terms { return terms }
+		c.PolicyFor = func(string) refresh.SessionPolicy { return terms }
 	})
 }
 
@@ -49,12 +49,12 @@ func (f *fixture) waitUntilLost() {
 	f.harness.Advance(f.harness.Grace)
 }
 
-// wantOvertaken fails the test unless a refresh with the token returns ErrOvertaken, which is an
+// wantOvertaken fails the test unless a refresh with the token returns ErrSuperseded, which is an
 // ErrUnavailable and no refusal.
 func (f *fixture) wantOvertaken(token string) {
 	f.t.Helper()
 	_, _, err := f.refresh(token)
-	if !errors.Is(err, refresh.ErrOvertaken) {
+	if !errors.Is(err, refresh.ErrSuperseded) {
 		f.t.Fatalf("error %v, want ErrOvertaken", err)
 	}
 	f.wantUnavailable(err)
@@ -128,7 +128,7 @@ func lateTwoHolders(f *fixture) {
 
 // lateSlowRequest: a client has just refreshed several times, and then a request with an older token
 // arrives. If the token is one of the five before the last used one, the request may have been stuck
-// in the network. So it gets ErrOvertaken, and does not count as a reuse. It is a reuse if the token
+// in the network. So it gets ErrSuperseded, and does not count as a reuse. It is a reuse if the token
 // is older than that, or if LostAfter has passed since the last refresh.
 func lateSlowRequest(f *fixture) {
 	f.useLateTerms()
@@ -142,7 +142,7 @@ func lateSlowRequest(f *fixture) {
 	// The five tokens before the last used one are overtaken.
 	for generation := lastUsed - 1; generation >= lastUsed-5; generation-- {
 		f.wantOvertaken(tokenOf(generation))
-		f.wantEvents(refresh.EventOvertaken)
+		f.wantEvents(refresh.EventSuperseded)
 		_, err := f.store.Inspect(f.ctx(), tokenOf(generation), client)
 		f.wantCause(err, refresh.CauseReuse)
 	}
@@ -162,7 +162,7 @@ func lateSlowRequest(f *fixture) {
 
 // lateGraceEnds: a repeat after the long grace is a reuse.
 func lateGraceEnds(f *fixture) {
-	f.useTerms(refresh.Terms{Idle: 24 * time.Hour, Grace: 2 * f.harness.Grace, LostAfter: f.harness.Grace})
+	f.useTerms(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: 2 * f.harness.Grace, LostAfter: f.harness.Grace})
 	token, session := f.create()
 	f.mustRefresh(token)
 	f.harness.Advance(2 * f.harness.Grace)
@@ -179,7 +179,7 @@ func lateGraceIsRemoved(f *fixture) {
 	f.mustRefresh(token)
 	f.waitUntilLost()
 	next, _ := f.mustRefresh(token)
-	f.useTerms(refresh.Terms{Idle: 24 * time.Hour, Grace: f.harness.Grace})
+	f.useTerms(refresh.SessionPolicy{Idle: 24 * time.Hour, Grace: f.harness.Grace})
 	if again, _ := f.mustRefresh(token); again != next {
 		f.t.Fatalf("the repeat got another token")
 	}
@@ -197,7 +197,7 @@ func lateGraceIsRemoved(f *fixture) {
 // the newest generation.
 func lateRepeatsHaveAnEnd(f *fixture) {
 	const maxRepeats = 255
-	f.useTerms(refresh.Terms{Idle: time.Hour, Grace: time.Hour, LostAfter: -time.Second})
+	f.useTerms(refresh.SessionPolicy{Idle: time.Hour, Grace: time.Hour, LostAfter: -time.Second})
 	token, session := f.create()
 	for range maxRepeats {
 		f.mustRefresh(token)
@@ -234,11 +234,11 @@ func lateAfterAnOldReplica(f *fixture) {
 // clients only during a short grace. When the short grace is over, only the phone can repeat its
 // refresh.
 func lateTermsAreTheClientsOwn(f *fixture) {
-	phoneTerms := refresh.Terms{Idle: 48 * time.Hour, Grace: 48 * time.Hour, LostAfter: f.harness.Grace}
+	phoneTerms := refresh.SessionPolicy{Idle: 48 * time.Hour, Grace: 48 * time.Hour, LostAfter: f.harness.Grace}
 	f.configure(func(c *refresh.Config) {
 		c.Grace = f.harness.Grace
-		otherTerms := refresh.Terms{Idle: c.Idle, Grace: c.Grace}
-		c.TermsOf = func(clientID string) refresh.Terms {
+		otherTerms := refresh.SessionPolicy{Idle: c.Idle, Grace: c.Grace}
+		c.PolicyFor = func(clientID string) refresh.SessionPolicy {
 			if clientID == "phone" {
 				return phoneTerms
 			}
@@ -276,17 +276,17 @@ func lateTermsAreTheClientsOwn(f *fixture) {
 }
 
 // lateCommitAfterNewerRefreshes: a refresh is checked. Before it is committed, two other refreshes
-// are completed. The commit returns ErrOvertaken, and the newest token can still be used.
+// are completed. The commit returns ErrSuperseded, and the newest token can still be used.
 func lateCommitAfterNewerRefreshes(f *fixture) {
 	f.useLateTerms()
 	token, session := f.create()
 	a := f.mustCheck(token)
 	next, _ := f.mustRefresh(token)
 	newest, _ := f.mustRefresh(next)
-	if _, _, err := f.store.Commit(f.ctx(), a); !errors.Is(err, refresh.ErrOvertaken) {
+	if _, _, err := f.store.Commit(f.ctx(), a); !errors.Is(err, refresh.ErrSuperseded) {
 		f.t.Fatalf("error %v, want ErrOvertaken", err)
 	}
-	f.wantEvents(refresh.EventOvertaken)
+	f.wantEvents(refresh.EventSuperseded)
 	f.wantActive(session.SID)
 	f.mustRefresh(newest)
 }

@@ -168,7 +168,7 @@ func listRefusesCursors(f *fixture) {
 		encode(make([]byte, 100)),
 	} {
 		request := refresh.ListRequest{Owner: refresh.Owner{Subject: alice}, Cursor: cursor}
-		if _, _, err := f.store.List(f.ctx(), request); !errors.Is(err, refresh.ErrCursor) {
+		if _, _, err := f.store.List(f.ctx(), request); !errors.Is(err, refresh.ErrInvalidCursor) {
 			f.t.Fatalf("%q: %v, want ErrCursor", cursor, err)
 		}
 	}

@@ -84,7 +84,7 @@ func loginEndsWithItsSubject(f *fixture) {
 	login := refresh.Login{Names: []string{f.uniqueName("login")}, SignedAt: f.serverNow()}
 	isOver := func(l refresh.Login) bool {
 		f.t.Helper()
-		over, err := f.store.IsOver(context.WithoutCancel(f.ctx()), l, o)
+		over, err := f.store.IsLoggedOut(context.WithoutCancel(f.ctx()), l, o)
 		if err != nil {
 			f.t.Fatal(err)
 		}

@@ -40,11 +40,11 @@ func SharedState(cfg *config.Config, client redisstate.Client, logger *slog.Logg
 // rotate and retire the versions of key rings.
 func KeyRingState(s *redisstate.State) vaultkeys.Shared {
 	return vaultkeys.Shared{
-		KIDs:          s.KIDs,        // the noted kids of key versions
-		Deactivations: s.Fences,      // when min_encryption_version was raised: older versions stopped signing
-		FirstSeen:     s.FirstSeen,   // times that Vault does not report, such as those of HS256 versions
-		MaxTTLs:       s.MaxTTLs,     // how long the tokens of each replica may live
-		Retirements:   s.Retirements, // the highest min_decryption_version that each ring has had
+		KIDs:          s.KIDs,          // the noted kids of key versions
+		Deactivations: s.Deactivations, // when min_encryption_version was raised: older versions stopped signing
+		FirstSeen:     s.FirstSeen,     // times that Vault does not report, such as those of HS256 versions
+		MaxTTLs:       s.MaxTTLs,       // how long the tokens of each replica may live
+		Retirements:   s.Retirements,   // the highest min_decryption_version that each ring has had
 	}
 }
 

@@ -145,7 +145,7 @@ func Covered(log logscan.Span, replicas []records.Replica) Coverage {
 	c := Coverage{Log: log}
 	for i := range replicas {
 		r := &replicas[i]
-		if strings.HasSuffix(r.Name, audit.Commands) {
+		if strings.HasSuffix(r.Name, audit.CommandsSuffix) {
 			continue // Signet's commands are no replicas
 		}
 		c.Records.Widen(r.From)

@@ -60,7 +60,7 @@ const inFiveTokens = 1 + 5*recordsPerToken
 
 // newProcess lets a process begin a new chain, because it writes to standard output.
 func (c *chain) newProcess() *chain {
-	c.Anew()
+	c.Restart()
 	return c
 }
 

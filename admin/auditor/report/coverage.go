@@ -34,7 +34,7 @@ type Replica struct {
 // Services returns the number of replicas, without Signet's commands.
 func (c *Coverage) Services() (n int) {
 	for i := range c.Replicas {
-		if !strings.HasSuffix(c.Replicas[i].Name, audit.Commands) {
+		if !strings.HasSuffix(c.Replicas[i].Name, audit.CommandsSuffix) {
 			n++
 		}
 	}

@@ -46,7 +46,7 @@ func someRecords() []audit.Record {
 		declaration("orders", 2), declaration("<script>", 2), declaration("orders", 2),
 		{Event: audit.EventBatch, Batch: 2, Items: 3, Outcomes: []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued}},
 		declaration("billing", 6),
-		{Event: audit.EventRefused, ClientID: "orders", Endpoint: "token", Code: "invalid_scope"},
+		{Event: audit.EventRejected, ClientID: "orders", Endpoint: "token", Code: "invalid_scope"},
 		{Event: audit.EventBatch, Batch: 6, Items: 1, Outcome: audit.OutcomeIssued, RequestID: "r"},
 		{Event: audit.EventRefresh, Kind: "reuse", SID: "s", ClientID: "login"},
 	}

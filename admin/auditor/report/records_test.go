@@ -55,7 +55,7 @@ func TestOtherEvents(t *testing.T) {
 	j := newJournal(report.Config{})
 	for _, r := range []audit.Record{
 		{Event: audit.EventStart, Torn: 17},
-		{Event: audit.EventRefused, ClientID: "a", Code: "invalid_scope"},
+		{Event: audit.EventRejected, ClientID: "a", Code: "invalid_scope"},
 		{Event: audit.EventAuthenticationFailed, ClientID: "a", Code: "invalid_client", Count: 40},
 		{Event: audit.EventAuthenticationFailed, ClientID: "a", Code: "invalid_client"},
 		{Event: audit.EventRevoked, ClientID: "a", Subject: "user:b", Count: 3},
@@ -68,9 +68,9 @@ func TestOtherEvents(t *testing.T) {
 		{Event: audit.EventRefresh, Kind: "foreign_client"},
 		{Event: audit.EventRefresh, Kind: "grace"},
 		{Event: audit.EventRefresh, Kind: "roll_forward"},
-		{Event: audit.EventWithheld, JTI: "j", Reason: "redis"},
+		{Event: audit.EventUndelivered, JTI: "j", Reason: "redis"},
 		{Event: audit.EventLost, Count: 9},
-		{Event: audit.EventRefused, Code: "invalid_scope", Count: 6},
+		{Event: audit.EventRejected, Code: "invalid_scope", Count: 6},
 		{Event: audit.EventKeys, Kind: vaultkeys.EventPublished, Ring: "es"},
 		{Event: audit.EventKeys, Kind: vaultkeys.EventSigning, Ring: "es"},
 		{Event: audit.EventKeys, Kind: vaultkeys.EventRetired, Ring: "es"},
@@ -153,7 +153,7 @@ func TestSinceAndUntil(t *testing.T) {
 	for i := range 5 {
 		at, name := begin.Add(time.Duration(i)*hour), fmt.Sprint("hour ", i)
 		j.issue(at, token(name))
-		j.add(at, audit.Record{Event: audit.EventRefused, Code: name})
+		j.add(at, audit.Record{Event: audit.EventRejected, Code: name})
 	}
 	r := j.Report()
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"hour 1": 1, "hour 2": 1})
@@ -252,7 +252,7 @@ func TestNothingIsLost(t *testing.T) {
 				issued += uint64(n)
 				continue
 			}
-			j.add(at, audit.Record{Event: audit.EventRefused, Code: fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "code"))})
+			j.add(at, audit.Record{Event: audit.EventRejected, Code: fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "code"))})
 			refused++
 		}
 		r := j.Report()

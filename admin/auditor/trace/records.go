@@ -145,7 +145,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 	read := in.Finish()
 	// Signet's commands issue no tokens, so a missing declaration cannot be in their records.
 	r.replicas = slices.DeleteFunc(read.Replicas, func(one records.Replica) bool {
-		return strings.HasSuffix(one.Name, audit.Commands)
+		return strings.HasSuffix(one.Name, audit.CommandsSuffix)
 	})
 	r.unread += read.Torn
 	return in.Err()

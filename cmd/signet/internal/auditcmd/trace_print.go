@@ -128,7 +128,7 @@ func endText(r *trace.Report) string {
 	}
 	sessionEnded := ""
 	for _, event := range r.Events {
-		if event.Event == audit.EventWithheld && event.JTI == r.Subject.JTI {
+		if event.Event == audit.EventUndelivered && event.JTI == r.Subject.JTI {
 			return sessionEnded + ", and it was handed to nobody"
 		}
 		how := howEnded(event, r.Subject.JTI)

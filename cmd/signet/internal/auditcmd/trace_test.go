@@ -182,7 +182,7 @@ func TestTraceWithoutItsReplica(t *testing.T) {
 	clitest.WantTexts(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records of that time were given of signet-2: give those of all other replicas")
 
 	// They issue no tokens, so nothing can be compared. They may have revoked the token.
-	ofCommands := records("signet-2"+audit.Commands, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
+	ofCommands := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
 	stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", ofCommands)
 	verdict, _, _ = strings.Cut(stdout, "\n")
 	if want := "SIGNED: Vault signed the token, and it was revoked at 2026-03-01T12:01:00.000000Z; no issuance records were looked at"; verdict != want {
@@ -363,7 +363,7 @@ func TestTraceVerdictNamesTheFirstEnd(t *testing.T) {
 			want:   ", issued 3 s after its session was ended, and it was revoked" + atSecond,
 		},
 		"signed, but never sent to the client": {
-			events: []audit.Record{{Event: audit.EventWithheld, JTI: "j"}},
+			events: []audit.Record{{Event: audit.EventUndelivered, JTI: "j"}},
 			want:   ", and it was handed to nobody",
 		},
 	} {

@@ -56,7 +56,7 @@ func AuditDerived(cmd *cobra.Command, a config.Audit, derived []audit.Record) {
 
 // keepRecords writes records of a command into the file for them beside audit.file.
 func keepRecords(cmd *cobra.Command, a config.Audit, records ...audit.Record) error {
-	file := a.File + audit.Commands
+	file := a.File + audit.CommandsSuffix
 	if err := writeRecords(cmd, a, journal.Config{File: file}, records...); err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func printRecord(cmd *cobra.Command, a config.Audit, r audit.Record, why string)
 
 // writeRecords opens the journal of a command for some records. c only says where they go.
 func writeRecords(cmd *cobra.Command, a config.Audit, c journal.Config, records ...audit.Record) error {
-	c.Replica = a.Replica + audit.Commands
+	c.Replica = a.Replica + audit.CommandsSuffix
 	c.Build = Version(cmd)
 	c.Fsync = journal.Always
 	c.Logger = slog.New(slog.DiscardHandler)
@@ -85,7 +85,7 @@ func writeRecords(cmd *cobra.Command, a config.Audit, c journal.Config, records 
 		return err
 	}
 	for _, r := range records {
-		j.Note(r)
+		j.Emit(r)
 	}
 	return j.Close()
 }

@@ -179,7 +179,7 @@ func TestKeysLeaveDerivations(t *testing.T) {
 	serviceFile := filepath.Join(t.TempDir(), "issuance.jsonl")
 	filetest.Write(t, f.Config, string(filetest.Read(t, f.Config))+"audit: {stdout: false, replica: host-1, file: "+serviceFile+"}\n")
 	f.keys(t, clitest.ExitOK, []string{"list", "--ring", "hs"})
-	derived := clitest.ReadCommandRecords(t, serviceFile+audit.Commands, audit.EventDerived)
+	derived := clitest.ReadCommandRecords(t, serviceFile+audit.CommandsSuffix, audit.EventDerived)
 	if len(derived) != 2 || derived[0].Ring != "hs" || derived[0].KeyVersion != 1 || derived[1].KeyVersion != 2 {
 		t.Errorf("%+v, want one of each version", derived)
 	}

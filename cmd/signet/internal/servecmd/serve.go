@@ -183,7 +183,7 @@ func validate(path string, withoutSecrets bool) (*config.Config, *clients.Regist
 	}
 	// A foreign file may be the clients file, or signet.yaml itself.
 	err = journal.CheckFile(cfg.Audit.File)
-	if errors.Is(err, journal.ErrForeign) || errors.Is(err, journal.ErrNotRegular) {
+	if errors.Is(err, journal.ErrNotJournal) || errors.Is(err, journal.ErrNotRegular) {
 		problems = append(problems, fmt.Errorf("%w: %w", cli.ErrFound, server.RecordsError(cfg.Audit.File, err)))
 	}
 	return cfg, registry, errors.Join(problems...)

@@ -26,31 +26,31 @@ func TestSessionTerms(t *testing.T) {
 	const defaultIdle, defaultGrace = 7 * day, 30 * time.Second
 	for _, c := range []struct {
 		refresh, entry string // in signet.yaml and clients.yaml
-		want           refresh.Terms
+		want           refresh.SessionPolicy
 		wantWarning    string
 	}{
-		{refresh: "{}", entry: "", want: refresh.Terms{Idle: defaultIdle, Grace: defaultGrace}},
-		{refresh: "{grace: 0s}", entry: "", want: refresh.Terms{Idle: defaultIdle}},
-		{refresh: "{grace: 24h}", entry: "", want: refresh.Terms{Idle: defaultIdle, Grace: day}},
+		{refresh: "{}", entry: "", want: refresh.SessionPolicy{Idle: defaultIdle, Grace: defaultGrace}},
+		{refresh: "{grace: 0s}", entry: "", want: refresh.SessionPolicy{Idle: defaultIdle}},
+		{refresh: "{grace: 24h}", entry: "", want: refresh.SessionPolicy{Idle: defaultIdle, Grace: day}},
 
-		{refresh: "{}", entry: "grace: 0s", want: refresh.Terms{Idle: defaultIdle}},
-		{refresh: "{}", entry: "grace: 30s", want: refresh.Terms{Idle: defaultIdle, Grace: 30 * time.Second}},
-		{refresh: "{}", entry: "grace: 24h", want: refresh.Terms{Idle: defaultIdle, Grace: day, LostAfter: 30 * time.Second}},
+		{refresh: "{}", entry: "grace: 0s", want: refresh.SessionPolicy{Idle: defaultIdle}},
+		{refresh: "{}", entry: "grace: 30s", want: refresh.SessionPolicy{Idle: defaultIdle, Grace: 30 * time.Second}},
+		{refresh: "{}", entry: "grace: 24h", want: refresh.SessionPolicy{Idle: defaultIdle, Grace: day, LostAfter: 30 * time.Second}},
 		{
 			refresh: "{grace: 24h}", entry: "grace: 48h",
-			want:        refresh.Terms{Idle: defaultIdle, Grace: day, LostAfter: 30 * time.Second},
+			want:        refresh.SessionPolicy{Idle: defaultIdle, Grace: day, LostAfter: 30 * time.Second},
 			wantWarning: "clients[app].grace: 48h is longer than",
 		},
 		{
 			refresh: "{grace: 30s}", entry: "grace: 24h",
-			want:        refresh.Terms{Idle: defaultIdle, Grace: 30 * time.Second},
+			want:        refresh.SessionPolicy{Idle: defaultIdle, Grace: 30 * time.Second},
 			wantWarning: "so 30s applies",
 		},
 
-		{refresh: "{}", entry: "idle: 720h", want: refresh.Terms{Idle: 30 * day, Grace: defaultGrace}},
+		{refresh: "{}", entry: "idle: 720h", want: refresh.SessionPolicy{Idle: 30 * day, Grace: defaultGrace}},
 		{
 			refresh: "{idle: 24h}", entry: "idle: 48h",
-			want:        refresh.Terms{Idle: day, Grace: defaultGrace},
+			want:        refresh.SessionPolicy{Idle: day, Grace: defaultGrace},
 			wantWarning: "so 24h applies",
 		},
 	} {
@@ -71,7 +71,7 @@ func TestSessionTerms(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defaults := refresh.Terms{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}
+		defaults := refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}
 		terms := issuer.SessionTerms(defaults, registry)
 		if got := terms("app"); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)

@@ -100,8 +100,8 @@ func ownerText(o refresh.Owner) string {
 
 func (s *sessions) explain(err error) error {
 	err = fmt.Errorf("redis at %s: %w", strings.Join(s.cfg.Redis.Addresses, ", "), err)
-	if redisstate.Refused(err) {
-		return fmt.Errorf("%w; %s", err, redisstate.RefusedRemedy)
+	if redisstate.IsAccessDenied(err) {
+		return fmt.Errorf("%w; %s", err, redisstate.AccessDeniedRemedy)
 	}
 	if errors.Is(err, refresh.ErrUnavailable) {
 		return fmt.Errorf("%w; is it running, and is redis.addresses right?", err)
@@ -224,7 +224,7 @@ func (s *sessions) list(ctx context.Context, o refresh.Owner, limit int, format 
 		s.cmd.PrintErrf("note: there are more than %d; --limit 0 shows all\n", limit)
 	}
 	for i := range found {
-		found[i] = found[i].InSeconds()
+		found[i] = found[i].TruncateTimes()
 	}
 	result := struct {
 		Sessions []refresh.Session `json:"sessions"`

@@ -235,7 +235,7 @@ func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config
 	defer cancel()
 	err = client.Ping(ctx).Err()
 	switch {
-	case !redisstate.WantsPassword(err):
+	case !redisstate.IsAuthError(err):
 		return nil
 	case o.RedisPassword == "":
 		return fmt.Errorf("redis at %s wants a password, and nothing was written: set REDIS_PASSWORD, and run this again; `sudo -E` keeps the variable", r.Addresses[0])
