@@ -176,7 +176,7 @@ func TestListEnvelope(t *testing.T) {
 			s.wantRefusal(s.send(s.tokensRequest(c.client, c.body)), c.status, c.code)
 		})
 	}
-	if n := s.vault.Signs(); n != 0 {
+	if n := s.vault.SignCalls(); n != 0 {
 		t.Errorf("%d signatures", n)
 	}
 }

@@ -39,7 +39,7 @@ func rootConn(t *testing.T, vault *integration.Vault) *vaultapi.Conn {
 	conn, err := vaultapi.New(vaultapi.Config{
 		Logger:  slog.New(slog.DiscardHandler),
 		Address: vault.Addr, Timeout: 10 * time.Second,
-		Login: vaultapi.Token(func() (string, error) { return vault.RootToken, nil }),
+		Credentials: vaultapi.Token(func() (string, error) { return vault.RootToken, nil }),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -48,7 +48,7 @@ type harness struct {
 
 	t        *testing.T
 	signer   *signer.Signer
-	holder   *signertest.Holder // the keys, in place of Vault
+	holder   *signertest.Fake // the keys, in place of Vault
 	redis    *miniredis.Miniredis
 	address  string // of redis; redis.Addr is empty after a test has stopped the server
 	macKeys  *refreshtest.Keys
@@ -239,7 +239,7 @@ func (h *harness) refresh(clientID, refreshToken string) (*issuer.Response, erro
 
 func (h *harness) claims(token string) signer.Claims {
 	h.t.Helper()
-	verified, err := h.signer.Verify(h.t.Context(), token, signer.Asker{})
+	verified, err := h.signer.Verify(h.t.Context(), token, signer.VerifyOptions{})
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -123,7 +123,7 @@ func TestIssueListWithoutGrant(t *testing.T) {
 	if n := h.refused("issue", issuer.UnauthorizedClient); n != 1 {
 		t.Errorf("%v refusals were counted, want 1", n)
 	}
-	if n := h.holder.Signs(); n != 0 {
+	if n := h.holder.SignCalls(); n != 0 {
 		t.Errorf("%d signatures, want none", n)
 	}
 }
@@ -180,7 +180,7 @@ func TestIssueListDeadline(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, func(c *issuer.Config) { c.ListWidth = 1 })
 	h.holder.OnSign(func(ctx context.Context, _ *signer.Request) error {
-		if h.holder.Signs() > 2 {
+		if h.holder.SignCalls() > 2 {
 			<-ctx.Done()
 		}
 		return nil
@@ -214,7 +214,7 @@ func TestIssueListForACallerWhoIsGone(t *testing.T) {
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
 	h.holder.OnSign(func(context.Context, *signer.Request) error {
-		if h.holder.Signs() == 3 {
+		if h.holder.SignCalls() == 3 {
 			leave()
 		}
 		return nil
@@ -355,7 +355,7 @@ func TestIssueListOfAChangedClient(t *testing.T) {
 	h := newHarness(t, func(c *issuer.Config) { c.ListWidth = 1 })
 	caller := h.caller("login")
 	h.holder.OnSign(func(context.Context, *signer.Request) error {
-		if h.holder.Signs() == 2 {
+		if h.holder.SignCalls() == 2 {
 			h.changePolicy("login", func(e *clients.Entry) { e.Subjects = []string{"nobody"} })
 		}
 		return nil

@@ -124,7 +124,7 @@ func TestClientCredentialsRefuses(t *testing.T) {
 			if response != nil {
 				t.Errorf("answer %+v, want none", response)
 			}
-			if n := h.holder.Signs(); n != 0 {
+			if n := h.holder.SignCalls(); n != 0 {
 				t.Errorf("%d signatures, want none", n)
 			}
 			if refused := h.refused("client_credentials", test.want) - refusedBefore; refused != 1 {
@@ -302,7 +302,7 @@ func TestIssueRefuses(t *testing.T) {
 			if response != nil {
 				t.Errorf("answer %+v, want none", response)
 			}
-			if n := h.holder.Signs(); n != 0 {
+			if n := h.holder.SignCalls(); n != 0 {
 				t.Errorf("%d signatures, want none", n)
 			}
 			if dump := h.redisDump(); dump != "" {

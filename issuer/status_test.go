@@ -240,7 +240,7 @@ func TestRevokeAccessTokens(t *testing.T) {
 	}
 
 	// The jti is stored until every replica refuses the token as expired. That takes three times the
-	// clock skew after the token's exp, see jws.PastExpiry.
+	// clock skew after the token's exp, see jws.RetentionAfterExpiry.
 	claims := h.claims(token)
 	want := claims.Expiry.Add(3 * skew).Sub(claims.IssuedAt)
 	if got := h.redis.TTL("signet:jti:" + claims.ID); got < want || got > want+time.Millisecond {
@@ -425,7 +425,7 @@ func TestVaultIsAskedForOwnTokensOnly(t *testing.T) {
 	if err := h.Revoke(t.Context(), h.caller("login"), token); err != nil {
 		t.Errorf("revoking another client's token: %v", err)
 	}
-	if n := h.holder.MACChecks(); n != 0 {
+	if n := h.holder.VerifyMACCalls(); n != 0 {
 		t.Errorf("Vault was asked %d times, want not at all", n)
 	}
 

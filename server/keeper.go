@@ -70,9 +70,9 @@ func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, e
 	cfg := p.cfg
 	interval := cfg.Keys.RefreshInterval
 	vault, err := connect.Vault(cfg.Vault, p.version, vaultapi.Config{
-		Login:      connect.Login(cfg.Keeper.Auth),
-		Logger:     p.logger.With("login", "keeper"),
-		Registerer: p.loginMetrics("keeper"),
+		Credentials: connect.Login(cfg.Keeper.Auth),
+		Logger:      p.logger.With("login", "keeper"),
+		Registerer:  p.loginMetrics("keeper"),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("the keeper: %w", err)

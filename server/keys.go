@@ -96,7 +96,7 @@ func (s *service) loadRemedy(err error) string {
 		return "signet vault init: the policy of this login does not cover a key of the configuration"
 	case errors.Is(err, vaultapi.ErrSealed):
 		return "unseal Vault, and it goes on"
-	case errors.Is(err, vaultapi.ErrLoginRefused):
+	case errors.Is(err, vaultapi.ErrLoginRejected):
 		return "signet vault check says what is wrong with this login"
 	case errors.Is(err, vaultkeys.ErrRevokedUnavailable):
 		return "it goes on once Redis answers; if Redis is running, redis.addresses may be wrong"

@@ -190,7 +190,7 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 			Backend:     s.queue,
 			Breaker:     s.canary,
 			Issuer:      cfg.Issuer,
-			MaxLife:     config.MaxTTLCap,
+			MaxTTL:      config.MaxTTLCap,
 			ClockSkew:   cfg.Keys.ClockSkew,
 			ClockCheck:  clockCheck,
 		}),
@@ -216,10 +216,10 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 func (s *service) connectVault() error {
 	cfg := s.cfg
 	vault, err := connect.Vault(cfg.Vault, s.version, vaultapi.Config{
-		Login:      connect.Login(cfg.Vault.Auth),
-		MaxConns:   signqueue.Connections(len(cfg.Rings)+len(cfg.JWTs), cfg.Signing.InFlight),
-		Logger:     s.logger,
-		Registerer: s.loginMetrics("issuer"),
+		Credentials: connect.Login(cfg.Vault.Auth),
+		MaxConns:    signqueue.Connections(len(cfg.Rings)+len(cfg.JWTs), cfg.Signing.InFlight),
+		Logger:      s.logger,
+		Registerer:  s.loginMetrics("issuer"),
 	})
 	if err != nil {
 		return err
@@ -231,7 +231,7 @@ func (s *service) connectVault() error {
 	}
 	s.rings = vaultkeys.NewRings(vaultkeys.RingsConfig{
 		Vault:           s.vault,
-		SecretIDExpiry:  s.vault.SecretIDEnds,
+		SecretIDExpiry:  s.vault.SecretIDExpiry,
 		Mount:           cfg.Vault.TransitMount,
 		Rings:           cfg.Rings,
 		RefreshInterval: cfg.Keys.RefreshInterval,

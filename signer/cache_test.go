@@ -20,8 +20,8 @@ func TestVerifyRememberedToken(t *testing.T) {
 	now := testTime
 	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Now: func() time.Time { return now }})
 	token := mustSign(t, s, "ES256", testClaims()).Compact
-	anybody := signer.Asker{}
-	verify := func(asker signer.Asker) (signer.Token, error) { return s.Verify(t.Context(), token, asker) }
+	anybody := signer.VerifyOptions{}
+	verify := func(asker signer.VerifyOptions) (signer.Token, error) { return s.Verify(t.Context(), token, asker) }
 	first, err := verify(anybody)
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestVerifyRememberedToken(t *testing.T) {
 		t.Errorf("%.0f allocations, want at most 2: the signature is checked again", n)
 	}
 
-	wantInvalid := func(what string, asker signer.Asker) {
+	wantInvalid := func(what string, asker signer.VerifyOptions) {
 		t.Helper()
 		got, err := verify(asker)
 		if !errors.Is(err, signer.ErrInvalidToken) {
@@ -53,7 +53,7 @@ func TestVerifyRememberedToken(t *testing.T) {
 	now = testTime.Add(-time.Second)
 	wantInvalid("not valid yet", anybody)
 	now = testTime
-	wantInvalid("unwanted", signer.Asker{Wants: func(signer.Claims) bool { return false }})
+	wantInvalid("unwanted", signer.VerifyOptions{Accept: func(signer.Claims) bool { return false }})
 	h.Retire("ES256", 1)
 	wantInvalid("after its key was retired", anybody)
 }
@@ -81,7 +81,7 @@ func TestRememberedTokenWithAnotherSignature(t *testing.T) {
 			{"padding", token + "=", false},
 			{"a line break", token + "\n", false},
 		} {
-			if _, err := s.Verify(t.Context(), test.token, signer.Asker{}); (err == nil) != test.valid {
+			if _, err := s.Verify(t.Context(), test.token, signer.VerifyOptions{}); (err == nil) != test.valid {
 				t.Errorf("%s: error %v, want valid = %t", test.name, err, test.valid)
 			}
 		}

@@ -29,13 +29,13 @@ import (
 // canaryRecords returns a function for CanaryConfig.RecordCount, in a test in which nothing but
 // canaries is signed. Each canary has two issuance records: a declaration before the request to Vault,
 // and an outcome after it.
-func canaryRecords(h *signertest.Holder) func() int64 {
-	return func() int64 { return 2 * int64(h.Signs()) }
+func canaryRecords(h *signertest.Fake) func() int64 {
+	return func() int64 { return 2 * int64(h.SignCalls()) }
 }
 
 // startCanary runs a signer.Canary until the test ends, and waits until it has tested each ring
 // once.
-func startCanary(t *testing.T, h *signertest.Holder, log *bytes.Buffer, registry prometheus.Registerer, rings ...string) *signer.Canary {
+func startCanary(t *testing.T, h *signertest.Fake, log *bytes.Buffer, registry prometheus.Registerer, rings ...string) *signer.Canary {
 	t.Helper()
 	c := signer.NewCanary(signer.CanaryConfig{
 		Keys: h, Backend: h, RecordCount: canaryRecords(h), Rings: rings, Interval: 10 * time.Second,
@@ -92,7 +92,7 @@ func TestCanaryForEveryAlgorithm(t *testing.T) {
 				t.Errorf("record %+v, want that of a canary", request.Record)
 			}
 		}
-		if n := h.MACChecks(); n != 1 { // for HS256; the other signatures are checked with public keys
+		if n := h.VerifyMACCalls(); n != 1 { // for HS256; the other signatures are checked with public keys
 			t.Errorf("Vault was asked to check %d MACs, want 1", n)
 		}
 	})
@@ -126,10 +126,10 @@ func TestCanaryRefusesOnlyTheFailingRing(t *testing.T) {
 
 		// While a fails, it is tested after pauses of 0.8 to 1 second. In 10 seconds that makes
 		// 10 to 13 canaries. Ring b adds at most two, because its pauses take 8 to 10 seconds.
-		before := h.Signs()
+		before := h.SignCalls()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		if n := h.Signs() - before; n < 8 || n > 16 {
+		if n := h.SignCalls() - before; n < 8 || n > 16 {
 			t.Errorf("%d canaries in 10s of failure, want about one a second", n)
 		}
 
@@ -187,7 +187,7 @@ func TestCanaryPace(t *testing.T) {
 		synctest.Wait()
 
 		// For an hour, nothing but canaries is recorded.
-		before := h.Signs()
+		before := h.SignCalls()
 		for range 3600 {
 			time.Sleep(time.Second)
 			synctest.Wait()
@@ -195,17 +195,17 @@ func TestCanaryPace(t *testing.T) {
 				t.Fatalf("the metric of the last success is %v old, want at most 11s", age)
 			}
 		}
-		if n := h.Signs() - before; n < 2*80 || n > 2*100 { // one in 36 to 45 seconds for each ring
+		if n := h.SignCalls() - before; n < 2*80 || n > 2*100 { // one in 36 to 45 seconds for each ring
 			t.Errorf("%d canaries in an hour, want 160 to 200", n)
 		}
 
 		// Another record appears every 10 seconds.
 		for range 100 {
-			before := h.Signs()
+			before := h.SignCalls()
 			otherRecords.Add(1)
 			time.Sleep(10 * time.Second)
 			synctest.Wait()
-			if h.Signs() == before {
+			if h.SignCalls() == before {
 				t.Fatal("no canary within 10s of a record")
 			}
 		}
@@ -292,7 +292,7 @@ func TestCanariesOfManyRings(t *testing.T) {
 		runCanary(t, c)
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
-		before := h.Signs()
+		before := h.SignCalls()
 		if before != 200 {
 			t.Errorf("%d canaries at the start, want one for each of 200 rings", before)
 		}
@@ -305,7 +305,7 @@ func TestCanariesOfManyRings(t *testing.T) {
 		// old. Some rings may check at the same moment, but far fewer than all 200.
 		records.Add(1)
 		time.Sleep(20 * time.Second)
-		if n := h.Signs() - before; n < 1 || n > 20 {
+		if n := h.SignCalls() - before; n < 1 || n > 20 {
 			t.Errorf("%d canaries after one record, want 1 to 20", n)
 		}
 	})
@@ -315,31 +315,31 @@ func TestCanariesOfManyRings(t *testing.T) {
 // with the ring. The ring must not be refused after a short delay, a full queue or a rotation.
 func TestCanaryResults(t *testing.T) {
 	for name, test := range map[string]struct {
-		prepare     func(*signertest.Holder)
+		prepare     func(*signertest.Fake)
 		wantRefused bool
 	}{
 		"Vault does not sign": {
-			prepare:     func(h *signertest.Holder) { h.FailBackend(signer.ErrUnavailable) },
+			prepare:     func(h *signertest.Fake) { h.FailBackend(signer.ErrUnavailable) },
 			wantRefused: true,
 		},
 		"an unknown error": {
-			prepare:     func(h *signertest.Holder) { h.FailBackend(errors.New("malformed reply")) },
+			prepare:     func(h *signertest.Fake) { h.FailBackend(errors.New("malformed reply")) },
 			wantRefused: true,
 		},
 		"there is no key": {
-			prepare:     func(h *signertest.Holder) { h.FailKeys(signer.ErrUnavailable) },
+			prepare:     func(h *signertest.Fake) { h.FailKeys(signer.ErrUnavailable) },
 			wantRefused: true,
 		},
 		"Vault refuses every version": {
-			prepare:     func(h *signertest.Holder) { h.RefuseBelow("a", 9) }, // it has only version 1
+			prepare:     func(h *signertest.Fake) { h.RejectBelow("a", 9) }, // it has only version 1
 			wantRefused: true,
 		},
 		"Vault does not answer": {
-			prepare:     func(h *signertest.Holder) { h.OnSign(hang) },
+			prepare:     func(h *signertest.Fake) { h.OnSign(hang) },
 			wantRefused: true,
 		},
 		"Vault leaves only the first request unanswered": {
-			prepare: func(h *signertest.Holder) {
+			prepare: func(h *signertest.Fake) {
 				var calls atomic.Int32
 				h.OnSign(func(ctx context.Context, request *signer.Request) error {
 					if calls.Add(1) == 1 {
@@ -349,8 +349,8 @@ func TestCanaryResults(t *testing.T) {
 				})
 			},
 		},
-		"the queue is full":             {prepare: func(h *signertest.Holder) { h.FailBackend(signer.ErrOverloaded) }},
-		"Vault refuses the old version": {prepare: func(h *signertest.Holder) { h.RotateAndRefuseOlder("a") }},
+		"the queue is full":             {prepare: func(h *signertest.Fake) { h.FailBackend(signer.ErrOverloaded) }},
+		"Vault refuses the old version": {prepare: func(h *signertest.Fake) { h.RotateAndRejectOlder("a") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := signertest.New(signertest.Ring{Name: "a"})
@@ -379,12 +379,12 @@ func hang(ctx context.Context, _ *signer.Request) error {
 }
 
 // wrongSignatures is a backend that signs another text than it was asked to.
-type wrongSignatures struct{ *signertest.Holder }
+type wrongSignatures struct{ *signertest.Fake }
 
 func (w wrongSignatures) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
 	other := *req
 	other.Input = append([]byte("x"), req.Input...)
-	return w.Holder.Sign(ctx, &other)
+	return w.Fake.Sign(ctx, &other)
 }
 
 // TestCanaryChecksTheSignature: a ring is refused if its signatures are wrong. The ring ec is

@@ -23,8 +23,8 @@ func TestSignWaitsForTheVersionAfterARevocation(t *testing.T) {
 	if token := mustSign(t, s, "r", testClaims()); token.Key.KID != next.KID {
 		t.Errorf("the token is signed with %s, want %s", token.Key.KID, next.KID)
 	}
-	if h.Refreshes() != readsUntilNext || h.Signs() != 1 {
-		t.Errorf("%d reads of the ring and %d signatures, want %d and 1", h.Refreshes(), h.Signs(), readsUntilNext)
+	if h.Refreshes() != readsUntilNext || h.SignCalls() != 1 {
+		t.Errorf("%d reads of the ring and %d signatures, want %d and 1", h.Refreshes(), h.SignCalls(), readsUntilNext)
 	}
 }
 
@@ -41,8 +41,8 @@ func TestSignDoesNotWaitForEver(t *testing.T) {
 	if !errors.Is(err, signer.ErrUnavailable) || !errors.Is(err, signer.ErrNoVersion) {
 		t.Errorf("got %v, want ErrUnavailable and ErrNoVersion", err)
 	}
-	if h.Refreshes() != 8 || h.Signs() != 0 {
-		t.Errorf("%d reads of the ring and %d signatures, want 8 and none", h.Refreshes(), h.Signs())
+	if h.Refreshes() != 8 || h.SignCalls() != 0 {
+		t.Errorf("%d reads of the ring and %d signatures, want 8 and none", h.Refreshes(), h.SignCalls())
 	}
 	if len(b.suspected) != 1 {
 		t.Errorf("the breaker was told %d times, want once", len(b.suspected))
@@ -52,7 +52,7 @@ func TestSignDoesNotWaitForEver(t *testing.T) {
 // TestSignReadsTheRingOnceIfThatFails: the ring has no version that may sign, and reading it again
 // fails. Sign does not repeat the read, because an outage is likely to last.
 func TestSignReadsTheRingOnceIfThatFails(t *testing.T) {
-	h := &unreadableKeys{Holder: signertest.New(signertest.Ring{Name: "r"})}
+	h := &unreadableKeys{Fake: signertest.New(signertest.Ring{Name: "r"})}
 	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Now: testNow})
 	h.Revoke("r", 1) // the next version would appear at the first read, if that succeeded
 	_, err := s.Sign(t.Context(), "r", testClaims(), audit.Record{})
@@ -66,7 +66,7 @@ func TestSignReadsTheRingOnceIfThatFails(t *testing.T) {
 
 // unreadableKeys is a Holder whose Refresh fails and counts its calls.
 type unreadableKeys struct {
-	*signertest.Holder
+	*signertest.Fake
 
 	failedReads int
 }

@@ -20,7 +20,7 @@ import (
 // the name of the ring's algorithm. All tokens have the kid of the ring's first version.
 type forger struct {
 	t      *testing.T
-	holder *signertest.Holder
+	holder *signertest.Fake
 	signer *signer.Signer
 }
 

@@ -260,7 +260,7 @@ func withUnusedBit(text string) string {
 
 // oneKey is a signer.Keys that has the same key for every kid.
 type oneKey struct {
-	*signertest.Holder
+	*signertest.Fake
 
 	key signer.Key
 }
@@ -279,7 +279,7 @@ func (f *forger) verifyWithKey(key signer.Key, sign signFunc) error {
 		f.t.Fatal(err)
 	}
 	s := signer.New(signer.Config{Keys: oneKey{f.holder, key}, Backend: f.holder, Issuer: testIssuer, Now: testNow})
-	_, err = s.Verify(f.t.Context(), input+"."+base64.RawURLEncoding.EncodeToString(signature), signer.Asker{})
+	_, err = s.Verify(f.t.Context(), input+"."+base64.RawURLEncoding.EncodeToString(signature), signer.VerifyOptions{})
 	return err
 }
 

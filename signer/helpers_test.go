@@ -15,7 +15,7 @@ const (
 	testIssuer = "https://tokens.example.com"
 	testSkew   = 5 * time.Second
 	testLife   = 5 * time.Minute // of the tokens with testClaims
-	maxLife    = 12 * time.Hour  // the MaxLife of newSigner's signers
+	maxLife    = 12 * time.Hour  // the MaxTTL of newSigner's signers
 )
 
 var testTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -32,8 +32,8 @@ func allRings() []signertest.Ring {
 }
 
 // newSigner returns a signer whose clock always shows testTime.
-func newSigner(h *signertest.Holder) *signer.Signer {
-	return signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, ClockSkew: testSkew, MaxLife: maxLife, Now: testNow})
+func newSigner(h *signertest.Fake) *signer.Signer {
+	return signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, ClockSkew: testSkew, MaxTTL: maxLife, Now: testNow})
 }
 
 func testClaims() signer.Claims {

@@ -99,7 +99,7 @@ func TestSignProfileWithoutKey(t *testing.T) {
 	if !errors.Is(err, signer.ErrUnavailable) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
-	if n := vault.Signs(); n != 0 {
+	if n := vault.SignCalls(); n != 0 {
 		t.Errorf("%d requests to sign, want none", n)
 	}
 }

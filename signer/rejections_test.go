@@ -210,7 +210,7 @@ func macsWithPublicSecrets(f *forger) map[string]string {
 }
 
 // publicJWK returns the public key of a ring's first version as a JWK.
-func publicJWK(f *forger, h *signertest.Holder, ring string) []byte {
+func publicJWK(f *forger, h *signertest.Fake, ring string) []byte {
 	f.t.Helper()
 	text, err := json.Marshal(jose.JSONWebKey{Key: h.Key(ring, 1).Public})
 	if err != nil {
@@ -253,7 +253,7 @@ func retiredVersion(f *forger) map[string]string {
 	key := f.holder.Publish("ES256")
 	header := fmt.Sprintf(`{"alg":"ES256","kid":%q,"typ":"at+jwt"}`, key.KID)
 	token := f.holder.Compact("ES256", key.Version, header, f.payload())
-	if _, err := f.signer.Verify(f.t.Context(), token, signer.Asker{}); err != nil {
+	if _, err := f.signer.Verify(f.t.Context(), token, signer.VerifyOptions{}); err != nil {
 		f.t.Fatalf("before its key is retired: %v", err)
 	}
 	f.holder.Retire("ES256", key.Version)

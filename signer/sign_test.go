@@ -29,7 +29,7 @@ func TestSignedTokensVerifyIndependently(t *testing.T) {
 		t.Run(string(a), func(t *testing.T) {
 			h.Rotate(string(a))
 			token := mustSign(t, s, string(a), testClaims())
-			verified, err := s.Verify(t.Context(), token.Compact, signer.Asker{})
+			verified, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{})
 			if err != nil {
 				t.Fatalf("Verify: %v", err)
 			}
@@ -48,7 +48,7 @@ func TestSignedTokensVerifyIndependently(t *testing.T) {
 	}
 }
 
-func verifyWithGoJose(t *testing.T, h *signertest.Holder, compact string, a signer.Algorithm) {
+func verifyWithGoJose(t *testing.T, h *signertest.Fake, compact string, a signer.Algorithm) {
 	t.Helper()
 	var set jose.JSONWebKeySet
 	if err := json.Unmarshal(h.JWKS(), &set); err != nil {
@@ -67,7 +67,7 @@ func verifyWithGoJose(t *testing.T, h *signertest.Holder, compact string, a sign
 	}
 }
 
-func verifyWithGolangJWT(t *testing.T, h *signertest.Holder, compact string, a signer.Algorithm) {
+func verifyWithGolangJWT(t *testing.T, h *signertest.Fake, compact string, a signer.Algorithm) {
 	t.Helper()
 	parser := jwt.NewParser(jwt.WithValidMethods([]string{string(a)}), jwt.WithIssuer(testIssuer), jwt.WithTimeFunc(testNow), jwt.WithExpirationRequired())
 	findKey := func(token *jwt.Token) (any, error) {
@@ -141,7 +141,7 @@ func TestSignWritesAudience(t *testing.T) {
 	if !slices.Equal(payload.Aud, c.Audience) {
 		t.Errorf("encoding/json reads aud as %q, want %q", payload.Aud, c.Audience)
 	}
-	verified, err := s.Verify(t.Context(), token.Compact, signer.Asker{})
+	verified, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func TestSignWritesType(t *testing.T) {
 		if header := string(decodePart(t, token.Compact, headerPart)); !strings.HasSuffix(header, test.wantInHeader) {
 			t.Errorf("type %q: header %s, want %s at its end", test.typ, header, test.wantInHeader)
 		}
-		if _, err := s.Verify(t.Context(), token.Compact, signer.Asker{}); err != nil {
+		if _, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{}); err != nil {
 			t.Errorf("type %q: %v", test.typ, err)
 		}
 	}
@@ -216,7 +216,7 @@ func TestSignRefusesClaims(t *testing.T) {
 			}
 		})
 	}
-	if n := h.Signs(); n != 0 {
+	if n := h.SignCalls(); n != 0 {
 		t.Errorf("%d requests reached the key holder, want none", n)
 	}
 }
@@ -227,7 +227,7 @@ func TestSignRefusesClaims(t *testing.T) {
 func TestSignRebuildsHeaderWhenVersionIsRefused(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
-	newer := h.RotateAndRefuseOlder("r")
+	newer := h.RotateAndRejectOlder("r")
 	token := mustSign(t, s, "r", testClaims())
 	if token.Key.KID != newer.KID {
 		t.Errorf("the token is signed with %s, want %s", token.Key.KID, newer.KID)
@@ -235,11 +235,11 @@ func TestSignRebuildsHeaderWhenVersionIsRefused(t *testing.T) {
 	if header := string(decodePart(t, token.Compact, headerPart)); !strings.Contains(header, newer.KID) {
 		t.Errorf("header %s, want the kid %s", header, newer.KID)
 	}
-	if _, err := s.Verify(t.Context(), token.Compact, signer.Asker{}); err != nil {
+	if _, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{}); err != nil {
 		t.Errorf("Verify: %v", err)
 	}
-	if h.Refreshes() != 1 || h.Signs() != 2 {
-		t.Errorf("%d reads of the ring and %d requests to sign, want 1 and 2", h.Refreshes(), h.Signs())
+	if h.Refreshes() != 1 || h.SignCalls() != 2 {
+		t.Errorf("%d reads of the ring and %d requests to sign, want 1 and 2", h.Refreshes(), h.SignCalls())
 	}
 }
 
@@ -247,11 +247,11 @@ func TestSignRebuildsHeaderWhenVersionIsRefused(t *testing.T) {
 func TestSignFollowsSeveralVersions(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
-	h.RotateAndRefuseOlder("r")
+	h.RotateAndRejectOlder("r")
 	var newest signer.Key
 	h.OnSign(func(_ context.Context, request *signer.Request) error {
 		if request.Key.Version == 2 {
-			newest = h.RotateAndRefuseOlder("r")
+			newest = h.RotateAndRejectOlder("r")
 		}
 		return nil
 	})
@@ -266,43 +266,43 @@ func TestSignFollowsSeveralVersions(t *testing.T) {
 func TestSignErrors(t *testing.T) {
 	outage := fmt.Errorf("%w: Vault is sealed", signer.ErrUnavailable)
 	for name, test := range map[string]struct {
-		prepare   func(*signertest.Holder)
+		prepare   func(*signertest.Fake)
 		ring      string // "" = r, the only one that exists
 		want      error
 		wantSigns int
 	}{
 		"unknown ring": {
-			prepare: func(*signertest.Holder) {}, ring: "other",
+			prepare: func(*signertest.Fake) {}, ring: "other",
 			want: signer.ErrUnknownRing,
 		},
 		"the ring was never read": {
-			prepare: func(h *signertest.Holder) { h.FailKeys(outage) },
+			prepare: func(h *signertest.Fake) { h.FailKeys(outage) },
 			want:    signer.ErrUnavailable,
 		},
 		"Vault does not sign": {
-			prepare: func(h *signertest.Holder) { h.FailBackend(outage) },
+			prepare: func(h *signertest.Fake) { h.FailBackend(outage) },
 			want:    signer.ErrUnavailable, wantSigns: 1,
 		},
 		"the queue is full": {
-			prepare: func(h *signertest.Holder) { h.FailBackend(signer.ErrOverloaded) },
+			prepare: func(h *signertest.Fake) { h.FailBackend(signer.ErrOverloaded) },
 			want:    signer.ErrOverloaded, wantSigns: 1,
 		},
 		"the only version is refused": {
-			prepare: func(h *signertest.Holder) { h.RefuseBelow("r", 2) },
+			prepare: func(h *signertest.Fake) { h.RejectBelow("r", 2) },
 			want:    signer.ErrUnavailable, wantSigns: 1,
 		},
 		"the version and the next one are refused": {
-			prepare: func(h *signertest.Holder) {
-				h.RotateAndRefuseOlder("r")
-				h.RefuseBelow("r", 3) // the ring has the versions 1 and 2
+			prepare: func(h *signertest.Fake) {
+				h.RotateAndRejectOlder("r")
+				h.RejectBelow("r", 3) // the ring has the versions 1 and 2
 			},
 			want: signer.ErrUnavailable, wantSigns: 2,
 		},
 		"the version is refused, and the ring cannot be read again": {
-			prepare: func(h *signertest.Holder) {
+			prepare: func(h *signertest.Fake) {
 				h.OnSign(func(context.Context, *signer.Request) error {
 					h.FailKeys(outage)
-					return signer.ErrVersionRefused
+					return signer.ErrVersionRejected
 				})
 			},
 			want: signer.ErrUnavailable, wantSigns: 1,
@@ -316,8 +316,8 @@ func TestSignErrors(t *testing.T) {
 			if !errors.Is(err, test.want) {
 				t.Errorf("got %v, want %v", err, test.want)
 			}
-			if h.Signs() != test.wantSigns {
-				t.Errorf("%d requests to sign, want %d", h.Signs(), test.wantSigns)
+			if h.SignCalls() != test.wantSigns {
+				t.Errorf("%d requests to sign, want %d", h.SignCalls(), test.wantSigns)
 			}
 		})
 	}
@@ -347,8 +347,8 @@ func TestSignWithBreaker(t *testing.T) {
 	if err := sign(); !errors.Is(err, signer.ErrUnavailable) {
 		t.Errorf("while the breaker refuses: %v, want ErrUnavailable", err)
 	}
-	if h.Signs() != 0 {
-		t.Errorf("%d requests to sign while the breaker refuses, want none", h.Signs())
+	if h.SignCalls() != 0 {
+		t.Errorf("%d requests to sign while the breaker refuses, want none", h.SignCalls())
 	}
 
 	b.err = nil
@@ -386,7 +386,7 @@ func BenchmarkVerify(b *testing.B) {
 	token := mustSign(b, s, "r", testClaims()).Compact
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := s.Verify(b.Context(), token, signer.Asker{}); err != nil {
+		if _, err := s.Verify(b.Context(), token, signer.VerifyOptions{}); err != nil {
 			b.Fatal(err)
 		}
 	}

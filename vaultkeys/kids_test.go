@@ -96,7 +96,7 @@ func newFencedFixture(t *testing.T) (f *fixture, notes *kidNotes, fencedKID stri
 	fencedKID = f.signing(t, "hs").KID
 
 	f.vault.Rotate("hs")
-	f.vault.Fence("hs", 2)
+	f.vault.Deactivate("hs", 2)
 	f.load(t)
 	return f, notes, fencedKID
 }
@@ -178,7 +178,7 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 	// Somebody lowers min_encryption_version. Then Vault computes the kid of version 1 again, and a
 	// false note does no harm.
 	setNote(notes.proofs, "hs", 1, "false")
-	f.vault.Fence("hs", 1)
+	f.vault.Deactivate("hs", 1)
 	late.load(t)
 	late.wantVersion1(t, fencedKID)
 
@@ -246,9 +246,9 @@ func TestRevokedVersionGetsNoOtherKID(t *testing.T) {
 	t.Parallel()
 	f, notes, revokedKID := newFencedFixture(t)
 	trueProof := notes.proofs["hs"][1]
-	f.vault.Fence("hs", 1) // for a moment, because Vault computes no HMAC with a fenced version
+	f.vault.Deactivate("hs", 1) // for a moment, because Vault computes no HMAC with a fenced version
 	otherLabel := proofOf(t, f, 1, "alias")
-	f.vault.Fence("hs", 2)
+	f.vault.Deactivate("hs", 2)
 
 	for name, c := range map[string]struct {
 		proof    string // the noted proof; "" = none
@@ -345,7 +345,7 @@ func kidOfProof(proof string) string {
 // vaultkeys.KIDLabel that is the proof of the version's kid.
 func proofOf(t *testing.T, f *fixture, version int, label string) string {
 	t.Helper()
-	constants := transit.Constants{Vault: f.vault}
+	constants := transit.Deriver{Vault: f.vault}
 	mac, err := constants.Derive(t.Context(), "hs", version, label)
 	if err != nil {
 		t.Fatal(err)

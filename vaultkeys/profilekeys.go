@@ -29,7 +29,7 @@ type ProfileKeys struct {
 type profileReader struct {
 	signer.Profile
 
-	reads  *transit.Reads
+	reads  *transit.SharedReader
 	last   atomic.Pointer[profileReading]
 	outage waiting.Outage
 }
@@ -50,7 +50,7 @@ func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 			Begins: profileKeyText.Problem, Ends: "JWTs of a profile can be signed", Severe: true,
 		}}
 		r.last.Store(&profileReading{err: fmt.Errorf("%w: key %q was not read yet", signer.ErrUnavailable, profile.Key)})
-		r.reads = transit.NewReads(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
+		r.reads = transit.NewSharedReader(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
 		p.readers[profile.Name] = r
 		// The series begins with 0, as in newRingMetrics. The label ring has the key's name, because the key has no
 		// ring.

@@ -265,7 +265,7 @@ func (f *fixture) kid(ring string, version int) string {
 
 func (f *fixture) firstHMACKID() string {
 	f.t.Helper()
-	kid, err := vaultkeys.SymmetricKID(f.t.Context(), &transit.Constants{Vault: f.vault}, "hs", 1)
+	kid, err := vaultkeys.SymmetricKID(f.t.Context(), &transit.Deriver{Vault: f.vault}, "hs", 1)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -283,5 +283,5 @@ func (f *fixture) wantRevokedKIDs(kids ...string) {
 
 // With answerLost, Vault carries the request out, and only the answer is lost.
 func (f *fixture) failRequest(n int, answerLost bool, err error) *vaulttest.FailingConn {
-	return &vaulttest.FailingConn{Conn: f.vault, N: n, AnswerLost: answerLost, Fail: func() error { return err }}
+	return &vaulttest.FailingConn{Conn: f.vault, N: n, DropResponse: answerLost, Fail: func() error { return err }}
 }

@@ -79,7 +79,7 @@ var (
 type Operator struct {
 	cfg       Config
 	paths     transit.Paths
-	constants transit.Constants
+	constants transit.Deriver
 }
 
 // New returns an Operator. It sends no request.
@@ -96,7 +96,7 @@ func New(cfg Config) *Operator {
 		cfg.Shared.FirstSeen = otherVault{}
 	}
 	paths := transit.Paths{Mount: cfg.Mount}
-	return &Operator{cfg: cfg, paths: paths, constants: transit.Constants{Vault: cfg.Vault, Paths: paths, Note: cfg.Note}}
+	return &Operator{cfg: cfg, paths: paths, constants: transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Note}}
 }
 
 const pauseBetween = 500 * time.Millisecond

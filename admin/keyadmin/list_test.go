@@ -124,7 +124,7 @@ func (f *fixture) trim(minAvailable int) {
 func TestListFirstVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.vault.Created("es", 1, f.now)
+	f.vault.SetCreationTime("es", 1, f.now)
 	for _, age := range []time.Duration{0, 2 * delay} {
 		f.advance(age)
 		v := findVersion(t, f.list(), "es", 1)
@@ -166,7 +166,7 @@ func TestListAges(t *testing.T) {
 		{age: twoYears + time.Second, over: lifecycle.CryptoperiodLimit},
 	} {
 		f := newFixture(t)
-		f.vault.Created("es", 1, f.now.Add(-c.age))
+		f.vault.SetCreationTime("es", 1, f.now.Add(-c.age))
 		v := findVersion(t, f.list(), "es", 1)
 		if *v.Age != keyadmin.Seconds(c.age) {
 			t.Errorf("the age is listed as %v, want %v", time.Duration(*v.Age), c.age)

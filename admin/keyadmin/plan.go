@@ -106,7 +106,7 @@ func (o *Operator) carryOut(ctx context.Context, ring *vaultkeys.RingConfig, ste
 				o.rememberRetirement(ctx, state)
 			}
 			return nil
-		case err == nil && writeErr != nil && state.ReceivedAt.Sub(written) >= transit.LongestLag:
+		case err == nil && writeErr != nil && state.ReceivedAt.Sub(written) >= transit.MaxLag:
 			return writeErr // Vault has not carried it out
 		case err != nil && !mayBeRepeated(err):
 			return err

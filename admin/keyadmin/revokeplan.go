@@ -107,7 +107,7 @@ func (o *Operator) PlanRevoke(ctx context.Context, s Suspects) (*Revocations, er
 // isDenied reports whether a ring could not be read because Vault refuses the token, or there is none. The replicas have
 // a login of their own.
 func isDenied(err error) bool {
-	kinds := []error{ErrNoLogin, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRefused}
+	kinds := []error{ErrNoLogin, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
 

@@ -183,7 +183,7 @@ func (r *ringRevoker) addDying(versions []vaultkeys.KeyVersion) {
 func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	latest := state.Key.Latest
 	if latest < r.added { // another rotation would add a second version
-		return transit.ErrLags
+		return transit.ErrStaleRead
 	}
 	if reason := state.Unusable[latest]; reason != nil {
 		return fmt.Errorf("%w: rotate the key to its type of before in Vault, and run this again: %w", errWrongType, reason)

@@ -224,7 +224,7 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 		return "", nil
 	}
 	kid, err := vaultkeys.SymmetricKID(ctx, &o.constants, state.Config.Name, version)
-	if errors.Is(err, vaultapi.ErrPermissionDenied) || errors.Is(err, vaultapi.ErrVersionRefused) {
+	if errors.Is(err, vaultapi.ErrPermissionDenied) || errors.Is(err, vaultapi.ErrVersionRejected) {
 		return "", nil
 	}
 	return kid, err

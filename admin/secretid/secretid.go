@@ -37,7 +37,7 @@ const (
 	madeNote = "secret_id_made" // the creation time, which tells apart the secret ids of one host
 	// endsNote is the time at which the secret id expires. Vault also stores that time itself, but its answer to
 	// a login has only the notes. The host's Signet reads the time there, to warn before the secret id expires.
-	endsNote = vaultapi.SecretIDEndsNote
+	endsNote = vaultapi.SecretIDExpiryKey
 	roleNote = "role_name" // the AppRole's name; Vault adds this note to tokens, not to secret ids
 )
 

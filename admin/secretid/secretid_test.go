@@ -64,7 +64,7 @@ func TestTheEndIsNoted(t *testing.T) {
 			if id.Accessor != made.Accessor || id.Host() != "app1" {
 				t.Errorf("made %s for app1, listed %+v", made.Accessor, id)
 			}
-			if got := id.Notes[vaultapi.SecretIDEndsNote]; got != c.wantEnd {
+			if got := id.Notes[vaultapi.SecretIDExpiryKey]; got != c.wantEnd {
 				t.Errorf("the notes say that it expires at %q, want %q", got, c.wantEnd)
 			}
 			if c.wantEnd != "" && id.Ends.Format(time.RFC3339) != c.wantEnd {

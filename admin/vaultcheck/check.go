@@ -119,7 +119,7 @@ func endsRun(err error) bool {
 }
 
 // LoginRefused reports whether an error means that Vault refused a login.
-func LoginRefused(err error) bool { return errors.Is(err, vaultapi.ErrLoginRefused) }
+func LoginRefused(err error) bool { return errors.Is(err, vaultapi.ErrLoginRejected) }
 
 func (c *check) loginRemedy(who vaultinit.Identity) string {
 	if who.Login.Workload() != "" { // the role names who may log in, and there are no credentials to write

@@ -111,11 +111,11 @@ func TestFindings(t *testing.T) {
 			want: []string{"warn transit/keys/ed: was imported"},
 		},
 		"a version is older than two years": {
-			damage: func(s *setUp) { s.vault.Created("es", 1, s.now.Add(-twoYears-time.Hour)) },
+			damage: func(s *setUp) { s.vault.SetCreationTime("es", 1, s.now.Add(-twoYears-time.Hour)) },
 			want:   []string{"warn transit/keys/es: its newest version 1 is 730 days old"},
 		},
 		"a version is exactly two years old": {
-			damage: func(s *setUp) { s.vault.Created("es", 1, s.now.Add(-twoYears)) },
+			damage: func(s *setUp) { s.vault.SetCreationTime("es", 1, s.now.Add(-twoYears)) },
 		},
 		"a ring was rotated and version 1 retired": {
 			damage: func(s *setUp) { s.vault.Rotate("es"); s.vault.Retire("es", 2) },
@@ -137,7 +137,7 @@ func TestFindings(t *testing.T) {
 			damage: func(s *setUp) { s.vault.Skew(5 * time.Second) },
 		},
 		"Vault's answers have no Date": {
-			damage: func(s *setUp) { s.vault.WithoutDate(true) },
+			damage: func(s *setUp) { s.vault.OmitDate(true) },
 			want:   []string{"unknown clock: Vault's answer has no Date header"},
 		},
 
@@ -423,7 +423,7 @@ func TestVaultDoesNotAnswer(t *testing.T) {
 
 func TestLoginsRefused(t *testing.T) {
 	s := newSetUp(t)
-	refused := fmt.Errorf("%w: %w", vaultapi.ErrLoginRefused, &vaultapi.Error{
+	refused := fmt.Errorf("%w: %w", vaultapi.ErrLoginRejected, &vaultapi.Error{
 		Op: "login", Path: "auth/approle/login", Status: 400, Messages: []string{"invalid role or secret ID"},
 	})
 	for path := range s.issuer.stored {

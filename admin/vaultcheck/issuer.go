@@ -92,8 +92,8 @@ func (c *check) judgeFlags(path string, k vaultinit.Key, d *transit.KeyData) {
 		c.cfg.vaultInit("")+" sets it back to false")
 	wronglyImported := d.Imported && !k.Imported() // imported, although the configuration has Vault generate the key
 	c.judge(!wronglyImported, finding.Warn, path, "was imported, so its private key has been outside Vault", useAnotherKey)
-	if wronglyImported && d.MayBeRotated != nil {
-		c.judge(*d.MayBeRotated, finding.Fail, path, "was imported without allow_rotation, so Vault cannot make a new version of it", useAnotherKey)
+	if wronglyImported && d.AllowRotation != nil {
+		c.judge(*d.AllowRotation, finding.Fail, path, "was imported without allow_rotation, so Vault cannot make a new version of it", useAnotherKey)
 	}
 }
 
@@ -234,7 +234,7 @@ func (c *check) mustWork(ctx context.Context, id *identity, path string, request
 	if endsRun(err) {
 		return err
 	}
-	if request["key_version"] == versionText(impossibleVersion) && errors.Is(err, vaultapi.ErrVersionRefused) {
+	if request["key_version"] == versionText(impossibleVersion) && errors.Is(err, vaultapi.ErrVersionRejected) {
 		err = nil // the policy allows the request
 	}
 	remedy := c.missingRightRemedy(id)
@@ -289,8 +289,8 @@ func (id *identity) try(ctx context.Context, path string, in any) error {
 		return err
 	}
 	for _, r := range out.Results {
-		if vaultapi.VersionRefused(r.Error) {
-			return fmt.Errorf("%w: %s", vaultapi.ErrVersionRefused, r.Error)
+		if vaultapi.IsVersionRejected(r.Error) {
+			return fmt.Errorf("%w: %s", vaultapi.ErrVersionRejected, r.Error)
 		}
 		if r.Error != "" {
 			return fmt.Errorf("vault answered with an error for the one item of the batch: %s", r.Error)

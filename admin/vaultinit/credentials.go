@@ -41,7 +41,7 @@ func (l Login) NeedsCredentials(ctx context.Context, policy string, connect func
 		Policies []string `json:"policies"`
 	}
 	_, err = conn.Read(ctx, "auth/token/lookup-self", &self)
-	return errors.Is(err, vaultapi.ErrLoginRefused) || ofOtherDeployment(self.Policies, policy)
+	return errors.Is(err, vaultapi.ErrLoginRejected) || ofOtherDeployment(self.Policies, policy)
 }
 
 // hasCredentials reports whether the files of an AppRole's credentials are there. They may be good or not.

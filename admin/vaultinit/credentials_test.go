@@ -30,7 +30,7 @@ func TestNeedsCredentials(t *testing.T) {
 		"no secret id":                      {roleID: "r", secretID: "-", want: true},
 		"no role id":                        {roleID: "-", secretID: "s", want: true},
 		"an empty role id":                  {roleID: "\n", secretID: "s", want: true},
-		"Vault refuses the login":           {roleID: "r", secretID: "s", vault: fails(vaultapi.ErrLoginRefused), want: true},
+		"Vault refuses the login":           {roleID: "r", secretID: "s", vault: fails(vaultapi.ErrLoginRejected), want: true},
 		"Vault does not answer":             {roleID: "r", secretID: "s", vault: fails(vaultapi.ErrUnavailable)},
 		"no connection can be made":         {roleID: "r", secretID: "s", connectErr: errors.New("no CA")},
 		"the login is another deployment's": {roleID: "r", secretID: "s", vault: policies("default", "shop-issuer"), want: true},

@@ -51,11 +51,11 @@ func (c *Config) Keys() []Key {
 // Imported reports whether an operator imports the key. Otherwise Vault generates it.
 func (k Key) Imported() bool { return k.JWT != nil && k.JWT.Imported }
 
-// Unfit returns the reasons why Signet cannot use the key that Vault has: see [transit.KeyData.Unfit].
+// Unfit returns the reasons why Signet cannot use the key that Vault has: see [transit.KeyData.Problems].
 // One more reason is that the key should be imported, and Vault has generated it. Vault does not import
 // into such a key.
 func (k Key) Unfit(d *transit.KeyData) []string {
-	problems := d.Unfit(k.Params.KeyType)
+	problems := d.Problems(k.Params.KeyType)
 	if k.Imported() && !d.Imported {
 		problems = append(problems, "was made by Vault, which imports nothing into it")
 	}

@@ -19,11 +19,11 @@ type conn struct {
 }
 
 // connect returns a Conn. At the check's end, no secret may be in its log.
-func (s *suite) connect(t *testing.T, login vaultapi.Login) *conn {
+func (s *suite) connect(t *testing.T, login vaultapi.Credentials) *conn {
 	t.Helper()
 	log := &logtest.Buffer{}
 	c, err := vaultapi.New(vaultapi.Config{
-		Address: s.vault.Addr, Login: login, Registerer: prometheus.NewRegistry(),
+		Address: s.vault.Addr, Credentials: login, Registerer: prometheus.NewRegistry(),
 		Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	if err != nil {

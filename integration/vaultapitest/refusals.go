@@ -98,7 +98,7 @@ func versionRefused(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	mount := s.transit(t)
 	_, err := c.Write(t.Context(), mount+"/sign/es", map[string]string{"input": "", "key_version": "7"}, nil)
-	if !errors.Is(err, vaultapi.ErrVersionRefused) || errors.Is(err, vaultapi.ErrUnavailable) {
+	if !errors.Is(err, vaultapi.ErrVersionRejected) || errors.Is(err, vaultapi.ErrUnavailable) {
 		t.Errorf("above the latest: %v", err)
 	}
 }

@@ -179,7 +179,7 @@ func (s *suite) role(t *testing.T, fields map[string]any) (roleID, secretID stri
 	return s.markSecret(roleID), s.markSecret(secretID)
 }
 
-func (s *suite) appRole(roleID string, secretID func() (string, error)) vaultapi.Login {
+func (s *suite) appRole(roleID string, secretID func() (string, error)) vaultapi.Credentials {
 	return vaultapi.AppRole(vaultapi.AppRoleConfig{Mount: s.name, RoleID: fixed(roleID), SecretID: secretID})
 }
 

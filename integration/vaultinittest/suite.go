@@ -101,7 +101,7 @@ func (s *suite) init(t *testing.T) {
 func (s *suite) conn(t *testing.T, token string) *vaultapi.Conn {
 	t.Helper()
 	c, err := vaultapi.New(vaultapi.Config{
-		Address: s.vault.Addr, Login: vaultapi.Token(func() (string, error) { return token, nil }),
+		Address: s.vault.Addr, Credentials: vaultapi.Token(func() (string, error) { return token, nil }),
 		Timeout: 30 * time.Second, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {

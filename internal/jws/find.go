@@ -78,7 +78,7 @@ func copiedSignature(text, algorithm string) (signature string, length int) {
 		at += len(found[0])
 		found = lineOfToken.FindStringSubmatch(text[at:])
 		whole += found[1]
-		if Fits(whole, algorithm) {
+		if ValidSignatureLength(whole, algorithm) {
 			signature, length = whole, at+len(found[1])
 		}
 		if len(found[1]) < before {
@@ -100,8 +100,8 @@ var signatureSizes = map[string][]int{
 
 var sizesOfRSA = []int{256, 384, 512}
 
-// Fits reports whether a signature in base64url has a length that fits its algorithm.
-func Fits(signature, algorithm string) bool {
+// ValidSignatureLength reports whether a signature in base64url has a length that fits its algorithm.
+func ValidSignatureLength(signature, algorithm string) bool {
 	return slices.ContainsFunc(signatureSizes[algorithm], func(size int) bool {
 		return base64.RawURLEncoding.EncodedLen(size) == len(signature)
 	})

@@ -84,7 +84,7 @@ func TestEd25519(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			found, _ := token.Choose(keys)
+			found, _ := token.CandidateKeys(keys)
 			if got := len(found) == 1 && token.Verify(found[0]) == nil; got != want {
 				t.Errorf("a token with alg %s is verified by %s: %t, want %t", alg, jwk, got, want)
 			}

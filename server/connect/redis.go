@@ -100,7 +100,7 @@ func SessionsConfig(cfg *config.Config, client redisstate.Client, logger *slog.L
 		Absolute:            cfg.Refresh.Absolute,
 		ClockSkew:           cfg.Keys.ClockSkew,
 		ReplicasAck:         cfg.Refresh.ReplicasAck,
-		TombstoneTTL:        cfg.LongestTTL() + jws.PastExpiry(cfg.Keys.ClockSkew),
+		TombstoneTTL:        cfg.LongestTTL() + jws.RetentionAfterExpiry(cfg.Keys.ClockSkew),
 		AcceptRollbackUntil: cfg.Refresh.AcceptRollbackUntil,
 		Logger:              logger,
 	}

@@ -26,7 +26,7 @@ func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, e
 
 // Login returns the login to Vault that the configuration describes. It reads the secrets
 // from their files each time, so that they can be replaced while the process runs.
-func Login(a config.Auth) vaultapi.Login {
+func Login(a config.Auth) vaultapi.Credentials {
 	jwt := vaultapi.JWTConfig{Mount: a.Mount, Role: a.Role, File: a.JWTFile}
 	switch a.Method {
 	case config.AuthToken:

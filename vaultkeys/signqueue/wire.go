@@ -157,8 +157,8 @@ func verify(items []*item, results []result, all bool) error {
 // itemError converts Vault's message for a rejected item to an error. Package vaultapi
 // does not report these, because the response status is 200.
 func itemError(msg string) error {
-	if vaultapi.VersionRefused(msg) {
-		return fmt.Errorf("%w: Vault: %s", signer.ErrVersionRefused, msg)
+	if vaultapi.IsVersionRejected(msg) {
+		return fmt.Errorf("%w: Vault: %s", signer.ErrVersionRejected, msg)
 	}
 	return fmt.Errorf("%w: Vault: %s", signer.ErrUnavailable, msg)
 }

@@ -187,7 +187,7 @@ func TestClockSkew(t *testing.T) {
 	}
 }
 
-// After a second invalid response, callers get signer.ErrVersionRefused, which makes the
+// After a second invalid response, callers get signer.ErrVersionRejected, which makes the
 // signer check whether the ring's signing key has changed.
 func TestSecondInvalidResponse(t *testing.T) {
 	for name, fault := range faults {
@@ -201,7 +201,7 @@ func TestSecondInvalidResponse(t *testing.T) {
 				first, batch := v.signBatch(t, 2)
 				mustVerify(t, request(v.key, "first"), first)
 				for i, o := range batch {
-					wantErr(t, o.err, signer.ErrVersionRefused)
+					wantErr(t, o.err, signer.ErrVersionRejected)
 					if o.sig != nil {
 						t.Errorf("caller %d got a signature", i)
 					}
@@ -248,7 +248,7 @@ func TestVerifiesAllAfterInvalidResponse(t *testing.T) {
 
 		mode.Store(allBad)
 		first, _ := v.signBatch(t, 0)
-		wantErr(t, first.err, signer.ErrVersionRefused)
+		wantErr(t, first.err, signer.ErrVersionRejected)
 		if v.queue.Lanes() != 1 {
 			t.Error("idle lane was deleted along with its fault count")
 		}
@@ -258,7 +258,7 @@ func TestVerifiesAllAfterInvalidResponse(t *testing.T) {
 		for range 3 {
 			_, batch := v.signBatch(t, 8)
 			for _, o := range batch {
-				wantErr(t, o.err, signer.ErrVersionRefused)
+				wantErr(t, o.err, signer.ErrVersionRejected)
 			}
 		}
 
@@ -299,11 +299,11 @@ func TestItemsFailIndependently(t *testing.T) {
 		text string // Vault's error
 		want error
 	}{
-		"below the minimum": {text: "requested version for signing is less than the minimum encryption key version", want: signer.ErrVersionRefused},
-		"above the latest":  {text: "requested version for signing is higher than the latest key version", want: signer.ErrVersionRefused},
-		"archived":          {text: "no such key version", want: signer.ErrVersionRefused},
-		"HMAC below":        {text: "cannot generate HMAC: version is too old (disallowed by policy)", want: signer.ErrVersionRefused},
-		"HMAC above":        {text: "cannot generate HMAC: key version does not exist; latest key version is 1", want: signer.ErrVersionRefused},
+		"below the minimum": {text: "requested version for signing is less than the minimum encryption key version", want: signer.ErrVersionRejected},
+		"above the latest":  {text: "requested version for signing is higher than the latest key version", want: signer.ErrVersionRejected},
+		"archived":          {text: "no such key version", want: signer.ErrVersionRejected},
+		"HMAC below":        {text: "cannot generate HMAC: version is too old (disallowed by policy)", want: signer.ErrVersionRejected},
+		"HMAC above":        {text: "cannot generate HMAC: key version does not exist; latest key version is 1", want: signer.ErrVersionRejected},
 		"bad input":         {text: "unable to decode input: illegal base64 data", want: signer.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {

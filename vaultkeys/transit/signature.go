@@ -101,7 +101,7 @@ func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, inp
 	}
 	_, err := v.Write(ctx, path, in, &out)
 	switch {
-	case errors.Is(err, vaultapi.ErrVersionRefused): // the version is retired, or does not exist
+	case errors.Is(err, vaultapi.ErrVersionRejected): // the version is retired, or does not exist
 		return false, nil
 	case err != nil:
 		return false, err

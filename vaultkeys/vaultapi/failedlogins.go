@@ -97,7 +97,7 @@ func reactionTo(err error) *reaction {
 
 // loginError returns the error that Read and Write return after a failed login. err is the cause of the
 // failure. The kind of the returned error is ErrLogin, or one of its two special cases, errSealedLogin and
-// ErrLoginRefused. All three are also an ErrUnavailable: even if Vault has refused the credentials, it has
+// ErrLoginRejected. All three are also an ErrUnavailable: even if Vault has refused the credentials, it has
 // not refused the request of the caller.
 func loginError(err error, reaction *reaction) error {
 	e := &Error{Op: opLogin, Path: "auth", Messages: []string{err.Error()}, kind: ErrLogin}
@@ -110,7 +110,7 @@ func loginError(err error, reaction *reaction) error {
 	case errors.Is(err, ErrSealed):
 		e.kind = errSealedLogin
 	case reaction != retrySoon:
-		e.kind = ErrLoginRefused
+		e.kind = ErrLoginRejected
 	}
 	return e
 }

@@ -35,17 +35,17 @@ func TestSecretIDEnds(t *testing.T) {
 				metadata := "{}"
 				if c.endsIn != 0 {
 					want = time.Now().Add(c.endsIn).UTC().Truncate(time.Second)
-					metadata = fmt.Sprintf(`{"role_name":"signet-issuer",%q:%q}`, vaultapi.SecretIDEndsNote, want.Format(time.RFC3339))
+					metadata = fmt.Sprintf(`{"role_name":"signet-issuer",%q:%q}`, vaultapi.SecretIDExpiryKey, want.Format(time.RFC3339))
 				}
 				vault.intercept(loginPath, func(*http.Request) *http.Response {
 					return reply(`{"auth":{"client_token":"hvs.x","lease_duration":3600,"metadata":` + metadata + `}}`)
 				})
 				conn := connect(t, vault, appRole(), nil)
-				if ends := conn.SecretIDEnds(); !ends.IsZero() {
+				if ends := conn.SecretIDExpiry(); !ends.IsZero() {
 					t.Errorf("before the login: %s", ends)
 				}
 				conn.mustRead(t)
-				if ends := conn.SecretIDEnds(); !ends.Equal(want) {
+				if ends := conn.SecretIDExpiry(); !ends.Equal(want) {
 					t.Errorf("ends %s, want %s", ends, want)
 				}
 				if alarm := strings.Contains(conn.log.String(), "alarm=secret_id_ends"); alarm != c.wantAlarm {
@@ -54,10 +54,10 @@ func TestSecretIDEnds(t *testing.T) {
 
 				vault.revoke()
 				vault.intercept(loginPath, func(*http.Request) *http.Response { return refusal(http.StatusBadRequest, "invalid role or secret ID") })
-				if err := conn.read(t); !errors.Is(err, vaultapi.ErrLoginRefused) {
+				if err := conn.read(t); !errors.Is(err, vaultapi.ErrLoginRejected) {
 					t.Errorf("a read without a login: %v", err)
 				}
-				if ends := conn.SecretIDEnds(); !ends.Equal(want) {
+				if ends := conn.SecretIDExpiry(); !ends.Equal(want) {
 					t.Errorf("once no login is possible: ends %s, want %s", ends, want)
 				}
 			})

@@ -102,7 +102,7 @@ func (k *key) sign(p signParams, item map[string]any) (signature string, version
 		return "", 0, ref
 	}
 	number := p.version
-	refused := func(message string) *refusal { return &refusal{vaultapi.ErrVersionRefused, 500, message} }
+	refused := func(message string) *refusal { return &refusal{vaultapi.ErrVersionRejected, 500, message} }
 	switch {
 	case number == 0:
 		number = k.latest
@@ -179,13 +179,13 @@ func (f *Fake) hmac(name string, params map[string]any) (any, *refusal) {
 		number = k.latest
 	case number == k.latest: // allowed
 	case k.minEnc > 0 && number < k.minEnc:
-		return nil, &refusal{vaultapi.ErrVersionRefused, 400, "cannot generate HMAC: version is too old (disallowed by policy)"}
+		return nil, &refusal{vaultapi.ErrVersionRejected, 400, "cannot generate HMAC: version is too old (disallowed by policy)"}
 	case number > k.latest:
-		return nil, &refusal{vaultapi.ErrVersionRefused, 400, fmt.Sprintf("key version does not exist; latest key version is %d", k.latest)}
+		return nil, &refusal{vaultapi.ErrVersionRejected, 400, fmt.Sprintf("key version does not exist; latest key version is %d", k.latest)}
 	}
 	v := k.versions[number]
 	if v == nil || number < k.minDec {
-		return nil, &refusal{vaultapi.ErrVersionRefused, 400, "no such key version"}
+		return nil, &refusal{vaultapi.ErrVersionRejected, 400, "no such key version"}
 	}
 	if params["batch_input"] == nil && params["input"] == nil {
 		return nil, badRequest("missing input for HMAC")
@@ -276,15 +276,15 @@ func (k *key) verify(p signParams, newHash func() hash.Hash, item map[string]any
 func (k *key) mayVerify(number int, isMAC bool) *refusal {
 	switch {
 	case number > k.latest && isMAC:
-		return &refusal{vaultapi.ErrVersionRefused, 400, "invalid HMAC: version is too new"}
+		return &refusal{vaultapi.ErrVersionRejected, 400, "invalid HMAC: version is too new"}
 	case number > k.latest:
-		return &refusal{vaultapi.ErrVersionRefused, 400, "invalid signature: version is too new"}
+		return &refusal{vaultapi.ErrVersionRejected, 400, "invalid signature: version is too new"}
 	case number < k.minDec && isMAC:
-		return &refusal{vaultapi.ErrVersionRefused, 400, "cannot verify HMAC: version is too old (disallowed by policy)"}
+		return &refusal{vaultapi.ErrVersionRejected, 400, "cannot verify HMAC: version is too old (disallowed by policy)"}
 	case number < k.minDec:
-		return &refusal{vaultapi.ErrVersionRefused, 400, "ciphertext or signature version is disallowed by policy (too old)"}
+		return &refusal{vaultapi.ErrVersionRejected, 400, "ciphertext or signature version is disallowed by policy (too old)"}
 	case k.versions[number] == nil:
-		return &refusal{vaultapi.ErrVersionRefused, 400, "no such key version"}
+		return &refusal{vaultapi.ErrVersionRejected, 400, "no such key version"}
 	default:
 		return nil
 	}

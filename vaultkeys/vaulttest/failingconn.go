@@ -14,9 +14,9 @@ type FailingConn struct {
 	Conn transit.ReadWriter // gets the requests
 	// N is the number of the request that fails, counted from 1.
 	N int
-	// AnswerLost says that only the answer is lost: Vault receives the Nth request and carries it out.
+	// DropResponse says that only the answer is lost: Vault receives the Nth request and carries it out.
 	// Otherwise the request does not reach Vault.
-	AnswerLost bool
+	DropResponse bool
 	// Fail returns the error of the Nth request. It is called once.
 	Fail func() error
 	// Count is the number of requests so far, with the one that failed.
@@ -39,7 +39,7 @@ func (c *FailingConn) pass(send func() (vaultapi.Meta, error)) (vaultapi.Meta, e
 	if c.Count != c.N {
 		return send()
 	}
-	if c.AnswerLost {
+	if c.DropResponse {
 		_, _ = send()
 	}
 	return vaultapi.Meta{}, c.Fail()

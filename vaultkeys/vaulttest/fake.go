@@ -55,8 +55,8 @@ func (f *Fake) Login() { f.locked(func() { f.logins++ }) }
 // Skew sets how far the fake's clock is ahead of the one given to [New].
 func (f *Fake) Skew(d time.Duration) { f.locked(func() { f.skew = d }) }
 
-// WithoutDate decides whether answers lack the Date header.
-func (f *Fake) WithoutDate(on bool) { f.locked(func() { f.noDate = on }) }
+// OmitDate decides whether answers lack the Date header.
+func (f *Fake) OmitDate(on bool) { f.locked(func() { f.noDate = on }) }
 
 // Fail sets a function that decides which requests fail. It is called for each request with "read", "write"
 // or "delete" and the path. A nil function lets all requests pass.

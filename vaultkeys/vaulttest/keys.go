@@ -92,8 +92,8 @@ func (f *Fake) RotateTo(name, typ string) {
 	})
 }
 
-// Created sets the creation time of a version.
-func (f *Fake) Created(name string, number int, created time.Time) {
+// SetCreationTime sets the creation time of a version.
+func (f *Fake) SetCreationTime(name string, number int, created time.Time) {
 	f.withKey(name, func(k *key) { k.versions[number].created = created })
 }
 
@@ -108,8 +108,8 @@ func (f *Fake) SetMinimums(name string, m Minimums) {
 	f.withKey(name, func(k *key) { k.mustConfigure(m.MinDec, m.MinEnc) })
 }
 
-// Fence sets min_encryption_version alone: older versions still verify, but do not sign.
-func (f *Fake) Fence(name string, minEnc int) {
+// Deactivate sets min_encryption_version alone: older versions still verify, but do not sign.
+func (f *Fake) Deactivate(name string, minEnc int) {
 	f.withKey(name, func(k *key) { k.mustConfigure(k.minDec, minEnc) })
 }
 
@@ -123,8 +123,8 @@ func (f *Fake) SetFlags(name string, flags KeyFlags) {
 	f.withKey(name, func(k *key) { k.flags = flags })
 }
 
-// Malform has reads of a key show the given text in place of a version's public key.
-func (f *Fake) Malform(name string, number int, publicKey string) {
+// SetPublicKey has reads of a key show the given text in place of a version's public key.
+func (f *Fake) SetPublicKey(name string, number int, publicKey string) {
 	f.withKey(name, func(k *key) { k.malformed[number] = publicKey })
 }
 

@@ -35,7 +35,7 @@ func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 	notChecked := func(format string, args ...any) *Check {
 		return &Check{Result: SignatureNotChecked, Detail: fmt.Sprintf(format, args...)}
 	}
-	if signature := s.compact[strings.LastIndexByte(s.compact, '.')+1:]; !jws.Fits(signature, s.Alg) {
+	if signature := s.compact[strings.LastIndexByte(s.compact, '.')+1:]; !jws.ValidSignatureLength(signature, s.Alg) {
 		return notChecked("its signature has not the length of %s: copy the whole token, and nothing more", s.Alg)
 	}
 	token, err := jws.Parse(s.compact)
@@ -56,7 +56,7 @@ func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 			keys[i].KeyID = thumbprint
 		}
 	}
-	candidates, isNamed := token.Choose(keys)
+	candidates, isNamed := token.CandidateKeys(keys)
 	if len(candidates) == 0 {
 		return notChecked("%s has no key %q for %s: give a JWK set that has it by --jwks FILE", from, token.KeyID, token.Algorithm)
 	}

@@ -120,10 +120,10 @@ func signsWithAskedVersion(t *testing.T, s *suite) {
 // is below the minimum, and those without a valid input.
 func signRefuses(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
-	s.wantRefused(t, "sign/"+name, signing(4, "input"), vaultapi.ErrVersionRefused)
+	s.wantRefused(t, "sign/"+name, signing(4, "input"), vaultapi.ErrVersionRejected)
 
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
-	s.wantRefused(t, "sign/"+name, signing(1, "input"), vaultapi.ErrVersionRefused)
+	s.wantRefused(t, "sign/"+name, signing(1, "input"), vaultapi.ErrVersionRejected)
 	s.call(t, "sign/"+name, signing(2, "input"))
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 0})
 	s.call(t, "sign/"+name, signing(1, "input"))
@@ -249,7 +249,7 @@ func signatureVerify(t *testing.T, s *suite) {
 	check["input"] = b64("input")
 
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 2})
-	s.wantRefused(t, "verify/"+name, check, vaultapi.ErrVersionRefused)
+	s.wantRefused(t, "verify/"+name, check, vaultapi.ErrVersionRejected)
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
 	if !s.call(t, "verify/"+name, check).Valid {
 		t.Fatal("a good signature is not valid after the minimum was lowered")
@@ -282,9 +282,9 @@ func hmacPrefix(t *testing.T, s *suite) {
 			}
 		}
 		s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
-		s.wantRefused(t, "hmac/"+name, request(1), vaultapi.ErrVersionRefused)
+		s.wantRefused(t, "hmac/"+name, request(1), vaultapi.ErrVersionRejected)
 		s.call(t, "hmac/"+name, request(2))
-		s.wantRefused(t, "hmac/"+name, request(4), vaultapi.ErrVersionRefused)
+		s.wantRefused(t, "hmac/"+name, request(4), vaultapi.ErrVersionRejected)
 	}
 }
 
@@ -307,7 +307,7 @@ func hmacVerify(t *testing.T, s *suite) {
 		t.Fatalf("batch: %+v", r.Batch)
 	}
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 2})
-	s.wantRefused(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}, vaultapi.ErrVersionRefused)
+	s.wantRefused(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}, vaultapi.ErrVersionRejected)
 }
 
 // hmacListsNone checks that a read of an hmac key lists no versions, and that such a key cannot be created

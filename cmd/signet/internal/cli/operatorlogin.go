@@ -68,10 +68,10 @@ func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 		return nil, err
 	}
 	return connect.Vault(l.Vault, Version(l.Cmd), vaultapi.Config{
-		Login:    vaultapi.Token(func() (string, error) { return token, nil }),
-		Timeout:  timeout,
-		UseProxy: true,
-		Logger:   slog.New(slog.DiscardHandler),
+		Credentials: vaultapi.Token(func() (string, error) { return token, nil }),
+		Timeout:     timeout,
+		UseProxy:    true,
+		Logger:      slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -97,7 +97,7 @@ func (l *OperatorLogin) Connect(ctx context.Context, wait time.Duration) error {
 			return fmt.Errorf("interrupted: %w", ctx.Err())
 		}
 		reason := whyNoAnswer(err)
-		isRefused := errors.Is(err, vaultapi.ErrLoginRefused)
+		isRefused := errors.Is(err, vaultapi.ErrLoginRejected)
 		if isRefused || !time.Now().Before(deadline) {
 			return fmt.Errorf("vault at %s: %s: %w", l.Vault.Address, reason, err)
 		}
@@ -143,7 +143,7 @@ func whyNoAnswer(err error) string {
 	switch {
 	case errors.Is(err, vaultapi.ErrSealed):
 		return "it is sealed, `vault operator unseal` opens it"
-	case errors.Is(err, vaultapi.ErrLoginRefused):
+	case errors.Is(err, vaultapi.ErrLoginRejected):
 		_, source, _ := OperatorToken() // connect has found it
 		return "the token of " + source + " is refused"
 	case strings.Contains(err.Error(), "failed to verify certificate"): // crypto/tls says so; its error type is lost on the way

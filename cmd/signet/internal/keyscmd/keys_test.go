@@ -237,8 +237,8 @@ func TestKeysWrongUsage(t *testing.T) {
 func TestKeysDryRun(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Rotate("es")
-	f.Vault.Created("es", 1, time.Now().Add(-100*time.Hour))
-	f.Vault.Created("es", 2, time.Now().Add(-50*time.Hour))
+	f.Vault.SetCreationTime("es", 1, time.Now().Add(-100*time.Hour))
+	f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))
 	f.keys(t, clitest.ExitOK, []string{"rotate", "--dry-run"}, "transit/keys/es/rotate", "version 3")
 	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run"}, "min_encryption_version=2")
 	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run", "--force"}, "min_decryption_version=2", "live tokens of version 1 die")
@@ -391,7 +391,7 @@ func TestKeysRevokeRepeated(t *testing.T) {
 			f.Vault.Rotate("es")
 			f.Vault.Rotate("hs")
 			kids := f.kids(t) // the listing also notes the kids of hs in Redis
-			f.Vault.Fence("hs", 2)
+			f.Vault.Deactivate("hs", 2)
 
 			c.fail(f)
 			_, stderr := f.keys(t, clitest.ExitFailed, append([]string{"revoke", "--yes"}, c.args...), "run it again")
@@ -475,7 +475,7 @@ func TestKeysRevokeForgedKID(t *testing.T) {
 	f := newKeysFixture(t)
 	f.addRing(t, "hs", "HS256", "hmac")
 	f.Vault.Rotate("hs")
-	f.Vault.Fence("hs", 2) // Vault does not compute the kid of version 1 any more
+	f.Vault.Deactivate("hs", 2) // Vault does not compute the kid of version 1 any more
 	f.Redis.HSet("signet:kids:hs", "1", forged)
 	f.refuse("transit/keys/hs/trim")
 	stdout, stderr := f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "hs", "--version", "1"})

@@ -154,9 +154,9 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 		return report, fmt.Errorf("vault cannot be asked (vault.address is %s; your own token is used at VAULT_ADDR, if that is set): %w", cfg.Vault.Address, err)
 	}
 	now := time.Now()
-	report.Notes = append(report.Notes, endingSecretID("vault.auth", "signet vault secret-id new", issuer.SecretIDEnds(), now)...)
+	report.Notes = append(report.Notes, endingSecretID("vault.auth", "signet vault secret-id new", issuer.SecretIDExpiry(), now)...)
 	if keeper != nil {
-		report.Notes = append(report.Notes, endingSecretID("keeper.vault.auth", "signet vault secret-id new --keeper", keeper.SecretIDEnds(), now)...)
+		report.Notes = append(report.Notes, endingSecretID("keeper.vault.auth", "signet vault secret-id new --keeper", keeper.SecretIDExpiry(), now)...)
 	}
 	if health, err := check.Issuer.Read(ctx, "sys/health", nil); err == nil {
 		report.Notes = append(report.Notes, "the server's version is "+health.Version+"; Signet was tested with Vault 1.21.2 and OpenBao 2.6.2")
@@ -173,7 +173,7 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 // secret ids for a few days. setting is where the configuration has the login, and command makes a new secret id. ends
 // is zero if the secret id does not end.
 func endingSecretID(setting, command string, ends, now time.Time) (notes []string) {
-	if !vaultapi.SecretIDEndsSoon(ends, now) {
+	if !vaultapi.SecretIDExpiresSoon(ends, now) {
 		return nil
 	}
 	return []string{"the secret id of " + setting + " ends at " + cli.UTC(ends) + " UTC: run `" + command + "` before"}

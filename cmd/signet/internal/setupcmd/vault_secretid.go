@@ -193,7 +193,7 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 		return err
 	}
 	_, err = conn.Read(cmd.Context(), "auth/token/lookup-self", nil)
-	if !errors.Is(err, vaultapi.ErrLoginRefused) {
+	if !errors.Is(err, vaultapi.ErrLoginRejected) {
 		return nil
 	}
 	return fmt.Errorf("%s stays as it was, for Vault at %s refuses the new secret id together with the role id in %s: one of them is of another role than %s; if somebody has deleted that role, `signet vault init --config %s %s` makes it again and writes new credentials, to be named under %s: %w",

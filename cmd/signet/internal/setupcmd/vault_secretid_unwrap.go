@@ -91,7 +91,7 @@ func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
 	ctx := cmd.Context()
 	login := vaultapi.Token(func() (string, error) { return token, nil })
-	conn, err := connect.Vault(v, cli.Version(cmd), vaultapi.Config{Login: login, Timeout: cli.CheckTimeout})
+	conn, err := connect.Vault(v, cli.Version(cmd), vaultapi.Config{Credentials: login, Timeout: cli.CheckTimeout})
 	if err != nil {
 		return "", err
 	}
