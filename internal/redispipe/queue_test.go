@@ -18,33 +18,28 @@ import (
 	"signet/internal/redispipe"
 )
 
-// A redispipe.Client sends the commands of several callers to Redis in one round trip. While two round
-// trips are under way, further calls wait in a queue. When one of the two ends, the waiting calls
-// share the next round trip.
-//
-// The tests in this file use a fake network, which holds each round trip until the test ends it. So a
-// test can check at any time which calls wait, and which commands share a round trip. Every command is
-// an ECHO with a text, except in TestCanceledScript. Most tests begin with two calls, "a" and "b", which
-// occupy both round trips, so that all later calls wait in the queue.
+// These tests use a fake network that holds each round trip until the test completes it,
+// so they can observe which calls are queued and how commands are batched. Commands are
+// ECHOs, except in TestCanceledScript. Most tests start with two calls, "a" and "b", that
+// occupy both senders so that later calls are queued.
 
-// heldNetwork is a hook for a Redis client, which holds each round trip.
-type heldNetwork struct {
-	trips chan trip // the round trips that the client has sent, in their order
+// fakeNetwork is a Redis client hook that holds each round trip.
+type fakeNetwork struct {
+	trips chan trip // in the order sent
 }
 
-// trip is a round trip that is under way.
+// A trip is an in-flight round trip.
 type trip struct {
-	ctx   context.Context //nolint:containedctx // the context of the round trip, which tests check
-	texts []string        // the arguments of its commands
-	end   chan ending     // to end the round trip, the test sends an ending
+	ctx   context.Context //nolint:containedctx // inspected by tests
+	texts []string        // each command's argument
+	end   chan responder  // completes the round trip
 }
 
-// ending says how a round trip ends. It sets the answer or the error of each command, and returns the
-// error of the round trip.
-type ending func([]redis.Cmder) error
+// A responder sets each command's result and returns the round trip's error.
+type responder func([]redis.Cmder) error
 
-// answerAll is the usual ending: the answer to each command is its argument.
-func answerAll(cmds []redis.Cmder) error {
+// echoAll responds to each command with its argument.
+func echoAll(cmds []redis.Cmder) error {
 	for _, cmd := range cmds {
 		switch cmd := cmd.(type) {
 		case *redis.StringCmd:
@@ -56,41 +51,41 @@ func answerAll(cmds []redis.Cmder) error {
 	return nil
 }
 
-var errCut = errors.New("connection reset by peer")
+var errReset = errors.New("connection reset by peer")
 
-// cutConnection is an ending in which the connection breaks. If there are several commands, the first
-// one had already been answered with redis.Nil. The other commands have no error, as with go-redis, so
-// the redispipe.Client must set their errors.
-func cutConnection(cmds []redis.Cmder) error {
+// resetConnection simulates a connection that breaks, in a batch after the first command
+// has received redis.Nil. Like go-redis, it leaves the other commands without an error
+// for the Client to fill in.
+func resetConnection(cmds []redis.Cmder) error {
 	if len(cmds) > 1 {
 		cmds[0].SetErr(redis.Nil)
 	} else {
-		cmds[0].SetErr(errCut)
+		cmds[0].SetErr(errReset)
 	}
-	return errCut
+	return errReset
 }
 
-// panicInClient is an ending in which go-redis panics, as it could because of a bug. If there are
-// several commands, the first one had already been answered with redis.Nil.
+// panicInClient simulates a panic in go-redis, in a batch after the first command has
+// received redis.Nil.
 func panicInClient(cmds []redis.Cmder) error {
 	if len(cmds) > 1 {
 		cmds[0].SetErr(redis.Nil)
 	}
-	panic(errCut)
+	panic(errReset)
 }
 
-func (*heldNetwork) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (*fakeNetwork) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (n *heldNetwork) ProcessHook(redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error { return n.exchange(ctx, []redis.Cmder{cmd}) }
+func (n *fakeNetwork) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error { return n.roundTrip(ctx, []redis.Cmder{cmd}) }
 }
 
-func (n *heldNetwork) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return n.exchange
+func (n *fakeNetwork) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return n.roundTrip
 }
 
-func (n *heldNetwork) exchange(ctx context.Context, cmds []redis.Cmder) error {
-	t := trip{ctx: ctx, end: make(chan ending)}
+func (n *fakeNetwork) roundTrip(ctx context.Context, cmds []redis.Cmder) error {
+	t := trip{ctx: ctx, end: make(chan responder)}
 	for _, cmd := range cmds {
 		t.texts = append(t.texts, fmt.Sprint(cmd.Args()[1]))
 	}
@@ -99,24 +94,24 @@ func (n *heldNetwork) exchange(ctx context.Context, cmds []redis.Cmder) error {
 	return end(cmds)
 }
 
-// newClient returns a client and its fake network. A log of nil is the default logger.
-func newClient(t *testing.T, log *slog.Logger) (*redispipe.Client, *heldNetwork) {
+// newClient returns a client and its fake network. log defaults to slog.Default().
+func newClient(t *testing.T, log *slog.Logger) (*redispipe.Client, *fakeNetwork) {
 	t.Helper()
-	server := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", MaxRetries: -1}) // never connects: the hook sends nothing
+	server := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", MaxRetries: -1}) // never dialed, because the hook intercepts everything
 	t.Cleanup(func() { _ = server.Close() })
-	network := &heldNetwork{trips: make(chan trip, 100)}
+	network := &fakeNetwork{trips: make(chan trip, 100)}
 	server.AddHook(network)
 	return redispipe.New(server, cmp.Or(log, slog.Default())), network
 }
 
-// result is what a call of Process returned.
+// A result is the outcome of a call to Process.
 type result struct {
-	texts []string // the answers
-	err   error    // of Process, or else of the commands
+	texts []string // the responses
+	err   error    // from Process, or else from the commands
 }
 
-// echo starts a call of Process in another goroutine, with an ECHO for each text. It returns when the
-// call waits for its answers, or has ended. The result of the call comes through the channel.
+// echo calls Process in a new goroutine with one ECHO per text. It returns once the call
+// has blocked or finished.
 func echo(ctx context.Context, c *redispipe.Client, texts ...string) <-chan result {
 	results := make(chan result, 1)
 	go func() { results <- process(ctx, c, texts) }()
@@ -126,8 +121,7 @@ func echo(ctx context.Context, c *redispipe.Client, texts ...string) <-chan resu
 
 func process(ctx context.Context, c *redispipe.Client, texts []string) result {
 	echoes := make([]*redis.StringCmd, len(texts))
-	// The slice has room for one more command. If Process appended a command of another caller to it,
-	// that command would be there afterwards.
+	// The spare capacity reveals whether Process appends to the caller's slice.
 	cmds := make([]redis.Cmder, len(texts), len(texts)+1)
 	for i, text := range texts {
 		echoes[i] = redis.NewStringCmd(ctx, "echo", text)
@@ -136,7 +130,7 @@ func process(ctx context.Context, c *redispipe.Client, texts []string) result {
 	err := c.Process(ctx, cmds...)
 	appended := cmds[:cap(cmds)][len(cmds)]
 	if appended != nil {
-		return result{err: errors.New("Process appended other callers' commands to the slice of this one")}
+		return result{err: errors.New("Process appended to the caller's slice")}
 	}
 	if err != nil {
 		return result{err: err}
@@ -150,8 +144,7 @@ func process(ctx context.Context, c *redispipe.Client, texts []string) result {
 	return r
 }
 
-// received waits until all goroutines are blocked, and then receives from the channel. ok is false if
-// there is no value.
+// received waits until all goroutines are blocked, then does a non-blocking receive.
 func received[T any](from <-chan T) (value T, ok bool) {
 	synctest.Wait()
 	select {
@@ -162,43 +155,39 @@ func received[T any](from <-chan T) (value T, ok bool) {
 	}
 }
 
-// wantAnswers fails the test unless the call has returned with these answers.
-func wantAnswers(t *testing.T, results <-chan result, texts ...string) {
+func wantResponses(t *testing.T, results <-chan result, texts ...string) {
 	t.Helper()
 	got, ok := received(results)
 	if !ok {
-		t.Errorf("the call still waits, want the answers %q", texts)
+		t.Errorf("call is still blocked, want responses %q", texts)
 		return
 	}
 	if got.err != nil || !slices.Equal(got.texts, texts) {
-		t.Errorf("answers %q, %v, want %q", got.texts, got.err, texts)
+		t.Errorf("got %q, %v, want %q", got.texts, got.err, texts)
 	}
 }
 
-// wantError fails the test unless the call has returned with this error.
 func wantError(t *testing.T, results <-chan result, want error) {
 	t.Helper()
 	got, ok := received(results)
 	if !ok {
-		t.Errorf("the call still waits, want the error %v", want)
+		t.Errorf("call is still blocked, want error %v", want)
 		return
 	}
 	if !errors.Is(got.err, want) {
-		t.Errorf("answers %q, %v, want the error %v", got.texts, got.err, want)
+		t.Errorf("got %q, %v, want error %v", got.texts, got.err, want)
 	}
 }
 
-// wantWaiting fails the test if the call has returned.
-func wantWaiting(t *testing.T, results <-chan result) {
+func wantBlocked(t *testing.T, results <-chan result) {
 	t.Helper()
 	if got, ok := received(results); ok {
-		t.Errorf("the call has returned %q, %v, want that it waits", got.texts, got.err)
+		t.Errorf("call returned %q, %v, want it to block", got.texts, got.err)
 	}
 }
 
-// wantSent returns the next round trip. It fails the test unless the round trip was sent and consists
-// of these commands.
-func (n *heldNetwork) wantSent(t *testing.T, texts ...string) trip {
+// wantSent returns the next round trip, which must consist of the given commands.
+func (n *fakeNetwork) wantSent(t *testing.T, texts ...string) trip {
 	t.Helper()
 	sent, ok := received(n.trips)
 	if !ok {
@@ -210,18 +199,16 @@ func (n *heldNetwork) wantSent(t *testing.T, texts ...string) trip {
 	return sent
 }
 
-// wantNothingSent fails the test if there is another round trip.
-func (n *heldNetwork) wantNothingSent(t *testing.T) {
+func (n *fakeNetwork) wantNothingSent(t *testing.T) {
 	t.Helper()
 	if sent, ok := received(n.trips); ok {
-		t.Errorf("%q was sent, want nothing", sent.texts)
+		t.Errorf("sent %q, want nothing", sent.texts)
 	}
 }
 
-// TestSharing: two calls come one after the other, and each is sent at once in a round trip of its own.
-// Three more calls come while both round trips are under way. They share the next round trip, in their
-// order.
-func TestSharing(t *testing.T) {
+// The first two calls are each sent immediately. Calls that arrive while both are in
+// flight share the next round trip, in order.
+func TestQueuedCallsShareRoundTrip(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, network := newClient(t, nil)
@@ -235,28 +222,27 @@ func TestSharing(t *testing.T) {
 		callF := echo(t.Context(), c, "f")
 		network.wantNothingSent(t)
 
-		second.end <- answerAll
-		wantAnswers(t, callB, "b1", "b2")
+		second.end <- echoAll
+		wantResponses(t, callB, "b1", "b2")
 		third := network.wantSent(t, "d", "e1", "e2", "f")
 
-		first.end <- answerAll
-		wantAnswers(t, callA, "a")
+		first.end <- echoAll
+		wantResponses(t, callA, "a")
 		network.wantNothingSent(t)
 
-		third.end <- answerAll
-		wantAnswers(t, callD, "d")
-		wantAnswers(t, callE, "e1", "e2")
-		wantAnswers(t, callF, "f")
+		third.end <- echoAll
+		wantResponses(t, callD, "d")
+		wantResponses(t, callE, "e1", "e2")
+		wantResponses(t, callF, "f")
 
-		callG := echo(t.Context(), c, "g") // after all others have ended
-		network.wantSent(t, "g").end <- answerAll
-		wantAnswers(t, callG, "g")
+		callG := echo(t.Context(), c, "g") // the client is idle again
+		network.wantSent(t, "g").end <- echoAll
+		wantResponses(t, callG, "g")
 	})
 }
 
-// TestLargeCalls: a round trip has at most 128 commands, except that the commands of one call always
-// stay together. Four calls wait, with 100, 28, 1 and 1000 commands. The first two fill one round trip,
-// and each of the others gets a round trip of its own.
+// A batch holds at most 128 commands, but a call is never split. Of calls with 100, 28, 1
+// and 1000 commands, only the first two share a round trip.
 func TestLargeCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -275,30 +261,29 @@ func TestLargeCalls(t *testing.T) {
 			results = append(results, echo(t.Context(), c, texts...))
 		}
 
-		// Whenever a round trip ends, the next one is sent.
-		first.end <- answerAll
+		// Each completed round trip releases the next.
+		first.end <- echoAll
 		third := network.wantSent(t, slices.Concat(calls[0], calls[1])...)
-		second.end <- answerAll
+		second.end <- echoAll
 		fourth := network.wantSent(t, calls[2]...)
-		third.end <- answerAll
-		network.wantSent(t, calls[3]...).end <- answerAll
-		fourth.end <- answerAll
+		third.end <- echoAll
+		network.wantSent(t, calls[3]...).end <- echoAll
+		fourth.end <- echoAll
 
 		for i, texts := range calls {
-			wantAnswers(t, results[i], texts...)
+			wantResponses(t, results[i], texts...)
 		}
-		wantAnswers(t, callA, "a")
-		wantAnswers(t, callB, "b")
+		wantResponses(t, callA, "a")
+		wantResponses(t, callB, "b")
 	})
 }
 
-// TestCanceledCalls: if the context of a call ends while the call is in the queue, the call returns at
-// once, and its commands are never sent. If the context is canceled when the commands are already under
-// way, the call still waits for the answers, until its deadline.
+// A canceled call that is still queued returns immediately and is never sent. One that is
+// already in flight keeps waiting for its responses until its deadline.
 func TestCanceledCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		// Less than 50 ms: after that time the Client would begin a third round trip, with the queued calls.
+		// Under 50 ms, after which the Client would send the queued calls in a third round trip.
 		const timeout = 40 * time.Millisecond
 		c, network := newClient(t, nil)
 		canceled, cancel := context.WithCancel(t.Context())
@@ -314,32 +299,31 @@ func TestCanceledCalls(t *testing.T) {
 		queued := echo(t.Context(), c, "e")
 		queuedAndCanceled := echo(canceled, c, "f")
 
-		// The cancellation ends only the queued call.
+		// Canceling affects only the queued call.
 		cancel()
 		wantError(t, queuedAndCanceled, context.Canceled)
-		wantWaiting(t, sentWithDeadline)
-		wantWaiting(t, sent)
+		wantBlocked(t, sentWithDeadline)
+		wantBlocked(t, sent)
 
-		// The deadline ends both calls that have one. The first of them still gets context.Canceled, because
-		// its context was canceled before the deadline.
+		// Both calls with a deadline time out. The first reports context.Canceled because it
+		// was canceled before its deadline.
 		time.Sleep(timeout)
 		wantError(t, sentWithDeadline, context.Canceled)
 		wantError(t, queuedWithDeadline, context.DeadlineExceeded)
-		wantError(t, echo(canceled, c, "g"), context.Canceled) // a new call with the canceled context
+		wantError(t, echo(canceled, c, "g"), context.Canceled) // a new call
 
-		// The other calls are answered, and of the queued ones only "e" is sent.
-		second.end <- answerAll
-		wantAnswers(t, sent, "b")
+		// The remaining calls succeed. Of the queued calls, only "e" is sent.
+		second.end <- echoAll
+		wantResponses(t, sent, "b")
 		third := network.wantSent(t, "e")
-		first.end <- answerAll
-		third.end <- answerAll
-		wantAnswers(t, queued, "e")
+		first.end <- echoAll
+		third.end <- echoAll
+		wantResponses(t, queued, "e")
 		network.wantNothingSent(t)
 	})
 }
 
-// TestAllQueuedCallsCanceled: all calls in the queue are canceled, and then both round trips end.
-// Nothing more is sent, and the next call works.
+// If every queued call is canceled, nothing more is sent and the client remains usable.
 func TestAllQueuedCallsCanceled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -353,107 +337,104 @@ func TestAllQueuedCallsCanceled(t *testing.T) {
 		wantError(t, queuedD, context.Canceled)
 		wantError(t, queuedE, context.Canceled)
 
-		first.end <- answerAll
-		second.end <- answerAll
-		wantAnswers(t, sentA, "a")
-		wantAnswers(t, sentB, "b")
+		first.end <- echoAll
+		second.end <- echoAll
+		wantResponses(t, sentA, "a")
+		wantResponses(t, sentB, "b")
 		network.wantNothingSent(t)
 
 		next := echo(t.Context(), c, "f")
-		network.wantSent(t, "f").end <- answerAll
-		wantAnswers(t, next, "f")
+		network.wantSent(t, "f").end <- echoAll
+		wantResponses(t, next, "f")
 	})
 }
 
-// TestCanceledScript: a call of EvalSha times out while its command is still under way. The late answer
-// is then written into this command. So EvalSha must return another command, which only contains the
-// error.
+// A late response is written into the in-flight command, so on a timeout EvalSha must
+// return a different command that holds only the error.
 func TestCanceledScript(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, network := newClient(t, nil)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		answers := make(chan *redis.Cmd, 1)
-		go func() { answers <- c.EvalSha(ctx, "digest", []string{"key"}, "arg") }()
+		results := make(chan *redis.Cmd, 1)
+		go func() { results <- c.EvalSha(ctx, "digest", []string{"key"}, "arg") }()
 		sent := network.wantSent(t, "digest")
 		time.Sleep(time.Second)
 		synctest.Wait()
-		timedOut := <-answers
+		timedOut := <-results
 		if !errors.Is(timedOut.Err(), context.DeadlineExceeded) {
-			t.Errorf("answer %v, %v, want %v", timedOut.Val(), timedOut.Err(), context.DeadlineExceeded)
+			t.Errorf("got %v, %v, want %v", timedOut.Val(), timedOut.Err(), context.DeadlineExceeded)
 		}
-		sent.end <- answerAll
+		sent.end <- echoAll
 		synctest.Wait()
 		if timedOut.Val() != nil {
-			t.Errorf("the returned command has got the late answer %v", timedOut.Val())
+			t.Errorf("returned command received the late response %v", timedOut.Val())
 		}
 
-		// The next call is answered as usual.
-		go func() { answers <- c.EvalSha(t.Context(), "digest", []string{"key"}, "arg") }()
-		network.wantSent(t, "digest").end <- answerAll
-		got := <-answers
+		// The next call succeeds.
+		go func() { results <- c.EvalSha(t.Context(), "digest", []string{"key"}, "arg") }()
+		network.wantSent(t, "digest").end <- echoAll
+		got := <-results
 		if got.Val() != "digest" || got.Err() != nil {
-			t.Errorf("answer %v, %v, want digest", got.Val(), got.Err())
+			t.Errorf("got %v, %v, want digest", got.Val(), got.Err())
 		}
 		if args := fmt.Sprint(got.Args()); args != "[evalsha digest 1 key arg]" {
-			t.Errorf("arguments %s", args)
+			t.Errorf("unexpected arguments %s", args)
 		}
 	})
 }
 
-// TestStalledConnections: the two usual round trips do not end, because their connections are dead. If
-// a call waits, and no round trip has begun for 50 ms, the Client begins another one. This happens until
-// eight round trips are under way. After that, calls wait until one of them ends.
+// When connections hang and calls are queued, the Client adds a round trip every 50 ms,
+// up to a total of eight.
 func TestStalledConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const (
 			maxTrips  = 8
-			stallTime = 51 * time.Millisecond // just longer than that of the Client
+			stallTime = 51 * time.Millisecond // slightly longer than the Client's
 		)
 		c, network := newClient(t, nil)
 		echo(t.Context(), c, "0")
 		echo(t.Context(), c, "1")
 		trips := []trip{network.wantSent(t, "0"), network.wantSent(t, "1")}
 		for len(trips) < maxTrips {
-			// This call comes when no round trip has begun for 50 ms. It is sent at once.
+			// A call that arrives after a 50 ms stall is sent immediately.
 			late := fmt.Sprint("late", len(trips))
 			time.Sleep(stallTime)
 			lateCall := echo(t.Context(), c, late)
 			trips = append(trips, network.wantSent(t, late))
-			wantWaiting(t, lateCall)
+			wantBlocked(t, lateCall)
 
-			// This call comes directly after the last round trip has begun. It is sent 50 ms later.
+			// A call that arrives right after a round trip starts is sent 50 ms later.
 			early := fmt.Sprint("early", len(trips))
 			earlyCall := echo(t.Context(), c, early)
 			network.wantNothingSent(t)
 			time.Sleep(stallTime)
 			trips = append(trips, network.wantSent(t, early))
-			wantWaiting(t, earlyCall)
+			wantBlocked(t, earlyCall)
 		}
 
-		// Eight round trips are under way, so further calls are not sent, however long they wait.
+		// With eight round trips in flight, further calls stay queued indefinitely.
 		queued := echo(t.Context(), c, "queued")
 		time.Sleep(time.Second)
 		echo(t.Context(), c, "queued later")
 		network.wantNothingSent(t)
 
-		// One of the dead connections breaks, and the queued calls are sent.
-		trips[0].end <- cutConnection
-		network.wantSent(t, "queued", "queued later").end <- answerAll
-		wantAnswers(t, queued, "queued")
+		// A dead connection is reset, which frees a sender.
+		trips[0].end <- resetConnection
+		network.wantSent(t, "queued", "queued later").end <- echoAll
+		wantResponses(t, queued, "queued")
 
-		// synctest demands that all goroutines end, so the other round trips must end too.
+		// synctest requires every goroutine to exit.
 		for _, dead := range trips[1:] {
-			dead.end <- cutConnection
+			dead.end <- resetConnection
 		}
 	})
 }
 
-// TestRoundTripsUnderLoad: 20 callers send 50 commands each, one after the other. At no time are
-// more than two round trips under way. Each has four commands or more on average; without sharing, it
-// would have one.
+// With 20 concurrent callers, at most two round trips are in flight, and batches average
+// at least four commands.
 func TestRoundTripsUnderLoad(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -465,36 +446,36 @@ func TestRoundTripsUnderLoad(t *testing.T) {
 				for range commandsEach {
 					cmd := redis.NewStringCmd(t.Context(), "echo", fmt.Sprint(i))
 					if err := c.Process(t.Context(), cmd); err != nil || cmd.Val() != fmt.Sprint(i) {
-						t.Errorf("answer %q, %v, want %d", cmd.Val(), err, i)
+						t.Errorf("got %q, %v, want %d", cmd.Val(), err, i)
 					}
 				}
 			})
 		}
 
-		// End one round trip after the other, the oldest first, until no more are sent.
-		answered, mostAtOnce := 0, 0
-		underWay := network.takeSent(nil)
-		for len(underWay) > 0 {
-			mostAtOnce = max(mostAtOnce, len(underWay))
+		// Complete the round trips, oldest first, until none are left.
+		completed, maxInFlight := 0, 0
+		inFlight := network.takeSent(nil)
+		for len(inFlight) > 0 {
+			maxInFlight = max(maxInFlight, len(inFlight))
 			time.Sleep(10 * time.Millisecond)
-			underWay[0].end <- answerAll
-			answered++
-			underWay = network.takeSent(underWay[1:])
+			inFlight[0].end <- echoAll
+			completed++
+			inFlight = network.takeSent(inFlight[1:])
 		}
 		running.Wait()
 
-		if mostAtOnce != 2 {
-			t.Errorf("up to %d round trips at once, want 2", mostAtOnce)
+		if maxInFlight != 2 {
+			t.Errorf("got up to %d concurrent round trips, want 2", maxInFlight)
 		}
 		const commands = callers * commandsEach
-		if answered > commands/4 {
-			t.Errorf("%d round trips for %d commands, want %d at most", answered, commands, commands/4)
+		if completed > commands/4 {
+			t.Errorf("got %d round trips for %d commands, want at most %d", completed, commands, commands/4)
 		}
 	})
 }
 
-// takeSent appends all round trips that were sent since the last call to a list, and returns the list.
-func (n *heldNetwork) takeSent(trips []trip) []trip {
+// takeSent appends the round trips sent since the last call to trips.
+func (n *fakeNetwork) takeSent(trips []trip) []trip {
 	for {
 		next, ok := received(n.trips)
 		if !ok {
@@ -504,9 +485,9 @@ func (n *heldNetwork) takeSent(trips []trip) []trip {
 	}
 }
 
-// TestDeadlineOfRoundTrip: a round trip has the latest deadline of its calls. If one of the calls has no
-// deadline, the round trip has none either. The cancellation of one call does not end a round trip.
-func TestDeadlineOfRoundTrip(t *testing.T) {
+// A round trip uses the latest deadline among its calls, or none if any call lacks one.
+// Canceling one call does not cancel the round trip.
+func TestRoundTripDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, network := newClient(t, nil)
@@ -515,64 +496,63 @@ func TestDeadlineOfRoundTrip(t *testing.T) {
 			t.Cleanup(cancel)
 			return ctx
 		}
-		began := time.Now()
+		start := time.Now()
 		wantDeadline := func(sent trip, d time.Duration) {
 			t.Helper()
-			if deadline, ok := sent.ctx.Deadline(); !ok || deadline.Sub(began) != d {
-				t.Errorf("deadline after %v (%v), want %v", deadline.Sub(began), ok, d)
+			if deadline, ok := sent.ctx.Deadline(); !ok || deadline.Sub(start) != d {
+				t.Errorf("got deadline in %v (%v), want %v", deadline.Sub(start), ok, d)
 			}
 		}
 
-		// One call in each round trip: the deadline is that of the call.
+		// One call per round trip.
 		echo(withTimeout(time.Second), c, "a")
 		echo(withTimeout(2*time.Second), c, "b")
 		first, second := network.wantSent(t, "a"), network.wantSent(t, "b")
 		wantDeadline(first, time.Second)
 		wantDeadline(second, 2*time.Second)
 
-		// Three calls share a round trip: it has the latest of their deadlines.
+		// Three calls share a round trip.
 		echo(withTimeout(3*time.Second), c, "d")
 		echo(withTimeout(5*time.Second), c, "e")
 		echo(withTimeout(4*time.Second), c, "f")
-		first.end <- answerAll
+		first.end <- echoAll
 		third := network.wantSent(t, "d", "e", "f")
 		wantDeadline(third, 5*time.Second)
 
-		// One of two calls has no deadline: the round trip has none.
+		// One of two calls has no deadline.
 		echo(withTimeout(3*time.Second), c, "g")
 		withoutDeadline, cancel := context.WithCancel(t.Context())
 		echo(withoutDeadline, c, "h")
-		second.end <- answerAll
+		second.end <- echoAll
 		fourth := network.wantSent(t, "g", "h")
 		if deadline, ok := fourth.ctx.Deadline(); ok {
-			t.Errorf("deadline after %v, want none", deadline.Sub(began))
+			t.Errorf("got deadline in %v, want none", deadline.Sub(start))
 		}
 		cancel()
 		if fourth.ctx.Err() != nil {
-			t.Error("the cancellation of one call has ended the round trip of all")
+			t.Error("canceling one call canceled the shared round trip")
 		}
 
-		// When a round trip has ended, its context is canceled, to release the timer.
-		third.end <- answerAll
-		fourth.end <- answerAll
+		// A completed round trip cancels its context to release the timer.
+		third.end <- echoAll
+		fourth.end <- echoAll
 		synctest.Wait()
 		if third.ctx.Err() == nil || fourth.ctx.Err() == nil {
-			t.Error("the context of a round trip goes on after its end")
+			t.Error("context is still live after its round trip completed")
 		}
 	})
 }
 
-// TestFailedRoundTrips: two round trips fail, one with a single command, and one with three commands of
-// two calls. All these commands get the error, except the first of the three: it had already been
-// answered, and keeps its answer, redis.Nil. Calls in other round trips are answered as usual.
+// When a round trip fails, every command gets the error, except one that had already
+// received redis.Nil. Other round trips are unaffected.
 func TestFailedRoundTrips(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		end    ending
-		panics int // the number of panics in the log
+		end    responder
+		panics int // expected in the log
 	}{
-		"the connection breaks": {end: cutConnection, panics: 0},
-		"go-redis panics":       {end: panicInClient, panics: 2},
+		"connection reset": {end: resetConnection, panics: 0},
+		"go-redis panics":  {end: panicInClient, panics: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -581,7 +561,7 @@ func TestFailedRoundTrips(t *testing.T) {
 	}
 }
 
-func testFailedRoundTrips(t *testing.T, end ending, panics int) {
+func testFailedRoundTrips(t *testing.T, end responder, panics int) {
 	t.Helper()
 	var log strings.Builder
 	c, network := newClient(t, slog.New(slog.NewTextHandler(&log, nil)))
@@ -589,23 +569,23 @@ func testFailedRoundTrips(t *testing.T, end ending, panics int) {
 	first, second := network.wantSent(t, "a"), network.wantSent(t, "b")
 	callD, callE := echo(t.Context(), c, "d"), echo(t.Context(), c, "e1", "e2")
 
-	first.end <- end // fails with a single command
+	first.end <- end // one command
 	third := network.wantSent(t, "d", "e1", "e2")
 	callF := echo(t.Context(), c, "f")
-	third.end <- end // fails with three commands
-	network.wantSent(t, "f").end <- answerAll
-	second.end <- answerAll
+	third.end <- end // three commands
+	network.wantSent(t, "f").end <- echoAll
+	second.end <- echoAll
 
-	wantAnswers(t, callB, "b")
-	wantAnswers(t, callF, "f")
-	wantError(t, callD, redis.Nil) // the answer that it had before the failure
+	wantResponses(t, callB, "b")
+	wantResponses(t, callF, "f")
+	wantError(t, callD, redis.Nil) // received before the failure
 	for _, failed := range []<-chan result{callA, callE} {
 		got, ok := received(failed)
-		if !ok || got.err == nil || !strings.Contains(got.err.Error(), errCut.Error()) {
-			t.Errorf("answers %q, %v, want an error with %q", got.texts, got.err, errCut)
+		if !ok || got.err == nil || !strings.Contains(got.err.Error(), errReset.Error()) {
+			t.Errorf("got %q, %v, want an error containing %q", got.texts, got.err, errReset)
 		}
 	}
-	if n := strings.Count(log.String(), "msg=\"the redis client panicked\""); n != panics {
-		t.Errorf("%d panics are logged, want %d: %s", n, panics, log.String())
+	if n := strings.Count(log.String(), "msg=\"Redis client panicked\""); n != panics {
+		t.Errorf("logged %d panics, want %d: %s", n, panics, log.String())
 	}
 }

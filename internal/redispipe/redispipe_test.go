@@ -20,15 +20,14 @@ import (
 	"signet/testutil/redistest"
 )
 
-// configFor returns the configuration of a client that waits long enough for a server on a busy
-// machine.
+// configFor returns a configuration whose timeout tolerates a busy machine.
 func configFor(addr string) redisstate.Config {
 	return redisstate.Config{Addresses: []string{addr}, Timeout: 10 * time.Second}
 }
 
-// TestAnswers: 24 callers send scripts and other commands at the same time. Each caller must get the
-// answers to its own commands. Except on a cluster, the callers share round trips.
-func TestAnswers(t *testing.T) {
+// Concurrent callers must each receive their own responses. Except on a cluster, they
+// must also share round trips.
+func TestCallersGetOwnResponses(t *testing.T) {
 	t.Parallel()
 	servers := map[string]func(*testing.T) redis.UniversalClient{
 		"miniredis": func(t *testing.T) redis.UniversalClient {
@@ -60,30 +59,29 @@ func TestAnswers(t *testing.T) {
 			callers.Wait()
 			trips, commands := counter.trips.Load(), counter.commands.Load()
 			t.Logf("%d commands in %d round trips", commands, trips)
-			// The limit is low, because the load of the machine determines how many callers meet.
+			// The threshold is low because batch sizes depend on machine load.
 			if name != "cluster" && commands < trips*3/2 {
-				t.Errorf("%d commands in %d round trips, want 1.5 or more in each", commands, trips)
+				t.Errorf("got %d commands in %d round trips, want at least 1.5 per round trip", commands, trips)
 			}
 		})
 	}
 }
 
-// TestCanceledBefore: the context has already ended when Process is called. Nothing is sent.
-func TestCanceledBefore(t *testing.T) {
+func TestAlreadyCanceledCallIsNotSent(t *testing.T) {
 	t.Parallel()
 	server := redistest.Open(t, configFor(miniredis.RunT(t).Addr()))
 	c := redispipe.New(server, slog.Default())
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := c.Process(canceled, redis.NewStatusCmd(canceled, "set", "key", "x")); !errors.Is(err, context.Canceled) {
-		t.Errorf("error %v, want %v", err, context.Canceled)
+		t.Errorf("got error %v, want %v", err, context.Canceled)
 	}
 	if server.Exists(t.Context(), "key").Val() != 0 {
 		t.Error("the command was sent")
 	}
 }
 
-// tripCounter is a hook that counts round trips, and the commands in them.
+// tripCounter is a hook that counts round trips and commands.
 type tripCounter struct{ trips, commands atomic.Int64 }
 
 func (*tripCounter) DialHook(next redis.DialHook) redis.DialHook { return next }
@@ -104,14 +102,13 @@ func (n *tripCounter) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.
 	}
 }
 
-// sendCommands runs a script and reads three keys, 100 times, and checks all answers. One of the keys
-// exists, one is missing, and one has a value of another type. Now and then sendCommands deletes the
-// scripts on the server, so that the client must send the script again.
+// sendCommands repeatedly runs a script and reads three keys: one present, one missing and
+// one of the wrong type. It occasionally flushes the script cache to force a resend.
 func sendCommands(t *testing.T, server redis.UniversalClient, c *redispipe.Client, name string) {
 	t.Helper()
 	ctx := t.Context()
 	script := redis.NewScript("return {KEYS[1], ARGV[1], redis.call('INCR', KEYS[1])}")
-	key := "{" + name + "}" // with a hash tag, so that all keys are in the same slot of a cluster
+	key := "{" + name + "}" // the hash tag keeps all keys in one cluster slot
 	if err := server.LPush(ctx, key+":list", "x").Err(); err != nil {
 		t.Error(err)
 	}
@@ -121,7 +118,7 @@ func sendCommands(t *testing.T, server redis.UniversalClient, c *redispipe.Clien
 		}
 		want := fmt.Sprint([]any{key, "arg" + key, int64(i + 1)})
 		if got, err := script.Run(ctx, c, []string{key}, "arg"+key).Slice(); err != nil || fmt.Sprint(got) != want {
-			t.Errorf("the script answered %v, %v, want %s", got, err, want)
+			t.Errorf("script returned %v, %v, want %s", got, err, want)
 			return
 		}
 		existing := redis.NewStringCmd(ctx, "get", key)
@@ -132,23 +129,22 @@ func sendCommands(t *testing.T, server redis.UniversalClient, c *redispipe.Clien
 			return
 		}
 		if existing.Val() != fmt.Sprint(i+1) || existing.Err() != nil {
-			t.Errorf("%v, want %d", existing, i+1)
+			t.Errorf("got %v, want %d", existing, i+1)
 			return
 		}
 		if !errors.Is(missing.Err(), redis.Nil) {
-			t.Errorf("%v, want %v", missing, redis.Nil)
+			t.Errorf("got %v, want %v", missing, redis.Nil)
 			return
 		}
 		if !redis.HasErrorPrefix(wrongType.Err(), "WRONGTYPE") {
-			t.Errorf("%v, want WRONGTYPE", wrongType)
+			t.Errorf("got %v, want WRONGTYPE", wrongType)
 			return
 		}
 	}
 }
 
-// TestRefusedConnection: the client opens a connection with a wrong password, which the server refuses.
-// Each command of the round trip must get this error.
-func TestRefusedConnection(t *testing.T) {
+// An authentication failure must be reported on every command in the round trip.
+func TestAuthFailure(t *testing.T) {
 	t.Parallel()
 	mini := miniredis.RunT(t)
 	mini.RequireUserAuth("signet", "right")
@@ -161,18 +157,17 @@ func TestRefusedConnection(t *testing.T) {
 	}
 	for _, cmd := range cmds {
 		if !redis.HasErrorPrefix(cmd.Err(), "WRONGPASS") {
-			t.Errorf("%v: %v, want WRONGPASS", cmd, cmd.Err())
+			t.Errorf("%v: got %v, want WRONGPASS", cmd, cmd.Err())
 		}
 	}
 }
 
-// TestSilentNode: one node of a cluster stops answering. Callers whose keys are on other nodes must
-// still get their answers without delay.
-func TestSilentNode(t *testing.T) {
+// An unresponsive cluster node must not delay callers whose keys are on other nodes.
+func TestUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	const silent = 0
 	cluster := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 3})
-	cluster.Isolate(t) // so that the other nodes still serve their keys when one node is silent
+	cluster.Isolate(t) // keeps the other nodes serving while one is down
 	server := redis.NewClusterClient(&redis.ClusterOptions{
 		Addrs: []string{cluster.Masters[1].Addr, cluster.Masters[2].Addr}, MaxRetries: -1, ContextTimeoutEnabled: true,
 		ReadTimeout: time.Minute, WriteTimeout: time.Minute,
@@ -189,7 +184,7 @@ func TestSilentNode(t *testing.T) {
 	}
 	cluster.Masters[silent].Halt(t)
 
-	// Read all keys at the same time. The calls to the silent node last until ctx ends.
+	// Read all keys concurrently. Calls to the halted node block until ctx is done.
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	var toSilent, toOthers sync.WaitGroup
@@ -198,10 +193,10 @@ func TestSilentNode(t *testing.T) {
 			toSilent.Go(func() {
 				cmd := redis.NewStringCmd(ctx, "get", key)
 				if err := c.Process(ctx, cmd); err != nil {
-					return // the deadline, as it should be
+					return // timed out, as expected
 				}
 				if err := cmd.Err(); err == nil || errors.Is(err, redis.Nil) { // the key does not exist
-					t.Errorf("the silent node answered: %v", err)
+					t.Errorf("the halted node responded: %v", err)
 				}
 			})
 			continue
@@ -210,30 +205,27 @@ func TestSilentNode(t *testing.T) {
 			for range 20 {
 				cmd := redis.NewStringCmd(ctx, "get", key)
 				if err := c.Process(ctx, cmd); err != nil || !errors.Is(cmd.Err(), redis.Nil) {
-					t.Errorf("%v, %v, want %v", err, cmd.Err(), redis.Nil)
+					t.Errorf("got %v, %v, want %v", err, cmd.Err(), redis.Nil)
 				}
 			}
 		})
 	}
 	toOthers.Wait()
 	if ctx.Err() != nil {
-		t.Error("the silent node delayed callers whose keys are on others")
+		t.Error("the halted node delayed callers whose keys are on other nodes")
 	}
 	cancel()
 	toSilent.Wait()
 }
 
-// TestFailoverByName: 32 callers write to a primary whose address is a host name. In a failover the
-// name gets the address of a new primary, and the old primary becomes a replica, which refuses writes
-// with READONLY. Within 30 seconds all callers must write to the new primary.
-//
-// This is not obvious, because the client still has open connections to the old primary. go-redis
-// closes a connection after a READONLY, but only if that is the answer to the first command of a round
-// trip.
-func TestFailoverByName(t *testing.T) {
+// In a DNS-based failover, the hostname moves to a new primary and the old one becomes a
+// replica that rejects writes with READONLY. All callers must switch within 30 seconds,
+// even though the pool still holds connections to the old primary and go-redis only closes
+// one if READONLY is the first response in a round trip.
+func TestDNSFailover(t *testing.T) {
 	t.Parallel()
 	oldPrimary, newPrimary := redistest.StartProcess(t), redistest.StartProcess(t)
-	var address atomic.Pointer[string] // the address of the host name
+	var address atomic.Pointer[string] // what the hostname resolves to
 	address.Store(&oldPrimary.Addr)
 	server := redis.NewClient(&redis.Options{
 		MaxRetries: -1, ContextTimeoutEnabled: true, PoolSize: 64,
@@ -246,16 +238,15 @@ func TestFailoverByName(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 
-	var hasFailedOver, wasRefused atomic.Bool
+	var failedOver, rejected atomic.Bool
 	var writesBefore atomic.Int64 // successful writes to the old primary
 	var callers sync.WaitGroup
 	for i := range 32 {
 		callers.Go(func() {
-			// The caller is finished when the new primary has accepted 10 of its writes in a row.
+			// Stop once the new primary has accepted 10 consecutive writes.
 			const enough = 10
 			for written := 0; written < enough && ctx.Err() == nil; {
-				// Read before each write, because Signet does the same: the check of a refresh comes before
-				// its commit.
+				// Read before each write, as Signet does when it checks and then commits a refresh.
 				_ = c.Process(ctx, redis.NewStringCmd(ctx, "get", "key"))
 				write := redis.NewStatusCmd(ctx, "set", fmt.Sprint(i), "x")
 				if err := c.Process(ctx, write); err != nil {
@@ -263,9 +254,9 @@ func TestFailoverByName(t *testing.T) {
 				}
 				switch {
 				case redis.HasErrorPrefix(write.Err(), "READONLY"):
-					wasRefused.Store(true)
+					rejected.Store(true)
 					written = 0
-				case write.Err() == nil && hasFailedOver.Load():
+				case write.Err() == nil && failedOver.Load():
 					written++
 				case write.Err() == nil:
 					writesBefore.Add(1)
@@ -274,21 +265,21 @@ func TestFailoverByName(t *testing.T) {
 		})
 	}
 
-	// The failover.
-	polltest.Until(t, 30*time.Second, "the old primary has taken 500 writes", func() bool { return writesBefore.Load() >= 500 })
+	// Fail over.
+	polltest.Until(t, 30*time.Second, "the old primary has accepted 500 writes", func() bool { return writesBefore.Load() >= 500 })
 	address.Store(&newPrimary.Addr)
 	admin := redis.NewClient(&redis.Options{Addr: oldPrimary.Addr})
 	defer func() { _ = admin.Close() }()
 	if err := admin.ReplicaOf(ctx, "127.0.0.1", newPrimary.Port).Err(); err != nil {
 		t.Fatal(err)
 	}
-	hasFailedOver.Store(true)
+	failedOver.Store(true)
 
 	callers.Wait()
 	if ctx.Err() != nil {
-		t.Error("after 30 seconds some callers still write to the old primary")
+		t.Error("some callers are still writing to the old primary after 30 seconds")
 	}
-	if !wasRefused.Load() {
-		t.Error("the old primary has refused no write, so nothing was tested")
+	if !rejected.Load() {
+		t.Error("the old primary never rejected a write, so the test proved nothing")
 	}
 }

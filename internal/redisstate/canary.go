@@ -15,23 +15,24 @@ import (
 	"signet/internal/waiting"
 )
 
-// Canary writes to Redis again and again, so that operators learn of an outage before a user meets it. A read would
-// not do: a Redis that is full, or has become a replica, answers reads and refuses logins.
+// A Canary writes to Redis periodically so that operators detect an outage before users
+// do. Reads would not suffice: a Redis that is out of memory or has been demoted to a
+// replica still serves them, yet logins fail.
 type Canary struct {
 	writer ReplicatedWriter
 	key    string
-	fault  atomic.Value // a string, see Fault
+	fault  atomic.Value // string; see Fault
 }
 
 var canaryScript = redis.NewScript(`return redis.call('SET', KEYS[1], '1', 'PX', 1000)`)
 
-// Canary returns a canary and registers its gauge. It writes nothing before Run.
+// Canary returns a canary and registers its gauge. Call Run to start it.
 func (s *State) Canary(metrics prometheus.Registerer) *Canary {
-	// Installations allow only certain keys. No token's id has a colon.
+	// Use a key that existing ACLs allow. Token IDs never contain a colon.
 	c := &Canary{writer: s.Denied.durable, key: s.Denied.key("canary:" + rand.Text())}
 	promauto.With(metrics).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "signet_redis_up",
-		Help: "0 if Redis did not take the last trial write, or too few of its replicas have it; else 1.",
+		Help: "1 if Redis accepted the last test write and enough replicas acknowledged it, 0 otherwise.",
 	}, func() float64 {
 		if c.Fault() != "" {
 			return 0
@@ -41,13 +42,14 @@ func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 	return c
 }
 
-// Run writes once in each interval until ctx ends, and logs when the fault changes. It returns nil.
+// Run writes once per interval until ctx is done, logging whenever the fault changes. It
+// always returns nil.
 func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.Logger) error {
-	outage := waiting.Outage{Begins: "redis does not take a trial write", Ends: "redis takes writes again"}
+	outage := waiting.Outage{Begins: "Redis test write failed", Ends: "Redis is accepting writes again"}
 	for {
 		err := c.writer.Run(ctx, canaryScript, []string{c.key}).Err()
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // the process ends
+			return nil //nolint:nilerr // shutting down
 		}
 		fault := faultOf(err)
 		c.fault.Store(fault)
@@ -58,7 +60,8 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 	}
 }
 
-// Fault says what was wrong with Redis at the last write, such as "is full"; "" = nothing. The text has no address.
+// Fault describes why the last write failed, as a phrase to follow "Redis", such as "is
+// out of memory". It is empty after a successful write and never contains an address.
 func (c *Canary) Fault() string {
 	fault, _ := c.fault.Load().(string)
 	return fault
@@ -69,13 +72,13 @@ func faultOf(err error) string {
 	case err == nil:
 		return ""
 	case isFull(err):
-		return "is full"
+		return "is out of memory"
 	case IsAccessDenied(err):
-		return "refuses Signet's user"
+		return "denies access to Signet's user"
 	case errors.Is(err, ErrNotReplicated), hasPrefix(err, "NOREPLICAS"):
 		return "has too few replicas"
 	case hasPrefix(err, "READONLY", "MISCONF"):
-		return "takes no writes"
+		return "is rejecting writes"
 	}
-	return "does not answer"
+	return "is not responding"
 }

@@ -18,11 +18,10 @@ import (
 	"signet/testutil/redistest"
 )
 
-// usualCheck allows a difference between the clocks that is never reached, however busy the machine is.
-var usualCheck = redisstate.CheckConfig{ClockSkew: 5 * time.Second}
+// defaultCheck tolerates enough clock skew for a busy machine.
+var defaultCheck = redisstate.CheckConfig{ClockSkew: 5 * time.Second}
 
-// requireWarnings fails the test unless there is exactly one finding for each of the texts. The
-// text must be a part of the finding's problem.
+// requireWarnings requires exactly one finding for each substring in problems.
 func requireWarnings(t *testing.T, got []finding.Finding, problems ...string) {
 	t.Helper()
 	left := slices.Clone(got)
@@ -38,39 +37,37 @@ func requireWarnings(t *testing.T, got []finding.Finding, problems ...string) {
 	}
 	for _, f := range got {
 		if f.Problem == "" || f.Remedy == "" || !strings.Contains(f.String(), f.Remedy) {
-			t.Errorf("incomplete: %+v", f)
+			t.Errorf("incomplete finding: %+v", f)
 		}
 	}
 }
 
-// TestCheckServer checks servers that were started with different settings. A server without INFO still
-// tells its maxmemory-policy by CONFIG.
+// A server with INFO disabled still reports maxmemory-policy through CONFIG.
 func TestCheckServer(t *testing.T) {
 	t.Parallel()
-	nobody := "127.0.0.1 " + redistest.FreePort(t) // a master that does not exist
+	noMaster := "127.0.0.1 " + redistest.FreePort(t) // a nonexistent master
 	for name, c := range map[string]struct {
 		args []string
-		want []string // parts of the problems
+		want []string // substrings of the problems
 	}{
-		"good":              {[]string{"--appendonly", "yes", "--maxmemory-policy", "noeviction"}, nil},
-		"Redis' defaults":   {nil, []string{"appendonly is no"}},
-		"evicts keys":       {[]string{"--appendonly", "yes", "--maxmemory-policy", "allkeys-lru"}, []string{"maxmemory-policy is allkeys-lru"}},
-		"never syncs":       {[]string{"--appendonly", "yes", "--appendfsync", "no"}, []string{"appendfsync is no"}},
-		"is a replica":      {[]string{"--appendonly", "yes", "--replicaof", nobody}, []string{"is a slave"}},
-		"CONFIG is unknown": {[]string{"--appendonly", "yes", "--rename-command", "CONFIG", ""}, nil},
-		"INFO is unknown":   {[]string{"--appendonly", "yes", "--rename-command", "INFO", ""}, []string{"append-only file", "role", "version"}},
+		"good":            {[]string{"--appendonly", "yes", "--maxmemory-policy", "noeviction"}, nil},
+		"Redis defaults":  {nil, []string{"appendonly is no"}},
+		"evicts keys":     {[]string{"--appendonly", "yes", "--maxmemory-policy", "allkeys-lru"}, []string{"maxmemory-policy is allkeys-lru"}},
+		"never syncs":     {[]string{"--appendonly", "yes", "--appendfsync", "no"}, []string{"appendfsync is no"}},
+		"is a replica":    {[]string{"--appendonly", "yes", "--replicaof", noMaster}, []string{"is a slave"}},
+		"CONFIG disabled": {[]string{"--appendonly", "yes", "--rename-command", "CONFIG", ""}, nil},
+		"INFO disabled":   {[]string{"--appendonly", "yes", "--rename-command", "INFO", ""}, []string{"append-only file", "role", "version"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			addr := redistest.Start(t, c.args...)
 			client := open(t, redisstate.Config{Addresses: []string{addr}})
-			requireWarnings(t, redisstate.CheckServer(t.Context(), client, usualCheck), c.want...)
+			requireWarnings(t, redisstate.CheckServer(t.Context(), client, defaultCheck), c.want...)
 		})
 	}
 }
 
-// TestCheckServerClock checks a server whose clock is ahead of ours, or behind. Only a difference of more
-// than the allowed 5 s may give a warning.
+// Only skew beyond the 5 s tolerance, in either direction, produces a warning.
 func TestCheckServerClock(t *testing.T) {
 	t.Parallel()
 	serverTime := time.UnixMilli(1_800_000_000_000)
@@ -78,20 +75,20 @@ func TestCheckServerClock(t *testing.T) {
 	server.SetTime(serverTime)
 	client := open(t, redisstate.Config{Addresses: []string{server.Addr()}})
 	for name, c := range map[string]struct {
-		ahead time.Duration // negative = the server's clock is behind
-		want  string        // "" = no warning
+		ahead time.Duration // negative if the server's clock is behind
+		want  string        // empty for no warning
 	}{
-		"equal":                  {ahead: 0},
-		"ahead, but allowed":     {ahead: 5 * time.Second},
-		"behind, but allowed":    {ahead: -5 * time.Second},
-		"a little too far ahead": {ahead: 5001 * time.Millisecond, want: "redis' clock is 5.001s ahead of this machine's, more than clock_skew 5s"},
-		"far behind":             {ahead: -time.Hour, want: "redis' clock is 1h0m0s behind this machine's, more than clock_skew 5s"},
+		"equal":                   {ahead: 0},
+		"ahead within tolerance":  {ahead: 5 * time.Second},
+		"behind within tolerance": {ahead: -5 * time.Second},
+		"slightly too far ahead":  {ahead: 5001 * time.Millisecond, want: "the Redis clock is 5.001s ahead of this host's, which exceeds clock_skew 5s"},
+		"far behind":              {ahead: -time.Hour, want: "the Redis clock is 1h0m0s behind this host's, which exceeds clock_skew 5s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ourClock := func() time.Time { return serverTime.Add(-c.ahead) }
 			check := redisstate.CheckConfig{ClockSkew: 5 * time.Second, Now: ourClock}
-			want := []string{"maxmemory-policy", "append-only file", "role", "version"} // miniredis does not tell them
+			want := []string{"maxmemory-policy", "append-only file", "role", "version"} // miniredis does not report these
 			if c.want != "" {
 				want = append(want, c.want)
 			}
@@ -100,14 +97,14 @@ func TestCheckServerClock(t *testing.T) {
 	}
 }
 
-func TestCheckServerThatIsDown(t *testing.T) {
+func TestCheckServerUnreachable(t *testing.T) {
 	t.Parallel()
 	client := open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}})
-	requireWarnings(t, redisstate.CheckServer(t.Context(), client, usualCheck), "does not answer")
+	requireWarnings(t, redisstate.CheckServer(t.Context(), client, defaultCheck), "is unreachable")
 }
 
-// TestCertificateRemedy connects to a server whose certificate does not fit. The remedy must name the setting
-// to change. It depends on who has named the server: the configuration, or a Sentinel.
+// When the server's certificate fails verification, the remedy must name the setting to
+// change, which depends on whether the address was configured or came from a Sentinel.
 func TestCertificateRemedy(t *testing.T) {
 	t.Parallel()
 	files := redistest.Certificates(t)
@@ -115,8 +112,8 @@ func TestCertificateRemedy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewUnstartedServer(nil) // no Redis: the TLS handshake fails before the first command
-	// The server listens on 127.0.0.1, which the certificate contains. So it gets another listener.
+	server := httptest.NewUnstartedServer(nil) // need not be Redis, since the handshake fails
+	// The certificate covers the default address, 127.0.0.1, so listen elsewhere.
 	_ = server.Listener.Close()
 	const notInCertificate = "127.0.0.2"
 	server.Listener, err = (&net.ListenConfig{}).Listen(t.Context(), "tcp", notInCertificate+":0")
@@ -129,30 +126,30 @@ func TestCertificateRemedy(t *testing.T) {
 	addr := server.Listener.Addr().String()
 	for name, c := range map[string]struct {
 		tls        redisstate.TLS
-		configured string // the address in the configuration
-		want       string // a part of the remedy
+		configured string // from redis.addresses
+		want       string // substring of the remedy
 	}{
-		"the configuration has the address": {redisstate.TLS{CACert: files.CA}, addr, "redis.addresses"},
-		"the configuration has the name":    {redisstate.TLS{CACert: files.CA, ServerName: "other.test"}, addr, "redis.tls.server_name"},
-		"a sentinel named the address":      {redisstate.TLS{CACert: files.CA}, "sentinel.test:26379", "sentinel announce-hostnames yes"},
-		"another authority":                 {redisstate.TLS{CACert: redistest.Certificates(t).CA, ServerName: "redis.test"}, addr, "redis.tls.ca_cert"},
+		"configured address":      {redisstate.TLS{CACert: files.CA}, addr, "redis.addresses"},
+		"configured server name":  {redisstate.TLS{CACert: files.CA, ServerName: "other.test"}, addr, "redis.tls.server_name"},
+		"address from a Sentinel": {redisstate.TLS{CACert: files.CA}, "sentinel.test:26379", "sentinel announce-hostnames yes"},
+		"unknown CA":              {redisstate.TLS{CACert: redistest.Certificates(t).CA, ServerName: "redis.test"}, addr, "redis.tls.ca_cert"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			client := open(t, redisstate.Config{Addresses: []string{addr}, TLS: &c.tls, Timeout: time.Minute})
-			check := usualCheck
+			check := defaultCheck
 			check.Addresses = []string{c.configured}
 			found := redisstate.CheckServer(t.Context(), client, check)
-			requireWarnings(t, found, "does not answer")
+			requireWarnings(t, found, "is unreachable")
 			if !strings.Contains(found[0].Remedy, c.want) {
-				t.Errorf("%s; the remedy lacks %q", found[0], c.want)
+				t.Errorf("got %s, want a remedy containing %q", found[0], c.want)
 			}
 		})
 	}
 }
 
-// TestCluster checks a cluster of one node, first as a single server and then as a cluster. As a single
-// server it must give a warning that it is part of a cluster. As a cluster, the findings must name the node.
+// Connecting to a cluster node as a standalone server produces a warning. In cluster mode,
+// findings must name the node.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Start(t, "--port", "PORT", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1",
@@ -164,20 +161,20 @@ func TestCluster(t *testing.T) {
 	polltest.Until(t, time.Minute, "the cluster is up", func() bool {
 		return strings.Contains(single.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
 	})
-	found := redisstate.CheckServer(t.Context(), single, usualCheck)
-	requireWarnings(t, found, "maxmemory-policy is volatile-ttl", "one node of a cluster")
+	found := redisstate.CheckServer(t.Context(), single, defaultCheck)
+	requireWarnings(t, found, "maxmemory-policy is volatile-ttl", "is a cluster node")
 	if remedy := found[len(found)-1].Remedy; remedy != "set redis.cluster: true" {
-		t.Errorf("the remedy is %q", remedy)
+		t.Errorf("unexpected remedy %q", remedy)
 	}
 	cluster := open(t, redisstate.Config{Addresses: []string{addr}, Cluster: true})
-	found = redisstate.CheckServer(t.Context(), cluster, usualCheck)
+	found = redisstate.CheckServer(t.Context(), cluster, defaultCheck)
 	requireWarnings(t, found, "maxmemory-policy is volatile-ttl")
 	if found[0].Where != "redis "+addr {
-		t.Errorf("the warning is about %q, want redis %s", found[0].Where, addr)
+		t.Errorf("got a warning about %q, want redis %s", found[0].Where, addr)
 	}
 }
 
-// TestCheckReplicas checks a master with one replica. There must be a warning only if revocations need two.
+// A master with one replica produces a warning only if revocations need two.
 func TestCheckReplicas(t *testing.T) {
 	t.Parallel()
 	primary := redistest.Start(t, "--appendonly", "yes", "--repl-diskless-sync-delay", "0")
@@ -187,21 +184,21 @@ func TestCheckReplicas(t *testing.T) {
 		return strings.Contains(client.Info(t.Context(), "replication").Val(), "state=online")
 	})
 	for replicasAck, want := range map[int][]string{0: nil, 1: nil, 2: {"has 1 connected replicas"}} {
-		c := usualCheck
+		c := defaultCheck
 		c.ReplicasAck = replicasAck
 		requireWarnings(t, redisstate.CheckServer(t.Context(), client, c), want...)
 	}
 
-	// A server without INFO does not tell how many replicas it has.
+	// With INFO disabled, the replica count is unknown.
 	withoutInfo := redistest.Start(t, "--appendonly", "yes", "--rename-command", "INFO", "")
-	c := usualCheck
+	c := defaultCheck
 	c.ReplicasAck = 1
 	found := redisstate.CheckServer(t.Context(), open(t, redisstate.Config{Addresses: []string{withoutInfo}}), c)
 	requireWarnings(t, found, "append-only file", "role", "version", "how many replicas")
 }
 
-// startSentinel starts a Sentinel that watches a master under the name main. A failover needs the votes of
-// quorum Sentinels. configuration has more lines for its file.
+// startSentinel starts a Sentinel that monitors a master named main. configuration is
+// appended to its configuration file.
 func startSentinel(t *testing.T, masterPort string, quorum int, configuration string) redisstate.Config {
 	t.Helper()
 	text := fmt.Sprintf("bind 127.0.0.1\nport PORT\ndir DIR\nsentinel monitor main 127.0.0.1 %s %d\n%s", masterPort, quorum, configuration)
@@ -209,45 +206,43 @@ func startSentinel(t *testing.T, masterPort string, quorum int, configuration st
 	return redisstate.Config{Addresses: []string{sentinel.Addr}, MasterName: "main"}
 }
 
-// TestCheckSentinels checks single Sentinels with different faults. Each of them also lacks the two others
-// that it needs for a majority.
+// Each Sentinel here runs alone, so any that responds is also reported as too few.
 func TestCheckSentinels(t *testing.T) {
 	t.Parallel()
 	_, masterPort, _ := strings.Cut(redistest.Start(t), ":")
 
 	good := startSentinel(t, masterPort, 1, "")
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), good), "1 sentinels know")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), good), "only 1 Sentinels")
 
 	withoutQuorum := startSentinel(t, masterPort, 2, "")
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), withoutQuorum), "1 sentinels know", "no quorum")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), withoutQuorum), "only 1 Sentinels", "no quorum")
 
 	unknownMaster := good
 	unknownMaster.MasterName = "other"
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), unknownMaster), "does not say where other is")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), unknownMaster), "cannot get the address of other")
 
-	const fewRights = "user signet-sentinel on >secret allchannels +@all -sentinel|sentinels -sentinel|ckquorum\n"
-	restricted := startSentinel(t, masterPort, 1, fewRights)
+	const restrictedUser = "user signet-sentinel on >secret allchannels +@all -sentinel|sentinels -sentinel|ckquorum\n"
+	restricted := startSentinel(t, masterPort, 1, restrictedUser)
 	restricted.SentinelUsername = "signet-sentinel"
 	restricted.SentinelPassword = "secret"
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "which others", "whether there is a quorum")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "its peers", "whether there is a quorum")
 	restricted.SentinelPassword = "guess"
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "does not say where main is")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), restricted), "cannot get the address of main")
 
 	down := redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}, MasterName: "main"}
 	found := redisstate.CheckSentinels(t.Context(), down)
-	requireWarnings(t, found, "does not say where main is")
+	requireWarnings(t, found, "cannot get the address of main")
 	if found[0].Where != "redis "+down.Addresses[0] {
-		t.Errorf("the warning is about %q, want redis %s", found[0].Where, down.Addresses[0])
+		t.Errorf("got a warning about %q, want redis %s", found[0].Where, down.Addresses[0])
 	}
 
-	withoutAuthorities := down
-	withoutAuthorities.TLS = &redisstate.TLS{CACert: "/nowhere"}
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), withoutAuthorities), "nowhere")
+	missingCA := down
+	missingCA.TLS = &redisstate.TLS{CACert: "/nowhere"}
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), missingCA), "nowhere")
 }
 
-// TestCheckClusterState checks a cluster of one node that serves all slots, and again after it has lost 101
-// of them. Depending on cluster-require-full-coverage it then serves no keys at all, or only those in the
-// other slots.
+// A one-node cluster loses 101 slots. Depending on cluster-require-full-coverage, it then
+// serves either nothing or only the remaining slots.
 func TestCheckClusterState(t *testing.T) {
 	t.Parallel()
 	for coverage, c := range map[string]struct{ complete, incomplete []string }{
@@ -278,17 +273,17 @@ func TestCheckClusterState(t *testing.T) {
 		do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 		untilInfoHas("cluster_state:ok")
 		cluster := open(t, redisstate.Config{Addresses: []string{addr}, Cluster: true})
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, usualCheck), c.complete...)
+		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.complete...)
 
-		do("CLUSTER", "DELSLOTSRANGE", 0, 100) // 101 of 16384 slots, so 16283 are left
+		do("CLUSTER", "DELSLOTSRANGE", 0, 100) // leaves 16283 of 16384
 		if coverage == "yes" {
 			untilInfoHas("cluster_state:fail")
 		}
 		untilInfoHas("cluster_slots_ok:16283")
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, usualCheck), c.incomplete...)
+		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.incomplete...)
 
-		// Without CLUSTER INFO the missing slots are unknown. Only the setting is known, from CONFIG.
+		// With CLUSTER INFO denied, only the setting can be read, through CONFIG.
 		do("ACL", "SETUSER", "default", "-cluster|info")
-		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, usualCheck), append(c.complete, "state of the cluster")...)
+		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), append(c.complete, "state of the cluster")...)
 	}
 }

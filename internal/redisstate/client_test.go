@@ -25,8 +25,7 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestOpenRefuses opens clients with one unusable file each.
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejectsBadTLSFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	garbage := filepath.Join(dir, "garbage.pem")
@@ -36,20 +35,20 @@ func TestOpenRefuses(t *testing.T) {
 		config redisstate.Config
 		want   string
 	}{
-		"no CA file":        {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: filepath.Join(dir, "none")}}, "authorities"},
+		"no CA file":        {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: filepath.Join(dir, "none")}}, "CA certificates"},
 		"no CA in the file": {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{CACert: garbage}}, "no certificate"},
 		"cert is not PEM":   {redisstate.Config{Addresses: oneAddress, TLS: &redisstate.TLS{Cert: garbage, Key: garbage}}, "client certificate"},
 	}
 	for name, c := range cases {
 		if _, err := redisstate.Open(c.config); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want an error about %q", name, err, c.want)
+			t.Errorf("%s: got %v, want an error about %q", name, err, c.want)
 		}
 	}
 }
 
-// TestSilentServer sends a command to a server that accepts connections and never answers. The command must
-// fail in time, and must not be sent again without the caller's knowledge.
-func TestSilentServer(t *testing.T) {
+// A command to a server that accepts connections but never responds must time out, and
+// must not be silently retried.
+func TestUnresponsiveServer(t *testing.T) {
 	t.Parallel()
 	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -67,21 +66,21 @@ func TestSilentServer(t *testing.T) {
 		}
 	}()
 	client := open(t, redisstate.Config{Addresses: []string{listener.Addr().String()}})
-	began := time.Now()
+	start := time.Now()
 	if err := client.Get(t.Context(), "x").Err(); err == nil {
-		t.Fatal("a silent server gave an answer")
+		t.Fatal("got a response from an unresponsive server")
 	}
-	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("it took %v to give up", took)
+	if took := time.Since(start); took > 2*time.Second {
+		t.Errorf("command took %v to time out", took)
 	}
 	// With its default of three retries, go-redis would open four connections.
 	if n := len(accepted); n > 2 {
-		t.Errorf("%d connections for one command", n)
+		t.Errorf("opened %d connections for one command", n)
 	}
 }
 
-// TestTLS connects to a server that demands client certificates and an ACL user. A client that lacks one of
-// them, or does not trust the server, must get an error.
+// The server requires a client certificate and ACL credentials. A client that lacks
+// either, or does not trust the server, must fail.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	files := redistest.Certificates(t)
@@ -97,28 +96,28 @@ func TestTLS(t *testing.T) {
 	}
 	bad := map[string]func(c *redisstate.Config){
 		"plain TCP":             func(c *redisstate.Config) { c.TLS = nil },
-		"the system's CAs":      func(c *redisstate.Config) { c.TLS.CACert = "" },
+		"system roots":          func(c *redisstate.Config) { c.TLS.CACert = "" },
 		"no client certificate": func(c *redisstate.Config) { c.TLS.Cert, c.TLS.Key = "", "" },
-		"another server's name": func(c *redisstate.Config) { c.TLS.ServerName = "other.test" },
+		"wrong server name":     func(c *redisstate.Config) { c.TLS.ServerName = "other.test" },
 		"wrong password":        func(c *redisstate.Config) { c.Password = "guess" },
 		"no user":               func(c *redisstate.Config) { c.Username, c.Password = "", "" },
 	}
-	for name, spoil := range bad {
+	for name, mutate := range bad {
 		c := good
 		tlsCopy := *good.TLS
 		c.TLS = &tlsCopy
-		spoil(&c)
+		mutate(&c)
 		if err := open(t, c).Ping(t.Context()).Err(); err == nil {
-			t.Errorf("%s: got in", name)
+			t.Errorf("%s: connected, want an error", name)
 		}
 	}
 }
 
-// TestAuthorityChanges replaces the server's certificate by one of another authority. The client must refuse
-// it until the file of authorities has the new one, and then trust it without a restart.
-func TestAuthorityChanges(t *testing.T) {
+// When the server switches to a certificate from another CA, the client must reject it
+// until the CA file is updated, and then trust it without a restart.
+func TestCARotation(t *testing.T) {
 	t.Parallel()
-	old, next := redistest.Certificates(t), redistest.Certificates(t) // each by an authority of its own
+	old, next := redistest.Certificates(t), redistest.Certificates(t) // from different CAs
 	file := filepath.Join(t.TempDir(), "ca.pem")
 	filetest.Write(t, file, filetest.Read(t, old.CA))
 	addr := redistest.Start(t, "--port", "0", "--tls-port", "PORT", "--tls-ca-cert-file", old.CA, "--tls-cert-file", old.Cert,
@@ -128,32 +127,30 @@ func TestAuthorityChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	closeConnections(t, client)
-	polltest.Until(t, time.Minute, "the new certificate is refused", func() bool {
+	polltest.Until(t, time.Minute, "the new certificate is rejected", func() bool {
 		return strings.Contains(fmt.Sprint(client.Ping(t.Context()).Err()), "x509")
 	})
 	filetest.Write(t, file, filetest.Read(t, next.CA))
 	polltest.Until(t, time.Minute, "the new certificate is trusted", func() bool { return client.Ping(t.Context()).Err() == nil })
 }
 
-// closeConnections makes the server close all connections, that of the caller included, so that the client
-// must open new ones.
+// closeConnections has the server close every connection, forcing the client to redial.
 func closeConnections(t *testing.T, client redisstate.Client) {
 	t.Helper()
-	_ = client.Do(t.Context(), "CLIENT", "KILL", "SKIPME", "no").Err() // an error, because the answer is lost
+	_ = client.Do(t.Context(), "CLIENT", "KILL", "SKIPME", "no").Err() // fails because it kills its own connection
 }
 
-// TestPasswordChanges changes the server's password. The next connection must use what ReadPassword returns,
-// or Password if that fails.
-func TestPasswordChanges(t *testing.T) {
+// Each new connection must use the result of ReadPassword, falling back to Password.
+func TestPasswordRotation(t *testing.T) {
 	t.Parallel()
 	const configured = "one"
-	const unreadable = "" // makes ReadPassword return an error
+	const unreadable = "" // makes ReadPassword fail
 	var password atomic.Value
 	password.Store(configured)
 	readPassword := func() (string, error) {
 		text, _ := password.Load().(string)
 		if text == unreadable {
-			return "", errors.New("half written")
+			return "", errors.New("partially written")
 		}
 		return text, nil
 	}
@@ -175,15 +172,14 @@ func TestPasswordChanges(t *testing.T) {
 	}
 }
 
-// TestServerComesBack sends many commands while there is no server, and then starts one. The very first
-// command after that must succeed.
-func TestServerComesBack(t *testing.T) {
+// After many refused connections, the first command once the server is up must succeed.
+func TestReconnectsImmediately(t *testing.T) {
 	t.Parallel()
 	port := redistest.FreePort(t)
 	client := open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + port}})
 	var callers sync.WaitGroup
-	// After as many failures as the pool has places, go-redis alone would try again only once a second. The
-	// pool has 64 places, and 8*25 = 200 commands fail here.
+	// Fail 200 commands. Beyond the pool size of 64, go-redis would normally redial only once
+	// a second.
 	for range 8 {
 		callers.Go(func() {
 			for range 25 {
@@ -202,33 +198,29 @@ func TestServerComesBack(t *testing.T) {
 	}
 }
 
-// TestClientLibraryLogsWhereWeDo lets go-redis fail to connect. All its lines must come through the logger
-// that LogTo has set, as JSON.
-func TestClientLibraryLogsWhereWeDo(t *testing.T) {
+// Everything go-redis logs about a failed dial must go through the logger given to LogTo.
+func TestLogTo(t *testing.T) {
 	var log logtest.Buffer
 	redisstate.LogTo(slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	client := open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + redistest.FreePort(t)}})
 	if err := client.Ping(t.Context()).Err(); err == nil {
-		t.Fatal("something answers on a free port")
+		t.Fatal("got a response from an unused port")
 	}
 	for line := range strings.Lines(log.String()) {
 		if !strings.HasPrefix(line, "{") {
-			t.Errorf("a line that is not from the logger: %q", line)
+			t.Errorf("line bypassed the logger: %q", line)
 		}
 	}
 }
 
-// TestDeadIPv6 connects to a host name that has an IPv6 address, which does not answer, and an IPv4 address,
-// which does. The connection must be open before the time for a command is over.
-//
-// The test starts itself again in a network of its own, where it can make such addresses. The variable
-// inside tells the second process that it is there.
+// If a host's IPv6 address is unresponsive, the client must fall back to IPv4 within the
+// command timeout. The test re-executes itself in a network namespace to set that up.
 func TestDeadIPv6(t *testing.T) {
 	t.Parallel()
 	const inside = "SIGNET_TEST_DEAD_IPV6"
 	if os.Getenv(inside) == "" {
 		_, err := exec.LookPath("ip")
-		realtest.Need(t, err == nil && os.Geteuid() == 0, "ip, of Debian's package iproute2, and root")
+		realtest.Need(t, err == nil && os.Geteuid() == 0, "root and ip (Debian package iproute2)")
 		hosts := filetest.New(t, "hosts", "127.0.0.1 localhost redis.test\n2001:db8::1 redis.test\n")
 		cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--mount", "sh", "-ec", `mount --bind "$1" /etc/hosts
 ip link set lo up
@@ -245,11 +237,11 @@ exec "$2" -test.run='^TestDeadIPv6$'`, "sh", hosts, os.Args[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	const timeout = 300 * time.Millisecond // the default of a command
+	const timeout = 300 * time.Millisecond // the default command timeout
 	polltest.Until(t, time.Minute, "a new connection takes less than "+timeout.String(), func() bool {
 		client := open(t, redisstate.Config{Addresses: []string{"redis.test:" + port}})
-		began := time.Now()
+		start := time.Now()
 		err := client.Ping(t.Context()).Err()
-		return err == nil && time.Since(began) < timeout
+		return err == nil && time.Since(start) < timeout
 	})
 }

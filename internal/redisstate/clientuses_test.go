@@ -14,7 +14,7 @@ import (
 	"signet/testutil/polltest"
 )
 
-// storeUses stores what was noted, as Run does when its replica stops.
+// storeUses triggers the final flush that Run performs at shutdown.
 func storeUses(t *testing.T, uses *redisstate.ClientUses) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -34,8 +34,8 @@ func lastUse(t *testing.T, uses *redisstate.ClientUses, client string) redisstat
 	return all[wanted]
 }
 
-// TestClientUsesOfTwoReplicas: the later use wins, whichever is stored last, and over any value that is no use.
-func TestClientUsesOfTwoReplicas(t *testing.T) {
+// The later use wins regardless of flush order, and overwrites any invalid value.
+func TestClientUsesKeepLatest(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, client redis.UniversalClient, _ func(time.Duration)) {
 		for _, before := range []string{"1000 10.0.0.9", "nonsense", "999999999999999999 10.0.0.9"} {
@@ -44,26 +44,27 @@ func TestClientUsesOfTwoReplicas(t *testing.T) {
 			client.Set(t.Context(), key, before, 0)
 			a, b := stateOf(client).ClientUses, stateOf(client).ClientUses
 			if use := lastUse(t, a, id); use.At.Year() > 1970 {
-				t.Errorf("%q is read as %v", before, use)
+				t.Errorf("%q was parsed as %v", before, use)
 			}
 			a.Record(id, "secret", "10.0.0.1")
-			noted := time.Now()
-			polltest.Until(t, time.Minute, "the clock has gone on", func() bool { return time.Since(noted) > time.Millisecond })
+			recorded := time.Now()
+			polltest.Until(t, time.Minute, "the clock has advanced", func() bool { return time.Since(recorded) > time.Millisecond })
 			b.Record(id, "secret", "10.0.0.2")
 			storeUses(t, b)
 			storeUses(t, a)
-			if use := lastUse(t, a, id); use.From != "10.0.0.2" || use.At.Before(noted) {
+			if use := lastUse(t, a, id); use.From != "10.0.0.2" || use.At.Before(recorded) {
 				t.Errorf("after %q: got %v, want the use from 10.0.0.2", before, use)
 			}
-			if life := client.PTTL(t.Context(), key).Val(); life <= 0 {
-				t.Errorf("the use is kept for %v", life)
+			if ttl := client.PTTL(t.Context(), key).Val(); ttl <= 0 {
+				t.Errorf("got TTL %v, want a positive one", ttl)
 			}
 		}
 	})
 }
 
-// TestClientUsesAreStoredSeldom notes more uses than one request holds, during an outage, and then one of them again.
-func TestClientUsesAreStoredSeldom(t *testing.T) {
+// Uses recorded during an outage, more than fit in one batch, are flushed afterwards. A
+// repeated use is not flushed again within the minute.
+func TestClientUsesThrottleWrites(t *testing.T) {
 	t.Parallel()
 	server := miniredis.RunT(t)
 	uses := stateOf(open(t, redisstate.Config{Addresses: []string{server.Addr()}, Timeout: time.Minute})).ClientUses
@@ -72,7 +73,7 @@ func TestClientUsesAreStoredSeldom(t *testing.T) {
 		all = append(all, redisstate.ClientCredential{Client: fmt.Sprint("c", n), Credential: "secret"})
 		uses.Record(all[n].Client, "secret", "first")
 	}
-	server.SetError("ERR away")
+	server.SetError("ERR unavailable")
 	storeUses(t, uses)
 	if _, _, err := uses.Read(t.Context(), all); !errors.Is(err, redisstate.ErrUnavailable) {
 		t.Errorf("during the outage: %v", err)
@@ -90,10 +91,10 @@ func TestClientUsesAreStoredSeldom(t *testing.T) {
 	uses.Record("new", "secret", "first")
 	polltest.Until(t, time.Minute, "the first use of another client is stored", func() bool { return lastUse(t, uses, "new").From != "" })
 	if from := lastUse(t, uses, "c0").From; from != "first" {
-		t.Errorf("within a minute, the use from %q was stored too", from)
+		t.Errorf("the use from %q was flushed within the same minute", from)
 	}
 	stop()
 	if err := <-stopped; err != nil || lastUse(t, uses, "c0").From != "again" {
-		t.Errorf("after the end: %v, %v", lastUse(t, uses, "c0"), err)
+		t.Errorf("after shutdown: %v, %v", lastUse(t, uses, "c0"), err)
 	}
 }

@@ -9,25 +9,23 @@ import (
 	"signet/internal/redispipe"
 )
 
-// Denylist has the ids of access tokens that were revoked one by one. It keeps each until its token would
-// have expired. It also marks ids that may be used only once, such as those of clients' assertions: an id that
-// was used is denied like a revoked one.
+// A Denylist holds the IDs of individually revoked access tokens until they would have
+// expired. It also tracks single-use IDs, such as those of client assertions.
 type Denylist struct {
 	namespace
 
-	pipelined *redispipe.Client // for Denied, which every introspection calls, and for UseOnce
+	pipelined *redispipe.Client // for the hot paths, Denied and UseOnce
 	durable   ReplicatedWriter  // for Deny
-	timeout   time.Duration     // of a pipelined command
+	timeout   time.Duration     // per pipelined command
 }
 
 func (d *Denylist) key(jti string) string { return d.prefix + "jti:" + jti }
 
-// denyScript denies a token id for a length of time from Redis' own clock, so that no other clock decides
-// when the denial ends. It always writes, even if nothing changes, because replicas acknowledge only
-// writes.
+// denyScript uses a relative TTL so that only the Redis clock determines when the entry
+// expires. It writes even if nothing changes, because replicas only acknowledge writes.
 var denyScript = redis.NewScript(SetEvenIfFull + `
--- KEYS[1] the token id's key   ARGV[1] how long to deny it, in ms, more than 0
-local left = redis.call('PTTL', KEYS[1]) -- -2: no such key, -1: without end
+-- KEYS[1]: the token ID's key. ARGV[1]: TTL in ms, greater than 0.
+local left = redis.call('PTTL', KEYS[1]) -- -2 if missing, -1 if it never expires
 if left == -1 then
   setevenfull('1')
 else
@@ -35,29 +33,29 @@ else
 end
 return 1`)
 
-// Deny adds a token id to the list for as long as life. That is the rest of the token's life, to which the
-// caller has added a margin for clocks that differ. If life is 0 or negative, the token has expired, and Deny
-// does nothing. Deny may be repeated, and never shortens an earlier denial.
-func (d *Denylist) Deny(ctx context.Context, jti string, life time.Duration) error {
-	if life <= 0 {
+// Deny lists a token ID for ttl, which should be the token's remaining lifetime plus a
+// margin for clock skew. It does nothing unless ttl is positive. Deny is idempotent and
+// never shortens an existing entry.
+func (d *Denylist) Deny(ctx context.Context, jti string, ttl time.Duration) error {
+	if ttl <= 0 {
 		return nil
 	}
-	// Rounded up: a denial must not end before its token.
-	ms := (life + time.Millisecond - 1).Milliseconds()
-	return unavailable("denying a token", d.durable.Run(ctx, denyScript, []string{d.key(jti)}, ms).Err())
+	// Round up so that the entry outlives the token.
+	ms := (ttl + time.Millisecond - 1).Milliseconds()
+	return unavailable("adding a token to the denylist", d.durable.Run(ctx, denyScript, []string{d.key(jti)}, ms).Err())
 }
 
-// Denied reports whether a token id is on the list. If Redis does not answer, Denied returns an error. The
-// caller must then not accept the token, because it may have been revoked.
+// Denied reports whether a token ID is listed. On error, the caller must not accept the
+// token.
 func (d *Denylist) Denied(ctx context.Context, jti string) (bool, error) {
 	exists := redis.NewIntCmd(ctx, "exists", d.key(jti))
-	if err := d.send(ctx, exists); err != nil { // after an error the pipeline may still write to exists
-		return false, unavailable("asking for a denied token", err)
+	if err := d.send(ctx, exists); err != nil { // on error, the pipeline may still write to exists
+		return false, unavailable("checking the denylist", err)
 	}
 	return exists.Val() > 0, nil
 }
 
-// send sends a command in a pipeline with those of other callers.
+// send sends cmd in a shared round trip.
 func (d *Denylist) send(ctx context.Context, cmd redis.Cmder) error {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
@@ -67,28 +65,29 @@ func (d *Denylist) send(ctx context.Context, cmd redis.Cmder) error {
 	return cmd.Err()
 }
 
-// markScript is SET NX PX for a short-lived mark that a revocation needs, so it works in a full Redis too.
+// markScript is SET NX PX for short-lived markers that revocation depends on. It works
+// even when Redis is out of memory.
 var markScript = redis.NewScript(SetEvenIfFull + `
--- KEYS[1] the mark   ARGV[1] its life, in ms
+-- KEYS[1]: the marker. ARGV[1]: TTL in ms.
 if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
 setevenfull('1', 'PX', ARGV[1])
 return 1`)
 
-// UseOnce marks an id that may be used only once, such as the jti of a client's assertion. The mark lasts
-// for the time life. first is false if the id has a mark already. The caller that was first may call release
-// to remove the mark, so that the id can be used again. If Redis does not answer, the mark stays.
+// UseOnce marks a single-use ID, such as a client assertion's jti, as used for ttl, and
+// reports whether this is its first use. If so, the caller may call release to make the ID
+// usable again. The marker remains if Redis is unavailable at that point.
 //
-// These ids have the same prefix in Redis as denied tokens, because installations allow Signet to write
-// only certain keys. They cannot be the same as a token's id, because they are longer.
-func (d *Denylist) UseOnce(ctx context.Context, id string, life time.Duration) (first bool, release func(), err error) {
-	first, err = d.mark(ctx, d.key(id), max(1, life.Milliseconds()))
+// Markers share the denylist's key prefix because existing ACLs allow only certain keys.
+// They are longer than token IDs, so the two cannot collide.
+func (d *Denylist) UseOnce(ctx context.Context, id string, ttl time.Duration) (first bool, release func(), err error) {
+	first, err = d.mark(ctx, d.key(id), max(1, ttl.Milliseconds()))
 	if err != nil {
-		return false, nil, unavailable("taking an id", err)
+		return false, nil, unavailable("marking an ID as used", err)
 	}
 	release = func() {
-		// The mark must go even if the caller has hung up, because it may send the same request again.
+		// Release even if the caller has disconnected, since it may retry the request.
 		ctx := context.WithoutCancel(ctx)
-		// The mark expires at once. Installations do not allow Signet to use DEL.
+		// Expire the marker, because the ACL does not allow DEL.
 		_ = d.send(ctx, redis.NewBoolCmd(ctx, "pexpire", d.key(id), 0))
 	}
 	return first, release, nil
@@ -98,8 +97,8 @@ func (d *Denylist) mark(ctx context.Context, key string, ms int64) (first bool, 
 	set := redis.NewBoolCmd(ctx, "set", key, "1", "px", ms, "nx")
 	err = d.send(ctx, set)
 	if isFull(err) {
-		// A client that proves who it is by an assertion must be able to revoke. Marks expire as fast as new ones
-		// come, so they take no more room than before.
+		// Clients that authenticate with an assertion must still be able to revoke. Markers
+		// expire as fast as they are added, so memory use does not grow.
 		return markScript.Run(ctx, d.client, []string{key}, ms).Bool()
 	}
 	if err != nil {

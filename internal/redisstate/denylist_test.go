@@ -14,22 +14,21 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestDenylist denies tokens for different lengths of time, and checks how long Redis keeps each denial.
 func TestDenylist(t *testing.T) {
 	t.Parallel()
-	const endless = -1 // what PTTL answers for a key without an end
+	const noExpiry = -1 // PTTL of a key that never expires
 	eachServer(t, func(t *testing.T, client redis.UniversalClient, wait func(time.Duration)) {
 		list := stateOf(client).Denied
-		deny := func(id string, life time.Duration) {
+		deny := func(id string, ttl time.Duration) {
 			t.Helper()
-			if err := list.Deny(t.Context(), id, life); err != nil {
+			if err := list.Deny(t.Context(), id, ttl); err != nil {
 				t.Fatal(err)
 			}
 		}
 		requireDenied := func(id string, want bool) {
 			t.Helper()
 			if got, err := list.Denied(t.Context(), id); err != nil || got != want {
-				t.Fatalf("denied: %t, %v; want %t", got, err, want)
+				t.Fatalf("Denied = %t, %v; want %t", got, err, want)
 			}
 		}
 		timeLeft := func(id string) time.Duration {
@@ -43,30 +42,30 @@ func TestDenylist(t *testing.T) {
 		requireTimeLeft := func(id string, want time.Duration) {
 			t.Helper()
 			if left := timeLeft(id); left > want || left < want-20*time.Second { // the machine may be busy
-				t.Fatalf("denied for another %v, want %v", left, want)
+				t.Fatalf("got TTL %v, want %v", left, want)
 			}
 		}
 
 		id := uniqueName(t)
 		requireDenied(id, false)
-		deny(id, -time.Second) // an expired token needs no denial
+		deny(id, -time.Second) // already expired
 		deny(id, 0)
 		requireDenied(id, false)
 		deny(id, time.Minute)
 		requireDenied(id, true)
 		requireTimeLeft(id, time.Minute)
-		deny(id, time.Second) // does not shorten the denial
+		deny(id, time.Second) // must not shorten the entry
 		requireTimeLeft(id, time.Minute)
 		deny(id, time.Hour)
 		requireTimeLeft(id, time.Hour)
 
-		// An operator has denied the token without an end. That must not change.
+		// A permanent entry added by an operator must stay permanent.
 		if err := client.Set(t.Context(), "signet:jti:"+id, "1", 0).Err(); err != nil {
 			t.Fatal(err)
 		}
 		deny(id, time.Minute)
-		if left := timeLeft(id); left != endless {
-			t.Fatalf("a denial without an end ends in %v", left)
+		if left := timeLeft(id); left != noExpiry {
+			t.Fatalf("permanent entry got TTL %v", left)
 		}
 
 		short := id + "-short"
@@ -75,19 +74,18 @@ func TestDenylist(t *testing.T) {
 		wait(2*time.Second + 50*time.Millisecond)
 		requireDenied(short, false)
 
-		// Less than a millisecond is rounded up: Redis refuses an expiry of 0. The denial may have ended
-		// when PTTL asks for it, and PTTL then answers a negative number.
+		// Redis rejects a TTL of 0, so sub-millisecond TTLs are rounded up. PTTL is negative
+		// if the entry has already expired.
 		shortest := id + "-shortest"
 		deny(shortest, time.Nanosecond)
 		if left := timeLeft(shortest); left > time.Millisecond {
-			t.Fatalf("denied for another %v, want 1ms or less", left)
+			t.Fatalf("got TTL %v, want at most 1ms", left)
 		}
 	})
 }
 
-// TestDenylistClocks denies a token while Redis' clock is far ahead or behind. The denial must last as long
-// as with the right clock.
-func TestDenylistClocks(t *testing.T) {
+// Clock skew must not affect how long an entry lasts.
+func TestDenylistClockSkew(t *testing.T) {
 	t.Parallel()
 	for name, off := range map[string]time.Duration{"ahead": 1000 * time.Hour, "behind": -1000 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
@@ -99,63 +97,61 @@ func TestDenylistClocks(t *testing.T) {
 				t.Fatal(err)
 			}
 			if denied, err := list.Denied(t.Context(), "x"); err != nil || !denied {
-				t.Fatalf("denied: %t, %v, want true", denied, err)
+				t.Fatalf("Denied = %t, %v, want true", denied, err)
 			}
 			if left := server.TTL("signet:jti:x"); left != 5*time.Minute {
-				t.Errorf("denied for %v, want 5m", left)
+				t.Errorf("got TTL %v, want 5m", left)
 			}
 		})
 	}
 }
 
-// TestDenylistUnanswered calls Denied for a caller that has hung up, and for a server that does not answer.
-// The result must be an error, because a no would let revoked tokens pass.
-func TestDenylistUnanswered(t *testing.T) {
+// A canceled context or an unresponsive server must produce an error, because returning
+// false would let revoked tokens through.
+func TestDenylistFailsClosed(t *testing.T) {
 	t.Parallel()
 	server := redistest.StartProcess(t)
 	list := stateOf(open(t, redisstate.Config{Addresses: []string{server.Addr}})).Denied
 	if denied, err := list.Denied(t.Context(), "jti"); err != nil || denied {
-		t.Fatalf("denied: %t, %v, want false", denied, err)
+		t.Fatalf("Denied = %t, %v, want false", denied, err)
 	}
-	ended, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if denied, err := list.Denied(ended, "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
-		t.Errorf("a caller that has hung up: denied: %t, %v, want ErrUnavailable", denied, err)
+	if denied, err := list.Denied(canceled, "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
+		t.Errorf("canceled context: Denied = %t, %v, want ErrUnavailable", denied, err)
 	}
 	server.Halt(t)
 	var callers sync.WaitGroup
-	for range 20 { // so many that some of them share a round trip
+	for range 20 { // enough for some to share a round trip
 		callers.Go(func() {
 			if denied, err := list.Denied(t.Context(), "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
-				t.Errorf("a server that does not answer: denied: %t, %v, want ErrUnavailable", denied, err)
+				t.Errorf("unresponsive server: Denied = %t, %v, want ErrUnavailable", denied, err)
 			}
 		})
 	}
 	callers.Wait()
 }
 
-// TestUseOnce marks the id of a client's assertion as used. An assertion is valid only once, so only the first
-// caller may be told that it was first. After the mark has expired, or after the first caller has removed it,
-// the next caller is the first again.
+// An ID can be used only once until its marker expires or is released.
 func TestUseOnce(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, client redis.UniversalClient, wait func(time.Duration)) {
 		list := stateOf(client).Denied
 		id := uniqueName(t)
-		useAndExpect := func(wantFirst bool) (release func()) {
+		checkUse := func(wantFirst bool) (release func()) {
 			t.Helper()
 			first, release, err := list.UseOnce(t.Context(), id, time.Second)
 			if err != nil || first != wantFirst {
-				t.Errorf("first: %t, %v; want %t", first, err, wantFirst)
+				t.Errorf("UseOnce = %t, %v; want %t", first, err, wantFirst)
 			}
 			return release
 		}
-		useAndExpect(true)
-		useAndExpect(false)
-		wait(2 * time.Second) // the mark lasts for one second
-		release := useAndExpect(true)
+		checkUse(true)
+		checkUse(false)
+		wait(2 * time.Second) // the marker lasts one second
+		release := checkUse(true)
 		release()
-		useAndExpect(true)
-		useAndExpect(false)
+		checkUse(true)
+		checkUse(false)
 	})
 }

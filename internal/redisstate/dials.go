@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// dialsOnly is embedded in hooks that change only how go-redis dials. It leaves commands as they are.
+// dialsOnly provides pass-through command hooks for hooks that only affect dialing.
 type dialsOnly struct{}
 
 func (dialsOnly) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
@@ -20,17 +20,17 @@ func (dialsOnly) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proce
 	return next
 }
 
-// finishDials is a hook that lets go-redis finish opening a connection after its caller has given up.
-// The next caller then gets the connection.
+// finishDials is a hook that lets a dial complete after its caller has given up, so that
+// the next caller gets the connection.
 //
-// Without the hook go-redis dials with the deadline of the caller's command. That may be too short with
-// Sentinels, because a Sentinel must be asked first, over a connection of its own. If the deadline
-// passes, both connections are thrown away, and the next caller begins again. While many callers dial
-// over TLS, none of them might ever connect.
+// By default go-redis dials with the command's deadline, which can be too short when a
+// Sentinel must be queried first over a separate connection. On timeout both connections
+// are discarded and the next caller starts over, so with many callers dialing over TLS,
+// none might ever connect.
 type finishDials struct {
 	dialsOnly
 
-	timeout time.Duration // for asking a Sentinel and connecting to Redis together
+	timeout time.Duration // covers both the Sentinel query and the connection to Redis
 }
 
 func (d finishDials) DialHook(next redis.DialHook) redis.DialHook {
@@ -45,14 +45,15 @@ func (d finishDials) DialHook(next redis.DialHook) redis.DialHook {
 	}
 }
 
-// tlsConn is a TLS connection that lets the pool notice when the server has closed it. go-redis looks at
-// the socket of each connection that it takes from the pool, but a tls.Conn does not give it the socket.
-// After a restart of the server, or ACL LOAD, each connection in the pool would then fail one caller.
+// tlsConn lets the pool detect that the server has closed a TLS connection. go-redis checks
+// the socket of each pooled connection before use, but tls.Conn does not expose it. After
+// a server restart or ACL LOAD, every pooled connection would fail one caller.
 type tlsConn struct{ *tls.Conn }
 
-// SyscallConn returns the socket. go-redis discards the connection if the socket is closed, or has data to read: no
-// command is waiting for an answer, so that is the alert by which TLS announces the end. This needs RESP2. With RESP3
-// go-redis would try to read the data as a pushed message, and might wait for ever.
+// SyscallConn returns the underlying socket. go-redis discards the connection if the socket
+// is closed or readable; with no command outstanding, the data can only be TLS's closing
+// alert. This requires RESP2. With RESP3, go-redis would try to read a push message and
+// might block forever.
 func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
 	socket, ok := c.NetConn().(syscall.Conn)
 	if !ok {
@@ -61,13 +62,12 @@ func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
 	return socket.SyscallConn()
 }
 
-// redialRefused is a hook that keeps go-redis dialling a server that refuses connections. A refusal
-// comes at once, so dialling again costs no time.
+// redialRefused is a hook that keeps go-redis dialing a server that refuses connections,
+// which is cheap because such dials fail immediately.
 //
-// Without the hook go-redis stops dialling after as many failed dials as the pool has places. It then
-// returns the last error to every caller, and tries again only once a second. Sessions would stay
-// unavailable for up to a second after Redis is back. The hook changes that only for refusals: callers
-// of a server that does not answer still get the last error.
+// After PoolSize failed dials, go-redis normally returns the last error to every caller and
+// retries only once a second, so sessions would stay unavailable for up to a second after
+// Redis recovers. That backoff still applies to an unresponsive server.
 type redialRefused struct{ dialsOnly }
 
 func (redialRefused) DialHook(next redis.DialHook) redis.DialHook {
@@ -80,8 +80,8 @@ func (redialRefused) DialHook(next redis.DialHook) redis.DialHook {
 	}
 }
 
-// refusedConn stands for a connection that the server refused. Each use of it returns the error. The pool
-// discards it when it looks at the socket, or at the latest when a command uses it.
+// refusedConn is a placeholder for a refused connection and fails every use with err. The
+// pool discards it when it checks the socket or, at the latest, on first use.
 type refusedConn struct{ err error }
 
 func (r refusedConn) Read([]byte) (int, error)              { return 0, r.err }

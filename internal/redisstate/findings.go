@@ -12,10 +12,9 @@ import (
 	"signet/internal/waiting"
 )
 
-// LogFindings checks Redis, and logs what endangers the sessions in it. It repeats the check
-// until Redis has answered every question, and logs the findings again only if they have changed.
-// At the end it checks the Sentinels too, if there are any. A check that ctx has cut short says nothing
-// about the servers, and is not logged.
+// LogFindings checks Redis and logs anything that puts sessions at risk. It retries until
+// the result is conclusive, logging only when the findings change, and then checks any
+// Sentinels. A check interrupted by ctx says nothing about the servers and is not logged.
 func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog.Logger) error {
 	const pause = 5 * time.Second
 	lastLogged := ""
@@ -24,19 +23,19 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		// The nodes of a cluster answer in any order. Sorted findings can be compared.
+		// Cluster nodes respond in any order, so sort before comparing.
 		slices.SortFunc(findings, func(a, b finding.Finding) int { return cmp.Compare(a.String(), b.String()) })
 		if text := fmt.Sprint(findings); text != lastLogged {
 			lastLogged = text
 			logFindings(ctx, logger, findings)
 		}
-		isUnanswered := func(f finding.Finding) bool { return f.Severity == finding.Unknown }
-		if !slices.ContainsFunc(findings, isUnanswered) {
-			ofSentinels, err := logSentinelFindings(ctx, c, logger)
+		inconclusive := func(f finding.Finding) bool { return f.Severity == finding.Unknown }
+		if !slices.ContainsFunc(findings, inconclusive) {
+			sentinelFindings, err := logSentinelFindings(ctx, c, logger)
 			if err != nil {
 				return err
 			}
-			logger.InfoContext(ctx, "redis looked at", "findings", len(findings)+ofSentinels)
+			logger.InfoContext(ctx, "Redis check done", "findings", len(findings)+sentinelFindings)
 			return nil
 		}
 		if !waiting.Pause(ctx, pause) {
@@ -51,15 +50,15 @@ func logFindings(ctx context.Context, logger *slog.Logger, findings []finding.Fi
 	}
 }
 
-// logSentinelFindings checks the Sentinels, if there are any. It logs what it finds, and returns the number of
-// findings. It returns an error only if ctx has ended.
+// logSentinelFindings checks any Sentinels, logs the findings and returns their number. It
+// fails only if ctx is done.
 func logSentinelFindings(ctx context.Context, c CheckConfig, logger *slog.Logger) (int, error) {
 	if c.Sentinels == nil {
 		return 0, nil
 	}
 	sentinels, err := c.Sentinels()
-	if err != nil { // since the connection was opened, the file of a password has been removed
-		logger.WarnContext(ctx, "the sentinels were not looked at", "error", err)
+	if err != nil { // a password file was removed after the client was opened
+		logger.WarnContext(ctx, "cannot check the Sentinels", "error", err)
 		return 1, nil
 	}
 	findings := CheckSentinels(ctx, sentinels)

@@ -15,24 +15,24 @@ import (
 	"signet/internal/redisstate"
 )
 
-// deadClient is a client of a Redis that does not answer.
+// deadClient simulates an unreachable Redis.
 type deadClient struct{ redisstate.Client }
 
-var errAway = errors.New("away")
+var errDown = errors.New("unavailable")
 
 func (deadClient) Ping(ctx context.Context) *redis.StatusCmd {
-	answer := redis.NewStatusCmd(ctx)
-	answer.SetErr(errAway)
-	return answer
+	cmd := redis.NewStatusCmd(ctx)
+	cmd.SetErr(errDown)
+	return cmd
 }
 
 func (deadClient) Info(ctx context.Context, _ ...string) *redis.StringCmd {
-	answer := redis.NewStringCmd(ctx)
-	answer.SetErr(errAway)
-	return answer
+	cmd := redis.NewStringCmd(ctx)
+	cmd.SetErr(errDown)
+	return cmd
 }
 
-// TestLogFindings checks a Redis that does not answer for a minute. The log must say so once.
+// A minute-long outage must be logged only once.
 func TestLogFindings(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -40,17 +40,16 @@ func TestLogFindings(t *testing.T) {
 		defer cancel()
 		var log strings.Builder
 		if err := redisstate.LogFindings(ctx, deadClient{}, redisstate.CheckConfig{}, slog.New(slog.NewTextHandler(&log, nil))); err == nil {
-			t.Error("it ended without an answer of Redis")
+			t.Error("LogFindings succeeded although Redis never responded")
 		}
-		if n := strings.Count(log.String(), "redis does not answer"); n != 1 {
-			t.Errorf("the log says %d times that Redis does not answer:\n%s", n, &log)
+		if n := strings.Count(log.String(), "Redis is unreachable"); n != 1 {
+			t.Errorf("logged the outage %d times, want once:\n%s", n, &log)
 		}
 	})
 }
 
-// TestLogFindingsOfSentinels checks a Redis that answers, and whose Sentinels cannot be asked. The log must say so,
-// with the number of all findings at the end.
-func TestLogFindingsOfSentinels(t *testing.T) {
+// A failure to check the Sentinels must be logged and counted as a finding.
+func TestLogFindingsSentinelError(t *testing.T) {
 	t.Parallel()
 	client := open(t, redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second})
 	check := redisstate.CheckConfig{
@@ -62,18 +61,18 @@ func TestLogFindingsOfSentinels(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{
-		`msg="redis: redis does not tell its maxmemory-policy"`,
-		`msg="the sentinels were not looked at" error="no password"`,
-		`msg="redis looked at" findings=5`,
+		`msg="redis: Redis does not report its maxmemory-policy"`,
+		`msg="cannot check the Sentinels" error="no password"`,
+		`msg="Redis check done" findings=5`,
 	} {
 		if !strings.Contains(log.String(), text) {
-			t.Errorf("the log lacks %s:\n%s", text, &log)
+			t.Errorf("log does not contain %s:\n%s", text, &log)
 		}
 	}
 }
 
-// TestLogFindingsCutShort stops the process while it checks a server. The log must not blame that server.
-func TestLogFindingsCutShort(t *testing.T) {
+// A check interrupted by shutdown must not be logged as a server problem.
+func TestLogFindingsInterrupted(t *testing.T) {
 	t.Parallel()
 	servers := redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second}
 	client := open(t, servers)
@@ -86,13 +85,13 @@ func TestLogFindingsCutShort(t *testing.T) {
 				stop()
 				return time.Now()
 			}}
-		}, "redis does not tell its time"},
+		}, "Redis does not report its time"},
 		"a Sentinel": {func(stop func()) redisstate.CheckConfig {
 			return redisstate.CheckConfig{ClockSkew: time.Hour, Sentinels: func() (redisstate.Config, error) {
 				stop()
 				return servers, nil
 			}}
-		}, "the sentinel does not say"},
+		}, "cannot get the address"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -101,7 +100,7 @@ func TestLogFindingsCutShort(t *testing.T) {
 			var log strings.Builder
 			err := redisstate.LogFindings(ctx, client, c.stoppedBy(stop), slog.New(slog.NewTextHandler(&log, nil)))
 			if !errors.Is(err, context.Canceled) {
-				t.Errorf("error %v, want %v", err, context.Canceled)
+				t.Errorf("got error %v, want %v", err, context.Canceled)
 			}
 			if strings.Contains(log.String(), c.blame) {
 				t.Errorf("the log blames the server:\n%s", &log)

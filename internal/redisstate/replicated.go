@@ -11,30 +11,27 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// ErrNotReplicated means that the primary has the write, but too few replicas have it. The caller may run
-// the script again. For that, the script must always write its value, even if the primary has the value
-// already: WAIT waits only for the writes of its own connection. Without a write it succeeds at once, although
-// replicas may lack the value.
-var ErrNotReplicated = errors.New("too few replicas have the write")
+// ErrNotReplicated indicates that a write reached the primary but too few replicas. The
+// caller may rerun the script, provided that it writes even when the value is unchanged.
+// WAIT covers only its own connection's writes, so without one it succeeds immediately.
+var ErrNotReplicated = errors.New("too few replicas acknowledged the write")
 
-// ReplicatedWriter runs scripts and waits until replicas of Redis have the writes too. It is for
-// revocations, which must not be lost if the primary fails.
+// A ReplicatedWriter runs scripts and waits for Redis replicas to acknowledge their writes.
+// It is used for revocations, which must survive the loss of the primary.
 //
-// It does not make Redis consistent: after a failover, a replica that never acknowledged the write may
-// become the primary. A confirmed write is known to be on the primary and on as many replicas as the field
-// Replicas says, and nothing more.
+// It does not make Redis strongly consistent: a failover may still promote a replica that
+// never acknowledged the write.
 type ReplicatedWriter struct {
 	Redis    redis.UniversalClient // required
-	Replicas int                   // how many replicas must have a write; 0 = Run does not wait for any
+	Replicas int                   // acknowledgments to wait for; zero disables waiting
 }
 
-// Run runs a script and waits for the replicas. All keys of the script must be in one slot. The error is
-// ErrNotReplicated if too few replicas have acknowledged the writes.
+// Run runs script and waits for the replicas, failing with ErrNotReplicated if too few
+// acknowledge. All keys must be in one slot.
 //
-// WAIT waits for the writes of the connection that it comes through
-// (https://redis.io/docs/latest/commands/wait/), so the script and WAIT go through one connection, in a
-// pipeline. The script is sent as EVAL. EVALSHA is shorter, but fails if the server does not know the
-// script, and a pipeline cannot send it again as EVAL.
+// WAIT (https://redis.io/docs/latest/commands/wait/) must use the same connection as the
+// script, so the two are pipelined. The script is sent with EVAL because a pipeline cannot
+// fall back from EVALSHA when the script is not cached.
 func (w *ReplicatedWriter) Run(ctx context.Context, script *redis.Script, keys []string, args ...any) *redis.Cmd {
 	if w.Replicas == 0 {
 		return script.Run(ctx, w.Redis, keys, args...)
@@ -45,14 +42,14 @@ func (w *ReplicatedWriter) Run(ctx context.Context, script *redis.Script, keys [
 	return w.runInPipeline(ctx, w.Redis.Pipeline(), script, keys, args)
 }
 
-// runInPipeline adds the script and WAIT to a pipeline and sends it. The pipeline may already have the
-// command ASKING, see runInCluster. The error of the result is that of the script, or else that of WAIT.
+// runInPipeline appends the script and WAIT to pipe, which may already hold ASKING, and
+// executes it. The script's error takes precedence over WAIT's.
 func (w *ReplicatedWriter) runInPipeline(ctx context.Context, pipe redis.Pipeliner, script *redis.Script, keys []string, args []any) *redis.Cmd {
-	// Shorter than the client's read timeout. Otherwise a slow replica would look like a broken connection.
+	// Stay under the read timeout so that a slow replica is not taken for a broken connection.
 	const timeout = 200 * time.Millisecond
 	cmd := script.Eval(ctx, pipe, keys, args...)
 	wait := pipe.Do(ctx, "WAIT", w.Replicas, timeout.Milliseconds())
-	_, _ = pipe.Exec(ctx) // cmd and wait have their errors
+	_, _ = pipe.Exec(ctx) // errors are checked per command
 	if cmd.Err() != nil {
 		return cmd
 	}
@@ -65,13 +62,11 @@ func (w *ReplicatedWriter) runInPipeline(ctx context.Context, pipe redis.Pipelin
 	return cmd
 }
 
-// runInCluster sends the pipeline to the primary of the keys' slot. The client's own pipeline would not
-// do: it sends WAIT, which has no key, to any node.
-//
-// If the slot has moved, the node answers MOVED, or ASK while the slot is moving. It has written nothing
-// then, so the script can be sent again to the node that the answer names.
+// runInCluster sends the pipeline directly to the slot's primary, because a cluster
+// pipeline would route the keyless WAIT to an arbitrary node. It follows MOVED and ASK
+// redirects, which is safe because a redirecting node has written nothing.
 func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.ClusterClient, script *redis.Script, keys []string, args []any) *redis.Cmd {
-	const tries = 4 // as many as the cluster's client makes for other commands
+	const tries = 4 // matches the cluster client
 	node, err := cluster.MasterForKey(ctx, keys[0])
 	if err != nil {
 		return failed(ctx, err)
@@ -79,35 +74,34 @@ func (w *ReplicatedWriter) runInCluster(ctx context.Context, cluster *redis.Clus
 	pipe := node.Pipeline()
 	for try := 1; ; try++ {
 		cmd := w.runInPipeline(ctx, pipe, script, keys, args)
-		movedTo, hasMoved := redis.IsMovedError(cmd.Err())
-		movingTo, isMoving := redis.IsAskError(cmd.Err())
-		isRedirected := hasMoved || isMoving
-		if !isRedirected || try == tries {
+		movedTo, moved := redis.IsMovedError(cmd.Err())
+		migratingTo, migrating := redis.IsAskError(cmd.Err())
+		redirected := moved || migrating
+		if !redirected || try == tries {
 			return cmd
 		}
-		node, err := primaryAt(ctx, cluster, cmp.Or(movedTo, movingTo), keys[0])
+		node, err := primaryAt(ctx, cluster, cmp.Or(movedTo, migratingTo), keys[0])
 		if err != nil {
 			return failed(ctx, err)
 		}
 		pipe = node.Pipeline()
-		if isMoving {
-			pipe.Do(ctx, "ASKING") // without it, the node refuses commands for a slot that is still moving to it
+		if migrating {
+			pipe.Do(ctx, "ASKING") // required while the node is still importing the slot
 		}
 	}
 }
 
-// failed returns a command with an error that kept it from being sent.
+// failed returns an unsent command that carries err.
 func failed(ctx context.Context, err error) *redis.Cmd {
 	cmd := redis.NewCmd(ctx)
 	cmd.SetErr(err)
 	return cmd
 }
 
-// primaryAt returns the primary at an address, or the primary of the key's slot if none has that address.
-// It goes through ForEachMaster because that reads the layout of the cluster again before it returns.
-// ReloadState would only begin to read it in the background.
+// primaryAt returns the primary at address, falling back to the primary for key's slot. It
+// uses ForEachMaster, which reloads the topology synchronously, unlike ReloadState.
 func primaryAt(ctx context.Context, cluster *redis.ClusterClient, address, key string) (*redis.Client, error) {
-	var found atomic.Pointer[redis.Client] // ForEachMaster calls the function for all primaries at the same time
+	var found atomic.Pointer[redis.Client] // ForEachMaster runs the callback concurrently
 	err := cluster.ForEachMaster(ctx, func(_ context.Context, node *redis.Client) error {
 		if node.Options().Addr == address {
 			found.Store(node)

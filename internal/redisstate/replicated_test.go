@@ -16,26 +16,25 @@ import (
 	"signet/testutil/redistest"
 )
 
-// replaceScript sets a key and returns its value before. It writes even if the value stays the same.
+// replaceScript sets a key, even if the value is unchanged, and returns the old value.
 var replaceScript = redis.NewScript(`local before = redis.call('GET', KEYS[1]) or ''
 redis.call('SET', KEYS[1], ARGV[1])
 return before`)
 
-// servers is a Redis in which each primary has one replica: a single pair, or a cluster.
+// servers is a primary-replica pair, or a cluster of such pairs.
 type servers struct {
-	newClient func() redis.UniversalClient // a client that has no connections yet, and does not know the cluster
-	// primary and replica return clients of the servers that have a key.
+	newClient func() redis.UniversalClient // returns a client with no connections or cached topology
+	// primary and replica return clients for the servers that hold key.
 	primary, replica func(key string) *redis.Client
-	// halt makes all replicas hang, and resume lets them go on.
+	// halt and resume suspend and continue all replicas.
 	halt, resume func()
 }
 
-// TestReplicatedWriter runs the same tests on a primary with its replica and on a cluster. The tests of
-// deploy/redis do the same with Sentinels.
+// The tests in deploy/redis cover the same cases with Sentinel.
 func TestReplicatedWriter(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) servers{
-		"a primary and its replica": startPair, "Cluster": startCluster,
+		"primary and replica": startPair, "Cluster": startCluster,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -45,7 +44,7 @@ func TestReplicatedWriter(t *testing.T) {
 				"unconfirmed":   testUnconfirmed,
 				"no replica":    testWithoutReplicas,
 				"script errors": testScriptErrors,
-				"caller gone":   testCallerGone,
+				"canceled":      testCanceled,
 			} {
 				t.Run(name, func(t *testing.T) { test(t, s) })
 			}
@@ -53,8 +52,8 @@ func TestReplicatedWriter(t *testing.T) {
 	}
 }
 
-// testConfirmed writes values and reads each from the replica as soon as it is confirmed. In the cluster,
-// each of the two primaries has some of the keys.
+// testConfirmed checks that an acknowledged write is immediately visible on the replica. In
+// a cluster, the keys span both primaries.
 func testConfirmed(t *testing.T, s servers) {
 	w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	for i := range 5 {
@@ -62,16 +61,16 @@ func testConfirmed(t *testing.T, s servers) {
 		for _, value := range []string{"1", "2"} {
 			replace(t, w, key, value)
 			if got := s.replica(key).Get(t.Context(), key).Val(); got != value {
-				t.Errorf("the replica has %q of %s, want %q", got, key, value)
+				t.Errorf("replica has %q for %s, want %q", got, key, value)
 			}
 		}
-		forgetScripts(t, s.primary(key))
+		flushScripts(t, s.primary(key))
 	}
 }
 
-// testUnconfirmed writes while the replicas hang. Each write must end with ErrNotReplicated. That shows that
-// WAIT comes through the same connection as the write: it waits only for the writes of its own connection, so
-// on another one it would succeed. Every second write uses a new client, which has no connections yet.
+// testUnconfirmed checks that writes fail with ErrNotReplicated while the replicas are
+// halted. This shows that WAIT uses the write's connection, since it would succeed on any
+// other. Every other write uses a fresh client.
 func testUnconfirmed(t *testing.T, s servers) {
 	const key = "unconfirmed"
 	replace(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key, "before")
@@ -80,21 +79,21 @@ func testUnconfirmed(t *testing.T, s servers) {
 	shared := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	for range 3 {
 		requireNotReplicated(t, shared, key)
-		forgetScripts(t, s.primary(key))
+		flushScripts(t, s.primary(key))
 		requireNotReplicated(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key)
 	}
 	if got := s.primary(key).Get(t.Context(), key).Val(); got != "after" {
-		t.Errorf("the primary has %q, want the new value, after", got)
+		t.Errorf("primary has %q, want after", got)
 	}
 	s.resume()
 	replace(t, shared, key, "after")
 	if got := s.replica(key).Get(t.Context(), key).Val(); got != "after" {
-		t.Errorf("the write was repeated and confirmed, but the replica has %q", got)
+		t.Errorf("the retried write was acknowledged, but the replica has %q", got)
 	}
 }
 
-// requireNotReplicated writes the value after to a key until the error is ErrNotReplicated. If the machine is
-// busy, the client may give up before it has the answer, which is another error.
+// requireNotReplicated writes "after" to key until it gets ErrNotReplicated. It retries
+// other errors, since the client may time out on a busy machine.
 func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key string) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)
@@ -102,29 +101,29 @@ func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key stri
 		err := w.Run(t.Context(), replaceScript, []string{key}, "after").Err()
 		switch {
 		case err == nil:
-			t.Fatal("confirmed without a replica")
+			t.Fatal("write succeeded without a replica")
 		case errors.Is(err, redisstate.ErrNotReplicated):
 			return
 		case time.Now().After(deadline):
-			t.Fatalf("%v, want ErrNotReplicated", err)
+			t.Fatalf("got %v, want ErrNotReplicated", err)
 		}
 	}
 }
 
-// testWithoutReplicas writes while the replicas hang, with a writer that does not wait for any.
+// testWithoutReplicas checks that halted replicas do not matter when Replicas is zero.
 func testWithoutReplicas(t *testing.T, s servers) {
 	const key = "without-replicas"
 	s.halt()
 	defer s.resume()
 	w := &redisstate.ReplicatedWriter{Redis: s.newClient()}
 	replace(t, w, key, "1")
-	forgetScripts(t, s.primary(key))
+	flushScripts(t, s.primary(key))
 	if before := replace(t, w, key, "2"); before != "1" {
-		t.Errorf("the value before was %q, want 1", before)
+		t.Errorf("got previous value %q, want 1", before)
 	}
 }
 
-// testScriptErrors runs the script on a key for which it fails. The caller must get the script's error.
+// testScriptErrors checks that a script's error reaches the caller.
 func testScriptErrors(t *testing.T, s servers) {
 	const key = "list"
 	if err := s.primary(key).RPush(t.Context(), key, "x").Err(); err != nil {
@@ -134,27 +133,27 @@ func testScriptErrors(t *testing.T, s servers) {
 		w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: replicas}
 		err := w.Run(t.Context(), replaceScript, []string{key}, "1").Err()
 		if err == nil || errors.Is(err, redisstate.ErrNotReplicated) || !strings.Contains(err.Error(), "WRONGTYPE") {
-			t.Errorf("%d replicas: %v, want WRONGTYPE", replicas, err)
+			t.Errorf("%d replicas: got %v, want WRONGTYPE", replicas, err)
 		}
 	}
 }
 
-// testCallerGone runs the script with a context that has ended. Nothing may be written.
-func testCallerGone(t *testing.T, s servers) {
+// testCanceled checks that nothing is written once the context is done.
+func testCanceled(t *testing.T, s servers) {
 	const key = "caller-gone"
-	ended, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	w := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
-	if err := w.Run(ended, replaceScript, []string{key}, "1").Err(); !errors.Is(err, context.Canceled) {
-		t.Errorf("%v, want context.Canceled", err)
+	if err := w.Run(canceled, replaceScript, []string{key}, "1").Err(); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 	if n := s.primary(key).Exists(t.Context(), key).Val(); n != 0 {
 		t.Error("the key was written")
 	}
 }
 
-// replace writes a value and returns the value before. It tries again if the machine is so busy that the
-// client gives up. A redirection to another node is a failure, because the writer must follow it by itself.
+// replace writes value and returns the old one, retrying timeouts on a busy machine. A
+// redirect is fatal, because the writer must follow redirects itself.
 func replace(t *testing.T, w *redisstate.ReplicatedWriter, key, value string) (before string) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)
@@ -163,15 +162,15 @@ func replace(t *testing.T, w *redisstate.ReplicatedWriter, key, value string) (b
 		if err == nil {
 			return before
 		}
-		isRedirection := redis.HasErrorPrefix(err, "MOVED") || redis.HasErrorPrefix(err, "ASK")
-		if isRedirection || time.Now().After(deadline) {
+		redirected := redis.HasErrorPrefix(err, "MOVED") || redis.HasErrorPrefix(err, "ASK")
+		if redirected || time.Now().After(deadline) {
 			t.Fatal(err)
 		}
 	}
 }
 
-// forgetScripts makes a server forget all scripts, as after a restart or a failover. EVALSHA fails then.
-func forgetScripts(t *testing.T, c *redis.Client) {
+// flushScripts clears the script cache, as a restart or failover would.
+func flushScripts(t *testing.T, c *redis.Client) {
 	t.Helper()
 	if err := c.ScriptFlush(t.Context()).Err(); err != nil {
 		t.Fatal(err)
@@ -187,7 +186,7 @@ func startPair(t *testing.T) servers {
 		return client
 	}
 	primaryClient, replicaClient := clientOf(primary), clientOf(replica.Addr)
-	polltest.Until(t, time.Minute, "the replica is in step", func() bool {
+	polltest.Until(t, time.Minute, "the replica is in sync", func() bool {
 		return strings.Contains(replicaClient.Info(t.Context(), "replication").Val(), "master_link_status:up")
 	})
 	return servers{
@@ -220,7 +219,7 @@ func serversOf(t *testing.T, c *redistest.Cluster) servers {
 		replica: func(key string) *redis.Client {
 			owner, _ := c.Owner(t, key)
 			client := c.Replicas[owner][0].Admin
-			client.Do(t.Context(), "READONLY") // or the replica would send us to its primary
+			client.Do(t.Context(), "READONLY") // avoids a redirect to the primary
 			return client
 		},
 		halt:   func() { forEachReplica(func(n *redistest.Node) { n.Halt(t) }) },
@@ -228,9 +227,8 @@ func serversOf(t *testing.T, c *redistest.Cluster) servers {
 	}
 }
 
-// TestReplicatedWriterFindsMovedSlot moves the slot of a key to the other primary. The writer's client does not
-// know that, and must still write to the right primary at its first try: while the slot is moving, and after
-// it has arrived. The replicas that confirm the write must be those of the new primary.
+// With a stale slot map, the writer must still reach the new primary on its first call,
+// both during and after a migration, and must wait for that primary's replicas.
 func TestReplicatedWriterFindsMovedSlot(t *testing.T) {
 	t.Parallel()
 	c := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 2, Replicas: 1})
@@ -244,17 +242,17 @@ func TestReplicatedWriterFindsMovedSlot(t *testing.T) {
 	requireWritten := func(value string) {
 		t.Helper()
 		replace(t, w, key, value)
-		// KEYS works on a replica that does not have the slot yet. GET would be sent on to the primary.
+		// KEYS works on a replica that does not own the slot yet, whereas GET is redirected.
 		if got := newReplica.Admin.Keys(t.Context(), "*").Val(); !slices.Equal(got, []string{key}) {
-			t.Errorf("%s: the new primary's replica has the keys %q", value, got)
+			t.Errorf("%s: the new primary's replica has keys %q", value, got)
 		}
-		// If this replica hangs, the write must not be confirmed, although the old primary's replica answers.
+		// An acknowledgment from the old primary's replica must not count.
 		newReplica.Halt(t)
 		requireNotReplicated(t, w, key)
 		newReplica.Resume(t)
 	}
 	c.Leave(t, slot, oldPrimary, newPrimary)
-	requireWritten("while the slot is moving")
+	requireWritten("during migration")
 	c.Arrive(t, slot, newPrimary)
-	requireWritten("after the slot has arrived")
+	requireWritten("after migration")
 }

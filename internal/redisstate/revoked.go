@@ -15,34 +15,34 @@ import (
 	"signet/signer"
 )
 
-// Revocation is the record of a revoked kid.
+// A Revocation describes a revoked kid.
 type Revocation struct {
-	Ring    string    `json:"ring,omitempty"`    // "" = unknown
-	Version int       `json:"version,omitempty"` // 0 = unknown
+	Ring    string    `json:"ring,omitempty"`    // empty if unknown
+	Version int       `json:"version,omitempty"` // zero if unknown
 	At      time.Time `json:"at,omitzero"`
 }
 
-// Revocations is the list of revoked kids. They stay on it for ever, because a restored backup of Vault may
-// bring back any of the keys.
+// Revocations is the list of revoked kids. Entries never expire, because restoring a Vault
+// backup could bring back any key.
 //
-// Every program that may write to Redis can add any text to the list. Only kids are returned, because operators paste
-// them into the configuration.
+// Anyone with write access to Redis can add arbitrary strings. Only well-formed kids are
+// returned, because operators paste them into the configuration.
 type Revocations struct {
 	namespace
 
 	logger  *slog.Logger
-	ignored atomic.Int64 // how many texts were no kids, at the last reading
+	ignored atomic.Int64 // malformed entries in the last read
 }
 
-// The value is a hash of kid -> Revocation.
+// key names a hash that maps each kid to a Revocation.
 func (r *Revocations) key() string { return r.prefix + "revoked" }
 
 var revokeScript = redis.NewScript(`
--- KEYS[1] the list   ARGV[1] the kid   ARGV[2] its record
-redis.call('HDEL', KEYS[1], '') -- no kid is empty; for a full Redis, as in setevenfull
+-- KEYS[1]: the list. ARGV: kid, record.
+redis.call('HDEL', KEYS[1], '') -- no-op write to get past the memory limit; see setevenfull
 return redis.call('HSETNX', KEYS[1], ARGV[1], ARGV[2])`)
 
-// Revoke adds a kid to the list. If the kid is on the list already, its record stays.
+// Revoke adds kid to the list. It keeps any existing record.
 func (r *Revocations) Revoke(ctx context.Context, kid string, record Revocation) error {
 	text, err := json.Marshal(record)
 	if err != nil {
@@ -51,7 +51,7 @@ func (r *Revocations) Revoke(ctx context.Context, kid string, record Revocation)
 	return unavailable("revoking a kid", revokeScript.Run(ctx, r.client, []string{r.key()}, kid, text).Err())
 }
 
-// List returns the records of all revoked kids, by kid. A record that cannot be read is empty.
+// List returns the revocations by kid. An unparsable record is returned as the zero value.
 func (r *Revocations) List(ctx context.Context) (map[string]Revocation, error) {
 	records, err := r.client.HGetAll(ctx, r.key()).Result()
 	if err != nil {
@@ -71,47 +71,46 @@ func (r *Revocations) List(ctx context.Context) (map[string]Revocation, error) {
 
 // RevokedKIDs returns the revoked kids without their records, which replicas do not need.
 func (r *Revocations) RevokedKIDs(ctx context.Context) ([]string, error) {
-	texts, err := r.client.HKeys(ctx, r.key()).Result()
+	entries, err := r.client.HKeys(ctx, r.key()).Result()
 	if err != nil {
 		return nil, unavailable("reading the revoked kids", err)
 	}
-	return r.onlyKIDs(ctx, texts), nil
+	return r.onlyKIDs(ctx, entries), nil
 }
 
-// The log gets a warning if the list has texts that are no kids, and the next one only when their number has
-// changed.
-func (r *Revocations) onlyKIDs(ctx context.Context, texts []string) []string {
-	kids := slices.DeleteFunc(texts, func(text string) bool { return !signer.IsKID(text) })
-	ignored := int64(len(texts) - len(kids))
+// onlyKIDs filters out malformed kids, and logs a warning whenever their number changes.
+func (r *Revocations) onlyKIDs(ctx context.Context, entries []string) []string {
+	kids := slices.DeleteFunc(entries, func(text string) bool { return !signer.IsKID(text) })
+	ignored := int64(len(entries) - len(kids))
 	before := r.ignored.Swap(ignored)
 	if ignored > 0 && ignored != before {
-		r.logger.WarnContext(ctx, "the list of revoked kids in Redis has texts that are no kids, and they are ignored",
-			"texts", ignored, "key", r.key(), "remedy", "find out which program writes there, and delete them by HDEL")
+		r.logger.WarnContext(ctx, "ignoring malformed entries in the list of revoked kids in Redis",
+			"texts", ignored, "key", r.key(), "remedy", "find out which program wrote them, and delete them with HDEL")
 	}
 	return kids
 }
 
-// RestoreRevoked adds a revoked kid again after Redis has lost it.
+// RestoreRevoked re-adds a revoked kid that Redis has lost.
 func (r *Revocations) RestoreRevoked(ctx context.Context, kid string) error {
 	return r.Revoke(ctx, kid, Revocation{})
 }
 
-// A run that overlaps with the one that made a successor asks for the note within seconds.
-const successorNoteTTL = time.Minute
+// successorTTL can be short because an overlapping run checks the marker within seconds.
+const successorTTL = time.Minute
 
-// The key begins with "seen:", which the users of deploy/redis/users.acl may write.
+// successorKey uses the seen: prefix, which deploy/redis/users.acl allows.
 func (r *Revocations) successorKey(ring string, version int) string {
 	return fmt.Sprintf("%sseen:%s:successor:%d", r.prefix, ring, version)
 }
 
-// MarkSuccessor notes for a minute that a revocation has added a version to a ring.
+// MarkSuccessor records, for one minute, that a revocation added version to ring.
 func (r *Revocations) MarkSuccessor(ctx context.Context, ring string, version int) error {
-	err := markScript.Run(ctx, r.client, []string{r.successorKey(ring, version)}, successorNoteTTL.Milliseconds()).Err()
-	return unavailable("noting a new version", err)
+	err := markScript.Run(ctx, r.client, []string{r.successorKey(ring, version)}, successorTTL.Milliseconds()).Err()
+	return unavailable("marking a successor version", err)
 }
 
-// IsSuccessor reports whether a revocation has added the version within the last minute.
+// IsSuccessor reports whether a revocation added version within the last minute.
 func (r *Revocations) IsSuccessor(ctx context.Context, ring string, version int) (bool, error) {
 	n, err := r.client.Exists(ctx, r.successorKey(ring, version)).Result()
-	return n == 1, unavailable("asking what has added a version", err)
+	return n == 1, unavailable("checking for a successor version", err)
 }

@@ -17,28 +17,28 @@ import (
 	"signet/signer"
 )
 
-// KIDUse says how often a kid was used, and when last.
+// KIDUse holds the usage statistics for a kid.
 type KIDUse struct {
 	Issued       int64
 	Introspected int64
-	Fetched      int64 // the answers with a JWK set that had the kid
-	// LastIssued and LastIntrospected are in whole milliseconds; zero = never.
+	Fetched      int64 // JWKS responses that included the kid
+	// LastIssued and LastIntrospected have millisecond precision. Zero means never.
 	LastIssued, LastIntrospected time.Time
 }
 
-// KIDUses has the uses of each kid, added up over all replicas.
+// KIDUses aggregates kid usage across all replicas.
 type KIDUses struct{ namespace }
 
-// The value is a hash of counts and times.
+// key names a hash of counts and times.
 func (u *KIDUses) key(kid string) string { return u.prefix + "kid:" + kid }
 
-// usesKept is how long the counts of an unused kid are kept: the longest life of a key, which is two years,
-// and a month more.
-const usesKept = (17520 + 720) * time.Hour
+// usageTTL is how long an unused kid's counts are kept: the maximum key lifetime of two
+// years, plus a month.
+const usageTTL = (17520 + 720) * time.Hour
 
 var addUseScript = redis.NewScript(`
--- KEYS[1] the kid's key   ARGV[1] how long to remember it, in ms
--- ARGV[2..4] issued, introspected, fetched   ARGV[5..6] last issued and introspected, in ms, 0 for never
+-- KEYS[1]: the kid's key. ARGV[1]: TTL in ms. ARGV[2..4]: issued, introspected, fetched.
+-- ARGV[5..6]: last issued and last introspected, in ms (0 for never).
 local counts, times = {'issued', 'introspected', 'fetched'}, {'last_issued', 'last_introspected'}
 for i, field in ipairs(counts) do redis.call('HINCRBY', KEYS[1], field, ARGV[i + 1]) end
 for i, field in ipairs(times) do
@@ -48,23 +48,22 @@ end
 redis.call('PEXPIRE', KEYS[1], ARGV[1])
 return 1`)
 
-// Add adds what a replica has counted since its last call of Add. Of the stored and the given times, it keeps
-// the later ones.
+// Add adds delta to the stored counts. The stored times only move forward.
 func (u *KIDUses) Add(ctx context.Context, kid string, delta KIDUse) error {
 	args := []any{
-		usesKept.Milliseconds(), delta.Issued, delta.Introspected, delta.Fetched,
+		usageTTL.Milliseconds(), delta.Issued, delta.Introspected, delta.Fetched,
 		max(0, delta.LastIssued.UnixMilli()), max(0, delta.LastIntrospected.UnixMilli()), // the zero time is before 1970
 	}
-	return unavailable("counting a kid", addUseScript.Run(ctx, u.client, []string{u.key(kid)}, args...).Err())
+	return unavailable("storing kid usage", addUseScript.Run(ctx, u.client, []string{u.key(kid)}, args...).Err())
 }
 
-// Read returns the uses of the kids, without those that were never used.
+// Read returns the usage of the given kids, omitting any that were never used.
 func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, error) {
 	uses := make(map[string]KIDUse, len(kids))
-	for _, kid := range kids { // one after the other, because in a cluster each may be on another node
+	for _, kid := range kids { // sequentially, since each may be on a different cluster node
 		fields := u.client.HGetAll(ctx, u.key(kid))
 		if err := fields.Err(); err != nil {
-			return nil, unavailable("reading the counts of a kid", err)
+			return nil, unavailable("reading kid usage", err)
 		}
 		var stored struct {
 			Issued           int64 `redis:"issued"`
@@ -74,8 +73,8 @@ func (u *KIDUses) Read(ctx context.Context, kids ...string) (map[string]KIDUse, 
 			LastIntrospected int64 `redis:"last_introspected"`
 		}
 		if err := fields.Scan(&stored); err != nil {
-			// The error of Scan has the text from Redis as it is, which may control the terminal that shows it.
-			return nil, fmt.Errorf("the hash %s in Redis has a count that is no number: delete it by DEL, and counting begins anew", u.key(kid))
+			// Scan's error quotes the raw value, which could contain terminal escape sequences.
+			return nil, fmt.Errorf("the Redis hash %s contains a non-numeric count; delete it with DEL to reset the counts", u.key(kid))
 		}
 		if len(fields.Val()) > 0 {
 			uses[kid] = KIDUse{
@@ -95,33 +94,33 @@ func timeOf(ms int64) time.Time {
 }
 
 const (
-	// forgetAfter is how long after the end of a key its counts and metrics are dropped. Prometheus must
-	// have time to scrape the last values.
+	// forgetAfter is how long a removed key's counts and metrics are kept, so that
+	// Prometheus can scrape the final values.
 	forgetAfter = time.Hour
-	// lastFlush is how long the counter tries to store the last counts when the process ends.
-	lastFlush = 2 * time.Second
+	// finalFlushTimeout bounds the flush at shutdown.
+	finalFlushTimeout = 2 * time.Second
 )
 
 // UseCounterConfig configures [NewUseCounter].
 type UseCounterConfig struct {
-	// VerificationKey returns the key with a kid. It returns false if the key is retired or revoked, so
-	// that its counts can be dropped. Required.
+	// VerificationKey looks up a key by kid. It returns false for a retired or revoked key,
+	// whose counts can then be dropped. It is required.
 	VerificationKey func(kid string) (signer.Key, bool)
-	// Add is [KIDUses.Add]; required.
+	// Add is normally [KIDUses.Add]. It is required.
 	Add        func(ctx context.Context, kid string, delta KIDUse) error
-	Interval   time.Duration         // the time between two calls of Add for a kid; required
-	Logger     *slog.Logger          // nil = slog.Default()
-	Registerer prometheus.Registerer // nil = none
+	Interval   time.Duration         // between flushes; required
+	Logger     *slog.Logger          // defaults to slog.Default()
+	Registerer prometheus.Registerer // optional
 }
 
-// UseCounter counts how often this replica uses each kid: in tokens that it issues or introspects, and in
-// JWK sets that it serves. At an interval it adds the counts to those in Redis. They show operators when a
-// new key has replaced the old one.
+// A UseCounter counts this replica's uses of each kid (tokens issued, tokens introspected
+// and JWKS responses) and periodically adds them to the totals in Redis, which show
+// operators when a new key has taken over.
 //
-// The counts are not exact. They may be a little too high after an answer of Redis was lost, and a process
-// that is killed loses what it has not stored yet.
+// The totals are approximate: a lost Redis response can inflate them, and a killed process
+// loses its unflushed counts.
 //
-// All methods except Run may be called concurrently.
+// All methods except Run are safe for concurrent use.
 type UseCounter struct {
 	cfg                           UseCounterConfig
 	issued, introspected, fetched *prometheus.CounterVec
@@ -130,130 +129,130 @@ type UseCounter struct {
 	counts map[string]*keyCount // by kid
 }
 
-// keyCount is what this replica has counted for one kid.
+// keyCount holds this replica's counts for one kid.
 type keyCount struct {
-	labels    []string  // of the metrics: ring, version and kid
-	unstored  KIDUse    // the counts that Redis does not have yet, and the latest times
-	goneSince time.Time // when the key was found to be gone; zero = it exists
+	labels    []string  // metric labels: ring, version and kid
+	pending   KIDUse    // unflushed counts and the latest times
+	removedAt time.Time // zero while the key exists
 }
 
-func (k *keyCount) isStored() bool {
-	return k.unstored.Issued+k.unstored.Introspected+k.unstored.Fetched == 0
+func (k *keyCount) flushed() bool {
+	return k.pending.Issued+k.pending.Introspected+k.pending.Fetched == 0
 }
 
-// NewUseCounter returns a counter. The caller must call its Run.
+// NewUseCounter returns a counter. The caller must call Run.
 func NewUseCounter(cfg UseCounterConfig) *UseCounter {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	factory := promauto.With(cfg.Registerer)
-	// The label kid has few values: those of keys that a ring has, or had within the last hour.
+	// The kid label has low cardinality: it covers only keys present within the last hour.
 	counter := func(name, help string) *prometheus.CounterVec {
 		return factory.NewCounterVec(prometheus.CounterOpts{Name: "signet_kid_" + name, Help: help}, []string{"ring", "version", "kid"})
 	}
 	return &UseCounter{
 		cfg: cfg, counts: map[string]*keyCount{},
-		issued:       counter("tokens_issued_total", "Access tokens handed out, by the key version that signed them."),
-		introspected: counter("introspections_total", "Introspections of tokens with a good signature, by the key version that made it."),
-		fetched:      counter("jwks_fetches_total", "JWK sets served (200 or 304) with this key version in them."),
+		issued:       counter("tokens_issued_total", "Access tokens issued, by signing key version."),
+		introspected: counter("introspections_total", "Introspections of tokens with a valid signature, by signing key version."),
+		fetched:      counter("jwks_fetches_total", "JWKS responses (200 or 304) that included this key version."),
 	}
 }
 
-// Issued counts a token that was handed out.
+// Issued counts a token issued with key.
 func (c *UseCounter) Issued(key signer.Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	count := c.countOf(&key)
 	c.issued.WithLabelValues(count.labels...).Inc()
-	count.unstored.Issued++
-	count.unstored.LastIssued = time.Now()
+	count.pending.Issued++
+	count.pending.LastIssued = time.Now()
 }
 
-// Introspected counts an introspected token that the key has signed. The caller must have checked the
-// signature, because anybody can write a token with any kid.
+// Introspected counts an introspection of a token signed with key. The caller must have
+// verified the signature, since a forged token can name any kid.
 func (c *UseCounter) Introspected(key signer.Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	count := c.countOf(&key)
 	c.introspected.WithLabelValues(count.labels...).Inc()
-	count.unstored.Introspected++
-	count.unstored.LastIntrospected = time.Now()
+	count.pending.Introspected++
+	count.pending.LastIntrospected = time.Now()
 }
 
-// Fetched counts an answer with the JWK set, once for each key in the set that belongs to a ring.
+// Fetched counts a JWKS response against each of its keys that belongs to a ring.
 func (c *UseCounter) Fetched(keys []signer.Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range keys {
-		if keys[i].Ring == "" { // the key is from keys.cache_file, or a former issuer's
+		if keys[i].Ring == "" { // from keys.cache_file or a former issuer
 			continue
 		}
 		count := c.countOf(&keys[i])
 		c.fetched.WithLabelValues(count.labels...).Inc()
-		count.unstored.Fetched++
+		count.pending.Fetched++
 	}
 }
 
-// The caller holds c.mu.
+// countOf returns the counts for key, creating them if necessary. c.mu must be held.
 func (c *UseCounter) countOf(key *signer.Key) *keyCount {
 	if count := c.counts[key.KID]; count != nil {
 		return count
 	}
 	count := &keyCount{labels: []string{key.Ring, strconv.Itoa(key.Version), key.KID}}
 	c.counts[key.KID] = count
-	// The series begin with 0. If they began with 1, Prometheus' increase() would miss the first use.
+	// Start each series at 0, or Prometheus's increase() would miss the first use.
 	c.issued.WithLabelValues(count.labels...)
 	c.introspected.WithLabelValues(count.labels...)
-	if !key.Algorithm.Symmetric() { // symmetric keys are not in the JWK set
+	if !key.Algorithm.Symmetric() { // symmetric keys are not in the JWKS
 		c.fetched.WithLabelValues(count.labels...)
 	}
 	return count
 }
 
-// Run adds the counts to those in Redis at each interval, and once more when ctx ends. Then it returns nil.
-// While Redis is unavailable, counting goes on.
+// Run flushes the counts every interval until ctx is done, and once more on exit. Counting
+// continues while Redis is unavailable. Run always returns nil.
 func (c *UseCounter) Run(ctx context.Context) error {
 	outage := waiting.Outage{
-		Begins: "counts by kid cannot be stored; counting goes on, and they are stored later",
-		Ends:   "counts by kid are stored again",
+		Begins: "cannot store kid usage counts; will retry",
+		Ends:   "storing kid usage counts again",
 	}
 	for waiting.Pause(ctx, c.cfg.Interval) {
 		outage.LogChange(ctx, c.cfg.Logger, c.flush(ctx))
 		c.forget()
 	}
-	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFlush)
+	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()
 	if err := c.flush(end); err != nil {
-		c.cfg.Logger.WarnContext(end, "counts by kid are incomplete: the last of them could not be stored", "error", err)
+		c.cfg.Logger.WarnContext(end, "kid usage counts are incomplete because the final flush failed", "error", err)
 	}
 	return nil
 }
 
-// flush ends at the first error, because Redis is then unavailable for the other kids too. Their counts stay
-// for the next flush.
+// flush stops at the first error, since the remaining kids would fail too. Their counts
+// are kept for the next flush.
 func (c *UseCounter) flush(ctx context.Context) error {
 	c.mu.Lock()
 	deltas := map[string]KIDUse{}
 	for kid, count := range c.counts {
-		if !count.isStored() {
-			deltas[kid] = count.unstored
+		if !count.flushed() {
+			deltas[kid] = count.pending
 		}
 	}
 	c.mu.Unlock()
 	for kid, delta := range deltas {
 		if err := c.cfg.Add(ctx, kid, delta); err != nil {
-			return fmt.Errorf("storing counts of kid %s: %w", kid, err)
+			return fmt.Errorf("storing counts for kid %s: %w", kid, err)
 		}
 		c.mu.Lock()
-		unstored := &c.counts[kid].unstored // not 0 afterwards if more was counted during Add
-		unstored.Issued -= delta.Issued
-		unstored.Introspected -= delta.Introspected
-		unstored.Fetched -= delta.Fetched
+		pending := &c.counts[kid].pending // may have grown during Add
+		pending.Issued -= delta.Issued
+		pending.Introspected -= delta.Introspected
+		pending.Fetched -= delta.Fetched
 		c.mu.Unlock()
 	}
 	return nil
 }
 
-// forget drops the counts and metrics of keys that have been gone for forgetAfter, but never counts that
-// Redis does not have yet.
+// forget drops the counts and metrics of keys removed at least forgetAfter ago, once their
+// counts have been flushed.
 func (c *UseCounter) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -261,10 +260,10 @@ func (c *UseCounter) forget() {
 		_, exists := c.cfg.VerificationKey(kid)
 		switch {
 		case exists:
-			count.goneSince = time.Time{}
-		case count.goneSince.IsZero():
-			count.goneSince = time.Now()
-		case time.Since(count.goneSince) >= forgetAfter && count.isStored():
+			count.removedAt = time.Time{}
+		case count.removedAt.IsZero():
+			count.removedAt = time.Now()
+		case time.Since(count.removedAt) >= forgetAfter && count.flushed():
 			delete(c.counts, kid)
 			for _, counter := range []*prometheus.CounterVec{c.issued, c.introspected, c.fetched} {
 				counter.DeleteLabelValues(count.labels...)

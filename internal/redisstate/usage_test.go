@@ -51,7 +51,7 @@ func (k *keys) setRemoved(key signer.Key, removed bool) {
 
 var errOutage = errors.New("connection refused")
 
-// store adds up counts in place of Redis.
+// store is an in-memory fake for KIDUses.
 type store struct {
 	mu   sync.Mutex
 	sums map[string]redisstate.KIDUse
@@ -102,7 +102,7 @@ type fixture struct {
 	stop  func()
 }
 
-// The caller must call stop at the end.
+// newFixture starts a counter. The caller must call stop.
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := &fixture{
@@ -126,8 +126,8 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-// pass lets time pass in the synctest bubble, and returns when the counter has done all that was due.
-func pass(d time.Duration) {
+// advance moves the synctest clock forward and waits for the counter to go idle.
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -138,13 +138,13 @@ func TestCountsAreStored(t *testing.T) {
 		f := newFixture(t)
 		defer f.stop()
 		f.Issued(esKey)
-		pass(time.Second)
+		advance(time.Second)
 		later := time.Now()
 		f.Issued(esKey)
 		f.Introspected(esKey)
 		f.Introspected(hsKey)
 		f.Fetched([]signer.Key{esKey})
-		pass(interval)
+		advance(interval)
 		wantES := redisstate.KIDUse{Issued: 2, Introspected: 1, Fetched: 1, LastIssued: later, LastIntrospected: later}
 		if got := f.store.sum(esKey); got != wantES {
 			t.Errorf("got %+v, want %+v", got, wantES)
@@ -154,19 +154,19 @@ func TestCountsAreStored(t *testing.T) {
 			t.Errorf("got %+v, want %+v", got, wantHS)
 		}
 		adds := f.store.adds
-		pass(10 * interval)
+		advance(10 * interval)
 		if f.store.adds != adds {
 			t.Error("the store was called without new counts")
 		}
 		want := `
-# HELP signet_kid_introspections_total Introspections of tokens with a good signature, by the key version that made it.
+# HELP signet_kid_introspections_total Introspections of tokens with a valid signature, by signing key version.
 # TYPE signet_kid_introspections_total counter
 signet_kid_introspections_total{kid="es-three",ring="es",version="3"} 1
 signet_kid_introspections_total{kid="hs-one",ring="hs",version="1"} 1
-# HELP signet_kid_jwks_fetches_total JWK sets served (200 or 304) with this key version in them.
+# HELP signet_kid_jwks_fetches_total JWKS responses (200 or 304) that included this key version.
 # TYPE signet_kid_jwks_fetches_total counter
 signet_kid_jwks_fetches_total{kid="es-three",ring="es",version="3"} 1
-# HELP signet_kid_tokens_issued_total Access tokens handed out, by the key version that signed them.
+# HELP signet_kid_tokens_issued_total Access tokens issued, by signing key version.
 # TYPE signet_kid_tokens_issued_total counter
 signet_kid_tokens_issued_total{kid="es-three",ring="es",version="3"} 2
 signet_kid_tokens_issued_total{kid="hs-one",ring="hs",version="1"} 0
@@ -177,37 +177,36 @@ signet_kid_tokens_issued_total{kid="hs-one",ring="hs",version="1"} 0
 	})
 }
 
-// TestOutageOfTheStore: no count may be lost, and the log may have only one line for the beginning and one
-// for the end.
-func TestOutageOfTheStore(t *testing.T) {
+// An outage must lose no counts, and must be logged only when it starts and ends.
+func TestCountsSurviveOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		defer f.stop()
 		f.Issued(esKey)
-		pass(interval)
+		advance(interval)
 		f.store.beginOutage()
 		for range 5 {
 			f.Issued(esKey)
 			f.Introspected(esKey)
-			pass(interval)
+			advance(interval)
 		}
 		if got := f.store.sum(esKey); got.Issued != 1 {
 			t.Errorf("during the outage: stored %+v, want 1 issued", got)
 		}
 		f.store.endOutage()
-		pass(interval)
+		advance(interval)
 		if got := f.store.sum(esKey); got.Issued != 1+5 || got.Introspected != 5 {
 			t.Errorf("after the outage: stored %+v, want 6 issued and 5 introspected", got)
 		}
-		if log := f.log.String(); strings.Count(log, "level=WARN") != 1 || strings.Count(log, "stored again") != 1 {
-			t.Errorf("the log of an outage:\n%s", log)
+		if log := f.log.String(); strings.Count(log, "level=WARN") != 1 || strings.Count(log, "usage counts again") != 1 {
+			t.Errorf("unexpected log:\n%s", log)
 		}
 	})
 }
 
-// TestEnd: the counter must store the counts at the end, or log that it could not.
-func TestEnd(t *testing.T) {
+// At shutdown, the counter must flush or log that it could not.
+func TestFinalFlush(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -223,17 +222,17 @@ func TestEnd(t *testing.T) {
 		f.Issued(esKey)
 		f.stop()
 		log := f.log.String()
-		if !strings.Contains(log, "counts by kid are incomplete") {
-			t.Errorf("the log does not say that counts are lost:\n%s", log)
+		if !strings.Contains(log, "kid usage counts are incomplete") {
+			t.Errorf("log does not mention the lost counts:\n%s", log)
 		}
-		if strings.Contains(log, "stored later") {
-			t.Errorf("the log promises to store them later:\n%s", log)
+		if strings.Contains(log, "will retry") {
+			t.Errorf("log promises a retry:\n%s", log)
 		}
 	})
 }
 
-// TestEndIsBounded: while the store hangs, Run must return after two seconds.
-func TestEndIsBounded(t *testing.T) {
+// Run must return within two seconds even if the store hangs.
+func TestFinalFlushTimesOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		hang := func(ctx context.Context, _ string, _ redisstate.KIDUse) error {
@@ -244,16 +243,16 @@ func TestEndIsBounded(t *testing.T) {
 		c.Issued(esKey)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		began := time.Now()
+		start := time.Now()
 		err := c.Run(ctx)
-		if took := time.Since(began); err != nil || took > 2*time.Second {
+		if took := time.Since(start); err != nil || took > 2*time.Second {
 			t.Errorf("Run returned %v after %v", err, took)
 		}
 	})
 }
 
-// TestForgets: the metrics of a removed key must end an hour later, but not before its counts are stored.
-func TestForgets(t *testing.T) {
+// A removed key's metrics are dropped after an hour, but not before its counts are flushed.
+func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -266,52 +265,52 @@ func TestForgets(t *testing.T) {
 			}
 			return n
 		}
-		const ofES, ofHS = 3, 2 // issued, introspected and fetched; a symmetric key is never fetched
+		const esSeries, hsSeries = 3, 2 // issued, introspected and fetched; a symmetric key is never fetched
 		f.Issued(esKey)
 		f.Issued(hsKey)
-		pass(interval)
-		if series() != ofES+ofHS {
-			t.Fatalf("%d series, want %d", series(), ofES+ofHS)
+		advance(interval)
+		if series() != esSeries+hsSeries {
+			t.Fatalf("%d series, want %d", series(), esSeries+hsSeries)
 		}
 
-		// The key is removed, but comes back within the hour. When it is removed again, a new hour begins.
+		// A key that reappears within the hour restarts the timer.
 		f.keys.remove(hsKey)
-		pass(50 * time.Minute)
-		if series() != ofES+ofHS {
-			t.Fatal("forgotten before the hour was over")
+		advance(50 * time.Minute)
+		if series() != esSeries+hsSeries {
+			t.Fatal("metrics dropped before the hour was up")
 		}
 		f.keys.restore(hsKey)
-		pass(interval)
+		advance(interval)
 		f.keys.remove(hsKey)
-		pass(50 * time.Minute)
-		if series() != ofES+ofHS {
-			t.Fatal("the hour did not begin again when the key came back")
+		advance(50 * time.Minute)
+		if series() != esSeries+hsSeries {
+			t.Fatal("the timer did not restart when the key reappeared")
 		}
 
-		// During an outage the hour passes, but the last count is not stored yet.
+		// The hour elapses during an outage, with one count unflushed.
 		f.store.beginOutage()
 		f.Introspected(hsKey)
-		pass(2 * time.Hour)
-		if series() != ofES+ofHS {
-			t.Fatal("forgotten before the counts were stored")
+		advance(2 * time.Hour)
+		if series() != esSeries+hsSeries {
+			t.Fatal("metrics dropped before the counts were flushed")
 		}
 		f.store.endOutage()
-		pass(2 * interval)
-		if got := f.store.sum(hsKey); series() != ofES || got.Introspected != 1 {
-			t.Fatalf("%d series, want %d; stored %+v, want 1 introspected", series(), ofES, got)
+		advance(2 * interval)
+		if got := f.store.sum(hsKey); series() != esSeries || got.Introspected != 1 {
+			t.Fatalf("%d series, want %d; stored %+v, want 1 introspected", series(), esSeries, got)
 		}
 
-		// The key comes back with a restored backup of Vault.
+		// Restoring a Vault backup brings the key back.
 		f.Issued(hsKey)
 		f.keys.restore(hsKey)
-		pass(interval)
-		if got := f.store.sum(hsKey); series() != ofES+ofHS || got.Issued != 2 {
-			t.Fatalf("%d series, want %d; stored %+v, want 2 issued", series(), ofES+ofHS, got)
+		advance(interval)
+		if got := f.store.sum(hsKey); series() != esSeries+hsSeries || got.Issued != 2 {
+			t.Fatalf("%d series, want %d; stored %+v, want 2 issued", series(), esSeries+hsSeries, got)
 		}
 	})
 }
 
-func TestNothingIsLost(t *testing.T) {
+func TestNoCountsAreLost(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
 		steps := rapid.SliceOfN(rapid.SampledFrom([]string{"issue", "introspect", "fetch", "begin outage", "end outage"}), 1, 40).Draw(r, "steps")
@@ -334,7 +333,7 @@ func TestNothingIsLost(t *testing.T) {
 				case "end outage":
 					f.store.endOutage()
 				}
-				pass(interval / 3)
+				advance(interval / 3)
 			}
 			f.store.endOutage()
 			f.stop()
@@ -361,12 +360,12 @@ func TestConcurrentFirstCounts(t *testing.T) {
 	}
 	all.Wait()
 	if total := metrictest.Sum(t, reg, "signet_kid_tokens_issued_total"); total != callers*versions {
-		t.Errorf("%v uses counted, want %d", total, callers*versions)
+		t.Errorf("counted %v uses, want %d", total, callers*versions)
 	}
 }
 
-// TestCountingAllocatesNothing: counting is done for each request.
-func TestCountingAllocatesNothing(t *testing.T) {
+// Counting happens on every request.
+func TestCountingDoesNotAllocate(t *testing.T) {
 	c := redisstate.NewUseCounter(redisstate.UseCounterConfig{})
 	set := []signer.Key{esKey, hsKey}
 	count := func() {
@@ -375,7 +374,7 @@ func TestCountingAllocatesNothing(t *testing.T) {
 		c.Fetched(set)
 	}
 	if n := testing.AllocsPerRun(100, count); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }
 
@@ -418,17 +417,17 @@ func TestKIDUses(t *testing.T) {
 		if err != nil || len(all) != 1 || all[kid] != want {
 			t.Errorf("counted %+v, %v; want %+v", all, err, want)
 		}
-		const longestLife = 17520 * time.Hour // of a key
-		if left := client.PTTL(t.Context(), "signet:kid:"+kid).Val(); left < longestLife {
-			t.Errorf("the counts end in %v, before the key may", left)
+		const maxKeyLifetime = 17520 * time.Hour // maximum key lifetime
+		if left := client.PTTL(t.Context(), "signet:kid:"+kid).Val(); left < maxKeyLifetime {
+			t.Errorf("counts expire in %v, less than the maximum key lifetime", left)
 		}
 		client.HSet(t.Context(), "signet:kid:"+kid, "issued", "\x1b[31m")
 		all, err = counts.Read(t.Context(), kid)
 		if err == nil {
-			t.Fatalf("nonsense was read as %+v", all)
+			t.Fatalf("garbage was parsed as %+v", all)
 		}
 		if strings.Contains(err.Error(), "\x1b") {
-			t.Errorf("the error has a control character: %q", err)
+			t.Errorf("error contains a control character: %q", err)
 		}
 	})
 }
