@@ -13,11 +13,11 @@ import (
 	"signet/internal/jws"
 )
 
-// Algorithm is a JWS "alg" value (RFC 7518 section 3.1, RFC 8037) that Signet
-// signs with. [ParseAlgorithm] accepts only the constants below, so never "none".
+// Algorithm is a JWS "alg" value (RFC 7518 section 3.1, RFC 8037). [ParseAlgorithm]
+// accepts only the constants below, and therefore never "none".
 type Algorithm string
 
-// The algorithms for which Vault's transit engine makes correct JWS signatures.
+// The algorithms for which Vault's transit engine produces valid JWS signatures.
 const (
 	ES256 Algorithm = "ES256"
 	ES384 Algorithm = "ES384"
@@ -37,8 +37,8 @@ func Algorithms() []Algorithm {
 	return []Algorithm{ES256, ES384, ES512, RS256, RS384, RS512, PS256, PS384, PS512, EdDSA, HS256}
 }
 
-// ParseAlgorithm returns the algorithm spelled s, byte for byte (RFC 7515
-// section 4.1.1: alg is case-sensitive).
+// ParseAlgorithm returns the algorithm named s. Names are case-sensitive (RFC 7515
+// section 4.1.1).
 func ParseAlgorithm(s string) (Algorithm, error) {
 	for _, a := range Algorithms() {
 		if string(a) == s {
@@ -48,8 +48,7 @@ func ParseAlgorithm(s string) (Algorithm, error) {
 	return "", fmt.Errorf("unknown algorithm %q: use one of %s", s, AlgorithmList())
 }
 
-// AlgorithmList returns the names of all supported algorithms, separated by commas, for error
-// messages.
+// AlgorithmList returns a comma-separated list of algorithms for use in error messages.
 func AlgorithmList() string {
 	names := make([]string, 0, len(Algorithms()))
 	for _, a := range Algorithms() {
@@ -62,38 +61,36 @@ func AlgorithmList() string {
 // which signs the message itself (RFC 8032).
 func (a Algorithm) Hash() crypto.Hash { return jws.Hash(string(a)) }
 
-// Digest returns the digest of input by the algorithm's [Algorithm.Hash]. It panics for EdDSA,
-// which has no hash.
+// Digest hashes input with [Algorithm.Hash]. It panics for EdDSA.
 func (a Algorithm) Digest(input []byte) []byte { return jws.Digest(string(a), input) }
 
-// Symmetric reports whether the algorithm signs and verifies with the same secret (RFC 7518
-// section 3.2). There is then no public key, so others can verify a token only by introspection.
+// Symmetric reports whether a is a MAC algorithm (RFC 7518 section 3.2). It has no public
+// key, so third parties can verify its tokens only by introspection.
 func (a Algorithm) Symmetric() bool { return a == HS256 }
 
-// kidLength is the length of a kid: a SHA-256 hash in base64url without padding.
+// kidLength is the length of a SHA-256 hash in unpadded base64url.
 const kidLength = 43
 
-// IsKID reports whether text has the form of a kid. It checks the length of the text too,
+// IsKID reports whether s is a well-formed kid. The encoded length is checked as well,
 // because the decoder ignores line breaks.
 func IsKID(text string) bool {
 	sum, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	return err == nil && len(sum) == sha256.Size && len(text) == kidLength
 }
 
-var errKeyType = errors.New("key does not fit its algorithm")
+var errKeyType = errors.New("key does not match its algorithm")
 
-// CheckSignature verifies sig, the decoded JWS signature of input. It uses the algorithm of the key, and
-// never the alg in the token's header, which an attacker may have chosen (RFC 8725 section 3.1).
+// CheckSignature verifies sig, the decoded JWS signature of input. It uses the key's
+// algorithm, never the attacker-controlled alg header (RFC 8725 section 3.1).
 //
-// For HS256, which has no public key, CheckSignature returns an error: [Backend.VerifyMAC] checks such
-// tokens.
+// It returns an error for HS256; use [Backend.VerifyMAC] instead.
 func CheckSignature(key Key, input, sig []byte) error {
 	return jws.CheckSignature(string(key.Algorithm), key.Public, input, sig)
 }
 
-// SignatureSize returns the length in bytes that every signature by key has (RFC 7518 sections
-// 3.2 to 3.5, RFC 8032 section 5.1.6). It returns an error for an unknown algorithm, and for an
-// RSA algorithm whose key is no RSA key.
+// SignatureSize returns the length in bytes of key's signatures (RFC 7518 sections 3.2 to
+// 3.5, RFC 8032 section 5.1.6). It fails for an unknown algorithm or an RSA algorithm
+// without an RSA key.
 func SignatureSize(key Key) (int, error) {
 	switch key.Algorithm {
 	case ES256:

@@ -5,30 +5,26 @@ import (
 	"sync"
 )
 
-// maxRecent bounds verifiedCache.recent, by the length of its tokens in bytes. Their claims
-// take about as much memory.
+// maxRecent limits the total length in bytes of the tokens in a cache generation. Their
+// parsed claims use about as much memory.
 const maxRecent = 8 << 20
 
-// verifiedCache remembers tokens whose signature was verified, so that the same signature is not verified
-// again. Only the signature is known to be right: the caller checks key, dates and audience of a
-// remembered token each time.
+// verifiedCache caches successful signature verifications. Callers must still check the
+// key, validity period and audience on every hit. The zero value is an empty cache.
 //
-// The maps contain the hash of the whole token, because the token itself is a credential that should not
-// stay in memory. A token with a changed signature has another hash, so the changed signature is
-// verified. The changed signature may be valid too, because anybody can compute a second valid signature
-// from an ECDSA signature.
+// Entries are keyed by a hash of the whole token, because tokens are credentials and
+// should not linger in memory. A token with an altered signature therefore misses the
+// cache and is verified again. It may still be valid, since ECDSA signatures are malleable.
 //
-// The cache has two generations, recent and older. When the recent generation is full, it becomes the
-// older generation, and the tokens of the previous older generation are forgotten. The zero value is an
-// empty cache.
+// The cache has two generations. When recent fills up, it replaces older.
 type verifiedCache struct {
 	mu     sync.Mutex
-	recent map[[sha256.Size]byte]Token // the tokens without their text
+	recent map[[sha256.Size]byte]Token // with Compact cleared
 	older  map[[sha256.Size]byte]Token
-	size   int // the length of all tokens in recent; at most maxRecent
+	size   int // total token length in recent; at most maxRecent
 }
 
-// get returns a remembered token. It moves a token of the older generation to the recent one.
+// get looks up a token, promoting it if it is in the older generation.
 func (c *verifiedCache) get(compact string) (Token, bool) {
 	sum := sha256.Sum256([]byte(compact))
 	c.mu.Lock()
@@ -53,7 +49,7 @@ func (c *verifiedCache) put(token Token) {
 	c.add(sum, token, size)
 }
 
-// add puts a token into the recent generation. If that generation is full, add begins a new one.
+// add inserts a token, starting a new generation if necessary. mu must be held.
 func (c *verifiedCache) add(sum [sha256.Size]byte, token Token, size int) {
 	if c.recent == nil || c.size+size > maxRecent {
 		c.older = c.recent

@@ -13,8 +13,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// TestVerifyRememberedToken: Verify does not check the signature of a token again, but it checks
-// everything that can change: the time, who asks, and whether the key still verifies.
+// A cache hit skips signature verification, but must recheck everything that can change:
+// the time, the options and the key's status.
 func TestVerifyRememberedToken(t *testing.T) {
 	h := signertest.New(allRings()...)
 	now := testTime
@@ -26,16 +26,16 @@ func TestVerifyRememberedToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := verify(anybody) // finds the token in the cache
+	second, err := verify(anybody) // cache hit
 	if err != nil {
 		t.Fatal(err)
 	}
 	if fmt.Sprint(second) != fmt.Sprint(first) || second.Compact != token {
-		t.Errorf("the second call returned %+v, the first %+v", second, first)
+		t.Errorf("second call = %+v, want %+v", second, first)
 	}
-	// To parse a token and check its signature takes far more than two allocations.
+	// Parsing and verifying a token takes far more than two allocations.
 	if n := testing.AllocsPerRun(100, func() { _, _ = verify(anybody) }); n > 2 {
-		t.Errorf("%.0f allocations, want at most 2: the signature is checked again", n)
+		t.Errorf("got %.0f allocations, want at most 2 for a cache hit", n)
 	}
 
 	wantInvalid := func(what string, asker signer.VerifyOptions) {
@@ -45,7 +45,7 @@ func TestVerifyRememberedToken(t *testing.T) {
 			t.Errorf("%s: %v, want ErrInvalidToken", what, err)
 		}
 		if got.Claims.Subject != "" {
-			t.Errorf("%s: claims came with the error: %+v", what, got)
+			t.Errorf("%s: got claims along with the error: %+v", what, got)
 		}
 	}
 	now = testTime.Add(testLife)
@@ -53,14 +53,13 @@ func TestVerifyRememberedToken(t *testing.T) {
 	now = testTime.Add(-time.Second)
 	wantInvalid("not valid yet", anybody)
 	now = testTime
-	wantInvalid("unwanted", signer.VerifyOptions{Accept: func(signer.Claims) bool { return false }})
+	wantInvalid("rejected by Accept", signer.VerifyOptions{Accept: func(signer.Claims) bool { return false }})
 	h.Retire("ES256", 1)
-	wantInvalid("after its key was retired", anybody)
+	wantInvalid("retired key", anybody)
 }
 
-// TestRememberedTokenWithAnotherSignature: Verify remembers a token. The same header and payload
-// with another signature are another token, whose signature must be verified. It can be valid too:
-// anybody can turn an ECDSA signature (r, s) into the valid signature (r, n-s).
+// A cached token with a different signature must be verified again. It may still be valid:
+// anyone can turn the ECDSA signature (r, s) into (r, n-s).
 func TestRememberedTokenWithAnotherSignature(t *testing.T) {
 	h := signertest.New(allRings()...)
 	s := newSigner(h)
@@ -69,17 +68,17 @@ func TestRememberedTokenWithAnotherSignature(t *testing.T) {
 	r := signature[:32]
 	otherS := negatedS(t, h.Key("ES256", 1), signature[32:])
 	withSignature := func(text string) string { return withoutSignature(token) + encode(text) }
-	for range 2 { // in the second round Verify remembers the valid tokens
+	for range 2 { // valid tokens are cached in the second round
 		for _, test := range []struct {
 			name, token string
 			valid       bool
 		}{
-			{"the token itself", token, true},
+			{"original", token, true},
 			{"(r, n-s)", withSignature(r + otherS), true},
 			{"(n-s, r)", withSignature(otherS + r), false},
-			{"a byte less", withSignature(signature[:63]), false},
+			{"truncated", withSignature(signature[:63]), false},
 			{"padding", token + "=", false},
-			{"a line break", token + "\n", false},
+			{"trailing newline", token + "\n", false},
 		} {
 			if _, err := s.Verify(t.Context(), test.token, signer.VerifyOptions{}); (err == nil) != test.valid {
 				t.Errorf("%s: error %v, want valid = %t", test.name, err, test.valid)
@@ -93,19 +92,18 @@ func negatedS(t *testing.T, key signer.Key, s string) string {
 	t.Helper()
 	public, ok := key.Public.(*ecdsa.PublicKey)
 	if !ok {
-		t.Fatalf("%T is no ECDSA key", key.Public)
+		t.Fatalf("%T is not an ECDSA key", key.Public)
 	}
 	negated := new(big.Int).Sub(public.Params().N, new(big.Int).SetBytes([]byte(s)))
 	return string(negated.FillBytes(make([]byte, len(s))))
 }
 
-// TestVerifiedCacheIsBounded: the cache gets three times as many tokens as one of its generations
-// holds. It must keep a token that is looked up all the time, and forget one that is never looked
-// up. In the end it may hold two generations at most.
+// After three generations' worth of tokens, the cache holds at most two. It keeps a
+// frequently used token and evicts an unused one.
 func TestVerifiedCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	const (
-		size          = 16 << 10 // bytes of a token
+		size          = 16 << 10 // bytes per token
 		perGeneration = signer.MaxRecent / size
 		total         = 3 * perGeneration
 	)
@@ -118,11 +116,11 @@ func TestVerifiedCacheIsBounded(t *testing.T) {
 	for i := range total {
 		cache.Put(signer.Token{Compact: numbered(i)})
 		if _, ok := cache.Get("used"); !ok {
-			t.Fatalf("the token in use was forgotten after %d others", i)
+			t.Fatalf("token in use was evicted after %d insertions", i)
 		}
 	}
 	if _, ok := cache.Get("unused"); ok {
-		t.Errorf("the unused token is still remembered after %d others", total)
+		t.Errorf("unused token is still cached after %d insertions", total)
 	}
 	remembered := 0
 	for i := range total {
@@ -131,6 +129,6 @@ func TestVerifiedCacheIsBounded(t *testing.T) {
 		}
 	}
 	if remembered == 0 || remembered > 2*perGeneration {
-		t.Errorf("%d of %d tokens are remembered, want 1 to %d", remembered, total, 2*perGeneration)
+		t.Errorf("%d of %d tokens are cached, want 1 to %d", remembered, total, 2*perGeneration)
 	}
 }

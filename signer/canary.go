@@ -18,32 +18,26 @@ import (
 	"signet/internal/waiting"
 )
 
-// CanaryConfig configures [NewCanary]. A canary is a test signature, see [Canary].
+// CanaryConfig configures a [Canary]. Keys, Backend, RecordCount and Rings are required.
 type CanaryConfig struct {
-	// Keys and Backend are required.
 	Keys    Keys
 	Backend Backend
-	// RecordCount returns how many issuance records this replica has written; required. Issuance records
-	// are Signet's own log of all signatures, canaries included. If there are new records, a canary puts
-	// their hash into Vault's audit log, see Interval.
+	// RecordCount returns how many issuance records this replica has written, including
+	// those for canaries.
 	RecordCount func() int64
-	// Rings are the names of the key rings to test; required.
+	// Rings names the key rings to probe.
 	Rings []string
-	// Interval is the longest time from an issuance record to the next canary; default 10s. The
-	// request for a canary contains the hash of all records so far, and Vault writes this hash to its
-	// audit log. The hash proves later that nobody has changed these records.
+	// Interval is the maximum delay between an issuance record and the next canary. It
+	// defaults to 10s. Each canary anchors the hash of all earlier records in Vault's audit
+	// log, which makes them tamper-evident.
 	//
-	// While nothing but canaries is recorded, a healthy ring is tested every 45s. A failing ring
-	// is tested about every second.
-	Interval time.Duration
-	// Timeout is the longest time that one canary may take; default 2s.
-	Timeout time.Duration
-	// Now is this machine's clock; nil = time.Now.
-	Now func() time.Time
-	// Logger gets the log; nil = slog.Default().
-	Logger *slog.Logger
-	// Registerer registers the metrics; nil = there are none.
-	Registerer prometheus.Registerer
+	// Without new records, a healthy ring is probed every 45s. A failing ring is probed
+	// about once per second.
+	Interval   time.Duration
+	Timeout    time.Duration         // per canary; defaults to 2s
+	Now        func() time.Time      // defaults to time.Now
+	Logger     *slog.Logger          // defaults to slog.Default()
+	Registerer prometheus.Registerer // optional
 }
 
 func (c *CanaryConfig) defaults() {
@@ -56,28 +50,28 @@ func (c *CanaryConfig) defaults() {
 }
 
 const (
-	// maxIdle is the longest time between two canaries of a ring.
+	// maxIdle is the maximum time between probes of a ring.
 	maxIdle = 45 * time.Second
-	// maxParallel is how many rings are tested at the same time. Vault has other work too.
+	// maxParallel limits concurrent probes, to leave Vault capacity for other work.
 	maxParallel = 16
 )
 
-// Canary tests for each ring whether Vault signs, by signing a text that is no token. Vault's
-// own health endpoint does not show that: it reports a healthy Vault even while the audit
-// device blocks every request.
+// A Canary probes each ring by having Vault sign a message that is not a token. Vault's
+// health endpoint is no substitute: it reports success even while an audit device is
+// blocking every request.
 //
-// Canary is the [Breaker] in front of signing: while the last canary of a ring has failed, requests for
-// the ring are refused. The results are also used by the readiness probe and an alarm.
+// Canary implements [Breaker], rejecting requests for a ring whose last probe failed. Its
+// results also drive the readiness probe and an alarm.
 type Canary struct {
 	cfg   CanaryConfig
-	rings map[string]*ringHealth // never changed after NewCanary
+	rings map[string]*ringHealth // read-only after NewCanary
 
-	running chan struct{} // a semaphore: it has one element for each test that is under way
+	running chan struct{} // semaphore with one element per probe in flight
 
-	// sent counts the canaries that were sent, except for those that failed.
+	// sent counts the canaries sent, excluding failures.
 	sent atomic.Int64
-	// anchored is what otherRecords returned when the last canary began. The hash of these
-	// records is in Vault's audit log.
+	// anchored is the value of otherRecords when the last canary started. The hash of
+	// those records is in Vault's audit log.
 	anchored atomic.Int64
 
 	up, lastSuccess *prometheus.GaugeVec
@@ -85,27 +79,27 @@ type Canary struct {
 }
 
 type ringHealth struct {
-	wake   chan struct{}           // gets an element when the ring should be tested at once
-	last   atomic.Pointer[outcome] // of the last test; nil = the ring was not tested yet
-	outage waiting.Outage          // for the log
+	wake   chan struct{}           // requests an immediate probe
+	last   atomic.Pointer[outcome] // nil before the first probe
+	outage waiting.Outage          // logs state changes
 }
 
-// outcome is the result of a test. err is nil if the canary was signed and verified.
+// outcome is the result of a probe. err is nil if the canary was signed and verified.
 type outcome struct{ err error }
 
 var _ Breaker = (*Canary)(nil)
 
-// NewCanary returns a Canary. It tests nothing until Run is called.
+// NewCanary returns a Canary. Call [Canary.Run] to start probing.
 func NewCanary(cfg CanaryConfig) *Canary {
 	cfg.defaults()
 	factory := promauto.With(cfg.Registerer)
 	c := &Canary{
 		cfg: cfg, rings: make(map[string]*ringHealth, len(cfg.Rings)), running: make(chan struct{}, maxParallel),
 		up: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "signet_canary_up", Help: "1 if the ring's last canary was signed and verified, else 0.",
+			Name: "signet_canary_up", Help: "Whether the ring's last canary (test signature) was signed and verified (1) or not (0).",
 		}, []string{"ring"}),
 		lastSuccess: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "signet_canary_last_success_timestamp_seconds", Help: "When the ring's last canary succeeded, or was last found to hold still, Unix time.",
+			Name: "signet_canary_last_success_timestamp_seconds", Help: "Unix time of the ring's last successful canary, refreshed for as long as that result is current.",
 		}, []string{"ring"}),
 		results: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "signet_canaries_total", Help: "Canaries by result: ok, failed, overloaded.",
@@ -113,16 +107,16 @@ func NewCanary(cfg CanaryConfig) *Canary {
 	}
 	for _, ring := range cfg.Rings {
 		c.rings[ring] = &ringHealth{wake: make(chan struct{}, 1), outage: waiting.Outage{
-			Begins: "canary failed: signing is refused until one succeeds",
-			Ends:   "canary succeeded: signing again",
+			Begins: "canary failed; rejecting signing requests until one succeeds",
+			Ends:   "canary succeeded; signing resumed",
 			Severe: true,
 		}}
 	}
 	return c
 }
 
-// Run tests every ring again and again until ctx ends. Each ring has its own goroutine, so a
-// ring that hangs does not delay the others.
+// Run probes the rings until ctx is done. Each ring has its own goroutine, so one that
+// hangs does not delay the others.
 func (c *Canary) Run(ctx context.Context) error {
 	var group sync.WaitGroup
 	for _, ring := range c.cfg.Rings {
@@ -132,8 +126,8 @@ func (c *Canary) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Err implements [Breaker]. It returns the error of the ring's last test, and nil before the
-// first one.
+// Err implements [Breaker]. It returns the result of ring's last probe, or nil before the
+// first.
 func (c *Canary) Err(ring string) error {
 	health := c.rings[ring]
 	if health == nil {
@@ -146,7 +140,7 @@ func (c *Canary) Err(ring string) error {
 	return last.err
 }
 
-// Status returns the result of the last test of each ring that was tested, nil for a success.
+// Status returns each ring's last probe result, omitting rings not yet probed.
 func (c *Canary) Status() map[string]error {
 	tested := make(map[string]error, len(c.rings))
 	for ring, health := range c.rings {
@@ -157,9 +151,8 @@ func (c *Canary) Status() map[string]error {
 	return tested
 }
 
-// Suspect implements [Breaker]. It makes watch test the ring at once, because a signature or a
-// read of the ring has just failed. It does nothing if the last test of the ring failed too,
-// because such a ring is tested every second anyway.
+// Suspect implements [Breaker]. It triggers an immediate probe after a failed signature or
+// key read, unless ring is already failing and so probed every second.
 func (c *Canary) Suspect(ring string) {
 	health := c.rings[ring]
 	if health == nil || c.Err(ring) != nil {
@@ -167,30 +160,30 @@ func (c *Canary) Suspect(ring string) {
 	}
 	select {
 	case health.wake <- struct{}{}:
-	default: // a test at once was already asked for
+	default: // a probe is already pending
 	}
 }
 
-// watch tests one ring when a test is due, until ctx ends.
+// watch probes ring until ctx is done.
 func (c *Canary) watch(ctx context.Context, ring string) {
-	var lastTest time.Time // when the last test began
-	inDoubt := true        // nothing is known of the ring yet
+	var lastTest time.Time // start time
+	inDoubt := true
 	for {
 		now := c.cfg.Now()
 		if inDoubt || c.isDue(now, lastTest) {
 			lastTest = now
 			err := c.test(ctx, ring)
 			if ctx.Err() != nil {
-				return // the end of ctx may be the reason of a failure, which is then not recorded
+				return // do not record a failure that cancellation may have caused
 			}
 			c.record(ctx, ring, err)
-			inDoubt = err != nil // also if the queue had no room for the canary
+			inDoubt = err != nil // includes ErrOverloaded
 		} else {
-			// The last success still counts. Its time is renewed, because an alert fires when
-			// it is too old.
+			// The last success is still current. Refresh its timestamp so that the
+			// staleness alert does not fire.
 			c.lastSuccess.WithLabelValues(ring).Set(float64(now.Unix()))
 		}
-		// A failing ring is tested about every second, to notice soon when Vault signs again.
+		// Probe a failing ring more often, to detect recovery quickly.
 		pause := c.cfg.Interval
 		if c.Err(ring) != nil {
 			pause = min(time.Second, c.cfg.Interval)
@@ -205,44 +198,42 @@ func (c *Canary) watch(ctx context.Context, ring string) {
 	}
 }
 
-// isDue reports whether a ring must be tested again although its last test succeeded. lastTest is when
-// that test began.
+// due reports whether a healthy ring, last probed at lastProbe, needs another probe.
 func (c *Canary) isDue(now, lastTest time.Time) bool {
-	// watch may call isDue next after a whole Interval. If maxIdle ends before that, the ring must
-	// be tested at this call.
+	// The next check may be a full Interval away, so probe now if maxIdle would elapse
+	// first.
 	if now.Sub(lastTest) > maxIdle-c.cfg.Interval {
 		return true
 	}
-	// New records need a canary, to put their hash into Vault's audit log. The canary of a single
-	// ring is enough. While tests are under way, otherRecords is too low to show new records.
+	// New records must be anchored in Vault's audit log, by a canary for any ring.
+	// otherRecords is unreliable while probes are in flight.
 	return len(c.running) == 0 && c.otherRecords() > c.anchored.Load()
 }
 
-// recordsOfCanary is how many issuance records a canary leaves: a declaration, which is written before the
-// request to Vault, and an outcome, which is written after it.
+// recordsPerCanary counts a canary's issuance records: the intent and the outcome.
 const recordsOfCanary = 2
 
-// otherRecords returns how many issuance records do not come from canaries. While a canary is under
-// way, the result is too low, because not all records of that canary are written yet.
+// otherRecords returns the number of non-canary issuance records. It undercounts while a
+// canary is in flight, because that canary's records are not all written yet.
 func (c *Canary) otherRecords() int64 { return c.cfg.RecordCount() - recordsOfCanary*c.sent.Load() }
 
-// test tests a ring as soon as fewer than maxParallel others are being tested.
+// probe waits for one of maxParallel slots and then probes ring.
 func (c *Canary) test(ctx context.Context, ring string) error {
 	c.running <- struct{}{}
 	defer func() { <-c.running }()
-	if len(c.running) == 1 { // this is the only test; while others run, otherRecords is too low
+	if len(c.running) == 1 { // otherRecords undercounts while other probes run
 		c.anchored.Store(c.otherRecords())
 	}
 	err := c.try(ctx, ring)
 	if errors.Is(err, context.DeadlineExceeded) && c.Err(ring) == nil {
-		// Vault may only have been busy for a moment, such as with a request for many tokens. An
-		// outage lasts longer, and makes the second canary fail too.
+		// Retry once, in case Vault was briefly busy, for example with a bulk request. A
+		// real outage fails the retry too.
 		err = c.try(ctx, ring)
 	}
 	return err
 }
 
-// try signs one canary and checks the signature.
+// try signs and verifies one canary.
 func (c *Canary) try(ctx context.Context, ring string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
@@ -254,26 +245,25 @@ func (c *Canary) try(ctx context.Context, ring string) error {
 	return err
 }
 
-// signWith signs a canary with the key and checks the signature.
 func (c *Canary) signWith(ctx context.Context, key Key) error {
-	// A JWS signing input has a dot and no spaces. This text has spaces and no dot, so nobody can
-	// use its signature for a JWS.
+	// A JWS signing input contains a dot and no spaces. This message has spaces and no
+	// dot, so its signature cannot be reused in a JWS.
 	req := &Request{Key: key, Input: []byte("signet canary " + rand.Text()), Record: audit.Record{
 		Event: audit.EventCanary, Ring: key.Ring, KID: key.KID, KeyVersion: key.Version,
 	}}
 	c.sent.Add(1)
 	sig, err := c.cfg.Backend.Sign(ctx, req)
 	if err != nil {
-		c.sent.Add(-1) // a canary that failed may have left no records
+		c.sent.Add(-1) // a failed canary may not have written any records
 		return fmt.Errorf("signing a canary with %s version %d: %w", key.Ring, key.Version, err)
 	}
 	if err := c.check(ctx, req, sig); err != nil {
-		return fmt.Errorf("checking a canary of %s version %d: %w", key.Ring, key.Version, err)
+		return fmt.Errorf("verifying a canary with %s version %d: %w", key.Ring, key.Version, err)
 	}
 	return nil
 }
 
-// check checks the signature of a canary. Only the key holder can do that for HS256.
+// check verifies a canary's signature, using the backend for HS256.
 func (c *Canary) check(ctx context.Context, req *Request, sig []byte) error {
 	if !req.Key.Algorithm.Symmetric() {
 		return CheckSignature(req.Key, req.Input, sig)
@@ -288,13 +278,12 @@ func (c *Canary) check(ctx context.Context, req *Request, sig []byte) error {
 	return nil
 }
 
-// record stores the result of a test, for Err and Status, and in metrics and log. The stored
-// error always wraps ErrUnavailable.
+// record stores and logs a probe result and updates the metrics. A stored error always
+// wraps ErrUnavailable.
 func (c *Canary) record(ctx context.Context, ring string, err error) {
 	if errors.Is(err, ErrOverloaded) {
-		// The queue is full, or served other requests until the canary's time was up. So signing
-		// works, and the result of the last test stays. The ring need not be refused, because the
-		// queue itself refuses the requests for which it has no room.
+		// The queue was full or busy with other requests, so signing works. Keep the
+		// previous result; the queue sheds excess load itself.
 		c.results.WithLabelValues(ring, "overloaded").Inc()
 		return
 	}

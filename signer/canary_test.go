@@ -21,20 +21,15 @@ import (
 	"signet/signer/signertest"
 )
 
-// A canary is a test signature, which shows whether Vault signs with a ring. While the last canary of a
-// ring has failed, Signet refuses to sign with the ring.
-//
-// These tests run in synctest bubbles, which have a simulated clock. So a sleep takes no real time.
+// These tests run in synctest bubbles, so sleeps take no real time.
 
-// canaryRecords returns a function for CanaryConfig.RecordCount, in a test in which nothing but
-// canaries is signed. Each canary has two issuance records: a declaration before the request to Vault,
-// and an outcome after it.
+// canaryRecords returns a RecordCount function for tests that sign only canaries, each of
+// which has an intent record and an outcome record.
 func canaryRecords(h *signertest.Fake) func() int64 {
 	return func() int64 { return 2 * int64(h.SignCalls()) }
 }
 
-// startCanary runs a signer.Canary until the test ends, and waits until it has tested each ring
-// once.
+// startCanary runs a Canary until the test ends, and waits for each ring's first probe.
 func startCanary(t *testing.T, h *signertest.Fake, log *bytes.Buffer, registry prometheus.Registerer, rings ...string) *signer.Canary {
 	t.Helper()
 	c := signer.NewCanary(signer.CanaryConfig{
@@ -46,7 +41,7 @@ func startCanary(t *testing.T, h *signertest.Fake, log *bytes.Buffer, registry p
 	}
 	for _, ring := range rings {
 		if err := c.Err(ring); err != nil {
-			t.Errorf("%s is refused before its first canary: %v", ring, err)
+			t.Errorf("%s is rejected before its first canary: %v", ring, err)
 		}
 	}
 	runCanary(t, c)
@@ -69,8 +64,8 @@ func runCanary(t *testing.T, c *signer.Canary) {
 	})
 }
 
-// TestCanaryForEveryAlgorithm: a canary succeeds with every algorithm. The text that is signed can
-// never be the signing input of a JWT, and the canary's record names no client.
+// Canaries succeed with every algorithm, never look like a JWS signing input, and are
+// recorded without a client.
 func TestCanaryForEveryAlgorithm(t *testing.T) {
 	h := signertest.New(allRings()...)
 	synctest.Test(t, func(t *testing.T) {
@@ -86,21 +81,20 @@ func TestCanaryForEveryAlgorithm(t *testing.T) {
 		}
 		for _, request := range h.Requests() {
 			if bytes.ContainsRune(request.Input, '.') || !bytes.ContainsRune(request.Input, ' ') {
-				t.Errorf("a canary signs %q, want a text with spaces and no dot", request.Input)
+				t.Errorf("canary input = %q, want spaces and no dot", request.Input)
 			}
 			if request.Record.ClientID != "" || request.Record.Event != audit.EventCanary {
-				t.Errorf("record %+v, want that of a canary", request.Record)
+				t.Errorf("got record %+v, want a canary record", request.Record)
 			}
 		}
-		if n := h.VerifyMACCalls(); n != 1 { // for HS256; the other signatures are checked with public keys
-			t.Errorf("Vault was asked to check %d MACs, want 1", n)
+		if n := h.VerifyMACCalls(); n != 1 { // only HS256 is verified by the backend
+			t.Errorf("got %d MAC verifications, want 1", n)
 		}
 	})
 }
 
-// TestCanaryRefusesOnlyTheFailingRing: Vault stops signing with ring a, and signs with it again
-// later. Meanwhile ring a is refused and tested every second, and ring b works. The log has one
-// line for the failure and one for the recovery.
+// While ring a fails, it is rejected and probed every second, and ring b is unaffected. The
+// failure and the recovery are each logged once.
 func TestCanaryRefusesOnlyTheFailingRing(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
 	synctest.Test(t, func(t *testing.T) {
@@ -114,7 +108,7 @@ func TestCanaryRefusesOnlyTheFailingRing(t *testing.T) {
 			}
 			return nil
 		})
-		c.Suspect("unknown") // a ring that is not tested: the call must do nothing
+		c.Suspect("unknown") // must be a no-op
 		c.Suspect("a")
 		synctest.Wait()
 		if err := c.Err("a"); !errors.Is(err, signer.ErrUnavailable) {
@@ -124,34 +118,33 @@ func TestCanaryRefusesOnlyTheFailingRing(t *testing.T) {
 			t.Fatalf("b: %v", err)
 		}
 
-		// While a fails, it is tested after pauses of 0.8 to 1 second. In 10 seconds that makes
-		// 10 to 13 canaries. Ring b adds at most two, because its pauses take 8 to 10 seconds.
+		// Ring a is probed every 0.8-1s, or 10 to 13 times in 10s. Ring b is probed every
+		// 8-10s at most, which adds up to two.
 		before := h.SignCalls()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		if n := h.SignCalls() - before; n < 8 || n > 16 {
-			t.Errorf("%d canaries in 10s of failure, want about one a second", n)
+			t.Errorf("got %d canaries in 10s of failure, want about one per second", n)
 		}
 
-		// Vault signs again. The next canary of a, which comes within a second, finds that out.
+		// The next probe, within a second, detects the recovery.
 		h.OnSign(nil)
 		time.Sleep(1300 * time.Millisecond)
 		synctest.Wait()
 		if err := c.Err("a"); err != nil {
-			t.Errorf("a is still refused 1.3s after Vault signs again: %v", err)
+			t.Errorf("a is still rejected 1.3s after Vault recovered: %v", err)
 		}
 		if err := c.Status()["a"]; err != nil {
-			t.Errorf("the status of a after the recovery is %v", err)
+			t.Errorf("status of a after recovery = %v, want nil", err)
 		}
 
-		// The log and the metric.
 		if n := strings.Count(log.String(), "canary failed"); n != 1 {
-			t.Errorf("the failure is logged %d times, want once", n)
+			t.Errorf("failure logged %d times, want 1", n)
 		}
 		if n := strings.Count(log.String(), "canary succeeded"); n != 1 {
-			t.Errorf("the recovery is logged %d times, want once", n)
+			t.Errorf("recovery logged %d times, want 1", n)
 		}
-		want := "# HELP signet_canary_up 1 if the ring's last canary was signed and verified, else 0.\n# TYPE signet_canary_up gauge\n" +
+		want := "# HELP signet_canary_up Whether the ring's last canary (test signature) was signed and verified (1) or not (0).\n# TYPE signet_canary_up gauge\n" +
 			"signet_canary_up{ring=\"a\"} 1\nsignet_canary_up{ring=\"b\"} 1\n"
 		if err := testutil.GatherAndCompare(registry, strings.NewReader(want), "signet_canary_up"); err != nil {
 			t.Error(err)
@@ -159,9 +152,8 @@ func TestCanaryRefusesOnlyTheFailingRing(t *testing.T) {
 	})
 }
 
-// TestCanaryPace: while a replica issues nothing, each of its two rings is tested about every 45
-// seconds. After any record that is not a canary's, a canary follows within 10 seconds. The metric
-// of the last success is never old, until no canary succeeds any more.
+// An idle replica probes each ring about every 45s, and any other record triggers a canary
+// within 10s. The last-success metric goes stale only when canaries stop succeeding.
 func TestCanaryPace(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
 	synctest.Test(t, func(t *testing.T) {
@@ -171,7 +163,7 @@ func TestCanaryPace(t *testing.T) {
 			Keys: h, Backend: h, RecordCount: func() int64 { return canaryRecords(h)() + otherRecords.Load() }, Rings: []string{"a", "b"},
 			Logger: slog.New(slog.DiscardHandler), Registerer: registry,
 		})
-		var mu sync.Mutex // the rings are tested at the same time
+		var mu sync.Mutex // rings are probed concurrently
 		lastCanary := map[string]time.Time{}
 		h.OnSign(func(_ context.Context, request *signer.Request) error {
 			mu.Lock()
@@ -186,20 +178,20 @@ func TestCanaryPace(t *testing.T) {
 		runCanary(t, c)
 		synctest.Wait()
 
-		// For an hour, nothing but canaries is recorded.
+		// Idle for an hour.
 		before := h.SignCalls()
 		for range 3600 {
 			time.Sleep(time.Second)
 			synctest.Wait()
-			if age := oldestSuccess(t, registry); age > 11*time.Second { // 10s, and a fraction that the metric cuts off
-				t.Fatalf("the metric of the last success is %v old, want at most 11s", age)
+			if age := oldestSuccess(t, registry); age > 11*time.Second { // 10s, plus truncation to whole seconds
+				t.Fatalf("last-success metric is %v old, want at most 11s", age)
 			}
 		}
-		if n := h.SignCalls() - before; n < 2*80 || n > 2*100 { // one in 36 to 45 seconds for each ring
+		if n := h.SignCalls() - before; n < 2*80 || n > 2*100 { // one per ring every 36-45s
 			t.Errorf("%d canaries in an hour, want 160 to 200", n)
 		}
 
-		// Another record appears every 10 seconds.
+		// Add a record every 10s.
 		for range 100 {
 			before := h.SignCalls()
 			otherRecords.Add(1)
@@ -214,13 +206,12 @@ func TestCanaryPace(t *testing.T) {
 		h.OnSign(func(context.Context, *signer.Request) error { return signer.ErrOverloaded })
 		time.Sleep(2 * time.Minute)
 		if age := oldestSuccess(t, registry); age < time.Minute {
-			t.Errorf("after two minutes without a signature the metric of the last success is only %v old", age)
+			t.Errorf("last-success metric is %v old after 2m without a signature, want at least 1m", age)
 		}
 	})
 }
 
-// oldestSuccess returns how old the metric of the last successful canary is. Each ring has its own
-// value, of which the oldest counts.
+// oldestSuccess returns the age of the oldest last-success metric across rings.
 func oldestSuccess(t *testing.T, registry *prometheus.Registry) time.Duration {
 	t.Helper()
 	families, err := registry.Gather()
@@ -242,11 +233,11 @@ func oldestSuccess(t *testing.T, registry *prometheus.Registry) time.Duration {
 	return time.Since(oldest)
 }
 
-// inFlight counts calls that are under way at the same time.
+// inFlight counts concurrent calls.
 type inFlight struct {
 	mu      sync.Mutex
 	current int
-	max     int // the greatest value that current has had
+	max     int // high-water mark
 }
 
 func (f *inFlight) begin() {
@@ -262,9 +253,8 @@ func (f *inFlight) end() {
 	f.current--
 }
 
-// TestCanariesOfManyRings: with 200 rings, Vault gets at most 16 canaries at the same time. After
-// one new record, a few rings send a canary, and not all of them, because a single canary would be
-// enough.
+// With 200 rings, at most 16 canaries are in flight. A new record needs only one canary, so
+// it must not trigger a probe of every ring.
 func TestCanariesOfManyRings(t *testing.T) {
 	var rings []signertest.Ring
 	var names []string
@@ -278,17 +268,17 @@ func TestCanariesOfManyRings(t *testing.T) {
 		var records atomic.Int64
 		var canaries inFlight
 		h.OnSign(func(context.Context, *signer.Request) error {
-			records.Add(1) // the declaration
+			records.Add(1) // intent
 			canaries.begin()
 			time.Sleep(10 * time.Millisecond)
 			canaries.end()
-			// The outcome is recorded just after the answer has reached the canary.
+			// The outcome is recorded just after the canary receives the response.
 			time.AfterFunc(time.Microsecond, func() { records.Add(1) })
 			return nil
 		})
 		c := signer.NewCanary(signer.CanaryConfig{Keys: h, Backend: h, RecordCount: records.Load, Rings: names, Logger: slog.New(slog.DiscardHandler)})
 
-		// At the start every ring is tested.
+		// Every ring is probed at startup.
 		runCanary(t, c)
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
@@ -297,12 +287,11 @@ func TestCanariesOfManyRings(t *testing.T) {
 			t.Errorf("%d canaries at the start, want one for each of 200 rings", before)
 		}
 		if canaries.max > 16 {
-			t.Errorf("%d canaries at the same time, want at most 16", canaries.max)
+			t.Errorf("got %d concurrent canaries, want at most 16", canaries.max)
 		}
 
-		// One more record appears. In 20 seconds every ring has checked twice for new records. No ring
-		// needs a test for another reason, because the last test of each ring is less than 45 seconds
-		// old. Some rings may check at the same moment, but far fewer than all 200.
+		// In 20s, every ring checks twice for new records, and none reaches the 45s idle
+		// limit. A few rings may notice the record simultaneously, but far fewer than 200.
 		records.Add(1)
 		time.Sleep(20 * time.Second)
 		if n := h.SignCalls() - before; n < 1 || n > 20 {
@@ -311,34 +300,34 @@ func TestCanariesOfManyRings(t *testing.T) {
 	})
 }
 
-// TestCanaryResults: a canary fails in several ways. The ring must be refused if Vault does not sign
-// with the ring. The ring must not be refused after a short delay, a full queue or a rotation.
+// The breaker opens when Vault cannot sign, but not after a brief delay, a full queue or a
+// rotation.
 func TestCanaryResults(t *testing.T) {
 	for name, test := range map[string]struct {
 		prepare     func(*signertest.Fake)
 		wantRefused bool
 	}{
-		"Vault does not sign": {
+		"Vault unavailable": {
 			prepare:     func(h *signertest.Fake) { h.FailBackend(signer.ErrUnavailable) },
 			wantRefused: true,
 		},
-		"an unknown error": {
-			prepare:     func(h *signertest.Fake) { h.FailBackend(errors.New("malformed reply")) },
+		"unknown error": {
+			prepare:     func(h *signertest.Fake) { h.FailBackend(errors.New("malformed response")) },
 			wantRefused: true,
 		},
-		"there is no key": {
+		"no key": {
 			prepare:     func(h *signertest.Fake) { h.FailKeys(signer.ErrUnavailable) },
 			wantRefused: true,
 		},
-		"Vault refuses every version": {
-			prepare:     func(h *signertest.Fake) { h.RejectBelow("a", 9) }, // it has only version 1
+		"every version rejected": {
+			prepare:     func(h *signertest.Fake) { h.RejectBelow("a", 9) }, // only version 1 exists
 			wantRefused: true,
 		},
-		"Vault does not answer": {
+		"Vault hangs": {
 			prepare:     func(h *signertest.Fake) { h.OnSign(hang) },
 			wantRefused: true,
 		},
-		"Vault leaves only the first request unanswered": {
+		"only the first request hangs": {
 			prepare: func(h *signertest.Fake) {
 				var calls atomic.Int32
 				h.OnSign(func(ctx context.Context, request *signer.Request) error {
@@ -349,8 +338,8 @@ func TestCanaryResults(t *testing.T) {
 				})
 			},
 		},
-		"the queue is full":             {prepare: func(h *signertest.Fake) { h.FailBackend(signer.ErrOverloaded) }},
-		"Vault refuses the old version": {prepare: func(h *signertest.Fake) { h.RotateAndRejectOlder("a") }},
+		"queue full":           {prepare: func(h *signertest.Fake) { h.FailBackend(signer.ErrOverloaded) }},
+		"old version rejected": {prepare: func(h *signertest.Fake) { h.RotateAndRejectOlder("a") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := signertest.New(signertest.Ring{Name: "a"})
@@ -372,13 +361,13 @@ func TestCanaryResults(t *testing.T) {
 	}
 }
 
-// hang blocks until ctx ends.
+// hang blocks until ctx is done.
 func hang(ctx context.Context, _ *signer.Request) error {
 	<-ctx.Done()
 	return fmt.Errorf("%w: %w", signer.ErrUnavailable, ctx.Err())
 }
 
-// wrongSignatures is a backend that signs another text than it was asked to.
+// wrongSignatures is a backend that alters the input before signing it.
 type wrongSignatures struct{ *signertest.Fake }
 
 func (w wrongSignatures) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
@@ -387,8 +376,7 @@ func (w wrongSignatures) Sign(ctx context.Context, req *signer.Request) ([]byte,
 	return w.Fake.Sign(ctx, &other)
 }
 
-// TestCanaryChecksTheSignature: a ring is refused if its signatures are wrong. The ring ec is
-// checked with its public key, and the ring mac, which uses HS256, by Vault.
+// Invalid signatures open the breaker, whether verified locally (ec) or by Vault (mac).
 func TestCanaryChecksTheSignature(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "ec"}, signertest.Ring{Name: "mac", Algorithm: signer.HS256})
 	synctest.Test(t, func(t *testing.T) {
@@ -401,7 +389,7 @@ func TestCanaryChecksTheSignature(t *testing.T) {
 		synctest.Wait()
 		for _, ring := range rings {
 			if c.Err(ring) == nil {
-				t.Errorf("%s: a wrong signature was accepted", ring)
+				t.Errorf("%s: invalid signature was accepted", ring)
 			}
 		}
 	})

@@ -15,9 +15,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// forger makes tokens that have exactly one fault. Apart from that, their contents and keys are
-// those of valid tokens. The parameter ring of its methods is the name of a key ring, which is also
-// the name of the ring's algorithm. All tokens have the kid of the ring's first version.
+// A forger builds otherwise valid tokens with exactly one defect. Each ring is named after
+// its algorithm, and all tokens use the kid of the ring's first version.
 type forger struct {
 	t      *testing.T
 	holder *signertest.Fake
@@ -30,26 +29,23 @@ func newForger(t *testing.T) *forger {
 	return &forger{t: t, holder: h, signer: newSigner(h)}
 }
 
-// valid returns a token without a fault.
 func (f *forger) valid(ring string) string {
 	return f.holder.Compact(ring, 1, f.header(ring), f.payload())
 }
 
-// header returns a valid header in which texts are replaced. The replacements are pairs of an old
-// and a new text.
+// header returns a valid header after applying replacements, given as old, new pairs.
 func (f *forger) header(ring string, replacements ...string) string {
 	f.t.Helper()
 	key := f.holder.Key(ring, 1)
 	return f.replace(fmt.Sprintf(`{"alg":%q,"kid":%q,"typ":"at+jwt"}`, key.Algorithm, key.KID), replacements)
 }
 
-// headerWithAlg returns the header of a ring's token, with another alg.
 func (f *forger) headerWithAlg(ring, alg string) string {
 	f.t.Helper()
 	return f.header(ring, `"alg":"`+ring+`"`, `"alg":"`+alg+`"`)
 }
 
-// payload returns valid claims in which texts are replaced, as header does.
+// payload is like header, for the claims.
 func (f *forger) payload(replacements ...string) string {
 	f.t.Helper()
 	now := testTime.Unix()
@@ -58,7 +54,7 @@ func (f *forger) payload(replacements ...string) string {
 	return f.replace(text, replacements)
 }
 
-// replace fails the test if a replacement changes nothing: the token would have no fault.
+// replace fails the test if a replacement does not match, since the token would stay valid.
 func (f *forger) replace(text string, replacements []string) string {
 	f.t.Helper()
 	for i := 0; i < len(replacements); i += 2 {
@@ -71,19 +67,19 @@ func (f *forger) replace(text string, replacements []string) string {
 	return text
 }
 
-// withHeader returns an ES256 token with a good signature, in whose header texts are replaced.
+// withHeader returns a correctly signed ES256 token with a modified header.
 func (f *forger) withHeader(replacements ...string) string {
 	f.t.Helper()
 	return f.holder.Compact("ES256", 1, f.header("ES256", replacements...), f.payload())
 }
 
-// withPayload returns an ES256 token with a good signature, in whose claims texts are replaced.
+// withPayload returns a correctly signed ES256 token with modified claims.
 func (f *forger) withPayload(replacements ...string) string {
 	f.t.Helper()
 	return f.holder.Compact("ES256", 1, f.header("ES256"), f.payload(replacements...))
 }
 
-// withSignature returns a valid token whose signature is replaced by the result of change.
+// withSignature returns a token whose signature has been passed through change.
 func (f *forger) withSignature(ring string, change func([]byte) []byte) string {
 	f.t.Helper()
 	valid := f.valid(ring)
@@ -91,7 +87,7 @@ func (f *forger) withSignature(ring string, change func([]byte) []byte) string {
 	return withoutSignature(valid) + base64.RawURLEncoding.EncodeToString(changed)
 }
 
-// withMAC returns a token with the kid of a ring and alg HS256, whose MAC has the given secret.
+// withMAC returns an HS256 token with ring's kid and a MAC keyed by secret.
 func (f *forger) withMAC(ring string, secret []byte) string {
 	f.t.Helper()
 	input := encode(f.headerWithAlg(ring, "HS256")) + "." + encode(f.payload())
@@ -100,8 +96,7 @@ func (f *forger) withMAC(ring string, secret []byte) string {
 	return input + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// signedAs returns a token with the given header that is signed with the ring's key, but by the
-// rules of another algorithm.
+// signedAs returns a token signed with ring's key, but using algorithm a.
 func (f *forger) signedAs(a signer.Algorithm, ring, header string) string {
 	f.t.Helper()
 	input := encode(header) + "." + encode(f.payload())
@@ -124,10 +119,9 @@ func (f *forger) withSalt(a signer.Algorithm, length int) string {
 	return input + "." + base64.RawURLEncoding.EncodeToString(signature)
 }
 
-// withPadding returns a token whose RSA signature has another padding. To sign a digest, RSA pads
-// it to a block of the key's size, and applies the private key to the block (RFC 8017 sections
-// 8.1.1 and 8.2.1). withPadding applies the public key to a valid signature, which gives back the
-// block. It passes the block to change, and applies the private key to the result.
+// withPadding returns a token with modified RSA padding. It recovers the padded block
+// (RFC 8017 sections 8.1.1 and 8.2.1) from a valid signature, passes it through change and
+// signs the result with raw RSA.
 func (f *forger) withPadding(ring string, change func(block []byte) []byte) string {
 	f.t.Helper()
 	private, ok := f.holder.Private(ring, 1).(*rsa.PrivateKey)
@@ -140,20 +134,19 @@ func (f *forger) withPadding(ring string, change func(block []byte) []byte) stri
 	})
 }
 
-// plainRSA returns base to the power of exponent, modulo the key's modulus: RSA without padding.
+// rawRSA returns base^exponent mod modulus, which is RSA without padding.
 func plainRSA(base []byte, exponent, modulus *big.Int) []byte {
 	result := new(big.Int).Exp(new(big.Int).SetBytes(base), exponent, modulus)
 	return result.FillBytes(make([]byte, (modulus.BitLen()+7)/8))
 }
 
-// withSpelling returns a token in which respell has changed the base64url text of one part. The
-// signature is made after that change, and is good. So a verifier can refuse the token only because
-// of the spelling itself.
+// withEncoding returns a token with one part's base64url passed through reencode. The token
+// is signed after the change, so the encoding is its only defect.
 func (f *forger) withSpelling(ring string, part int, respell func(string) string) string {
 	f.t.Helper()
-	// Header and payload are chosen so that respell has something to change:
-	//   - The base64url text of "???" has an underscore, for which the standard alphabet has a slash.
-	//   - The last character has unused bits, because the length is no multiple of three bytes.
+	// Give reencode something to change:
+	//   - "???" encodes with an underscore, which is a slash in standard base64.
+	//   - A length that is not a multiple of three leaves unused bits in the last character.
 	encodeWithUnusedBits := func(text string) string {
 		if len(text)%3 == 0 {
 			text += " "

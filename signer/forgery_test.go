@@ -23,8 +23,7 @@ import (
 	"signet/signer/signertest"
 )
 
-// siblings returns the other algorithms that use keys of the same type: with the key of one of them
-// a token can be signed by the rules of the others.
+// siblings returns the other algorithms that use the same key type as a.
 func siblings(a signer.Algorithm) []signer.Algorithm {
 	for _, family := range [][]signer.Algorithm{
 		{signer.ES256, signer.ES384, signer.ES512},
@@ -37,8 +36,8 @@ func siblings(a signer.Algorithm) []signer.Algorithm {
 	return nil
 }
 
-// algMismatches returns tokens whose header names another algorithm than that of their key. Some
-// are signed by the algorithm of the key, and the others by the algorithm in the header.
+// algMismatches returns tokens whose alg header differs from the key's algorithm, signed
+// with either of the two.
 func algMismatches(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
@@ -57,8 +56,8 @@ func algMismatches(f *forger) map[string]string {
 	return tokens
 }
 
-// otherPrimitives returns tokens with a valid header whose signature was not made as the algorithm
-// demands, but with another hash, padding or encoding.
+// otherPrimitives returns tokens with a valid header, signed using the wrong hash, padding
+// or encoding.
 func otherPrimitives(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
@@ -92,7 +91,7 @@ func otherPrimitives(f *forger) map[string]string {
 	return tokens
 }
 
-// derSignature returns r and s of an ECDSA signature in ASN.1, as other formats than JWS want them.
+// derSignature converts a JWS ECDSA signature to ASN.1 DER.
 func derSignature(t *testing.T, signature []byte) []byte {
 	t.Helper()
 	half := len(signature) / 2
@@ -105,15 +104,15 @@ func derSignature(t *testing.T, signature []byte) []byte {
 	return der
 }
 
-// saltLengths returns tokens with PSS signatures whose salt is not as long as the hash, which RFC
-// 7518 section 3.5 demands.
+// saltLengths returns PSS tokens whose salt length differs from the hash size, violating
+// RFC 7518 section 3.5.
 func saltLengths(f *forger) map[string]string {
-	const keySize = 256 // bytes of an RSA key of 2048 bits
+	const keySize = 256 // RSA-2048, in bytes
 	tokens := make(map[string]string)
 	for _, a := range []signer.Algorithm{signer.PS256, signer.PS384, signer.PS512} {
 		hashSize := a.Hash().Size()
-		longest := keySize - hashSize - 2 // that fits into a block (RFC 8017 section 9.1.1)
-		// 20 is the default of PSS (RFC 8017 appendix A.2.3).
+		longest := keySize - hashSize - 2 // RFC 8017 section 9.1.1
+		// 20 is the PSS default (RFC 8017 appendix A.2.3).
 		for _, length := range []int{0, 20, hashSize - 1, hashSize + 1, longest} {
 			tokens[fmt.Sprintf("%s %d", a, length)] = f.withSalt(a, length)
 		}
@@ -121,7 +120,7 @@ func saltLengths(f *forger) map[string]string {
 	return tokens
 }
 
-// wrongPaddings returns tokens with RSA signatures of the right digest in a wrongly padded block.
+// wrongPaddings returns RSA tokens with the correct digest and invalid padding.
 func wrongPaddings(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range []signer.Algorithm{signer.RS256, signer.RS384, signer.RS512} {
@@ -130,24 +129,23 @@ func wrongPaddings(f *forger) map[string]string {
 		}
 	}
 	for _, ring := range []string{"PS256", "PS384", "PS512"} {
-		tokens[ring+" trailer"] = f.withPadding(ring, setByte(255, 0xcc)) // the last byte must be BC; CC is that of ISO 9796-2
+		tokens[ring+" trailer"] = f.withPadding(ring, setByte(255, 0xcc)) // must be 0xbc; 0xcc is ISO 9796-2
 		tokens[ring+" padding"] = f.withPadding(ring, func(block []byte) []byte { block[1] ^= 1; return block })
 	}
 	return tokens
 }
 
-// wrongPKCS1 returns changes to a block of PKCS #1 v1.5, which is
+// wrongPKCS1 returns functions that corrupt a PKCS #1 v1.5 block:
 //
 //	00 01 FF ... FF 00 DigestInfo
 //
-// where DigestInfo is the ASN.1 of the hash algorithm and the digest. With a key of 2048 bits, byte 100
-// is always in the padding.
+// DigestInfo is the ASN.1 encoding of the hash algorithm and digest. With a 2048-bit key,
+// byte 100 is always padding.
 func wrongPKCS1(t *testing.T, a signer.Algorithm) map[string]func(block []byte) []byte {
 	t.Helper()
 	endOfPadding := func(block []byte) int { return 1 + bytes.IndexByte(block[1:], 0) }
 	digestInfo := func(block []byte) []byte { return bytes.Clone(block[endOfPadding(block)+1:]) }
-	// changeInfo changes the DigestInfo, and makes the padding so long that the block keeps its
-	// length.
+	// changeInfo modifies the DigestInfo and adjusts the padding to preserve the length.
 	changeInfo := func(change func(info []byte) []byte) func([]byte) []byte {
 		return func(block []byte) []byte {
 			info := change(digestInfo(block))
@@ -156,22 +154,22 @@ func wrongPKCS1(t *testing.T, a signer.Algorithm) map[string]func(block []byte) 
 		}
 	}
 	return map[string]func([]byte) []byte{
-		"first byte":                   setByte(0, 1),
-		"block type 0":                 setByte(1, 0),
-		"block type 2":                 setByte(1, 2),
-		"a byte of the padding":        setByte(100, 0xfe),
-		"a zero byte amid the padding": setByte(100, 0),
-		"short padding, and rubbish after the digest": func(block []byte) []byte {
+		"first byte":           setByte(0, 1),
+		"block type 0":         setByte(1, 0),
+		"block type 2":         setByte(1, 2),
+		"wrong padding byte":   setByte(100, 0xfe),
+		"zero byte in padding": setByte(100, 0),
+		"short padding with trailing garbage": func(block []byte) []byte {
 			short := slices.Concat([]byte{0, 1}, bytes.Repeat([]byte{0xff}, 8), []byte{0}, digestInfo(block))
 			return append(short, bytes.Repeat([]byte{0x55}, len(block)-len(short))...)
 		},
-		"no end of the padding": func(block []byte) []byte {
+		"unterminated padding": func(block []byte) []byte {
 			block[endOfPadding(block)] = 0xff
 			return block
 		},
 		"digest without DigestInfo": changeInfo(func(info []byte) []byte { return info[len(info)-a.Hash().Size():] }),
 		"DigestInfo without NULL":   changeInfo(func(info []byte) []byte { return withoutParameters(t, info) }),
-		"a byte after the digest":   changeInfo(func(info []byte) []byte { return append(info, 0) }),
+		"trailing byte":             changeInfo(func(info []byte) []byte { return append(info, 0) }),
 	}
 }
 
@@ -183,7 +181,7 @@ func setByte(index int, value byte) func([]byte) []byte {
 	}
 }
 
-// withoutParameters returns a DigestInfo whose hash algorithm lacks its parameters, which are NULL.
+// withoutParameters removes the hash algorithm's NULL parameters from a DigestInfo.
 func withoutParameters(t *testing.T, info []byte) []byte {
 	t.Helper()
 	var parsed struct {
@@ -192,7 +190,7 @@ func withoutParameters(t *testing.T, info []byte) []byte {
 	}
 	rest, err := asn1.Unmarshal(info, &parsed)
 	if err != nil || len(rest) > 0 {
-		t.Fatalf("%x is no DigestInfo: %v", info, err)
+		t.Fatalf("%x is not a DigestInfo: %v", info, err)
 	}
 	parsed.Algorithm.Parameters = asn1.RawValue{}
 	info, err = asn1.Marshal(parsed)
@@ -202,9 +200,8 @@ func withoutParameters(t *testing.T, info []byte) []byte {
 	return info
 }
 
-// otherSpellings returns tokens whose parts decode to the right bytes, but are not written as RFC
-// 7515 section 2 demands. For example, "padding" adds = until the length is a multiple of four, and "full
-// width" replaces a character by its full width form in Unicode.
+// nonCanonicalEncodings returns tokens whose parts decode to the right bytes but violate
+// RFC 7515 section 2, for example with = padding or a full-width Unicode character.
 func otherSpellings(f *forger) map[string]string {
 	insert := func(text string) func(string) string {
 		return func(part string) string { return part[:8] + text + part[8:] }
@@ -247,8 +244,7 @@ func otherSpellings(f *forger) map[string]string {
 	return tokens
 }
 
-// withUnusedBit sets a bit of the last character that belongs to none of the encoded bytes. If
-// there is no such bit, it returns the text unchanged.
+// withUnusedBit sets an unused trailing bit in base64url text, if there is one.
 func withUnusedBit(text string) string {
 	if len(text)%4 == 0 {
 		return text
@@ -258,7 +254,7 @@ func withUnusedBit(text string) string {
 	return text[:last] + string(alphabet[strings.IndexByte(alphabet, text[last])|1])
 }
 
-// oneKey is a signer.Keys that has the same key for every kid.
+// oneKey is a signer.Keys that returns the same key for every kid.
 type oneKey struct {
 	*signertest.Fake
 
@@ -269,8 +265,7 @@ func (k oneKey) VerificationKey(string) (signer.Key, bool) { return k.key, true 
 
 type signFunc func(input []byte) ([]byte, error)
 
-// verifyWithKey returns the error of Verify for a token that the function sign has signed. Verify
-// gets the given key for the token's kid.
+// verifyWithKey signs a token with sign and returns the result of verifying it with key.
 func (f *forger) verifyWithKey(key signer.Key, sign signFunc) error {
 	f.t.Helper()
 	input := encode(fmt.Sprintf(`{"alg":%q,"kid":"k","typ":"at+jwt"}`, key.Algorithm)) + "." + encode(f.payload())
@@ -283,8 +278,8 @@ func (f *forger) verifyWithKey(key signer.Key, sign signFunc) error {
 	return err
 }
 
-// TestVerifyRefusesUnfitKeys: the key with the token's kid does not fit its algorithm, is too weak,
-// or is not for signatures. Verify refuses such a token, even if its signature is good.
+// Even a correctly signed token is rejected if its key is weak, does not match the
+// algorithm or is not a signature key.
 func TestVerifyRefusesUnfitKeys(t *testing.T) {
 	f := newForger(t)
 	wantRefused := func(what string, key signer.Key, sign signFunc) {
@@ -322,8 +317,8 @@ func TestVerifyRefusesUnfitKeys(t *testing.T) {
 					return signertest.SignAs(a, private, input)
 				})
 			}
-			// With e = 1 the signature is the padded block itself, so anybody can make one.
-			// plainRSA gets the block out of a valid signature.
+			// With e = 1, the signature is just the padded block, so anyone can forge it.
+			// rawRSA recovers the block from a valid signature.
 			key := signer.Key{Algorithm: a, Public: &rsa.PublicKey{N: public.N, E: 1}}
 			wantRefused("e = 1", key, func(input []byte) ([]byte, error) {
 				signature, err := sign(input)
@@ -336,8 +331,8 @@ func TestVerifyRefusesUnfitKeys(t *testing.T) {
 					return signertest.SignAs(a, f.holder.Private(string(other), 1), input)
 				}
 				wantRefused("the curve of "+string(other), key, signOnOtherCurve)
-				if other < a { // a smaller curve, so its r and s leave room for zeros
-					length := (public.Params().BitSize + 7) / 8 // of r and of s, as the algorithm demands
+				if other < a { // smaller curve, so r and s can be zero-padded
+					length := (public.Params().BitSize + 7) / 8 // required length of r and s
 					wantRefused("the curve of "+string(other)+", r and s with leading zeros", key, func(input []byte) ([]byte, error) {
 						signature, err := signOnOtherCurve(input)
 						half := len(signature) / 2

@@ -14,15 +14,15 @@ import (
 const (
 	testIssuer = "https://tokens.example.com"
 	testSkew   = 5 * time.Second
-	testLife   = 5 * time.Minute // of the tokens with testClaims
-	maxLife    = 12 * time.Hour  // the MaxTTL of newSigner's signers
+	testLife   = 5 * time.Minute // lifetime in testClaims
+	maxLife    = 12 * time.Hour  // MaxTTL in newSigner
 )
 
 var testTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func testNow() time.Time { return testTime }
 
-// allRings returns one ring for each algorithm. Each ring is named after its algorithm.
+// allRings returns one ring per algorithm, named after it.
 func allRings() []signertest.Ring {
 	var rings []signertest.Ring
 	for _, a := range signer.Algorithms() {
@@ -31,7 +31,7 @@ func allRings() []signertest.Ring {
 	return rings
 }
 
-// newSigner returns a signer whose clock always shows testTime.
+// newSigner returns a signer whose clock is fixed at testTime.
 func newSigner(h *signertest.Fake) *signer.Signer {
 	return signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, ClockSkew: testSkew, MaxTTL: maxLife, Now: testNow})
 }
@@ -44,7 +44,6 @@ func testClaims() signer.Claims {
 	}
 }
 
-// mustSign returns a signed token and fails the test on an error.
 func mustSign(t testing.TB, s *signer.Signer, ring string, c signer.Claims) signer.Token {
 	t.Helper()
 	token, err := s.Sign(t.Context(), ring, c, audit.Record{})
@@ -73,8 +72,8 @@ func decodePart(t testing.TB, token string, part int) []byte {
 	return decoded
 }
 
-// withoutSignature returns the part of a token up to the last dot, which it includes.
+// withoutSignature returns token up to and including the last dot.
 func withoutSignature(token string) string { return token[:strings.LastIndexByte(token, '.')+1] }
 
-// signedText returns the part of a token before the last dot: the JWS signing input.
+// signingInputOf returns the JWS signing input of token.
 func signedText(token string) string { return strings.TrimSuffix(withoutSignature(token), ".") }

@@ -12,67 +12,64 @@ import (
 	"signet/audit"
 )
 
-// Profile describes a JWT by which a client authenticates at another server, such as GitHub,
-// and the key that signs it. The operator configures profiles under `jwts`
-// (docs/configuration.md#jwts).
+// A Profile describes a JWT that a client uses to authenticate to a third-party service,
+// such as GitHub, and the key that signs it. See docs/configuration.md#jwts.
 type Profile struct {
-	// Name is the name by which clients ask for the JWT.
+	// Name identifies the profile in client requests.
 	Name string
-	// Key is the name of a transit key that is used for nothing else. Version is the version
-	// of it that signs.
+	// Key names a dedicated transit key, and Version is its signing version.
 	Key     string
 	Version int
-	// Imported means that an operator imports the key, so `signet vault init` must not make one.
+	// Imported means an operator imports the key, so `signet vault init` must not create it.
 	Imported bool
-	// Algorithm is any but HS256. RSABits is the size of an RSA key.
+	// Algorithm must not be HS256. RSABits applies only to RSA keys.
 	Algorithm Algorithm
 	RSABits   int
-	// TTL is the time from the JWT's signing to its exp.
+	// TTL is the time from signing to exp.
 	TTL time.Duration
-	// KID is the kid in Header; "" = Header has none.
+	// KID is the kid in Header, if any.
 	KID string
-	// Header and Claims are JSON objects with at least one member each. Header lacks alg, and
-	// Claims lacks iat, exp and jti: SignProfile adds these.
+	// Header and Claims are non-empty JSON objects. SignProfile adds alg to Header, and
+	// iat, exp and jti to Claims.
 	Header, Claims string
 }
 
-// backdated is how far iat lies before the time of signing. GitHub recommends a minute, because
-// its own clock may be behind
+// iatBackdate is subtracted from iat. GitHub recommends a minute to allow for clock skew
 // (https://docs.github.com/en/apps/creating-github-apps/authenticating-with-a-github-app/generating-a-json-web-token-jwt-for-a-github-app).
 const backdated = time.Minute
 
-// SignProfile returns a JWT of the profile that is issued at now. Its jti is record.JTI. The
-// errors are those of [Signer.Sign].
+// SignProfile returns a JWT for p, issued at now with record.JTI as its jti. It returns the
+// same errors as [Signer.Sign].
 func (s *Signer) SignProfile(ctx context.Context, p Profile, now time.Time, record audit.Record) (string, error) {
 	describeProfile(&record, p, now)
-	// The JWT's claims are the members of p.Claims, whose closing brace is cut off, and three more.
+	// Splice three claims in before the closing brace of p.Claims.
 	payload := fmt.Appendf(nil, `%s,"iat":%d,"exp":%d,"jti":%q}`, p.Claims[:len(p.Claims)-1], record.IssuedAt, record.Expiry, record.JTI)
-	// Likewise, the JWT's header is alg and the members of p.Header, whose opening brace is cut off.
+	// Splice alg in after the opening brace of p.Header.
 	input := func(key Key) []byte {
 		return signingInput(key, fmt.Appendf(nil, `{"alg":"%s",%s`, key.Algorithm, p.Header[1:]), payload)
 	}
 
 	_, keyErr := s.cfg.ProfileKeys.SigningKey(p.Name)
 	if keyErr != nil {
-		// An operator may have created the key since Signet last read it from Vault. If the key
-		// is still missing, sign returns the error.
+		// The key may have been created since it was last read. If it is still missing,
+		// sign reports the error.
 		_ = s.cfg.ProfileKeys.Refresh(ctx, p.Name)
 	}
 	compact, _, err := s.sign(ctx, s.cfg.ProfileKeys, p.Name, &record, input)
 	if keyErr == nil && errors.Is(err, ErrUnavailable) && ctx.Err() == nil {
-		// The key may have been deleted in Vault. Refresh finds that out and raises the alarm.
+		// If the key was deleted from Vault, Refresh detects that and raises the alarm.
 		_ = s.cfg.ProfileKeys.Refresh(ctx, p.Name)
 	}
 	return compact, err
 }
 
-// describeProfile writes into the issuance record what the JWT will say.
+// describeProfile copies the JWT's claims into record.
 func describeProfile(record *audit.Record, p Profile, now time.Time) {
 	var claims struct {
 		Subject  string       `json:"sub"`
 		Audience jwt.Audience `json:"aud"`
 	}
-	_ = json.Unmarshal([]byte(p.Claims), &claims) // a sub or aud of another type is left out
+	_ = json.Unmarshal([]byte(p.Claims), &claims) // a sub or aud of the wrong type is omitted
 	record.Event = audit.EventToken
 	record.Profile = p.Name
 	record.Subject = claims.Subject

@@ -13,8 +13,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// TestSignProfile: the JWT of a profile has the profile's header and claims, to which SignProfile
-// adds alg, iat, exp and jti. The issuance record has the same values as the JWT.
+// SignProfile adds alg, iat, exp and jti to the profile's header and claims, and records
+// the same values.
 func TestSignProfile(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})
@@ -22,10 +22,10 @@ func TestSignProfile(t *testing.T) {
 	p := signer.Profile{Name: "bot", TTL: 9 * time.Minute, Header: `{"kid":"b1","typ":"JWT"}`, Claims: `{"iss":12345,"sub":"app","aud":["a","b"]}`}
 	const (
 		signedAt = 1_000_000       // Unix time
-		iat      = signedAt - 60   // a minute earlier, for servers whose clock is behind
+		iat      = signedAt - 60   // backdated for clock skew
 		exp      = signedAt + 9*60 // the profile's TTL
 	)
-	now := time.Unix(signedAt, 999_999_999) // dates are rounded down
+	now := time.Unix(signedAt, 999_999_999) // the fraction is truncated
 	compact, err := s.SignProfile(t.Context(), p, now, audit.Record{JTI: "id", ClientID: "release", Grant: "jwt"})
 	if err != nil {
 		t.Fatal(err)
@@ -56,11 +56,11 @@ func TestSignProfile(t *testing.T) {
 	}
 }
 
-// botProfile has the fewest members that a profile can have.
+// botProfile is a minimal profile.
 var botProfile = signer.Profile{Name: "bot", TTL: time.Minute, Header: `{"typ":"JWT"}`, Claims: `{"iss":1}`}
 
-// TestSignProfileRefreshesTheKey: Vault knows the key, but does not sign. SignProfile refreshes
-// the key once, to find out whether it was deleted in Vault. It still returns the signing error.
+// When signing fails, SignProfile reloads the key once to detect whether it was deleted,
+// and still returns the signing error.
 func TestSignProfileRefreshesTheKey(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})
@@ -75,8 +75,8 @@ func TestSignProfileRefreshesTheKey(t *testing.T) {
 	}
 }
 
-// TestSignProfileWithNameOfARing: a profile has the name of a ring, for which the breaker refuses requests.
-// The profile has a key of its own, so its JWTs are signed all the same.
+// A profile has its own key, so an open breaker for a ring of the same name does not affect
+// it.
 func TestSignProfileWithNameOfARing(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})
@@ -88,8 +88,7 @@ func TestSignProfileWithNameOfARing(t *testing.T) {
 	}
 }
 
-// TestSignProfileWithoutKey: no version of the key is known, and the key cannot be read either.
-// SignProfile returns ErrUnavailable and asks for no signature.
+// If the key cannot be loaded, SignProfile returns ErrUnavailable without trying to sign.
 func TestSignProfileWithoutKey(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})
@@ -100,6 +99,6 @@ func TestSignProfileWithoutKey(t *testing.T) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
 	if n := vault.SignCalls(); n != 0 {
-		t.Errorf("%d requests to sign, want none", n)
+		t.Errorf("got %d signing requests, want 0", n)
 	}
 }

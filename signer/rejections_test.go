@@ -15,15 +15,14 @@ import (
 	"signet/signer/signertest"
 )
 
-// rejection is a class of tokens that a verifier must refuse. The function tokens returns the
-// tokens of the class. The key of each is a name that says what is wrong with the token.
+// A rejection is a class of invalid tokens. tokens returns them, keyed by their defect.
 type rejection struct {
 	class  string
 	tokens func(*forger) map[string]string
 }
 
-// rejections returns all tokens that a verifier must refuse by RFC 8725, RFC 7515 and RFC 9068.
-// Some of them name keysURL as the place of their key, from which Verify must never fetch one.
+// rejections returns tokens that are invalid under RFC 8725, RFC 7515 or RFC 9068. Some
+// point to a key at keysURL, which Verify must never fetch.
 func rejections(keysURL string) []rejection {
 	return []rejection{
 		{"None", algNone},
@@ -115,7 +114,7 @@ func rejections(keysURL string) []rejection {
 		{"MissingClaims", missingClaims},
 		{"BadJSON", badJSON},
 		{"Shape", wrongShapes},
-		{"OtherSpellings", otherSpellings},
+		{"NonCanonicalEncoding", otherSpellings},
 		{"ZeroSignature", trivialSignatures},
 		{"SignatureLength", signatureLengths},
 		{"ChangedBits", changedBits},
@@ -126,7 +125,7 @@ func rejections(keysURL string) []rejection {
 	}
 }
 
-// headersWith returns a function for tokens whose header has one of the new texts in place of old.
+// headersWith generates one token for each replacement of old in the header.
 func headersWith(old string, newTexts ...string) func(*forger) map[string]string {
 	return func(f *forger) map[string]string {
 		tokens := make(map[string]string)
@@ -137,8 +136,7 @@ func headersWith(old string, newTexts ...string) func(*forger) map[string]string
 	}
 }
 
-// payloadsWith returns a function for tokens whose claims have one of the new texts in place of
-// old. The new text "x":1 makes a token that lacks the old claim.
+// payloadsWith is like headersWith, for the claims. Replacing a claim with "x":1 removes it.
 func payloadsWith(old string, newTexts ...string) func(*forger) map[string]string {
 	return func(f *forger) map[string]string {
 		tokens := make(map[string]string)
@@ -183,9 +181,8 @@ func unknownAlgs(f *forger) map[string]string {
 	return tokens
 }
 
-// macsWithPublicSecrets returns HS256 tokens that anybody could make. Their kid is that of a public
-// key, and the secret of their MAC is the public key in some encoding, or another text that
-// everybody knows.
+// macsWithPublicSecrets returns algorithm confusion attacks: HS256 tokens with a public
+// key's kid, whose MAC is keyed by an encoding of that key or another public value.
 func macsWithPublicSecrets(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
@@ -227,22 +224,22 @@ func unknownKIDs(f *forger, keysURL string) map[string]string {
 		"KID only": f.withHeader(`"kid"`, `"KID"`),
 	}
 	for name, value := range map[string]string{
-		"another ring's":   `"` + f.holder.Key("RS256", 1).KID + `"`,
-		"1 MB":             `"` + strings.Repeat("k", 1<<20) + `"`,
-		"8 KB":             `"` + strings.Repeat("k", 8<<10) + `"`,
-		"empty":            `""`,
-		"a path":           `"../../etc/passwd"`,
-		"a URL":            `"` + keysURL + `/k"`,
-		"SQL":              `"' OR 1=1 --"`,
-		"NUL":              `"a\u0000b"`,
-		"a number":         `1`,
-		"null":             `null`,
-		"true":             `true`,
-		"an object":        `{"a":1}`,
-		"a list":           `["` + kid + `"]`,
-		"a character less": `"` + kid[:len(kid)-1] + `"`,
-		"padding":          `"` + kid + `="`,
-		"leading space":    `" ` + kid + `"`,
+		"another ring's": `"` + f.holder.Key("RS256", 1).KID + `"`,
+		"1 MB":           `"` + strings.Repeat("k", 1<<20) + `"`,
+		"8 KB":           `"` + strings.Repeat("k", 8<<10) + `"`,
+		"empty":          `""`,
+		"a path":         `"../../etc/passwd"`,
+		"a URL":          `"` + keysURL + `/k"`,
+		"SQL":            `"' OR 1=1 --"`,
+		"NUL":            `"a\u0000b"`,
+		"a number":       `1`,
+		"null":           `null`,
+		"true":           `true`,
+		"an object":      `{"a":1}`,
+		"a list":         `["` + kid + `"]`,
+		"truncated":      `"` + kid[:len(kid)-1] + `"`,
+		"padding":        `"` + kid + `="`,
+		"leading space":  `" ` + kid + `"`,
 	} {
 		tokens[name] = f.withHeader(member, `"kid":`+value)
 	}
@@ -278,8 +275,8 @@ func wrongDates(f *forger) map[string]string {
 		tokens["no "+claim] = f.withPayload(valid+",", ``)
 	}
 
-	// Verify allows that exp lies in the past by less than one skew, and that nbf and iat lie in
-	// the future by up to two skews: see Signer.checkDates.
+	// Verify allows one skew of leeway for exp and two for nbf and iat. See
+	// Signer.checkValidity.
 	skew := seconds(testSkew)
 	tokens["expired"] = f.withPayload(exp, date("exp", now-skew))
 	tokens["expired by a fraction"] = f.withPayload(exp, date("exp", now-skew-1)+".5")
@@ -287,9 +284,9 @@ func wrongDates(f *forger) map[string]string {
 	tokens["not valid yet"] = f.withPayload(nbf, date("nbf", now+2*skew+1))
 	tokens["not valid yet by a fraction"] = f.withPayload(nbf, date("nbf", now+2*skew)+".25")
 	tokens["issued in the future"] = f.withPayload(iat, date("iat", now+2*skew+1))
-	tokens["lives too long"] = f.withPayload(exp, date("exp", now+seconds(maxLife)+1))
+	tokens["lifetime too long"] = f.withPayload(exp, date("exp", now+seconds(maxLife)+1))
 	tokens["exp before iat"] = f.withPayload(exp, date("exp", now-1))
-	tokens["auth_time is text"] = f.withPayload(exp, exp+`,"auth_time":"x"`)
+	tokens["auth_time is a string"] = f.withPayload(exp, exp+`,"auth_time":"x"`)
 	return tokens
 }
 
@@ -307,28 +304,28 @@ func missingClaims(f *forger) map[string]string {
 }
 
 func badJSON(f *forger) map[string]string {
-	// withMember returns valid claims and a member x with this value.
+	// withMember returns valid claims plus a member x with the given value.
 	withMember := func(value string) string { return f.payload(`"jti"`, `"x":`+value+`,"jti"`) }
 	withSubject := func(text string) string { return f.payload("user:alice", text) }
 	arrays := func(depth int) string { return strings.Repeat(`[`, depth) + strings.Repeat(`]`, depth) }
 	objects := func(depth int) string { return strings.Repeat(`{"a":`, depth) + "1" + strings.Repeat(`}`, depth) }
 
-	// The 4000 arrays and the 900 objects fit into 16 KiB, which is the longest token that Verify parses.
+	// Even 4000 arrays or 900 objects fit within Verify's 16 KiB limit.
 	tokens := make(map[string]string)
 	for name, payload := range map[string]string{
 		"empty":               "",
 		"null":                "null",
 		"array":               "[" + f.payload() + "]",
-		"text":                `"x"`,
+		"string":              `"x"`,
 		"number":              "1",
 		"a token":             f.valid("ES256"),
 		"byte order mark":     "\ufeff" + f.payload(),
 		"UTF-16":              "\xff\xfe{\x00}\x00",
 		"vertical tab":        "\v" + f.payload(),
 		"comment":             "/**/" + f.payload(),
-		"another object":      f.payload() + "{}",
-		"NUL at the end":      f.payload() + "\x00",
-		"comma at the end":    f.payload(`"login"}`, `"login",}`),
+		"trailing object":     f.payload() + "{}",
+		"trailing NUL":        f.payload() + "\x00",
+		"trailing comma":      f.payload(`"login"}`, `"login",}`),
 		"no closing brace":    strings.TrimSuffix(f.payload(), "}"),
 		"no colon":            f.payload(`"sub":`, `"sub" `),
 		"name without quotes": f.payload(`"sub":`, `sub:`),
@@ -340,26 +337,26 @@ func badJSON(f *forger) map[string]string {
 		"low surrogate":       withSubject(`\udc00`),
 		"two high surrogates": withSubject(`\ud800\ud800`),
 		"unknown escape":      withSubject(`\x41`),
-		"half an escape":      withSubject(`\u00`),
+		"truncated escape":    withSubject(`\u00`),
 		"raw line break":      withSubject("a\nb"),
 		"True":                withMember(`True`),
-		"17 levels":           withMember(arrays(16)), // the object of the claims is one level itself
+		"17 levels":           withMember(arrays(16)), // the claims object uses one level
 		"4000 arrays":         withMember(arrays(4000)),
 		"900 objects":         withMember(objects(900)),
 	} {
 		tokens["payload: "+name] = f.holder.Compact("ES256", 1, f.header("ES256"), payload)
 	}
 	for name, header := range map[string]string{
-		"empty":             "",
-		"null":              "null",
-		"array":             "[]",
-		"text":              `"x"`,
-		"empty object":      "{}",
-		"no closing brace":  "{",
-		"byte order mark":   "\ufeff" + f.header("ES256"),
-		"text after it":     f.header("ES256") + " x",
-		"invalid UTF-8":     f.header("ES256", `at+jwt`, "at+jwt\xff"),
-		"4000 arrays in it": f.header("ES256", `"typ"`, `"x":`+arrays(4000)+`,"typ"`),
+		"empty":            "",
+		"null":             "null",
+		"array":            "[]",
+		"string":           `"x"`,
+		"empty object":     "{}",
+		"no closing brace": "{",
+		"byte order mark":  "\ufeff" + f.header("ES256"),
+		"trailing text":    f.header("ES256") + " x",
+		"invalid UTF-8":    f.header("ES256", `at+jwt`, "at+jwt\xff"),
+		"4000 arrays":      f.header("ES256", `"typ"`, `"x":`+arrays(4000)+`,"typ"`),
 	} {
 		tokens["header: "+name] = f.holder.Compact("ES256", 1, header, f.payload())
 	}
@@ -371,7 +368,7 @@ func wrongShapes(f *forger) map[string]string {
 	parts := strings.Split(valid, ".")
 	header, payload, signature := parts[headerPart], parts[payloadPart], parts[signaturePart]
 	return map[string]string{
-		"nothing":                    "",
+		"empty":                      "",
 		"one dot":                    ".",
 		"two dots":                   "..",
 		"a million dots":             strings.Repeat(".", 1<<20),
@@ -397,7 +394,7 @@ func wrongShapes(f *forger) map[string]string {
 		"two tokens and comma":       valid + "," + valid,
 		"header and payload swapped": payload + "." + header + "." + signature,
 		"refresh token":              "sgr_" + strings.Repeat("A", 74),
-		// The JSON forms of a JWS (RFC 7515 section 7.2).
+		// JWS JSON serializations (RFC 7515 section 7.2).
 		"flattened JSON": `{"protected":"` + header + `","payload":"` + payload + `","signature":"` + signature + `"}`,
 		"general JSON": `{"payload":"` + payload + `","signatures":[` +
 			`{"protected":"` + header + `","signature":"` + signature + `"},` +
@@ -405,8 +402,8 @@ func wrongShapes(f *forger) map[string]string {
 	}
 }
 
-// trivialSignatures returns tokens with signatures that anybody can write down without a key. Some
-// ECDSA verifiers accepted r = s = 0 for every text (CVE-2022-21449).
+// trivialSignatures returns tokens with constant signatures that need no key. Some ECDSA
+// verifiers accepted r = s = 0 for any message (CVE-2022-21449).
 func trivialSignatures(f *forger) map[string]string {
 	order := elliptic.P256().Params().N
 	zero, one := new(big.Int), big.NewInt(1)
@@ -429,7 +426,7 @@ func trivialSignatures(f *forger) map[string]string {
 	}
 	tokens["r plus n"] = f.withSignature("ES256", func(signature []byte) []byte {
 		sum := new(big.Int).Add(new(big.Int).SetBytes(signature[:32]), order)
-		if sum.BitLen() > 256 { // r plus n does not fit into 32 bytes: use another wrong r
+		if sum.BitLen() > 256 { // r+n overflows 32 bytes, so use another invalid r
 			sum.Sub(sum, one)
 			sum.Mod(sum, new(big.Int).Lsh(one, 256))
 		}
@@ -447,11 +444,11 @@ func signatureLengths(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	for _, a := range signer.Algorithms() {
 		for name, change := range map[string]func(signature []byte) []byte{
-			"one byte more":   func(signature []byte) []byte { return append(signature, 0) },
-			"one byte before": func(signature []byte) []byte { return append([]byte{0}, signature...) },
-			"one byte less":   func(signature []byte) []byte { return signature[:len(signature)-1] },
-			"a single byte":   func([]byte) []byte { return []byte{1} },
-			"twice":           func(signature []byte) []byte { return append(signature, signature...) },
+			"trailing byte": func(signature []byte) []byte { return append(signature, 0) },
+			"leading byte":  func(signature []byte) []byte { return append([]byte{0}, signature...) },
+			"truncated":     func(signature []byte) []byte { return signature[:len(signature)-1] },
+			"single byte":   func([]byte) []byte { return []byte{1} },
+			"repeated":      func(signature []byte) []byte { return append(signature, signature...) },
 		} {
 			tokens[string(a)+" "+name] = f.withSignature(string(a), change)
 		}
@@ -475,9 +472,8 @@ func changedBits(f *forger) map[string]string {
 	return tokens
 }
 
-// foreignKeys returns tokens whose kid is that of a ring, but which were signed with a key that is
-// not ours. Some tokens offer this key in their header, as a JWK or by a URL. A verifier must not
-// use it.
+// foreignKeys returns tokens with one of our kids, signed by an attacker's key. Some supply
+// that key in the header, inline or by URL, where a verifier must ignore it.
 func foreignKeys(f *forger, keysURL string) map[string]string {
 	foreign := signertest.New(allRings()...)
 	tokens := make(map[string]string)

@@ -20,8 +20,8 @@ import (
 	"signet/signer/signertest"
 )
 
-// TestSignedTokensVerifyIndependently: for each algorithm a token of the ring's second version is
-// accepted by our own Verify and by two other libraries, which find the key by its kid.
+// For each algorithm, Verify and two independent libraries accept a token signed by the
+// ring's second version, looking up the key by kid.
 func TestSignedTokensVerifyIndependently(t *testing.T) {
 	h := signertest.New(allRings()...)
 	s := newSigner(h)
@@ -40,7 +40,7 @@ func TestSignedTokensVerifyIndependently(t *testing.T) {
 				t.Errorf("claims\n got %+v\nwant %+v", verified.Claims, want)
 			}
 			if a.Symmetric() {
-				return // there is no public key for the other libraries
+				return // no public key for the other libraries
 			}
 			verifyWithGoJose(t, h, token.Compact, a)
 			verifyWithGolangJWT(t, h, token.Compact, a)
@@ -60,10 +60,10 @@ func verifyWithGoJose(t *testing.T, h *signertest.Fake, compact string, a signer
 	}
 	keys := set.Key(jws.Signatures[0].Header.KeyID)
 	if len(keys) != 1 {
-		t.Fatalf("kid names %d keys of the JWKS", len(keys))
+		t.Fatalf("got %d JWKS keys with the kid, want 1", len(keys))
 	}
 	if _, err := jws.Verify(keys[0].Key); err != nil {
-		t.Errorf("go-jose refuses %s: %v", a, err)
+		t.Errorf("go-jose rejected %s: %v", a, err)
 	}
 }
 
@@ -82,12 +82,11 @@ func verifyWithGolangJWT(t *testing.T, h *signertest.Fake, compact string, a sig
 		return key.Public, nil
 	}
 	if _, err := parser.Parse(compact, findKey); err != nil {
-		t.Errorf("golang-jwt refuses %s: %v", a, err)
+		t.Errorf("golang-jwt rejected %s: %v", a, err)
 	}
 }
 
-// TestSignWritesExactlyThis compares header and payload of a token byte for byte. Dates are rounded
-// down to seconds. Custom claims come last, sorted by name and without spaces.
+// Times are truncated to seconds, and custom claims come last, sorted and compacted.
 func TestSignWritesExactlyThis(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
@@ -112,7 +111,7 @@ func TestSignWritesExactlyThis(t *testing.T) {
 	}
 
 	if token.Key.KID != key.KID || token.Claims.Issuer != testIssuer {
-		t.Errorf("Sign returns key %s and issuer %s, want %s and %s", token.Key.KID, token.Claims.Issuer, key.KID, testIssuer)
+		t.Errorf("got kid %s and issuer %s, want %s and %s", token.Key.KID, token.Claims.Issuer, key.KID, testIssuer)
 	}
 	request := h.Requests()[0]
 	if string(request.Input) != signedText(token.Compact) {
@@ -125,13 +124,13 @@ func TestSignWritesExactlyThis(t *testing.T) {
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
-// TestSignWritesAudience: several audiences are written as an array. encoding/json and Verify must
-// read the same audiences, whether JSON demands an escape for a character or not.
+// Multiple audiences are encoded as an array that round-trips through encoding/json and
+// Verify, including characters that need escaping.
 func TestSignWritesAudience(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
 	c := testClaims()
-	const escaped, plain = "\"\\\n", "\x7f<é" // characters that JSON demands to escape, and others
+	const escaped, plain = "\"\\\n", "\x7f<é" // only the first must be escaped in JSON
 	c.Audience = []string{"a", escaped + plain}
 	token := mustSign(t, s, "r", c)
 	var payload struct{ Aud []string }
@@ -150,8 +149,7 @@ func TestSignWritesAudience(t *testing.T) {
 	}
 }
 
-// TestSignWritesType: the header's typ is JWT if the claims say so, and at+jwt by default. Verify
-// accepts both.
+// typ defaults to at+jwt and can be set to JWT. Verify accepts both.
 func TestSignWritesType(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
@@ -163,7 +161,7 @@ func TestSignWritesType(t *testing.T) {
 		c.Type = test.typ
 		token := mustSign(t, s, "r", c)
 		if header := string(decodePart(t, token.Compact, headerPart)); !strings.HasSuffix(header, test.wantInHeader) {
-			t.Errorf("type %q: header %s, want %s at its end", test.typ, header, test.wantInHeader)
+			t.Errorf("type %q: got header %s, want suffix %s", test.typ, header, test.wantInHeader)
 		}
 		if _, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{}); err != nil {
 			t.Errorf("type %q: %v", test.typ, err)
@@ -171,8 +169,7 @@ func TestSignWritesType(t *testing.T) {
 	}
 }
 
-// TestSignRefusesClaims: Sign refuses claims with which Verify would refuse the token, and custom
-// claims that only Signet may set. The key holder is then not asked for a signature.
+// Sign rejects invalid claims and registered custom claims without calling the backend.
 func TestSignRefusesClaims(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
@@ -180,28 +177,28 @@ func TestSignRefusesClaims(t *testing.T) {
 		return func(c *signer.Claims) { c.Custom = map[string]json.RawMessage{name: json.RawMessage(value)} }
 	}
 	cases := map[string]func(*signer.Claims){
-		"no subject":                      func(c *signer.Claims) { c.Subject = "" },
-		"no jti":                          func(c *signer.Claims) { c.ID = "" },
-		"no client":                       func(c *signer.Claims) { c.ClientID = "" },
-		"no audience":                     func(c *signer.Claims) { c.Audience = nil },
-		"empty audience":                  func(c *signer.Claims) { c.Audience = []string{"a", ""} },
-		"subject not UTF-8":               func(c *signer.Claims) { c.Subject = "a\xff" },
-		"audience not UTF-8":              func(c *signer.Claims) { c.Audience = []string{"\xc0\x80"} },
-		"scope not UTF-8":                 func(c *signer.Claims) { c.Scope = "\xff" },
-		"exp and iat in the same second":  func(c *signer.Claims) { c.Expiry = c.IssuedAt.Add(900 * time.Millisecond) }, // a token has only whole seconds
-		"exp before iat":                  func(c *signer.Claims) { c.Expiry = c.IssuedAt.Add(-time.Hour) },
-		"year 10000":                      func(c *signer.Claims) { c.Expiry = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC) },
-		"over 16 KiB":                     func(c *signer.Claims) { c.Scope = strings.Repeat("a", 20<<10) },
-		"claim without a name":            custom("", `1`),
-		"claim name not UTF-8":            custom("\xff", `1`),
-		"claim without a value":           custom("x", ``),
-		"claim with two values":           custom("x", `1 2`),
-		"value repeats a name":            custom("x", `{"a":1,"a":2}`),
-		"value adds another claim":        custom("x", `1,"sub":"root"`),
-		"value has half a surrogate pair": custom("x", `"\ud800"`),
-		"value nested too deep":           custom("x", strings.Repeat("[", 40)+strings.Repeat("]", 40)),
+		"no subject":                     func(c *signer.Claims) { c.Subject = "" },
+		"no jti":                         func(c *signer.Claims) { c.ID = "" },
+		"no client":                      func(c *signer.Claims) { c.ClientID = "" },
+		"no audience":                    func(c *signer.Claims) { c.Audience = nil },
+		"empty audience":                 func(c *signer.Claims) { c.Audience = []string{"a", ""} },
+		"subject not UTF-8":              func(c *signer.Claims) { c.Subject = "a\xff" },
+		"audience not UTF-8":             func(c *signer.Claims) { c.Audience = []string{"\xc0\x80"} },
+		"scope not UTF-8":                func(c *signer.Claims) { c.Scope = "\xff" },
+		"exp and iat in the same second": func(c *signer.Claims) { c.Expiry = c.IssuedAt.Add(900 * time.Millisecond) }, // times are truncated to seconds
+		"exp before iat":                 func(c *signer.Claims) { c.Expiry = c.IssuedAt.Add(-time.Hour) },
+		"year 10000":                     func(c *signer.Claims) { c.Expiry = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC) },
+		"over 16 KiB":                    func(c *signer.Claims) { c.Scope = strings.Repeat("a", 20<<10) },
+		"claim without a name":           custom("", `1`),
+		"claim name not UTF-8":           custom("\xff", `1`),
+		"claim without a value":          custom("x", ``),
+		"claim with two values":          custom("x", `1 2`),
+		"value has a duplicate name":     custom("x", `{"a":1,"a":2}`),
+		"value adds another claim":       custom("x", `1,"sub":"root"`),
+		"value has a lone surrogate":     custom("x", `"\ud800"`),
+		"value nested too deep":          custom("x", strings.Repeat("[", 40)+strings.Repeat("]", 40)),
 	}
-	for _, name := range []string{ // in small or capital letters, also with ſ, which Unicode folds into s
+	for _, name := range []string{ // in any case; ſ case-folds to s
 		"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "client_id", "scope", "sid", "auth_time",
 		"act", "may_act", "cnf", "azp", "oiat", "status", "ISS", "Exp", "ſub", "Client_ID",
 	} {
@@ -217,20 +214,19 @@ func TestSignRefusesClaims(t *testing.T) {
 		})
 	}
 	if n := h.SignCalls(); n != 0 {
-		t.Errorf("%d requests reached the key holder, want none", n)
+		t.Errorf("%d requests reached the backend, want 0", n)
 	}
 }
 
-// TestSignRebuildsHeaderWhenVersionIsRefused: Vault refuses to sign with the version that this
-// replica knows. Sign reads the ring again, and signs with the new version and its kid in the
-// header.
+// When Vault rejects the cached version, Sign reloads the ring and signs a new header with
+// the new version's kid.
 func TestSignRebuildsHeaderWhenVersionIsRefused(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
 	newer := h.RotateAndRejectOlder("r")
 	token := mustSign(t, s, "r", testClaims())
 	if token.Key.KID != newer.KID {
-		t.Errorf("the token is signed with %s, want %s", token.Key.KID, newer.KID)
+		t.Errorf("got kid %s, want %s", token.Key.KID, newer.KID)
 	}
 	if header := string(decodePart(t, token.Compact, headerPart)); !strings.Contains(header, newer.KID) {
 		t.Errorf("header %s, want the kid %s", header, newer.KID)
@@ -239,11 +235,11 @@ func TestSignRebuildsHeaderWhenVersionIsRefused(t *testing.T) {
 		t.Errorf("Verify: %v", err)
 	}
 	if h.Refreshes() != 1 || h.SignCalls() != 2 {
-		t.Errorf("%d reads of the ring and %d requests to sign, want 1 and 2", h.Refreshes(), h.SignCalls())
+		t.Errorf("got %d reloads and %d signing requests, want 1 and 2", h.Refreshes(), h.SignCalls())
 	}
 }
 
-// TestSignFollowsSeveralVersions: two revocations at once replace the version that signs, and then the next one too.
+// Concurrent revocations can replace the signing version twice during one call.
 func TestSignFollowsSeveralVersions(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
@@ -261,13 +257,12 @@ func TestSignFollowsSeveralVersions(t *testing.T) {
 	}
 }
 
-// TestSignErrors: which error Sign returns for each failure of Vault, and how many requests to
-// sign it sends before it gives up.
+// TestSignErrors checks the error and the number of signing attempts for each Vault failure.
 func TestSignErrors(t *testing.T) {
 	outage := fmt.Errorf("%w: Vault is sealed", signer.ErrUnavailable)
 	for name, test := range map[string]struct {
 		prepare   func(*signertest.Fake)
-		ring      string // "" = r, the only one that exists
+		ring      string // defaults to "r", the only ring
 		want      error
 		wantSigns int
 	}{
@@ -275,30 +270,30 @@ func TestSignErrors(t *testing.T) {
 			prepare: func(*signertest.Fake) {}, ring: "other",
 			want: signer.ErrUnknownRing,
 		},
-		"the ring was never read": {
+		"ring not loaded": {
 			prepare: func(h *signertest.Fake) { h.FailKeys(outage) },
 			want:    signer.ErrUnavailable,
 		},
-		"Vault does not sign": {
+		"Vault unavailable": {
 			prepare: func(h *signertest.Fake) { h.FailBackend(outage) },
 			want:    signer.ErrUnavailable, wantSigns: 1,
 		},
-		"the queue is full": {
+		"queue full": {
 			prepare: func(h *signertest.Fake) { h.FailBackend(signer.ErrOverloaded) },
 			want:    signer.ErrOverloaded, wantSigns: 1,
 		},
-		"the only version is refused": {
+		"only version rejected": {
 			prepare: func(h *signertest.Fake) { h.RejectBelow("r", 2) },
 			want:    signer.ErrUnavailable, wantSigns: 1,
 		},
-		"the version and the next one are refused": {
+		"both versions rejected": {
 			prepare: func(h *signertest.Fake) {
 				h.RotateAndRejectOlder("r")
-				h.RejectBelow("r", 3) // the ring has the versions 1 and 2
+				h.RejectBelow("r", 3) // only versions 1 and 2 exist
 			},
 			want: signer.ErrUnavailable, wantSigns: 2,
 		},
-		"the version is refused, and the ring cannot be read again": {
+		"version rejected and reload fails": {
 			prepare: func(h *signertest.Fake) {
 				h.OnSign(func(context.Context, *signer.Request) error {
 					h.FailKeys(outage)
@@ -317,23 +312,23 @@ func TestSignErrors(t *testing.T) {
 				t.Errorf("got %v, want %v", err, test.want)
 			}
 			if h.SignCalls() != test.wantSigns {
-				t.Errorf("%d requests to sign, want %d", h.SignCalls(), test.wantSigns)
+				t.Errorf("got %d signing requests, want %d", h.SignCalls(), test.wantSigns)
 			}
 		})
 	}
 }
 
-// manualBreaker is a signer.Breaker that refuses requests while a test has set err.
+// manualBreaker is a signer.Breaker that is open while err is set.
 type manualBreaker struct {
 	err       error
-	suspected []string // the rings for which Suspect was called
+	suspected []string // rings passed to Suspect
 }
 
 func (b *manualBreaker) Err(string) error    { return b.err }
 func (b *manualBreaker) Suspect(ring string) { b.suspected = append(b.suspected, ring) }
 
-// TestSignWithBreaker: while the breaker has an error, Sign returns ErrUnavailable without a
-// request to Vault. Sign reports a ring to the breaker after a failure, and never after a success.
+// While the breaker is open, Sign returns ErrUnavailable without calling Vault. It calls
+// Suspect only after a failure.
 func TestSignWithBreaker(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	b := &manualBreaker{}
@@ -345,10 +340,10 @@ func TestSignWithBreaker(t *testing.T) {
 
 	b.err = errors.New("canary failed")
 	if err := sign(); !errors.Is(err, signer.ErrUnavailable) {
-		t.Errorf("while the breaker refuses: %v, want ErrUnavailable", err)
+		t.Errorf("breaker open: got %v, want ErrUnavailable", err)
 	}
 	if h.SignCalls() != 0 {
-		t.Errorf("%d requests to sign while the breaker refuses, want none", h.SignCalls())
+		t.Errorf("breaker open: got %d signing requests, want 0", h.SignCalls())
 	}
 
 	b.err = nil
@@ -356,15 +351,15 @@ func TestSignWithBreaker(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(b.suspected) != 0 {
-		t.Errorf("after a success the breaker was told of %q", b.suspected)
+		t.Errorf("suspected rings after success = %q, want none", b.suspected)
 	}
 
 	h.FailBackend(signer.ErrUnavailable)
 	if err := sign(); err == nil {
-		t.Error("Sign succeeded although Vault does not sign")
+		t.Error("Sign succeeded while Vault was unavailable")
 	}
 	if !slices.Equal(b.suspected, []string{"r"}) {
-		t.Errorf("after a failure the breaker was told of %q, want the ring r", b.suspected)
+		t.Errorf("suspected rings after failure = %q, want r", b.suspected)
 	}
 }
 
@@ -392,8 +387,7 @@ func BenchmarkVerify(b *testing.B) {
 	}
 }
 
-// TestSignAllocations: Sign allocates at most eight times for a token. One of these allocations is the
-// signature, which instantBackend makes.
+// The limit of eight allocations includes one in instantBackend, for the signature.
 func TestSignAllocations(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := signer.New(signer.Config{Keys: h, Backend: instantBackend{}, Issuer: testIssuer, Now: testNow})
@@ -404,11 +398,11 @@ func TestSignAllocations(t *testing.T) {
 		}
 	})
 	if n > 8 {
-		t.Errorf("%v allocations a token, want at most 8", n)
+		t.Errorf("got %v allocations per token, want at most 8", n)
 	}
 }
 
-// instantBackend is a signer.Backend that answers at once. Its signatures are 64 zero bytes.
+// instantBackend is a signer.Backend that immediately returns 64 zero bytes.
 type instantBackend struct{}
 
 func (instantBackend) Sign(context.Context, *signer.Request) ([]byte, error) {

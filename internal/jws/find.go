@@ -8,22 +8,23 @@ import (
 	"strings"
 )
 
-// blank matches a blank as texts have it: also one that is escaped, one that does not break the line, or one without a width.
+// whitespace matches a whitespace character, including escaped, non-breaking and
+// zero-width ones.
 const blank = `(?:[\s\x{a0}\x{ad}\x{200b}\x{feff}]|\\[nrt])`
 
 var (
-	// lineBreak matches where a line of a token was wrapped: blanks, and whatever stands around them. Mail programs put >
-	// before each line of an answer, quoted-printable ends a line with =, and source code has quotes, + or a backslash
-	// there.
+	// lineBreak matches a line wrap inside a token: whitespace and the punctuation around
+	// it, such as > in quoted email, = in quoted-printable, and quotes, + or a backslash in
+	// source code.
 	lineBreak   = regexp.MustCompile(`[^\w.-]*` + blank + `(?:` + blank + `|[^\w.-])*`)
 	lineOfToken = regexp.MustCompile(`^([\w-]*)(` + lineBreak.String() + `)?`)
 )
 
-// Without a limit, a text with many beginnings of tokens and no end would take long.
+// maxHeader bounds the time spent on input with many token prefixes and no complete token.
 const maxHeader = 2 << 10
 
-// Find returns the JWTs in a text that somebody copied, such as a mail, a header or the answer to a request. Each is
-// returned once, without the line breaks within it. Nothing of them is verified.
+// Find extracts the JWTs from pasted text, such as an email, HTTP header or response body.
+// It removes line breaks and duplicates, but does not verify the tokens.
 func Find(text string) (tokens []string) {
 	const beginOfJSON = "eyJ" // {" in base64
 	for {
@@ -44,8 +45,7 @@ func Find(text string) (tokens []string) {
 	}
 }
 
-// copiedToken returns the JWT with which a text begins, and how long it is in the text; "" if the text begins with
-// none.
+// scanToken returns the JWT at the start of text, if any, and the bytes it occupies there.
 func copiedToken(text string) (token string, length int) {
 	header, rest, hasHeader := strings.Cut(text[:min(len(text), 2*MaxSize)], ".")
 	payload, rest, hasPayload := strings.Cut(rest, ".")
@@ -67,8 +67,9 @@ func copiedToken(text string) (token string, length int) {
 	return header + "." + payload + "." + signature, length + signatureLen
 }
 
-// What stands in the next line may be a part of the signature or another word. It is a part if the lines
-// before it are full, and the signature gets a length that fits its algorithm.
+// scanSignature returns the possibly wrapped signature at the start of text. A following
+// line continues the signature only if the preceding lines are full and the result has a
+// valid length for algorithm.
 func copiedSignature(text, algorithm string) (signature string, length int) {
 	found := lineOfToken.FindStringSubmatch(text)
 	signature, length = found[1], len(found[1])
@@ -88,8 +89,8 @@ func copiedSignature(text, algorithm string) (signature string, length int) {
 	return signature, length
 }
 
-// signatureSizes are the lengths of signatures in bytes (RFC 7518 sections 3.2 to 3.5, RFC 8032 section 5.1.6). Those
-// of RSA are as long as the key.
+// signatureSizes lists signature lengths in bytes (RFC 7518 sections 3.2 to 3.5, RFC 8032
+// section 5.1.6). An RSA signature is as long as the modulus.
 var signatureSizes = map[string][]int{
 	"HS256": {32},
 	"ES256": {64}, "ES384": {96}, "ES512": {132},
@@ -100,7 +101,8 @@ var signatureSizes = map[string][]int{
 
 var sizesOfRSA = []int{256, 384, 512}
 
-// ValidSignatureLength reports whether a signature in base64url has a length that fits its algorithm.
+// ValidSignatureLength reports whether a base64url signature has a length that algorithm
+// can produce.
 func ValidSignatureLength(signature, algorithm string) bool {
 	return slices.ContainsFunc(signatureSizes[algorithm], func(size int) bool {
 		return base64.RawURLEncoding.EncodedLen(size) == len(signature)

@@ -37,37 +37,37 @@ func TestFind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// A mail may go on with words that have no full stop.
+		// Text after a token may have no period to end it.
 		const greeting = "Thanks\r\nAlice\r\n\r\nAlice Smith\r\nPlatform engineering at Example\r\nBuilding 7 room 12\r\n" +
-			"Some Street 1\r\n12345 Some Town\r\nPlease think of the forests before you print this mail on paper or on anything else\r\n"
+			"Some Street 1\r\n12345 Some Town\r\nPlease consider the environment before printing this email or any of its attachments\r\n"
 		cases := map[string]struct {
 			text string
 			want []string
 		}{
-			"header":                      {"Authorization: Bearer " + one + "\r\nAccept: */*\r\n", []string{one}},
-			"curl":                        {"curl -H 'Authorization: Bearer " + one + "' https://api.example.com", []string{one}},
-			"answer":                      {string(answer), []string{one}},
-			"fragment of a URL":           {"https://app.example.com/#access_token=" + one + "&token_type=Bearer", []string{one}},
-			"cookie":                      {"Cookie: a=b; session=" + one + "; c=d", []string{one}},
-			"end of a sentence":           {"It begins with eyJ and was " + one + ". It did not work.", []string{one}},
-			"in a line, text follows":     {"Hello\r\n" + one + "\r\n" + greeting, []string{one}},
-			"answer to a mail":            {"> " + wrapped(one, 72, "\n> ") + "\n> Thanks", []string{one}},
-			"quoted-printable":            {"token=3D" + wrapped(one, 70, "=\r\n") + "\r\n", []string{one}},
-			"text of a JSON string":       {`{"text":"see\n` + wrapped(one, 76, `\n`) + `\nThanks"}`, []string{one}},
-			"source code":                 {`token = "` + wrapped(one, 70, "\" +\n    \"") + `";`, []string{one}},
-			"shell":                       {"TOKEN=" + wrapped(one, 76, "\\\n") + "\nexport TOKEN", []string{one}},
-			"diff":                        {"+" + wrapped(one, 76, "\n+") + "\n+Thanks", []string{one}},
-			"a table":                     {"| token | " + wrapped(one, 60, " |\n|       | ") + " |\n| type | Bearer |", []string{one}},
-			"a web page, without a width": {wrapped(one, 50, "\u200b") + " \u00a0Thanks", []string{one}},
-			"an editor, soft hyphens":     {wrapped(one, 66, "\u00ad\n"), []string{one}},
-			"line breaks became blanks":   {wrapped(one, 64, " "), []string{one}},
-			"two, one of them twice":      {one + "\n" + two + "\n" + one, []string{one, two}},
-			"two, wrapped":                {wrapped(one, 80, "\n") + "\n" + wrapped(two, 80, "\n") + "\n", []string{one, two}},
-			"list of answers":             {"[" + string(answer) + "," + strings.Replace(string(answer), one, two, 1) + "]", []string{one, two}},
-			"a cut one before a good one": {one[:40] + " ... is cut. " + two, []string{two}},
-			"none":                        {"eyJ.a.b and " + one[:strings.LastIndex(one, ".")], nil},
+			"header":                         {"Authorization: Bearer " + one + "\r\nAccept: */*\r\n", []string{one}},
+			"curl":                           {"curl -H 'Authorization: Bearer " + one + "' https://api.example.com", []string{one}},
+			"JSON response":                  {string(answer), []string{one}},
+			"URL fragment":                   {"https://app.example.com/#access_token=" + one + "&token_type=Bearer", []string{one}},
+			"cookie":                         {"Cookie: a=b; session=" + one + "; c=d", []string{one}},
+			"end of a sentence":              {"It begins with eyJ and was " + one + ". It did not work.", []string{one}},
+			"own line, followed by text":     {"Hello\r\n" + one + "\r\n" + greeting, []string{one}},
+			"quoted email reply":             {"> " + wrapped(one, 72, "\n> ") + "\n> Thanks", []string{one}},
+			"quoted-printable":               {"token=3D" + wrapped(one, 70, "=\r\n") + "\r\n", []string{one}},
+			"JSON string":                    {`{"text":"see\n` + wrapped(one, 76, `\n`) + `\nThanks"}`, []string{one}},
+			"source code":                    {`token = "` + wrapped(one, 70, "\" +\n    \"") + `";`, []string{one}},
+			"shell":                          {"TOKEN=" + wrapped(one, 76, "\\\n") + "\nexport TOKEN", []string{one}},
+			"diff":                           {"+" + wrapped(one, 76, "\n+") + "\n+Thanks", []string{one}},
+			"table":                          {"| token | " + wrapped(one, 60, " |\n|       | ") + " |\n| type | Bearer |", []string{one}},
+			"zero-width spaces":              {wrapped(one, 50, "\u200b") + " \u00a0Thanks", []string{one}},
+			"soft hyphens":                   {wrapped(one, 66, "\u00ad\n"), []string{one}},
+			"line breaks turned into spaces": {wrapped(one, 64, " "), []string{one}},
+			"two, one repeated":              {one + "\n" + two + "\n" + one, []string{one, two}},
+			"two, wrapped":                   {wrapped(one, 80, "\n") + "\n" + wrapped(two, 80, "\n") + "\n", []string{one, two}},
+			"list of responses":              {"[" + string(answer) + "," + strings.Replace(string(answer), one, two, 1) + "]", []string{one, two}},
+			"truncated, then valid":          {one[:40] + " ... is cut. " + two, []string{two}},
+			"none":                           {"eyJ.a.b and " + one[:strings.LastIndex(one, ".")], nil},
 		}
-		for width := 60; width <= 140; width++ { // also where the last line is full
+		for width := 60; width <= 140; width++ { // includes widths that fill the last line
 			cases[fmt.Sprintf("wrapped after %d", width)] = struct {
 				text string
 				want []string
@@ -81,7 +81,7 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// FuzzFind: what is found is a token, and is found again where it stands alone.
+// FuzzFind checks that every result is a token that Find returns unchanged.
 func FuzzFind(f *testing.F) {
 	f.Add("Bearer " + copyable("ES256", "jti", 64) + "\nThanks")
 	f.Add(wrapped(copyable("RS256", "jti", 256), 76, "=\r\n"))
@@ -89,7 +89,7 @@ func FuzzFind(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, token := range jws.Find(text) {
 			if again := jws.Find(token); strings.Count(token, ".") != 2 || len(again) != 1 || again[0] != token {
-				t.Errorf("%q is found as %q", token, again)
+				t.Errorf("Find(%q) = %q", token, again)
 			}
 		}
 	})

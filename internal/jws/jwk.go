@@ -13,8 +13,9 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// jwk has the members of a public key's JWK that Signet reads (RFC 7517 section 4, RFC 7518 section 6). All others
-// are left out, so that a mistake in them, such as in the certificates of x5c, does not cost the key.
+// jwk holds the public JWK members that Signet reads (RFC 7517 section 4, RFC 7518
+// section 6). The rest are dropped, so that a defect in x5c, for example, does not
+// invalidate the key.
 type jwk struct {
 	Type       string `json:"kty"`
 	KeyID      string `json:"kid,omitempty"`
@@ -31,7 +32,8 @@ type jwk struct {
 	CertificateSHA256 string `json:"x5t#S256,omitempty"`
 }
 
-// Janssen and a library for C# write a list of one as a text.
+// stringList also accepts a bare string, which is how Janssen and one C# library encode a
+// single-element list.
 type texts []string
 
 func (t *texts) UnmarshalJSON(value []byte) error {
@@ -41,11 +43,11 @@ func (t *texts) UnmarshalJSON(value []byte) error {
 	return json.Unmarshal(value, (*[]string)(t))
 }
 
-// ParseJWK reads a JWK. It returns an error for a private key, and for any other key that cannot verify
-// signatures. The error follows the name of the place that has the key, as those of [ParseKeys] do.
+// ParseJWK parses a JWK, rejecting private keys and keys that cannot verify signatures. As
+// with [ParseKeys], error messages are meant to follow the name of the key's source.
 //
-// Many issuers and libraries write the numbers of a key in another way than RFC 7518 demands. ParseJWK spells them
-// right before it judges the key.
+// Many issuers and libraries deviate from RFC 7518 when encoding key parameters, so
+// ParseJWK normalizes them before validating the key.
 func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	if HasPrivateKey(text) {
 		return jose.JSONWebKey{}, errPrivate
@@ -60,27 +62,27 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	if members.Use == "jwt-svid" { // SPIFFE's name for "sig"
 		members.Use = "sig"
 	}
-	if members.Algorithm == members.Type { // as Gluu writes it: any algorithm that fits the type
+	if members.Algorithm == members.Type { // Gluu's way to allow any algorithm for the key type
 		members.Algorithm = ""
 	}
 	certificateSHA1 := certificateHash(members.CertificateSHA1, 20)
 	certificateSHA256 := certificateHash(members.CertificateSHA256, sha256.Size)
-	members.CertificateSHA1, members.CertificateSHA256 = "", "" // go-jose refuses a key for a mistake in them
+	members.CertificateSHA1, members.CertificateSHA256 = "", "" // go-jose rejects the key if these are malformed
 	members.spellRight()
-	spelled, _ := json.Marshal(members) // cannot fail: the members are texts
+	spelled, _ := json.Marshal(members) // cannot fail: all members are strings
 	var key jose.JSONWebKey
 	if key.UnmarshalJSON(spelled) != nil || !canVerify(&key) {
 		return jose.JSONWebKey{}, errUnfit
 	}
 	if _, isEd25519 := key.Key.(ed25519.PublicKey); isEd25519 {
-		// The key may say EdDSA and its tokens Ed25519, or the other way round.
+		// The key may specify EdDSA while its tokens use Ed25519, or vice versa.
 		key.Algorithm = ""
 	}
 	key.CertificateThumbprintSHA1, key.CertificateThumbprintSHA256 = certificateSHA1, certificateSHA256
 	return key, nil
 }
 
-// coordinateSizes are the lengths of the coordinates on each curve, in bytes (RFC 7518 section 6.2.1.2).
+// coordinateSizes maps curves to coordinate lengths in bytes (RFC 7518 section 6.2.1.2).
 var coordinateSizes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
 
 func (k *jwk) spellRight() {
@@ -93,14 +95,15 @@ func (k *jwk) spellRight() {
 	}
 }
 
-// Some libraries for Java pad with dots or commas, and others break lines.
+// toBase64URL converts base64 variants to unpadded base64url. Some Java libraries pad with
+// dots or commas, and others insert line breaks.
 func toBase64URL(text string) string {
 	withoutPadding := strings.TrimRight(text, "=.,\r\n")
 	return strings.NewReplacer("+", "-", "/", "_").Replace(withoutPadding)
 }
 
-// Many libraries write a coordinate as any other number: without its leading zeros, or with one more, by
-// which Java marks a positive number.
+// toCoordinate re-encodes a coordinate as exactly size bytes. Many libraries strip leading
+// zeros, or add one as Java's sign byte.
 func toCoordinate(text string, size int) string {
 	decoded, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(decoded) == 0 {
@@ -121,18 +124,20 @@ func certificateHash(text string, size int) []byte {
 	return hash
 }
 
-// HasPrivateKey reports whether a JSON text has a private key, as a JWK or in PEM, in whatever member it stands.
+// HasPrivateKey reports whether a JSON document contains a JWK or PEM private key at any
+// depth.
 func HasPrivateKey(text []byte) bool {
 	var value any
 	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber() // else a number that is too large would be an error
+	decoder.UseNumber() // otherwise an out-of-range number is an error
 	return decoder.Decode(&value) == nil && isPrivate(value)
 }
 
-// privateMembers are the members in which a JWK has its private key (RFC 7518 section 6, RFC 9964 section 3).
+// privateMembers lists the private JWK parameters (RFC 7518 section 6, RFC 9964 section 3).
 var privateMembers = []string{"d", "p", "q", "dp", "dq", "qi", "priv"}
 
-// Programs write a public key's private members as null or as an empty text.
+// isPrivate reports whether value contains a private key. It ignores null and empty private
+// parameters, which some programs emit for public keys.
 func isPrivate(value any) bool {
 	switch value := value.(type) {
 	case string:

@@ -69,7 +69,8 @@ func decodeNumber(t testing.TB, text string) []byte {
 	return number
 }
 
-// newECKey returns a public key whose coordinate x begins with a zero byte. With P-256, one key in 256 is such a key.
+// newECKey returns a public key whose x coordinate has a leading zero byte, as one in 256
+// P-256 keys does.
 func newECKey(t testing.TB, curve elliptic.Curve) *ecdsa.PublicKey {
 	t.Helper()
 	for {
@@ -84,7 +85,7 @@ func newECKey(t testing.TB, curve elliptic.Curve) *ecdsa.PublicKey {
 	}
 }
 
-// TestSpellings: each key must be the same as in the spelling of RFC 7518.
+// Nonstandard encodings must parse to the same key as the RFC 7518 encoding.
 func TestSpellings(t *testing.T) {
 	t.Parallel()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -96,35 +97,35 @@ func TestSpellings(t *testing.T) {
 		t.Fatal(err)
 	}
 	numbers := map[string]func([]byte) string{
-		"with padding":           base64.URLEncoding.EncodeToString,
-		"with + and /":           base64.RawStdEncoding.EncodeToString,
-		"with dots for padding":  func(n []byte) string { return strings.ReplaceAll(base64.URLEncoding.EncodeToString(n), "=", ".") },
-		"with commas at the end": func(n []byte) string { return base64.RawURLEncoding.EncodeToString(n) + ",," },
-		"in lines": func(n []byte) string {
+		"with padding":          base64.URLEncoding.EncodeToString,
+		"with + and /":          base64.RawStdEncoding.EncodeToString,
+		"with dots for padding": func(n []byte) string { return strings.ReplaceAll(base64.URLEncoding.EncodeToString(n), "=", ".") },
+		"with trailing commas":  func(n []byte) string { return base64.RawURLEncoding.EncodeToString(n) + ",," },
+		"with line breaks": func(n []byte) string {
 			text := base64.StdEncoding.EncodeToString(n)
 			return text[:len(text)/2] + "\r\n" + text[len(text)/2:] + "\r\n"
 		},
 	}
 	zeros := map[string]func([]byte) string{
-		"without leading zeros": func(n []byte) string { return base64.RawURLEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) },
-		"with one more zero":    func(n []byte) string { return base64.RawURLEncoding.EncodeToString(append([]byte{0}, n...)) },
+		"without leading zeros":      func(n []byte) string { return base64.RawURLEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) },
+		"with an extra leading zero": func(n []byte) string { return base64.RawURLEncoding.EncodeToString(append([]byte{0}, n...)) },
 	}
 	for _, public := range []publicKey{&rsaKey.PublicKey, newECKey(t, elliptic.P256()), newECKey(t, elliptic.P384()), newECKey(t, elliptic.P521()), edKey} {
 		m := membersOf(t, public)
 		spellings := map[string]members{
-			"as in the RFC":           {},
-			"UAA":                     {"value": pemtest.Public(t, public)},
-			"System.Text.Json":        {"d": nil, "dp": nil, "k": nil, "use": nil, "alg": nil, "key_ops": []string{}, "x5c": []string{}, "x5t": nil},
-			"a key in place of x5c":   {"x5c": []string{base64.StdEncoding.EncodeToString([]byte(pemtest.Public(t, public)))}, "x5t": "k"},
-			"one certificate as text": {"x5c": "MIIB", "x5t#S256": "wCAFGcBT8CeA4U2mYa4z3xg0-Zw="},
-			"SPIFFE":                  {"use": "jwt-svid"},
-			"Janssen":                 {"key_ops": "verify", "key_ops_type": []string{}, "exp": 1795780800000},
-			"Gluu":                    {"alg": m["kty"]},
+			"canonical":         {},
+			"UAA":               {"value": pemtest.Public(t, public)},
+			"System.Text.Json":  {"d": nil, "dp": nil, "k": nil, "use": nil, "alg": nil, "key_ops": []string{}, "x5c": []string{}, "x5t": nil},
+			"public key in x5c": {"x5c": []string{base64.StdEncoding.EncodeToString([]byte(pemtest.Public(t, public)))}, "x5t": "k"},
+			"x5c as a string":   {"x5c": "MIIB", "x5t#S256": "wCAFGcBT8CeA4U2mYa4z3xg0-Zw="},
+			"SPIFFE":            {"use": "jwt-svid"},
+			"Janssen":           {"key_ops": "verify", "key_ops_type": []string{}, "exp": 1795780800000},
+			"Gluu":              {"alg": m["kty"]},
 		}
 		for name, spell := range numbers {
 			spellings[name] = m.respelled(t, spell)
 		}
-		if _, isEd25519 := public.(ed25519.PublicKey); !isEd25519 { // its x is no number
+		if _, isEd25519 := public.(ed25519.PublicKey); !isEd25519 { // x is not an integer
 			for name, spell := range zeros {
 				spellings[name] = m.respelled(t, spell)
 			}
@@ -143,8 +144,7 @@ func TestSpellings(t *testing.T) {
 	}
 }
 
-// TestPrivateKeyInAnyMember: the whole set must be refused, also if the key with the private one would be
-// left out.
+// A private key invalidates the whole JWKS, even in a JWK that would otherwise be skipped.
 func TestPrivateKeyInAnyMember(t *testing.T) {
 	t.Parallel()
 	public := newECKey(t, elliptic.P256())
@@ -153,29 +153,29 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 	publicPEM := pemtest.Public(t, public)
 	privatePEM := strings.ReplaceAll(publicPEM, "PUBLIC", "PRIVATE")
 	for name, jwk := range map[string]string{
-		"d":                     m.with(t, members{"d": "AQ"}),
-		"PEM in value":          m.with(t, members{"value": privatePEM}),
-		"PEM of both keys":      m.with(t, members{"value": publicPEM + privatePEM}),
-		"PEM with another name": m.with(t, members{"keyPair": members{"files": []string{strings.ReplaceAll(privatePEM, "PRIVATE", "RSA PRIVATE")}}}),
-		"a JWK in a JWK":        m.with(t, members{"pair": json.RawMessage(m.with(t, members{"d": "AQ"}))}),
-		"without d":             `{"kty":"RSA","n":"AQAB","e":"AQAB","p":"Aw","q":"BQ"}`,
-		"a key for encryption":  m.with(t, members{"use": "enc", "d": "AQ"}),
-		"of an unknown type":    `{"kty":"AKP","alg":"ML-DSA-44","pub":"AQ","priv":"AQ"}`,
-		"beside a large number": m.with(t, members{"d": "AQ", "serial": json.Number("1e999")}),
-		"with escapes":          strings.ReplaceAll(m.with(t, members{"value": privatePEM}), "-----", `\u002d\u002d\u002d\u002d\u002d`),
+		"d":                           m.with(t, members{"d": "AQ"}),
+		"PEM in value":                m.with(t, members{"value": privatePEM}),
+		"PEM of both keys":            m.with(t, members{"value": publicPEM + privatePEM}),
+		"PEM in a nested member":      m.with(t, members{"keyPair": members{"files": []string{strings.ReplaceAll(privatePEM, "PRIVATE", "RSA PRIVATE")}}}),
+		"nested JWK":                  m.with(t, members{"pair": json.RawMessage(m.with(t, members{"d": "AQ"}))}),
+		"without d":                   `{"kty":"RSA","n":"AQAB","e":"AQAB","p":"Aw","q":"BQ"}`,
+		"encryption key":              m.with(t, members{"use": "enc", "d": "AQ"}),
+		"unknown key type":            `{"kty":"AKP","alg":"ML-DSA-44","pub":"AQ","priv":"AQ"}`,
+		"with an out-of-range number": m.with(t, members{"d": "AQ", "serial": json.Number("1e999")}),
+		"with escapes":                strings.ReplaceAll(m.with(t, members{"value": privatePEM}), "-----", `\u002d\u002d\u002d\u002d\u002d`),
 	} {
-		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "has a private key") {
+		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "contains a private key") {
 			t.Errorf("%s: error %v", name, err)
 		}
 		for _, set := range []string{`{"keys":[` + good + `,` + jwk + `]}`, `{"keys":[` + good + `],"other":` + jwk + `}`} {
-			if _, err := jws.ParseKeys([]byte(set)); err == nil || !strings.Contains(err.Error(), "has a private key") {
+			if _, err := jws.ParseKeys([]byte(set)); err == nil || !strings.Contains(err.Error(), "contains a private key") {
 				t.Errorf("%s, in a set: error %v", name, err)
 			}
 		}
 	}
 }
 
-// TestUnfitKeys: a key that cannot be used must cost only itself.
+// An unusable key is skipped without invalidating the rest of the JWKS.
 func TestUnfitKeys(t *testing.T) {
 	t.Parallel()
 	public := newECKey(t, elliptic.P256())
@@ -183,20 +183,20 @@ func TestUnfitKeys(t *testing.T) {
 	good := m.with(t, nil)
 	x, _ := m["x"].(string)
 	for name, jwk := range map[string]string{
-		"another x":             m.with(t, members{"x": "AQ"}),
-		"a coordinate too long": m.with(t, members{"x": "AQAB" + x}),
-		"no x":                  m.with(t, members{"x": nil}),
-		"no base64":             m.with(t, members{"x": "!" + x[1:]}),
-		"another curve":         m.with(t, members{"crv": "P-384"}),
-		"an unknown curve":      m.with(t, members{"crv": "secp256k1"}),
-		"another algorithm":     m.with(t, members{"alg": "RS256"}),
-		"kid is a number":       m.with(t, members{"kid": 1}),
-		"for encryption":        m.with(t, members{"use": "enc"}),
-		"only for signing":      m.with(t, members{"key_ops": []string{"sign"}}),
-		"only for wrapping":     m.with(t, members{"key_ops": "wrapKey"}),
-		"a secret":              `{"kty":"oct","k":"c2VjcmV0"}`,
-		"no type":               `{"n":"AQAB"}`,
-		"a text":                `"x"`,
+		"wrong x":             m.with(t, members{"x": "AQ"}),
+		"coordinate too long": m.with(t, members{"x": "AQAB" + x}),
+		"no x":                m.with(t, members{"x": nil}),
+		"invalid base64":      m.with(t, members{"x": "!" + x[1:]}),
+		"wrong curve":         m.with(t, members{"crv": "P-384"}),
+		"unknown curve":       m.with(t, members{"crv": "secp256k1"}),
+		"wrong algorithm":     m.with(t, members{"alg": "RS256"}),
+		"kid is a number":     m.with(t, members{"kid": 1}),
+		"for encryption":      m.with(t, members{"use": "enc"}),
+		"only for signing":    m.with(t, members{"key_ops": []string{"sign"}}),
+		"only for wrapping":   m.with(t, members{"key_ops": "wrapKey"}),
+		"symmetric key":       `{"kty":"oct","k":"c2VjcmV0"}`,
+		"no type":             `{"n":"AQAB"}`,
+		"JSON string":         `"x"`,
 	} {
 		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "cannot verify signatures") {
 			t.Errorf("%s: error %v", name, err)
@@ -208,7 +208,8 @@ func TestUnfitKeys(t *testing.T) {
 	}
 }
 
-// FuzzParseJWK: a key that ParseJWK accepts is public, and the same key when it is written as RFC 7518 demands.
+// FuzzParseJWK checks that every accepted key is public and survives a round trip through
+// its RFC 7518 encoding.
 func FuzzParseJWK(f *testing.F) {
 	m := membersOf(f, newECKey(f, elliptic.P256()))
 	withoutZero := m.respelled(f, func(n []byte) string { return base64.StdEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) })
@@ -224,11 +225,11 @@ func FuzzParseJWK(f *testing.F) {
 		public, isPublic := key.Key.(publicKey)
 		written, err := key.MarshalJSON()
 		if err != nil || !isPublic {
-			t.Fatalf("%q: a %T, %v", text, key.Key, err)
+			t.Fatalf("%q: got key type %T, error %v", text, key.Key, err)
 		}
 		again, err := jws.ParseJWK(written)
 		if err != nil || !public.Equal(again.Key) || !slices.Equal(key.CertificateThumbprintSHA1, again.CertificateThumbprintSHA1) {
-			t.Errorf("%q: written as %s, and read as %+v, %v", text, written, again, err)
+			t.Errorf("%q: marshaled as %s, which parses as %+v, %v", text, written, again, err)
 		}
 	})
 }

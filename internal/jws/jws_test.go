@@ -28,8 +28,7 @@ const (
 
 func encode(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
 
-// signWithGoJose returns a token with these claims and the kid k1. The key is a private key or a
-// secret.
+// signWithGoJose signs claims with a private key or secret, using the kid k1.
 func signWithGoJose(t *testing.T, algorithm jose.SignatureAlgorithm, private any) string {
 	t.Helper()
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: jose.JSONWebKey{Key: private, KeyID: "k1"}}, nil)
@@ -47,8 +46,7 @@ func signWithGoJose(t *testing.T, algorithm jose.SignatureAlgorithm, private any
 	return compact
 }
 
-// throughJWKS writes a public key into a JWK set with the kid k1, and returns it as read from
-// there.
+// throughJWKS round-trips a public key through a JWKS, using the kid k1.
 func throughJWKS(t *testing.T, algorithm jose.SignatureAlgorithm, public any) jose.JSONWebKey {
 	t.Helper()
 	text, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: public, KeyID: "k1", Algorithm: string(algorithm), Use: "sig"}}})
@@ -62,8 +60,8 @@ func throughJWKS(t *testing.T, algorithm jose.SignatureAlgorithm, public any) jo
 	return set.Key("k1")[0]
 }
 
-// TestVerifyForeignToken: a token that go-jose has signed is verified with its key from a JWK
-// set. It is refused if one property of that key is changed.
+// A token signed by go-jose verifies with its JWK, but not if any property of the JWK
+// changes.
 func TestVerifyForeignToken(t *testing.T) {
 	t.Parallel()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -104,14 +102,13 @@ func TestVerifyForeignToken(t *testing.T) {
 			wrong := key
 			change(&wrong)
 			if token.Verify(wrong) == nil {
-				t.Errorf("%s: the token was verified by a wrong key: %s", algorithm, name)
+				t.Errorf("%s: token verified with the wrong key: %s", algorithm, name)
 			}
 		}
 	}
 }
 
-// TestVerifyRefusesSecrets: go-jose itself would verify a MAC with a secret from a JWK set.
-// Verify must not.
+// Unlike go-jose, Verify must not verify a MAC with a secret from a JWKS.
 func TestVerifyRefusesSecrets(t *testing.T) {
 	t.Parallel()
 	secret := make([]byte, 32)
@@ -127,8 +124,7 @@ func TestVerifyRefusesSecrets(t *testing.T) {
 // sig is "sig" in base64url, for tokens whose signature is not verified.
 const sig = "c2ln"
 
-// TestParse: Parse returns the claims in their order, and the two parts that Verify needs. Of these
-// claims only exp is a date.
+// Parse returns the claims in order, along with the signing input and signature.
 func TestParse(t *testing.T) {
 	t.Parallel()
 	input := encode(header) + "." + encode(claims)
@@ -154,34 +150,34 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestParseRefuses: Parse refuses everything that is not written as a JWT in compact form must
-// be, and headers that change the meaning of the token.
+// Parse rejects anything but canonical compact serialization, as well as headers that change
+// the token's meaning.
 func TestParseRefuses(t *testing.T) {
 	t.Parallel()
 	withHeader := func(text string) string { return encode(text) + "." + encode(claims) + "." + sig }
 	withClaims := func(text string) string { return encode(header) + "." + encode(text) + "." + sig }
 	valid := withHeader(header)
 	for name, compact := range map[string]string{
-		"nothing":           "",
-		"two parts":         strings.TrimSuffix(valid, "."+sig),
-		"five parts":        valid + "." + sig + "." + sig,
-		"no signature":      strings.TrimSuffix(valid, sig),
-		"too long":          withClaims(`{"a":"` + strings.Repeat("a", jws.MaxSize) + `"}`),
-		"padding":           valid[:len(valid)-1] + "=",
-		"line break":        valid + "\n",
-		"unused bits set":   strings.TrimSuffix(valid, sig) + "c2l",
-		"JSON form":         `{"protected":"` + encode(header) + `","payload":"e30","signature":"` + sig + `"}`,
-		"crit":              withHeader(`{"alg":"RS256","crit":["b64"],"b64":true}`),
-		"b64":               withHeader(`{"alg":"RS256","b64":false}`),
-		"compressed":        withHeader(`{"alg":"RS256","zip":"DEF"}`),
-		"name in capitals":  withHeader(`{"alg":"RS256","ALG":"none"}`),
-		"alg null":          withHeader(`{"alg":null}`),
-		"header name twice": withHeader(`{"alg":"RS256","alg":"none"}`),
-		"claim twice":       withClaims(`{"sub":"a","\u0073ub":"b"}`),
-		"half a surrogate":  withClaims(`{"sub":"\ud800"}`),
-		"not UTF-8":         withClaims("{\"sub\":\"\xff\"}"),
-		"claims in a list":  withClaims("[]"),
-		"too deep":          withClaims(`{"a":` + strings.Repeat("[", jws.MaxDepth) + strings.Repeat("]", jws.MaxDepth) + `}`),
+		"empty":                 "",
+		"two parts":             strings.TrimSuffix(valid, "."+sig),
+		"five parts":            valid + "." + sig + "." + sig,
+		"no signature":          strings.TrimSuffix(valid, sig),
+		"too long":              withClaims(`{"a":"` + strings.Repeat("a", jws.MaxSize) + `"}`),
+		"padding":               valid[:len(valid)-1] + "=",
+		"line break":            valid + "\n",
+		"unused bits set":       strings.TrimSuffix(valid, sig) + "c2l",
+		"JSON serialization":    `{"protected":"` + encode(header) + `","payload":"e30","signature":"` + sig + `"}`,
+		"crit":                  withHeader(`{"alg":"RS256","crit":["b64"],"b64":true}`),
+		"b64":                   withHeader(`{"alg":"RS256","b64":false}`),
+		"compressed":            withHeader(`{"alg":"RS256","zip":"DEF"}`),
+		"uppercase header name": withHeader(`{"alg":"RS256","ALG":"none"}`),
+		"alg null":              withHeader(`{"alg":null}`),
+		"duplicate header":      withHeader(`{"alg":"RS256","alg":"none"}`),
+		"duplicate claim":       withClaims(`{"sub":"a","\u0073ub":"b"}`),
+		"lone surrogate":        withClaims(`{"sub":"\ud800"}`),
+		"not UTF-8":             withClaims("{\"sub\":\"\xff\"}"),
+		"claims are an array":   withClaims("[]"),
+		"too deep":              withClaims(`{"a":` + strings.Repeat("[", jws.MaxDepth) + strings.Repeat("]", jws.MaxDepth) + `}`),
 	} {
 		if token, err := jws.Parse(compact); err == nil || token != nil {
 			t.Errorf("%s: Parse returned %+v, %v; want an error", name, token, err)

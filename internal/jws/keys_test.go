@@ -16,8 +16,8 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// TestParsePEM: PEM with keys that verify signatures is read, also between other lines. If one of
-// several keys is unusable, private or damaged, the error says so: no key is left out silently.
+// PEM keys may be surrounded by other text. An unusable, private or malformed key is an
+// error and is never skipped silently.
 func TestParsePEM(t *testing.T) {
 	t.Parallel()
 	ec, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -35,19 +35,19 @@ func TestParsePEM(t *testing.T) {
 	weak := pemtest.Public(t, &rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), 1023), E: 65537}) // 1024 bits
 	for name, test := range map[string]struct {
 		text      string
-		wantError string // "" = all keys are read
+		wantError string // empty if all keys parse
 	}{
-		"two keys":            {text: good + "\n" + good},
-		"CRLF":                {text: strings.ReplaceAll(good, "\n", "\r\n")},
-		"a comment before it": {text: "billing, 2026\n" + good},
-		"and a private key":   {text: good + private, wantError: "has a private key"},
-		"private, indented":   {text: strings.ReplaceAll(indented, "PUBLIC", "PRIVATE"), wantError: "has a private key"},
-		"indented":            {text: indented, wantError: "PEM that cannot be read"},
-		"on one line":         {text: strings.ReplaceAll(good, "\n", " "), wantError: "PEM that cannot be read"},
-		"the first cut off":   {text: cutOff + "\n" + good, wantError: "PEM that cannot be read"},
-		"the second cut off":  {text: good + cutOff, wantError: "PEM that cannot be read"},
-		"and a weak key":      {text: good + weak, wantError: "cannot verify signatures: use RSA of at least 2048 bits"},
-		"a key for X25519":    {text: pemtest.Public(t, x25519.PublicKey()), wantError: "cannot verify signatures"},
+		"two keys":             {text: good + "\n" + good},
+		"CRLF":                 {text: strings.ReplaceAll(good, "\n", "\r\n")},
+		"leading comment":      {text: "billing, 2026\n" + good},
+		"with a private key":   {text: good + private, wantError: "contains a private key"},
+		"private, indented":    {text: strings.ReplaceAll(indented, "PUBLIC", "PRIVATE"), wantError: "contains a private key"},
+		"indented":             {text: indented, wantError: "malformed PEM"},
+		"on one line":          {text: strings.ReplaceAll(good, "\n", " "), wantError: "malformed PEM"},
+		"first key truncated":  {text: cutOff + "\n" + good, wantError: "malformed PEM"},
+		"second key truncated": {text: good + cutOff, wantError: "malformed PEM"},
+		"with a weak key":      {text: good + weak, wantError: "cannot verify signatures: use RSA of at least 2048 bits"},
+		"X25519 key":           {text: pemtest.Public(t, x25519.PublicKey()), wantError: "cannot verify signatures"},
 	} {
 		keys, err := jws.ParseKeys([]byte(test.text))
 		if test.wantError != "" {
@@ -62,8 +62,8 @@ func TestParsePEM(t *testing.T) {
 	}
 }
 
-// TestEd25519: an Ed25519 key verifies tokens whose alg is EdDSA or, since RFC 9864, Ed25519. It
-// does not matter which of the two the JWK has as its own alg, if any.
+// An Ed25519 key verifies tokens with alg EdDSA or Ed25519 (RFC 9864), whichever of the two
+// its JWK specifies, if any.
 func TestEd25519(t *testing.T) {
 	t.Parallel()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -86,7 +86,7 @@ func TestEd25519(t *testing.T) {
 			}
 			found, _ := token.CandidateKeys(keys)
 			if got := len(found) == 1 && token.Verify(found[0]) == nil; got != want {
-				t.Errorf("a token with alg %s is verified by %s: %t, want %t", alg, jwk, got, want)
+				t.Errorf("alg %s with key %s: verified = %t, want %t", alg, jwk, got, want)
 			}
 		}
 	}

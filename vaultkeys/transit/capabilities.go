@@ -6,11 +6,12 @@ import (
 	"slices"
 )
 
-// For each path Vault works out all rights of the login again, which takes longer with more rings. With fifty
-// rings there are 2,000 paths, and Vault did not answer one request for all of them in time.
+// pathsPerRequest limits the paths in a capabilities request. Vault recomputes the token's
+// permissions for each path, which gets slower with more rings. A single request for the
+// 2,000 paths of 50 rings timed out.
 const pathsAtOnce = 32
 
-// Capabilities asks Vault for the capabilities of the connection's token, by path
+// Capabilities returns the capabilities of conn's token on each path
 // (https://developer.hashicorp.com/vault/api-docs/system/capabilities-self).
 func Capabilities(ctx context.Context, conn ReadWriter, paths []string) (map[string][]string, error) {
 	byPath := map[string][]string{}

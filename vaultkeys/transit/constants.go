@@ -8,20 +8,19 @@ import (
 	"signet/audit"
 )
 
-// Deriver has Vault derive Signet's own constants: the kids of HS256 versions, and the secrets behind
-// refresh tokens. Each constant is the HMAC-SHA256 of a fixed label under one version of a key.
+// A Deriver derives HS256 kids and refresh token MAC secrets in Vault. Each value is the
+// HMAC-SHA256 of a fixed label under one key version.
 type Deriver struct {
 	Vault ReadWriter
 	Paths Paths
-	// Emit takes an issuance record of each derivation, by which an auditor tells it from a thief's; nil =
-	// there are no records. It must not wait for the record to be written: keys are read even while
-	// no record can be.
+	// Emit, if non-nil, receives an issuance record for each derivation, which lets an
+	// auditor distinguish it from an attacker's. It must not block, because keys are
+	// loaded even while records cannot be written.
 	Emit func(audit.Record)
 }
 
-// Derive returns the HMAC of a label under one version of a key. The request has only the two
-// parameters that the issuer's policy allows (issuer.hcl), as strings. It names no hash algorithm,
-// because SHA-256 is transit's default.
+// Derive returns the HMAC of label under the given key version. It sends only the two
+// string parameters that issuer.hcl allows, and relies on transit's default of SHA-256.
 func (c *Deriver) Derive(ctx context.Context, key string, version int, label string) ([]byte, error) {
 	in := map[string]string{
 		"input":       base64.StdEncoding.EncodeToString([]byte(label)),

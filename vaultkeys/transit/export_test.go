@@ -1,4 +1,3 @@
 package transit
 
-// ParseHMAC is parseHMAC, for the fuzz test.
 var ParseHMAC = parseHMAC

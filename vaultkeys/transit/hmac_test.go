@@ -9,8 +9,7 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// FuzzParseHMAC checks each text that ParseHMAC accepts. The text must contain an HMAC of 32 bytes, and
-// must be the only spelling of these bytes: encoding them again gives the same text.
+// FuzzParseHMAC checks that every accepted input is the canonical encoding of 32 bytes.
 func FuzzParseHMAC(f *testing.F) {
 	mac := base64.StdEncoding.EncodeToString(make([]byte, sha256.Size))
 	for _, seed := range []string{"vault:v1:" + mac, "vault:v2:" + mac, "vault:v1:" + mac + "\n", "vault:v1:", "vault:v01:" + mac, ""} {
@@ -26,7 +25,7 @@ func FuzzParseHMAC(f *testing.F) {
 		}
 		canonical := "vault:v" + strconv.Itoa(version) + ":" + base64.StdEncoding.EncodeToString(got)
 		if text != canonical {
-			t.Fatalf("%q is a second spelling of %q", text, canonical)
+			t.Fatalf("accepted %q, a non-canonical form of %q", text, canonical)
 		}
 	})
 }

@@ -8,9 +8,8 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// TestKeyWithoutType reads a key that was created without a type, which is then aes256-gcm96. Vault lists
-// the versions of such a key as numbers. The answer must be readable all the same, so that the error can say
-// which type the key has and which it needs.
+// A key created without a type defaults to aes256-gcm96, whose versions Vault lists as
+// numbers. The response must still parse, so that the error can name the type mismatch.
 func TestKeyWithoutType(t *testing.T) {
 	t.Parallel()
 	const answer = `{"type": "aes256-gcm96", "latest_version": 1, "keys": {"1": 1797920252}}`
@@ -19,7 +18,7 @@ func TestKeyWithoutType(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := transit.CheckKey("es", "transit/keys/es", "ecdsa-p256", &d)
-	if err == nil || !strings.Contains(err.Error(), `is of type "aes256-gcm96" and the configuration needs "ecdsa-p256"`) {
+	if err == nil || !strings.Contains(err.Error(), `has type "aes256-gcm96", but the configuration requires "ecdsa-p256"`) {
 		t.Errorf("got %v, want an error about the type", err)
 	}
 }

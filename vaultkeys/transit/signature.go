@@ -14,13 +14,12 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// errForm does not quote the malformed text, because the text may contain most of a valid HMAC, which
-// may be a secret.
+// errFormat omits the malformed input, which may contain most of a secret HMAC.
 var errForm = errors.New(`not of the form "vault:vN:BASE64"`)
 
-// ParseSignature reads the answer of transit/sign or transit/hmac: "vault:vN:" and the
-// signature. encoding is that of the signature, see [SignatureEncoding]. ParseSignature accepts
-// only the spelling that Vault writes, so that a signature has only one valid text.
+// ParseSignature parses the "vault:vN:BASE64" output of transit/sign or transit/hmac. See
+// [SignatureEncoding] for encoding. Only Vault's canonical form is accepted, so each
+// signature has exactly one representation.
 func ParseSignature(s string, encoding *base64.Encoding) (version int, sig []byte, err error) {
 	rest, ok := strings.CutPrefix(s, "vault:v")
 	if !ok {
@@ -34,7 +33,7 @@ func ParseSignature(s string, encoding *base64.Encoding) (version int, sig []byt
 	if !ok {
 		return 0, nil, errForm
 	}
-	// Strict does not refuse line breaks, which encoding/base64 skips.
+	// encoding/base64 skips line breaks even in strict mode.
 	if strings.ContainsAny(encoded, "\r\n") {
 		return 0, nil, errForm
 	}
@@ -45,8 +44,8 @@ func ParseSignature(s string, encoding *base64.Encoding) (version int, sig []byt
 	return version, sig, nil
 }
 
-// ParseVersion reads the number of a key version as Vault writes it: a positive decimal number
-// without a sign or leading zeros. Any other text is refused, so that no version has two names.
+// ParseVersion parses a key version in Vault's canonical form: a positive decimal with no
+// sign or leading zeros. Each version thus has exactly one representation.
 func ParseVersion(digits string) (version int, ok bool) {
 	version, err := strconv.Atoi(digits)
 	if err != nil || version > math.MaxInt32 {
@@ -59,22 +58,22 @@ func ParseVersion(digits string) (version int, ok bool) {
 // SignatureEncoding returns how Vault encodes the signatures of an algorithm.
 func SignatureEncoding(a signer.Algorithm) *base64.Encoding {
 	if a.Symmetric() {
-		return base64.StdEncoding // in answers of transit/hmac
+		return base64.StdEncoding // transit/hmac
 	}
-	return base64.RawURLEncoding // in answers of transit/sign with marshaling_algorithm=jws, see Params
+	return base64.RawURLEncoding // transit/sign with marshaling_algorithm=jws; see Params
 }
 
-// parseHMAC reads an answer of transit/hmac, which must come from this version of the key. Its
-// errors do not quote the text, which may be a secret: refresh tokens are made with such HMACs.
+// parseHMAC parses transit/hmac output, which must come from version. Errors omit the
+// input, because it may be a refresh token secret.
 func parseHMAC(text string, version int) ([]byte, error) {
 	usedVersion, mac, err := ParseSignature(text, base64.StdEncoding)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("reading an HMAC: %w", err)
+		return nil, fmt.Errorf("parsing HMAC: %w", err)
 	case usedVersion != version:
-		return nil, fmt.Errorf("reading an HMAC: it is of version %d, not %d", usedVersion, version)
+		return nil, fmt.Errorf("parsing HMAC: got version %d, want %d", usedVersion, version)
 	case len(mac) != sha256.Size:
-		return nil, fmt.Errorf("reading an HMAC: it has %d bytes, not %d", len(mac), sha256.Size)
+		return nil, fmt.Errorf("parsing HMAC: got %d bytes, want %d", len(mac), sha256.Size)
 	}
 	return mac, nil
 }
@@ -85,11 +84,11 @@ type verifyRequest struct {
 	HashAlgorithm string `json:"hash_algorithm"`
 }
 
-// VerifyHMAC has Vault check whether mac is the HMAC of input under a version of an HS256 key. path is
-// that of [Paths.Verify]. Vault verifies with every version from min_decryption_version on, even with
-// versions that do not sign any more
-// (https://developer.hashicorp.com/vault/api-docs/secret/transit#verify-signed-data). For all
-// other versions the result is false. An error means that the answer is unknown.
+// VerifyHMAC reports whether mac is the HMAC of input under a version of the HS256 key at
+// path (see [Paths.Verify]). Vault verifies with any version from min_decryption_version
+// up, including those that can no longer sign
+// (https://developer.hashicorp.com/vault/api-docs/secret/transit#verify-signed-data).
+// Other versions yield false. An error is inconclusive.
 func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, input, mac []byte) (bool, error) {
 	in := verifyRequest{
 		Input:         input,
@@ -106,7 +105,7 @@ func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, inp
 	case err != nil:
 		return false, err
 	case out.Valid == nil:
-		return false, fmt.Errorf("%w: no verdict", vaultapi.ErrMalformed)
+		return false, fmt.Errorf("%w: no verification result", vaultapi.ErrMalformed)
 	default:
 		return *out.Valid, nil
 	}

@@ -13,9 +13,8 @@ import (
 
 var encodings = []*base64.Encoding{base64.RawURLEncoding, base64.StdEncoding}
 
-// FuzzParseSignature checks that an accepted text is the only spelling of its signature:
-// encoding the signature again gives the same text. So nobody can change the text of a signature into
-// a second text that is valid too.
+// FuzzParseSignature checks that only canonical input is accepted, so that no signature has
+// two valid encodings.
 func FuzzParseSignature(f *testing.F) {
 	for _, seed := range []string{
 		"vault:v1:AAAA", "vault:v10:_-8", "vault:v1:+/8=", "vault:v0:AAAA", "vault:v01:AAAA", "vault:v-1:AAAA", "vault:v+1:AAAA",
@@ -33,7 +32,7 @@ func FuzzParseSignature(f *testing.F) {
 		version, sig, err := transit.ParseSignature(text, encoding)
 		if err != nil {
 			if version != 0 || sig != nil {
-				t.Errorf("an error, but also version %d and %d bytes", version, len(sig))
+				t.Errorf("got version %d and %d bytes along with an error", version, len(sig))
 			}
 			return
 		}
@@ -42,13 +41,11 @@ func FuzzParseSignature(f *testing.F) {
 		}
 		canonical := "vault:v" + strconv.Itoa(version) + ":" + encoding.EncodeToString(sig)
 		if text != canonical {
-			t.Errorf("%q is a second spelling of %q", text, canonical)
+			t.Errorf("accepted %q, a non-canonical form of %q", text, canonical)
 		}
 	})
 }
 
-// TestParseSignatureRoundTrip writes random signatures as Vault does. ParseSignature must return the same
-// version and the same bytes.
 func TestParseSignatureRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		version := rapid.IntRange(1, 999_999_999).Draw(t, "version")

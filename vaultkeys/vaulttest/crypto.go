@@ -20,19 +20,18 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// signParams has the parameters of transit/sign and transit/verify that apply to all
-// items of a batch. If an item has such a parameter too, Vault ignores it there.
+// signParams holds the batch-wide parameters of transit/sign and transit/verify. Vault
+// ignores them on individual items.
 type signParams struct {
-	version   int // 0 = the latest
+	version   int // zero means the latest
 	hash      crypto.Hash
-	jws       bool   // marshaling_algorithm is jws, and not asn1
+	jws       bool   // marshaling_algorithm is jws rather than asn1
 	prehashed bool   // the input is a digest
-	padding   string // of RSA signatures: pss or pkcs1v15
-	salt      int    // the salt length of pss, as in rsa.PSSOptions
+	padding   string // RSA only: pss or pkcs1v15
+	salt      int    // as in rsa.PSSOptions.SaltLength
 }
 
-// parseSign reads the parameters of a request, with Vault's defaults for those that are missing. The
-// refusal is nil if Vault accepts the parameters.
+// parseSign parses a request's parameters, applying Vault's defaults.
 func parseSign(params map[string]any) (signParams, *refusal) {
 	p := signParams{
 		version:   intParam(params, "key_version", 0),
@@ -71,7 +70,7 @@ func parseSign(params map[string]any) (signParams, *refusal) {
 	return p, nil
 }
 
-// sign answers transit/sign.
+// sign handles transit/sign.
 func (f *Fake) sign(name string, params map[string]any) (any, *refusal) {
 	k := f.keys[name]
 	if k == nil {
@@ -94,8 +93,7 @@ func (f *Fake) sign(name string, params map[string]any) (any, *refusal) {
 	})
 }
 
-// sign signs one item. It returns the signature in Vault's form, and the version that
-// signed.
+// sign signs one item. It returns the signature in Vault's format and the version used.
 func (k *key) sign(p signParams, item map[string]any) (signature string, version int, ref *refusal) {
 	input, ref := decodeInput(item, "unable to decode input: ")
 	if ref != nil {
@@ -166,8 +164,8 @@ func (p signParams) digest(input []byte) []byte {
 	return h.Sum(nil)
 }
 
-// hmac answers transit/hmac. The answer has no key_version: the version is only in the
-// prefix of the HMAC.
+// hmac handles transit/hmac. The version appears only in the HMAC's prefix, not in
+// key_version.
 func (f *Fake) hmac(name string, params map[string]any) (any, *refusal) {
 	k := f.keys[name]
 	if k == nil {
@@ -218,7 +216,7 @@ func newHash(params map[string]any) func() hash.Hash {
 	}
 }
 
-// verify answers transit/verify, for signatures and for HMACs.
+// verify handles transit/verify for both signatures and HMACs.
 func (f *Fake) verify(name string, params map[string]any) (any, *refusal) {
 	k := f.keys[name]
 	if k == nil {
@@ -272,7 +270,7 @@ func (k *key) verify(p signParams, newHash func() hash.Hash, item map[string]any
 	return v.verify(p, input, raw), nil
 }
 
-// mayVerify refuses versions that do not exist or are below min_decryption_version.
+// checkVerifyVersion rejects versions that do not exist or are below min_decryption_version.
 func (k *key) mayVerify(number int, isMAC bool) *refusal {
 	switch {
 	case number > k.latest && isMAC:
@@ -315,10 +313,9 @@ func (v *version) verify(p signParams, input, raw []byte) bool {
 	}
 }
 
-// answerItems returns the answer to a request to sign, hmac or verify, with a result for each item. The function
-// answer fills in the result of an item, or refuses the item. In a batch, the refusal becomes the error in the
-// item's result, and the request has status 200. A request without a batch is refused as a whole. names are the
-// parameters that belong to an item.
+// handleItems calls handle for each item of a sign, hmac or verify request and builds the
+// response. In a batch, an item's error goes into its result and the status is still 200;
+// otherwise it fails the request. names lists the per-item parameters.
 func answerItems(params map[string]any, names []string, answer func(item, result map[string]any) *refusal) (any, *refusal) {
 	items, isBatch, ref := batchItems(params, names)
 	if ref != nil {
@@ -344,12 +341,12 @@ func answerItems(params map[string]any, names []string, answer func(item, result
 	return results[0], nil
 }
 
-// batchItems returns the items of batch_input. For a request without a batch it returns
-// one item, which has the request's parameters with the given names.
+// batchItems returns the items in batch_input or, for a non-batch request, a single item
+// built from the named parameters.
 func batchItems(params map[string]any, names []string) (items []map[string]any, isBatch bool, ref *refusal) {
 	raw := params["batch_input"]
 	if raw == nil {
-		item := map[string]any{"input": ""} // Vault takes a missing input for an empty one
+		item := map[string]any{"input": ""} // Vault treats missing input as empty
 		for _, name := range names {
 			if v, ok := params[name]; ok {
 				item[name] = v
@@ -372,8 +369,7 @@ func batchItems(params map[string]any, names []string) (items []map[string]any, 
 	return items, true, nil
 }
 
-// decodeInput returns the input of an item. complaint is the beginning of Vault's message about an input
-// that is not base64.
+// decodeInput returns an item's input. errPrefix starts Vault's message for invalid base64.
 func decodeInput(item map[string]any, complaint string) ([]byte, *refusal) {
 	text, ok := item["input"].(string)
 	if !ok {

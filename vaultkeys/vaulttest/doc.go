@@ -1,16 +1,14 @@
-// Package vaulttest has a fake of Vault's transit engine for tests. The fake
-// has real keys in memory and makes real signatures. It behaves like Vault
-// where Signet depends on it: requests name a key version, minimum versions
-// apply, each item of a batch may have its own error, and a key that replaces a
-// deleted one starts at version 1 again. The tests run package transittest against
-// the fake and against a real Vault, so that both behave alike.
+// Package vaulttest provides an in-memory fake of Vault's transit engine, with real keys and
+// signatures. It reproduces the behavior that Signet depends on: pinned key versions,
+// minimum versions, per-item batch errors, and recreated keys restarting at version 1.
+// Package transittest checks it for conformance with a real Vault.
 //
 //	vault := vaulttest.New(nil)
 //	vault.CreateKey("signet-es256", "ecdsa-p256")
 //	rings := vaultkeys.NewRings(vaultkeys.RingsConfig{Vault: vault, ...})
 //
-// The program signet can use the fake over HTTP, see [Fake.ServeHTTP].
+// The signet binary can use the fake over HTTP; see [Fake.ServeHTTP].
 //
-// The fake has no tokens, no policies (but see [Fake.Strict]), no encryption and
-// no audit log.
+// Tokens, policies (except for [Fake.Strict]), encryption and audit logs are not
+// implemented.
 package vaulttest

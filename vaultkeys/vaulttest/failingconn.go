@@ -7,19 +7,19 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// FailingConn passes requests on to Vault, but has the Nth request fail. Tests use it to interrupt an
-// operation at its first request, then at its second one, and so on. Each time they check that another run
-// completes the operation. A FailingConn is for one goroutine at a time.
+// A FailingConn forwards requests to Conn, but fails the Nth. Tests use it to interrupt an
+// operation at each request in turn and check that a rerun completes it. It is not safe for
+// concurrent use.
 type FailingConn struct {
-	Conn transit.ReadWriter // gets the requests
-	// N is the number of the request that fails, counted from 1.
+	Conn transit.ReadWriter
+	// N is the 1-based index of the request to fail.
 	N int
-	// DropResponse says that only the answer is lost: Vault receives the Nth request and carries it out.
-	// Otherwise the request does not reach Vault.
+	// DropResponse lets Vault process the Nth request and loses only the response. By
+	// default, the request never reaches Vault.
 	DropResponse bool
-	// Fail returns the error of the Nth request. It is called once.
+	// Fail returns the error for the Nth request. It is called once.
 	Fail func() error
-	// Count is the number of requests so far, with the one that failed.
+	// Count is the number of requests so far, including the failed one.
 	Count int
 }
 
@@ -33,7 +33,6 @@ func (c *FailingConn) Write(ctx context.Context, path string, in, out any) (vaul
 	return c.pass(func() (vaultapi.Meta, error) { return c.Conn.Write(ctx, path, in, out) })
 }
 
-// pass sends a request, unless it is the one that fails.
 func (c *FailingConn) pass(send func() (vaultapi.Meta, error)) (vaultapi.Meta, error) {
 	c.Count++
 	if c.Count != c.N {

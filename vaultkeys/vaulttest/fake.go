@@ -12,19 +12,17 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Fake is an in-memory transit engine mounted at "transit". All methods may be
-// called concurrently.
+// A Fake is an in-memory transit engine mounted at "transit". It is safe for concurrent use.
 type Fake struct {
-	// Strict refuses with vaultapi.ErrPermissionDenied what the policy issuer.hcl
-	// refuses: parameters that are not JSON strings, and requests to sign without a
-	// pinned key_version. Set it before use.
+	// Strict enforces issuer.hcl: non-string parameters and signing requests without a
+	// pinned key_version fail with vaultapi.ErrPermissionDenied. Set it before use.
 	Strict bool
 
 	now func() time.Time
 
 	mu   sync.Mutex // guards the fields below
 	keys map[string]*key
-	used map[*rsa.PrivateKey]bool // the keys of rsaPool that this fake uses
+	used map[*rsa.PrivateKey]bool // rsaPool keys in use by this fake
 
 	sealed bool
 	logins uint64
@@ -34,10 +32,10 @@ type Fake struct {
 	hook   func(ctx context.Context, op, path string)
 
 	calls    map[string]int
-	requests int // the number of all requests; the id of a request has it
+	requests int // total count, used for request IDs
 }
 
-// New returns an empty fake. now is Vault's clock; nil = time.Now.
+// New returns an empty fake. now is Vault's clock and defaults to time.Now.
 func New(now func() time.Time) *Fake {
 	if now == nil {
 		now = time.Now
@@ -49,28 +47,26 @@ func New(now func() time.Time) *Fake {
 // vaultapi.ErrSealed.
 func (f *Fake) Seal(sealed bool) { f.locked(func() { f.sealed = sealed }) }
 
-// Login makes [Fake.Logins] report one more login, as after a new Vault token.
+// Login increments [Fake.Logins], simulating reauthentication.
 func (f *Fake) Login() { f.locked(func() { f.logins++ }) }
 
-// Skew sets how far the fake's clock is ahead of the one given to [New].
+// Skew offsets the fake's clock by d from the clock passed to [New].
 func (f *Fake) Skew(d time.Duration) { f.locked(func() { f.skew = d }) }
 
-// OmitDate decides whether answers lack the Date header.
+// OmitDate sets whether responses omit the Date header.
 func (f *Fake) OmitDate(on bool) { f.locked(func() { f.noDate = on }) }
 
-// Fail sets a function that decides which requests fail. It is called for each request with "read", "write"
-// or "delete" and the path. A nil function lets all requests pass.
+// Fail injects errors. fail is called for each request, with op set to "read", "write" or
+// "delete". Pass nil to remove it.
 func (f *Fake) Fail(fail func(op, path string) error) { f.locked(func() { f.fail = fail }) }
 
-// Hook sets a function that is called before each request is handled. No lock is
-// held then, so the function may block, which delays the request, and may change
-// the fake.
+// Hook sets a function to run before each request. No lock is held, so it may block the
+// request or modify the fake.
 func (f *Fake) Hook(hook func(ctx context.Context, op, path string)) {
 	f.locked(func() { f.hook = hook })
 }
 
-// Calls returns how many requests there were to a path. op is "read", "write" or
-// "delete".
+// Calls returns the number of requests to path. op is "read", "write" or "delete".
 func (f *Fake) Calls(op, path string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -136,7 +132,7 @@ func (f *Fake) serve(ctx context.Context, op, path string, in, out any) (vaultap
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.noDate {
-		meta.Date = f.now().Add(f.skew).Truncate(time.Second) // the header has whole seconds
+		meta.Date = f.now().Add(f.skew).Truncate(time.Second) // the Date header has one-second resolution
 	}
 	data, ref := f.handle(op, path, params)
 	if ref != nil {
@@ -145,7 +141,7 @@ func (f *Fake) serve(ctx context.Context, op, path string, in, out any) (vaultap
 	return meta, reply(data, out)
 }
 
-// The token may write to all paths but those to which requests fail.
+// capabilities grants update on every path except those for which fail returns an error.
 func capabilities(params map[string]any, fail func(op, path string) error) map[string][]string {
 	byPath := map[string][]string{}
 	paths, _ := params["paths"].([]any)
@@ -176,7 +172,7 @@ func decodeParams(in any) (map[string]any, error) {
 }
 
 type refusal struct {
-	kind    error // the error of vaultapi that the answer becomes
+	kind    error // vaultapi sentinel error
 	status  int
 	message string
 }
@@ -185,7 +181,8 @@ func badRequest(format string, args ...any) *refusal {
 	return &refusal{vaultapi.ErrBadRequest, 400, fmt.Sprintf(format, args...)}
 }
 
-// Transit answers 400 to a request that uses a key that does not exist, whereas reading such a key gives 404.
+// missing is the error for using a nonexistent key. Transit returns 400 for that, and 404
+// only for reading the key.
 func missing(what string) *refusal {
 	return &refusal{vaultapi.ErrNotFound, 400, what + " not found"}
 }
@@ -200,15 +197,15 @@ func reply(data, out any) error {
 	}
 	text, err := json.Marshal(data)
 	if err != nil {
-		return fmt.Errorf("encoding the answer: %w", err)
+		return fmt.Errorf("encoding the response: %w", err)
 	}
 	if err := json.Unmarshal(text, out); err != nil {
-		return fmt.Errorf("decoding the answer: %w", err)
+		return fmt.Errorf("decoding the response: %w", err)
 	}
 	return nil
 }
 
-// The caller holds f.mu.
+// handle routes a request. f.mu must be held.
 func (f *Fake) handle(op, path string, params map[string]any) (any, *refusal) {
 	if f.sealed {
 		return nil, &refusal{vaultapi.ErrSealed, 503, "Vault is sealed"}
@@ -253,7 +250,7 @@ func (f *Fake) handle(op, path string, params map[string]any) (any, *refusal) {
 	}
 }
 
-// The policy allows only parameters that are JSON strings.
+// applyIssuerPolicy rejects the requests that issuer.hcl denies.
 func applyIssuerPolicy(verb string, params map[string]any) *refusal {
 	denied := &refusal{vaultapi.ErrPermissionDenied, 403, "1 error occurred:\n\t* permission denied\n\n"}
 	for name, v := range params {

@@ -15,8 +15,8 @@ func TestFakeConforms(t *testing.T) {
 	transittest.Run(t, vaulttest.New(nil))
 }
 
-// With Strict the fake must allow a request to sign as Signet sends it, and refuse requests that differ from
-// it in one parameter. The errors of the fake must have the details that those of vaultapi have.
+// A Strict fake allows Signet's signing request but denies variations of it. Its errors
+// include a vaultapi.Error.
 func TestStrictFakeRefusesWhatIssuerHCLRefuses(t *testing.T) {
 	t.Parallel()
 	f := vaulttest.New(nil)
@@ -24,7 +24,7 @@ func TestStrictFakeRefusesWhatIssuerHCLRefuses(t *testing.T) {
 	f.CreateKey("k", "ecdsa-p256")
 	good := map[string]any{"input": "eA==", "key_version": "1", "marshaling_algorithm": "jws"}
 	if _, err := f.Write(t.Context(), "transit/sign/k", good, nil); err != nil {
-		t.Fatalf("a good request: %v", err)
+		t.Fatalf("valid request: %v", err)
 	}
 	for name, bad := range map[string]map[string]any{
 		"numeric version":  {"input": "eA==", "key_version": 1, "marshaling_algorithm": "jws"},
@@ -42,6 +42,6 @@ func TestStrictFakeRefusesWhatIssuerHCLRefuses(t *testing.T) {
 
 	var detail *vaultapi.Error
 	if _, err := f.Write(t.Context(), "transit/sign/nope", good, nil); !errors.As(err, &detail) || detail.Status != 400 {
-		t.Errorf("a refusal carries no vaultapi.Error: %v", err)
+		t.Errorf("got %v, want a vaultapi.Error with status 400", err)
 	}
 }

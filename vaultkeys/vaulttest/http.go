@@ -9,7 +9,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// ServeHTTP answers requests as Vault does. It takes every token for one that never ends.
+// ServeHTTP serves Vault's HTTP API. It treats every token as valid and non-expiring.
 func (f *Fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	data, err := f.answer(r)
 	status := http.StatusOK
@@ -23,14 +23,14 @@ func (f *Fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body = map[string]any{"errors": refusal.Messages}
 	}
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // an error means that the caller has left
+	_ = json.NewEncoder(w).Encode(body) // fails only if the client disconnected
 }
 
-// answer returns the data of the answer to a request.
+// dispatch handles r and returns the response's data.
 func (f *Fake) answer(r *http.Request) (data map[string]any, err error) {
 	path := strings.TrimPrefix(r.URL.Path, "/v1/")
 	if path == "auth/token/lookup-self" || path == "sys/health" {
-		// These paths are not in the transit engine. A read of any key shows whether the fake is sealed.
+		// These are not transit paths. Read an arbitrary key to find out if the fake is sealed.
 		_, err := f.Read(r.Context(), "transit/keys/any", nil)
 		if errors.Is(err, vaultapi.ErrSealed) {
 			return nil, err

@@ -36,26 +36,25 @@ type key struct {
 }
 
 type version struct {
-	private crypto.Signer // nil in an hmac key
-	secret  []byte        // for transit/hmac, which works with keys of all types
+	private crypto.Signer // nil for hmac keys
+	secret  []byte        // for transit/hmac, which supports every key type
 	created time.Time
 }
 
-// KeyFlags are settings by which a key can leave Vault or be deleted. Signet does not use a key that can
-// leave Vault.
+// KeyFlags holds the settings that allow a key to be exported or deleted. Signet rejects
+// keys that can leave Vault.
 type KeyFlags struct {
-	Exportable      bool // exportable; a real Vault cannot unset it
-	PlaintextBackup bool // allow_plaintext_backup; a real Vault cannot unset it
+	Exportable      bool // exportable; irreversible in a real Vault
+	PlaintextBackup bool // allow_plaintext_backup; irreversible in a real Vault
 	DeletionAllowed bool // deletion_allowed
 }
 
-// CreateKey creates a key with one version. typ is one of Vault's key types:
-// ecdsa-p256, ecdsa-p384, ecdsa-p521, rsa-2048, rsa-3072, rsa-4096, ed25519 or
-// hmac. CreateKey panics on any other. If there is a key of that name already,
-// CreateKey deletes it first.
+// CreateKey creates a key with one version, replacing any key of the same name. It panics
+// unless typ is ecdsa-p256, ecdsa-p384, ecdsa-p521, rsa-2048, rsa-3072, rsa-4096, ed25519 or
+// hmac.
 func (f *Fake) CreateKey(name, typ string) { f.locked(func() { f.create(name, typ) }) }
 
-// The caller holds f.mu.
+// create implements CreateKey. f.mu must be held.
 func (f *Fake) create(name, typ string) {
 	k := &key{name: name, typ: typ, versions: map[int]*version{}, minDec: 1, malformed: map[int]string{}, hidden: map[int]bool{}}
 	k.add(f.generate(typ))
@@ -73,7 +72,7 @@ func (f *Fake) DeleteKey(name string) { f.locked(func() { delete(f.keys, name) }
 // Rotate adds a version to a key.
 func (f *Fake) Rotate(name string) { f.RotateAt(name, time.Time{}) }
 
-// RotateAt adds a version that was created at a given time; zero = now.
+// RotateAt adds a version with the given creation time. Zero means the current time.
 func (f *Fake) RotateAt(name string, created time.Time) {
 	f.withKey(name, func(k *key) {
 		v := f.generate(k.typ)
@@ -84,7 +83,7 @@ func (f *Fake) RotateAt(name string, created time.Time) {
 	})
 }
 
-// RotateTo adds a version of another type to a key, as Vault 2.2 Enterprise can.
+// RotateTo adds a version of a different key type, as Vault Enterprise 2.2 allows.
 func (f *Fake) RotateTo(name, typ string) {
 	f.withKey(name, func(k *key) {
 		k.typ = typ
@@ -97,18 +96,18 @@ func (f *Fake) SetCreationTime(name string, number int, created time.Time) {
 	f.withKey(name, func(k *key) { k.versions[number].created = created })
 }
 
-// Minimums are the two minimums of a key that decide what its versions may do.
+// Minimums holds a key's minimum versions.
 type Minimums struct {
-	MinDec int // min_decryption_version: older versions do not verify
-	MinEnc int // min_encryption_version: older versions do not sign; 0 = every version that verifies also signs
+	MinDec int // min_decryption_version: older versions cannot verify
+	MinEnc int // min_encryption_version: older versions cannot sign; zero defers to MinDec
 }
 
-// SetMinimums sets both minimums of a key. SetMinimums panics if Vault would refuse the values.
+// SetMinimums sets both minimums of a key. It panics if Vault would reject them.
 func (f *Fake) SetMinimums(name string, m Minimums) {
 	f.withKey(name, func(k *key) { k.mustConfigure(m.MinDec, m.MinEnc) })
 }
 
-// Deactivate sets min_encryption_version alone: older versions still verify, but do not sign.
+// Deactivate sets only min_encryption_version, so older versions verify but cannot sign.
 func (f *Fake) Deactivate(name string, minEnc int) {
 	f.withKey(name, func(k *key) { k.mustConfigure(k.minDec, minEnc) })
 }
@@ -123,12 +122,12 @@ func (f *Fake) SetFlags(name string, flags KeyFlags) {
 	f.withKey(name, func(k *key) { k.flags = flags })
 }
 
-// SetPublicKey has reads of a key show the given text in place of a version's public key.
+// SetPublicKey overrides the public key that reads return for a version.
 func (f *Fake) SetPublicKey(name string, number int, publicKey string) {
 	f.withKey(name, func(k *key) { k.malformed[number] = publicKey })
 }
 
-// Hide has reads of a key leave out a version although no minimum was raised.
+// Hide sets whether reads omit a version, without changing the minimums.
 func (f *Fake) Hide(name string, number int, hide bool) {
 	f.withKey(name, func(k *key) { k.hidden[number] = hide })
 }
@@ -162,7 +161,7 @@ func (f *Fake) Public(name string, number int) crypto.PublicKey {
 	return pub
 }
 
-// Signable returns the versions of a key that may sign, ascending.
+// Signable returns the versions that can sign, in ascending order.
 func (f *Fake) Signable(name string) (versions []int) {
 	f.withKey(name, func(k *key) {
 		for n := range k.versions {
@@ -193,15 +192,14 @@ func (f *Fake) withKey(name string, do func(*key)) {
 	})
 }
 
-// rsaPool has RSA keys that all fakes share, because it may take seconds to
-// generate one. Within one fake each key is used only once, so that no two
-// versions have the same public key.
+// rsaPool shares RSA keys between fakes, because generating one can take seconds. Each fake
+// uses a key only once, so its versions have distinct public keys.
 var rsaPool = struct {
 	sync.Mutex
 	keys map[int][]*rsa.PrivateKey
 }{keys: map[int][]*rsa.PrivateKey{}}
 
-// The caller holds f.mu.
+// generate creates a key version. f.mu must be held.
 func (f *Fake) generate(typ string) *version {
 	secret := make([]byte, 64)
 	if _, err := rand.Read(secret); err != nil {
@@ -263,7 +261,8 @@ func isKeyType(typ string) bool {
 	}, typ)
 }
 
-// Vault lists the versions from min_decryption_version on, and none at all for an hmac key.
+// describe returns the response to a key read. Like Vault, it lists versions from
+// min_decryption_version up, and none for an hmac key.
 func (k *key) describe() map[string]any {
 	data := map[string]any{
 		"name": k.name, "type": k.typ, "derived": false, "deletion_allowed": k.flags.DeletionAllowed,
@@ -347,7 +346,8 @@ func (k *key) trim(minAvailable int) *refusal {
 	return nil
 }
 
-// action is the last part of the path, such as "rotate"; "" = create the key.
+// admin handles writes under keys/. action is the path suffix, such as "rotate", or empty
+// to create the key.
 func (f *Fake) admin(name, action string, params map[string]any) *refusal {
 	k := f.keys[name]
 	switch {

@@ -2,13 +2,12 @@ package vaulttest
 
 import "context"
 
-// Retirements implements vaultkeys.Retirements in memory. For each ring (a transit key that signs
-// tokens), Retirements remembers one key version and its kid: the highest min_decryption_version that
-// the ring has had. Retirements is for one goroutine at a time.
+// Retirements is an in-memory vaultkeys.Retirements. It stores each ring's highest
+// min_decryption_version and that version's kid. It is not safe for concurrent use.
 type Retirements struct {
-	Err error // the error of every call; nil = calls succeed
+	Err error // if non-nil, returned by every call
 
-	rings map[string]retirement // by the name of the ring
+	rings map[string]retirement // keyed by ring name
 }
 
 type retirement struct {
@@ -16,7 +15,7 @@ type retirement struct {
 	kid     string
 }
 
-// Save replaces the version that is remembered for a ring.
+// Remember replaces the version stored for ring.
 func (r *Retirements) Save(_ context.Context, ring string, version int, kid string) error {
 	if r.Err != nil {
 		return r.Err
@@ -28,7 +27,7 @@ func (r *Retirements) Save(_ context.Context, ring string, version int, kid stri
 	return nil
 }
 
-// Load returns the version that is remembered for a ring, and its kid; 0 and "" = none.
+// Recall returns the version and kid stored for ring, or zero values if there are none.
 func (r *Retirements) Load(_ context.Context, ring string) (version int, kid string, err error) {
 	return r.rings[ring].version, r.rings[ring].kid, r.Err
 }

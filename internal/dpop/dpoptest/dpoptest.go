@@ -1,4 +1,4 @@
-// Package dpoptest makes DPoP proofs for tests, as a client does.
+// Package dpoptest creates DPoP proofs for tests.
 package dpoptest
 
 import (
@@ -16,13 +16,13 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// Key is the key of a client or of a browser.
+// Key is a client's DPoP key.
 type Key struct {
 	Algorithm jose.SignatureAlgorithm
 	Private   crypto.Signer
 }
 
-// NewKey returns a new key for ES256.
+// NewKey generates an ES256 key.
 func NewKey(t testing.TB) *Key {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -32,7 +32,7 @@ func NewKey(t testing.TB) *Key {
 	return &Key{Algorithm: jose.ES256, Private: private}
 }
 
-// Thumbprint returns the jkt of tokens that are bound to the key.
+// Thumbprint returns the jkt of tokens bound to k.
 func (k *Key) Thumbprint(t testing.TB) string {
 	t.Helper()
 	public := jose.JSONWebKey{Key: k.Private.Public()}
@@ -43,11 +43,10 @@ func (k *Key) Thumbprint(t testing.TB) string {
 	return base64.RawURLEncoding.EncodeToString(sum)
 }
 
-// Claims are claims of a proof, by name. A value that is nil removes the claim.
+// Claims overrides a proof's claims. A nil value removes the claim.
 type Claims map[string]any
 
-// Proof returns a proof for a request. token is the access token in the request; "" = there is none.
-// changes replace claims of the proof.
+// Proof returns a proof for a request. token is the request's access token, if any.
 func (k *Key) Proof(t testing.TB, method, url, token string, changes Claims) string {
 	t.Helper()
 	claims := map[string]any{"jti": rand.Text(), "iat": time.Now().Unix(), "htm": method, "htu": url}

@@ -19,7 +19,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// readListsVersions checks that a read of a key lists the versions that verify.
+// readListsVersions checks that a key read lists only the versions that can verify.
 func readListsVersions(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 4)
 	s.wantVersions(t, name, 1, 2, 3, 4)
@@ -36,20 +36,20 @@ func readListsVersions(t *testing.T, s *suite) {
 	}
 }
 
-// minimumsAndTrim checks that a minimum can be lowered again, and that trimmed versions are lost for good.
+// minimumsAndTrim checks that raising a minimum is reversible but trimming is not.
 func minimumsAndTrim(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 4)
 	first := s.read(t, name).Keys["1"].PublicKey
 
-	// If the minimum is lowered again, the old versions come back.
+	// Lowering the minimum restores the old versions.
 	s.configure(t, name, minimums{MinDec: 3, MinEnc: 3})
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 3})
 	s.wantVersions(t, name, 1, 2, 3, 4)
 	if again := s.read(t, name).Keys["1"].PublicKey; again != first {
-		t.Fatal("version 1 came back with another key")
+		t.Fatal("version 1 was restored with a different key")
 	}
 
-	// Only versions below both minimums can be trimmed. Then the minimum cannot be lowered to them any more.
+	// Only versions below both minimums can be trimmed, after which they cannot be restored.
 	s.configure(t, name, minimums{MinDec: 3, MinEnc: 3})
 	s.wantRefused(t, "keys/"+name+"/trim", params{"min_available_version": "4"}, vaultapi.ErrBadRequest)
 	s.write(t, "keys/"+name+"/trim", params{"min_available_version": "3"}, nil)
@@ -57,29 +57,28 @@ func minimumsAndTrim(t *testing.T, s *suite) {
 	s.wantVersions(t, name, 3, 4)
 }
 
-// minimumsOrder checks which minimums the backend refuses.
+// minimumsOrder checks that inconsistent minimums are rejected.
 func minimumsOrder(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	config := "keys/" + name + "/config"
-	s.wantRefused(t, config, minimums{MinDec: 1, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // version 4 does not exist, so none could sign
-	s.wantRefused(t, config, minimums{MinDec: 4, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // none could sign or verify
-	s.wantRefused(t, config, minimums{MinDec: 3, MinEnc: 2}.params(), vaultapi.ErrBadRequest) // version 2 would sign, and not verify
+	s.wantRefused(t, config, minimums{MinDec: 1, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // no version could sign
+	s.wantRefused(t, config, minimums{MinDec: 4, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // no version could sign or verify
+	s.wantRefused(t, config, minimums{MinDec: 3, MinEnc: 2}.params(), vaultapi.ErrBadRequest) // version 2 could sign but not verify
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 3})
 
-	// A key can be trimmed only if it is fenced, which means that min_encryption_version is set.
+	// Trimming requires min_encryption_version to be set.
 	unfenced := s.create(t, "ecdsa-p256", 2)
 	s.configure(t, unfenced, minimums{MinDec: 2, MinEnc: 0})
 	s.wantRefused(t, "keys/"+unfenced+"/trim", params{"min_available_version": "2"}, vaultapi.ErrBadRequest)
 }
 
-// missingKeys checks the errors of requests for a key that does not exist.
 func missingKeys(t *testing.T, s *suite) {
 	var out keyRead
 	if _, err := s.backend.Read(t.Context(), "transit/keys/no-such-key", &out); !errors.Is(err, vaultapi.ErrNotFound) {
 		t.Fatalf("reading a missing key: %v", err)
 	}
 	if _, err := s.backend.Read(t.Context(), "no-such-mount/keys/k", &out); !errors.Is(err, vaultapi.ErrNotFound) {
-		t.Fatalf("reading where nothing is mounted: %v", err)
+		t.Fatalf("reading an unmounted path: %v", err)
 	}
 	s.wantRefused(t, "sign/no-such-key", signing(1, "x"), vaultapi.ErrNotFound)
 	s.wantRefused(t, "verify/no-such-key", params{"input": b64("x"), "hmac": "vault:v1:" + b64("x")}, vaultapi.ErrNotFound)
@@ -88,20 +87,19 @@ func missingKeys(t *testing.T, s *suite) {
 	s.wantRefused(t, "keys/no-such-key/rotate", params{}, vaultapi.ErrNotFound)
 }
 
-// signing returns a request for an ES256 signature.
+// signRequest returns a request for an ES256 signature.
 func signing(version int, input string) params {
 	return params{"input": b64(input), "key_version": strconv.Itoa(version), "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
 }
 
-// batchOf returns a request for the ES256 signatures of several items.
+// batchOf returns a batch request for ES256 signatures.
 func batchOf(version int, items ...map[string]string) params {
 	if items == nil {
-		items = []map[string]string{} // nil would be sent as null, and Vault would not take that for a batch
+		items = []map[string]string{} // nil encodes as null, which Vault does not treat as a batch
 	}
 	return params{"batch_input": items, "key_version": strconv.Itoa(version), "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
 }
 
-// signsWithAskedVersion checks that the backend signs with the version that the request names.
 func signsWithAskedVersion(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	for version := 1; version <= 3; version++ {
@@ -111,13 +109,13 @@ func signsWithAskedVersion(t *testing.T, s *suite) {
 		}
 		digest := sha256.Sum256([]byte("input"))
 		if !checkES(t, s, name, version, digest[:], r.Signature) {
-			t.Fatalf("version %d: the signature is not by that version's key", version)
+			t.Fatalf("version %d: signature does not verify with that version's key", version)
 		}
 	}
 }
 
-// signRefuses checks which requests to sign the backend refuses: those for a version that does not exist or
-// is below the minimum, and those without a valid input.
+// signRejects checks that signing fails for a nonexistent version, a version below the
+// minimum and invalid input.
 func signRefuses(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	s.wantRefused(t, "sign/"+name, signing(4, "input"), vaultapi.ErrVersionRejected)
@@ -135,8 +133,8 @@ func signRefuses(t *testing.T, s *suite) {
 	s.call(t, "sign/"+name, params{"key_version": "1", "marshaling_algorithm": "jws"}) // a missing input counts as empty
 }
 
-// batchItemByItem checks that each item of a batch has its own result, in the order of the items. If an item
-// cannot be signed, its result has the error, and the request succeeds.
+// batchResultsPerItem checks that a batch returns one result per item, in order, and that a
+// failed item does not fail the request.
 func batchItemByItem(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	r := s.call(t, "sign/"+name, batchOf(1,
@@ -144,7 +142,7 @@ func batchItemByItem(t *testing.T, s *suite) {
 		map[string]string{"input": "not base64!", "reference": "ref-bad"},
 		map[string]string{"input": b64("c"), "reference": "ref-c"}))
 	if len(r.Batch) != 3 {
-		t.Fatalf("%d results of 3", len(r.Batch))
+		t.Fatalf("got %d results, want 3", len(r.Batch))
 	}
 	for i, want := range []string{"ref-a", "ref-bad", "ref-c"} {
 		if got := r.Batch[i]; got.Reference != want {
@@ -161,32 +159,31 @@ func batchItemByItem(t *testing.T, s *suite) {
 		}
 	}
 
-	// If the version is refused, every item has the error.
+	// A rejected version fails every item.
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
 	r = s.call(t, "sign/"+name, batchOf(1, map[string]string{"input": b64("a")}, map[string]string{"input": b64("b")}))
 	for i, got := range r.Batch {
 		if !strings.Contains(got.Error, "less than the minimum encryption key version") || got.KeyVersion != 0 || got.Signature != "" {
-			t.Errorf("refused item %d: %+v", i, got)
+			t.Errorf("item %d = %+v, want a version error", i, got)
 		}
 	}
 	r = s.call(t, "sign/"+name, batchOf(3, map[string]string{"input": b64("a")}))
 	if len(r.Batch) != 1 || !strings.Contains(r.Batch[0].Error, "higher than the latest key version") {
-		t.Errorf("refused item: %+v", r)
+		t.Errorf("got %+v, want one item with a version error", r)
 	}
 }
 
-// batchIgnoresItemVersions checks that the version of a batch applies to all items, even if an item names
-// another one.
+// batchIgnoresItemVersions checks that the batch's key version overrides an item's.
 func batchIgnoresItemVersions(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	r := s.call(t, "sign/"+name, batchOf(2, map[string]string{"input": b64("a"), "key_version": "77"}))
 	if len(r.Batch) != 1 || r.Batch[0].KeyVersion != 2 || r.Batch[0].Error != "" {
-		t.Fatalf("%+v", r.Batch)
+		t.Fatalf("got %+v, want one signature by version 2", r.Batch)
 	}
 }
 
-// signaturesVerifyLocally signs with each type of key, with the parameters of its JWS algorithm. The public
-// key that the backend shows must verify the signature.
+// signaturesVerifyLocally checks, for each key type, that a signature with the JWS
+// parameters verifies with the published public key.
 func signaturesVerifyLocally(t *testing.T, s *suite) {
 	digest := func(h crypto.Hash, input string) []byte {
 		w := h.New()
@@ -195,10 +192,10 @@ func signaturesVerifyLocally(t *testing.T, s *suite) {
 	}
 	for _, tc := range []struct {
 		typ      string
-		hashName string // "" = the key type hashes the input itself
+		hashName string // empty if the algorithm has a built-in hash
 		hash     crypto.Hash
 		padding  string
-		size     int // of a signature, in bytes
+		size     int // signature length in bytes
 	}{
 		{typ: "ecdsa-p256", hashName: "sha2-256", hash: crypto.SHA256, size: 64},
 		{typ: "ecdsa-p384", hashName: "sha2-384", hash: crypto.SHA384, size: 96},
@@ -225,7 +222,7 @@ func signaturesVerifyLocally(t *testing.T, s *suite) {
 		r := s.call(t, "sign/"+name, in)
 		raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(r.Signature, prefix(1)))
 		if err != nil || len(raw) != tc.size {
-			t.Fatalf("%s: %d bytes, want %d (%v)", tc.typ, len(raw), tc.size, err)
+			t.Fatalf("%s: got %d bytes, want %d (%v)", tc.typ, len(raw), tc.size, err)
 		}
 		if !checkRaw(t, s, name, 1, tc.hash, tc.padding, message, raw) {
 			t.Errorf("%s %s: the signature does not verify", tc.typ, tc.padding)
@@ -233,18 +230,18 @@ func signaturesVerifyLocally(t *testing.T, s *suite) {
 	}
 }
 
-// signatureVerify has the backend verify a signature of version 1 three times: at first, after both
-// minimums were raised to 2, and after the minimum for verifying was lowered again.
+// signatureVerify checks that verification follows min_decryption_version as it is raised
+// and lowered.
 func signatureVerify(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	sig := s.call(t, "sign/"+name, signing(1, "input")).Signature
 	check := params{"input": b64("input"), "signature": sig, "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
 	if !s.call(t, "verify/"+name, check).Valid {
-		t.Fatal("a good signature is not valid")
+		t.Fatal("valid signature was rejected")
 	}
 	check["input"] = b64("other")
 	if s.call(t, "verify/"+name, check).Valid {
-		t.Fatal("a signature of something else is valid")
+		t.Fatal("signature was accepted for different input")
 	}
 	check["input"] = b64("input")
 
@@ -252,13 +249,12 @@ func signatureVerify(t *testing.T, s *suite) {
 	s.wantRefused(t, "verify/"+name, check, vaultapi.ErrVersionRejected)
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
 	if !s.call(t, "verify/"+name, check).Valid {
-		t.Fatal("a good signature is not valid after the minimum was lowered")
+		t.Fatal("valid signature was rejected after lowering the minimum")
 	}
 }
 
-// hmacPrefix checks the HMACs that each version of a key computes of one input. The version must be in
-// the prefix of the HMAC, and not in key_version. The HMACs of two versions must differ. If a version is
-// asked again, the HMAC must be the same. Keys that sign can compute HMACs too.
+// hmacPrefix checks that HMACs are deterministic, differ between versions and carry the
+// version in their prefix rather than in key_version. Signing keys support HMAC too.
 func hmacPrefix(t *testing.T, s *suite) {
 	for _, typ := range []string{"hmac", "ecdsa-p256"} {
 		name := s.create(t, typ, 3)
@@ -278,7 +274,7 @@ func hmacPrefix(t *testing.T, s *suite) {
 			}
 			seen[encoded] = true
 			if again := s.call(t, "hmac/"+name, request(version)); again.HMAC != r.HMAC {
-				t.Fatal("not deterministic")
+				t.Fatal("HMAC is not deterministic")
 			}
 		}
 		s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
@@ -288,17 +284,16 @@ func hmacPrefix(t *testing.T, s *suite) {
 	}
 }
 
-// hmacVerify has the backend verify an HMAC of version 1. That must work while version 1 cannot sign, and must
-// be refused after the minimum for verifying was raised too.
+// hmacVerify checks that a deactivated version verifies HMACs and a retired one does not.
 func hmacVerify(t *testing.T, s *suite) {
 	name := s.create(t, "hmac", 2)
 	mac := s.call(t, "hmac/"+name, params{"input": b64("input"), "key_version": "1"}).HMAC
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
 	if !s.call(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}).Valid {
-		t.Fatal("a good MAC is not valid")
+		t.Fatal("valid MAC was rejected")
 	}
 	if s.call(t, "verify/"+name, params{"input": b64("other"), "hmac": mac}).Valid {
-		t.Fatal("a MAC of something else is valid")
+		t.Fatal("MAC was accepted for different input")
 	}
 	r := s.call(t, "verify/"+name, params{"batch_input": []map[string]string{
 		{"input": b64("input"), "hmac": mac, "reference": "a"}, {"input": b64("other"), "hmac": mac, "reference": "b"},
@@ -310,11 +305,11 @@ func hmacVerify(t *testing.T, s *suite) {
 	s.wantRefused(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}, vaultapi.ErrVersionRejected)
 }
 
-// hmacListsNone checks that a read of an hmac key lists no versions, and that such a key cannot be created
-// without key_size, nor sign.
+// hmacListsNone checks that an hmac key requires key_size, lists no versions and cannot
+// sign.
 func hmacListsNone(t *testing.T, s *suite) {
 	if _, err := s.backend.Write(t.Context(), "transit/keys/conformance-no-size", params{"type": "hmac"}, nil); err == nil {
-		t.Fatal("an hmac key was made without key_size")
+		t.Fatal("created an hmac key without key_size")
 	}
 	name := s.create(t, "hmac", 3)
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 2})
@@ -324,14 +319,13 @@ func hmacListsNone(t *testing.T, s *suite) {
 	s.wantRefused(t, "sign/"+name, signing(3, "input"), vaultapi.ErrBadRequest)
 }
 
-// newKeyRestartsAtVersion1 deletes a key and creates another one with its name. The new key must begin at
-// version 1 again, with another public key. So a version number alone does not identify a key. The first
-// attempt to delete the key must be refused, because deletion_allowed is not set.
+// newKeyRestartsAtVersion1 checks that deletion requires deletion_allowed and that a
+// recreated key restarts at version 1, so a version number alone does not identify a key.
 func newKeyRestartsAtVersion1(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	old := s.read(t, name).Keys["1"].PublicKey
 	if _, err := s.backend.Delete(t.Context(), "transit/keys/"+name); !errors.Is(err, vaultapi.ErrBadRequest) {
-		t.Fatalf("deleting a key that may not be deleted: %v", err)
+		t.Fatalf("deleting without deletion_allowed: %v", err)
 	}
 	s.write(t, "keys/"+name+"/config", params{"deletion_allowed": "true"}, nil)
 	if _, err := s.backend.Delete(t.Context(), "transit/keys/"+name); err != nil {
@@ -340,11 +334,10 @@ func newKeyRestartsAtVersion1(t *testing.T, s *suite) {
 	s.write(t, "keys/"+name, params{"type": "ecdsa-p256"}, nil)
 	s.wantVersions(t, name, 1)
 	if s.read(t, name).Keys["1"].PublicKey == old {
-		t.Fatal("version 1 has the deleted key")
+		t.Fatal("recreated key has the deleted key's public key")
 	}
 }
 
-// answersCarryDate checks that an answer has a request id and a date in whole seconds.
 func answersCarryDate(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 1)
 	var out keyRead
@@ -353,7 +346,7 @@ func answersCarryDate(t *testing.T, s *suite) {
 		t.Fatal(err)
 	}
 	if meta.RequestID == "" || meta.Date.IsZero() || meta.Date.Nanosecond() != 0 || time.Since(meta.Date).Abs() > time.Minute {
-		t.Fatalf("%+v", meta)
+		t.Fatalf("got %+v, want a request ID and a current date in whole seconds", meta)
 	}
 }
 
@@ -361,7 +354,7 @@ func prefix(version int) string { return "vault:v" + strconv.Itoa(version) + ":"
 
 func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-// publicOf returns the public key of a version as the backend tells it.
+// publicOf reads a version's public key from the backend.
 func publicOf(t *testing.T, s *suite, name string, version int) crypto.PublicKey {
 	t.Helper()
 	text := s.read(t, name).Keys[strconv.Itoa(version)].PublicKey
@@ -380,15 +373,15 @@ func publicOf(t *testing.T, s *suite, name string, version int) crypto.PublicKey
 	return pub
 }
 
-// checkES reports whether an ES256 signature in Vault's form is good.
+// checkES reports whether an ES256 signature in Vault's format is valid.
 func checkES(t *testing.T, s *suite, name string, version int, digest []byte, signature string) bool {
 	t.Helper()
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(signature, prefix(version)))
 	return err == nil && checkRaw(t, s, name, version, crypto.SHA256, "", digest, raw)
 }
 
-// checkRaw reports whether a signature is good. message is what was signed: a digest, or the input
-// itself for Ed25519.
+// checkRaw reports whether raw is a valid signature of message, which is a digest except
+// for Ed25519.
 func checkRaw(t *testing.T, s *suite, name string, version int, h crypto.Hash, padding string, message, raw []byte) bool {
 	t.Helper()
 	switch pub := publicOf(t, s, name, version).(type) {
@@ -403,7 +396,7 @@ func checkRaw(t *testing.T, s *suite, name string, version int, h crypto.Hash, p
 	case ed25519.PublicKey:
 		return ed25519.Verify(pub, message, raw)
 	default:
-		t.Fatalf("a %T", pub)
+		t.Fatalf("unexpected public key type %T", pub)
 		return false
 	}
 }

@@ -1,5 +1,5 @@
-// Package transittest checks a transit engine: that of a real Vault, or the fake of package vaulttest,
-// with which other packages are tested. Both must behave alike.
+// Package transittest is a conformance suite that keeps the vaulttest fake consistent with
+// a real Vault transit engine.
 package transittest
 
 import (
@@ -23,8 +23,8 @@ type Backend interface {
 	Delete(ctx context.Context, path string) (vaultapi.Meta, error)
 }
 
-// Run checks that a backend behaves as Signet relies on. The keys that it creates
-// have random names, so others may use the same Vault.
+// Run checks the backend behavior that Signet relies on. It uses random key names, so the
+// Vault server can be shared.
 func Run(t *testing.T, backend Backend) {
 	t.Helper()
 	for name, check := range map[string]func(*testing.T, *suite){
@@ -33,14 +33,14 @@ func Run(t *testing.T, backend Backend) {
 		"MinimumsKeepTheirOrder":           minimumsOrder,
 		"MissingKeys":                      missingKeys,
 		"SignPinsTheVersion":               signsWithAskedVersion,
-		"SignRefusesVersions":              signRefuses,
-		"BatchAnswersItemByItem":           batchItemByItem,
+		"SignRejectsVersions":              signRefuses,
+		"BatchReturnsResultsPerItem":       batchItemByItem,
 		"BatchIgnoresVersionsInItems":      batchIgnoresItemVersions,
-		"SignaturesFitTheJWSAlgorithms":    signaturesVerifyLocally,
+		"SignaturesMatchJWSAlgorithms":     signaturesVerifyLocally,
 		"HMACNamesItsVersionInThePrefix":   hmacPrefix,
 		"HMACVerifiesDownToTheMinimum":     hmacVerify,
 		"NumbersAreReusedAfterADelete":     newKeyRestartsAtVersion1,
-		"AnswersCarryADateAndARequestID":   answersCarryDate,
+		"ResponsesIncludeDateAndRequestID": answersCarryDate,
 		"HMACKeysListNoVersions":           hmacListsNone,
 		"SignaturesVerifyDownToTheMinimum": signatureVerify,
 	} {
@@ -48,13 +48,12 @@ func Run(t *testing.T, backend Backend) {
 	}
 }
 
-// suite has methods for the requests that the checks send to the backend.
 type suite struct{ backend Backend }
 
-// params has the parameters of a request. The values are strings, as issuer.hcl demands.
+// params holds request parameters. Values are strings, as issuer.hcl requires.
 type params map[string]any
 
-// keyRead is the answer to a read of a key.
+// keyRead is the response to a key read.
 type keyRead struct {
 	Type string `json:"type"`
 	Keys map[string]struct {
@@ -67,7 +66,7 @@ type keyRead struct {
 	MinAvailable int `json:"min_available_version"`
 }
 
-// result is the answer to sign, hmac or verify, or one item of a batch.
+// result is a sign, hmac or verify response, or one batch item.
 type result struct {
 	Signature  string   `json:"signature"`
 	HMAC       string   `json:"hmac"`
@@ -78,8 +77,8 @@ type result struct {
 	Batch      []result `json:"batch_results"`
 }
 
-// create creates a key with the given number of versions, and returns its name. The answer to each
-// rotation must have the number of the new version.
+// create creates a key with the given number of versions and returns its name. It checks
+// that each rotation reports the new version.
 func (s *suite) create(t *testing.T, typ string, versions int) string {
 	t.Helper()
 	suffix := make([]byte, 8)
@@ -96,21 +95,19 @@ func (s *suite) create(t *testing.T, typ string, versions int) string {
 		var answer keyRead
 		s.write(t, "keys/"+name+"/rotate", params{}, &answer)
 		if answer.Latest != version {
-			t.Fatalf("the answer to a rotation has latest_version %d, want %d", answer.Latest, version)
+			t.Fatalf("rotation returned latest_version %d, want %d", answer.Latest, version)
 		}
 	}
 	return name
 }
 
-// minimums are the two minimums of a key that decide what its versions may do.
 type minimums vaulttest.Minimums
 
-// params returns the request that sets both minimums.
+// params returns the request body that sets both minimums.
 func (m minimums) params() params {
 	return params{"min_decryption_version": strconv.Itoa(m.MinDec), "min_encryption_version": strconv.Itoa(m.MinEnc)}
 }
 
-// configure sets both minimums of a key.
 func (s *suite) configure(t *testing.T, name string, m minimums) {
 	t.Helper()
 	s.write(t, "keys/"+name+"/config", m.params(), nil)
@@ -123,7 +120,6 @@ func (s *suite) write(t *testing.T, path string, in params, out any) {
 	}
 }
 
-// call sends a request and returns the answer.
 func (s *suite) call(t *testing.T, path string, in params) result {
 	t.Helper()
 	var out result
@@ -131,8 +127,7 @@ func (s *suite) call(t *testing.T, path string, in params) result {
 	return out
 }
 
-// wantRefused sends a request and fails the test unless the backend refuses it with the given
-// error.
+// wantRejected sends a request and fails the test unless the error matches kind.
 func (s *suite) wantRefused(t *testing.T, path string, in params, kind error) {
 	t.Helper()
 	var out result
@@ -160,6 +155,6 @@ func (s *suite) wantVersions(t *testing.T, name string, want ...int) {
 		}
 	}
 	if len(got) != len(want) {
-		t.Fatalf("%d versions listed, want %v", len(got), want)
+		t.Fatalf("got %d versions, want %v", len(got), want)
 	}
 }
