@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"signet/internal/logsafe"
 )
 
 // Writer collects the lines that are written to it, and writes them together to another writer. It
@@ -78,7 +80,15 @@ type handler struct {
 // whether a record may be held back. Any other record is written at once, with all lines before
 // it: the process may end right after it.
 func JSON(w *Writer, level slog.Leveler, canWait func(*slog.Record) bool) slog.Handler {
-	return &handler{Handler: slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level}), writer: w, canWait: canWait}
+	return &handler{Handler: slog.NewJSONHandler(sanitizer{w}, &slog.HandlerOptions{Level: level}), writer: w, canWait: canWait}
+}
+
+// A sanitizer passes each log line through [logsafe.JSON].
+type sanitizer struct{ w *Writer }
+
+func (s sanitizer) Write(line []byte) (int, error) {
+	_, err := s.w.Write(logsafe.JSON(line))
+	return len(line), err
 }
 
 // Handle writes a record, and flushes the Writer unless the record can wait.

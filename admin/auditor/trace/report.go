@@ -10,6 +10,7 @@ import (
 	"signet/admin/auditor/records"
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
+	"signet/internal/logsafe"
 )
 
 // Report is what a trace found about its subject: a token, or a jti. The input of a token is the text or the digest that
@@ -164,6 +165,8 @@ func (s *Subject) compareClaims(r *Record) []Claim {
 		{Name: "expires", Token: rfc3339(s.Exp), Record: rfc3339(expiryInRecord)},
 	}
 	for i := range all {
+		// The journal sanitizes records, so compare both sides in that form.
+		all[i].Token, all[i].Record = logsafe.Text(all[i].Token), logsafe.Text(all[i].Record)
 		all[i].isOptional = r.Profile != "" // only a JWT for another server has a profile
 	}
 	return all

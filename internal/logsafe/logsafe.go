@@ -1,0 +1,77 @@
+// Package logsafe keeps secrets and control characters out of logs and issuance records.
+package logsafe
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	// secretPrefix matches the prefix of a client secret (sgc_) or refresh token (sgr_).
+	secretPrefix = `(sg[cr]_)`
+	// secretBody matches the rest of a complete secret, at least 43 characters. Requiring
+	// 40 of them rules out a chance match inside a base64url SHA-256 hash, such as a kid
+	// or a record's prev.
+	secretBody = `[\w-]{40,}`
+	masked     = "${1}..."
+)
+
+var (
+	completeSecret = regexp.MustCompile(secretPrefix + secretBody)
+	partialSecret  = regexp.MustCompile(`(sgc_|\bsgr_)[\w-]+`) // \b spares names such as msgr_bot
+)
+
+// MaskSecrets masks client secrets and refresh tokens in untrusted text, even truncated
+// ones.
+func MaskSecrets(text string) string {
+	if !strings.Contains(text, "sgc_") && !strings.Contains(text, "sgr_") {
+		return text
+	}
+	return partialSecret.ReplaceAllString(completeSecret.ReplaceAllString(text, masked), masked)
+}
+
+// JSON sanitizes encoded JSON: it masks complete secrets and escapes DEL, C1 and
+// bidirectional controls, which JSON encoders leave as they are. It returns line itself if
+// nothing needs to change, and never modifies it.
+//
+// A control is escaped in the decoded value, not merely in its encoding: U+202E decodes as
+// the six characters \u202e. The result therefore survives a log shipper that re-encodes
+// it, and auditors of any release can still recompute a shipped record's hash.
+func JSON(line []byte) []byte { return sanitize(line, `\\u%04x`) }
+
+// Text returns what s decodes to after its JSON encoding has passed through [JSON].
+func Text(s string) string { return string(sanitize([]byte(s), `\u%04x`)) }
+
+func sanitize(text []byte, escapeFormat string) []byte {
+	text = escapeControls(text, escapeFormat)
+	if bytes.Contains(text, []byte("sgc_")) || bytes.Contains(text, []byte("sgr_")) {
+		return completeSecret.ReplaceAll(text, []byte(masked))
+	}
+	return text
+}
+
+func escapeControls(text []byte, format string) []byte {
+	const del = 0x7f
+	var escaped []byte
+	copied := 0 // text[:copied] is already in escaped
+	for i := 0; i < len(text); {
+		if text[i] < del {
+			i++
+			continue
+		}
+		r, size := utf8.DecodeRune(text[i:])
+		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
+			escaped = fmt.Appendf(append(escaped, text[copied:i]...), format, r)
+			copied = i + size
+		}
+		i += size
+	}
+	if escaped == nil {
+		return text
+	}
+	return append(escaped, text[copied:]...)
+}

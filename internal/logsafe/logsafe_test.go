@@ -1,0 +1,71 @@
+package logsafe_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+	"testing"
+	"unicode"
+
+	"pgregory.net/rapid"
+
+	"signet/internal/logsafe"
+	"signet/internal/strictjson"
+)
+
+var (
+	clientSecret = "sgc_" + strings.Repeat("a-_", 14) + "Z"
+	refreshToken = "sgr_" + strings.Repeat("B", 74)
+)
+
+func TestMaskSecrets(t *testing.T) {
+	for text, want := range map[string]string{
+		clientSecret:                      "sgc_...",
+		refreshToken:                      "sgr_...",
+		"Bearer%20" + refreshToken + "&x": "Bearer%20sgr_...&x",
+		`iss is "sgr_AQAB`:                `iss is "sgr_...`,
+		"sgc_...":                         "sgc_...",
+		"msgr_bot":                        "msgr_bot",
+	} {
+		if got := logsafe.MaskSecrets(text); got != want {
+			t.Errorf("MaskSecrets(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestText(t *testing.T) {
+	hash := "sgr_" + strings.Repeat("x", 39)
+	for text, want := range map[string]string{
+		clientSecret + " " + refreshToken: "sgc_... sgr_...",
+		hash:                              hash,
+		"\u009b2J\u202e\x7f":              `\u009b2J\u202e\u007f`,
+		"a\u2066b\u061c\u200f":            `a\u2066b\u061c\u200f`,
+		"Zoë \u200d 山田":                   "Zoë \u200d 山田",
+	} {
+		if got := logsafe.Text(text); got != want {
+			t.Errorf("Text(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestJSONSurvivesReencoding(t *testing.T) {
+	piece := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{clientSecret, refreshToken, `\`, `"`, "\n", "\u009b", "\u202e"}))
+	unsafe := func(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+	rapid.Check(t, func(t *rapid.T) {
+		text := strings.Join(rapid.SliceOf(piece).Draw(t, "pieces"), "")
+		line := logsafe.JSON(strictjson.AppendString(nil, text))
+		if bytes.ContainsFunc(line, unsafe) || bytes.Contains(line, []byte(clientSecret)) || bytes.Contains(line, []byte(refreshToken)) {
+			t.Fatalf("got %q, want no secrets or control characters", line)
+		}
+		var decoded string
+		if err := json.Unmarshal(line, &decoded); err != nil {
+			t.Fatal(err)
+		}
+		if want := logsafe.Text(text); decoded != want {
+			t.Errorf("decoded %q, want %q", decoded, want)
+		}
+		if again := strictjson.AppendString(nil, decoded); !bytes.Equal(again, line) {
+			t.Errorf("re-encoded %s, want %s", again, line)
+		}
+	})
+}
