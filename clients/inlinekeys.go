@@ -1,0 +1,86 @@
+package clients
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+
+	"signet/internal/jws"
+	"signet/internal/strictyaml"
+)
+
+// A keyCredential is one independently removable part of a keys or jwks setting: a
+// single inline key, or the whole setting if it names a file or URL.
+type keyCredential struct {
+	text string // as written in the file, squeezed
+	key  string // the JWK or PEM block; empty if text covers the whole setting
+}
+
+var pemBlock = regexp.MustCompile(`(?s)-----BEGIN .*?-----END [^-]*-----`)
+
+// quoteEscaper escapes a value as a double-quoted YAML or JSON string does.
+var quoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
+
+// keyCredentials splits a key setting into credentials. set is the setting's
+// KeySource.Set. If any key cannot be located in the file, the whole setting is a single
+// credential.
+func keyCredentials(m *strictyaml.Map, setting, set string) []keyCredential {
+	whole := []keyCredential{{text: squeeze(m.Source(setting))}}
+	keys := splitKeys(set)
+	var texts []string
+	if m.IsMap(setting) {
+		for _, source := range m.Map(setting).ItemSources("keys") {
+			texts = append(texts, squeeze(source))
+		}
+	} else {
+		for _, key := range keys {
+			spellings := []string{squeeze(key), squeeze(quoteEscaper.Replace(key))}
+			if n := slices.IndexFunc(spellings, func(s string) bool { return strings.Contains(whole[0].text, s) }); n >= 0 {
+				texts = append(texts, spellings[n])
+			}
+		}
+	}
+	if len(keys) == 0 || len(texts) != len(keys) {
+		return whole
+	}
+	credentials := make([]keyCredential, len(keys))
+	for n, key := range keys {
+		credentials[n] = keyCredential{text: texts[n], key: key}
+	}
+	return credentials
+}
+
+// splitKeys returns the JWKs or PEM blocks in set. It returns nil if set is invalid.
+func splitKeys(set string) (keys []string) {
+	if _, err := jws.ParseKeys([]byte(set)); err != nil {
+		return nil
+	}
+	var jwks struct {
+		Keys []json.RawMessage `json:"keys"`
+		Type string            `json:"kty"`
+	}
+	switch {
+	case !strings.HasPrefix(strings.TrimLeft(set, "\ufeff \t\r\n"), "{"):
+		return pemBlock.FindAllString(set, -1)
+	case json.Unmarshal([]byte(set), &jwks) != nil || jwks.Type != "":
+		return []string{set}
+	}
+	for _, key := range jwks.Keys {
+		keys = append(keys, string(key))
+	}
+	return keys
+}
+
+// joinKeys is the inverse of splitKeys. It returns the zero KeySource if none of the keys
+// can verify a signature.
+func joinKeys(keys []string) KeySource {
+	set := strings.Join(keys, "\n")
+	if !strings.HasPrefix(set, "-----") {
+		set = `{"keys":[` + strings.Join(keys, ",") + "]}"
+	}
+	if _, err := jws.ParseKeys([]byte(set)); err != nil {
+		return KeySource{}
+	}
+	return KeySource{Set: set}
+}

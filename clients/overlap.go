@@ -1,0 +1,46 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"signet/internal/finding"
+	"signet/internal/strictyaml"
+)
+
+// overlapWarnings warns about each client with an assertions rule whose issuer and
+// audience are also those of a users rule, because a user's token could then authenticate
+// as that client. Required claims do not separate the rules: a claim may be an array that
+// satisfies both.
+func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]finding.Finding {
+	type userRule struct{ clientID, audience string }
+	byIssuer := map[string][]userRule{}
+	for _, id := range slices.Sorted(maps.Keys(clients)) {
+		for _, u := range clients[id].users {
+			if url := u.Issuer().URL; url != "" {
+				byIssuer[issuerKey(url)] = append(byIssuer[issuerKey(url)], userRule{id, cmp.Or(u.Audience, r.cfg.Issuer)})
+			}
+		}
+	}
+	warnings := map[*file][]finding.Finding{}
+	for _, f := range r.files {
+		for _, id := range slices.Sorted(maps.Keys(f.validClients)) {
+			for _, p := range clients[id].proofs {
+				rules, audience := byIssuer[issuerKey(p.issuer.URL)], cmp.Or(p.issuer.Audience, r.cfg.Issuer)
+				n := slices.IndexFunc(rules, func(u userRule) bool { return isSameAudience(u.audience, audience) })
+				if n < 0 {
+					continue
+				}
+				entry := cmp.Or(f.contents.clients[id], f.validClients[id])
+				at := strictyaml.At{Line: entry.line, Field: entry.field + ".assertions"}
+				warnings[f] = append(warnings[f], at.Finding(finding.Warn,
+					fmt.Sprintf("has the same issuer (%s) and audience as a users rule of client %s, so a user's token could authenticate as %s", p.name, rules[n].clientID, id),
+					"set a different `audience` in the users rule, such as the application's client ID at the issuer"))
+				break
+			}
+		}
+	}
+	return warnings
+}

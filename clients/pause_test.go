@@ -1,0 +1,75 @@
+package clients_test
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"signet/clients"
+	"signet/testutil/filetest"
+	"signet/testutil/polltest"
+)
+
+// pausable opens a registry with a secret and an assertion rule. pause removes both and
+// advances the registry's clock as a paused process would see it.
+func pausable(t *testing.T) (w *watched, pause func()) {
+	t.Helper()
+	var paused atomic.Int64
+	path := filetest.New(t, "clients.yaml", filled(ciIssuer+"\nclients: [{id: a, secrets: [OLD], assertions: [OLDJOB]}]"))
+	w = prepare(t, path, func(c *clients.Config) {
+		c.Now = func() time.Time { return time.Now().Add(time.Duration(paused.Load())) }
+	})
+	return w, func() {
+		filetest.Write(t, path, filled(ciIssuer+"\nclients: [{id: a, secrets: [NEW]}]"))
+		paused.Add(int64(time.Minute))
+	}
+}
+
+func TestReloadAfterPause(t *testing.T) {
+	t.Parallel()
+	for name, accepts := range map[string]func(*watched, *clients.Client) bool{
+		"secret":            func(w *watched, _ *clients.Client) bool { return answer(w.Registry, "a", "old") == 200 },
+		"assertion":         func(w *watched, _ *clients.Client) bool { return provedBy(w.Registry, "old") != nil },
+		"request in flight": func(w *watched, c *clients.Client) bool { return w.IsUnchanged(c) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				w, pause := pausable(t)
+				w.run()
+				synctest.Wait()
+				client, _ := w.Lookup("a")
+				if !accepts(w, client) {
+					t.Fatal("rejected before the pause")
+				}
+				pause()
+				if accepts(w, client) {
+					t.Error("accepted after the pause")
+				}
+			})
+		})
+	}
+}
+
+// This test runs in real time because synctest cannot advance its clock while goroutines
+// wait on a sync.Once.
+func TestConcurrentLookupsWaitForReloadAfterPause(t *testing.T) {
+	t.Parallel()
+	w, pause := pausable(t)
+	w.run()
+	text := string(filetest.Read(t, w.path))
+	filetest.Write(t, w.path, text+"\n# Run is active once it has loaded this comment.")
+	polltest.Until(t, 20*time.Second, "the first reload", w.counts("ok", 1), w.log)
+	pause()
+	var callers sync.WaitGroup
+	for range 8 {
+		callers.Go(func() {
+			if got := answer(w.Registry, "a", "old"); got != 401 {
+				t.Errorf("removed secret: got %d, want 401", got)
+			}
+		})
+	}
+	callers.Wait()
+}
