@@ -1,0 +1,279 @@
+package signqueue
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"signet/audit"
+	"signet/signer"
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultapi"
+)
+
+// This file simulates a multi-core Vault in synctest's time. Signet's own work is free.
+
+// requestCost is the CPU time of a request, excluding its signatures. Like the signature
+// costs below, it was measured on an AMD EPYC with Vault 1.21 and its file audit device.
+const requestCost = 640 * time.Microsecond
+
+type simulatedKey struct {
+	name string
+	alg  signer.Algorithm
+	cost time.Duration // CPU time per signature
+}
+
+var (
+	es256   = simulatedKey{"ES256", signer.ES256, 65 * time.Microsecond}
+	edDSA   = simulatedKey{"EdDSA", signer.EdDSA, 65 * time.Microsecond}
+	es384   = simulatedKey{"ES384", signer.ES384, 220 * time.Microsecond}
+	es512   = simulatedKey{"ES512", signer.ES512, 470 * time.Microsecond}
+	rsa2048 = simulatedKey{"RSA-2048", signer.RS256, 880 * time.Microsecond}
+	rsa3072 = simulatedKey{"RSA-3072", signer.RS256, 2600 * time.Microsecond}
+	rsa4096 = simulatedKey{"RSA-4096", signer.RS256, 5600 * time.Microsecond}
+)
+
+// A scenario describes a Vault and callers that each request one signature at a time.
+type scenario struct {
+	key       simulatedKey
+	cores     int
+	roundTrip time.Duration
+	callers   int
+	quota     int // requests per second; zero means no limit
+	inFlight  int // as in Config
+}
+
+func (s scenario) String() string {
+	return fmt.Sprintf("%s, %d cores, %v, %d callers", s.key.name, s.cores, s.roundTrip, s.callers)
+}
+
+// withTwoInFlight returns s with a fixed limit of two, the baseline for CPU time and quotas.
+func (s scenario) withTwoInFlight() scenario {
+	s.inFlight = 2
+	return s
+}
+
+// A simulatedVault computes a request's signatures sequentially on one core, like Vault.
+type simulatedVault struct {
+	transit.Vault // only Write is called
+	scenario
+
+	busyCores chan struct{}
+
+	mu       sync.Mutex
+	random   *rand.Rand
+	cpu      time.Duration
+	signed   int
+	second   int64 // the quota's current interval
+	admitted int   // requests in that interval
+	inUse    int   // requests being served
+	maxInUse int
+}
+
+func (s scenario) newVault() *simulatedVault {
+	return &simulatedVault{scenario: s, busyCores: make(chan struct{}, s.cores), random: rand.New(rand.NewPCG(1, 2))}
+}
+
+// signedMark is an item error that replaces the signature, which the queue would have to
+// verify.
+const signedMark = "signed in a simulation"
+
+func (v *simulatedVault) Write(ctx context.Context, _ string, in, out any) (vaultapi.Meta, error) {
+	req, _ := in.(*batchRequest)
+	resp, _ := out.(*batchResponse)
+	if err := v.sign(ctx, len(req.BatchInput)); err != nil {
+		return vaultapi.Meta{}, err
+	}
+	for _, input := range req.BatchInput {
+		resp.Results = append(resp.Results, batchResult{Reference: input.Reference, Error: signedMark})
+	}
+	return vaultapi.Meta{}, nil
+}
+
+func (v *simulatedVault) sign(ctx context.Context, items int) error {
+	time.Sleep(v.roundTrip / 2)
+	defer time.Sleep(v.roundTrip / 2)
+	work := requestCost + time.Duration(items)*v.key.cost
+	work = work*9/10 + v.jitter(work/5)
+	if !v.admit(items, work) {
+		return vaultapi.ErrRateLimited
+	}
+	defer v.release()
+	const timeSlice = 10 * time.Millisecond // of Go's scheduler
+	for ; work > 0; work -= timeSlice {
+		v.busyCores <- struct{}{}
+		time.Sleep(min(work, timeSlice))
+		<-v.busyCores
+	}
+	return ctx.Err() // Vault finishes a batch even after the request has timed out
+}
+
+// jitter returns a seeded random duration below limit.
+func (v *simulatedVault) jitter(limit time.Duration) time.Duration {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return time.Duration(v.random.Int64N(int64(limit)))
+}
+
+func (v *simulatedVault) admit(items int, work time.Duration) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if now := time.Now().Unix(); now != v.second {
+		v.second, v.admitted = now, 0
+	}
+	if v.quota > 0 && v.admitted >= v.quota {
+		return false
+	}
+	v.admitted++
+	v.cpu += work
+	v.signed += items
+	v.inUse++
+	v.maxInUse = max(v.maxInUse, v.inUse)
+	return true
+}
+
+func (v *simulatedVault) release() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.inUse--
+}
+
+func (v *simulatedVault) resetCPU() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.cpu, v.signed = 0, 0
+}
+
+// A signFunc requests one signature and reports whether it succeeded.
+type signFunc func(ctx context.Context) bool
+
+// newQueue returns a signFunc that uses a new queue.
+func (v *simulatedVault) newQueue(t *testing.T) signFunc {
+	t.Helper()
+	q := New(Config{Vault: v, InFlight: v.inFlight, BatchMax: 128, QueueMax: 4096, Logger: slog.New(slog.DiscardHandler)})
+	t.Cleanup(func() { _ = q.Close(context.Background()) })
+	key := signer.Key{Ring: "ring", Version: 1, Algorithm: v.key.alg}
+	var ids atomic.Int64
+	return func(ctx context.Context) bool {
+		_, err := q.Sign(ctx, &signer.Request{Key: key, Record: audit.Record{JTI: strconv.FormatInt(ids.Add(1), 10)}})
+		return strings.HasSuffix(err.Error(), signedMark)
+	}
+}
+
+type measurement struct {
+	rate        float64       // signatures per second
+	cpu         time.Duration // Vault's, per signature
+	failed      int           // includes the warm-up
+	maxInFlight int
+}
+
+func (m measurement) String() string {
+	return fmt.Sprintf("%.0f/s, %d µs, %d failed", m.rate, m.cpu.Microseconds(), m.failed)
+}
+
+// direct measures callers that each send their own requests to Vault.
+func (s scenario) direct(t *testing.T) (m measurement) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		v := s.newVault()
+		m = v.measure(t.Context(), 2*s.callers, func(ctx context.Context) bool { return v.sign(ctx, 1) == nil })
+	})
+	return m
+}
+
+// queued measures callers that share a queue, once it has adapted.
+func (s scenario) queued(t *testing.T) (m measurement) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		v := s.newVault()
+		m = v.measure(t.Context(), 20*s.callers+500, v.newQueue(t))
+	})
+	return m
+}
+
+// maxThinkTime bounds a random delay before each call, which keeps callers out of step.
+const maxThinkTime = 100 * time.Microsecond
+
+// measure times a fixed number of calls after warmUp calls. The load continues until the
+// last timed call has returned.
+func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc) (m measurement) {
+	timed := 10*v.callers + 400
+	var (
+		mu                sync.Mutex
+		started, finished int
+		total             time.Duration // of the timed calls, including think times
+		callers           sync.WaitGroup
+	)
+	next := func() (n int, more bool) {
+		mu.Lock()
+		defer mu.Unlock()
+		if started++; started == warmUp {
+			v.resetCPU()
+		}
+		return started, finished < timed
+	}
+	for range v.callers {
+		callers.Go(func() {
+			for n, more := next(); more; n, more = next() {
+				start := time.Now()
+				time.Sleep(v.jitter(maxThinkTime))
+				ok := sign(ctx)
+				mu.Lock()
+				if !ok {
+					m.failed++
+				}
+				if n > warmUp && n <= warmUp+timed {
+					finished++
+					total += time.Since(start)
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	callers.Wait()
+	m.rate = float64(v.callers*timed) / total.Seconds() // Little's law
+	m.cpu = v.cpu / time.Duration(v.signed)
+	m.maxInFlight = v.maxInUse
+	return m
+}
+
+// requestDeadline is the time that Signet allows an HTTP request.
+const requestDeadline = 3 * time.Second
+
+// queuedBetween loads a new queue until the time to, and measures its rate since from.
+// Unlike queued, it spans whole intervals of a quota, and its calls have a deadline.
+func (s scenario) queuedBetween(t *testing.T, from, to time.Duration) measurement {
+	t.Helper()
+	var signed, failed atomic.Int64
+	synctest.Test(t, func(t *testing.T) {
+		v := s.newVault()
+		sign := v.newQueue(t)
+		start := time.Now()
+		var callers sync.WaitGroup
+		for range s.callers {
+			callers.Go(func() {
+				for time.Since(start) < to {
+					time.Sleep(v.jitter(maxThinkTime))
+					ctx, cancel := context.WithTimeout(t.Context(), requestDeadline)
+					ok := sign(ctx)
+					cancel()
+					if now := time.Since(start); !ok {
+						failed.Add(1)
+					} else if now >= from && now < to {
+						signed.Add(1)
+					}
+				}
+			})
+		}
+		callers.Wait()
+	})
+	return measurement{rate: float64(signed.Load()) / (to - from).Seconds(), failed: int(failed.Load())}
+}
