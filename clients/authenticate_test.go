@@ -201,7 +201,7 @@ func TestNewSecret(t *testing.T) {
 func TestNameOfSecret(t *testing.T) {
 	t.Parallel()
 	secret, hash := clients.NewSecret()
-	if name := clients.NameOfSecret(secret); name != clients.SecretName(hash) || name != hash[:len("sha256:abc")] {
+	if name := clients.PlaintextSecretName(secret); name != clients.SecretName(hash) || name != hash[:len("sha256:abc")] {
 		t.Errorf("%s is named %s", hash, name)
 	}
 }

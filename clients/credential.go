@@ -26,8 +26,8 @@ func SecretName(hash string) string { return hash[:len(hashPrefix)+nameLength] }
 
 const nameLength = 3 // in characters of base64
 
-// NameOfSecret returns SecretName(Hash(secret)) with a single allocation, because each request needs it.
-func NameOfSecret(secret string) string {
+// PlaintextSecretName returns SecretName(Hash(secret)) with a single allocation, because each request needs it.
+func PlaintextSecretName(secret string) string {
 	sum := sumOf(secret)
 	var encoded [4]byte // base64 has 4 characters for 3 bytes
 	base64.RawURLEncoding.Encode(encoded[:], sum[:3])

@@ -57,8 +57,8 @@ func TestDPoPURLsAlone(t *testing.T) {
 func fingerprint(t *testing.T, text string) uint32 {
 	t.Helper()
 	cfg := config(t, text)
-	var loaded clients.Loaded
-	cfg.Loaded = func(l clients.Loaded) { loaded = l }
+	var loaded clients.LoadResult
+	cfg.OnLoad = func(l clients.LoadResult) { loaded = l }
 	if _, err := openWith(cfg); err != nil {
 		t.Fatal(err)
 	}

@@ -48,13 +48,13 @@ func EditFile(path string, edit func(path, text string) (string, error)) error {
 	return nil
 }
 
-// Namesake returns the path of another clients file, in the same directory as path, that has a client
+// FindDuplicate returns the path of another clients file, in the same directory as path, that has a client
 // with this id; "" if there is none. A caller that adds the client to the file at path can then warn its
 // user, because two different entries for one client conflict.
 //
 // If the directory has other YAML files than clients files, such as signet.yaml, Namesake returns "".
 // The service does not read such a directory as a whole, so its files cannot conflict.
-func Namesake(path, id string) (string, error) {
+func FindDuplicate(path, id string) (string, error) {
 	dir := filepath.Dir(path)
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -112,7 +112,7 @@ func FuzzSubject(f *testing.F) {
 		if got && !want.MatchString(s) {
 			t.Errorf("%q is allowed", s)
 		}
-		canBeSubject := len(s) <= clients.MaxSubject && utf8.ValidString(s) && !control.MatchString(s)
+		canBeSubject := len(s) <= clients.MaxSubjectLength && utf8.ValidString(s) && !control.MatchString(s)
 		if !got && canBeSubject && want.MatchString(s) {
 			t.Errorf("%q is refused", s)
 		}

@@ -22,7 +22,7 @@ func open(t testing.TB, text string) (*clients.Registry, error) {
 func openWith(c clients.Config) (*clients.Registry, error) {
 	r, err := clients.Open(c)
 	if err == nil {
-		err = errors.Join(r.Refused()...)
+		err = errors.Join(r.Errors()...)
 	}
 	return r, err
 }

@@ -34,7 +34,7 @@ func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]findi
 					continue
 				}
 				entry := cmp.Or(f.contents.clients[id], f.validClients[id])
-				at := strictyaml.At{Line: entry.line, Field: entry.field + ".assertions"}
+				at := strictyaml.Position{Line: entry.line, Field: entry.field + ".assertions"}
 				warnings[f] = append(warnings[f], at.Finding(finding.Warn,
 					fmt.Sprintf("has the same issuer (%s) and audience as a users rule of client %s, so a user's token could authenticate as %s", p.name, rules[n].clientID, id),
 					"set a different `audience` in the users rule, such as the application's client ID at the issuer"))

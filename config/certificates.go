@@ -18,7 +18,7 @@ import (
 
 // certificateFiles are the files of a certificate that this service shows to others.
 type certificateFiles struct {
-	at        strictyaml.At // the place of the setting
+	at        strictyaml.Position // the place of the setting
 	cert, key string
 }
 

@@ -13,7 +13,7 @@ import (
 
 // fileCheck is a check of a secret or a certificate to which a setting refers.
 type fileCheck struct {
-	at     strictyaml.At // the place of the setting
+	at     strictyaml.Position // the place of the setting
 	remedy string
 	check  func() error // reads the secret or the certificate, and returns an error if it is unusable
 }
@@ -91,9 +91,9 @@ func (l *loader) certificate(m *strictyaml.Map) (cert, key string) {
 	key = l.path(m, "key", "")
 	switch {
 	case cert != "" && key == "":
-		m.Refuse("cert", "stands without key", "give both files, or neither")
+		m.Reject("cert", "stands without key", "give both files, or neither")
 	case cert == "" && key != "":
-		m.Refuse("key", "stands without cert", "give both files, or neither")
+		m.Reject("key", "stands without cert", "give both files, or neither")
 	case cert != "":
 		check := func() error {
 			if _, err := tlsutil.LoadPair(cert, key); err != nil {

@@ -28,7 +28,7 @@ func (l *loader) jwts(root *strictyaml.Map) (all []signer.Profile) {
 }
 
 func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
-	m.RefuseNull("ttl")
+	m.RejectNull("ttl")
 	p := signer.Profile{
 		Name:     m.Required("name", "release-bot"),
 		Key:      m.Required("key", "github-app"),
@@ -38,11 +38,11 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	}
 	p.Algorithm, p.RSABits = algorithm(m)
 	if p.Algorithm.Symmetric() {
-		m.Refuse("algorithm", "HS256 would need a secret that the other server has too", "use ES256 or RS256, and give the other server the public key")
+		m.Reject("algorithm", "HS256 would need a secret that the other server has too", "use ES256 or RS256, and give the other server the public key")
 	}
 	if p.Name != "" && !transitname.Key(p.Name) {
 		// Clients get a JWT at a URL that ends in the profile's name.
-		m.Refuse("name", strictyaml.Quote(p.Name)+" cannot end a URL", "use letters, digits, _ and -, at most 128, with - only inside")
+		m.Reject("name", strictyaml.Quote(p.Name)+" cannot end a URL", "use letters, digits, _ and -, at most 128, with - only inside")
 	}
 	if p.Key != "" {
 		checkTransitName(m, "key", p.Key)
@@ -51,7 +51,7 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	// a token of Signet.
 	isRing := slices.Contains(l.cfg.RingNames(), p.Key)
 	if isRing || p.Key == l.cfg.Refresh.MACKey {
-		m.Refuse("key", strictyaml.Quote(p.Key)+" signs or seals Signet's own tokens", "name a transit key that is for this alone")
+		m.Reject("key", strictyaml.Quote(p.Key)+" signs or seals Signet's own tokens", "name a transit key that is for this alone")
 	}
 	p.KID, p.Header = jwtHeader(m.Map("header"))
 	p.Claims = jwtClaims(m, l.cfg.Issuer)
@@ -59,7 +59,7 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	l.cfg.changedNumbers = append(l.cfg.changedNumbers, m.Map("claims").ChangedNumbers()...)
 	const maxSize = 4 << 10 // bytes
 	if len(p.Header)+len(p.Claims) > maxSize {
-		m.Refuse("claims", "are, with the header, larger than 4 KiB", "write only what the other server asks for")
+		m.Reject("claims", "are, with the header, larger than 4 KiB", "write only what the other server asks for")
 	}
 	return p
 }
@@ -68,11 +68,11 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 // use the same key, but with different algorithms, sizes or origins. m is the mapping of p.
 func compareProfiles(m *strictyaml.Map, p, other signer.Profile) {
 	if other.Name == p.Name && p.Name != "" {
-		m.Refuse("name", strictyaml.Quote(p.Name)+" is taken by another profile", "give each profile a name of its own")
+		m.Reject("name", strictyaml.Quote(p.Name)+" is taken by another profile", "give each profile a name of its own")
 	}
 	sameKind := other.Algorithm == p.Algorithm && other.RSABits == p.RSABits && other.Imported == p.Imported
 	if other.Key == p.Key && !sameKind {
-		m.Refuse("key", "profile "+strictyaml.Quote(other.Name)+" uses this key with another algorithm, size or origin", "write the same in both, or name another key")
+		m.Reject("key", "profile "+strictyaml.Quote(other.Name)+" uses this key with another algorithm, size or origin", "write the same in both, or name another key")
 	}
 }
 
@@ -98,7 +98,7 @@ func textMember(m *strictyaml.Map, members map[string]json.RawMessage, name stri
 	}
 	var text string
 	if err := json.Unmarshal(value, &text); err != nil {
-		m.Refuse(name, "is not a text", "write it in quotes")
+		m.Reject(name, "is not a text", "write it in quotes")
 	}
 	return text
 }
@@ -107,13 +107,13 @@ func jwtClaims(m *strictyaml.Map, issuer string) string {
 	members := fixedMembers(m.Map("claims"), "exp", "iat", "jti", "nbf")
 	isRefused := m.Has("claims") && !m.IsMap("claims") // m.Map has refused claims that are not a mapping
 	if len(members) == 0 && !isRefused {
-		m.Refuse("claims", "there is none", "write what the other server asks for, such as `claims: {iss: Iv23liABC}`")
+		m.Reject("claims", "there is none", "write what the other server asks for, such as `claims: {iss: Iv23liABC}`")
 	}
 	var iss string
 	_ = json.Unmarshal(members["iss"], &iss) // fails if iss is a number, which GitHub accepts; iss is then ""
 	isOwnIssuer := strings.TrimRight(iss, "/") == strings.TrimRight(issuer, "/")
 	if iss != "" && isOwnIssuer {
-		m.Map("claims").Refuse("iss", "is this service's own issuer, whose tokens only the rings sign", "write the name that the other server knows the client by")
+		m.Map("claims").Reject("iss", "is this service's own issuer, whose tokens only the rings sign", "write the name that the other server knows the client by")
 	}
 	return object(members)
 }
@@ -125,7 +125,7 @@ func fixedMembers(m *strictyaml.Map, reserved ...string) map[string]json.RawMess
 	_ = json.Unmarshal([]byte(m.JSON()), &members) // cannot fail: m.JSON returns an object
 	for name := range members {
 		if i := slices.IndexFunc(reserved, func(r string) bool { return strings.EqualFold(r, name) }); i >= 0 {
-			m.Refuse(name, fmt.Sprintf("%s cannot be chosen", reserved[i]), "remove it: Signet sets alg, exp, iat and jti itself, and no nbf, b64 or crit")
+			m.Reject(name, fmt.Sprintf("%s cannot be chosen", reserved[i]), "remove it: Signet sets alg, exp, iat and jti itself, and no nbf, b64 or crit")
 		}
 	}
 	return members

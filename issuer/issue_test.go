@@ -135,8 +135,8 @@ func TestClientCredentialsRefuses(t *testing.T) {
 }
 
 // longestTenant is the longest text that the claim tenant may have if it is the only custom claim. The
-// limit MaxClaims counts the claim's name and its value in JSON, with the quotes.
-var longestTenant = strings.Repeat("x", clients.MaxClaims-len("tenant")-len(`""`))
+// limit MaxClaimsSize counts the claim's name and its value in JSON, with the quotes.
+var longestTenant = strings.Repeat("x", clients.MaxClaimsSize-len("tenant")-len(`""`))
 
 func TestIssue(t *testing.T) {
 	t.Parallel()
@@ -268,7 +268,7 @@ func TestIssueRefuses(t *testing.T) {
 		"half a surrogate pair in a claim": {"login", claim("tenant", `"\ud800"`), issuer.InvalidRequest},
 		"number in a claim too large":      {"login", claim("tenant", `[-1e999999]`), issuer.InvalidRequest},
 		"claims too large":                 {"login", claim("tenant", `"`+longestTenant+`x"`), issuer.InvalidRequest},
-		"claim name too large":             {"login", claim(strings.Repeat("x", clients.MaxClaims), `1`), issuer.InvalidRequest},
+		"claim name too large":             {"login", claim(strings.Repeat("x", clients.MaxClaimsSize), `1`), issuer.InvalidRequest},
 		"ttl over the policy":              {"login", issuer.IssueRequest{TTL: loginTTL + 1}, issuer.InvalidRequest},
 		"ttl over the ring":                {"wide", issuer.IssueRequest{Subject: "alice", TTL: time.Hour + 1}, issuer.InvalidRequest},
 		"ttl over another ring":            {"wide", issuer.IssueRequest{Subject: "alice", Ring: "fast", TTL: 11 * time.Minute}, issuer.InvalidRequest},

@@ -68,7 +68,7 @@ func RecordsError(path string, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("audit.file: %w; this user must be able to write there", err)
 	}
-	return fmt.Errorf("audit.file: %w", regularfile.ReadOnlyRemedy(path, err))
+	return fmt.Errorf("audit.file: %w", regularfile.WithReadOnlyHint(path, err))
 }
 
 // reopenRecords opens the file of the issuance records again at each SIGHUP: programs that rotate
@@ -156,7 +156,7 @@ func publishedRecord(keys, former []signer.Key) audit.Record {
 	return r
 }
 
-func (s *service) noteClients(l clients.Loaded) {
+func (s *service) noteClients(l clients.LoadResult) {
 	r := audit.Record{
 		Event:       audit.EventClients,
 		Kind:        "loaded",

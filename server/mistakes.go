@@ -12,7 +12,7 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// clientMistakes is [clients.Registry.Refused]. It tells /status and Prometheus where the clients' files are wrong, so
+// clientMistakes is [clients.Registry.Errors]. It tells /status and Prometheus where the clients' files are wrong, so
 // that an alert reaches the team that can mend it.
 type clientMistakes func() []error
 

@@ -97,7 +97,7 @@ func (s *service) assemble() error {
 		s.logger.Warn("this process has stood still: for some seconds it answers 503 where an old request could log a user out",
 			"remedy", "see whether its machine was paused, moved or overloaded")
 	}
-	mistakes := clientMistakes(s.registry.Refused)
+	mistakes := clientMistakes(s.registry.Errors)
 	s.metrics.MustRegister(mistakes)
 	s.status = status.New(status.Config{
 		Replica:             cfg.Audit.Replica,
@@ -307,7 +307,7 @@ func (s *service) alarms() []vaultkeys.Alarm { return append(s.rings.Alarms(), s
 
 func (s *service) openClients() error {
 	c := connect.ClientsConfig(s.cfg)
-	c.Loaded = s.noteClients
+	c.OnLoad = s.noteClients
 	c.Logger = s.logger
 	c.Registerer = s.metrics
 	registry, err := clients.Open(c)

@@ -219,7 +219,7 @@ clients:
 // wantRefused fails the test unless err is a refusal whose reason contains the given text.
 func wantRefused(t *testing.T, err error, reason string) {
 	t.Helper()
-	refused, ok := errors.AsType[*assertion.Refused](err)
+	refused, ok := errors.AsType[*assertion.ValidationError](err)
 	if !ok || !strings.Contains(refused.Reason, reason) {
 		t.Errorf("error %v, want a refusal with %q", err, reason)
 	}

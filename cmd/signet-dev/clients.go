@@ -114,7 +114,7 @@ func (s settings) checkRing(client *strictyaml.Map) {
 	for _, r := range s.rings {
 		all = append(all, fmt.Sprintf("%s=%s", r.name, r.algorithm))
 	}
-	client.Refuse("ring", "there is no ring "+strictyaml.Quote(name),
+	client.Reject("ring", "there is no ring "+strictyaml.Quote(name),
 		fmt.Sprintf("add it, with its algorithm in your signet.yaml: %s=%s,%s=ALGORITHM", ringsVariable.name, strings.Join(all, ","), name))
 }
 
@@ -130,7 +130,7 @@ func (s settings) openClients(cfg *config.Config) (*clients.Registry, error) {
 		Logger:      slog.New(slog.DiscardHandler),
 	})
 	if err == nil {
-		err = errors.Join(registry.Refused()...)
+		err = errors.Join(registry.Errors()...)
 	}
 	refused, ok := errors.AsType[*clients.Error](err)
 	if !ok {

@@ -276,7 +276,7 @@ func openClients(t *testing.T, all objects, cfg *config.Config) *clients.Registr
 	if err != nil {
 		t.Fatal(err)
 	}
-	if refused := registry.Refused(); len(refused) > 0 {
+	if refused := registry.Errors(); len(refused) > 0 {
 		t.Fatalf("Signet refuses clients: %v", refused)
 	}
 	return registry

@@ -59,9 +59,9 @@ func writeBuffered(f io.Writer, write func(io.Writer) error) error {
 	return out.Flush()
 }
 
-// ReadOnlyRemedy adds the remedy to the error of a write to path, if the file system is read-only. The systemd
+// WithReadOnlyHint adds the remedy to the error of a write to path, if the file system is read-only. The systemd
 // units of the packages make it so everywhere but below /var/lib/signet and /var/log/signet.
-func ReadOnlyRemedy(path string, err error) error {
+func WithReadOnlyHint(path string, err error) error {
 	if !errors.Is(err, syscall.EROFS) {
 		return err
 	}

@@ -73,7 +73,7 @@ func TestParseObjectRefuses(t *testing.T) {
 		"surrogate in a name":   `{"\ud800":1}`,
 		"too deep":              `{"a":[[[[]]]]}`,
 	} {
-		if members, err := strictjson.ParseObject([]byte(text), maxDepth); !errors.Is(err, strictjson.Err) || members != nil {
+		if members, err := strictjson.ParseObject([]byte(text), maxDepth); !errors.Is(err, strictjson.ErrInvalid) || members != nil {
 			t.Errorf("%s: %q is read as %v, %v; want Err", name, text, members, err)
 		}
 	}
@@ -98,7 +98,7 @@ func TestCheck(t *testing.T) {
 		"'a'", `"`, `"a`, `"\x"`, `"\`, `"\u12"`, `"\u12g4"`, "\"\n\"", "\"a\\n\n\"",
 		"[1", "[1,]", "[,]", "[1 2]", "[[[[[]]]]]", `[[[[{}]]]]`,
 	} {
-		if err := strictjson.Check([]byte(text), maxDepth); !errors.Is(err, strictjson.Err) {
+		if err := strictjson.Check([]byte(text), maxDepth); !errors.Is(err, strictjson.ErrInvalid) {
 			t.Errorf("%q: %v, want Err", text, err)
 		}
 	}
@@ -120,7 +120,7 @@ func TestSplit(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, text := range []string{"", "[]", "{", `{"a"}`, `{"a":1`, `{"a":1,}`, "{} {}", "{}x"} {
-		if members, err := strictjson.Split([]byte(text)); !errors.Is(err, strictjson.Err) || members != nil {
+		if members, err := strictjson.Split([]byte(text)); !errors.Is(err, strictjson.ErrInvalid) || members != nil {
 			t.Errorf("%q is split into %v, %v; want Err", text, members, err)
 		}
 	}

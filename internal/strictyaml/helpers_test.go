@@ -12,7 +12,7 @@ import (
 
 type settings struct {
 	name, mode string
-	list       []strictyaml.Text
+	list       []strictyaml.StringItem
 	on         bool
 	n          int
 	d          time.Duration

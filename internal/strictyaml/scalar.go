@@ -13,10 +13,10 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// Text is a text in a list, with its place.
-type Text struct {
+// StringItem is a text in a list, with its place.
+type StringItem struct {
 	Value string
-	At    At
+	At    Position
 }
 
 // String returns the text of a key; def if there is none.
@@ -35,10 +35,10 @@ func (m *Map) String(key, def string) string {
 // Required returns the text of a key. It is a violation if the key is missing or the text is empty.
 // The remedy has the example.
 func (m *Map) Required(key, example string) string {
-	isRight := m.doc.Watch()
+	isRight := m.doc.Checkpoint()
 	s := m.String(key, "")
 	if s == "" && isRight() {
-		m.Refuse(key, "is missing", "write `"+key+": "+example+"`")
+		m.Reject(key, "is missing", "write `"+key+": "+example+"`")
 	}
 	return s
 }
@@ -48,18 +48,18 @@ func (m *Map) Required(key, example string) string {
 func (m *Map) Choice(key string, options ...string) string {
 	s := m.String(key, options[0])
 	if !slices.Contains(options, s) {
-		m.Refuse(key, Quote(s)+" is not possible here", suggest(s, options))
+		m.Reject(key, Quote(s)+" is not possible here", suggest(s, options))
 		return options[0]
 	}
 	return s
 }
 
 // Strings returns the texts in the list of a key.
-func (m *Map) Strings(key string) []Text {
-	var texts []Text
+func (m *Map) Strings(key string) []StringItem {
+	var texts []StringItem
 	for _, e := range m.list(key) {
 		if s, ok := m.doc.text(e.at, e.node); ok {
-			texts = append(texts, Text{Value: s, At: e.at})
+			texts = append(texts, StringItem{Value: s, At: e.at})
 		}
 	}
 	return texts
@@ -67,23 +67,23 @@ func (m *Map) Strings(key string) []Text {
 
 // text refuses numbers and truth values instead of converting them: `id: 010` might be converted to 8.
 // Messages never repeat the value, because it may be a secret in the wrong place.
-func (d *Document) text(at At, n ast.Node) (string, bool) {
+func (d *Document) text(at Position, n ast.Node) (string, bool) {
 	switch node := n.(type) {
 	case *ast.StringNode:
 		return node.Value, true
 	case *ast.LiteralNode:
 		return node.Value.Value, true
 	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
-		d.Refuse(at, "has "+kind(n)+" where a text is needed", "put it in quotes")
+		d.Reject(at, "has "+kind(n)+" where a text is needed", "put it in quotes")
 	case *ast.MappingNode:
 		// In a list within braces, the parser takes host:6379 as a mapping, unless it is in quotes.
-		if first := firstToken(n); first != nil && TypographicQuotes(first.Value) != "" {
-			d.Refuse(at, TypographicQuotes(first.Value), "write straight quotes, as in \"text\"")
+		if first := firstToken(n); first != nil && CheckQuotes(first.Value) != "" {
+			d.Reject(at, CheckQuotes(first.Value), "write straight quotes, as in \"text\"")
 			return "", false
 		}
-		d.Refuse(at, "has a mapping where a text is needed", "write a text, in quotes if it has a colon")
+		d.Reject(at, "has a mapping where a text is needed", "write a text, in quotes if it has a colon")
 	default:
-		d.Refuse(at, "has "+kind(n)+" where a text is needed", "write a text, or remove the key")
+		d.Reject(at, "has "+kind(n)+" where a text is needed", "write a text, or remove the key")
 	}
 	return "", false
 }
@@ -96,7 +96,7 @@ func (m *Map) Bool(key string) bool {
 	}
 	node, ok := value.(*ast.BoolNode)
 	if !ok {
-		m.Refuse(key, "has "+kind(value)+" where true or false is needed", "write true or false, without quotes")
+		m.Reject(key, "has "+kind(value)+" where true or false is needed", "write true or false, without quotes")
 		return false
 	}
 	return node.Value
@@ -114,7 +114,7 @@ func (m *Map) Int(key string, r IntRange) int {
 	remedy := fmt.Sprintf("write a number from %d to %d", r.Min, r.Max)
 	node, ok := value.(*ast.IntegerNode)
 	if !ok {
-		m.Refuse(key, "has "+kind(value)+" where a whole number is needed", remedy+", without quotes")
+		m.Reject(key, "has "+kind(value)+" where a whole number is needed", remedy+", without quotes")
 		return r.Default
 	}
 	// The text in the file counts, and not the parsed value: some YAML parsers read 010 as eight,
@@ -122,11 +122,11 @@ func (m *Map) Int(key string, r IntRange) int {
 	text := node.GetToken().Value
 	n, err := strconv.Atoi(text)
 	if err != nil || strconv.Itoa(n) != text {
-		m.Refuse(key, Quote(text)+" is not a plain decimal number", remedy)
+		m.Reject(key, Quote(text)+" is not a plain decimal number", remedy)
 		return r.Default
 	}
 	if n < r.Min || n > r.Max {
-		m.Refuse(key, fmt.Sprintf("%d is out of range", n), remedy)
+		m.Reject(key, fmt.Sprintf("%d is out of range", n), remedy)
 	}
 	return n
 }
@@ -144,7 +144,7 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	}
 	if node, ok := value.(*ast.IntegerNode); ok {
 		number := node.GetToken().Value
-		m.Refuse(key, number+" has no unit", "write "+number+"s if seconds are meant (units: ms, s, m, h)")
+		m.Reject(key, number+" has no unit", "write "+number+"s if seconds are meant (units: ms, s, m, h)")
 		return r.Default
 	}
 	s, ok := m.doc.text(m.At(key), value)
@@ -153,15 +153,15 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	}
 	d, err := time.ParseDuration(s)
 	if err != nil {
-		m.Refuse(key, Quote(s)+" is not a duration", "write a number and a unit, such as 30s, 5m or 24h"+dayHint(s))
+		m.Reject(key, Quote(s)+" is not a duration", "write a number and a unit, such as 30s, 5m or 24h"+dayHint(s))
 		return r.Default
 	}
 	if d < r.Min || (r.Max > 0 && d > r.Max) {
-		allowed := "at least " + Compact(r.Min)
+		allowed := "at least " + FormatDuration(r.Min)
 		if r.Max > 0 {
-			allowed = "a duration from " + Compact(r.Min) + " to " + Compact(r.Max)
+			allowed = "a duration from " + FormatDuration(r.Min) + " to " + FormatDuration(r.Max)
 		}
-		m.Refuse(key, Compact(d)+" is out of range", "write "+allowed)
+		m.Reject(key, FormatDuration(d)+" is out of range", "write "+allowed)
 	}
 	return d
 }
@@ -185,7 +185,7 @@ func (m *Map) Time(key string) time.Time {
 	}
 	t, err := parseTime(s)
 	if err != nil {
-		m.Refuse(key, Quote(s)+" is not a time with its zone", "write it as in RFC 3339: 2026-01-31T15:04:05Z")
+		m.Reject(key, Quote(s)+" is not a time with its zone", "write it as in RFC 3339: 2026-01-31T15:04:05Z")
 		return time.Time{}
 	}
 	return t
@@ -208,8 +208,8 @@ func parseTime(text string) (time.Time, error) {
 	return t.UTC(), err
 }
 
-// Compact returns a duration as people write it: 24h, not 24h0m0s.
-func Compact(d time.Duration) string {
+// FormatDuration returns a duration as people write it: 24h, not 24h0m0s.
+func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")

@@ -185,7 +185,7 @@ func (c *Cache) Run(ctx context.Context) error {
 			if err == nil {
 				written = set
 			}
-			outage.LogChange(ctx, c.cfg.Logger.With("file", c.cfg.Path), regularfile.ReadOnlyRemedy(c.cfg.Path, err))
+			outage.LogChange(ctx, c.cfg.Logger.With("file", c.cfg.Path), regularfile.WithReadOnlyHint(c.cfg.Path, err))
 		}
 		if !waiting.Pause(ctx, c.cfg.Interval) {
 			return nil

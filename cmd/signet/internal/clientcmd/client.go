@@ -107,7 +107,7 @@ func clientNew(cmd *cobra.Command, entry clients.Entry, file string, format cli.
 	if file != "" {
 		where = fmt.Sprintf("%s has the client %s now.\n", file, entry.ID)
 		err := editClients(file, entry.ID, func(path, text string) (string, error) {
-			otherFile, err := clients.Namesake(path, entry.ID)
+			otherFile, err := clients.FindDuplicate(path, entry.ID)
 			if err != nil {
 				return "", err
 			}
@@ -149,7 +149,7 @@ func editClients(path, id string, edit func(path, text string) (string, error)) 
 	path = regularfile.FollowLinks(path)
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		file := filepath.Join(path, id+".yaml")
-		if other, err := clients.Namesake(file, id); err == nil && other != "" {
+		if other, err := clients.FindDuplicate(file, id); err == nil && other != "" {
 			file = other // which has the client
 		}
 		return cli.Usagef("--file %s is a directory: name a file in it, such as %s", path, file)
@@ -184,7 +184,7 @@ func warnOfRefusal(cmd *cobra.Command, file, id string) {
 		if _, isListed := registry.Lookup(id); !isListed {
 			cmd.PrintErrf("warning: replicas do not find the client in %s: they read only files that end in .yaml or .yml\n", file)
 		}
-		err = errors.Join(registry.Refused()...)
+		err = errors.Join(registry.Errors()...)
 	}
 	if err == nil {
 		return

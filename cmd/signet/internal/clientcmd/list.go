@@ -72,12 +72,12 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 	if err != nil {
 		return fmt.Errorf("reading the clients: %w", err)
 	}
-	for _, refused := range registry.Refused() {
+	for _, refused := range registry.Errors() {
 		cmd.PrintErrf("warning: replicas refuse this:\n%v\n", refused)
 	}
 	list := clientList{Clients: []listedClient{}}
 	for _, entry := range registry.List() {
-		client := listedClient{ID: entry.Client.ID, File: entry.File, Line: entry.Line, Refused: entry.Client.Refused, Credentials: []listedCredential{}}
+		client := listedClient{ID: entry.Client.ID, File: entry.File, Line: entry.Line, Refused: entry.Client.Rejected, Credentials: []listedCredential{}}
 		for _, credential := range entry.Client.Credentials() {
 			client.Credentials = append(client.Credentials, listedCredential{Credential: credential})
 		}

@@ -56,7 +56,7 @@ the keys of other rings with that algorithm.`,
 type publication struct{ from, out, ring, config, caCert string }
 
 func (p *publication) write(cmd *cobra.Command) error {
-	if !clients.SecureURL(p.from) || strings.Contains(p.from, "?") {
+	if !clients.IsSecureURL(p.from) || strings.Contains(p.from, "?") {
 		return cli.Usagef("--from must be an https URL, such as https://signet.internal: whoever changes a key on its way can forge tokens")
 	}
 	if p.out == "" { // below, an empty path would lead to the root directory
@@ -99,7 +99,7 @@ func (p *publication) readServed(ctx context.Context) (issuer string, set jose.J
 	if err != nil {
 		return "", set, err
 	}
-	if !clients.SecureURL(issuer) { // also if the document names no issuer
+	if !clients.IsSecureURL(issuer) { // also if the document names no issuer
 		return "", set, errors.New("--from must lead to Signet")
 	}
 	return issuer, set, nil

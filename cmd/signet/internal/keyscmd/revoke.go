@@ -259,7 +259,7 @@ func (k *keys) printLeft(ctx context.Context, p *keyadmin.Revocations) (err erro
 	if len(p.AllKIDs) > 0 {
 		k.cmd.Printf("\nNow put this into the configuration of every replica, and restart them one by one, so that it holds without Redis too:\n%s", revokedKIDs(p.AllKIDs))
 	}
-	duration := strictyaml.Compact // as in signet.yaml
+	duration := strictyaml.FormatDuration // as in signet.yaml
 	k.cmd.Printf(`
 Exposure that is left:
   replicas                              up to %s (refresh_interval)

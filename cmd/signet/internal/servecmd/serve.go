@@ -177,7 +177,7 @@ func validate(path string, withoutSecrets bool) (*config.Config, *clients.Regist
 	case err != nil:
 		problems = append(problems, cli.MarkViolations(err))
 	default:
-		for _, refused := range registry.Refused() {
+		for _, refused := range registry.Errors() {
 			problems = append(problems, cli.MarkViolations(refused))
 		}
 	}
