@@ -73,9 +73,9 @@ const kidLength = 43
 
 // IsKID reports whether s is a well-formed kid. The encoded length is checked as well,
 // because the decoder ignores line breaks.
-func IsKID(text string) bool {
-	sum, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	return err == nil && len(sum) == sha256.Size && len(text) == kidLength
+func IsKID(s string) bool {
+	sum, err := base64.RawURLEncoding.Strict().DecodeString(s)
+	return err == nil && len(sum) == sha256.Size && len(s) == kidLength
 }
 
 var errKeyType = errors.New("key does not match its algorithm")

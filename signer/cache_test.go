@@ -15,18 +15,18 @@ import (
 
 // A cache hit skips signature verification, but must recheck everything that can change:
 // the time, the options and the key's status.
-func TestVerifyRememberedToken(t *testing.T) {
+func TestVerifyCachedToken(t *testing.T) {
 	h := signertest.New(allRings()...)
 	now := testTime
 	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Now: func() time.Time { return now }})
 	token := mustSign(t, s, "ES256", testClaims()).Compact
-	anybody := signer.VerifyOptions{}
-	verify := func(asker signer.VerifyOptions) (signer.Token, error) { return s.Verify(t.Context(), token, asker) }
-	first, err := verify(anybody)
+	noOpts := signer.VerifyOptions{}
+	verify := func(opts signer.VerifyOptions) (signer.Token, error) { return s.Verify(t.Context(), token, opts) }
+	first, err := verify(noOpts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := verify(anybody) // cache hit
+	second, err := verify(noOpts) // cache hit
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,13 +34,13 @@ func TestVerifyRememberedToken(t *testing.T) {
 		t.Errorf("second call = %+v, want %+v", second, first)
 	}
 	// Parsing and verifying a token takes far more than two allocations.
-	if n := testing.AllocsPerRun(100, func() { _, _ = verify(anybody) }); n > 2 {
+	if n := testing.AllocsPerRun(100, func() { _, _ = verify(noOpts) }); n > 2 {
 		t.Errorf("got %.0f allocations, want at most 2 for a cache hit", n)
 	}
 
-	wantInvalid := func(what string, asker signer.VerifyOptions) {
+	wantInvalid := func(what string, opts signer.VerifyOptions) {
 		t.Helper()
-		got, err := verify(asker)
+		got, err := verify(opts)
 		if !errors.Is(err, signer.ErrInvalidToken) {
 			t.Errorf("%s: %v, want ErrInvalidToken", what, err)
 		}
@@ -48,19 +48,19 @@ func TestVerifyRememberedToken(t *testing.T) {
 			t.Errorf("%s: got claims along with the error: %+v", what, got)
 		}
 	}
-	now = testTime.Add(testLife)
-	wantInvalid("expired", anybody)
+	now = testTime.Add(testTTL)
+	wantInvalid("expired", noOpts)
 	now = testTime.Add(-time.Second)
-	wantInvalid("not valid yet", anybody)
+	wantInvalid("not valid yet", noOpts)
 	now = testTime
 	wantInvalid("rejected by Accept", signer.VerifyOptions{Accept: func(signer.Claims) bool { return false }})
 	h.Retire("ES256", 1)
-	wantInvalid("retired key", anybody)
+	wantInvalid("retired key", noOpts)
 }
 
 // A cached token with a different signature must be verified again. It may still be valid:
 // anyone can turn the ECDSA signature (r, s) into (r, n-s).
-func TestRememberedTokenWithAnotherSignature(t *testing.T) {
+func TestCachedTokenWithDifferentSignature(t *testing.T) {
 	h := signertest.New(allRings()...)
 	s := newSigner(h)
 	token := mustSign(t, s, "ES256", testClaims()).Compact
@@ -122,13 +122,13 @@ func TestVerifiedCacheIsBounded(t *testing.T) {
 	if _, ok := cache.Get("unused"); ok {
 		t.Errorf("unused token is still cached after %d insertions", total)
 	}
-	remembered := 0
+	cached := 0
 	for i := range total {
 		if _, ok := cache.Get(numbered(i)); ok {
-			remembered++
+			cached++
 		}
 	}
-	if remembered == 0 || remembered > 2*perGeneration {
-		t.Errorf("%d of %d tokens are cached, want 1 to %d", remembered, total, 2*perGeneration)
+	if cached == 0 || cached > 2*perGeneration {
+		t.Errorf("%d of %d tokens are cached, want 1 to %d", cached, total, 2*perGeneration)
 	}
 }

@@ -142,13 +142,13 @@ func (c *Canary) Err(ring string) error {
 
 // Status returns each ring's last probe result, omitting rings not yet probed.
 func (c *Canary) Status() map[string]error {
-	tested := make(map[string]error, len(c.rings))
+	results := make(map[string]error, len(c.rings))
 	for ring, health := range c.rings {
 		if last := health.last.Load(); last != nil {
-			tested[ring] = last.err
+			results[ring] = last.err
 		}
 	}
-	return tested
+	return results
 }
 
 // Suspect implements [Breaker]. It triggers an immediate probe after a failed signature or
@@ -166,18 +166,18 @@ func (c *Canary) Suspect(ring string) {
 
 // watch probes ring until ctx is done.
 func (c *Canary) watch(ctx context.Context, ring string) {
-	var lastTest time.Time // start time
-	inDoubt := true
+	var lastProbe time.Time // start time
+	suspect := true
 	for {
 		now := c.cfg.Now()
-		if inDoubt || c.isDue(now, lastTest) {
-			lastTest = now
-			err := c.test(ctx, ring)
+		if suspect || c.due(now, lastProbe) {
+			lastProbe = now
+			err := c.probe(ctx, ring)
 			if ctx.Err() != nil {
 				return // do not record a failure that cancellation may have caused
 			}
 			c.record(ctx, ring, err)
-			inDoubt = err != nil // includes ErrOverloaded
+			suspect = err != nil // includes ErrOverloaded
 		} else {
 			// The last success is still current. Refresh its timestamp so that the
 			// staleness alert does not fire.
@@ -192,17 +192,17 @@ func (c *Canary) watch(ctx context.Context, ring string) {
 		case <-ctx.Done():
 			return
 		case <-c.rings[ring].wake:
-			inDoubt = true
+			suspect = true
 		case <-time.After(waiting.Jitter(pause)):
 		}
 	}
 }
 
 // due reports whether a healthy ring, last probed at lastProbe, needs another probe.
-func (c *Canary) isDue(now, lastTest time.Time) bool {
+func (c *Canary) due(now, lastProbe time.Time) bool {
 	// The next check may be a full Interval away, so probe now if maxIdle would elapse
 	// first.
-	if now.Sub(lastTest) > maxIdle-c.cfg.Interval {
+	if now.Sub(lastProbe) > maxIdle-c.cfg.Interval {
 		return true
 	}
 	// New records must be anchored in Vault's audit log, by a canary for any ring.
@@ -211,14 +211,14 @@ func (c *Canary) isDue(now, lastTest time.Time) bool {
 }
 
 // recordsPerCanary counts a canary's issuance records: the intent and the outcome.
-const recordsOfCanary = 2
+const recordsPerCanary = 2
 
 // otherRecords returns the number of non-canary issuance records. It undercounts while a
 // canary is in flight, because that canary's records are not all written yet.
-func (c *Canary) otherRecords() int64 { return c.cfg.RecordCount() - recordsOfCanary*c.sent.Load() }
+func (c *Canary) otherRecords() int64 { return c.cfg.RecordCount() - recordsPerCanary*c.sent.Load() }
 
 // probe waits for one of maxParallel slots and then probes ring.
-func (c *Canary) test(ctx context.Context, ring string) error {
+func (c *Canary) probe(ctx context.Context, ring string) error {
 	c.running <- struct{}{}
 	defer func() { <-c.running }()
 	if len(c.running) == 1 { // otherRecords undercounts while other probes run
@@ -237,7 +237,7 @@ func (c *Canary) test(ctx context.Context, ring string) error {
 func (c *Canary) try(ctx context.Context, ring string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	key, err := choose(ctx, c.cfg.Keys, ring)
+	key, err := selectKey(ctx, c.cfg.Keys, ring)
 	if err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func TestCanaryForEveryAlgorithm(t *testing.T) {
 
 // While ring a fails, it is rejected and probed every second, and ring b is unaffected. The
 // failure and the recovery are each logged once.
-func TestCanaryRefusesOnlyTheFailingRing(t *testing.T) {
+func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -154,7 +154,7 @@ func TestCanaryRefusesOnlyTheFailingRing(t *testing.T) {
 
 // An idle replica probes each ring about every 45s, and any other record triggers a canary
 // within 10s. The last-success metric goes stale only when canaries stop succeeding.
-func TestCanaryPace(t *testing.T) {
+func TestCanarySchedule(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
 	synctest.Test(t, func(t *testing.T) {
 		var otherRecords atomic.Int64
@@ -255,7 +255,7 @@ func (f *inFlight) end() {
 
 // With 200 rings, at most 16 canaries are in flight. A new record needs only one canary, so
 // it must not trigger a probe of every ring.
-func TestCanariesOfManyRings(t *testing.T) {
+func TestCanaryWithManyRings(t *testing.T) {
 	var rings []signertest.Ring
 	var names []string
 	for i := range 200 {
@@ -304,28 +304,28 @@ func TestCanariesOfManyRings(t *testing.T) {
 // rotation.
 func TestCanaryResults(t *testing.T) {
 	for name, test := range map[string]struct {
-		prepare     func(*signertest.Fake)
-		wantRefused bool
+		prepare      func(*signertest.Fake)
+		wantRejected bool
 	}{
 		"Vault unavailable": {
-			prepare:     func(h *signertest.Fake) { h.FailBackend(signer.ErrUnavailable) },
-			wantRefused: true,
+			prepare:      func(h *signertest.Fake) { h.FailBackend(signer.ErrUnavailable) },
+			wantRejected: true,
 		},
 		"unknown error": {
-			prepare:     func(h *signertest.Fake) { h.FailBackend(errors.New("malformed response")) },
-			wantRefused: true,
+			prepare:      func(h *signertest.Fake) { h.FailBackend(errors.New("malformed response")) },
+			wantRejected: true,
 		},
 		"no key": {
-			prepare:     func(h *signertest.Fake) { h.FailKeys(signer.ErrUnavailable) },
-			wantRefused: true,
+			prepare:      func(h *signertest.Fake) { h.FailKeys(signer.ErrUnavailable) },
+			wantRejected: true,
 		},
 		"every version rejected": {
-			prepare:     func(h *signertest.Fake) { h.RejectBelow("a", 9) }, // only version 1 exists
-			wantRefused: true,
+			prepare:      func(h *signertest.Fake) { h.RejectBelow("a", 9) }, // only version 1 exists
+			wantRejected: true,
 		},
 		"Vault hangs": {
-			prepare:     func(h *signertest.Fake) { h.OnSign(hang) },
-			wantRefused: true,
+			prepare:      func(h *signertest.Fake) { h.OnSign(hang) },
+			wantRejected: true,
 		},
 		"only the first request hangs": {
 			prepare: func(h *signertest.Fake) {
@@ -350,10 +350,10 @@ func TestCanaryResults(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				synctest.Wait()
 				err := c.Err("a")
-				if test.wantRefused && !errors.Is(err, signer.ErrUnavailable) {
+				if test.wantRejected && !errors.Is(err, signer.ErrUnavailable) {
 					t.Errorf("got %v, want ErrUnavailable", err)
 				}
-				if !test.wantRefused && err != nil {
+				if !test.wantRejected && err != nil {
 					t.Errorf("got %v, want no error", err)
 				}
 			})
@@ -377,7 +377,7 @@ func (w wrongSignatures) Sign(ctx context.Context, req *signer.Request) ([]byte,
 }
 
 // Invalid signatures open the breaker, whether verified locally (ec) or by Vault (mac).
-func TestCanaryChecksTheSignature(t *testing.T) {
+func TestCanaryVerifiesSignature(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "ec"}, signertest.Ring{Name: "mac", Algorithm: signer.HS256})
 	synctest.Test(t, func(t *testing.T) {
 		rings := []string{"ec", "mac"}

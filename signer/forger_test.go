@@ -18,25 +18,25 @@ import (
 // A forger builds otherwise valid tokens with exactly one defect. Each ring is named after
 // its algorithm, and all tokens use the kid of the ring's first version.
 type forger struct {
-	t      *testing.T
-	holder *signertest.Fake
-	signer *signer.Signer
+	t       *testing.T
+	backend *signertest.Fake
+	signer  *signer.Signer
 }
 
 func newForger(t *testing.T) *forger {
 	t.Helper()
 	h := signertest.New(allRings()...)
-	return &forger{t: t, holder: h, signer: newSigner(h)}
+	return &forger{t: t, backend: h, signer: newSigner(h)}
 }
 
 func (f *forger) valid(ring string) string {
-	return f.holder.Compact(ring, 1, f.header(ring), f.payload())
+	return f.backend.Compact(ring, 1, f.header(ring), f.payload())
 }
 
 // header returns a valid header after applying replacements, given as old, new pairs.
 func (f *forger) header(ring string, replacements ...string) string {
 	f.t.Helper()
-	key := f.holder.Key(ring, 1)
+	key := f.backend.Key(ring, 1)
 	return f.replace(fmt.Sprintf(`{"alg":%q,"kid":%q,"typ":"at+jwt"}`, key.Algorithm, key.KID), replacements)
 }
 
@@ -50,7 +50,7 @@ func (f *forger) payload(replacements ...string) string {
 	f.t.Helper()
 	now := testTime.Unix()
 	text := fmt.Sprintf(`{"iss":%q,"sub":"user:alice","aud":"https://api.example.com","exp":%d,"nbf":%d,"iat":%d,"jti":"j","client_id":"login"}`,
-		testIssuer, now+seconds(testLife), now, now)
+		testIssuer, now+seconds(testTTL), now, now)
 	return f.replace(text, replacements)
 }
 
@@ -70,13 +70,13 @@ func (f *forger) replace(text string, replacements []string) string {
 // withHeader returns a correctly signed ES256 token with a modified header.
 func (f *forger) withHeader(replacements ...string) string {
 	f.t.Helper()
-	return f.holder.Compact("ES256", 1, f.header("ES256", replacements...), f.payload())
+	return f.backend.Compact("ES256", 1, f.header("ES256", replacements...), f.payload())
 }
 
 // withPayload returns a correctly signed ES256 token with modified claims.
 func (f *forger) withPayload(replacements ...string) string {
 	f.t.Helper()
-	return f.holder.Compact("ES256", 1, f.header("ES256"), f.payload(replacements...))
+	return f.backend.Compact("ES256", 1, f.header("ES256"), f.payload(replacements...))
 }
 
 // withSignature returns a token whose signature has been passed through change.
@@ -100,7 +100,7 @@ func (f *forger) withMAC(ring string, secret []byte) string {
 func (f *forger) signedAs(a signer.Algorithm, ring, header string) string {
 	f.t.Helper()
 	input := encode(header) + "." + encode(f.payload())
-	signature, err := signertest.SignAs(a, f.holder.Private(ring, 1), []byte(input))
+	signature, err := signertest.SignAs(a, f.backend.Private(ring, 1), []byte(input))
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func (f *forger) withSalt(a signer.Algorithm, length int) string {
 	f.t.Helper()
 	input := encode(f.header(string(a))) + "." + encode(f.payload())
 	options := &rsa.PSSOptions{SaltLength: length, Hash: a.Hash()}
-	signature, err := f.holder.Private(string(a), 1).Sign(rand.Reader, a.Digest([]byte(input)), options)
+	signature, err := f.backend.Private(string(a), 1).Sign(rand.Reader, a.Digest([]byte(input)), options)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -124,25 +124,25 @@ func (f *forger) withSalt(a signer.Algorithm, length int) string {
 // signs the result with raw RSA.
 func (f *forger) withPadding(ring string, change func(block []byte) []byte) string {
 	f.t.Helper()
-	private, ok := f.holder.Private(ring, 1).(*rsa.PrivateKey)
+	private, ok := f.backend.Private(ring, 1).(*rsa.PrivateKey)
 	if !ok {
 		f.t.Fatalf("%s has no RSA key", ring)
 	}
 	return f.withSignature(ring, func(signature []byte) []byte {
-		block := plainRSA(signature, big.NewInt(int64(private.E)), private.N)
-		return plainRSA(change(block), private.D, private.N)
+		block := rawRSA(signature, big.NewInt(int64(private.E)), private.N)
+		return rawRSA(change(block), private.D, private.N)
 	})
 }
 
 // rawRSA returns base^exponent mod modulus, which is RSA without padding.
-func plainRSA(base []byte, exponent, modulus *big.Int) []byte {
+func rawRSA(base []byte, exponent, modulus *big.Int) []byte {
 	result := new(big.Int).Exp(new(big.Int).SetBytes(base), exponent, modulus)
 	return result.FillBytes(make([]byte, (modulus.BitLen()+7)/8))
 }
 
 // withEncoding returns a token with one part's base64url passed through reencode. The token
 // is signed after the change, so the encoding is its only defect.
-func (f *forger) withSpelling(ring string, part int, respell func(string) string) string {
+func (f *forger) withEncoding(ring string, part int, reencode func(string) string) string {
 	f.t.Helper()
 	// Give reencode something to change:
 	//   - "???" encodes with an underscore, which is a slash in standard base64.
@@ -157,18 +157,18 @@ func (f *forger) withSpelling(ring string, part int, respell func(string) string
 	payload := encodeWithUnusedBits(f.payload("user:alice", "user:???"))
 	switch part {
 	case headerPart:
-		header = respell(header)
+		header = reencode(header)
 	case payloadPart:
-		payload = respell(payload)
+		payload = reencode(payload)
 	}
 	input := header + "." + payload
-	signature, err := f.holder.Sign(f.t.Context(), &signer.Request{Key: f.holder.Key(ring, 1), Input: []byte(input)})
+	signature, err := f.backend.Sign(f.t.Context(), &signer.Request{Key: f.backend.Key(ring, 1), Input: []byte(input)})
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	encoded := base64.RawURLEncoding.EncodeToString(signature)
 	if part == signaturePart {
-		encoded = respell(encoded)
+		encoded = reencode(encoded)
 	}
 	return input + "." + encoded
 }

@@ -45,7 +45,7 @@ func algMismatches(f *forger) map[string]string {
 		for _, other := range signer.Algorithms() {
 			if a != other {
 				header := f.headerWithAlg(ring, string(other))
-				tokens[fmt.Sprintf("%s key and signature, %s header", a, other)] = f.holder.Compact(ring, 1, header, f.payload())
+				tokens[fmt.Sprintf("%s key and signature, %s header", a, other)] = f.backend.Compact(ring, 1, header, f.payload())
 			}
 		}
 		for _, other := range siblings(a) {
@@ -79,14 +79,14 @@ func otherPrimitives(f *forger) map[string]string {
 		"Ed25519 of a digest": {message: digest[:]},
 	} {
 		tokens[name] = f.withSignature("EdDSA", func([]byte) []byte {
-			signature, err := f.holder.Private("EdDSA", 1).Sign(rand.Reader, variant.message, &variant.options)
+			signature, err := f.backend.Private("EdDSA", 1).Sign(rand.Reader, variant.message, &variant.options)
 			if err != nil {
 				f.t.Fatal(err)
 			}
 			return signature
 		})
 	}
-	hash := sha256.Sum256([]byte(signedText(f.valid("HS256"))))
+	hash := sha256.Sum256([]byte(signingInputOf(f.valid("HS256"))))
 	tokens["HS256 hash without a secret"] = f.withSignature("HS256", func([]byte) []byte { return hash[:] })
 	return tokens
 }
@@ -202,7 +202,7 @@ func withoutParameters(t *testing.T, info []byte) []byte {
 
 // nonCanonicalEncodings returns tokens whose parts decode to the right bytes but violate
 // RFC 7515 section 2, for example with = padding or a full-width Unicode character.
-func otherSpellings(f *forger) map[string]string {
+func nonCanonicalEncodings(f *forger) map[string]string {
 	insert := func(text string) func(string) string {
 		return func(part string) string { return part[:8] + text + part[8:] }
 	}
@@ -210,7 +210,7 @@ func otherSpellings(f *forger) map[string]string {
 		return func(part string) string { return part + text }
 	}
 	tokens := make(map[string]string)
-	for name, respell := range map[string]func(string) string{
+	for name, reencode := range map[string]func(string) string{
 		"space before":      func(part string) string { return " " + part },
 		"space inside":      insert(" "),
 		"space after":       add(" "),
@@ -228,8 +228,8 @@ func otherSpellings(f *forger) map[string]string {
 		for _, a := range signer.Algorithms() {
 			for part, partName := range []string{"header", "payload", "signature"} {
 				changed := false
-				token := f.withSpelling(string(a), part, func(text string) string {
-					other := respell(text)
+				token := f.withEncoding(string(a), part, func(text string) string {
+					other := reencode(text)
 					changed = other != text
 					return other
 				})
@@ -273,16 +273,16 @@ func (f *forger) verifyWithKey(key signer.Key, sign signFunc) error {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	s := signer.New(signer.Config{Keys: oneKey{f.holder, key}, Backend: f.holder, Issuer: testIssuer, Now: testNow})
+	s := signer.New(signer.Config{Keys: oneKey{f.backend, key}, Backend: f.backend, Issuer: testIssuer, Now: testNow})
 	_, err = s.Verify(f.t.Context(), input+"."+base64.RawURLEncoding.EncodeToString(signature), signer.VerifyOptions{})
 	return err
 }
 
 // Even a correctly signed token is rejected if its key is weak, does not match the
 // algorithm or is not a signature key.
-func TestVerifyRefusesUnfitKeys(t *testing.T) {
+func TestVerifyRejectsInvalidKeys(t *testing.T) {
 	f := newForger(t)
-	wantRefused := func(what string, key signer.Key, sign signFunc) {
+	wantRejected := func(what string, key signer.Key, sign signFunc) {
 		t.Helper()
 		if err := f.verifyWithKey(key, sign); !errors.Is(err, signer.ErrInvalidToken) {
 			t.Errorf("%s, %s: %v, want ErrInvalidToken", key.Algorithm, what, err)
@@ -297,43 +297,43 @@ func TestVerifyRefusesUnfitKeys(t *testing.T) {
 		weakKeys = append(weakKeys, private)
 	}
 	for _, a := range signer.Algorithms() {
-		valid := f.holder.Key(string(a), 1)
+		valid := f.backend.Key(string(a), 1)
 		sign := func(input []byte) ([]byte, error) {
-			return f.holder.Sign(t.Context(), &signer.Request{Key: valid, Input: input})
+			return f.backend.Sign(t.Context(), &signer.Request{Key: valid, Input: input})
 		}
 		if err := f.verifyWithKey(valid, sign); err != nil {
 			t.Fatalf("%s with its own key: %v", a, err)
 		}
-		for _, unfit := range []signer.Algorithm{"RSA-OAEP-256", "ECDH-ES", "A256KW", "dir", "none", ""} {
+		for _, badName := range []signer.Algorithm{"RSA-OAEP-256", "ECDH-ES", "A256KW", "dir", "none", ""} {
 			key := valid
-			key.Algorithm = unfit
-			wantRefused("a key that signs as "+string(a), key, sign)
+			key.Algorithm = badName
+			wantRejected("a key that signs as "+string(a), key, sign)
 		}
 		switch public := valid.Public.(type) {
 		case *rsa.PublicKey:
 			for _, private := range weakKeys {
 				key := signer.Key{Algorithm: a, Public: private.Public()}
-				wantRefused(fmt.Sprint(private.N.BitLen(), " bits"), key, func(input []byte) ([]byte, error) {
+				wantRejected(fmt.Sprint(private.N.BitLen(), " bits"), key, func(input []byte) ([]byte, error) {
 					return signertest.SignAs(a, private, input)
 				})
 			}
 			// With e = 1, the signature is just the padded block, so anyone can forge it.
 			// rawRSA recovers the block from a valid signature.
 			key := signer.Key{Algorithm: a, Public: &rsa.PublicKey{N: public.N, E: 1}}
-			wantRefused("e = 1", key, func(input []byte) ([]byte, error) {
+			wantRejected("e = 1", key, func(input []byte) ([]byte, error) {
 				signature, err := sign(input)
-				return plainRSA(signature, big.NewInt(int64(public.E)), public.N), err
+				return rawRSA(signature, big.NewInt(int64(public.E)), public.N), err
 			})
 		case *ecdsa.PublicKey:
 			for _, other := range siblings(a) {
-				key := signer.Key{Algorithm: a, Public: f.holder.Key(string(other), 1).Public}
+				key := signer.Key{Algorithm: a, Public: f.backend.Key(string(other), 1).Public}
 				signOnOtherCurve := func(input []byte) ([]byte, error) {
-					return signertest.SignAs(a, f.holder.Private(string(other), 1), input)
+					return signertest.SignAs(a, f.backend.Private(string(other), 1), input)
 				}
-				wantRefused("the curve of "+string(other), key, signOnOtherCurve)
+				wantRejected("the curve of "+string(other), key, signOnOtherCurve)
 				if other < a { // smaller curve, so r and s can be zero-padded
 					length := (public.Params().BitSize + 7) / 8 // required length of r and s
-					wantRefused("the curve of "+string(other)+", r and s with leading zeros", key, func(input []byte) ([]byte, error) {
+					wantRejected("the curve of "+string(other)+", r and s with leading zeros", key, func(input []byte) ([]byte, error) {
 						signature, err := signOnOtherCurve(input)
 						half := len(signature) / 2
 						zeros := make([]byte, length-half)

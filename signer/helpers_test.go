@@ -14,8 +14,8 @@ import (
 const (
 	testIssuer = "https://tokens.example.com"
 	testSkew   = 5 * time.Second
-	testLife   = 5 * time.Minute // lifetime in testClaims
-	maxLife    = 12 * time.Hour  // MaxTTL in newSigner
+	testTTL    = 5 * time.Minute // lifetime in testClaims
+	maxTTL     = 12 * time.Hour  // MaxTTL in newSigner
 )
 
 var testTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -33,13 +33,13 @@ func allRings() []signertest.Ring {
 
 // newSigner returns a signer whose clock is fixed at testTime.
 func newSigner(h *signertest.Fake) *signer.Signer {
-	return signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, ClockSkew: testSkew, MaxTTL: maxLife, Now: testNow})
+	return signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, ClockSkew: testSkew, MaxTTL: maxTTL, Now: testNow})
 }
 
 func testClaims() signer.Claims {
 	return signer.Claims{
 		Subject: "user:alice", ID: "jti-1", ClientID: "login", Audience: []string{"https://api.example.com"},
-		Scope: "profile", SessionID: "sid-1", IssuedAt: testTime, Expiry: testTime.Add(testLife),
+		Scope: "profile", SessionID: "sid-1", IssuedAt: testTime, Expiry: testTime.Add(testTTL),
 		AuthTime: testTime.Add(-time.Minute),
 	}
 }
@@ -76,4 +76,4 @@ func decodePart(t testing.TB, token string, part int) []byte {
 func withoutSignature(token string) string { return token[:strings.LastIndexByte(token, '.')+1] }
 
 // signingInputOf returns the JWS signing input of token.
-func signedText(token string) string { return strings.TrimSuffix(withoutSignature(token), ".") }
+func signingInputOf(token string) string { return strings.TrimSuffix(withoutSignature(token), ".") }

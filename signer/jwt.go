@@ -36,7 +36,7 @@ type Profile struct {
 
 // iatBackdate is subtracted from iat. GitHub recommends a minute to allow for clock skew
 // (https://docs.github.com/en/apps/creating-github-apps/authenticating-with-a-github-app/generating-a-json-web-token-jwt-for-a-github-app).
-const backdated = time.Minute
+const iatBackdate = time.Minute
 
 // SignProfile returns a JWT for p, issued at now with record.JTI as its jti. It returns the
 // same errors as [Signer.Sign].
@@ -74,6 +74,6 @@ func describeProfile(record *audit.Record, p Profile, now time.Time) {
 	record.Profile = p.Name
 	record.Subject = claims.Subject
 	record.Audience = claims.Audience
-	record.IssuedAt = now.Add(-backdated).Unix()
+	record.IssuedAt = now.Add(-iatBackdate).Unix()
 	record.Expiry = now.Add(p.TTL).Unix()
 }

@@ -61,7 +61,7 @@ var botProfile = signer.Profile{Name: "bot", TTL: time.Minute, Header: `{"typ":"
 
 // When signing fails, SignProfile reloads the key once to detect whether it was deleted,
 // and still returns the signing error.
-func TestSignProfileRefreshesTheKey(t *testing.T) {
+func TestSignProfileReloadsKey(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})
 	s := signer.New(signer.Config{ProfileKeys: vault, Backend: vault, Issuer: testIssuer})
@@ -77,7 +77,7 @@ func TestSignProfileRefreshesTheKey(t *testing.T) {
 
 // A profile has its own key, so an open breaker for a ring of the same name does not affect
 // it.
-func TestSignProfileWithNameOfARing(t *testing.T) {
+func TestSignProfileIgnoresRingBreaker(t *testing.T) {
 	t.Parallel()
 	vault := signertest.New(signertest.Ring{Name: "bot", Algorithm: signer.RS256})
 	s := signer.New(signer.Config{

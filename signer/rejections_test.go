@@ -114,7 +114,7 @@ func rejections(keysURL string) []rejection {
 		{"MissingClaims", missingClaims},
 		{"BadJSON", badJSON},
 		{"Shape", wrongShapes},
-		{"NonCanonicalEncoding", otherSpellings},
+		{"NonCanonicalEncoding", nonCanonicalEncodings},
 		{"ZeroSignature", trivialSignatures},
 		{"SignatureLength", signatureLengths},
 		{"ChangedBits", changedBits},
@@ -152,7 +152,7 @@ func algNone(f *forger) map[string]string {
 	for _, a := range signer.Algorithms() {
 		ring := string(a)
 		for _, alg := range []string{"none", "None", "NONE", "nOnE", "", " none", "null"} {
-			signed := f.holder.Compact(ring, 1, f.headerWithAlg(ring, alg), f.payload())
+			signed := f.backend.Compact(ring, 1, f.headerWithAlg(ring, alg), f.payload())
 			tokens[ring+" key, "+alg+", signed"] = signed
 			tokens[ring+" key, "+alg+", no signature"] = withoutSignature(signed)
 		}
@@ -190,7 +190,7 @@ func macsWithPublicSecrets(f *forger) map[string]string {
 			continue
 		}
 		ring := string(a)
-		key := f.holder.Key(ring, 1)
+		key := f.backend.Key(ring, 1)
 		der, err := x509.MarshalPKIXPublicKey(key.Public)
 		if err != nil {
 			f.t.Fatal(err)
@@ -199,7 +199,7 @@ func macsWithPublicSecrets(f *forger) map[string]string {
 		tokens[ring+" PEM"] = f.withMAC(ring, block)
 		tokens[ring+" PEM without line break"] = f.withMAC(ring, []byte(strings.TrimSpace(string(block))))
 		tokens[ring+" DER"] = f.withMAC(ring, der)
-		tokens[ring+" JWK"] = f.withMAC(ring, publicJWK(f, f.holder, ring))
+		tokens[ring+" JWK"] = f.withMAC(ring, publicJWK(f, f.backend, ring))
 		tokens[ring+" kid"] = f.withMAC(ring, []byte(key.KID))
 		tokens[ring+" empty secret"] = f.withMAC(ring, nil)
 	}
@@ -217,14 +217,14 @@ func publicJWK(f *forger, h *signertest.Fake, ring string) []byte {
 }
 
 func unknownKIDs(f *forger, keysURL string) map[string]string {
-	kid := f.holder.Key("ES256", 1).KID
+	kid := f.backend.Key("ES256", 1).KID
 	member := `"kid":"` + kid + `"`
 	tokens := map[string]string{
 		"missing":  f.withHeader(member+",", ``),
 		"KID only": f.withHeader(`"kid"`, `"KID"`),
 	}
 	for name, value := range map[string]string{
-		"another ring's": `"` + f.holder.Key("RS256", 1).KID + `"`,
+		"another ring's": `"` + f.backend.Key("RS256", 1).KID + `"`,
 		"1 MB":           `"` + strings.Repeat("k", 1<<20) + `"`,
 		"8 KB":           `"` + strings.Repeat("k", 8<<10) + `"`,
 		"empty":          `""`,
@@ -247,13 +247,13 @@ func unknownKIDs(f *forger, keysURL string) map[string]string {
 }
 
 func retiredVersion(f *forger) map[string]string {
-	key := f.holder.Publish("ES256")
+	key := f.backend.Publish("ES256")
 	header := fmt.Sprintf(`{"alg":"ES256","kid":%q,"typ":"at+jwt"}`, key.KID)
-	token := f.holder.Compact("ES256", key.Version, header, f.payload())
+	token := f.backend.Compact("ES256", key.Version, header, f.payload())
 	if _, err := f.signer.Verify(f.t.Context(), token, signer.VerifyOptions{}); err != nil {
 		f.t.Fatalf("before its key is retired: %v", err)
 	}
-	f.holder.Retire("ES256", key.Version)
+	f.backend.Retire("ES256", key.Version)
 	return map[string]string{"retired": token}
 }
 
@@ -261,7 +261,7 @@ func wrongDates(f *forger) map[string]string {
 	tokens := make(map[string]string)
 	now := testTime.Unix()
 	date := func(claim string, at int64) string { return fmt.Sprintf(`%q:%d`, claim, at) }
-	exp := date("exp", now+seconds(testLife))
+	exp := date("exp", now+seconds(testTTL))
 	nbf := date("nbf", now)
 	iat := date("iat", now)
 	// 253402300800 is the first second of the year 10000.
@@ -284,7 +284,7 @@ func wrongDates(f *forger) map[string]string {
 	tokens["not valid yet"] = f.withPayload(nbf, date("nbf", now+2*skew+1))
 	tokens["not valid yet by a fraction"] = f.withPayload(nbf, date("nbf", now+2*skew)+".25")
 	tokens["issued in the future"] = f.withPayload(iat, date("iat", now+2*skew+1))
-	tokens["lifetime too long"] = f.withPayload(exp, date("exp", now+seconds(maxLife)+1))
+	tokens["lifetime too long"] = f.withPayload(exp, date("exp", now+seconds(maxTTL)+1))
 	tokens["exp before iat"] = f.withPayload(exp, date("exp", now-1))
 	tokens["auth_time is a string"] = f.withPayload(exp, exp+`,"auth_time":"x"`)
 	return tokens
@@ -344,7 +344,7 @@ func badJSON(f *forger) map[string]string {
 		"4000 arrays":         withMember(arrays(4000)),
 		"900 objects":         withMember(objects(900)),
 	} {
-		tokens["payload: "+name] = f.holder.Compact("ES256", 1, f.header("ES256"), payload)
+		tokens["payload: "+name] = f.backend.Compact("ES256", 1, f.header("ES256"), payload)
 	}
 	for name, header := range map[string]string{
 		"empty":            "",
@@ -358,7 +358,7 @@ func badJSON(f *forger) map[string]string {
 		"invalid UTF-8":    f.header("ES256", `at+jwt`, "at+jwt\xff"),
 		"4000 arrays":      f.header("ES256", `"typ"`, `"x":`+arrays(4000)+`,"typ"`),
 	} {
-		tokens["header: "+name] = f.holder.Compact("ES256", 1, header, f.payload())
+		tokens["header: "+name] = f.backend.Compact("ES256", 1, header, f.payload())
 	}
 	return tokens
 }

@@ -87,7 +87,7 @@ func verifyWithGolangJWT(t *testing.T, h *signertest.Fake, compact string, a sig
 }
 
 // Times are truncated to seconds, and custom claims come last, sorted and compacted.
-func TestSignWritesExactlyThis(t *testing.T) {
+func TestSignExactEncoding(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
 	c := testClaims()
@@ -101,7 +101,7 @@ func TestSignWritesExactlyThis(t *testing.T) {
 		t.Errorf("header\n got %s\nwant %s", got, wantHeader)
 	}
 	iat := testTime.Unix()
-	exp := iat + seconds(testLife)
+	exp := iat + seconds(testTTL)
 	nbf := iat - seconds(testSkew)
 	authTime := iat - seconds(time.Minute)
 	wantPayload := fmt.Sprintf(`{"iss":%q,"sub":"user:alice","aud":"https://api.example.com","exp":%d,"nbf":%d,"iat":%d,"jti":"jti-1",`+
@@ -114,7 +114,7 @@ func TestSignWritesExactlyThis(t *testing.T) {
 		t.Errorf("got kid %s and issuer %s, want %s and %s", token.Key.KID, token.Claims.Issuer, key.KID, testIssuer)
 	}
 	request := h.Requests()[0]
-	if string(request.Input) != signedText(token.Compact) {
+	if string(request.Input) != signingInputOf(token.Compact) {
 		t.Errorf("the backend got %s, want the token without its signature", request.Input)
 	}
 	if request.Record.JTI != "jti-1" || request.Record.ClientID != "login" {
@@ -170,7 +170,7 @@ func TestSignWritesType(t *testing.T) {
 }
 
 // Sign rejects invalid claims and registered custom claims without calling the backend.
-func TestSignRefusesClaims(t *testing.T) {
+func TestSignRejectsInvalidClaims(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
 	custom := func(name, value string) func(*signer.Claims) {
@@ -220,7 +220,7 @@ func TestSignRefusesClaims(t *testing.T) {
 
 // When Vault rejects the cached version, Sign reloads the ring and signs a new header with
 // the new version's kid.
-func TestSignRebuildsHeaderWhenVersionIsRefused(t *testing.T) {
+func TestSignRebuildsHeaderAfterVersionRejected(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
 	newer := h.RotateAndRejectOlder("r")

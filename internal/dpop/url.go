@@ -50,8 +50,8 @@ func normalizePath(path string) string {
 	var b strings.Builder
 	for i := 0; i < len(path); i++ {
 		c := path[i]
-		isEncoded := c == '%'
-		if isEncoded {
+		encoded := c == '%'
+		if encoded {
 			decoded, err := url.PathUnescape(path[i : i+3]) // url.Parse has checked that two digits follow
 			if err != nil {
 				return path
@@ -59,7 +59,7 @@ func normalizePath(path string) string {
 			c = decoded[0]
 			i += 2
 		}
-		if meansSameDecoded(c) || !isEncoded && strings.IndexByte("/:@!$&'()*+,;=", c) >= 0 {
+		if isUnreserved(c) || !encoded && strings.IndexByte("/:@!$&'()*+,;=", c) >= 0 {
 			b.WriteByte(c)
 		} else {
 			fmt.Fprintf(&b, "%%%02X", c)
@@ -71,7 +71,7 @@ func normalizePath(path string) string {
 // isUnreserved reports whether percent-encoding c makes no difference (RFC 3986 section
 // 2.3). It includes three extra characters that some client libraries decode in htu but
 // send encoded.
-func meansSameDecoded(c byte) bool {
+func isUnreserved(c byte) bool {
 	const unreserved, decodedByClients = "-._~", ":@,"
 	isLetter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
 	isDigit := '0' <= c && c <= '9'

@@ -10,14 +10,14 @@ import (
 
 // whitespace matches a whitespace character, including escaped, non-breaking and
 // zero-width ones.
-const blank = `(?:[\s\x{a0}\x{ad}\x{200b}\x{feff}]|\\[nrt])`
+const whitespace = `(?:[\s\x{a0}\x{ad}\x{200b}\x{feff}]|\\[nrt])`
 
 var (
 	// lineBreak matches a line wrap inside a token: whitespace and the punctuation around
 	// it, such as > in quoted email, = in quoted-printable, and quotes, + or a backslash in
 	// source code.
-	lineBreak   = regexp.MustCompile(`[^\w.-]*` + blank + `(?:` + blank + `|[^\w.-])*`)
-	lineOfToken = regexp.MustCompile(`^([\w-]*)(` + lineBreak.String() + `)?`)
+	lineBreak = regexp.MustCompile(`[^\w.-]*` + whitespace + `(?:` + whitespace + `|[^\w.-])*`)
+	tokenLine = regexp.MustCompile(`^([\w-]*)(` + lineBreak.String() + `)?`)
 )
 
 // maxHeader bounds the time spent on input with many token prefixes and no complete token.
@@ -26,16 +26,16 @@ const maxHeader = 2 << 10
 // Find extracts the JWTs from pasted text, such as an email, HTTP header or response body.
 // It removes line breaks and duplicates, but does not verify the tokens.
 func Find(text string) (tokens []string) {
-	const beginOfJSON = "eyJ" // {" in base64
+	const jsonPrefix = "eyJ" // {" in base64
 	for {
-		from := strings.Index(text, beginOfJSON)
+		from := strings.Index(text, jsonPrefix)
 		if from < 0 {
 			return tokens
 		}
 		text = text[from:]
-		token, length := copiedToken(text)
+		token, length := scanToken(text)
 		if token == "" {
-			text = text[len(beginOfJSON):]
+			text = text[len(jsonPrefix):]
 			continue
 		}
 		text = text[length:]
@@ -46,7 +46,7 @@ func Find(text string) (tokens []string) {
 }
 
 // scanToken returns the JWT at the start of text, if any, and the bytes it occupies there.
-func copiedToken(text string) (token string, length int) {
+func scanToken(text string) (token string, length int) {
 	header, rest, hasHeader := strings.Cut(text[:min(len(text), 2*MaxSize)], ".")
 	payload, rest, hasPayload := strings.Cut(rest, ".")
 	if !hasHeader || !hasPayload || len(header) > maxHeader {
@@ -58,26 +58,26 @@ func copiedToken(text string) (token string, length int) {
 	var members struct {
 		Algorithm string `json:"alg"`
 	}
-	decoded, isHeader := decode(header)
-	claims, isPayload := decode(payload)
-	if !isHeader || !isPayload || json.Unmarshal(decoded, &members) != nil || !json.Valid(claims) {
+	decoded, headerOK := decode(header)
+	claims, payloadOK := decode(payload)
+	if !headerOK || !payloadOK || json.Unmarshal(decoded, &members) != nil || !json.Valid(claims) {
 		return "", 0
 	}
-	signature, signatureLen := copiedSignature(rest, members.Algorithm)
+	signature, signatureLen := scanSignature(rest, members.Algorithm)
 	return header + "." + payload + "." + signature, length + signatureLen
 }
 
 // scanSignature returns the possibly wrapped signature at the start of text. A following
 // line continues the signature only if the preceding lines are full and the result has a
 // valid length for algorithm.
-func copiedSignature(text, algorithm string) (signature string, length int) {
-	found := lineOfToken.FindStringSubmatch(text)
+func scanSignature(text, algorithm string) (signature string, length int) {
+	found := tokenLine.FindStringSubmatch(text)
 	signature, length = found[1], len(found[1])
 	whole, at := signature, 0
 	for found[2] != "" {
 		before := len(found[1])
 		at += len(found[0])
-		found = lineOfToken.FindStringSubmatch(text[at:])
+		found = tokenLine.FindStringSubmatch(text[at:])
 		whole += found[1]
 		if ValidSignatureLength(whole, algorithm) {
 			signature, length = whole, at+len(found[1])
@@ -95,11 +95,11 @@ var signatureSizes = map[string][]int{
 	"HS256": {32},
 	"ES256": {64}, "ES384": {96}, "ES512": {132},
 	"EdDSA": {64}, Ed25519: {64},
-	"RS256": sizesOfRSA, "RS384": sizesOfRSA, "RS512": sizesOfRSA,
-	"PS256": sizesOfRSA, "PS384": sizesOfRSA, "PS512": sizesOfRSA,
+	"RS256": rsaSizes, "RS384": rsaSizes, "RS512": rsaSizes,
+	"PS256": rsaSizes, "PS384": rsaSizes, "PS512": rsaSizes,
 }
 
-var sizesOfRSA = []int{256, 384, 512}
+var rsaSizes = []int{256, 384, 512}
 
 // ValidSignatureLength reports whether a base64url signature has a length that algorithm
 // can produce.

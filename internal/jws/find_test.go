@@ -11,7 +11,7 @@ import (
 	"signet/internal/jws"
 )
 
-func copyable(algorithm, jti string, signatureLen int) string {
+func sampleToken(algorithm, jti string, signatureLen int) string {
 	encode := base64.RawURLEncoding.EncodeToString
 	header := fmt.Sprintf(`{"alg":%q,"kid":"xW0nTRaAyVgbnBSnAp2sLvIbXeyCDFP5RzR2YAyVgbn","typ":"at+jwt"}`, algorithm)
 	claims := fmt.Sprintf(`{"iss":"https://tokens.example.com","sub":"user:1","aud":["https://api.example.com"],"jti":%q}`, jti)
@@ -32,13 +32,13 @@ func wrapped(text string, width int, between string) string {
 
 func TestFind(t *testing.T) {
 	for algorithm, signatureLen := range map[string]int{"ES256": 64, "RS256": 256, "PS384": 384, "RS512": 512, "HS256": 32, "EdDSA": 64} {
-		one, two := copyable(algorithm, "jti-1", signatureLen), copyable(algorithm, "jti-2", signatureLen)
-		answer, err := json.Marshal(map[string]string{"access_token": one, "refresh_token": "sgr_abc", "token_type": "Bearer"})
+		one, two := sampleToken(algorithm, "jti-1", signatureLen), sampleToken(algorithm, "jti-2", signatureLen)
+		response, err := json.Marshal(map[string]string{"access_token": one, "refresh_token": "sgr_abc", "token_type": "Bearer"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		// Text after a token may have no period to end it.
-		const greeting = "Thanks\r\nAlice\r\n\r\nAlice Smith\r\nPlatform engineering at Example\r\nBuilding 7 room 12\r\n" +
+		const signOff = "Thanks\r\nAlice\r\n\r\nAlice Smith\r\nPlatform engineering at Example\r\nBuilding 7 room 12\r\n" +
 			"Some Street 1\r\n12345 Some Town\r\nPlease consider the environment before printing this email or any of its attachments\r\n"
 		cases := map[string]struct {
 			text string
@@ -46,11 +46,11 @@ func TestFind(t *testing.T) {
 		}{
 			"header":                         {"Authorization: Bearer " + one + "\r\nAccept: */*\r\n", []string{one}},
 			"curl":                           {"curl -H 'Authorization: Bearer " + one + "' https://api.example.com", []string{one}},
-			"JSON response":                  {string(answer), []string{one}},
+			"JSON response":                  {string(response), []string{one}},
 			"URL fragment":                   {"https://app.example.com/#access_token=" + one + "&token_type=Bearer", []string{one}},
 			"cookie":                         {"Cookie: a=b; session=" + one + "; c=d", []string{one}},
 			"end of a sentence":              {"It begins with eyJ and was " + one + ". It did not work.", []string{one}},
-			"own line, followed by text":     {"Hello\r\n" + one + "\r\n" + greeting, []string{one}},
+			"own line, followed by text":     {"Hello\r\n" + one + "\r\n" + signOff, []string{one}},
 			"quoted email reply":             {"> " + wrapped(one, 72, "\n> ") + "\n> Thanks", []string{one}},
 			"quoted-printable":               {"token=3D" + wrapped(one, 70, "=\r\n") + "\r\n", []string{one}},
 			"JSON string":                    {`{"text":"see\n` + wrapped(one, 76, `\n`) + `\nThanks"}`, []string{one}},
@@ -63,7 +63,7 @@ func TestFind(t *testing.T) {
 			"line breaks turned into spaces": {wrapped(one, 64, " "), []string{one}},
 			"two, one repeated":              {one + "\n" + two + "\n" + one, []string{one, two}},
 			"two, wrapped":                   {wrapped(one, 80, "\n") + "\n" + wrapped(two, 80, "\n") + "\n", []string{one, two}},
-			"list of responses":              {"[" + string(answer) + "," + strings.Replace(string(answer), one, two, 1) + "]", []string{one, two}},
+			"list of responses":              {"[" + string(response) + "," + strings.Replace(string(response), one, two, 1) + "]", []string{one, two}},
 			"truncated, then valid":          {one[:40] + " ... is cut. " + two, []string{two}},
 			"none":                           {"eyJ.a.b and " + one[:strings.LastIndex(one, ".")], nil},
 		}
@@ -71,7 +71,7 @@ func TestFind(t *testing.T) {
 			cases[fmt.Sprintf("wrapped after %d", width)] = struct {
 				text string
 				want []string
-			}{wrapped(one, width, "\r\n") + "\r\n" + greeting, []string{one}}
+			}{wrapped(one, width, "\r\n") + "\r\n" + signOff, []string{one}}
 		}
 		for name, c := range cases {
 			if got := jws.Find(c.text); !slices.Equal(got, c.want) {
@@ -83,8 +83,8 @@ func TestFind(t *testing.T) {
 
 // FuzzFind checks that every result is a token that Find returns unchanged.
 func FuzzFind(f *testing.F) {
-	f.Add("Bearer " + copyable("ES256", "jti", 64) + "\nThanks")
-	f.Add(wrapped(copyable("RS256", "jti", 256), 76, "=\r\n"))
+	f.Add("Bearer " + sampleToken("ES256", "jti", 64) + "\nThanks")
+	f.Add(wrapped(sampleToken("RS256", "jti", 256), 76, "=\r\n"))
 	f.Add("eyJ.eyJ.eyJ..")
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, token := range jws.Find(text) {

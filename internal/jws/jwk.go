@@ -17,16 +17,16 @@ import (
 // section 6). The rest are dropped, so that a defect in x5c, for example, does not
 // invalidate the key.
 type jwk struct {
-	Type       string `json:"kty"`
-	KeyID      string `json:"kid,omitempty"`
-	Algorithm  string `json:"alg,omitempty"`
-	Use        string `json:"use,omitempty"`
-	Operations texts  `json:"key_ops,omitempty"`
-	Curve      string `json:"crv,omitempty"`
-	Modulus    string `json:"n,omitempty"`
-	Exponent   string `json:"e,omitempty"`
-	X          string `json:"x,omitempty"`
-	Y          string `json:"y,omitempty"`
+	Type       string     `json:"kty"`
+	KeyID      string     `json:"kid,omitempty"`
+	Algorithm  string     `json:"alg,omitempty"`
+	Use        string     `json:"use,omitempty"`
+	Operations stringList `json:"key_ops,omitempty"`
+	Curve      string     `json:"crv,omitempty"`
+	Modulus    string     `json:"n,omitempty"`
+	Exponent   string     `json:"e,omitempty"`
+	X          string     `json:"x,omitempty"`
+	Y          string     `json:"y,omitempty"`
 
 	CertificateSHA1   string `json:"x5t,omitempty"`
 	CertificateSHA256 string `json:"x5t#S256,omitempty"`
@@ -34,9 +34,9 @@ type jwk struct {
 
 // stringList also accepts a bare string, which is how Janssen and one C# library encode a
 // single-element list.
-type texts []string
+type stringList []string
 
-func (t *texts) UnmarshalJSON(value []byte) error {
+func (t *stringList) UnmarshalJSON(value []byte) error {
 	if bytes.HasPrefix(value, []byte{'"'}) {
 		value = slices.Concat([]byte{'['}, value, []byte{']'})
 	}
@@ -54,10 +54,10 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	}
 	var members jwk
 	if json.Unmarshal(text, &members) != nil {
-		return jose.JSONWebKey{}, errUnfit
+		return jose.JSONWebKey{}, errUnusableKey
 	}
 	if len(members.Operations) > 0 && !slices.Contains(members.Operations, "verify") {
-		return jose.JSONWebKey{}, errUnfit
+		return jose.JSONWebKey{}, errUnusableKey
 	}
 	if members.Use == "jwt-svid" { // SPIFFE's name for "sig"
 		members.Use = "sig"
@@ -68,11 +68,11 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 	certificateSHA1 := certificateHash(members.CertificateSHA1, 20)
 	certificateSHA256 := certificateHash(members.CertificateSHA256, sha256.Size)
 	members.CertificateSHA1, members.CertificateSHA256 = "", "" // go-jose rejects the key if these are malformed
-	members.spellRight()
-	spelled, _ := json.Marshal(members) // cannot fail: all members are strings
+	members.normalize()
+	normalized, _ := json.Marshal(members) // cannot fail: all members are strings
 	var key jose.JSONWebKey
-	if key.UnmarshalJSON(spelled) != nil || !canVerify(&key) {
-		return jose.JSONWebKey{}, errUnfit
+	if key.UnmarshalJSON(normalized) != nil || !canVerify(&key) {
+		return jose.JSONWebKey{}, errUnusableKey
 	}
 	if _, isEd25519 := key.Key.(ed25519.PublicKey); isEd25519 {
 		// The key may specify EdDSA while its tokens use Ed25519, or vice versa.
@@ -85,11 +85,11 @@ func ParseJWK(text []byte) (jose.JSONWebKey, error) {
 // coordinateSizes maps curves to coordinate lengths in bytes (RFC 7518 section 6.2.1.2).
 var coordinateSizes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
 
-func (k *jwk) spellRight() {
+func (k *jwk) normalize() {
 	for _, number := range []*string{&k.Modulus, &k.Exponent, &k.X, &k.Y} {
 		*number = toBase64URL(*number)
 	}
-	if size, isKnown := coordinateSizes[k.Curve]; isKnown {
+	if size, ok := coordinateSizes[k.Curve]; ok {
 		k.X = toCoordinate(k.X, size)
 		k.Y = toCoordinate(k.Y, size)
 	}

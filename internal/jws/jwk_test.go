@@ -49,12 +49,12 @@ func (m members) with(t testing.TB, changes members) string {
 	return string(text)
 }
 
-func (m members) respelled(t testing.TB, spell func(number []byte) string) members {
+func (m members) reencoded(t testing.TB, encodeFn func(number []byte) string) members {
 	t.Helper()
 	changes := members{}
 	for _, name := range []string{"n", "e", "x", "y"} {
-		if text, isThere := m[name].(string); isThere {
-			changes[name] = spell(decodeNumber(t, text))
+		if text, ok := m[name].(string); ok {
+			changes[name] = encodeFn(decodeNumber(t, text))
 		}
 	}
 	return changes
@@ -86,7 +86,7 @@ func newECKey(t testing.TB, curve elliptic.Curve) *ecdsa.PublicKey {
 }
 
 // Nonstandard encodings must parse to the same key as the RFC 7518 encoding.
-func TestSpellings(t *testing.T) {
+func TestNonstandardEncodings(t *testing.T) {
 	t.Parallel()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -112,7 +112,7 @@ func TestSpellings(t *testing.T) {
 	}
 	for _, public := range []publicKey{&rsaKey.PublicKey, newECKey(t, elliptic.P256()), newECKey(t, elliptic.P384()), newECKey(t, elliptic.P521()), edKey} {
 		m := membersOf(t, public)
-		spellings := map[string]members{
+		variants := map[string]members{
 			"canonical":         {},
 			"UAA":               {"value": pemtest.Public(t, public)},
 			"System.Text.Json":  {"d": nil, "dp": nil, "k": nil, "use": nil, "alg": nil, "key_ops": []string{}, "x5c": []string{}, "x5t": nil},
@@ -122,15 +122,15 @@ func TestSpellings(t *testing.T) {
 			"Janssen":           {"key_ops": "verify", "key_ops_type": []string{}, "exp": 1795780800000},
 			"Gluu":              {"alg": m["kty"]},
 		}
-		for name, spell := range numbers {
-			spellings[name] = m.respelled(t, spell)
+		for name, encodeFn := range numbers {
+			variants[name] = m.reencoded(t, encodeFn)
 		}
 		if _, isEd25519 := public.(ed25519.PublicKey); !isEd25519 { // x is not an integer
-			for name, spell := range zeros {
-				spellings[name] = m.respelled(t, spell)
+			for name, encodeFn := range zeros {
+				variants[name] = m.reencoded(t, encodeFn)
 			}
 		}
-		for name, changes := range spellings {
+		for name, changes := range variants {
 			text := m.with(t, changes)
 			key, err := jws.ParseJWK([]byte(text))
 			if err != nil || !public.Equal(key.Key) || key.KeyID != "k" {
@@ -176,7 +176,7 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 }
 
 // An unusable key is skipped without invalidating the rest of the JWKS.
-func TestUnfitKeys(t *testing.T) {
+func TestUnusableKeys(t *testing.T) {
 	t.Parallel()
 	public := newECKey(t, elliptic.P256())
 	m := membersOf(t, public)
@@ -212,7 +212,7 @@ func TestUnfitKeys(t *testing.T) {
 // its RFC 7518 encoding.
 func FuzzParseJWK(f *testing.F) {
 	m := membersOf(f, newECKey(f, elliptic.P256()))
-	withoutZero := m.respelled(f, func(n []byte) string { return base64.StdEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) })
+	withoutZero := m.reencoded(f, func(n []byte) string { return base64.StdEncoding.EncodeToString(bytes.TrimLeft(n, "\x00")) })
 	for _, changes := range []members{nil, withoutZero, {"d": "AQ"}, {"x5t": "wCAFGcBT8CeA4U2mYa4z3xg0-Zw="}, {"x": ""}} {
 		f.Add(m.with(f, changes))
 	}

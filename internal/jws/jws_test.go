@@ -109,7 +109,7 @@ func TestVerifyForeignToken(t *testing.T) {
 }
 
 // Unlike go-jose, Verify must not verify a MAC with a secret from a JWKS.
-func TestVerifyRefusesSecrets(t *testing.T) {
+func TestVerifyRejectsSecrets(t *testing.T) {
 	t.Parallel()
 	secret := make([]byte, 32)
 	token, err := jws.Parse(signWithGoJose(t, jose.HS256, secret))
@@ -152,7 +152,7 @@ func TestParse(t *testing.T) {
 
 // Parse rejects anything but canonical compact serialization, as well as headers that change
 // the token's meaning.
-func TestParseRefuses(t *testing.T) {
+func TestParseRejects(t *testing.T) {
 	t.Parallel()
 	withHeader := func(text string) string { return encode(text) + "." + encode(claims) + "." + sig }
 	withClaims := func(text string) string { return encode(header) + "." + encode(text) + "." + sig }

@@ -9,18 +9,18 @@ import (
 // pathsPerRequest limits the paths in a capabilities request. Vault recomputes the token's
 // permissions for each path, which gets slower with more rings. A single request for the
 // 2,000 paths of 50 rings timed out.
-const pathsAtOnce = 32
+const pathsPerRequest = 32
 
 // Capabilities returns the capabilities of conn's token on each path
 // (https://developer.hashicorp.com/vault/api-docs/system/capabilities-self).
 func Capabilities(ctx context.Context, conn ReadWriter, paths []string) (map[string][]string, error) {
 	byPath := map[string][]string{}
-	for chunk := range slices.Chunk(paths, pathsAtOnce) {
-		var answer map[string][]string
-		if _, err := conn.Write(ctx, "sys/capabilities-self", map[string][]string{"paths": chunk}, &answer); err != nil {
+	for chunk := range slices.Chunk(paths, pathsPerRequest) {
+		var resp map[string][]string
+		if _, err := conn.Write(ctx, "sys/capabilities-self", map[string][]string{"paths": chunk}, &resp); err != nil {
 			return nil, err
 		}
-		maps.Copy(byPath, answer)
+		maps.Copy(byPath, resp)
 	}
 	return byPath, nil
 }

@@ -12,9 +12,9 @@ import (
 // numbers. The response must still parse, so that the error can name the type mismatch.
 func TestKeyWithoutType(t *testing.T) {
 	t.Parallel()
-	const answer = `{"type": "aes256-gcm96", "latest_version": 1, "keys": {"1": 1797920252}}`
+	const resp = `{"type": "aes256-gcm96", "latest_version": 1, "keys": {"1": 1797920252}}`
 	var d transit.KeyData
-	if err := json.Unmarshal([]byte(answer), &d); err != nil {
+	if err := json.Unmarshal([]byte(resp), &d); err != nil {
 		t.Fatal(err)
 	}
 	err := transit.CheckKey("es", "transit/keys/es", "ecdsa-p256", &d)

@@ -15,7 +15,7 @@ import (
 )
 
 // errFormat omits the malformed input, which may contain most of a secret HMAC.
-var errForm = errors.New(`not of the form "vault:vN:BASE64"`)
+var errFormat = errors.New(`not of the form "vault:vN:BASE64"`)
 
 // ParseSignature parses the "vault:vN:BASE64" output of transit/sign or transit/hmac. See
 // [SignatureEncoding] for encoding. Only Vault's canonical form is accepted, so each
@@ -23,23 +23,23 @@ var errForm = errors.New(`not of the form "vault:vN:BASE64"`)
 func ParseSignature(s string, encoding *base64.Encoding) (version int, sig []byte, err error) {
 	rest, ok := strings.CutPrefix(s, "vault:v")
 	if !ok {
-		return 0, nil, errForm
+		return 0, nil, errFormat
 	}
 	digits, encoded, ok := strings.Cut(rest, ":")
 	if !ok || encoded == "" {
-		return 0, nil, errForm
+		return 0, nil, errFormat
 	}
 	version, ok = ParseVersion(digits)
 	if !ok {
-		return 0, nil, errForm
+		return 0, nil, errFormat
 	}
 	// encoding/base64 skips line breaks even in strict mode.
 	if strings.ContainsAny(encoded, "\r\n") {
-		return 0, nil, errForm
+		return 0, nil, errFormat
 	}
 	sig, err = encoding.Strict().DecodeString(encoded)
 	if err != nil {
-		return 0, nil, errForm
+		return 0, nil, errFormat
 	}
 	return version, sig, nil
 }
@@ -51,8 +51,8 @@ func ParseVersion(digits string) (version int, ok bool) {
 	if err != nil || version > math.MaxInt32 {
 		return 0, false
 	}
-	isCanonical := digits[0] >= '1' && digits[0] <= '9' // neither a sign nor a leading zero
-	return version, isCanonical
+	canonical := digits[0] >= '1' && digits[0] <= '9' // neither a sign nor a leading zero
+	return version, canonical
 }
 
 // SignatureEncoding returns how Vault encodes the signatures of an algorithm.

@@ -32,7 +32,7 @@ type signParams struct {
 }
 
 // parseSign parses a request's parameters, applying Vault's defaults.
-func parseSign(params map[string]any) (signParams, *refusal) {
+func parseSign(params map[string]any) (signParams, *rejection) {
 	p := signParams{
 		version:   intParam(params, "key_version", 0),
 		hash:      crypto.SHA256,
@@ -71,7 +71,7 @@ func parseSign(params map[string]any) (signParams, *refusal) {
 }
 
 // sign handles transit/sign.
-func (f *Fake) sign(name string, params map[string]any) (any, *refusal) {
+func (f *Fake) sign(name string, params map[string]any) (any, *rejection) {
 	k := f.keys[name]
 	if k == nil {
 		return nil, missing("signing key")
@@ -79,45 +79,45 @@ func (f *Fake) sign(name string, params map[string]any) (any, *refusal) {
 	if k.typ == "hmac" {
 		return nil, badRequest("key type %s does not support signing", k.typ)
 	}
-	p, ref := parseSign(params)
-	if ref != nil {
-		return nil, ref
+	p, rej := parseSign(params)
+	if rej != nil {
+		return nil, rej
 	}
-	return answerItems(params, []string{"input"}, func(item, result map[string]any) *refusal {
-		signature, number, ref := k.sign(p, item)
+	return handleItems(params, []string{"input"}, func(item, result map[string]any) *rejection {
+		signature, number, rej := k.sign(p, item)
 		result["key_version"] = number
-		if ref == nil {
+		if rej == nil {
 			result["signature"] = signature
 		}
-		return ref
+		return rej
 	})
 }
 
 // sign signs one item. It returns the signature in Vault's format and the version used.
-func (k *key) sign(p signParams, item map[string]any) (signature string, version int, ref *refusal) {
-	input, ref := decodeInput(item, "unable to decode input: ")
-	if ref != nil {
-		return "", 0, ref
+func (k *key) sign(p signParams, item map[string]any) (signature string, version int, rej *rejection) {
+	input, rej := decodeInput(item, "unable to decode input: ")
+	if rej != nil {
+		return "", 0, rej
 	}
 	number := p.version
-	refused := func(message string) *refusal { return &refusal{vaultapi.ErrVersionRejected, 500, message} }
+	rejected := func(message string) *rejection { return &rejection{vaultapi.ErrVersionRejected, 500, message} }
 	switch {
 	case number == 0:
 		number = k.latest
 	case number < 0:
-		return "", 0, refused("requested version for signing is negative")
+		return "", 0, rejected("requested version for signing is negative")
 	case number > k.latest:
-		return "", 0, refused("requested version for signing is higher than the latest key version")
+		return "", 0, rejected("requested version for signing is higher than the latest key version")
 	case k.minEnc > 0 && number < k.minEnc:
-		return "", 0, refused("requested version for signing is less than the minimum encryption key version")
+		return "", 0, rejected("requested version for signing is less than the minimum encryption key version")
 	}
 	v := k.versions[number]
 	if v == nil || number < k.minDec {
-		return "", 0, refused("no such key version")
+		return "", 0, rejected("no such key version")
 	}
 	raw, err := v.sign(p, input)
 	if err != nil {
-		return "", 0, &refusal{vaultapi.ErrBadRequest, 500, err.Error()}
+		return "", 0, &rejection{vaultapi.ErrBadRequest, 500, err.Error()}
 	}
 	encoding := base64.StdEncoding
 	if p.jws {
@@ -166,7 +166,7 @@ func (p signParams) digest(input []byte) []byte {
 
 // hmac handles transit/hmac. The version appears only in the HMAC's prefix, not in
 // key_version.
-func (f *Fake) hmac(name string, params map[string]any) (any, *refusal) {
+func (f *Fake) hmac(name string, params map[string]any) (any, *rejection) {
 	k := f.keys[name]
 	if k == nil {
 		return nil, missing("encryption key")
@@ -177,21 +177,21 @@ func (f *Fake) hmac(name string, params map[string]any) (any, *refusal) {
 		number = k.latest
 	case number == k.latest: // allowed
 	case k.minEnc > 0 && number < k.minEnc:
-		return nil, &refusal{vaultapi.ErrVersionRejected, 400, "cannot generate HMAC: version is too old (disallowed by policy)"}
+		return nil, &rejection{vaultapi.ErrVersionRejected, 400, "cannot generate HMAC: version is too old (disallowed by policy)"}
 	case number > k.latest:
-		return nil, &refusal{vaultapi.ErrVersionRejected, 400, fmt.Sprintf("key version does not exist; latest key version is %d", k.latest)}
+		return nil, &rejection{vaultapi.ErrVersionRejected, 400, fmt.Sprintf("key version does not exist; latest key version is %d", k.latest)}
 	}
 	v := k.versions[number]
 	if v == nil || number < k.minDec {
-		return nil, &refusal{vaultapi.ErrVersionRejected, 400, "no such key version"}
+		return nil, &rejection{vaultapi.ErrVersionRejected, 400, "no such key version"}
 	}
 	if params["batch_input"] == nil && params["input"] == nil {
 		return nil, badRequest("missing input for HMAC")
 	}
-	return answerItems(params, []string{"input"}, func(item, result map[string]any) *refusal {
-		input, ref := decodeInput(item, "unable to decode input as base64: ")
-		if ref != nil {
-			return ref
+	return handleItems(params, []string{"input"}, func(item, result map[string]any) *rejection {
+		input, rej := decodeInput(item, "unable to decode input as base64: ")
+		if rej != nil {
+			return rej
 		}
 		mac := v.mac(newHash(params), input)
 		result["hmac"] = "vault:v" + strconv.Itoa(number) + ":" + base64.StdEncoding.EncodeToString(mac)
@@ -217,27 +217,27 @@ func newHash(params map[string]any) func() hash.Hash {
 }
 
 // verify handles transit/verify for both signatures and HMACs.
-func (f *Fake) verify(name string, params map[string]any) (any, *refusal) {
+func (f *Fake) verify(name string, params map[string]any) (any, *rejection) {
 	k := f.keys[name]
 	if k == nil {
 		return nil, missing("signature verification key")
 	}
-	p, ref := parseSign(params)
-	if ref != nil {
-		return nil, ref
+	p, rej := parseSign(params)
+	if rej != nil {
+		return nil, rej
 	}
-	return answerItems(params, []string{"input", "hmac", "signature"}, func(item, result map[string]any) *refusal {
-		valid, ref := k.verify(p, newHash(params), item)
+	return handleItems(params, []string{"input", "hmac", "signature"}, func(item, result map[string]any) *rejection {
+		valid, rej := k.verify(p, newHash(params), item)
 		result["valid"] = valid
-		return ref
+		return rej
 	})
 }
 
 // verify checks the signature or HMAC of one item.
-func (k *key) verify(p signParams, newHash func() hash.Hash, item map[string]any) (valid bool, ref *refusal) {
-	input, ref := decodeInput(item, "unable to decode input as base64: ")
-	if ref != nil {
-		return false, ref
+func (k *key) verify(p signParams, newHash func() hash.Hash, item map[string]any) (valid bool, rej *rejection) {
+	input, rej := decodeInput(item, "unable to decode input as base64: ")
+	if rej != nil {
+		return false, rej
 	}
 	text, isMAC := item["hmac"].(string)
 	if !isMAC {
@@ -260,8 +260,8 @@ func (k *key) verify(p signParams, newHash func() hash.Hash, item map[string]any
 	if err != nil {
 		return false, badRequest("unable to decode verification string as base64: %s", err)
 	}
-	if ref := k.mayVerify(number, isMAC); ref != nil {
-		return false, ref
+	if rej := k.checkVerifyVersion(number, isMAC); rej != nil {
+		return false, rej
 	}
 	v := k.versions[number]
 	if isMAC {
@@ -271,18 +271,18 @@ func (k *key) verify(p signParams, newHash func() hash.Hash, item map[string]any
 }
 
 // checkVerifyVersion rejects versions that do not exist or are below min_decryption_version.
-func (k *key) mayVerify(number int, isMAC bool) *refusal {
+func (k *key) checkVerifyVersion(number int, isMAC bool) *rejection {
 	switch {
 	case number > k.latest && isMAC:
-		return &refusal{vaultapi.ErrVersionRejected, 400, "invalid HMAC: version is too new"}
+		return &rejection{vaultapi.ErrVersionRejected, 400, "invalid HMAC: version is too new"}
 	case number > k.latest:
-		return &refusal{vaultapi.ErrVersionRejected, 400, "invalid signature: version is too new"}
+		return &rejection{vaultapi.ErrVersionRejected, 400, "invalid signature: version is too new"}
 	case number < k.minDec && isMAC:
-		return &refusal{vaultapi.ErrVersionRejected, 400, "cannot verify HMAC: version is too old (disallowed by policy)"}
+		return &rejection{vaultapi.ErrVersionRejected, 400, "cannot verify HMAC: version is too old (disallowed by policy)"}
 	case number < k.minDec:
-		return &refusal{vaultapi.ErrVersionRejected, 400, "ciphertext or signature version is disallowed by policy (too old)"}
+		return &rejection{vaultapi.ErrVersionRejected, 400, "ciphertext or signature version is disallowed by policy (too old)"}
 	case k.versions[number] == nil:
-		return &refusal{vaultapi.ErrVersionRejected, 400, "no such key version"}
+		return &rejection{vaultapi.ErrVersionRejected, 400, "no such key version"}
 	default:
 		return nil
 	}
@@ -316,20 +316,20 @@ func (v *version) verify(p signParams, input, raw []byte) bool {
 // handleItems calls handle for each item of a sign, hmac or verify request and builds the
 // response. In a batch, an item's error goes into its result and the status is still 200;
 // otherwise it fails the request. names lists the per-item parameters.
-func answerItems(params map[string]any, names []string, answer func(item, result map[string]any) *refusal) (any, *refusal) {
-	items, isBatch, ref := batchItems(params, names)
-	if ref != nil {
-		return nil, ref
+func handleItems(params map[string]any, names []string, handle func(item, result map[string]any) *rejection) (any, *rejection) {
+	items, isBatch, rej := batchItems(params, names)
+	if rej != nil {
+		return nil, rej
 	}
 	results := make([]map[string]any, len(items))
 	for i, item := range items {
 		results[i] = map[string]any{}
-		ref := answer(item, results[i])
-		if ref != nil && !isBatch {
-			return nil, ref
+		rej := handle(item, results[i])
+		if rej != nil && !isBatch {
+			return nil, rej
 		}
-		if ref != nil {
-			results[i]["error"] = ref.message
+		if rej != nil {
+			results[i]["error"] = rej.message
 		}
 		if reference, ok := item["reference"].(string); ok && reference != "" {
 			results[i]["reference"] = reference
@@ -343,7 +343,7 @@ func answerItems(params map[string]any, names []string, answer func(item, result
 
 // batchItems returns the items in batch_input or, for a non-batch request, a single item
 // built from the named parameters.
-func batchItems(params map[string]any, names []string) (items []map[string]any, isBatch bool, ref *refusal) {
+func batchItems(params map[string]any, names []string) (items []map[string]any, isBatch bool, rej *rejection) {
 	raw := params["batch_input"]
 	if raw == nil {
 		item := map[string]any{"input": ""} // Vault treats missing input as empty
@@ -370,27 +370,27 @@ func batchItems(params map[string]any, names []string) (items []map[string]any, 
 }
 
 // decodeInput returns an item's input. errPrefix starts Vault's message for invalid base64.
-func decodeInput(item map[string]any, complaint string) ([]byte, *refusal) {
+func decodeInput(item map[string]any, errPrefix string) ([]byte, *rejection) {
 	text, ok := item["input"].(string)
 	if !ok {
 		return nil, badRequest("missing input")
 	}
 	input, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		return nil, badRequest("%s%s", complaint, err)
+		return nil, badRequest("%s%s", errPrefix, err)
 	}
 	return input, nil
 }
 
-func stringParam(params map[string]any, name, otherwise string) string {
+func stringParam(params map[string]any, name, fallback string) string {
 	if s, ok := params[name].(string); ok && s != "" {
 		return s
 	}
-	return otherwise
+	return fallback
 }
 
 // intParam returns a parameter that may be a number or a string, as in Vault.
-func intParam(params map[string]any, name string, otherwise int) int {
+func intParam(params map[string]any, name string, fallback int) int {
 	switch v := params[name].(type) {
 	case float64:
 		return int(v)
@@ -399,5 +399,5 @@ func intParam(params map[string]any, name string, otherwise int) int {
 			return n
 		}
 	}
-	return otherwise
+	return fallback
 }

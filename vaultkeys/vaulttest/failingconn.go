@@ -25,15 +25,15 @@ type FailingConn struct {
 
 // Read implements transit.ReadWriter.
 func (c *FailingConn) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
-	return c.pass(func() (vaultapi.Meta, error) { return c.Conn.Read(ctx, path, out) })
+	return c.forward(func() (vaultapi.Meta, error) { return c.Conn.Read(ctx, path, out) })
 }
 
 // Write implements transit.ReadWriter.
 func (c *FailingConn) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
-	return c.pass(func() (vaultapi.Meta, error) { return c.Conn.Write(ctx, path, in, out) })
+	return c.forward(func() (vaultapi.Meta, error) { return c.Conn.Write(ctx, path, in, out) })
 }
 
-func (c *FailingConn) pass(send func() (vaultapi.Meta, error)) (vaultapi.Meta, error) {
+func (c *FailingConn) forward(send func() (vaultapi.Meta, error)) (vaultapi.Meta, error) {
 	c.Count++
 	if c.Count != c.N {
 		return send()

@@ -114,7 +114,7 @@ func (f *Fake) serve(ctx context.Context, op, path string, in, out any) (vaultap
 		hook(ctx, op, path)
 	}
 	if err := ctx.Err(); err != nil {
-		return meta, refuse(vaultapi.ErrUnavailable, op, path, 0, err.Error())
+		return meta, apiError(vaultapi.ErrUnavailable, op, path, 0, err.Error())
 	}
 	if fail != nil {
 		if err := fail(op, path); err != nil {
@@ -123,10 +123,10 @@ func (f *Fake) serve(ctx context.Context, op, path string, in, out any) (vaultap
 	}
 	params, err := decodeParams(in)
 	if err != nil {
-		return meta, refuse(vaultapi.ErrBadRequest, op, path, 500, err.Error())
+		return meta, apiError(vaultapi.ErrBadRequest, op, path, 500, err.Error())
 	}
 	if path == "sys/capabilities-self" {
-		return meta, reply(capabilities(params, fail), out)
+		return meta, respond(capabilities(params, fail), out)
 	}
 
 	f.mu.Lock()
@@ -134,11 +134,11 @@ func (f *Fake) serve(ctx context.Context, op, path string, in, out any) (vaultap
 	if !f.noDate {
 		meta.Date = f.now().Add(f.skew).Truncate(time.Second) // the Date header has one-second resolution
 	}
-	data, ref := f.handle(op, path, params)
-	if ref != nil {
-		return meta, refuse(ref.kind, op, path, ref.status, ref.message)
+	data, rej := f.handle(op, path, params)
+	if rej != nil {
+		return meta, apiError(rej.kind, op, path, rej.status, rej.message)
 	}
-	return meta, reply(data, out)
+	return meta, respond(data, out)
 }
 
 // capabilities grants update on every path except those for which fail returns an error.
@@ -171,27 +171,27 @@ func decodeParams(in any) (map[string]any, error) {
 	return params, nil
 }
 
-type refusal struct {
+type rejection struct {
 	kind    error // vaultapi sentinel error
 	status  int
 	message string
 }
 
-func badRequest(format string, args ...any) *refusal {
-	return &refusal{vaultapi.ErrBadRequest, 400, fmt.Sprintf(format, args...)}
+func badRequest(format string, args ...any) *rejection {
+	return &rejection{vaultapi.ErrBadRequest, 400, fmt.Sprintf(format, args...)}
 }
 
 // missing is the error for using a nonexistent key. Transit returns 400 for that, and 404
 // only for reading the key.
-func missing(what string) *refusal {
-	return &refusal{vaultapi.ErrNotFound, 400, what + " not found"}
+func missing(what string) *rejection {
+	return &rejection{vaultapi.ErrNotFound, 400, what + " not found"}
 }
 
-func refuse(kind error, op, path string, status int, message string) error {
+func apiError(kind error, op, path string, status int, message string) error {
 	return fmt.Errorf("%w: %w", kind, &vaultapi.Error{Op: op, Path: path, Status: status, Messages: []string{message}})
 }
 
-func reply(data, out any) error {
+func respond(data, out any) error {
 	if out == nil || data == nil {
 		return nil
 	}
@@ -206,31 +206,31 @@ func reply(data, out any) error {
 }
 
 // handle routes a request. f.mu must be held.
-func (f *Fake) handle(op, path string, params map[string]any) (any, *refusal) {
+func (f *Fake) handle(op, path string, params map[string]any) (any, *rejection) {
 	if f.sealed {
-		return nil, &refusal{vaultapi.ErrSealed, 503, "Vault is sealed"}
+		return nil, &rejection{vaultapi.ErrSealed, 503, "Vault is sealed"}
 	}
 	rest, ok := strings.CutPrefix(path, "transit/")
 	if !ok {
-		return nil, &refusal{vaultapi.ErrNotMounted, 404, "no handler for route"}
+		return nil, &rejection{vaultapi.ErrNotMounted, 404, "no handler for route"}
 	}
 	verb, name, _ := strings.Cut(rest, "/")
 	name, action, _ := strings.Cut(name, "/")
 	if op == "read" {
 		if verb != "keys" || action != "" {
-			return nil, &refusal{vaultapi.ErrNotMounted, 404, "no handler for route"}
+			return nil, &rejection{vaultapi.ErrNotMounted, 404, "no handler for route"}
 		}
 		if k := f.keys[name]; k != nil {
 			return k.describe(), nil
 		}
-		return nil, &refusal{vaultapi.ErrNotFound, 404, ""}
+		return nil, &rejection{vaultapi.ErrNotFound, 404, ""}
 	}
 	if op == "delete" {
 		return nil, f.remove(name)
 	}
 	if f.Strict {
-		if ref := applyIssuerPolicy(verb, params); ref != nil {
-			return nil, ref
+		if rej := applyIssuerPolicy(verb, params); rej != nil {
+			return nil, rej
 		}
 	}
 	switch verb + "/" + action {
@@ -241,18 +241,18 @@ func (f *Fake) handle(op, path string, params map[string]any) (any, *refusal) {
 	case "verify/":
 		return f.verify(name, params)
 	case "keys/", "keys/config", "keys/rotate", "keys/trim":
-		if ref := f.admin(name, action, params); ref != nil {
-			return nil, ref
+		if rej := f.admin(name, action, params); rej != nil {
+			return nil, rej
 		}
 		return f.keys[name].describe(), nil
 	default:
-		return nil, &refusal{vaultapi.ErrNotMounted, 404, "no handler for route"}
+		return nil, &rejection{vaultapi.ErrNotMounted, 404, "no handler for route"}
 	}
 }
 
 // applyIssuerPolicy rejects the requests that issuer.hcl denies.
-func applyIssuerPolicy(verb string, params map[string]any) *refusal {
-	denied := &refusal{vaultapi.ErrPermissionDenied, 403, "1 error occurred:\n\t* permission denied\n\n"}
+func applyIssuerPolicy(verb string, params map[string]any) *rejection {
+	denied := &rejection{vaultapi.ErrPermissionDenied, 403, "1 error occurred:\n\t* permission denied\n\n"}
 	for name, v := range params {
 		if name == "batch_input" {
 			continue // allowed with any value
@@ -262,9 +262,9 @@ func applyIssuerPolicy(verb string, params map[string]any) *refusal {
 		}
 	}
 	version, _ := params["key_version"].(string)
-	namesVersion := version != "" && '1' <= version[0] && version[0] <= '9' // "0" means the latest version
-	mustNameVersion := verb == "sign" || verb == "hmac"
-	if mustNameVersion && !namesVersion {
+	pinned := version != "" && '1' <= version[0] && version[0] <= '9' // "0" means the latest version
+	mustPin := verb == "sign" || verb == "hmac"
+	if mustPin && !pinned {
 		return denied
 	}
 	if verb == "sign" && params["marshaling_algorithm"] != "jws" {

@@ -17,7 +17,7 @@ func TestFakeConforms(t *testing.T) {
 
 // A Strict fake allows Signet's signing request but denies variations of it. Its errors
 // include a vaultapi.Error.
-func TestStrictFakeRefusesWhatIssuerHCLRefuses(t *testing.T) {
+func TestStrictFakeEnforcesIssuerPolicy(t *testing.T) {
 	t.Parallel()
 	f := vaulttest.New(nil)
 	f.Strict = true

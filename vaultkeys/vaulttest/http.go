@@ -11,23 +11,23 @@ import (
 
 // ServeHTTP serves Vault's HTTP API. It treats every token as valid and non-expiring.
 func (f *Fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	data, err := f.answer(r)
+	data, err := f.dispatch(r)
 	status := http.StatusOK
 	body := map[string]any{"request_id": "x", "data": data}
 	if err != nil {
 		status = http.StatusInternalServerError
 		body = map[string]any{"errors": []string{err.Error()}}
 	}
-	if refusal, ok := errors.AsType[*vaultapi.Error](err); ok && refusal.Status != 0 {
-		status = refusal.Status
-		body = map[string]any{"errors": refusal.Messages}
+	if apiErr, ok := errors.AsType[*vaultapi.Error](err); ok && apiErr.Status != 0 {
+		status = apiErr.Status
+		body = map[string]any{"errors": apiErr.Messages}
 	}
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(body) // fails only if the client disconnected
 }
 
 // dispatch handles r and returns the response's data.
-func (f *Fake) answer(r *http.Request) (data map[string]any, err error) {
+func (f *Fake) dispatch(r *http.Request) (data map[string]any, err error) {
 	path := strings.TrimPrefix(r.URL.Path, "/v1/")
 	if path == "auth/token/lookup-self" || path == "sys/health" {
 		// These are not transit paths. Read an arbitrary key to find out if the fake is sealed.

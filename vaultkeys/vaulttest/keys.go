@@ -302,7 +302,7 @@ func encodePublic(pub crypto.PublicKey) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 }
 
-func (k *key) configure(minDec, minEnc int) *refusal {
+func (k *key) configure(minDec, minEnc int) *rejection {
 	switch {
 	case minDec < 0 || minEnc < 0:
 		return badRequest("min decryption/encryption version cannot be negative")
@@ -321,12 +321,12 @@ func (k *key) configure(minDec, minEnc int) *refusal {
 }
 
 func (k *key) mustConfigure(minDec, minEnc int) {
-	if ref := k.configure(minDec, minEnc); ref != nil {
-		panic(ref.message)
+	if rej := k.configure(minDec, minEnc); rej != nil {
+		panic(rej.message)
 	}
 }
 
-func (k *key) trim(minAvailable int) *refusal {
+func (k *key) trim(minAvailable int) *rejection {
 	switch {
 	case minAvailable < k.minAvailable:
 		return badRequest("minimum available version cannot be decremented")
@@ -348,7 +348,7 @@ func (k *key) trim(minAvailable int) *refusal {
 
 // admin handles writes under keys/. action is the path suffix, such as "rotate", or empty
 // to create the key.
-func (f *Fake) admin(name, action string, params map[string]any) *refusal {
+func (f *Fake) admin(name, action string, params map[string]any) *rejection {
 	k := f.keys[name]
 	switch {
 	case k == nil && action == "":
@@ -374,10 +374,10 @@ func (f *Fake) admin(name, action string, params map[string]any) *refusal {
 	return nil
 }
 
-func (f *Fake) adminCreate(name string, params map[string]any) *refusal {
+func (f *Fake) adminCreate(name string, params map[string]any) *rejection {
 	typ := stringParam(params, "type", "aes256-gcm96")
 	if typ == "hmac" && intParam(params, "key_size", 0) < 32 {
-		return &refusal{vaultapi.ErrUnavailable, 500, "invalid key size for HMAC key, must be between 32 and 512 bytes"}
+		return &rejection{vaultapi.ErrUnavailable, 500, "invalid key size for HMAC key, must be between 32 and 512 bytes"}
 	}
 	if !isKeyType(typ) {
 		return badRequest("unknown key type %s", typ)
@@ -386,7 +386,7 @@ func (f *Fake) adminCreate(name string, params map[string]any) *refusal {
 	return nil
 }
 
-func (f *Fake) remove(name string) *refusal {
+func (f *Fake) remove(name string) *rejection {
 	if k := f.keys[name]; k == nil || !k.flags.DeletionAllowed {
 		return badRequest("error deleting policy %s: deletion is not allowed for this key", name)
 	}

@@ -51,9 +51,9 @@ func minimumsAndTrim(t *testing.T, s *suite) {
 
 	// Only versions below both minimums can be trimmed, after which they cannot be restored.
 	s.configure(t, name, minimums{MinDec: 3, MinEnc: 3})
-	s.wantRefused(t, "keys/"+name+"/trim", params{"min_available_version": "4"}, vaultapi.ErrBadRequest)
+	s.wantRejected(t, "keys/"+name+"/trim", params{"min_available_version": "4"}, vaultapi.ErrBadRequest)
 	s.write(t, "keys/"+name+"/trim", params{"min_available_version": "3"}, nil)
-	s.wantRefused(t, "keys/"+name+"/config", params{"min_decryption_version": "1"}, vaultapi.ErrBadRequest)
+	s.wantRejected(t, "keys/"+name+"/config", params{"min_decryption_version": "1"}, vaultapi.ErrBadRequest)
 	s.wantVersions(t, name, 3, 4)
 }
 
@@ -61,15 +61,15 @@ func minimumsAndTrim(t *testing.T, s *suite) {
 func minimumsOrder(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	config := "keys/" + name + "/config"
-	s.wantRefused(t, config, minimums{MinDec: 1, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // no version could sign
-	s.wantRefused(t, config, minimums{MinDec: 4, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // no version could sign or verify
-	s.wantRefused(t, config, minimums{MinDec: 3, MinEnc: 2}.params(), vaultapi.ErrBadRequest) // version 2 could sign but not verify
+	s.wantRejected(t, config, minimums{MinDec: 1, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // no version could sign
+	s.wantRejected(t, config, minimums{MinDec: 4, MinEnc: 4}.params(), vaultapi.ErrBadRequest) // no version could sign or verify
+	s.wantRejected(t, config, minimums{MinDec: 3, MinEnc: 2}.params(), vaultapi.ErrBadRequest) // version 2 could sign but not verify
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 3})
 
 	// Trimming requires min_encryption_version to be set.
-	unfenced := s.create(t, "ecdsa-p256", 2)
-	s.configure(t, unfenced, minimums{MinDec: 2, MinEnc: 0})
-	s.wantRefused(t, "keys/"+unfenced+"/trim", params{"min_available_version": "2"}, vaultapi.ErrBadRequest)
+	noMinEnc := s.create(t, "ecdsa-p256", 2)
+	s.configure(t, noMinEnc, minimums{MinDec: 2, MinEnc: 0})
+	s.wantRejected(t, "keys/"+noMinEnc+"/trim", params{"min_available_version": "2"}, vaultapi.ErrBadRequest)
 }
 
 func missingKeys(t *testing.T, s *suite) {
@@ -80,15 +80,15 @@ func missingKeys(t *testing.T, s *suite) {
 	if _, err := s.backend.Read(t.Context(), "no-such-mount/keys/k", &out); !errors.Is(err, vaultapi.ErrNotFound) {
 		t.Fatalf("reading an unmounted path: %v", err)
 	}
-	s.wantRefused(t, "sign/no-such-key", signing(1, "x"), vaultapi.ErrNotFound)
-	s.wantRefused(t, "verify/no-such-key", params{"input": b64("x"), "hmac": "vault:v1:" + b64("x")}, vaultapi.ErrNotFound)
-	s.wantRefused(t, "hmac/no-such-key", params{"input": b64("x"), "key_version": "1"}, vaultapi.ErrNotFound)
-	s.wantRefused(t, "keys/no-such-key/config", minimums{MinDec: 1, MinEnc: 1}.params(), vaultapi.ErrBadRequest)
-	s.wantRefused(t, "keys/no-such-key/rotate", params{}, vaultapi.ErrNotFound)
+	s.wantRejected(t, "sign/no-such-key", signRequest(1, "x"), vaultapi.ErrNotFound)
+	s.wantRejected(t, "verify/no-such-key", params{"input": b64("x"), "hmac": "vault:v1:" + b64("x")}, vaultapi.ErrNotFound)
+	s.wantRejected(t, "hmac/no-such-key", params{"input": b64("x"), "key_version": "1"}, vaultapi.ErrNotFound)
+	s.wantRejected(t, "keys/no-such-key/config", minimums{MinDec: 1, MinEnc: 1}.params(), vaultapi.ErrBadRequest)
+	s.wantRejected(t, "keys/no-such-key/rotate", params{}, vaultapi.ErrNotFound)
 }
 
 // signRequest returns a request for an ES256 signature.
-func signing(version int, input string) params {
+func signRequest(version int, input string) params {
 	return params{"input": b64(input), "key_version": strconv.Itoa(version), "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
 }
 
@@ -100,10 +100,10 @@ func batchOf(version int, items ...map[string]string) params {
 	return params{"batch_input": items, "key_version": strconv.Itoa(version), "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
 }
 
-func signsWithAskedVersion(t *testing.T, s *suite) {
+func signsWithRequestedVersion(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
 	for version := 1; version <= 3; version++ {
-		r := s.call(t, "sign/"+name, signing(version, "input"))
+		r := s.call(t, "sign/"+name, signRequest(version, "input"))
 		if r.KeyVersion != version || !strings.HasPrefix(r.Signature, prefix(version)) {
 			t.Fatalf("version %d: %+v", version, r)
 		}
@@ -116,26 +116,26 @@ func signsWithAskedVersion(t *testing.T, s *suite) {
 
 // signRejects checks that signing fails for a nonexistent version, a version below the
 // minimum and invalid input.
-func signRefuses(t *testing.T, s *suite) {
+func signRejects(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 3)
-	s.wantRefused(t, "sign/"+name, signing(4, "input"), vaultapi.ErrVersionRejected)
+	s.wantRejected(t, "sign/"+name, signRequest(4, "input"), vaultapi.ErrVersionRejected)
 
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
-	s.wantRefused(t, "sign/"+name, signing(1, "input"), vaultapi.ErrVersionRejected)
-	s.call(t, "sign/"+name, signing(2, "input"))
+	s.wantRejected(t, "sign/"+name, signRequest(1, "input"), vaultapi.ErrVersionRejected)
+	s.call(t, "sign/"+name, signRequest(2, "input"))
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 0})
-	s.call(t, "sign/"+name, signing(1, "input"))
+	s.call(t, "sign/"+name, signRequest(1, "input"))
 
-	bad := signing(1, "input")
+	bad := signRequest(1, "input")
 	bad["input"] = "not base64!"
-	s.wantRefused(t, "sign/"+name, bad, vaultapi.ErrBadRequest)
-	s.wantRefused(t, "sign/"+name, batchOf(1), vaultapi.ErrBadRequest)                 // an empty batch
+	s.wantRejected(t, "sign/"+name, bad, vaultapi.ErrBadRequest)
+	s.wantRejected(t, "sign/"+name, batchOf(1), vaultapi.ErrBadRequest)                // an empty batch
 	s.call(t, "sign/"+name, params{"key_version": "1", "marshaling_algorithm": "jws"}) // a missing input counts as empty
 }
 
 // batchResultsPerItem checks that a batch returns one result per item, in order, and that a
 // failed item does not fail the request.
-func batchItemByItem(t *testing.T, s *suite) {
+func batchResultsPerItem(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	r := s.call(t, "sign/"+name, batchOf(1,
 		map[string]string{"input": b64("a"), "reference": "ref-a"},
@@ -234,7 +234,7 @@ func signaturesVerifyLocally(t *testing.T, s *suite) {
 // and lowered.
 func signatureVerify(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
-	sig := s.call(t, "sign/"+name, signing(1, "input")).Signature
+	sig := s.call(t, "sign/"+name, signRequest(1, "input")).Signature
 	check := params{"input": b64("input"), "signature": sig, "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
 	if !s.call(t, "verify/"+name, check).Valid {
 		t.Fatal("valid signature was rejected")
@@ -246,7 +246,7 @@ func signatureVerify(t *testing.T, s *suite) {
 	check["input"] = b64("input")
 
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 2})
-	s.wantRefused(t, "verify/"+name, check, vaultapi.ErrVersionRejected)
+	s.wantRejected(t, "verify/"+name, check, vaultapi.ErrVersionRejected)
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
 	if !s.call(t, "verify/"+name, check).Valid {
 		t.Fatal("valid signature was rejected after lowering the minimum")
@@ -278,9 +278,9 @@ func hmacPrefix(t *testing.T, s *suite) {
 			}
 		}
 		s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
-		s.wantRefused(t, "hmac/"+name, request(1), vaultapi.ErrVersionRejected)
+		s.wantRejected(t, "hmac/"+name, request(1), vaultapi.ErrVersionRejected)
 		s.call(t, "hmac/"+name, request(2))
-		s.wantRefused(t, "hmac/"+name, request(4), vaultapi.ErrVersionRejected)
+		s.wantRejected(t, "hmac/"+name, request(4), vaultapi.ErrVersionRejected)
 	}
 }
 
@@ -302,7 +302,7 @@ func hmacVerify(t *testing.T, s *suite) {
 		t.Fatalf("batch: %+v", r.Batch)
 	}
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 2})
-	s.wantRefused(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}, vaultapi.ErrVersionRejected)
+	s.wantRejected(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}, vaultapi.ErrVersionRejected)
 }
 
 // hmacListsNone checks that an hmac key requires key_size, lists no versions and cannot
@@ -316,7 +316,7 @@ func hmacListsNone(t *testing.T, s *suite) {
 	if k := s.read(t, name); len(k.Keys) != 0 || k.Latest != 3 || k.MinDec != 2 || k.MinEnc != 2 || k.Type != "hmac" {
 		t.Fatalf("key read: %+v", k)
 	}
-	s.wantRefused(t, "sign/"+name, signing(3, "input"), vaultapi.ErrBadRequest)
+	s.wantRejected(t, "sign/"+name, signRequest(3, "input"), vaultapi.ErrBadRequest)
 }
 
 // newKeyRestartsAtVersion1 checks that deletion requires deletion_allowed and that a
@@ -338,7 +338,7 @@ func newKeyRestartsAtVersion1(t *testing.T, s *suite) {
 	}
 }
 
-func answersCarryDate(t *testing.T, s *suite) {
+func responsesIncludeDate(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 1)
 	var out keyRead
 	meta, err := s.backend.Read(t.Context(), "transit/keys/"+name, &out)

@@ -32,15 +32,15 @@ func Run(t *testing.T, backend Backend) {
 		"MinimumsAreReversibleUntilTrim":   minimumsAndTrim,
 		"MinimumsKeepTheirOrder":           minimumsOrder,
 		"MissingKeys":                      missingKeys,
-		"SignPinsTheVersion":               signsWithAskedVersion,
-		"SignRejectsVersions":              signRefuses,
-		"BatchReturnsResultsPerItem":       batchItemByItem,
+		"SignPinsTheVersion":               signsWithRequestedVersion,
+		"SignRejectsVersions":              signRejects,
+		"BatchReturnsResultsPerItem":       batchResultsPerItem,
 		"BatchIgnoresVersionsInItems":      batchIgnoresItemVersions,
 		"SignaturesMatchJWSAlgorithms":     signaturesVerifyLocally,
 		"HMACNamesItsVersionInThePrefix":   hmacPrefix,
 		"HMACVerifiesDownToTheMinimum":     hmacVerify,
 		"NumbersAreReusedAfterADelete":     newKeyRestartsAtVersion1,
-		"ResponsesIncludeDateAndRequestID": answersCarryDate,
+		"ResponsesIncludeDateAndRequestID": responsesIncludeDate,
 		"HMACKeysListNoVersions":           hmacListsNone,
 		"SignaturesVerifyDownToTheMinimum": signatureVerify,
 	} {
@@ -92,10 +92,10 @@ func (s *suite) create(t *testing.T, typ string, versions int) string {
 	}
 	s.write(t, "keys/"+name, in, nil)
 	for version := 2; version <= versions; version++ {
-		var answer keyRead
-		s.write(t, "keys/"+name+"/rotate", params{}, &answer)
-		if answer.Latest != version {
-			t.Fatalf("rotation returned latest_version %d, want %d", answer.Latest, version)
+		var resp keyRead
+		s.write(t, "keys/"+name+"/rotate", params{}, &resp)
+		if resp.Latest != version {
+			t.Fatalf("rotation returned latest_version %d, want %d", resp.Latest, version)
 		}
 	}
 	return name
@@ -128,7 +128,7 @@ func (s *suite) call(t *testing.T, path string, in params) result {
 }
 
 // wantRejected sends a request and fails the test unless the error matches kind.
-func (s *suite) wantRefused(t *testing.T, path string, in params, kind error) {
+func (s *suite) wantRejected(t *testing.T, path string, in params, kind error) {
 	t.Helper()
 	var out result
 	if _, err := s.backend.Write(t.Context(), "transit/"+path, in, &out); !errors.Is(err, kind) {

@@ -39,11 +39,11 @@ type SharedReader struct {
 	now  func() time.Time
 	read func(ctx context.Context) error
 
-	mu           sync.Mutex
-	current      *waiting.Work[int] // the read in flight, if any; yields its sequence number
-	started      int                // sequence number of the latest read
-	lastStart    time.Time
-	hasSucceeded bool
+	mu        sync.Mutex
+	current   *waiting.Work[int] // the read in flight, if any; yields its sequence number
+	started   int                // sequence number of the latest read
+	lastStart time.Time
+	succeeded bool
 }
 
 // NewSharedReader returns a SharedReader that loads the key by calling read.
@@ -57,7 +57,7 @@ func (s *SharedReader) Poll(ctx context.Context, interval time.Duration) {
 	for {
 		s.mu.Lock()
 		next := interval
-		if !s.hasSucceeded {
+		if !s.succeeded {
 			next = min(next, time.Second)
 		}
 		s.mu.Unlock()
@@ -81,14 +81,14 @@ func (s *SharedReader) Fresh(ctx context.Context) error {
 	before := s.started
 	s.mu.Unlock()
 	for {
-		number, err := s.join(ctx)
-		if number > before || ctx.Err() != nil {
+		seq, err := s.join(ctx)
+		if seq > before || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-func (s *SharedReader) join(ctx context.Context) (number int, err error) {
+func (s *SharedReader) join(ctx context.Context) (seq int, err error) {
 	s.mu.Lock()
 	if s.current == nil {
 		s.current = waiting.Start(func() (int, error) { return s.readNext(context.WithoutCancel(ctx)) })
@@ -98,14 +98,14 @@ func (s *SharedReader) join(ctx context.Context) (number int, err error) {
 	return current.Wait(ctx)
 }
 
-func (s *SharedReader) readNext(ctx context.Context) (number int, err error) {
+func (s *SharedReader) readNext(ctx context.Context) (seq int, err error) {
 	s.mu.Lock()
 	sinceLast := max(0, s.now().Sub(s.lastStart)) // the clock may have been set back
 	s.mu.Unlock()
 	time.Sleep(readInterval - sinceLast)
 	s.mu.Lock()
 	s.started++
-	number = s.started
+	seq = s.started
 	s.lastStart = s.now()
 	s.mu.Unlock()
 
@@ -117,9 +117,9 @@ func (s *SharedReader) readNext(ctx context.Context) (number int, err error) {
 	defer s.mu.Unlock()
 	s.current = nil
 	if err == nil {
-		s.hasSucceeded = true
+		s.succeeded = true
 	}
-	return number, err
+	return seq, err
 }
 
 // ErrStaleRead means that the response came from a lagging node. See [LagDetector].

@@ -13,7 +13,7 @@ import (
 )
 
 // After the only version is revoked, Sign reloads the ring until its replacement appears.
-func TestSignWaitsForTheVersionAfterARevocation(t *testing.T) {
+func TestSignWaitsForReplacementVersion(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(h)
 	const readsUntilNext = 3
@@ -28,7 +28,7 @@ func TestSignWaitsForTheVersionAfterARevocation(t *testing.T) {
 
 // If a revoked version is never replaced, Sign gives up after eight reloads and notifies
 // the circuit breaker, so that other callers fail fast.
-func TestSignDoesNotWaitForEver(t *testing.T) {
+func TestSignLimitsReloads(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "r"})
 	b := &manualBreaker{}
 	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Breaker: b, Now: testNow})
@@ -47,7 +47,7 @@ func TestSignDoesNotWaitForEver(t *testing.T) {
 }
 
 // Sign does not retry a failed reload, because an outage is likely to persist.
-func TestSignReadsTheRingOnceIfThatFails(t *testing.T) {
+func TestSignDoesNotRetryFailedReload(t *testing.T) {
 	h := &unreadableKeys{Fake: signertest.New(signertest.Ring{Name: "r"})}
 	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Now: testNow})
 	h.Revoke("r", 1) // one successful reload would be enough
@@ -76,7 +76,7 @@ func (u *unreadableKeys) Refresh(context.Context, string) error {
 
 // Like Sign, a canary waits for a revoked version's replacement. Failing immediately would
 // block all token requests until the next probe.
-func TestCanaryWaitsForTheVersionAfterARevocation(t *testing.T) {
+func TestCanaryWaitsForReplacementVersion(t *testing.T) {
 	h := signertest.New(signertest.Ring{Name: "a"})
 	synctest.Test(t, func(t *testing.T) {
 		c := startCanary(t, h, new(bytes.Buffer), nil, "a")

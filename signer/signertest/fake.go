@@ -70,34 +70,34 @@ type version struct {
 
 // New returns a Fake whose rings have one version each. It panics on an unknown algorithm.
 func New(rings ...Ring) *Fake {
-	h := &Fake{rings: make(map[string]*ring)}
+	f := &Fake{rings: make(map[string]*ring)}
 	for _, r := range rings {
 		if r.Algorithm == "" {
 			r.Algorithm = signer.ES256
 		}
-		h.rings[r.Name] = &ring{algorithm: r.Algorithm, minimum: 1, current: 1, afterRefresh: 1}
-		h.order = append(h.order, r.Name)
-		h.Publish(r.Name)
+		f.rings[r.Name] = &ring{algorithm: r.Algorithm, minimum: 1, current: 1, afterRefresh: 1}
+		f.order = append(f.order, r.Name)
+		f.Publish(r.Name)
 	}
-	return h
+	return f
 }
 
 // Publish adds a version that verifies but does not sign yet.
-func (h *Fake) Publish(name string) signer.Key {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.ring(name)
+func (f *Fake) Publish(name string) signer.Key {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r := f.ring(name)
 	v := newVersion(name, r.algorithm, len(r.versions)+1)
 	r.versions = append(r.versions, v)
 	return v.key
 }
 
 // Rotate adds a version and makes it the signing version.
-func (h *Fake) Rotate(name string) signer.Key {
-	key := h.Publish(name)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.ring(name)
+func (f *Fake) Rotate(name string) signer.Key {
+	key := f.Publish(name)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r := f.ring(name)
 	r.current = key.Version
 	r.afterRefresh = key.Version
 	return key
@@ -106,11 +106,11 @@ func (h *Fake) Rotate(name string) signer.Key {
 // RotateAndRejectOlder adds a version and stops older ones from signing, like raising
 // min_encryption_version. SigningKey returns the old version until the next Refresh, like
 // a replica with stale state.
-func (h *Fake) RotateAndRejectOlder(name string) signer.Key {
-	key := h.Publish(name)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.ring(name)
+func (f *Fake) RotateAndRejectOlder(name string) signer.Key {
+	key := f.Publish(name)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r := f.ring(name)
 	r.minimum = key.Version
 	r.afterRefresh = key.Version
 	return key
@@ -118,109 +118,109 @@ func (h *Fake) RotateAndRejectOlder(name string) signer.Key {
 
 // Revoke leaves the ring with no signing version for the given number of Refresh calls. It
 // returns the new version that signs afterward.
-func (h *Fake) Revoke(name string, refreshes int) signer.Key {
-	key := h.RotateAndRejectOlder(name)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.ring(name).emptyFor = refreshes
+func (f *Fake) Revoke(name string, refreshes int) signer.Key {
+	key := f.RotateAndRejectOlder(name)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.ring(name).emptyFor = refreshes
 	return key
 }
 
 // RejectBelow makes Sign reject versions below minimum, without affecting SigningKey.
-func (h *Fake) RejectBelow(name string, minimum int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.ring(name).minimum = minimum
+func (f *Fake) RejectBelow(name string, minimum int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.ring(name).minimum = minimum
 }
 
 // Retire permanently removes a version from VerificationKey.
-func (h *Fake) Retire(name string, number int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.ring(name).versions[number-1].retired = true
+func (f *Fake) Retire(name string, number int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.ring(name).versions[number-1].retired = true
 }
 
 // Hide removes a version from VerificationKey until the next RefreshOlderThan, like a
 // replica that has not seen it yet.
-func (h *Fake) Hide(name string, number int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.ring(name).versions[number-1].hidden = true
+func (f *Fake) Hide(name string, number int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.ring(name).versions[number-1].hidden = true
 }
 
 // FailBackend makes Sign and VerifyMAC return err. Pass nil to clear the fault.
-func (h *Fake) FailBackend(err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.failBackend = err
+func (f *Fake) FailBackend(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.failBackend = err
 }
 
 // FailKeys makes SigningKey, Refresh and RefreshOlderThan return err. Pass nil to clear
 // the fault.
-func (h *Fake) FailKeys(err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.failKeys = err
+func (f *Fake) FailKeys(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.failKeys = err
 }
 
 // OnSign sets a hook that Sign calls first, with no lock held. If f fails, Sign returns
 // its error. Pass nil to remove the hook.
-func (h *Fake) OnSign(f func(context.Context, *signer.Request) error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.onSign = f
+func (f *Fake) OnSign(hook func(context.Context, *signer.Request) error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.onSign = hook
 }
 
 // Requests returns the requests passed to Sign, including failed ones.
-func (h *Fake) Requests() []signer.Request {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Clone(h.signRequests)
+func (f *Fake) Requests() []signer.Request {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.signRequests)
 }
 
 // SignCalls returns the number of calls to Sign.
-func (h *Fake) SignCalls() int { return len(h.Requests()) }
+func (f *Fake) SignCalls() int { return len(f.Requests()) }
 
 // VerifyMACCalls returns the number of calls to VerifyMAC.
-func (h *Fake) VerifyMACCalls() int { return len(h.MACRequests()) }
+func (f *Fake) VerifyMACCalls() int { return len(f.MACRequests()) }
 
 // MACRequests returns the requests passed to VerifyMAC.
-func (h *Fake) MACRequests() []signer.Request {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Clone(h.macRequests)
+func (f *Fake) MACRequests() []signer.Request {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.macRequests)
 }
 
 // Refreshes returns the number of calls to Refresh.
-func (h *Fake) Refreshes() int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.refreshes
+func (f *Fake) Refreshes() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.refreshes
 }
 
 // Key returns a version of a ring, even a retired one.
-func (h *Fake) Key(name string, number int) signer.Key {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.ring(name).versions[number-1].key
+func (f *Fake) Key(name string, number int) signer.Key {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.ring(name).versions[number-1].key
 }
 
 // Private returns a version's private key, or nil for HS256, so that tests can craft
 // signatures that Sign would never produce.
-func (h *Fake) Private(name string, number int) crypto.Signer {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.ring(name).versions[number-1].private
+func (f *Fake) Private(name string, number int) crypto.Signer {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.ring(name).versions[number-1].private
 }
 
 // JWKS returns the public keys of all unretired versions, ordered by ring as passed to
 // New and then newest first.
-func (h *Fake) JWKS() []byte {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (f *Fake) JWKS() []byte {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	set := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{}}
-	for _, name := range h.order {
-		for _, v := range slices.Backward(h.rings[name].versions) {
+	for _, name := range f.order {
+		for _, v := range slices.Backward(f.rings[name].versions) {
 			if v.retired || v.key.Public == nil {
 				continue
 			}
@@ -234,21 +234,21 @@ func (h *Fake) JWKS() []byte {
 
 // Compact signs header and payload verbatim with the given version, so that tests can
 // build validly signed tokens with invalid contents.
-func (h *Fake) Compact(name string, number int, header, payload string) string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (f *Fake) Compact(name string, number int, header, payload string) string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	input := base64.RawURLEncoding.EncodeToString([]byte(header)) + "." + base64.RawURLEncoding.EncodeToString([]byte(payload))
-	sig := must(h.ring(name).versions[number-1].sign([]byte(input)))
+	sig := must(f.ring(name).versions[number-1].sign([]byte(input)))
 	return input + "." + base64.RawURLEncoding.EncodeToString(sig)
 }
 
 // Sign implements signer.Backend.
-func (h *Fake) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
-	h.mu.Lock()
-	h.signRequests = append(h.signRequests, *req)
-	onSign := h.onSign
-	failure := h.failBackend
-	h.mu.Unlock()
+func (f *Fake) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
+	f.mu.Lock()
+	f.signRequests = append(f.signRequests, *req)
+	onSign := f.onSign
+	failure := f.failBackend
+	f.mu.Unlock()
 	if onSign != nil {
 		if err := onSign(ctx, req); err != nil {
 			return nil, err
@@ -260,9 +260,9 @@ func (h *Fake) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("%w: %w", signer.ErrUnavailable, err)
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r, ok := h.rings[req.Key.Ring]
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r, ok := f.rings[req.Key.Ring]
 	if !ok {
 		return nil, fmt.Errorf("%w: %s", signer.ErrUnknownRing, req.Key.Ring)
 	}
@@ -277,14 +277,14 @@ func (h *Fake) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
 }
 
 // VerifyMAC implements signer.Backend.
-func (h *Fake) VerifyMAC(_ context.Context, req *signer.Request, mac []byte) (bool, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.macRequests = append(h.macRequests, *req)
-	if h.failBackend != nil {
-		return false, h.failBackend
+func (f *Fake) VerifyMAC(_ context.Context, req *signer.Request, mac []byte) (bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.macRequests = append(f.macRequests, *req)
+	if f.failBackend != nil {
+		return false, f.failBackend
 	}
-	r, ok := h.rings[req.Key.Ring]
+	r, ok := f.rings[req.Key.Ring]
 	if !ok || r.algorithm != signer.HS256 {
 		return false, nil
 	}
@@ -296,13 +296,13 @@ func (h *Fake) VerifyMAC(_ context.Context, req *signer.Request, mac []byte) (bo
 }
 
 // SigningKey implements signer.Keys.
-func (h *Fake) SigningKey(name string) (signer.Key, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.failKeys != nil {
-		return signer.Key{}, h.failKeys
+func (f *Fake) SigningKey(name string) (signer.Key, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failKeys != nil {
+		return signer.Key{}, f.failKeys
 	}
-	r, ok := h.rings[name]
+	r, ok := f.rings[name]
 	if !ok {
 		return signer.Key{}, fmt.Errorf("%w: %s", signer.ErrUnknownRing, name)
 	}
@@ -313,10 +313,10 @@ func (h *Fake) SigningKey(name string) (signer.Key, error) {
 }
 
 // VerificationKey implements signer.Keys.
-func (h *Fake) VerificationKey(kid string) (signer.Key, bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, r := range h.rings {
+func (f *Fake) VerificationKey(kid string) (signer.Key, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, r := range f.rings {
 		for _, v := range r.versions {
 			if v.key.KID == kid && !v.retired && !v.hidden {
 				return v.key, true
@@ -327,28 +327,28 @@ func (h *Fake) VerificationKey(kid string) (signer.Key, bool) {
 }
 
 // Refresh implements signer.Keys.
-func (h *Fake) Refresh(_ context.Context, name string) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.refreshes++
-	if h.failKeys != nil {
-		return h.failKeys
+func (f *Fake) Refresh(_ context.Context, name string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refreshes++
+	if f.failKeys != nil {
+		return f.failKeys
 	}
-	r := h.ring(name)
+	r := f.ring(name)
 	r.current = r.afterRefresh
 	r.emptyFor = max(r.emptyFor-1, 0)
 	return nil
 }
 
 // RefreshOlderThan implements signer.Keys. It reveals all hidden versions.
-func (h *Fake) RefreshOlderThan(_ context.Context, age time.Duration) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.refreshedOlderThan = append(h.refreshedOlderThan, age)
-	if h.failKeys != nil {
-		return h.failKeys
+func (f *Fake) RefreshOlderThan(_ context.Context, age time.Duration) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refreshedOlderThan = append(f.refreshedOlderThan, age)
+	if f.failKeys != nil {
+		return f.failKeys
 	}
-	for _, r := range h.rings {
+	for _, r := range f.rings {
 		for i := range r.versions {
 			r.versions[i].hidden = false
 		}
@@ -357,14 +357,14 @@ func (h *Fake) RefreshOlderThan(_ context.Context, age time.Duration) error {
 }
 
 // RefreshedOlderThan returns the ages passed to RefreshOlderThan.
-func (h *Fake) RefreshedOlderThan() []time.Duration {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Clone(h.refreshedOlderThan)
+func (f *Fake) RefreshedOlderThan() []time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.refreshedOlderThan)
 }
 
-func (h *Fake) ring(name string) *ring {
-	r, ok := h.rings[name]
+func (f *Fake) ring(name string) *ring {
+	r, ok := f.rings[name]
 	if !ok {
 		panic("signertest: unknown ring " + name)
 	}
