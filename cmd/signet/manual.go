@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra/doc"
 )
 
-// init writes the manual pages and the completions for shells, and ends the program. The program's
-// argument is the directory to write to, which gets the structure of /usr/share.
+// init writes the man pages and shell completions to the directory in the first argument, laid
+// out like /usr/share, and exits.
 //
-// Only `make install` compiles this file, by the build tag manual. So the service itself does not
-// contain cobra/doc and its dependencies.
+// Only `make install` sets the manual build tag, which keeps cobra/doc and its dependencies out
+// of the service.
 func init() {
 	if err := writeManual(os.Args[1]); err != nil {
 		fmt.Fprintln(os.Stderr, "signet:", err)
@@ -26,7 +26,7 @@ func init() {
 func writeManual(share string) error {
 	root := newRootCommand()
 	root.DisableAutoGenTag = true
-	writers := map[string]func(path string) error{ // by the path below share
+	writers := map[string]func(path string) error{ // keyed by path relative to share
 		"man/man1/signet.1": func(path string) error {
 			return doc.GenManTree(root, &doc.GenManHeader{Source: "signet " + version, Manual: "Signet"}, filepath.Dir(path))
 		},
@@ -36,7 +36,7 @@ func writeManual(share string) error {
 	}
 	for path, write := range writers {
 		path = filepath.Join(share, path)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { //nolint:gosec // G301: everybody reads manuals
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { //nolint:gosec // G301: man pages are world-readable
 			return err
 		}
 		if err := write(path); err != nil {

@@ -12,14 +12,13 @@ func Complete(cmd *cobra.Command, flag string, values ...string) {
 	completeFunc(cmd, flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// completeFunc registers a shell completion function for a flag.
 func completeFunc(cmd *cobra.Command, flag string, values cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, values); err != nil {
-		panic(err) // the command does not have the flag, or offers values already
+		panic(err) // unknown flag, or registered twice
 	}
 }
 
-// completeRings returns the rings of the configuration; none if it cannot be read.
+// completeRings offers the configured ring names, or nothing if loading fails.
 func completeRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 	cfg, err := config.Load(configToComplete(cmd))
 	if err != nil {
@@ -28,8 +27,8 @@ func completeRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.Sh
 	return cfg.RingNames(), cobra.ShellCompDirectiveNoFileComp
 }
 
-// configToComplete returns the configuration that the command line is about. If it names those of several
-// sites, configToComplete returns the first.
+// configToComplete returns the path of the configuration, or of the first if there are
+// several.
 func configToComplete(cmd *cobra.Command) string {
 	flag := cmd.Flags().Lookup("config")
 	if flag == nil || !flag.Changed { // `signet client new` has no such flag

@@ -11,47 +11,45 @@ import (
 )
 
 const (
-	// LocalConfig is the default of --config.
+	// LocalConfig is the default for --config.
 	LocalConfig = "signet.yaml"
-	// InstalledConfig is the configuration of the service that a package installs.
+	// InstalledConfig is where the OS packages keep the configuration.
 	InstalledConfig = "/etc/signet/signet.yaml"
 
-	ConfigHelp = "Signet's configuration file; if there is none here, " + InstalledConfig
+	// ConfigHelp is the usage text of --config.
+	ConfigHelp = "configuration file; the default falls back to " + InstalledConfig
 )
 
-// AddConfigFlag adds the flag --config.
+// AddConfigFlag adds --config.
 func AddConfigFlag(flags *pflag.FlagSet, path *string) {
 	flags.StringVar(path, "config", LocalConfig, ConfigHelp)
 }
 
-// AddSitesFlag adds the flag --config, which may be repeated to name the configurations of several
-// sites.
+// AddSitesFlag adds a --config flag that can be repeated, once per site.
 func AddSitesFlag(cmd *cobra.Command, sites *[]string) {
-	cmd.Flags().StringArrayVar(sites, "config", []string{LocalConfig}, ConfigHelp+"; may repeat, for each site")
-	cmd.Flags().Lookup("config").DefValue = `"` + LocalConfig + `"` // without it --help shows a list in brackets, unlike the other commands
+	cmd.Flags().StringArrayVar(sites, "config", []string{LocalConfig}, ConfigHelp+"; repeat for each site")
+	cmd.Flags().Lookup("config").DefValue = `"` + LocalConfig + `"` // keep --help from showing a list in brackets
 }
 
-// Mutating are the annotations of a command that changes something, and reads a configuration.
-// Its user must know which deployment it is about.
-var Mutating = map[string]string{"changes something": "yes"}
+// Mutating annotates commands that change a deployment. They tell the user when they fall
+// back to [InstalledConfig].
+var Mutating = map[string]string{"mutating": "yes"}
 
-// findConfig sets the flag --config to the result of defaultConfig, if the user has not given the flag.
-//
-// It does nothing for `signet serve` and `signet keeper`: a service without its configuration must end, and
-// not work as another deployment.
+// findConfig applies [defaultConfig] unless --config was given. Long-running services are
+// exempt: without their configuration they must exit rather than run as another deployment.
 func findConfig(cmd *cobra.Command) error {
 	flag := cmd.Flags().Lookup("config")
 	if flag == nil || flag.Changed || runsService(cmd) || defaultConfig() == LocalConfig {
 		return nil
 	}
-	if cmd.Annotations["changes something"] != "" {
-		cmd.PrintErrf("note: there is no %s here, so this is about %s\n", LocalConfig, InstalledConfig)
+	if cmd.Annotations["mutating"] != "" {
+		cmd.PrintErrf("note: no %s in the current directory; using %s\n", LocalConfig, InstalledConfig)
 	}
 	return flag.Value.Set(InstalledConfig)
 }
 
-// defaultConfig returns InstalledConfig if there is no LocalConfig, and otherwise LocalConfig. If this user
-// may not read InstalledConfig, the command's error says so.
+// defaultConfig returns InstalledConfig if only that file exists, and LocalConfig otherwise.
+// An unreadable InstalledConfig counts as existing, so that the command reports the error.
 func defaultConfig() string {
 	if IsMissing(LocalConfig) && !IsMissing(InstalledConfig) {
 		return InstalledConfig
@@ -59,8 +57,8 @@ func defaultConfig() string {
 	return LocalConfig
 }
 
-// IsMissing reports whether there is nothing at the path. A symbolic link that leads nowhere is something: its
-// owner means the file that it should lead to, and no other.
+// IsMissing reports whether nothing exists at path. A dangling symlink is not missing,
+// because its owner meant that target and no other file.
 func IsMissing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
@@ -71,15 +69,14 @@ func runsService(cmd *cobra.Command) bool {
 	case "keeper":
 		return true
 	case "serve":
-		check, _ := cmd.Flags().GetBool("check") // it cannot fail: NewServe adds the flag
+		check, _ := cmd.Flags().GetBool("check") // cannot fail: NewServe defines the flag
 		return !check
 	}
 	return false
 }
 
-// ForEachSite calls do with the path of each site's configuration. If do fails for one site,
-// ForEachSite still calls it for the others, because in an emergency a site may be unreachable. It
-// returns all errors together.
+// ForEachSite calls do with each site's configuration path and joins the errors. It continues
+// after a failure, because a site may be unreachable in an emergency.
 func ForEachSite(configs []string, do func(path string) error) error {
 	var failed []error
 	for _, path := range configs {

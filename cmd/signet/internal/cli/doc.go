@@ -1,2 +1,3 @@
-// Package cli holds what all commands share: flags, output, prompts, exit errors and the operator's login to Vault.
+// Package cli provides what all commands share: the root command, exit codes, flags, output,
+// prompts and Vault access with the operator's token.
 package cli

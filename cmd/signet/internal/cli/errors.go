@@ -7,9 +7,8 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// WithoutLineNumbers returns an error with the same violations of a client's entry, but without
-// line numbers. The entry is in a text that the user has never seen, so its line numbers would
-// confuse.
+// WithoutLineNumbers strips the line numbers from validation errors. Use it for generated
+// YAML, which the user has never seen.
 func WithoutLineNumbers(err error) error {
 	bad, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
@@ -18,7 +17,7 @@ func WithoutLineNumbers(err error) error {
 	all := make([]error, 0, len(bad.Violations))
 	for _, v := range bad.Violations {
 		field := v.Where
-		if field == "" { // the violation is about the file as a whole
+		if field == "" { // file-level violation
 			field = "the file"
 		}
 		all = append(all, fmt.Errorf("%s: %s; %s", field, v.Problem, v.Remedy))
@@ -26,22 +25,20 @@ func WithoutLineNumbers(err error) error {
 	return errors.Join(all...)
 }
 
-// ErrFound leads to exitFound. A command returns ErrFound itself if it has printed its findings. If
-// a command wraps ErrFound in another error, run prints the text of that error.
+// ErrFound yields exit code 3. Return it as is after printing the findings, or wrap it to
+// have [Run] print the error.
 var ErrFound = errors.New("violations found")
 
-// errUsage leads to exitUsage. It is wrapped around every error in the command line itself.
-var errUsage = errors.New("wrong usage")
+// errUsage yields exit code 2.
+var errUsage = errors.New("usage error")
 
-// Usagef returns an error in the command line.
+// Usagef returns a usage error.
 func Usagef(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", errUsage, fmt.Errorf(format, args...))
 }
 
-// MarkViolations wraps an error that lists violations in a file in ErrFound, so that the program ends
-// with exitFound: the check was completed, and has found something. It returns all other errors as
-// they are. Such an error, for example about a file that cannot be read, means that the check itself
-// has failed.
+// MarkViolations wraps validation errors in [ErrFound]. Other errors, such as an unreadable
+// file, mean that the check itself failed and are returned unchanged.
 func MarkViolations(err error) error {
 	if violations, ok := errors.AsType[*strictyaml.Error](err); ok {
 		return fmt.Errorf("%w:\n%w", ErrFound, violations)

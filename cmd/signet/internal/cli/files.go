@@ -9,7 +9,7 @@ import (
 	"signet/server/connect"
 )
 
-// ReadClients reads the clients file once, for a command. It logs nothing.
+// ReadClients loads the clients once, without logging.
 func ReadClients(cfg *config.Config) (*clients.Registry, error) {
 	c := connect.ClientsConfig(cfg)
 	c.Logger = slog.New(slog.DiscardHandler)

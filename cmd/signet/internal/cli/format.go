@@ -14,8 +14,8 @@ func KeyVersion(n int) string {
 	return strconv.Itoa(n)
 }
 
-// DurationText returns a duration in its largest unit and the next smaller one, such as 12d3h or
-// 1h30m. It leaves out the smaller unit if that is 0, and rounds down.
+// FormatDuration formats d in its two largest adjacent units, such as 12d3h or 1h30m. It
+// rounds down and omits the second unit if that is zero.
 func DurationText(d time.Duration) string {
 	const day = 24 * time.Hour
 	parts := []string{

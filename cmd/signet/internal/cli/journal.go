@@ -18,15 +18,13 @@ import (
 	"signet/internal/regularfile"
 )
 
-// AuditCommand writes an audit record of a command that has changed something, or has tried to.
-// failed is the command's error; nil = it succeeded. r has the subject, ring or sessions that the
-// command was about, and AuditCommand adds everything else.
+// WriteAuditRecord records that a command changed something or tried to. The caller sets the
+// affected subject, ring or sessions in r, and passes the command's error, if any.
 //
-// Records of commands are written into a file of their own beside audit.file. If that file cannot
-// be written, AuditCommand prints the record to standard error and returns no error: in an
-// emergency, the command's work matters more than its record.
+// Command records go to a separate file next to audit.file. If it cannot be written, the
+// record is printed to stderr instead: in an emergency, the work matters more than its record.
 func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, failed error) {
-	_, name, _ := strings.Cut(cmd.CommandPath(), " ") // CommandPath begins with "signet "
+	_, name, _ := strings.Cut(cmd.CommandPath(), " ") // drop "signet"
 	r.Event = audit.EventCommand
 	r.Kind = name
 	r.User = osUser()
@@ -37,44 +35,44 @@ func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, failed err
 		r.Reason = failed.Error()
 	}
 	if a.File == "" {
-		printRecord(cmd, a, r, "which audit.file would keep")
+		printRecord(cmd, a, r, "audit.file is not set")
 		return
 	}
 	if err := keepRecords(cmd, a, r); err != nil {
-		printRecord(cmd, a, r, fmt.Sprintf("which could not be kept (%v)", err))
+		printRecord(cmd, a, r, fmt.Sprintf("could not be saved: %v", err))
 	}
 }
 
-// AuditDerived writes the records of the constants that Vault has derived for a command into the file of
-// [AuditCommand]. If there is no such file, or it cannot be written, there are no records: the command
-// may only have read the keys, and whoever may do that need not be able to write records.
+// WriteDerivedRecords records the key derivations that Vault performed for a command, in the
+// same file as [WriteAuditRecord]. It is best effort, because a user who may read keys does
+// not necessarily have write access to the file.
 func AuditDerived(cmd *cobra.Command, a config.Audit, derived []audit.Record) {
 	if a.File != "" && len(derived) > 0 {
 		_ = keepRecords(cmd, a, derived...)
 	}
 }
 
-// keepRecords writes records of a command into the file for them beside audit.file.
+// saveRecords appends records to the command record file.
 func keepRecords(cmd *cobra.Command, a config.Audit, records ...audit.Record) error {
 	file := a.File + audit.CommandsSuffix
 	if err := writeRecords(cmd, a, journal.Config{File: file}, records...); err != nil {
 		return err
 	}
-	regularfile.CopyOwner(file, a.File) // so that a reader of the service's records can read these too
+	regularfile.CopyOwner(file, a.File) // readers of the service's records must be able to read these too
 	return nil
 }
 
-// printRecord prints the record of a command. why says why the record is printed, and not in a file.
+// printRecord prints r to stderr, with the reason why it was not saved.
 func printRecord(cmd *cobra.Command, a config.Audit, r audit.Record, why string) {
 	var lines bytes.Buffer
-	_ = writeRecords(cmd, a, journal.Config{Stdout: &lines}, r) // writing to a buffer does not fail
+	_ = writeRecords(cmd, a, journal.Config{Stdout: &lines}, r) // cannot fail on a buffer
 	if all := bytes.Split(lines.Bytes(), []byte("\n")); len(all) > 1 {
-		commandRecord := all[1] // the first record is the start of this process
-		cmd.PrintErrf("record of this command, %s: %s\n", why, commandRecord)
+		commandRecord := all[1] // all[0] is the start record
+		cmd.PrintErrf("audit record (%s): %s\n", why, commandRecord)
 	}
 }
 
-// writeRecords opens the journal of a command for some records. c only says where they go.
+// writeRecords writes records to a new journal. c only needs to name the destination.
 func writeRecords(cmd *cobra.Command, a config.Audit, c journal.Config, records ...audit.Record) error {
 	c.Replica = a.Replica + audit.CommandsSuffix
 	c.Build = Version(cmd)
@@ -90,8 +88,7 @@ func writeRecords(cmd *cobra.Command, a config.Audit, c journal.Config, records 
 	return j.Close()
 }
 
-// osUser returns the name of the user who runs this process. Under sudo it adds the name of the
-// user who ran sudo.
+// osUser returns the current user's name and, under sudo, that of the invoking user.
 func osUser() string {
 	name := strconv.Itoa(os.Getuid())
 	if u, err := user.Current(); err == nil {

@@ -22,46 +22,44 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// OperatorLogin is for commands that use Vault as an operator, with the operator's own token. It connects, notes
-// if that is another Vault than the configuration's, adds to a refusal which policy the token needs, and records
-// what the command has done.
+// An OperatorLogin gives a command access to Vault with the operator's own token.
 type OperatorLogin struct {
 	Cmd    *cobra.Command
 	Config *config.Config
-	Vault  config.Vault   // where the token is used
-	Conn   *vaultapi.Conn // nil until connect has found a token
+	Vault  config.Vault   // the Vault that receives the token
+	Conn   *vaultapi.Conn // nil until Connect finds a token
 }
 
-// AsOperator returns the login of a command. As for Vault's command line, VAULT_ADDR, VAULT_NAMESPACE and
-// VAULT_CACERT take precedence over the configuration.
+// AsOperator returns an OperatorLogin for cmd. As in the Vault CLI, VAULT_ADDR,
+// VAULT_NAMESPACE and VAULT_CACERT override the configuration.
 func AsOperator(cmd *cobra.Command, cfg *config.Config) *OperatorLogin {
-	v := cfg.Vault // a copy
+	v := cfg.Vault
 	v.Address = cmp.Or(os.Getenv("VAULT_ADDR"), v.Address)
 	v.Namespace = cmp.Or(os.Getenv("VAULT_NAMESPACE"), v.Namespace)
 	v.CACert = cmp.Or(os.Getenv("VAULT_CACERT"), v.CACert)
 	return AsOperatorAt(cmd, cfg, v)
 }
 
-// AsOperatorAt returns the login of a command at a certain Vault. `signet init` works in that of the
-// configuration: Signet will log in there, so its credentials must be made there.
+// AsOperatorAt is like [AsOperator] but ignores the environment overrides. `signet init` needs
+// this, because it must create credentials in the Vault that Signet will log in to.
 func AsOperatorAt(cmd *cobra.Command, cfg *config.Config, vault config.Vault) *OperatorLogin {
 	return &OperatorLogin{Cmd: cmd, Config: cfg, Vault: vault}
 }
 
-// IsElsewhere reports whether the token is used at another address than that of the configuration. Then the
-// user may have set VAULT_ADDR for other work, and forgotten it.
+// AddressOverridden reports whether the Vault address differs from the configured one, as
+// happens when VAULT_ADDR is left over from other work.
 func (l *OperatorLogin) IsElsewhere() bool {
 	return strings.TrimRight(l.Vault.Address, "/") != strings.TrimRight(l.Config.Vault.Address, "/")
 }
 
-// NoteElsewhere prints a note if the token is used elsewhere.
+// WarnIfOverridden prints a note if the Vault address differs from the configured one.
 func (l *OperatorLogin) NoteElsewhere() {
 	if l.IsElsewhere() {
-		l.Cmd.PrintErrf("note: your own Vault token is used at %s (VAULT_ADDR), not at the configuration's %s\n", l.Vault.Address, l.Config.Vault.Address)
+		l.Cmd.PrintErrf("note: using your Vault token at %s (VAULT_ADDR) instead of the configured %s\n", l.Vault.Address, l.Config.Vault.Address)
 	}
 }
 
-// Open prepares a connection, and sends nothing yet. timeout is for one request.
+// Open returns a connection with the given request timeout. It does not contact Vault.
 func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 	token, _, err := OperatorToken()
 	if err != nil {
@@ -75,10 +73,10 @@ func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 	})
 }
 
-// Connect opens the connection, and asks Vault until it answers, for the time of wait; 0 = only once. If Vault
-// refuses the token, connect does not ask again.
+// Connect opens l.Conn and retries for up to wait until Vault responds. It makes at least one
+// attempt, and does not retry if Vault rejects the token.
 func (l *OperatorLogin) Connect(ctx context.Context, wait time.Duration) error {
-	const changeTimeout = 30 * time.Second // Vault needs seconds to make an RSA key of 4096 bits
+	const changeTimeout = 30 * time.Second // generating a 4096-bit RSA key takes seconds
 	conn, err := l.Open(changeTimeout)
 	if err != nil {
 		return err
@@ -111,20 +109,19 @@ func (l *OperatorLogin) Connect(ctx context.Context, wait time.Duration) error {
 	}
 }
 
-// Hint adds to an error which policy the token needs, if Vault has denied permission. It returns all other
-// errors, and nil, as they are.
+// Hint adds the required policy to a permission error. Other errors are returned unchanged.
 func (l *OperatorLogin) Hint(err error) error {
 	if !errors.Is(err, vaultapi.ErrPermissionDenied) {
 		return err
 	}
 	if l.Config.Name == deployment.Default {
-		return fmt.Errorf("%w; your token needs the rights of deploy/vault/operator.hcl", err)
+		return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl", err)
 	}
-	return fmt.Errorf("%w; your token needs the rights of deploy/vault/operator.hcl, with its names changed: sed s/%s-/%s-/g", err, deployment.Default, l.Config.Name)
+	return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl, with the names adjusted: sed s/%s-/%s-/g", err, deployment.Default, l.Config.Name)
 }
 
-// Record does what AuditCommand does, and adds Vault's display name for the token. It asks Vault for the name
-// even after Ctrl-C, because the work before Ctrl-C is recorded too.
+// Record calls [WriteAuditRecord] with the token's display name added. It looks up the name
+// even after Ctrl-C, because interrupted work is recorded too.
 func (l *OperatorLogin) Record(r audit.Record, failed error) {
 	if l.Conn != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(l.Cmd.Context()), 5*time.Second)
@@ -132,29 +129,28 @@ func (l *OperatorLogin) Record(r audit.Record, failed error) {
 		var self struct {
 			DisplayName string `json:"display_name"`
 		}
-		_, _ = l.Conn.Read(ctx, "auth/token/lookup-self", &self) // without an answer, the record lacks the name
+		_, _ = l.Conn.Read(ctx, "auth/token/lookup-self", &self) // best effort
 		r.DisplayName = self.DisplayName
 	}
 	AuditCommand(l.Cmd, l.Config.Audit, r, failed)
 }
 
-// whyNoAnswer says why Vault does not answer, and what may help.
+// diagnose explains a connection error and suggests a fix.
 func whyNoAnswer(err error) string {
 	switch {
 	case errors.Is(err, vaultapi.ErrSealed):
-		return "it is sealed, `vault operator unseal` opens it"
+		return "sealed (run `vault operator unseal`)"
 	case errors.Is(err, vaultapi.ErrLoginRejected):
-		_, source, _ := OperatorToken() // connect has found it
-		return "the token of " + source + " is refused"
-	case strings.Contains(err.Error(), "failed to verify certificate"): // crypto/tls says so; its error type is lost on the way
-		return "its certificate is not trusted: " + tlsutil.Remedy(err, "set VAULT_CACERT, or vault.ca_cert, to the PEM file of its authority")
+		_, source, _ := OperatorToken() // cannot fail: Connect found the token
+		return "the token from " + source + " was rejected"
+	case strings.Contains(err.Error(), "failed to verify certificate"): // from crypto/tls, whose error type is lost in transit
+		return "untrusted certificate: " + tlsutil.Remedy(err, "set VAULT_CACERT or vault.ca_cert to the PEM file of its CA")
 	}
-	return "it does not answer (is it running, and is VAULT_ADDR, or else vault.address, right?)"
+	return "no response (check that Vault is running and that VAULT_ADDR or vault.address is correct)"
 }
 
-// OperatorToken returns the operator's own token. It looks in the same places as Vault's command
-// line: VAULT_TOKEN and ~/.vault-token. source is the place where it was found. The login in the
-// configuration is Signet's own, so OperatorToken never uses it.
+// OperatorToken returns the operator's token and its source. Like the Vault CLI, it checks
+// VAULT_TOKEN and then ~/.vault-token. It never uses Signet's own configured credentials.
 func OperatorToken() (token, source string, err error) {
 	if token = strings.TrimSpace(os.Getenv("VAULT_TOKEN")); token != "" {
 		return token, "VAULT_TOKEN", nil
@@ -175,6 +171,6 @@ func OperatorToken() (token, source string, err error) {
 	return token, source, nil
 }
 
-// ErrNoOperatorToken is the error of a command that needs the operator's own token.
-var ErrNoOperatorToken = errors.New("no Vault token: set VAULT_TOKEN, or run `vault login`, which writes ~/.vault-token; " +
-	"it must be an operator's, for the configuration's own login may not make keys or policies")
+// ErrNoOperatorToken is returned when the operator has no Vault token.
+var ErrNoOperatorToken = errors.New("no Vault token: set VAULT_TOKEN or run `vault login`, which writes ~/.vault-token; " +
+	"an operator's token is required because Signet's own credentials cannot create keys or policies")

@@ -10,7 +10,7 @@ func NewRoot(version string, commands ...*cobra.Command) *cobra.Command {
 		Use:   "signet",
 		Short: "Sign JWTs with keys that never leave HashiCorp Vault",
 		Long: `Signet signs JWTs with keys that never leave HashiCorp Vault's transit engine,
-serves their public keys, and keeps refresh tokens in Redis.`,
+serves the JWKS, and stores refresh tokens in Redis.`,
 		Example: `  signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis redis.example.com:6379
   signet serve --config signet.yaml`,
 		SilenceUsage:  true,
@@ -23,13 +23,13 @@ serves their public keys, and keeps refresh tokens in Redis.`,
 	root.AddCommand(newVersionCommand())
 	root.Version = version
 	root.SetVersionTemplate(versionLine(version))
-	root.Flags().Bool("version", false, "print the version") // cobra would add one that is also called -v
+	root.Flags().Bool("version", false, "print the version") // cobra's default flag would also take -v
 	addCommonRules(root)
 	return root
 }
 
-// noArgs refuses arguments that are not flags. Someone who writes "config FILE" instead of
-// "--config FILE" must not silently get the default.
+// noArgs rejects positional arguments, so that a typo such as "config FILE" for
+// "--config FILE" does not silently select the default.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return Usagef("unknown argument %q; see %s --help", args[0], cmd.CommandPath())
@@ -37,10 +37,9 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// addCommonRules gives a command and those below it what all commands have in common. They refuse arguments,
-// unless they have set Args themselves. Errors in arguments and missing flags become wrong usage. A command that
-// only groups others shows its help. Before a command runs, findConfig finds its configuration, and after the flag
-// --ring the shell offers the rings.
+// applyDefaults sets up the behavior shared by cmd and its descendants. Command groups print
+// their help. Other commands reject arguments unless they set Args, report missing flags as
+// usage errors, locate their configuration and complete --ring.
 func addCommonRules(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
 		addCommonRules(child)

@@ -12,17 +12,17 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// The exit codes of all commands.
+// Exit codes.
 const (
 	exitOK     = 0
 	exitFailed = 1
 	exitUsage  = 2
-	exitFound  = 3 // a check was completed, and found something wrong
+	exitFound  = 3 // a check completed and found problems
 )
 
-// SignalContext returns a context that ends at the first SIGINT or SIGTERM. A second signal ends the
-// program at once, because the handler is removed before the context ends. signal.NotifyContext
-// would swallow a second signal that comes before its stop function is called.
+// SignalContext returns a context that is canceled by the first SIGINT or SIGTERM. The handler
+// is removed first, so a second signal kills the process. signal.NotifyContext would swallow a
+// second signal that arrives before its stop function is called.
 func SignalContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)
@@ -35,21 +35,21 @@ func SignalContext() context.Context {
 	return ctx
 }
 
-// Run runs a command line, without the program's name, and returns its exit code.
+// Run executes root with args, which exclude the program name, and returns the exit code.
 func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	out := &checkedOutput{Writer: stdout}
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
 	err := root.ExecuteContext(ctx)
-	if out.err != nil && (err == nil || errors.Is(err, ErrFound)) { // nobody has seen the result
+	if out.err != nil && (err == nil || errors.Is(err, ErrFound)) { // the result never reached the user
 		err = out.err
 	}
 	if err == nil {
 		return exitOK
 	}
 	if errors.Is(err, ErrFound) {
-		if err != ErrFound { //nolint:errorlint // only an error that wraps ErrFound is printed
+		if err != ErrFound { // a bare ErrFound has nothing to print
 			_, _ = fmt.Fprintln(stderr, err)
 		}
 		return exitFound

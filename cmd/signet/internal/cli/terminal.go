@@ -25,23 +25,22 @@ import (
 	"signet/internal/waiting"
 )
 
-// checkedOutput is the standard output of a command. It remembers the first error of a write, with which run ends the
-// program. So a command prints by cmd.Printf, and looks at an error only where it must then do something else.
+// checkedOutput wraps stdout and remembers the first write error, which [Run] reports.
+// Commands can therefore use cmd.Printf without checking each write.
 type checkedOutput struct {
 	io.Writer
 
-	err error // nil = all could be written
+	err error
 }
 
-// Write implements io.Writer.
 func (o *checkedOutput) Write(text []byte) (int, error) {
 	n, err := o.Writer.Write(text)
 	o.err = cmp.Or(o.err, err)
 	return n, err
 }
 
-// OutputError returns an error if a part of what the command has printed could not be written. A command that changes something
-// asks before: else a full disk could swallow the plan, or a secret that is shown only once.
+// OutputError returns the first error from writing to out. Commands check it before making
+// changes, because a full disk could otherwise swallow the plan or a one-time secret.
 func OutputError(out io.Writer) error {
 	if checked, ok := out.(*checkedOutput); ok {
 		return checked.err
@@ -49,7 +48,7 @@ func OutputError(out io.Writer) error {
 	return nil
 }
 
-// Stdout returns the standard output of a command as the program has it, such as a terminal.
+// Stdout returns the command's underlying stdout, which may be a terminal.
 func Stdout(cmd *cobra.Command) io.Writer {
 	if checked, ok := cmd.OutOrStdout().(*checkedOutput); ok {
 		return checked.Writer
@@ -57,46 +56,45 @@ func Stdout(cmd *cobra.Command) io.Writer {
 	return cmd.OutOrStdout()
 }
 
-// PlanOptions are the flags of commands that show a plan, and ask before they carry it out.
+// PlanOptions holds the flags of commands that print a plan and ask for confirmation.
 type PlanOptions struct{ DryRun, Yes bool }
 
 // AddFlags adds --dry-run and --yes.
 func (o *PlanOptions) AddFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print the plan; carry out nothing")
-	cmd.Flags().BoolVarP(&o.Yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print the plan without applying it")
+	cmd.Flags().BoolVarP(&o.Yes, "yes", "y", false, "do not prompt for confirmation")
 }
 
-// emptyValues maps flags to their values after a command line such as --ring="$RING" with a shell
-// variable that is not set. A command would take such a flag for one that was not given, and choose
-// every ring, version or session.
+// emptyValues maps each selector flag to the value it gets from an unset shell variable, as in
+// --ring="$RING". Treating that as an omitted flag would select every ring, version or session.
 var emptyValues = map[string]string{
-	"ring": "", "kid": "[]", "version": "0", "above": "0", // of keys
-	"subject": "", "client": "", "sid": "[]", // of sessions
-	"file": "", "id": "", // of a client's secret
+	"ring": "", "kid": "[]", "version": "0", "above": "0", // keys
+	"subject": "", "client": "", "sid": "[]", // sessions
+	"file": "", "id": "", // client secret
 }
 
-// CheckFlags refuses a flag with an empty value, see emptyValues. It also refuses a command that
-// must ask for confirmation if there is no terminal.
+// CheckFlags rejects empty selector flags (see emptyValues). It also fails if the command
+// would prompt for confirmation and stdin is not a terminal.
 func CheckFlags(cmd *cobra.Command, _ []string) error {
 	flags := cmd.Flags()
 	for name, empty := range emptyValues {
 		if f := flags.Lookup(name); f != nil && f.Changed && f.Value.String() == empty {
-			return Usagef("--%s says nothing: give it a value, or leave it away", name)
+			return Usagef("--%s is empty: give it a value or omit it", name)
 		}
 	}
-	if flags.Lookup("yes") == nil { // this command never asks
+	if flags.Lookup("yes") == nil { // the command never prompts
 		return nil
 	}
-	// GetBool cannot fail: PlanOptions.add adds both flags.
+	// GetBool cannot fail: PlanOptions.AddFlags defines both flags.
 	yes, _ := flags.GetBool("yes")
 	dryRun, _ := flags.GetBool("dry-run")
 	if !yes && !dryRun && !IsTerminal(cmd.InOrStdin()) {
-		return Usagef("nobody can be asked, for stdin is no terminal: use --yes, or --dry-run to see the plan")
+		return Usagef("cannot prompt because stdin is not a terminal: use --yes, or --dry-run to see the plan")
 	}
 	return nil
 }
 
-// RequireFlags makes it wrong usage to leave out one of these flags, which the command must have.
+// RequireFlags marks flags as required. It panics if cmd does not define one of them.
 func RequireFlags(cmd *cobra.Command, flags ...string) {
 	for _, name := range flags {
 		if err := cmd.MarkFlagRequired(name); err != nil {
@@ -105,7 +103,7 @@ func RequireFlags(cmd *cobra.Command, flags ...string) {
 	}
 }
 
-// IsTerminal reports whether an input or an output is a terminal: a character device, but not /dev/null.
+// IsTerminal reports whether stream is a character device other than /dev/null.
 func IsTerminal(stream any) bool {
 	file, ok := stream.(*os.File)
 	if !ok {
@@ -119,25 +117,25 @@ func IsTerminal(stream any) bool {
 	return err != nil || !os.SameFile(info, null)
 }
 
-var errNotConfirmed = errors.New("not confirmed: nothing was done")
+var errNotConfirmed = errors.New("not confirmed; no changes were made")
 
-// IgnoreBrokenPipe lets a command finish its work when nobody reads its output any more, as with
-// `| head -1`. Otherwise the signal would end the command between two steps: after it revoked all
-// keys, for example, and before it made a new one.
+// IgnoreBrokenPipe lets a command finish after its reader has gone, as with `| head -1`.
+// SIGPIPE could otherwise kill it between two steps, such as revoking all keys and creating
+// a new one.
 func IgnoreBrokenPipe() { signal.Ignore(syscall.SIGPIPE) }
 
-// Confirm asks the user to type the text want, and returns errNotConfirmed if the answer is another
-// text. With --yes it does not ask. It also calls IgnoreBrokenPipe for the work that follows.
+// Confirm prompts the user to type want and fails on any other input. It does not prompt with
+// --yes. It also calls [IgnoreBrokenPipe] to protect the work that follows.
 func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, question, want string) error {
 	IgnoreBrokenPipe()
-	if err := OutputError(out); err != nil { // nobody has seen the plan
+	if err := OutputError(out); err != nil { // the plan never reached the user
 		return err
 	}
 	if o.Yes {
 		return nil
 	}
-	if _, err := fmt.Fprintf(out, "\n%s Type %s to go on: ", question, want); err != nil {
-		return fmt.Errorf("asking: %w", err)
+	if _, err := fmt.Fprintf(out, "\n%s Type %s to continue: ", question, want); err != nil {
+		return fmt.Errorf("writing the prompt: %w", err)
 	}
 	answer, err := ReadLine(ctx, bufio.NewReader(io.LimitReader(in, 1<<10)))
 	if err != nil {
@@ -149,25 +147,24 @@ func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, 
 	return nil
 }
 
-// ReadLine reads a line, and returns it without the blanks around it. Ctrl-C ends ctx, and then
-// ReadLine returns errNotConfirmed at once. A read from a terminal cannot be interrupted, so it
-// runs in a goroutine, which may stay until the process ends.
+// ReadLine reads a line and trims the surrounding whitespace. It returns errNotConfirmed as soon
+// as ctx is done. Terminal reads cannot be interrupted, so the read runs in a goroutine that
+// may outlive the call.
 func ReadLine(ctx context.Context, in *bufio.Reader) (string, error) {
 	text, err := waiting.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
-	if ctx.Err() != nil { // also if there is an answer: after Ctrl-C nothing may start
+	if ctx.Err() != nil { // nothing may start after Ctrl-C, even if a line was read
 		return "", errNotConfirmed
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return "", fmt.Errorf("reading the answer: %w", err)
+		return "", fmt.Errorf("reading input: %w", err)
 	}
 	return strings.TrimSpace(text), nil
 }
 
-// Progress tells the user how far a long task is. It prints at most one line in two seconds,
-// and none for a task that is shorter than that.
+// Progress reports on a long task. Tasks shorter than two seconds print nothing.
 type Progress struct {
 	Out  io.Writer
-	last time.Time // of the last line or, before there is one, of the first call of say; zero = not called yet
+	last time.Time // when the last line was printed, or when Printf was first called
 }
 
 // Printf prints a progress line, at most once every two seconds.
@@ -180,16 +177,16 @@ func (p *Progress) Printf(format string, args ...any) {
 		return
 	}
 	p.last = now
-	_, _ = fmt.Fprintf(p.Out, format+" ...\n", args...) // progress is no result
+	_, _ = fmt.Fprintf(p.Out, format+" ...\n", args...) // best effort
 }
 
-// PrintDone prints one line about a thing, in the columns of `signet vault init`, such as
+// PrintStatus prints one line in the column layout of `signet vault init`, such as
 // "written      clients        /etc/signet/clients.yaml".
 func PrintDone(cmd *cobra.Command, did, thing, name string) {
 	cmd.Printf("%-12s %-14s %s\n", did, thing, name)
 }
 
-// Format is the flag -o: a table for people, or JSON for programs.
+// Format is the value of --output.
 type Format string
 
 // The values of --output.
@@ -201,14 +198,14 @@ const (
 // AddFlags adds --output.
 func (o *Format) AddFlags(cmd *cobra.Command) {
 	*o = FormatTable
-	cmd.Flags().VarP(o, "output", "o", "table or json")
+	cmd.Flags().VarP(o, "output", "o", "output format: table or json")
 	Complete(cmd, "output", string(FormatTable), string(FormatJSON))
 }
 
-// String returns the value. With Set and Type, it makes output a pflag.Value.
+// String implements [pflag.Value].
 func (o *Format) String() string { return string(*o) }
 
-// Set accepts the texts "table" and "json", and returns an error for all others.
+// Set implements [pflag.Value].
 func (o *Format) Set(text string) error {
 	*o = Format(text)
 	if *o != FormatTable && *o != FormatJSON {
@@ -217,10 +214,10 @@ func (o *Format) Set(text string) error {
 	return nil
 }
 
-// Type returns what --help shows as the type of the value.
+// Type implements [pflag.Value].
 func (o *Format) Type() string { return "string" }
 
-// Show prints the result of a command: as JSON, or as the text that fill writes into a table.
+// Show prints result as JSON, or prints the table that fill produces.
 func (o *Format) Show(cmd *cobra.Command, result any, fill func(Table)) error {
 	if *o == FormatJSON {
 		return EncodeJSON(cmd.OutOrStdout(), result)
@@ -238,7 +235,7 @@ func EncodeJSON(out io.Writer, v any) error {
 	return encoder.Encode(v)
 }
 
-// givenFlag is a flag of a command line. A flag that was repeated comes once for each value.
+// A givenFlag is one value of a flag that was set on the command line.
 type givenFlag struct{ name, value string }
 
 func givenFlags(cmd *cobra.Command) (all []givenFlag) {
@@ -254,7 +251,7 @@ func givenFlags(cmd *cobra.Command) (all []givenFlag) {
 	return all
 }
 
-// CommandLine returns the command line of a command, for a shell.
+// CommandLine reconstructs the command line, quoted for a shell.
 func CommandLine(cmd *cobra.Command) string {
 	words := []string{cmd.CommandPath()}
 	for _, f := range givenFlags(cmd) {
@@ -271,7 +268,7 @@ func Plural[N int | uint64](n N, thing string) string {
 	return fmt.Sprintf("%d %ss", n, thing)
 }
 
-// Table prints rows of aligned cells. Flush ends it, and returns any error of a row.
+// A Table prints aligned columns. Write errors are returned by Flush.
 type Table struct{ *tabwriter.Writer }
 
 // NewTable returns a table that writes to out.
@@ -285,8 +282,8 @@ func (t Table) Cells(texts []string) {
 	_, _ = fmt.Fprintln(t, strings.Join(texts, "\t"))
 }
 
-// CellsOf returns the texts of values: a time in UTC, and "-" for what is not known or does not apply. They have no control
-// characters, because somebody else may have written them.
+// FormatCells formats values for a table, with times in UTC and [None] for empty values. It
+// sanitizes them because they may be untrusted.
 func CellsOf(values ...any) (texts []string) {
 	for _, value := range values {
 		if at, isTime := value.(time.Time); isTime {
@@ -297,7 +294,7 @@ func CellsOf(values ...any) (texts []string) {
 	return texts
 }
 
-// TerminalWidth returns the number of columns of a terminal; 0 if out is none, or does not tell.
+// TerminalWidth returns the width of out in columns, or 0 if that is unknown.
 func TerminalWidth(out io.Writer) int {
 	file, ok := out.(*os.File)
 	if !ok {
@@ -310,10 +307,11 @@ func TerminalWidth(out io.Writer) int {
 	return int(size.Col)
 }
 
-// FitTable removes the last columns of a table that do not fit into width; 0 = all fit. The first row has the
-// names of the columns, and leftOut has those of the removed ones. The first column always stays.
+// FitTable drops columns from the right until the table fits width, and returns the headers of
+// the dropped columns. rows[0] is the header. The first column is always kept, and a width of
+// zero keeps all columns.
 func FitTable(rows [][]string, width int) (kept [][]string, leftOut []string) {
-	const gap = 2 // between two columns, as NewTable has it
+	const gap = 2 // padding used by NewTable
 	names := rows[0]
 	room := width
 	fitting := 0
@@ -334,13 +332,13 @@ func FitTable(rows [][]string, width int) (kept [][]string, leftOut []string) {
 	return kept, names[fitting:]
 }
 
-// None is what tables have in place of a value that is not known or does not apply.
+// None marks a value that is unknown or not applicable.
 const None = "-"
 
-// OrNone returns the text, or "-" for an empty one.
+// OrNone returns text, or [None] if it is empty.
 func OrNone(text string) string { return cmp.Or(text, None) }
 
-// UTC writes a time in UTC, or "-" for the zero time.
+// UTC formats t in UTC, or returns [None] for the zero time.
 func UTC(t time.Time) string {
 	if t.IsZero() {
 		return None
@@ -348,8 +346,8 @@ func UTC(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04:05")
 }
 
-// Sanitize replaces control characters by question marks. Texts from Redis or a log may have been
-// written by somebody else, and must not be able to control the terminal.
+// Sanitize replaces non-printable characters with question marks, so that untrusted strings
+// from Redis or a log cannot control the terminal.
 func Sanitize(text string) string {
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {

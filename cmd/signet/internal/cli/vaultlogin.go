@@ -13,13 +13,12 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// CheckTimeout is how long a command waits for one answer of Vault. It is longer than in
-// `signet serve`, where a caller waits for a token.
+// CheckTimeout bounds a command's Vault requests. It is longer than in `signet serve`, where a
+// client is waiting for a token.
 const CheckTimeout = 10 * time.Second
 
-// OwnLogins is for commands that check Signet's own logins. open returns a connection to Vault with
-// such a login, and starts the login in the background. end must be called after the check. It
-// revokes the Vault tokens of all these connections.
+// ServiceLogins lets a command test Signet's own Vault credentials. open returns a connection
+// and logs in in the background. The caller must call end, which revokes the resulting tokens.
 func OwnLogins(cmd *cobra.Command, v config.Vault) (open func(config.Auth) (*vaultapi.Conn, error), end func()) {
 	ctx := cmd.Context()
 	workCtx, cancel := context.WithCancel(ctx)

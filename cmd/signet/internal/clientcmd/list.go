@@ -21,16 +21,18 @@ func newClientListCommand() *cobra.Command {
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "Show all clients, and the last use of each secret and key",
-		Long: `Show each client with its file and line, and each of its secrets, keys and issuers of
-workloads with its last use. Times are in UTC. A dead client has "never" in all its lines.
+		Short: "List clients and when their credentials were last used",
+		Long: `List each client with its file and line, and when each of its credentials (secrets,
+		keys and workload issuers) was last used. Times are in UTC. An unused client shows
+		"never" for every credential.
 
-A use is a request with the right secret or key, also one that gets no token, such as an
-introspection. Replicas store it in Redis within a minute. Without Redis, the rest is shown,
-and the JSON has no uses_since: no client can be called dead then.
+		Any request with a valid credential counts as a use, including introspection. Replicas
+		record uses in Redis within a minute. If Redis is unavailable, the clients are still
+		listed, but the JSON has no uses_since and does not show which of them are unused.
 
-A secret is named by the beginning of its hash, and a key by that of its thumbprint. The
-replicas' log has the same name as credential, with the address of every request.`,
+		Secrets are identified by a prefix of their hash, and keys by a prefix of their
+		thumbprint. Replicas log the same identifier in the credential field, along with the
+		address of every request.`,
 		Example: `  signet client list --config signet.yaml
   signet client list --config signet.yaml -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,9 +48,9 @@ replicas' log has the same name as credential, with the address of every request
 	return cmd
 }
 
-// clientList is what `signet client list -o json` prints.
+// clientList is the JSON output of `signet client list`.
 type clientList struct {
-	UsesSince time.Time      `json:"uses_since,omitzero"` // earlier uses are not known; zero = none are
+	UsesSince time.Time      `json:"uses_since,omitzero"` // when tracking began; zero if unknown
 	Clients   []listedClient `json:"clients"`
 }
 
@@ -56,7 +58,7 @@ type listedClient struct {
 	ID          string             `json:"id"`
 	File        string             `json:"file"`
 	Line        int                `json:"line"`
-	Refused     bool               `json:"refused"` // by a replica that starts with these files
+	Refused     bool               `json:"refused"` // a replica starting with these files would reject it
 	Credentials []listedCredential `json:"credentials"`
 }
 
@@ -70,10 +72,10 @@ type listedCredential struct {
 func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) error {
 	registry, err := cli.ReadClients(cfg)
 	if err != nil {
-		return fmt.Errorf("reading the clients: %w", err)
+		return fmt.Errorf("loading clients: %w", err)
 	}
 	for _, refused := range registry.Errors() {
-		cmd.PrintErrf("warning: replicas refuse this:\n%v\n", refused)
+		cmd.PrintErrf("warning: replicas reject this configuration:\n%v\n", refused)
 	}
 	list := clientList{Clients: []listedClient{}}
 	for _, entry := range registry.List() {
@@ -91,7 +93,7 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 	return nil
 }
 
-// readUses adds the last uses from Redis to the list.
+// readUses fills in the last uses from Redis.
 func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 	logger := slog.New(slog.DiscardHandler)
 	redis, err := connect.Redis(cfg.Redis, logger)
@@ -121,15 +123,15 @@ func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// noteOnUses says which uses the list cannot have. err is that of readUses.
+// usageCaveat describes the limits of the usage data. err is the result of readUses.
 func (l *clientList) noteOnUses(err error) string {
 	switch {
 	case err != nil:
-		return fmt.Sprintf("warning: the last uses are not known: %v", err)
+		return fmt.Sprintf("warning: usage data is unavailable: %v", err)
 	case l.UsesSince.IsZero():
-		return "warning: the last uses are not known: no replica of 0.7.0 or later has run with this Redis"
+		return "warning: usage data is unavailable: no replica of 0.7.0 or later has used this Redis"
 	}
-	return "note: uses are known since " + cli.UTC(l.UsesSince) + " UTC, up to a minute late, and not from replicas older than 0.7.0"
+	return "note: usage is tracked since " + cli.UTC(l.UsesSince) + " UTC, lags by up to a minute, and excludes replicas older than 0.7.0"
 }
 
 func (l *clientList) fill(t cli.Table) {
@@ -137,10 +139,10 @@ func (l *clientList) fill(t cli.Table) {
 	for _, client := range l.Clients {
 		place := fmt.Sprintf("%s:%d", client.File, client.Line)
 		if client.Refused {
-			place += " (refused)"
+			place += " (rejected)"
 		}
 		if len(client.Credentials) == 0 {
-			t.Row(client.ID, place, cli.None, cli.None, cli.None) // its credentials may be misspelled, and in use
+			t.Row(client.ID, place, cli.None, cli.None, cli.None) // not "never": its credentials may be misspelled but in use
 		}
 		for _, c := range client.Credentials {
 			t.Row(client.ID, place, strings.TrimSpace(fmt.Sprintf("%s %.40s", c.Name, c.KID)), l.lastUse(c), c.From)

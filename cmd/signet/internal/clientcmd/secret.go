@@ -22,27 +22,27 @@ func newClientSecretCommand() *cobra.Command {
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:   "secret --file FILE --id ID",
-		Short: "Give a client another secret, and later drop the old ones",
-		Long: `Make another secret for a client in the clients file. The secret is printed once, and
-the file gets its hash. The client's other secrets stay valid, so no request fails
-while you give the client the new one.
+		Short: "Rotate a client's secret",
+		Long: `Generate an additional secret for a client. The secret is printed once, and its hash
+		is added to the clients file. Existing secrets stay valid, so no requests fail while
+		you roll out the new one.
 
-When the client uses the new secret, run the command again with --drop-old. It makes
-no secret, and removes the hashes of all but the newest one, which is the last in
-the client's list. It says when and from where each old secret was last used, and
-prints the line that brings them back. It asks nothing: look first, by --dry-run.
+		Once the client uses the new secret, run the command again with --drop-old. This
+		removes every hash except the newest (the last in the list), reports when and from
+		where each secret was last used, and prints the line that restores them. It does not
+		prompt, so preview it with --dry-run.
 
-Nothing else in the file changes. Every replica picks up the change.`,
+		The rest of the file is left unchanged. Every replica picks up the change.`,
 		Example: `  signet client secret --file clients.yaml --id orders
   signet client secret --file clients.yaml --id orders --drop-old --dry-run
   signet client secret --file clients.yaml --id orders --drop-old`,
 		PersistentPreRunE: cli.CheckFlags,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dryRun && !dropOld {
-				return cli.Usagef("--dry-run goes with --drop-old")
+				return cli.Usagef("--dry-run requires --drop-old")
 			}
 			if cli.IsMissing(regularfile.FollowLinks(file)) {
-				return fmt.Errorf("there is no %s: name the clients file with --file, or make a client by `signet client new`", file)
+				return fmt.Errorf("%s does not exist: pass the clients file with --file, or create a client with `signet client new`", file)
 			}
 			if dropOld {
 				return dropOldSecrets(cmd, file, id, dryRun, format)
@@ -51,20 +51,20 @@ Nothing else in the file changes. Every replica picks up the change.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&file, "file", "", "the clients file (required)")
-	flags.StringVar(&id, "id", "", "the client's id (required)")
-	flags.BoolVar(&dropOld, "drop-old", false, "remove all secrets of the client but the newest one; make none")
-	flags.BoolVar(&dryRun, "dry-run", false, "with --drop-old: say when the old secrets were last used; remove none")
+	flags.StringVar(&file, "file", "", "clients file (required)")
+	flags.StringVar(&id, "id", "", "client ID (required)")
+	flags.BoolVar(&dropOld, "drop-old", false, "remove all but the newest secret instead of adding one")
+	flags.BoolVar(&dryRun, "dry-run", false, "with --drop-old, report when the old secrets were last used without removing them")
 	format.AddFlags(cmd)
 	cli.RequireFlags(cmd, "file", "id")
 	return cmd
 }
 
-// addSecret makes a secret, adds its hash to the client's entry, and prints it. So if the file cannot be
-// written, no secret is printed.
+// addSecret adds a new secret's hash to the client's entry. It prints the secret only after the
+// write has succeeded.
 func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 	secret, hash := clients.NewSecret()
-	older := 0 // the number of secrets that the client had before
+	older := 0 // number of existing secrets
 	err := editClients(file, id, func(path, text string) (changed string, err error) {
 		changed, older, err = clients.AddSecret(path, text, id, hash)
 		return changed, err
@@ -76,19 +76,19 @@ func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 	if format == cli.FormatJSON {
 		err = cli.EncodeJSON(out, newClient{ID: id, Secret: secret, Hash: hash})
 	} else {
-		_, err = fmt.Fprintf(out, "Client secret, shown only now:\n\n  %s\n\n%s has its hash now.\n", secret, file)
+		_, err = fmt.Fprintf(out, "Client secret (shown only once):\n\n  %s\n\nAdded its hash to %s.\n", secret, file)
 	}
 	if err != nil {
-		return fmt.Errorf("%s has the hash %s now, but its secret could not be printed: take it out of the secrets of %s, and try again: %w", file, hash, id, err)
+		return fmt.Errorf("updated %s with hash %s but could not print the secret; remove the hash from client %s and try again: %w", file, hash, id, err)
 	}
 	if older > 0 && format != cli.FormatJSON {
-		_, err = fmt.Fprintf(out, "Older secrets stay valid. When the client uses the new one, run:\n\n  signet client secret --file %s --id %s --drop-old\n", shellword.Quote(file), shellword.Quote(id))
+		_, err = fmt.Fprintf(out, "Older secrets stay valid. Once the client uses the new one, run:\n\n  signet client secret --file %s --id %s --drop-old\n", shellword.Quote(file), shellword.Quote(id))
 	}
 	return err
 }
 
-// dropOldSecrets removes all hashes of a client's secrets but the last one. It asks Redis only afterwards, so that an
-// outage does not keep a leaked secret alive.
+// dropOldSecrets removes all but a client's newest secret. It queries Redis only afterward, so
+// that an outage cannot keep a leaked secret valid.
 func dropOldSecrets(cmd *cobra.Command, file, id string, dryRun bool, format cli.Format) error {
 	var before []string
 	err := editClients(file, id, func(path, text string) (changed string, err error) {
@@ -110,11 +110,11 @@ func dropOldSecrets(cmd *cobra.Command, file, id string, dryRun bool, format cli
 			DryRun  bool     `json:"dry_run,omitempty"`
 		}{id, dropped, dryRun})
 	case len(dropped) == 0:
-		cmd.Printf("Nothing to do: %s has one secret.\n", id)
+		cmd.Printf("Nothing to do: %s has only one secret.\n", id)
 	case dryRun:
-		cmd.Printf("%s stays as it is. Without --dry-run, this is removed:\n\n  %s\n", file, strings.Join(dropped, "\n  "))
+		cmd.Printf("Dry run: %s is unchanged. Would remove:\n\n  %s\n", file, strings.Join(dropped, "\n  "))
 	default:
-		cmd.Printf("%s has only the newest secret of %s now. Removed:\n\n  %s\n", file, id, strings.Join(dropped, "\n  "))
+		cmd.Printf("Updated %s: %s keeps only its newest secret. Removed:\n\n  %s\n", file, id, strings.Join(dropped, "\n  "))
 	}
 	if len(dropped) == 0 {
 		return err
@@ -122,22 +122,22 @@ func dropOldSecrets(cmd *cobra.Command, file, id string, dryRun bool, format cli
 	cmd.PrintErrln()
 	printLastUses(cmd, file, id, before)
 	if !dryRun {
-		cmd.PrintErrf("\nTo undo this, write into the entry of %s:\n\n  secrets: [\"%s\"]\n", id, strings.Join(before, `", "`))
-		warnOfRefusal(cmd, file, id) // such as of a copy of the entry in another file
+		cmd.PrintErrf("\nTo undo this, restore this line in the entry for %s:\n\n  secrets: [\"%s\"]\n", id, strings.Join(before, `", "`))
+		warnOfRefusal(cmd, file, id) // for example, a duplicate entry in another file
 	}
 	return err
 }
 
-// printLastUses says when and from where a client has last used each of its secrets. The last hash is the newest.
+// printLastUses reports when and from where each secret was last used. The newest hash is last.
 func printLastUses(cmd *cobra.Command, file, id string, hashes []string) {
 	client := listedClient{ID: id}
 	for _, hash := range hashes {
 		client.Credentials = append(client.Credentials, listedCredential{Credential: clients.Credential{Name: clients.SecretName(hash)}})
 	}
 	list := clientList{Clients: []listedClient{client}}
-	err := errors.New("no signet.yaml that names this file was found; `signet client list --config FILE` shows them")
+	err := errors.New("no signet.yaml refers to this file; use `signet client list --config FILE`")
 	if cfg := configOf(file); cfg != nil {
-		waiting.Pause(cmd.Context(), redisstate.UseDelay) // else a secret that was used just now could look unused
+		waiting.Pause(cmd.Context(), redisstate.UseDelay) // otherwise a secret that was just used could look unused
 		err = list.readUses(cmd.Context(), cfg)
 	}
 	for n, secret := range list.Clients[0].Credentials {
@@ -148,7 +148,7 @@ func printLastUses(cmd *cobra.Command, file, id string, hashes []string) {
 		if at := secret.LastUsedAt; !at.IsZero() {
 			cmd.PrintErrf("The %s secret %s was last used %s ago, at %s UTC, from %s.\n", age, secret.Name, cli.DurationText(time.Since(at)), cli.UTC(at), cli.Sanitize(secret.From))
 		} else if !list.UsesSince.IsZero() {
-			cmd.PrintErrf("No use of the %s secret %s is known.\n", age, secret.Name)
+			cmd.PrintErrf("The %s secret %s has no recorded use.\n", age, secret.Name)
 		}
 	}
 	cmd.PrintErrln(list.noteOnUses(err))

@@ -21,32 +21,30 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// New groups the commands for key rings.
+// New returns the `signet keys` command.
 func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
-		Short: "List, rotate, retire and revoke key versions by hand",
-		Long: `List, rotate, retire, trim and revoke the key versions of the rings.
+		Short: "List, rotate, retire and revoke signing keys",
+		Long: `List, rotate, retire, trim and revoke the key versions in each key ring.
 
-The commands use your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs
-the policy signet-key-operator. signet vault init makes it. VAULT_ADDR,
-VAULT_NAMESPACE and VAULT_CACERT take precedence over the address, namespace and CA
-in the configuration. The rings and Redis are those of the configuration. Only publish
-needs neither a Vault token nor Redis.
+		These commands use your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
+		signet-key-operator policy that "signet vault init" creates. VAULT_ADDR, VAULT_NAMESPACE
+		and VAULT_CACERT override the configuration. The rings and the Redis settings always come
+		from the configuration. Only "publish" needs neither a Vault token nor Redis.
 
-Commands that change something print their plan, with one line for each write, and
-ask whether to carry it out. With --dry-run they end after the plan, and with --yes
-they do not ask. If stdin is no terminal, one of these two flags is required.
-Keepers and other people may change a ring meanwhile. If the plan then no longer
-fits, the command stops and says so. Run it again.
+		Commands that make changes print a plan, one step per write, and ask for confirmation.
+		--dry-run stops after the plan and --yes skips the prompt; one of them is required if
+		stdin is not a terminal. If a keeper or another operator changes the ring so that the
+		plan is out of date, the command stops and you can run it again.
 
-Plans, tables and public keys go to stdout. Notes, and a log of every write, go to
-stderr. Exit codes: 0 done, or nothing to do; 1 failed or refused; 2 wrong usage.
+		Redis stores the usage counters, the times at which minimum versions were raised, and
+		the replicas' largest max_ttl. If Redis is unavailable, "list" shows - for these values,
+		"retire" and "trim" require --force, and "revoke" always creates a new version, because
+		an already published one might be revoked too.
 
-Redis has the counters, the times at which the minimum versions were raised, and the
-replicas' largest max_ttl. Without Redis, list shows - in place of these values, and
-retire and trim need --force. Without Redis, revoke always makes a new version,
-because a version that is published already might be revoked, too.`,
+		Plans, tables and public keys go to stdout. Notes and a log of every write go to stderr.
+		Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
 		Example: `  signet keys list --config signet.yaml
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3`,
 		PersistentPreRunE: cli.CheckFlags,
@@ -55,58 +53,55 @@ because a version that is published already might be revoked, too.`,
 	return cmd
 }
 
-// keysOptions are the flags of `signet keys list`, rotate, retire and trim. `signet keys list`
-// changes no key, and has neither the flags of PlanOptions nor --force.
+// keysOptions holds the flags of list, rotate, retire and trim. list uses only --config and --ring.
 type keysOptions struct {
 	cli.PlanOptions
 	configPath string
 	ring       string
 	force      bool
 
-	deletes bool // no flag: the command deletes versions for good, so the user must type the ring's name
+	deletes bool // not a flag: deletion is permanent, so the user must type the ring's name
 }
 
-// add adds the flags of all these commands.
 func (o *keysOptions) add(cmd *cobra.Command) {
 	cli.AddConfigFlag(cmd.Flags(), &o.configPath)
-	cmd.Flags().StringVar(&o.ring, "ring", "", "the key ring")
+	cmd.Flags().StringVar(&o.ring, "ring", "", "key ring name")
 }
 
-// addForChange adds the flags of a command that changes a ring. forceHelp is the help of --force.
+// addChangeFlags adds the flags of a command that changes a ring.
 func (o *keysOptions) addForChange(cmd *cobra.Command, forceHelp string) {
 	o.add(cmd)
 	o.PlanOptions.AddFlags(cmd)
 	cmd.Flags().BoolVar(&o.force, "force", false, forceHelp)
 }
 
-// keys is what the commands of `signet keys` work with.
+// keys holds the state shared by the `signet keys` subcommands.
 type keys struct {
 	cmd      *cobra.Command
 	cfg      *config.Config
 	login    *cli.OperatorLogin
-	vaultErr error // why Vault cannot be used; nil = it answers
+	vaultErr error // set if Vault is unusable
 	operator *keyadmin.Operator
-	derived  []audit.Record // of the kids that Vault has derived for this command
+	derived  []audit.Record // kid derivations that Vault performed for this command
 	redis    redisstate.Client
 }
 
-// command returns the command line `signet keys` with these words, for this configuration.
+// command returns a `signet keys` command line for the current configuration.
 func (k *keys) command(words string) string {
 	return "signet keys " + words + " --config " + shellword.Quote(k.cfg.Path())
 }
 
-// close records the kids that Vault has derived, and closes the connection to Redis.
+// close records the kid derivations and disconnects from Redis.
 func (k *keys) close() {
 	cli.AuditDerived(k.cmd, k.cfg.Audit, k.derived)
 	_ = k.redis.Close()
 }
 
-// openKeys connects to Vault with the operator's token, and prepares the connection to Redis.
+// openKeys connects to Vault with the operator's token and sets up the Redis client. otherSites
+// are the configurations of sites that share this Vault but have their own Redis.
 //
-// A Vault that does not answer, or a missing token, only sets vaultErr, and the caller must look at it:
-// `signet keys revoke` can put a kid on the revoked list in Redis all the same.
-//
-// otherSites are the configurations of sites that share this Vault, and have a Redis of their own.
+// A missing token or an unreachable Vault only sets vaultErr, which the caller must check,
+// because `signet keys revoke` can still add a kid to the revoked list in Redis.
 func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*keys, error) {
 	cfg, err := config.Load(configPath)
 	if err != nil {
@@ -114,18 +109,18 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 	}
 	k := &keys{cmd: cmd, cfg: cfg, login: cli.AsOperator(cmd, cfg)}
 	k.vaultErr = k.login.Connect(cmd.Context(), 0)
-	var vault transit.ReadWriter = k.login.Conn // even if Vault does not answer: it may do so later
-	if k.login.Conn == nil {                    // there is no token
+	var vault transit.ReadWriter = k.login.Conn // an unreachable Vault may still recover
+	if k.login.Conn == nil {                    // no token
 		vault = noVault{fmt.Errorf("%w: %w", keyadmin.ErrNoLogin, k.vaultErr)}
 	}
 	if k.login.IsElsewhere() {
-		k.note("this is about the Vault at %s (VAULT_ADDR), not that of the configuration, %s: what it shows is not remembered in Redis, and Redis' times do not count; "+
-			"if it is the same one, use the configuration's address", k.login.Vault.Address, cfg.Vault.Address)
+		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s: its state is not recorded in Redis, and the times in Redis are ignored; "+
+			"if both are the same Vault, use the configured address", k.login.Vault.Address, cfg.Vault.Address)
 	}
 	logger := slog.New(slog.NewJSONHandler(cmd.ErrOrStderr(), nil))
 	client, err := connect.Redis(cfg.Redis, logger)
-	if err != nil { // no reason to stop: a key can be revoked in Vault without Redis
-		k.note("Redis is not used: %v", err)
+	if err != nil { // not fatal: a key can be revoked in Vault without Redis
+		k.note("continuing without Redis: %v", err)
 		client = redisstate.Unreachable(errors.New("not used"))
 	}
 	k.redis = client
@@ -149,21 +144,17 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 	return k, nil
 }
 
-// noVault takes the place of a connection to Vault that could not be made. Every request fails with
-// the reason.
+// noVault is a [transit.ReadWriter] that fails every request with err.
 type noVault struct{ err error }
 
-// Read implements transit.ReadWriter.
 func (v noVault) Read(context.Context, string, any) (vaultapi.Meta, error) {
 	return vaultapi.Meta{}, v.err
 }
 
-// Write implements transit.ReadWriter.
 func (v noVault) Write(context.Context, string, any, any) (vaultapi.Meta, error) {
 	return vaultapi.Meta{}, v.err
 }
 
-// note prints a note to stderr.
 func (k *keys) note(format string, args ...any) {
 	k.cmd.PrintErrf("note: "+format+"\n", args...)
 }
@@ -174,8 +165,8 @@ func (k *keys) notes(all []string) {
 	}
 }
 
-// explain turns an error about the chosen ring or version into wrong usage. To a refusal by
-// Vault it adds the name of the policy that the token may lack.
+// explain turns an invalid ring or version into a usage error, and adds the required policy to a
+// permission error.
 func (k *keys) explain(err error) error {
 	switch {
 	case errors.Is(err, keyadmin.ErrChoice):
@@ -186,17 +177,15 @@ func (k *keys) explain(err error) error {
 	return err
 }
 
-// policy returns the name of the policy that a token for `signet keys` needs, and where to find it. One that the operators
-// have written themselves may lack a ring.
+// policy describes the Vault policy that `signet keys` needs. A handwritten one may omit a ring.
 func (k *keys) policy() string {
-	return fmt.Sprintf("the policy %s, which `signet vault init` makes, with blocks for each ring (deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
+	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates it; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
 }
 
-// planMaker makes the plan of one command, such as `signet keys rotate`.
 type planMaker func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
 
-// change makes a plan and prints it, asks the user, carries the plan out, and prints the ring.
-// Without --force it refuses a plan that has reasons against it.
+// change prints a plan, asks for confirmation, applies the plan and prints the ring. A plan that
+// fails a safety check requires --force.
 func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, o.configPath)
@@ -214,10 +203,10 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 	k.printPlan(plan)
 	if len(plan.Refusals) > 0 && !o.force {
 		if o.DryRun {
-			k.note("without --force this is refused%s", againAfter(plan))
+			k.note("this plan requires --force%s", againAfter(plan))
 			return nil
 		}
-		return fmt.Errorf("%w: nothing was done%s; --force does it all the same", keyadmin.ErrRefused, againAfter(plan))
+		return fmt.Errorf("%w: no changes were made%s; use --force to override", keyadmin.ErrRefused, againAfter(plan))
 	}
 	if len(plan.Steps) == 0 {
 		k.cmd.Println("Nothing to do.")
@@ -230,7 +219,7 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 	if o.deletes {
 		word = plan.Ring
 	}
-	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Do this?", word); err != nil {
+	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Apply this plan?", word); err != nil {
 		return err
 	}
 	err = k.operator.Do(ctx, plan, o.force)
@@ -241,10 +230,9 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 	k.printGone(plan.Ring, plan.Gone)
 	hasMoreToDo := len(plan.Gone) == 0 && !plan.Again.IsZero()
 	if hasMoreToDo {
-		// This was `signet keys retire`, and could only raise min_encryption_version. No version
-		// below that minimum signs, but the tokens that it has signed must expire before it can
-		// retire. A new plan knows the time at which the minimum was raised, and so the time of the
-		// retirement.
+		// `signet keys retire` could only raise min_encryption_version, because the old
+		// versions' tokens must expire first. Plan again to learn the retirement time,
+		// which depends on when the minimum was raised.
 		next, err := makePlan(ctx, k.operator)
 		if err != nil {
 			return k.explain(err)
@@ -254,8 +242,7 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 	return k.printRing(ctx, plan.Ring)
 }
 
-// againAfter returns the end of a sentence that says when to run the command again. It returns ""
-// if the command will have nothing more to do.
+// retryHint returns a clause that says when to run the command again, or "" if there is no need.
 func againAfter(p *keyadmin.Plan) string {
 	if p.Again.IsZero() {
 		return ""
@@ -280,11 +267,11 @@ func (k *keys) printSteps(ring string, steps []keyadmin.Step) {
 	}
 }
 
-// printGone prints the public keys of versions that the command has retired or deleted. Vault does
-// not show these keys any more, and they are needed to verify old tokens, for example in an audit.
+// printRemoved prints the public keys of retired or deleted versions. Vault stops listing them,
+// but they are needed to verify old tokens, for example in an audit.
 func (k *keys) printGone(ring string, gone []vaultkeys.KeyVersion) {
 	for _, v := range gone {
-		publicKey := cmp.Or(string(v.JWK()), "no public key: HS256 has none. If the version was retired earlier, the log of the keeper or command that retired it has the key")
+		publicKey := cmp.Or(string(v.JWK()), "no public key (HS256 keys have none; for a version retired earlier, see the log of the keeper or command that retired it)")
 		k.cmd.Printf("\nRing %s, version %d, kid %s, created %s:\n%s\n", ring, v.Version, cli.OrNone(v.KID), cli.UTC(v.CreatedAt), publicKey)
 	}
 }
@@ -306,12 +293,12 @@ func newKeysRotateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "rotate --config FILE [--ring RING]",
 		Annotations: cli.Mutating,
-		Short:       "Add a version to a ring: published now, it signs after publish_delay",
-		Long: `Add a version to a ring. At first the version is only published. It signs when the
-ring's publish_delay is over, and the plan says when that is. All tokens stay valid.
+		Short:       "Add a new version to a key ring",
+		Long: `Add a new version to a key ring. The version is published immediately and starts
+		signing after the ring's publish_delay; the plan shows when. Existing tokens stay valid.
 
-The command needs --force if an earlier version still waits to sign, or if the ring
-has three live versions already. It needs --ring if there are several rings.`,
+		--force is required if an earlier version is still waiting to sign, or if the ring
+		already has three live versions. --ring is required if there are several rings.`,
 		Example: `  signet keys rotate --config signet.yaml --dry-run
   signet keys rotate --config signet.yaml --ring signet-es256 --yes`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -320,7 +307,7 @@ has three live versions already. It needs --ring if there are several rings.`,
 			})
 		},
 	}
-	o.addForChange(cmd, "also while a version waits to sign, or as a fourth live one")
+	o.addForChange(cmd, "rotate even if a version is waiting to sign or three versions are live")
 	return cmd
 }
 
@@ -330,32 +317,31 @@ func newKeysRetireCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "retire --config FILE [--ring RING] [--to VERSION]",
 		Annotations: cli.Mutating,
-		Short:       "Let old versions verify no more",
-		Long: `Raise min_decryption_version. The versions below it leave the JWK set, and
-introspection calls their tokens inactive. If you lower the minimum again, the
-versions come back, unless they were trimmed. But the next keeper that runs retires
-them again.
+		Short:       "Retire old key versions",
+		Long: `Retire old key versions by raising min_decryption_version. Retired versions are removed
+		from the JWKS, and introspection reports their tokens as inactive. Lowering the minimum
+		restores versions that were not trimmed, but the next keeper run retires them again.
 
-No live token becomes invalid: before the versions retire, they must have been below
-min_encryption_version for max_ttl and retire_margin. If that is not so yet, the
-command only raises min_encryption_version, and says when to run it again. A keeper
-also does the rest. With --force, the versions retire at once. Without Redis nobody
-knows since when they have not signed, so the command needs --force.
+		To keep live tokens valid, a version is retired only after it has been below
+		min_encryption_version for max_ttl plus retire_margin. Until then, the command only
+		raises min_encryption_version and tells you when to run it again; a keeper would also
+		finish the job. --force retires the versions immediately. It is required without Redis,
+		which records when each version stopped signing.
 
-The public keys of the retired versions are printed and logged. Keep them.`,
+		The public keys of the retired versions are printed and logged. Keep them.`,
 		Example: `  signet keys retire --config signet.yaml --dry-run
   signet keys retire --config signet.yaml --ring signet-es256 --to 3`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if to < 0 {
-				return cli.Usagef("--to %d: give the lowest version that stays", to)
+				return cli.Usagef("--to %d: specify the lowest version to keep", to)
 			}
 			return o.change(cmd, func(ctx context.Context, op *keyadmin.Operator) (*keyadmin.Plan, error) {
 				return op.PlanRetire(ctx, keyadmin.Retire{Ring: o.ring, To: to, Force: o.force})
 			})
 		},
 	}
-	o.addForChange(cmd, "retire at once: live tokens die")
-	cmd.Flags().IntVar(&to, "to", 0, "the lowest version that stays (default: the one that signs now)")
+	o.addForChange(cmd, "retire immediately, invalidating live tokens")
+	cmd.Flags().IntVar(&to, "to", 0, "lowest version to keep (default: the current signing version)")
 	return cmd
 }
 
@@ -364,16 +350,16 @@ func newKeysTrimCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "trim --config FILE [--ring RING]",
 		Annotations: cli.Mutating,
-		Short:       "Delete retired versions for good",
-		Long: `Delete every version below min_decryption_version for good. Lowering the minimum
-does not bring the versions back after that. Only a backup of Vault does.
+		Short:       "Permanently delete retired key versions",
+		Long: `Permanently delete every version below min_decryption_version. Only a Vault backup
+		can restore them.
 
-The command needs --force until the versions have been retired for max_ttl and
-retire_margin. That time begins when Signet first saw that they were retired.
-Without --yes, you must type the ring's name.
+		--force is required until the versions have been retired for max_ttl plus retire_margin,
+		counted from when Signet first saw them retired. Without --yes, you must type the ring's
+		name to confirm.
 
-Vault does not list retired versions, so their public keys cannot be printed here.
-signet keys retire prints and logs them, and the keeper logs them.`,
+		Vault does not list retired versions, so this command cannot print their public keys.
+		"signet keys retire" prints and logs them, and the keeper logs them.`,
 		Example: `  signet keys trim --config signet.yaml --dry-run
   signet keys trim --config signet.yaml --ring signet-es256`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -382,6 +368,6 @@ signet keys retire prints and logs them, and the keeper logs them.`,
 			})
 		},
 	}
-	o.addForChange(cmd, "also what has not been retired for long")
+	o.addForChange(cmd, "also delete recently retired versions")
 	return cmd
 }

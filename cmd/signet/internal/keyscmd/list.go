@@ -18,34 +18,38 @@ func newKeysListCommand() *cobra.Command {
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:   "list --config FILE",
-		Short: "Show every version of every ring, and the revoked kids",
-		Long: `Show every version of every ring, and then the revoked kids. Of a version, the
-columns show:
+		Short: "List key versions and revoked kids",
+		Long: `List every version of every key ring, followed by the revoked kids.
 
-  SIGNS FROM, UNTIL  when it signs new tokens
-  RETIRES AT         when its last token has expired, so that it may retire
-  AGE                its age, and the rotation period of the ring
-  ISSUED             how many tokens it has signed
-  INTROSPECTED       how often such tokens were introspected
-  JWKS FETCHES       how many answers with a JWK set had its public key
-  LAST ISSUED        when it signed its last token
+		Columns for key versions (omitted if they do not fit the terminal):
 
-Of a revoked kid, LIST shows whether it is in the configuration's revoked_kids, on
-the revoked list in Redis, or both. VAULT shows whether a ring still has its version.
+  SIGNS FROM, UNTIL  the period in which the version signs new tokens
+  RETIRES AT         when its last token expires and it can be retired
+  AGE                its age, and the ring's rotation period
+  ISSUED             tokens it has signed
+  INTROSPECTED       introspections of those tokens
+  JWKS FETCHES       JWKS responses that included its public key
+  LAST ISSUED        when it last signed a token
 
-On a terminal, columns of versions that do not fit are left out.
+		Columns for revoked kids:
 
-Times are UTC, by Vault's clock. ~ marks a planned time, which depends on a step
-that is still to be taken. ! marks a version that signs, or will sign, although its
-rotation is overdue. !! marks a version that is older than two years. - means that a
-value is not known, or does not apply, and -o json says why. The counters, and some
-of the times, come from Redis.
+  LIST               where the kid is revoked: config (revoked_kids), redis, or both
+  VAULT              whether a ring still has the version
 
-In the JSON, state is published, active, retiring, retired, trimmed, or revoked (on
-a revoked list, but still in Vault). If a version signs, or will sign, although it is
-too old, over names the limit: rotation_period, or cryptoperiod (two years).
-still_listed_by names the ring that still has a revoked version. null means that a
-value is not known, or does not apply.`,
+		Markers:
+
+  ~                  a planned time that depends on a future step
+  !                  the version signs, or will sign, although rotation is overdue
+  !!                 the version is more than two years old
+  -                  unknown or not applicable; -o json gives the reason
+
+		Times are in UTC, according to Vault's clock. The counters and some times come from Redis.
+
+		In the JSON output, "state" is published, active, retiring, retired, trimmed or revoked
+		(on a revoked list but still in Vault). If a version is too old but signs or will sign,
+		"over" names the limit it exceeds: rotation_period or cryptoperiod (two years).
+		"still_listed_by" names the ring that still has a revoked version. null means unknown or
+		not applicable.`,
 		Example: `  signet keys list --config signet.yaml
   signet keys list --config signet.yaml --ring signet-es256 -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -61,8 +65,7 @@ value is not known, or does not apply.`,
 			if listing == nil {
 				return k.explain(err)
 			}
-			// If only some of the rings could be read, the listing has these, and err says why the
-			// others are missing. Then both are printed.
+			// If only some rings could be read, print them as well as the error.
 			if format == cli.FormatJSON {
 				return k.explain(errors.Join(err, cli.EncodeJSON(cmd.OutOrStdout(), listing)))
 			}
@@ -76,8 +79,8 @@ value is not known, or does not apply.`,
 	return cmd
 }
 
-// On a terminal, printTable leaves out columns that do not fit, and says so. If there are revoked kids, it prints a
-// second table with these, always whole: the last column may have a command that must be run.
+// printTable prints the versions, dropping columns that do not fit the terminal. The table of
+// revoked kids is never truncated, because its last column may hold a command to run.
 func (k *keys) printTable(l *keyadmin.Listing) {
 	versions := [][]string{{"RING", "VERSION", "KID", "STATE", "CREATED", "SIGNS FROM", "SIGNS UNTIL", "RETIRES AT", "AGE", "ISSUED", "INTROSPECTED", "JWKS FETCHES", "LAST ISSUED"}}
 	for _, r := range l.Rings {
@@ -92,7 +95,7 @@ func (k *keys) printTable(l *keyadmin.Listing) {
 		t.Cells(cells)
 	}
 	if len(leftOut) > 0 {
-		t.Row(fmt.Sprintf("(No room for %s: `%s | less -S` shows all columns.)", strings.Join(leftOut, ", "), k.command("list")))
+		t.Row(fmt.Sprintf("(Columns omitted: %s. Run `%s | less -S` to see them all.)", strings.Join(leftOut, ", "), k.command("list")))
 	}
 	if len(l.Revoked) > 0 {
 		k.revokedRows(t, l)
@@ -102,15 +105,14 @@ func (k *keys) printTable(l *keyadmin.Listing) {
 
 func (k *keys) revokedRows(t cli.Table, l *keyadmin.Listing) {
 	t.Row()
-	// AT is when the kid was revoked. LIST names the revoked lists that have the kid.
 	t.Row("REVOKED KID", "RING", "VERSION", "AT", "LIST", "VAULT")
 	for _, r := range l.Revoked {
 		t.Row(r.KID, r.Ring, cli.KeyVersion(r.Version), r.At.Time, strings.Join(r.Lists, ","), k.inVault(&r, l))
 	}
 }
 
-// inVault says whether Vault still has the version with a revoked kid. "Listed" means here that Vault
-// lists the version in a ring, and not that the kid is on a revoked list.
+// vaultStatus describes whether Vault still has a revoked version. "Listed" refers to Vault's
+// listing of the ring, not to the revoked list.
 func (k *keys) inVault(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	switch {
 	case r.ListedBy != "":
@@ -123,7 +125,7 @@ func (k *keys) inVault(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	return cli.None
 }
 
-// timeText puts a ~ before a time that is only planned.
+// formatTime marks planned times with ~.
 func timeText(w keyadmin.When) string {
 	if w.At.IsZero() || !w.Planned {
 		return cli.UTC(w.At)
@@ -146,9 +148,7 @@ func ageText(v *keyadmin.VersionListing, period keyadmin.Seconds) string {
 	return text
 }
 
-// useCells returns the cells with the counters of a kid: how many tokens with the kid were issued, how often
-// such tokens were introspected, and how many answers with a JWK set had the kid. The last cell is when the
-// last token was issued. u is nil if the counters are not known.
+// usageCells formats a kid's usage counters. u is nil if they are unknown.
 func useCells(u *keyadmin.Use) []string {
 	if u == nil {
 		return []string{cli.None, cli.None, cli.None, cli.None}

@@ -23,48 +23,45 @@ func newKeysPublishCommand() *cobra.Command {
 	var p publication
 	cmd := &cobra.Command{
 		Use:   "publish --from URL --out DIR",
-		Short: "Write the public keys as files, for clouds that cannot reach Signet",
-		Long: `Write the discovery document and the JWK set of a running replica as files. Their
-paths below DIR are the paths below the issuer's URL. Upload DIR to where the
-internet finds the issuer's name. Then clouds accept Signet's tokens: docs/recipes/clouds.md
-says how.
+		Short: "Export the JWKS and discovery document as static files",
+		Long: `Write a running replica's discovery document and JWKS to DIR, for cloud providers that
+		cannot reach Signet. Paths under DIR mirror the paths under the issuer URL. Upload DIR to
+		the public host for the issuer's name; see docs/recipes/clouds.md.
 
-Run the command every hour. It needs no login to Vault. If the replica no longer has
-a key, the command removes the key, because it may be revoked. A file is written
-only if its content has changed, and always as a whole. If anything is wrong, no
-file is written.
+		Run the command every hour. It does not need Vault credentials. Keys that the replica has
+		stopped serving are removed, because they may have been revoked. Files are replaced
+		atomically and only when they change. If any check fails, nothing is written.
 
-With --ring, the JWK set has only the keys with that ring's algorithm, which the
-command reads from the configuration. A JWK does not name its ring, so it also has
-the keys of other rings with that algorithm.`,
+		With --ring, the JWKS includes only keys with that ring's algorithm, as given in the
+		configuration. Because a JWK does not name its ring, keys from other rings with the same
+		algorithm are included too.`,
 		Example: `  signet keys publish --from https://signet.internal --out public
   signet keys publish --from https://signet.internal --out google --ring signet-rs256`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return p.write(cmd) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&p.from, "from", "", "where a replica answers, such as https://signet.internal (required)")
-	flags.StringVar(&p.out, "out", "", "the directory to write to (required)")
-	flags.StringVar(&p.ring, "ring", "", "only keys with this ring's algorithm (default: all keys)")
-	flags.StringVar(&p.config, "config", cli.LocalConfig, "for --ring: "+cli.ConfigHelp)
-	flags.StringVar(&p.caCert, "ca-cert", "", "a PEM file of the authorities that may vouch for Signet (default: the system's)")
+	flags.StringVar(&p.from, "from", "", "URL of a replica, such as https://signet.internal (required)")
+	flags.StringVar(&p.out, "out", "", "output directory (required)")
+	flags.StringVar(&p.ring, "ring", "", "include only keys with this ring's algorithm (default: all keys)")
+	flags.StringVar(&p.config, "config", cli.LocalConfig, "with --ring, the "+cli.ConfigHelp)
+	flags.StringVar(&p.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
 	cli.RequireFlags(cmd, "from", "out")
 	return cmd
 }
 
-// publication copies an issuer's discovery document and JWK set from a replica to a directory.
-// Its fields are the flags of `signet keys publish`.
+// publishOptions holds the flags of `signet keys publish`.
 type publication struct{ from, out, ring, config, caCert string }
 
 func (p *publication) write(cmd *cobra.Command) error {
 	if !clients.IsSecureURL(p.from) || strings.Contains(p.from, "?") {
-		return cli.Usagef("--from must be an https URL, such as https://signet.internal: whoever changes a key on its way can forge tokens")
+		return cli.Usagef("--from must be an https URL, such as https://signet.internal: an attacker who can replace a key in transit can forge tokens")
 	}
-	if p.out == "" { // below, an empty path would lead to the root directory
-		return cli.Usagef("--out is empty: name a directory, such as public")
+	if p.out == "" { // an empty path would resolve to the root directory
+		return cli.Usagef("--out is empty: specify a directory, such as public")
 	}
 	issuer, served, err := p.readServed(cmd.Context())
 	if err != nil {
-		return fmt.Errorf("%s serves no issuer's documents, and nothing was written: %w", p.from, err)
+		return fmt.Errorf("cannot fetch the issuer's documents from %s; nothing was written: %w", p.from, err)
 	}
 	keys, err := p.choose(served)
 	if err != nil {
@@ -76,7 +73,7 @@ func (p *publication) write(cmd *cobra.Command) error {
 	}
 	before, err := jwkscopy.Write(dir, issuer, keys)
 	if errors.Is(err, jwkscopy.ErrOtherIssuer) {
-		return fmt.Errorf("%w: name another directory with --out", err)
+		return fmt.Errorf("%w: choose another directory with --out", err)
 	}
 	if err != nil {
 		return err
@@ -86,21 +83,21 @@ func (p *publication) write(cmd *cobra.Command) error {
 	return nil
 }
 
-// readServed ignores the jwks_uri in the discovery document, because that URL may lead to the published copy and
-// not to the replica.
+// fetch ignores the discovery document's jwks_uri, which may point at the mirror instead of the
+// replica.
 func (p *publication) readServed(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
 	issuer, set, err = jwkscopy.Read(func(name string) ([]byte, error) {
-		// The last argument is a bearer token. The documents are public and need none.
+		// The documents are public, so no bearer token is needed.
 		return tlsutil.Get(ctx, strings.TrimRight(p.from, "/")+"/.well-known/"+name, p.caCert, "")
 	})
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "", set, fmt.Errorf("%w; %s", err, tlsutil.Remedy(err, "name the PEM file of its authority with --ca-cert"))
+		return "", set, fmt.Errorf("%w; %s", err, tlsutil.Remedy(err, "pass the PEM file of its CA with --ca-cert"))
 	}
 	if err != nil {
 		return "", set, err
 	}
-	if !clients.IsSecureURL(issuer) { // also if the document names no issuer
-		return "", set, errors.New("--from must lead to Signet")
+	if !clients.IsSecureURL(issuer) { // also catches a missing issuer
+		return "", set, errors.New("--from must point to Signet")
 	}
 	return issuer, set, nil
 }
@@ -113,18 +110,18 @@ func printKeyChanges(cmd *cobra.Command, before jose.JSONWebKeySet, keys []signe
 	}
 	for _, old := range before.Keys {
 		if !slices.ContainsFunc(keys, func(k signer.Key) bool { return k.KID == old.KeyID }) {
-			cmd.Printf("gone: %s, %s: it may be revoked, so upload this now\n", old.KeyID, old.Algorithm)
+			cmd.Printf("removed: %s, %s: the key may have been revoked, so upload the files immediately\n", old.KeyID, old.Algorithm)
 		}
 	}
 }
 
-// choose returns the keys with the algorithm of the ring --ring, or all keys.
+// selectKeys returns the served keys, filtered by the algorithm of --ring if that is set.
 func (p *publication) choose(served jose.JSONWebKeySet) ([]signer.Key, error) {
 	only := signer.Algorithm("") // any
 	if p.ring != "" {
 		cfg, err := config.Load(p.config)
 		if err != nil {
-			return nil, fmt.Errorf("--ring needs the configuration: %w", err)
+			return nil, fmt.Errorf("--ring requires the configuration: %w", err)
 		}
 		i := slices.Index(cfg.RingNames(), p.ring)
 		if i < 0 {
@@ -134,7 +131,7 @@ func (p *publication) choose(served jose.JSONWebKeySet) ([]signer.Key, error) {
 	}
 	keys := jwkscopy.Keys(served, only)
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s has no such key, and nothing was written: with an empty set, clouds refuse every token", p.from)
+		return nil, fmt.Errorf("%s serves no matching keys; nothing was written, because an empty JWKS would make cloud providers reject every token", p.from)
 	}
 	return keys, nil
 }

@@ -22,7 +22,6 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// newKeysRevokeCommand returns the command that revokes versions of key rings.
 func newKeysRevokeCommand() *cobra.Command {
 	var o cli.PlanOptions
 	var s keyadmin.Suspects
@@ -30,43 +29,42 @@ func newKeysRevokeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "revoke --config FILE (--ring RING --version N | --kid KID[,KID] | --all)",
 		Annotations: cli.Mutating,
-		Short:       "The emergency: kill a key now, and all of its tokens",
-		Long: `Revoke a key at once. The command does this, in this order:
+		Short:       "Revoke a compromised key and all its tokens",
+		Long: `Revoke a key immediately. The command takes these steps in order:
 
-  1. It rotates the ring if no other version may sign.
-  2. It puts the kid on the revoked list, which every replica obeys whatever Vault says.
-  3. It raises both minimum versions above the suspect version.
-  4. It trims the suspect version, and repeats that until Vault shows that it is gone.
+  1. Rotate the ring, if no other version can sign.
+  2. Add the kid to the revoked list, which replicas enforce regardless of Vault.
+  3. Raise both minimum versions above the compromised version.
+  4. Trim the version, retrying until Vault confirms that it is gone.
 
-Raising the minimums also revokes every older version, and the plan names them.
+		Raising the minimums also revokes all older versions; the plan lists them.
 
-If Vault refuses step 1, nothing is done to that ring, because it would give no tokens.
-The command then ends with exit code 1, and says which token it needs. With --force, it
-bars the key all the same. --dry-run names the rights that your token lacks.
+		If Vault denies step 1, the ring is left unchanged, because it could no longer issue
+		tokens. The command exits with code 1 and names the policy it needs. --force revokes the
+		key anyway, and --dry-run lists the permissions that your token lacks.
 
-If Redis does not answer, the command does the steps in Vault all the same, and ends
-with exit code 1. If Vault does not answer, the kid goes on the revoked list after 5
-seconds, and --kid works without Vault. Its ring gives no tokens then until it has
-another version.
+		If Redis is unavailable, the command still completes the steps in Vault and exits with
+		code 1. If Vault is unavailable, the kid is added to the revoked list after 5 seconds;
+		--kid works without Vault. The ring then cannot issue tokens until it has a new version.
 
-After a failure, run the commands that are printed at the end. They do what is left.
-The same command line may not be enough: once Vault has deleted a version, only --kid
-puts its kid on the revoked list for certain.
+		After a failure, finish the revocation with the commands printed at the end. Repeating
+		the original command may not be enough: once Vault has deleted a version, only --kid is
+		certain to add its kid to the revoked list.
 
---all revokes every version that exists now. Use it if keys may have been copied or
-misused, and you do not know which keys. If somebody has left and nothing points to
-misuse, signet keys rotate is enough. With --ring and --version, every version up to
-that one is revoked. Use these flags to repeat --all, because the versions that were
-made since then are not suspect. Several people may run --all at once: it spares a
-version that another revocation has made in the last 10 seconds. That needs Redis. With
-an HS256 ring, the runs must begin within 2 seconds, for which each of them waits.
+		--all revokes every existing version. Use it if keys may have been copied or misused and
+		you do not know which. If an operator has left and there is no sign of misuse, "signet
+		keys rotate" is enough. Adding --ring and --version limits --all to that version and
+		older ones; use this to repeat a revocation without affecting the versions created since.
+		Several operators can run --all concurrently, because it skips a version that another
+		revocation created in the last 10 seconds. This requires Redis. For an HS256 ring, the
+		runs must start within 2 seconds of each other, and each run waits that long.
 
-Sites that share a Vault may have a Redis each, and so a revoked list each. Give
---config for each site. The kids then go on all of the lists. A site with a Vault of
-its own also has keys of its own, so run the command for that site alone.
+		Sites that share a Vault may each have their own Redis and revoked list. Pass --config
+		once per site to update every list. A site with its own Vault has its own keys, so run
+		the command separately for that site.
 
-At the end, the command prints what only you can do: set revoked_kids in the
-configuration, and see to the verifiers that trust the key for a while longer.`,
+		Finally, the command prints the remaining manual steps: set revoked_kids in the
+		configuration, and deal with verifiers that have cached the key.`,
 		Example: `  signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --dry-run
   signet keys revoke --config signet.yaml --kid PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE
   signet keys revoke --config signet.yaml --all
@@ -79,19 +77,18 @@ configuration, and see to the verifiers that trust the key for a while longer.`,
 	o.AddFlags(cmd)
 	flags := cmd.Flags()
 	cli.AddSitesFlag(cmd, &sites)
-	flags.StringVar(&s.Ring, "ring", "", "the key ring")
-	flags.IntVar(&s.Version, "version", 0, "the version of the ring")
-	flags.StringSliceVar(&s.KIDs, "kid", nil, "the kid of the key, wherever it is, or several with commas")
-	flags.BoolVar(&s.All, "all", false, "every version that exists now, of the ring or of all rings")
-	flags.BoolVar(&s.Rotate, "rotate", false, "sign with a new version even where a published one is not suspect")
-	flags.BoolVar(&s.Force, "force", false, "bar the key even if Vault refuses to make another one: its ring then gives no tokens until it has one")
-	flags.IntVar(&s.Above, "above", 0, "with --rotate: a version above this one is new enough (default: the latest now); the command to run again names it")
+	flags.StringVar(&s.Ring, "ring", "", "key ring name")
+	flags.IntVar(&s.Version, "version", 0, "key version to revoke")
+	flags.StringSliceVar(&s.KIDs, "kid", nil, "comma-separated kids to revoke, in any ring")
+	flags.BoolVar(&s.All, "all", false, "revoke every existing version of --ring, or of all rings")
+	flags.BoolVar(&s.Rotate, "rotate", false, "create a new signing version even if an uncompromised one is already published")
+	flags.BoolVar(&s.Force, "force", false, "revoke even if Vault denies the rotation, leaving the ring unable to issue tokens until it is rotated")
+	flags.IntVar(&s.Above, "above", 0, "with --rotate, treat any version above this one as new; set in printed retry commands (default: the latest version)")
 	return cmd
 }
 
-// keysRevoke plans a revocation, asks the user, and carries it out. sites are the paths of
-// configurations. keysRevoke changes the keys in the Vault of the first site. At the other sites it
-// only puts the kids on the revoked lists in Redis.
+// runRevoke plans, confirms and applies a revocation. It changes keys in the first site's Vault;
+// at the other sites it only updates the revoked lists in Redis.
 func keysRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sites []string) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, sites[0], sites[1:]...)
@@ -101,16 +98,16 @@ func keysRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sit
 	defer k.close()
 	if k.vaultErr != nil {
 		if len(s.KIDs) == 0 {
-			return fmt.Errorf("%w; with --kid and --force, the key is barred all the same", k.vaultErr)
+			return fmt.Errorf("%w; use --kid with --force to add the key to the revoked list anyway", k.vaultErr)
 		}
-		k.note("%v", k.vaultErr) // no reason to stop: a kid can be put on the revoked list without Vault
+		k.note("%v", k.vaultErr) // not fatal: the revoked list does not need Vault
 	}
 	plan, err := k.operator.PlanRevoke(ctx, s)
 	if err != nil {
 		return k.explain(err)
 	}
 	k.printRevocation(plan)
-	if !o.Yes || o.DryRun { // somebody reads the plan before it is carried out
+	if !o.Yes || o.DryRun { // the user will review the plan
 		k.noteMissingRights(ctx, plan)
 	}
 	if o.DryRun {
@@ -119,24 +116,24 @@ func keysRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sit
 	if isNothingLeft := len(plan.KIDs)+len(plan.Rings) == 0; isNothingLeft && len(plan.SparedKIDs) > 0 {
 		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), commandsToRepeat("", sites, []keyadmin.Suspects{{KIDs: plan.SparedKIDs, Force: true}}, ""))
 	}
-	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "This cannot be undone. Do it?", "revoke"); err != nil {
+	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "This cannot be undone.", "revoke"); err != nil {
 		return err
 	}
 	k.cmd.Println()
 	return k.revoke(cmd, plan, &s, sites)
 }
 
-// noteMissingRights prints which steps of the plan Vault would refuse to the user's token.
+// noteMissingPermissions prints the steps that Vault would deny to the operator's token.
 func (k *keys) noteMissingRights(ctx context.Context, plan *keyadmin.Revocations) {
-	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // an emergency must not wait for it
+	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // do not delay an emergency
 	defer cancel()
 	missing, err := k.operator.MissingRights(ctx, plan)
 	if err != nil {
-		k.note("whether your token may do this is not known: %v", err)
+		k.note("cannot check your token's permissions: %v", err)
 		return
 	}
 	for _, path := range missing {
-		k.note("your token may not write to %s", path)
+		k.note("your token cannot write to %s", path)
 	}
 	mayNotRead := errors.Is(plan.Incomplete, vaultapi.ErrPermissionDenied)
 	if mayNotRead || len(missing) > 0 {
@@ -144,18 +141,18 @@ func (k *keys) noteMissingRights(ctx context.Context, plan *keyadmin.Revocations
 	}
 }
 
-// revoke carries out a revocation at all sites. Then it prints what the user must still do: after a
-// success by hand, and after a failure with the commands that finish the revocation.
+// revoke applies a revocation at all sites. It then prints the remaining manual steps or, after a
+// failure, the commands that finish the revocation.
 func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.Revocations, s *keyadmin.Suspects, sites []string) error {
 	ctx := cmd.Context()
 	done, err := k.operator.Revoke(ctx, plan)
-	defer func() { // at the end, because the user must first read what is left to do
+	defer func() { // last, so that the remaining steps are printed first
 		k.login.Record(audit.Record{Ring: s.Ring}, err)
 	}()
 	for _, r := range plan.Rings {
 		k.printGone(r.Ring, done.Gone[r.Ring])
 		if signs := done.Signs[r.Ring]; signs > 0 {
-			k.cmd.Printf("\nRing %s: nothing of it is left in Vault. Version %d signs now.\n", r.Ring, signs)
+			k.cmd.Printf("\nRing %s: the revoked versions are deleted from Vault. Version %d signs now.\n", r.Ring, signs)
 		}
 	}
 	if err == nil {
@@ -163,35 +160,33 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.Revocations, s *keyadmi
 		return errors.Join(printErr, k.checkUnlisted(plan, sites))
 	}
 	if len(done.Missing) > 0 { // without Redis, only the configuration can revoke these kids
-		k.cmd.PrintErrf("\n*** NOT ON THE REVOKED LIST, for Redis cannot be written. Put this into the configuration of every replica NOW, and restart them:\n%s\n", revokedKIDs(done.Missing))
+		k.cmd.PrintErrf("\n*** NOT ON THE REVOKED LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart them:\n%s\n", revokedKIDs(done.Missing))
 	}
 	failure := k.explain(err)
-	mayBeUnread := plan.Incomplete != nil && len(plan.Unlisted) > 0 // a ring that could not be read may have them
+	mayBeUnread := plan.Incomplete != nil && len(plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
 	if mayBeUnread || len(done.Signs)+len(done.Spared) < len(plan.Rings) {
-		failure = fmt.Errorf("%w\nuntil all is done in Vault, a ring without another version that may sign gives no tokens", failure)
+		failure = fmt.Errorf("%w\nuntil the revocation is complete in Vault, a ring with no other signing version cannot issue tokens", failure)
 	}
 	if len(done.Spared) > 0 {
-		// Without --yes, so that each of these commands asks, even if somebody pastes everything that is printed here.
-		failure = fmt.Errorf("%w\nto bar a key all the same, so that its ring gives no tokens until it has another version:%s", failure, commandsToRepeat("", sites, done.Spared, ""))
+		// Omit --yes, so that each command prompts even if the whole output is pasted.
+		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, commandsToRepeat("", sites, done.Spared, ""))
 	}
-	return fmt.Errorf("%w\nrun it again, it does what is left:%s", failure, commandsToRepeat("", sites, done.Left, " --yes"))
+	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, commandsToRepeat("", sites, done.Left, " --yes"))
 }
 
-// checkUnlisted returns an error if VAULT_ADDR names another Vault than the configuration, and that Vault does not have
-// a kid that is now on the revoked list. In the configuration's Vault the kid may be the one that signs, and no other
-// version was made there.
+// checkUnlisted fails if VAULT_ADDR points at another Vault that does not have a revoked kid. The
+// kid may be the signing key in the configured Vault, where no replacement was created.
 func (k *keys) checkUnlisted(plan *keyadmin.Revocations, sites []string) error {
 	kids := plan.Unlisted
 	if len(kids) == 0 || !k.login.IsElsewhere() {
 		return nil
 	}
-	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revoked list. If the configuration's Vault has it, its ring may give no tokens until you run this there:%s",
+	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revoked list. If the configured Vault has it, its ring may be unable to issue tokens until you run:%s",
 		k.login.Vault.Address, strings.Join(kids, ", "),
 		commandsToRepeat("VAULT_ADDR= ", sites, []keyadmin.Suspects{{KIDs: kids}}, " --yes"))
 }
 
-// revokeAtOtherSites puts the kids on the revoked lists of other sites. Its error names the
-// sites where that failed.
+// revokeAtOtherSites adds kids to the other sites' revoked lists.
 func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) error {
 	return cli.ForEachSite(configs, func(path string) error {
 		cfg, err := config.Load(path)
@@ -209,20 +204,20 @@ func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) e
 				return err
 			}
 		}
-		k.cmd.Printf("done: on the revoked list of %s too\n", path)
+		k.cmd.Printf("done: updated the revoked list of %s\n", path)
 		if cfg.Vault.Address != k.cfg.Vault.Address {
-			k.note("%s has another Vault, at %s, whose keys stay: revoke them with this configuration alone", path, cfg.Vault.Address)
+			k.note("%s uses another Vault, at %s, whose keys were not changed: to revoke them, run the command with only that configuration", path, cfg.Vault.Address)
 		}
 		return nil
 	})
 }
 
-// printRevocation prints the plan: the kids for the revoked list and, for each ring, the
-// versions that die and the writes to Vault.
+// printRevocation prints the kids to revoke and, for each ring, the affected versions and the
+// writes to Vault.
 func (k *keys) printRevocation(p *keyadmin.Revocations) {
 	k.notes(p.Notes)
 	if len(p.KIDs) > 0 {
-		k.cmd.Println("Revoked list, so that no replica publishes, signs with or accepts them any more, whatever Vault says:")
+		k.cmd.Println("Add to the revoked list (replicas stop publishing, signing with and accepting these kids, regardless of Vault):")
 	}
 	for _, kid := range p.KIDs {
 		k.cmd.Printf("  %s\n", kid.KID)
@@ -234,60 +229,60 @@ func (k *keys) printRevocation(p *keyadmin.Revocations) {
 
 func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 	if len(r.Steps) == 0 {
-		k.cmd.Printf("Ring %s: nothing is left to do in Vault.\n", r.Ring)
+		k.cmd.Printf("Ring %s: nothing left to do in Vault.\n", r.Ring)
 		return
 	}
 	for _, v := range r.Dying {
-		fate := "dies with it, and its live tokens"
+		fate := "is also deleted, invalidating its live tokens"
 		if v.Suspect {
-			fate = "is revoked, and its live tokens die"
+			fate = "is revoked, invalidating its live tokens"
 		}
 		k.cmd.Printf("Ring %s: version %d, %s, kid %s %s.\n", r.Ring, v.Version, v.State, cli.OrNone(v.KID), fate)
 	}
 	early := ""
 	if r.Early {
-		early = ", before its publish_delay is over: verifiers that have not fetched the JWK set since refuse its tokens until they do"
+		early = " before its publish_delay has passed; verifiers reject its tokens until they refresh the JWKS"
 	}
-	k.cmd.Printf("Ring %s: version %d signs then%s.\n", r.Ring, r.Next, early)
+	k.cmd.Printf("Ring %s: version %d will take over signing%s.\n", r.Ring, r.Next, early)
 	k.printSteps(r.Ring, r.Steps)
 }
 
-// printLeft prints what the operator must still do by hand, how long verifiers may still accept the
-// revoked keys, and the current state of the rings.
+// printNextSteps prints the remaining manual steps, how long verifiers may still accept the
+// revoked keys, and the state of the rings.
 func (k *keys) printLeft(ctx context.Context, p *keyadmin.Revocations) (err error) {
 	c := k.cfg.Keys
 	if len(p.AllKIDs) > 0 {
-		k.cmd.Printf("\nNow put this into the configuration of every replica, and restart them one by one, so that it holds without Redis too:\n%s", revokedKIDs(p.AllKIDs))
+		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation also holds without Redis:\n%s", revokedKIDs(p.AllKIDs))
 	}
 	duration := strictyaml.FormatDuration // as in signet.yaml
 	k.cmd.Printf(`
-Exposure that is left:
+Remaining exposure:
   replicas                              up to %s (refresh_interval)
-  verifiers that keep the JWK set       up to %s (refresh_interval %s + jwks_max_age %s + stale_if_error %s)
-  verifiers that ignore Cache-Control   until they are restarted or told
+  verifiers that cache the JWKS         up to %s (refresh_interval %s + jwks_max_age %s + stale_if_error %s)
+  verifiers that ignore Cache-Control   until they are restarted or refreshed
 `,
 		duration(c.RefreshInterval),
 		duration(c.RefreshInterval+c.JWKSMaxAge+c.StaleIfError),
 		duration(c.RefreshInterval), duration(c.JWKSMaxAge), duration(c.StaleIfError))
 	if len(c.Copies) > 0 {
-		k.cmd.Println("  verifiers of a copy (keys.copies)     until you run signet keys publish and upload the result")
+		k.cmd.Println("  verifiers of a mirror (keys.copies)   until you run signet keys publish and upload the result")
 	}
 	for _, r := range p.Rings {
-		err = errors.Join(err, k.printRing(ctx, r.Ring)) // if a ring cannot be read, the others are still printed
+		err = errors.Join(err, k.printRing(ctx, r.Ring)) // an unreadable ring does not hide the others
 	}
 	return err
 }
 
-// revokedKIDs returns the lines of signet.yaml that revoke these kids.
+// revokedKIDsYAML returns the signet.yaml fragment that revokes kids.
 func revokedKIDs(kids []string) string {
 	return "  keys:\n    revoked_kids:\n      - " + strings.Join(kids, "\n      - ") + "\n"
 }
 
-// commandsToRepeat returns the commands that finish a revocation, each on a line of its own. variables are those of
-// the environment that a command is to have, as a shell reads them.
+// retryCommands returns the commands that finish a revocation, one per line, each prefixed with
+// the shell variable assignments in env.
 //
-// yes is " --yes" if the user has confirmed the revocation already. Without it, the first of several pasted commands
-// would ask a question, and read the second command as the answer.
+// yes is " --yes" if the user has already confirmed. Without it, the first of several pasted
+// commands would prompt and consume the second as its input.
 func commandsToRepeat(variables string, sites []string, left []keyadmin.Suspects, yes string) string {
 	var configs strings.Builder
 	for _, site := range sites {
@@ -297,10 +292,10 @@ func commandsToRepeat(variables string, sites []string, left []keyadmin.Suspects
 	for _, s := range left {
 		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s", variables, configs.String(), suspectFlags(&s), yes))
 	}
-	return strings.Join(slices.Compact(lines), "") // a ring's command may be that of its version too
+	return strings.Join(slices.Compact(lines), "") // a ring and its version may yield the same command
 }
 
-// suspectFlags returns the flags of `signet keys revoke` that mean these suspects.
+// suspectFlags returns the `signet keys revoke` flags that select s.
 func suspectFlags(s *keyadmin.Suspects) string {
 	var flags strings.Builder
 	if s.Ring != "" {

@@ -10,25 +10,23 @@ import (
 	"signet/server"
 )
 
-// NewKeeper returns the command `signet keeper`.
+// NewKeeper returns the `signet keeper` command.
 func NewKeeper() *cobra.Command {
 	var path, ops, level string
 	cmd := &cobra.Command{
 		Use:   "keeper",
-		Short: "Rotate and retire key versions, without serving tokens",
-		Long: `Rotate and retire key versions. signet serve does that, too, if its configuration
-has the section keeper. This command serves no tokens, so it can run on a host that
-has no right to sign.
+		Short: "Rotate and retire keys without serving tokens",
+		Long: `Run the keeper, which rotates and retires key versions. "signet serve" also runs a
+		keeper if the configuration has a keeper section. This command does not serve tokens,
+		so it can run on a host that has no permission to sign.
 
-Each ring gets a new version when its newest version is rotation_period old. The
-version before it signs until the new version is publish_delay old, and verifies
-until its last token has expired. Any number of keepers may run, and any of them may
-be killed at any time.
+		A ring is rotated when its newest version reaches rotation_period. The previous version
+		keeps signing for publish_delay, and keeps verifying until its last token expires. It
+		is safe to run several keepers and to kill any of them at any time.
 
-The keeper logs in to Vault as keeper.vault.auth says. signet vault init makes that
-login, with --keeper-credentials-dir DIR. Vault, Redis, rings and times come from
-the same configuration as those of the replicas. Probes and metrics are at
-ops.address.`,
+		The keeper authenticates to Vault with keeper.vault.auth. Create these credentials with
+		"signet vault init --keeper-credentials-dir DIR". All other settings are shared with
+		the replicas. Health checks and metrics are served at ops.address.`,
 		Example: `  signet keeper --config signet.yaml
   signet keeper --config signet.yaml --ops-address 127.0.0.1:9091`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,8 +41,8 @@ ops.address.`,
 			}
 			if cfg.Keeper == nil {
 				return fmt.Errorf("%s: the configuration has no keeper section: "+
-					"write `keeper: {vault: {auth: {method: approle, role_id: {file: PATH}, secret_id: {file: PATH}}}}` "+
-					"with credentials of `signet vault init --keeper-credentials-dir DIR`", path)
+					"add `keeper: {vault: {auth: {method: approle, role_id: {file: PATH}, secret_id: {file: PATH}}}}` "+
+					"with the credentials from `signet vault init --keeper-credentials-dir DIR`", path)
 			}
 			if ops != "" {
 				cfg.Ops.Address = ops
@@ -53,8 +51,8 @@ ops.address.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&path, "config", cli.LocalConfig, "the configuration file")
-	flags.StringVar(&ops, "ops-address", "", "host:port of probes and metrics, if not ops.address: where a replica runs on the same host")
-	flags.StringVar(&level, "log-level", "info", "debug, info, warn or error")
+	flags.StringVar(&path, "config", cli.LocalConfig, "configuration file")
+	flags.StringVar(&ops, "ops-address", "", "host:port for health checks and metrics, overriding ops.address; needed when a replica shares the host")
+	flags.StringVar(&level, "log-level", "info", "log level: debug, info, warn or error")
 	return cmd
 }

@@ -24,23 +24,22 @@ import (
 	"signet/server/connect"
 )
 
-// NewServe returns the command `signet serve`.
+// NewServe returns the `signet serve` command.
 func NewServe() *cobra.Command {
 	var path, level string
 	var check, withoutSecrets bool
 	cmd := &cobra.Command{
 		Use:   "serve",
-		Short: "Serve tokens",
-		Long: `Serve tokens.
+		Short: "Run the token service",
+		Long: `Run the token service.
 
-If Vault or Redis cannot be reached, the service does not end. It reports that it is
-not ready, and tries again. If a key in Vault does not fit the configuration, the
-service ends with exit code 1, and the message names the command that repairs it.
+		If Vault or Redis is unreachable, the service keeps running, reports the outage in its
+		health checks and retries. If a key in Vault does not match the configuration, the
+		service exits with code 1 and prints the command that fixes it.
 
-With --check, the command only checks configuration, clients, secrets and
-certificates. It lists every violation with its line and a remedy. Exit code 0 if
-there is no violation, and 3 otherwise. A pipeline that checks a change before it is
-merged has no secrets: add --without-secrets there.`,
+		With --check, the command only validates the configuration, clients, secrets and
+		certificates. It lists each violation with its line and a suggested fix, and exits with
+		code 3 if there are any. In a CI pipeline that has no secrets, add --without-secrets.`,
 		Example: `  signet serve --config signet.yaml --check
   signet serve --config signet.yaml --check --without-secrets
   signet serve --config signet.yaml`,
@@ -54,7 +53,7 @@ merged has no secrets: add --without-secrets there.`,
 				return checkConfig(cmd, path, withoutSecrets)
 			}
 			if withoutSecrets {
-				return cli.Usagef("--without-secrets goes with --check: the service needs them")
+				return cli.Usagef("--without-secrets requires --check")
 			}
 			cfg, err := config.Load(path)
 			if err != nil {
@@ -64,19 +63,17 @@ merged has no secrets: add --without-secrets there.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&path, "config", cli.LocalConfig, "the configuration file; with --check also "+cli.InstalledConfig+", if there is none here")
-	flags.BoolVar(&check, "check", false, "only validate, then end")
-	flags.BoolVar(&withoutSecrets, "without-secrets", false, "with --check: leave out the secrets, certificates and CAs that only the service's host has")
-	flags.StringVar(&level, "log-level", "info", "debug, info, warn or error")
+	flags.StringVar(&path, "config", cli.LocalConfig, "configuration file; with --check, the default falls back to "+cli.InstalledConfig)
+	flags.BoolVar(&check, "check", false, "validate the configuration and exit")
+	flags.BoolVar(&withoutSecrets, "without-secrets", false, "with --check, skip the secrets, certificates and CAs that exist only on the service's host")
+	flags.StringVar(&level, "log-level", "info", "log level: debug, info, warn or error")
 	return cmd
 }
 
-// logWait is how long the log may hold back the line of a request, to write it together with those
-// of other requests.
+// logFlushInterval is how long request log lines may be buffered to batch their writes.
 const logWait = 10 * time.Millisecond
 
-// newLogger returns a logger that writes JSON lines to w. flush writes the lines that are still
-// held back; it must be called before the process ends.
+// newLogger returns a buffered JSON logger. The caller must call flush before exiting.
 func newLogger(w io.Writer, levelName string) (logger *slog.Logger, flush func(), err error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(levelName)); err != nil {
@@ -86,21 +83,15 @@ func newLogger(w io.Writer, levelName string) (logger *slog.Logger, flush func()
 	return slog.New(logbuffer.JSON(lines, level, httpapi.RequestLine)), lines.Flush, nil
 }
 
-// checkConfig does what `signet serve --check` does: it checks everything that can be known without
-// Vault and Redis.
+// checkConfig implements `signet serve --check`, which needs neither Vault nor Redis.
 //
-// Root can read every file, but the service may not. So if root runs the check, checkConfig checks
-// a second time as the owner of the directory, because the service most likely runs as that user.
-// What only the second check finds is printed as a note, and is no violation: the service may also
-// run as another user.
-//
-// With withoutSecrets, the check runs elsewhere than on the service's host. It then leaves out everything that is
-// only there: secrets, certificates, authorities, users and the directory of the issuance records.
+// withoutSecrets skips everything that exists only on the service's host: secrets,
+// certificates, CAs, users and the directory of the issuance records.
 func checkConfig(cmd *cobra.Command, path string, withoutSecrets bool) error {
 	cfg, registry, err := validate(path, withoutSecrets)
 	lacksSecrets := cfg != nil && !withoutSecrets && cfg.CheckFiles() != nil
 	if lacksSecrets {
-		return fmt.Errorf("%w\nelsewhere than on the service's host, such as in a pipeline, add --without-secrets", err)
+		return fmt.Errorf("%w\nif this is not the service's host (for example, in a CI pipeline), add --without-secrets", err)
 	}
 	if err != nil {
 		return err
@@ -118,31 +109,32 @@ func checkConfig(cmd *cobra.Command, path string, withoutSecrets bool) error {
 		cmd.PrintErrf("note: %s\n", note)
 	}
 	if registry.Len() == 0 {
-		cmd.PrintErrf("note: %s lists nobody: no request can be authenticated; `signet client new` makes an entry\n", cfg.Clients.File)
+		cmd.PrintErrf("note: %s has no clients, so no request can authenticate; create one with `signet client new`\n", cfg.Clients.File)
 	}
 	cmd.Printf("%s is valid\n", path)
 	return nil
 }
 
-// checkAsService makes the second check of checkConfig, and prints what it finds.
+// checkAsService repeats the check as the owner of the configuration directory, because root
+// can read files that the service cannot. Problems are only notes, since the service may run
+// as yet another user.
 func checkAsService(cmd *cobra.Command, path string, cfg *config.Config) {
 	dir := filepath.Dir(cfg.Path())
-	user := "this user"
-	// Become changes the user of this process for good, so the owner also makes the checks below.
+	user := "the current user"
+	// Become is irreversible, so the remaining checks also run as the owner.
 	if owner, ok := setup.OwnerOf(dir); ok && owner.Become() == nil {
-		user = "the user " + owner.Name
+		user = "user " + owner.Name
 		if _, _, err := validate(path, false); err != nil {
-			cmd.PrintErrf("note: %s owns %s, and `signet serve` ends if it runs as that user; `chown` what root has written there:\n%v\n", owner.Name, dir, err)
+			cmd.PrintErrf("note: %s owns %s, but `signet serve` would fail as that user; `chown` the files that root created there:\n%v\n", owner.Name, dir, err)
 		}
 	}
-	if err := checkWritable(cfg.Audit.File); err != nil { // also only a note: the service may run as another user
-		cmd.PrintErrf("note: audit.file: %s cannot write it: %v; `signet serve` ends if it cannot either\n", user, err)
+	if err := checkWritable(cfg.Audit.File); err != nil {
+		cmd.PrintErrf("note: audit.file is not writable by %s: %v; `signet serve` exits if it cannot write the file\n", user, err)
 	}
 }
 
-// checkWritable returns an error if this user could not write to the file at path. If the file
-// does not exist, checkWritable checks the nearest existing directory above it, because a replica
-// makes the missing directories.
+// checkWritable checks that the current user can write to path. If path does not exist, it
+// checks the nearest existing ancestor, because a replica creates missing directories.
 func checkWritable(path string) error {
 	if path == "" {
 		return nil
@@ -159,8 +151,7 @@ func checkWritable(path string) error {
 	}
 }
 
-// validate reads the configuration and all files that it names, or all but the secrets, certificates and
-// authorities. It returns all violations together, as one error.
+// validate loads the configuration and the files it refers to, and joins all violations.
 func validate(path string, withoutSecrets bool) (*config.Config, *clients.Registry, error) {
 	cfg, err := config.Load(path)
 	if err != nil {
@@ -181,7 +172,7 @@ func validate(path string, withoutSecrets bool) (*config.Config, *clients.Regist
 			problems = append(problems, cli.MarkViolations(refused))
 		}
 	}
-	// A foreign file may be the clients file, or signet.yaml itself.
+	// Catch an audit.file that points at another file, such as the clients file or signet.yaml.
 	err = journal.CheckFile(cfg.Audit.File)
 	if errors.Is(err, journal.ErrNotJournal) || errors.Is(err, journal.ErrNotRegular) {
 		problems = append(problems, fmt.Errorf("%w: %w", cli.ErrFound, server.RecordsError(cfg.Audit.File, err)))

@@ -18,23 +18,22 @@ import (
 	"signet/server/connect"
 )
 
-// New returns the command `signet sessions`.
+// New returns the `signet sessions` command.
 func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sessions",
-		Short: "Count, list and revoke sessions by hand",
+		Short: "Count, list and revoke sessions",
 		Long: `Count, list and revoke the sessions behind refresh tokens.
 
-The commands need only Redis, as the configuration names it, so they also work while
-Vault is sealed. They show what Redis says, and do not check the seal that proves a
-session. Signet itself checks the seal at each use of the session. Anyone who can
-read the password of Redis can end sessions.
+		These commands need only Redis, so they work while Vault is sealed. Anyone with the Redis
+		password can therefore revoke sessions. The commands show session records as stored and
+		do not verify their MACs, which Signet does each time a session is used.
 
-Tables and JSON go to stdout, notes and errors to stderr. Times are UTC. Exit codes:
-0 done, or nothing to do; 1 failed; 2 wrong usage. An unknown subject, client or sid
-is no error, so look at the number of sessions.
+		Tables and JSON go to stdout; notes and errors go to stderr. Times are in UTC.
+		Exit codes: 0 success or nothing to do, 1 failure, 2 usage error. An unknown subject,
+		client or session ID is not an error, so check the reported number of sessions.
 
-Programs should use the API instead: GET and DELETE /v1/sessions.`,
+		Programs should use the API instead: GET and DELETE /v1/sessions.`,
 		Example: `  signet sessions list --config signet.yaml
   signet sessions revoke --config signet.yaml --subject user:alice`,
 		PersistentPreRunE: cli.CheckFlags,
@@ -44,8 +43,8 @@ Programs should use the API instead: GET and DELETE /v1/sessions.`,
 }
 
 func addOwner(cmd *cobra.Command, owner *refresh.Owner) {
-	cmd.Flags().StringVar(&owner.Subject, "subject", "", "the sessions of this subject, such as user:alice")
-	cmd.Flags().StringVar(&owner.ClientID, "client", "", "the sessions at this client; with --subject only that subject's")
+	cmd.Flags().StringVar(&owner.Subject, "subject", "", "select the sessions of this subject, such as user:alice")
+	cmd.Flags().StringVar(&owner.ClientID, "client", "", "select the sessions of this client; can be combined with --subject")
 }
 
 type sessions struct {
@@ -61,8 +60,8 @@ func openSessions(configPath string, cmd *cobra.Command) (*sessions, error) {
 		return nil, err
 	}
 	logger := slog.New(slog.NewJSONHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	// A command reads up to a million sessions in a thousand requests. One slow answer must not
-	// end it.
+	// A command may read a million sessions in a thousand requests, so one slow response must
+	// not abort it.
 	cfg.Redis.Timeout = max(cfg.Redis.Timeout, 10*time.Second)
 	client, err := connect.Redis(cfg.Redis, logger)
 	if err != nil {
@@ -71,10 +70,9 @@ func openSessions(configPath string, cmd *cobra.Command) (*sessions, error) {
 	return &sessions{cmd: cmd, cfg: cfg, redis: client, store: refresh.New(connect.SessionsConfig(cfg, client, logger))}, nil
 }
 
-// eachPage reads the sessions of an owner page by page, and calls use with each page. It stops
-// when use returns false.
+// eachPage calls yield with each page of an owner's sessions until yield returns false.
 func (s *sessions) eachPage(ctx context.Context, o refresh.Owner, use func([]refresh.Session) (more bool)) error {
-	cursor := "" // "" = the first page
+	cursor := ""
 	for {
 		page, next, err := s.store.List(ctx, refresh.ListRequest{Owner: o, Limit: refresh.MaxLimit, Cursor: cursor})
 		if err != nil {
@@ -90,11 +88,11 @@ func (s *sessions) eachPage(ctx context.Context, o refresh.Owner, use func([]ref
 func ownerText(o refresh.Owner) string {
 	switch {
 	case o.ClientID == "":
-		return "of " + o.Subject
+		return "for " + o.Subject
 	case o.Subject == "":
-		return "at " + o.ClientID
+		return "for client " + o.ClientID
 	default:
-		return "of " + o.Subject + " at " + o.ClientID
+		return "for " + o.Subject + " at client " + o.ClientID
 	}
 }
 
@@ -104,7 +102,7 @@ func (s *sessions) explain(err error) error {
 		return fmt.Errorf("%w; %s", err, redisstate.AccessDeniedRemedy)
 	}
 	if errors.Is(err, refresh.ErrUnavailable) {
-		return fmt.Errorf("%w; is it running, and is redis.addresses right?", err)
+		return fmt.Errorf("%w; check that Redis is running and that redis.addresses is correct", err)
 	}
 	return err
 }
@@ -116,25 +114,24 @@ func newSessionsListCommand() *cobra.Command {
 	limit := refresh.DefaultLimit
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "Count the sessions by client, or list those of a subject or a client",
-		Long: `Count the active sessions of each client in the clients file. With --subject,
---client or both, list the sessions instead, the newest first.
+		Short: "Count sessions per client, or list those of a subject or client",
+		Long: `Count the active sessions of each client in the clients file. With --subject, --client
+		or both, list the matching sessions instead, newest first.
 
-If a client was removed from the file, name it with --client to see its sessions.
-They are of no use, because nobody can authenticate as that client. But Redis has
-them until they end.
+		Use --client to see the sessions of a client that was removed from the file. They are
+		unusable, because that client cannot authenticate, but stay in Redis until they expire.
 
-In the JSON, a session has the members of GET /v1/sessions, and also generation: the
-number of its newest refresh token.`,
+		In the JSON output, a session has the same members as in GET /v1/sessions, plus
+		"generation", the number of its newest refresh token.`,
 		Example: `  signet sessions list --config signet.yaml
   signet sessions list --config signet.yaml --subject user:alice -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ofAllClients := owner == refresh.Owner{}
 			if ofAllClients && cmd.Flags().Changed("limit") {
-				return cli.Usagef("--limit is for a list: name a --subject or a --client")
+				return cli.Usagef("--limit requires --subject or --client")
 			}
 			if limit < 0 {
-				return cli.Usagef("--limit %d: use a number of sessions, or 0 for all", limit)
+				return cli.Usagef("--limit %d: use a positive number, or 0 for no limit", limit)
 			}
 			s, err := openSessions(configPath, cmd)
 			if err != nil {
@@ -149,23 +146,23 @@ number of its newest refresh token.`,
 	}
 	cli.AddConfigFlag(cmd.Flags(), &configPath)
 	addOwner(cmd, &owner)
-	cmd.Flags().IntVar(&limit, "limit", limit, "how many sessions; 0 for all")
+	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of sessions to list; 0 for no limit")
 	format.AddFlags(cmd)
 	return cmd
 }
 
-// clientCount is a client in `signet sessions list`.
+// A clientCount is one row of `signet sessions list` without selectors.
 type clientCount struct {
 	ClientID string `json:"client_id"`
 	Sessions int    `json:"sessions"`
-	// LastUsedAt is the last time at which any of the sessions was used; zero = there are none.
+	// LastUsedAt is the most recent use of any session, or zero if there are no sessions.
 	LastUsedAt time.Time `json:"last_used_at,omitzero"`
 }
 
 func (s *sessions) count(ctx context.Context, format cli.Format) error {
 	registry, err := cli.ReadClients(s.cfg)
 	if err != nil {
-		return fmt.Errorf("reading the clients: %w", err)
+		return fmt.Errorf("loading clients: %w", err)
 	}
 	counts := []clientCount{}
 	for _, id := range registry.IDs() {
@@ -186,8 +183,7 @@ func (s *sessions) count(ctx context.Context, format cli.Format) error {
 	})
 }
 
-// countOwner returns how many sessions an owner has, and the last time at which any of them was
-// used. That time is zero if there are no sessions.
+// countOwner returns the number of an owner's sessions and their most recent use, if any.
 func (s *sessions) countOwner(ctx context.Context, o refresh.Owner) (n int, last time.Time, err error) {
 	status := cli.Progress{Out: s.cmd.ErrOrStderr()}
 	err = s.eachPage(ctx, o, func(page []refresh.Session) bool {
@@ -203,10 +199,10 @@ func (s *sessions) countOwner(ctx context.Context, o refresh.Owner) (n int, last
 	return n, last, err
 }
 
-// A limit of 0 means all.
+// list prints up to limit sessions. Zero means no limit.
 func (s *sessions) list(ctx context.Context, o refresh.Owner, limit int, format cli.Format) error {
 	status := cli.Progress{Out: s.cmd.ErrOrStderr()}
-	found := []refresh.Session{} // not nil: an empty list in JSON, and not null
+	found := []refresh.Session{} // encode as [], not null
 	limitReached := false
 	err := s.eachPage(ctx, o, func(page []refresh.Session) bool {
 		found = append(found, page...)
@@ -221,7 +217,7 @@ func (s *sessions) list(ctx context.Context, o refresh.Owner, limit int, format 
 		return err
 	}
 	if limitReached {
-		s.cmd.PrintErrf("note: there are more than %d; --limit 0 shows all\n", limit)
+		s.cmd.PrintErrf("note: more than %d sessions match; use --limit 0 to show all\n", limit)
 	}
 	for i := range found {
 		found[i] = found[i].TruncateTimes()
@@ -230,7 +226,7 @@ func (s *sessions) list(ctx context.Context, o refresh.Owner, limit int, format 
 		Sessions []refresh.Session `json:"sessions"`
 	}{found}
 	return format.Show(s.cmd, result, func(t cli.Table) {
-		t.Row("SID", "CLIENT", "SUBJECT", "CREATED", "LAST USED", "ENDS IF IDLE", "ENDS", "LABEL")
+		t.Row("SID", "CLIENT", "SUBJECT", "CREATED", "LAST USED", "IDLE EXPIRY", "EXPIRY", "LABEL")
 		for i := range found {
 			f := &found[i]
 			t.Row(f.SID, f.ClientID, f.Subject, f.CreatedAt, f.LastUsedAt, f.IdleExpiresAt, f.ExpiresAt, issuer.CleanLabel(f.Label))
