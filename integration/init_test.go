@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -35,9 +36,12 @@ func TestInit(t *testing.T) {
 	dir := t.TempDir()
 	configFile := filepath.Join(dir, "signet.yaml")
 	issuer := "http://" + integration.FreeAddr(t)
-	// signetInit runs `signet init`. Nothing listens at VAULT_ADDR, so a run succeeds only if --vault and
-	// signet.yaml take precedence over it.
-	operator := integration.Command{VaultToken: vault.RootToken, Env: []string{"VAULT_ADDR=http://127.0.0.1:1"}}
+	// --vault and signet.yaml must take precedence over VAULT_ADDR.
+	decoy := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("VAULT_ADDR received %s %s", r.Method, r.URL)
+	}))
+	defer decoy.Close()
+	operator := integration.Command{VaultToken: vault.RootToken, Env: []string{"VAULT_ADDR=" + decoy.URL}}
 	signetInit := func(args ...string) integration.Result {
 		t.Helper()
 		return operator.Run(t, append([]string{"init", "--dir", dir}, args...)...)
@@ -83,6 +87,12 @@ func TestInit(t *testing.T) {
 	if madeSomething.MatchString(out) || !bytes.Equal(filetest.Read(t, configFile), written) {
 		t.Errorf("the second run changed something:\n%s", out)
 	}
+
+	// A new directory with a different issuer must not join the deployment, and leaves no
+	// configuration behind. The same issuer may join.
+	second := append([]string{"init", "--dir", t.TempDir()}, servers...)
+	operator.Run(t, append(second, "--issuer", "https://other.example.com")...).Want(t, 1, issuer, "--name NAME", "--for replica")
+	operator.Run(t, append(second, "--issuer", issuer)...).Want(t, 0, "It has the same issuer")
 
 	// Vault loses its keys and its AppRoles. It then refuses the credentials in dir, so the command
 	// must write four new files: a role_id and a secret_id each for the replicas and the keeper.

@@ -115,7 +115,7 @@ func TestTicket(t *testing.T) {
 	run(nil, "", "sh", "-ec", "mkdir app2; "+signet+" init --for replica --host app2 --ticket 2>request | tar -xmf - -C app2")
 	request := string(filetest.Read(t, filepath.Join(dir, "request")))
 	command := regexp.MustCompile(`(?m)^  (vault write .*)$`).FindStringSubmatch(request)
-	if command == nil || !strings.HasSuffix(command[1], " metadata=host=app2") {
+	if command == nil || !strings.Contains(command[1], " metadata=host=app2,issuer=") {
 		t.Fatalf("no command for the second host:\n%s", request)
 	}
 	_, wrappingToken, _ := strings.Cut(run(vaultTeam, "", "sh", "-c", command[1]), "wrapping_token:")

@@ -33,17 +33,28 @@ type Secret struct {
 // secret id, Vault copies the notes to the new token. Vault stores nothing else in the token that
 // tells which secret id was used, so each secret id gets different notes (see [Login.Used]).
 const (
-	hostNote = "host"           // the name of the host
-	madeNote = "secret_id_made" // the creation time, which tells apart the secret ids of one host
+	hostNote   = "host"           // the name of the host
+	issuerNote = "issuer"         // the deployment's issuer URL
+	madeNote   = "secret_id_made" // the creation time, which tells apart the secret ids of one host
 	// endsNote is the time at which the secret id expires. Vault also stores that time itself, but its answer to
 	// a login has only the notes. The host's Signet reads the time there, to warn before the secret id expires.
 	endsNote = vaultapi.SecretIDExpiryKey
 	roleNote = "role_name" // the AppRole's name; Vault adds this note to tokens, not to secret ids
 )
 
-// Make creates a secret id for a host; host is "" if its name is not known. role is the path of
-// the AppRole, such as auth/approle/role/signet-issuer.
-func Make(ctx context.Context, vault transit.ReadWriter, role, host string) (Secret, error) {
+// maxValueLen is the longest metadata value that Vault's identity store accepts. A longer
+// value would make every login with the SecretID fail.
+const maxValueLen = 512
+
+// An Owner identifies who a SecretID is for. Empty fields are not recorded.
+type Owner struct {
+	Host   string
+	Issuer string // the deployment's issuer URL
+}
+
+// Make creates a SecretID for owner. role is the path of the AppRole, such as
+// auth/approle/role/signet-issuer.
+func Make(ctx context.Context, vault transit.ReadWriter, role string, owner Owner) (Secret, error) {
 	var settings struct {
 		TTL int64 `json:"secret_id_ttl"`
 	}
@@ -55,7 +66,7 @@ func Make(ctx context.Context, vault transit.ReadWriter, role, host string) (Sec
 	if vaultTime.IsZero() {
 		vaultTime = time.Now()
 	}
-	first, err := create(ctx, vault, role, notes(host, vaultTime, settings.TTL))
+	first, err := create(ctx, vault, role, notes(owner, vaultTime, settings.TTL))
 	if err != nil {
 		return first, err
 	}
@@ -68,17 +79,20 @@ func Make(ctx context.Context, vault transit.ReadWriter, role, host string) (Sec
 	// have a wrong expiry time, and a second secret id replaces the first one. If this token may not
 	// destroy the first secret id, that does no harm, because nobody has got it.
 	_ = Destroy(ctx, vault, role, first.Accessor)
-	return create(ctx, vault, role, notes(host, vaultTime, first.TTL))
+	return create(ctx, vault, role, notes(owner, vaultTime, first.TTL))
 }
 
 // notes returns the notes for a secret id that expires ttl seconds after vaultTime, the time of Vault's
 // clock; ttl 0 = it does not expire. Notes without a value are left out, because Vault refuses them.
-func notes(host string, vaultTime time.Time, ttl int64) map[string]string {
+func notes(owner Owner, vaultTime time.Time, ttl int64) map[string]string {
 	// The creation time is that of this host's clock, which has nanoseconds. Vault's answers have only
 	// whole seconds, so the notes of two secret ids that are created in one second could be equal.
 	all := map[string]string{madeNote: time.Now().UTC().Format(time.RFC3339Nano)}
-	if host != "" {
-		all[hostNote] = host
+	if owner.Host != "" {
+		all[hostNote] = owner.Host
+	}
+	if owner.Issuer != "" && len(owner.Issuer) <= maxValueLen {
+		all[issuerNote] = owner.Issuer
 	}
 	if ttl > 0 {
 		ends := vaultTime.Add(time.Duration(ttl) * time.Second)
@@ -123,6 +137,9 @@ type Info struct {
 // Host returns the name of the host for which the secret id was created. It returns "" if the notes do
 // not have the name. That is so for secret ids that were created with Vault's own command line.
 func (i *Info) Host() string { return i.Notes[hostNote] }
+
+// Issuer returns the issuer URL recorded with the SecretID, or "" if there is none.
+func (i *Info) Issuer() string { return i.Notes[issuerNote] }
 
 // List returns the secret ids of a role, the oldest first.
 func List(ctx context.Context, vault Vault, role string) ([]Info, error) {

@@ -3,6 +3,7 @@ package secretid_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 // mustMake creates a secret id for a host.
 func mustMake(t *testing.T, f *fake, host string) secretid.Secret {
 	t.Helper()
-	made, err := secretid.Make(t.Context(), f, role, host)
+	made, err := secretid.Make(t.Context(), f, role, secretid.Owner{Host: host})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,6 +124,24 @@ func TestUnknownHost(t *testing.T) {
 	mustMake(t, f, "")
 	if all := mustList(t, f); len(all) != 1 || all[0].Host() != "" {
 		t.Errorf("%+v", all)
+	}
+}
+
+func TestIssuerIsRecorded(t *testing.T) {
+	t.Parallel()
+	const issuer = "https://Tokens.example.com/a,b=c"
+	for name, c := range map[string]struct{ issuer, want string }{
+		"verbatim":           {issuer, issuer},
+		"unknown":            {"", ""},
+		"too long for Vault": {issuer + strings.Repeat("x", 512), ""},
+	} {
+		f := newFake()
+		if _, err := secretid.Make(t.Context(), f, role, secretid.Owner{Issuer: c.issuer}); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := mustList(t, f)[0].Issuer(); got != c.want {
+			t.Errorf("%s: got issuer %q, want %q", name, got, c.want)
+		}
 	}
 }
 

@@ -95,13 +95,13 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 	var answer struct {
 		RoleID string `json:"role_id"`
 	}
-	if _, err := c.Conn.Read(ctx, role+"/role-id", &answer); err != nil {
+	if _, err := c.vault.Read(ctx, role+"/role-id", &answer); err != nil {
 		return err
 	}
 	if answer.RoleID == "" {
 		return errors.New("vault's answer holds no role id")
 	}
-	secret, err := secretid.Make(ctx, c.Conn, role, c.Host)
+	secret, err := secretid.Make(ctx, c.vault, role, c.owner())
 	if err != nil {
 		return err
 	}
@@ -112,6 +112,8 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 			return err
 		})
 		if err != nil {
+			// Best effort: an unused SecretID would block a retry with a corrected issuer.
+			_ = secretid.Destroy(ctx, c.vault, role, secret.Accessor)
 			return fmt.Errorf("writing %s: %w", path, err)
 		}
 		r.item("written", "credential", path)
@@ -119,6 +121,8 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 	r.line("         (secret id accessor %s; others stay valid)", secret.Accessor)
 	return nil
 }
+
+func (c *Config) owner() secretid.Owner { return secretid.Owner{Host: c.Host, Issuer: c.IssuerURL} }
 
 func (id *Identity) files() (role, secret string) {
 	dir := id.usualDir

@@ -17,11 +17,19 @@ type fake struct {
 	writes      []string                  // the paths of the writes of the last run, in order
 	fail        map[string]error          // the errors of requests, by request, such as "read sys/mounts"
 	beforeWrite func(path string)         // is called before a write is stored; nil = no call
-	secretIDs   int                       // the number of secret ids that were created
+	secretIDs   []*fakeSecretID           // in order of creation
 
 	// A standby that lags behind does not find a path that was created a moment ago.
 	lag      int            // how many reads of each new path find nothing; set by tests
 	notFound map[string]int // how many more reads of a path find nothing, by path
+}
+
+type fakeSecretID struct {
+	Accessor string            `json:"secret_id_accessor"`
+	Metadata map[string]string `json:"metadata"`
+
+	role, secret string
+	destroyed    bool
 }
 
 // newFake returns a Vault that nobody has set up yet.
@@ -74,22 +82,65 @@ func (f *fake) Write(_ context.Context, path string, in, out any) (vaultapi.Meta
 	if err := f.fail["write "+path]; err != nil {
 		return vaultapi.Meta{}, err
 	}
-	if f.beforeWrite != nil {
-		f.beforeWrite(path)
-	}
-	f.writes = append(f.writes, path)
 	body := map[string]any{}
 	if err := recode(in, &body); err != nil {
 		return vaultapi.Meta{}, err
 	}
-	if path, isSecret := strings.CutSuffix(path, "/secret-id"); isSecret {
-		f.secretIDs++
-		return vaultapi.Meta{}, recode(map[string]any{
-			"secret_id": fmt.Sprintf("SECRET-%d-%s", f.secretIDs, path), "secret_id_accessor": fmt.Sprintf("accessor-%d", f.secretIDs),
-		}, out)
+	if strings.HasSuffix(path, "/lookup") { // a POST that changes nothing
+		if id := f.findSecretID(body); id != nil {
+			return vaultapi.Meta{}, recode(id, out)
+		}
+		return vaultapi.Meta{}, vaultapi.ErrNotFound
+	}
+	if f.beforeWrite != nil {
+		f.beforeWrite(path)
+	}
+	f.writes = append(f.writes, path)
+	if role, ok := strings.CutSuffix(path, "/secret-id"); ok {
+		return vaultapi.Meta{}, f.createSecretID(role, body, out)
+	}
+	if strings.HasSuffix(path, "/destroy") {
+		f.findSecretID(body).destroyed = true
+		return vaultapi.Meta{}, nil
 	}
 	f.store(path, body)
 	return vaultapi.Meta{}, nil
+}
+
+func (f *fake) List(_ context.Context, path string) (accessors []string, _ error) {
+	if err := f.fail["list "+path]; err != nil {
+		return nil, err
+	}
+	for _, id := range f.secretIDs {
+		if id.role+"/secret-id" == path && !id.destroyed {
+			accessors = append(accessors, id.Accessor)
+		}
+	}
+	if accessors == nil {
+		return nil, vaultapi.ErrNotFound
+	}
+	return accessors, nil
+}
+
+func (f *fake) createSecretID(role string, body map[string]any, out any) error {
+	n := len(f.secretIDs) + 1
+	id := &fakeSecretID{Accessor: fmt.Sprintf("accessor-%d", n), role: role, secret: fmt.Sprintf("SECRET-%d-%s", n, role)}
+	metadata, _ := body["metadata"].(string)
+	if err := json.Unmarshal([]byte(metadata), &id.Metadata); err != nil {
+		return err
+	}
+	f.secretIDs = append(f.secretIDs, id)
+	return recode(map[string]any{"secret_id": id.secret, "secret_id_accessor": id.Accessor}, out)
+}
+
+// findSecretID returns the SecretID that body names by value or by accessor, or nil.
+func (f *fake) findSecretID(body map[string]any) *fakeSecretID {
+	for _, id := range f.secretIDs {
+		if !id.destroyed && (id.secret == body["secret_id"] || id.Accessor == body["secret_id_accessor"]) {
+			return id
+		}
+	}
+	return nil
 }
 
 // store stores the body of a write as Vault does:

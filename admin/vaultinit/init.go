@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"signet/admin/secretid"
 	"signet/internal/deployment"
 	"signet/internal/shellword"
 	"signet/internal/transitname"
@@ -32,7 +33,7 @@ const DefaultMount = "transit"
 type Config struct {
 	// Conn is the operator's connection. nil = Run only prints commands, which another team can run to
 	// prepare a Vault that Signet has not used before.
-	Conn transit.ReadWriter
+	Conn secretid.Vault
 	// Out is where the report is printed. Required.
 	Out io.Writer
 
@@ -59,8 +60,8 @@ type Config struct {
 	// NewKeys allows Run to create new keys at Mount although the deployment has its keys on another
 	// transit engine. The policies then lose the paths of the old keys.
 	NewKeys bool
-	// Fresh says that the configuration was written just now. If its keys exist in Vault already, they
-	// belong to another configuration, perhaps to that of another service, and Run reports this.
+	// Fresh indicates a newly written configuration. If its keys already exist, Run fails
+	// when a SecretID records an issuer other than IssuerURL, and warns otherwise.
 	Fresh bool
 
 	// The credentials that Run writes on this host.
@@ -73,6 +74,8 @@ type Config struct {
 	// Host is the name of the host that gets the credentials. Vault stores it with the secret ids;
 	// "" = unknown.
 	Host string
+	// IssuerURL is the deployment's issuer. It is recorded in the metadata of new SecretIDs.
+	IssuerURL string
 
 	// How Run proceeds, and what the report says.
 
@@ -89,6 +92,8 @@ type Config struct {
 	// ConfigPath and Address are Signet's configuration file and Vault's URL, as the advice shows them;
 	// "" = the advice has placeholders.
 	ConfigPath, Address string
+
+	vault transit.ReadWriter // set by Run: Conn with read retries, or a command recorder
 }
 
 func (c *Config) defaults() {
@@ -163,7 +168,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return cfg.printCommands(ctx, policies)
 	}
 	// Run reads some things right after it has created them, when a standby may not know them yet.
-	cfg.Conn = &Settled{ReadWriter: cfg.Conn, created: map[string]time.Time{}}
+	cfg.vault = &Settled{ReadWriter: cfg.Conn, created: map[string]time.Time{}}
 
 	s := survey{cfg: &cfg, paths: transit.Paths{Mount: cfg.Mount}, policies: policies}
 	steps, err := s.plan(ctx)
@@ -187,13 +192,11 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 
-	if advice := cfg.Issuer.LockoutAdvice(ctx, cfg.Conn); advice != "" {
+	if advice := cfg.Issuer.LockoutAdvice(ctx, cfg.vault); advice != "" {
 		r.line("\nNote: %s", advice)
 	}
-	if cfg.Fresh && s.sharesKeys {
-		r.line("\nNote: Vault had a deployment named %s already. This configuration shares its keys, refresh tokens and sessions,\n"+
-			"as a replica does, or one whose first `signet init` failed. Another service needs a name of its own: remove what\n"+
-			"was written here, and run this again with --name NAME.\n", cfg.Name)
+	if s.sharingWarning != "" {
+		r.line("\n%s", s.sharingWarning)
 	}
 	if !cfg.Brief && !cfg.Issuer.hasCredentials() {
 		r.advice(&cfg)
@@ -220,9 +223,8 @@ func (c *Config) confirm(ctx context.Context, s *survey, steps []step) error {
 	if err := c.credentials(ctx, r); err != nil {
 		return err
 	}
-	if c.Fresh && s.sharesKeys {
-		r.line("\nNote: Vault has a deployment named %s already. This configuration would share its keys, refresh tokens and\n"+
-			"sessions, as a replica does. Another service needs a name of its own: say no, and run this again with --name NAME.\n", c.Name)
+	if s.sharingWarning != "" {
+		r.line("\n%s", s.sharingWarning)
 	}
 	return c.Confirm()
 }

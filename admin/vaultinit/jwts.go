@@ -64,7 +64,7 @@ func (c *Config) publish(ctx context.Context, r *report) error {
 	paths := transit.Paths{Mount: c.Mount}
 	for i := range c.JWTs {
 		k := &c.JWTs[i]
-		reading, err := vaultkeys.ReadRing(ctx, c.Conn, paths, &k.RingConfig, time.Now)
+		reading, err := vaultkeys.ReadRing(ctx, c.vault, paths, &k.RingConfig, time.Now)
 		if errors.Is(err, vaultapi.ErrNotFound) {
 			// A key that is not imported is missing only in a dry run. Otherwise Run has created it before.
 			if k.Imported {

@@ -45,7 +45,8 @@ type survey struct {
 	// survey continues after a problem, so that the operator sees all of them at once.
 	problems []error
 
-	sharesKeys bool // one of the keys existed before
+	sharesKeys     bool   // one of the keys existed before
+	sharingWarning string // set if a new configuration joins an existing deployment
 
 	// keyOwners maps the path of another deployment's key to the name of the issuer's policy that covers the
 	// key; nil = not read yet.
@@ -62,6 +63,9 @@ func (s *survey) plan(ctx context.Context) ([]step, error) {
 		}
 		all = append(all, steps...)
 	}
+	if err := s.checkSharing(ctx); err != nil {
+		s.problems = append(s.problems, err)
+	}
 	return all, errors.Join(s.problems...)
 }
 
@@ -72,7 +76,7 @@ func (s *survey) refuse(format string, args ...any) {
 // If Vault does not find a path that every Vault has, the namespace does not exist, and nothing can be
 // planned.
 func (s *survey) read(ctx context.Context, path string, out any) error {
-	if _, err := s.cfg.Conn.Read(ctx, path, out); err != nil {
+	if _, err := s.cfg.vault.Read(ctx, path, out); err != nil {
 		return fmt.Errorf("looking at %s: %w", path, err)
 	}
 	return nil
@@ -87,7 +91,7 @@ func (s *survey) find(ctx context.Context, path string, out any) (bool, error) {
 }
 
 func (s *survey) write(ctx context.Context, path string, in any) error {
-	_, err := s.cfg.Conn.Write(ctx, path, in, nil)
+	_, err := s.cfg.vault.Write(ctx, path, in, nil)
 	return err
 }
 

@@ -156,7 +156,7 @@ func (s *survey) createKey(ctx context.Context, k Key) error {
 		return err
 	}
 	var d transit.KeyData
-	if _, err := s.cfg.Conn.Read(ctx, path, &d); err != nil {
+	if _, err := s.cfg.vault.Read(ctx, path, &d); err != nil {
 		return fmt.Errorf("looking at it: %w", err)
 	}
 	return k.checkFit(path, &d)

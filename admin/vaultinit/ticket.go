@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"signet/admin/secretid"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -49,7 +50,7 @@ func (c *Config) printCommands(ctx context.Context, policies []Policy) error {
 		r.script("\n# The auth method " + l.Mount + "/ must be enabled and configured first, if it is not: " + l.enableCommands())
 	}
 
-	c.Conn = vault
+	c.vault = vault
 	s := survey{cfg: c, paths: transit.Paths{Mount: c.Mount}, policies: policies}
 	steps, err := s.plan(ctx)
 	if err != nil {
@@ -76,7 +77,7 @@ func (c *Config) printCommands(ctx context.Context, policies []Policy) error {
 	}
 	for _, id := range c.Identities() {
 		if id.Login.Method == AppRole {
-			r.credentialCommands(&id, c.Host)
+			r.credentialCommands(&id, c.owner())
 		}
 	}
 	return r.err
@@ -84,7 +85,7 @@ func (c *Config) printCommands(ctx context.Context, policies []Policy) error {
 
 // The second command prints a wrapping token in place of the secret id. `signet vault secret-id unwrap`
 // exchanges the token for the secret id, and writes the secret id to its file.
-func (r *report) credentialCommands(id *Identity, host string) {
+func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
 	unwrap := "signet vault secret-id unwrap"
 	if id.Whose == "keeper" {
 		unwrap += " --keeper"
@@ -93,7 +94,7 @@ func (r *report) credentialCommands(id *Identity, host string) {
 	role := id.Login.Role(id.Policy)
 	r.script(fmt.Sprintf("\n# The login of the %s, for the people who run Signet. Its role_id belongs into %q. "+
 		"What the wrapping_token shows, once and within three days, belongs into %q: `%s` puts it there.\n"+
-		"vault read %s/role-id\n%s", id.Whose, roleIDFile, secretIDFile, unwrap, role, SecretIDRequest(role, host)))
+		"vault read %s/role-id\n%s", id.Whose, roleIDFile, secretIDFile, unwrap, role, SecretIDRequest(role, owner)))
 }
 
 func (r *report) script(text string) { r.line("%s", script(text)) }
@@ -101,13 +102,27 @@ func (r *report) script(text string) { r.line("%s", script(text)) }
 // HostName matches the names of hosts that need no quotes in a command.
 var HostName = regexp.MustCompile(`^[\w.-]+$`)
 
+// plainIssuer matches the issuer URLs that need no shell quoting and survive Vault's
+// key=value metadata syntax, which lowercases its input.
+var plainIssuer = regexp.MustCompile(`^[a-z0-9_.:/-]+$`)
+
 // SecretIDRequest returns the command that creates a secret id for a host. role is the AppRole's path. The
 // command prints a wrapping token in place of the secret id. Within three days somebody can exchange the
 // token for the secret id, once.
-func SecretIDRequest(role, host string) string {
+//
+// An issuer that is not plain, or does not fit on a script line, is not recorded.
+func SecretIDRequest(role string, owner secretid.Owner) string {
 	command := "vault write -f -wrap-ttl=72h " + role + "/secret-id"
-	if HostName.MatchString(host) {
-		command += " metadata=host=" + host
+	var pairs []string
+	if HostName.MatchString(owner.Host) {
+		pairs = append(pairs, "host="+owner.Host)
+	}
+	withIssuer := append(slices.Clip(pairs), "issuer="+owner.Issuer)
+	if plainIssuer.MatchString(owner.Issuer) && len("  metadata="+strings.Join(withIssuer, ",")) <= scriptWidth {
+		pairs = withIssuer
+	}
+	if len(pairs) > 0 {
+		command += " metadata=" + strings.Join(pairs, ",")
 	}
 	return command
 }

@@ -79,6 +79,7 @@ func VaultInitConfig(cfg *config.Config, o vaultinit.Config) vaultinit.Config {
 	o.Address = cfg.Vault.Address
 	o.Mount = cfg.Vault.TransitMount
 	o.Name = cfg.Name
+	o.IssuerURL = cfg.Issuer
 	o.Rings = cfg.Rings
 	o.MACKey = cfg.Refresh.MACKey
 	o.JWTs = vaultinit.KeysOf(cfg.JWTs)

@@ -59,6 +59,9 @@ policy that the token needs. On a terminal, the command asks for each setting th
 no flag gives, and then whether its plan is right. It may be run again: existing
 files stay as they are, and so does what is right in Vault.
 
+If Vault already has a deployment with the same --name and a different issuer, the
+command stops before changing Vault. If that issuer is unknown, it warns and continues.
+
 For a new signet.yaml, the command also reads REDIS_PASSWORD, VAULT_NAMESPACE and
 VAULT_CACERT, and writes their values into the directory. If root runs the command,
 the files belong to the owner of the directory. For /etc/signet, that is the

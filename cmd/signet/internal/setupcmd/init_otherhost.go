@@ -60,7 +60,7 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
   %s
 
 On the other host, `+"`signet vault secret-id unwrap --config DIRECTORY/signet.yaml`"+` takes it from standard input.
-`, vaultinit.SecretIDRequest(role.path, o.otherHost))
+`, vaultinit.SecretIDRequest(role.path, role.owner(o.otherHost)))
 		return files.WriteArchive(out)
 	}
 	secret, err := o.makeSecretID(cmd, role)
@@ -115,7 +115,7 @@ func (o *initOptions) makeSecretID(cmd *cobra.Command, role *appRole) (string, e
 	if err := login.Connect(cmd.Context(), 0); err != nil {
 		return "", err
 	}
-	made, err := secretid.Make(cmd.Context(), login.Conn, role.path, o.otherHost)
+	made, err := secretid.Make(cmd.Context(), login.Conn, role.path, role.owner(o.otherHost))
 	if err != nil {
 		err = login.Hint(fmt.Errorf("making a secret id: %w", err))
 	}

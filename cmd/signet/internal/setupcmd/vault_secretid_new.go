@@ -63,6 +63,11 @@ secret_id_ends a week before that time.`,
 	return cmd
 }
 
+// owner returns the metadata to record with a SecretID for host.
+func (r *appRole) owner(host string) secretid.Owner {
+	return secretid.Owner{Host: host, Issuer: r.cfg.Issuer}
+}
+
 // renew makes a new secret id for this host, and writes it into its file.
 func (r *appRole) renew(cmd *cobra.Command) error {
 	ctx := cmd.Context()
@@ -74,7 +79,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	made, err := secretid.Make(ctx, r.login.Conn, r.path, hostName())
+	made, err := secretid.Make(ctx, r.login.Conn, r.path, r.owner(hostName()))
 	if err != nil {
 		return fmt.Errorf("making a secret id: %w", err)
 	}
@@ -93,7 +98,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 // wrap makes a secret id for another host, and prints a token that shows it once.
 func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	ctx := cmd.Context()
-	made, err := secretid.Make(ctx, r.login.Conn, r.path, host)
+	made, err := secretid.Make(ctx, r.login.Conn, r.path, r.owner(host))
 	if err != nil {
 		return fmt.Errorf("making a secret id: %w", err)
 	}

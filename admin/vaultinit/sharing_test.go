@@ -1,0 +1,121 @@
+package vaultinit_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"signet/admin/secretid"
+	"signet/admin/vaultinit"
+	"signet/vaultkeys/vaultapi"
+)
+
+const (
+	firstIssuer  = "https://first.example.com"
+	secondIssuer = "https://second.example.com"
+	issuerRole   = "auth/approle/role/signet-issuer"
+)
+
+// freshInit configures a run as `signet init` does for a new directory.
+func freshInit(dir, issuer string) func(*vaultinit.Config) {
+	return func(c *vaultinit.Config) {
+		c.Fresh, c.IssuerURL, c.CredentialsDir = true, issuer, dir
+		c.Issuer.SecretIDFile = filepath.Join(dir, "secret_id")
+	}
+}
+
+func TestJoiningExistingDeployment(t *testing.T) {
+	t.Parallel()
+	const conflict = `with the issuer "` + firstIssuer + `", not "` + secondIssuer + `"`
+	for name, c := range map[string]struct {
+		recorded          []string // the issuers in the existing SecretIDs
+		role              string   // of those SecretIDs
+		listErr           error
+		wantErr, wantWarn string
+	}{
+		"different issuer":        {recorded: []string{firstIssuer}, role: issuerRole, wantErr: conflict},
+		"different keeper issuer": {recorded: []string{firstIssuer}, role: "auth/approle/role/signet-keeper", wantErr: conflict},
+		"one of several differs":  {recorded: []string{secondIssuer, "", firstIssuer}, role: issuerRole, wantErr: conflict},
+		"same issuer":             {recorded: []string{"", secondIssuer}, role: issuerRole, wantWarn: "It has the same issuer"},
+		"no issuer recorded":      {recorded: []string{""}, role: issuerRole, wantWarn: "Its issuer is unknown"},
+		"no SecretIDs":            {wantWarn: "Its issuer is unknown"},
+		"listing denied":          {listErr: vaultapi.ErrPermissionDenied, wantWarn: "Its issuer is unknown"},
+		"listing fails":           {listErr: vaultapi.ErrUnavailable, wantErr: "listing the SecretIDs of signet-issuer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFake()
+			mustRun(t, f, nil)
+			for _, issuer := range c.recorded {
+				if _, err := secretid.Make(t.Context(), f, c.role, secretid.Owner{Issuer: issuer}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			f.fail["list "+issuerRole+"/secret-id"] = c.listErr
+
+			out, err := run(t, f, freshInit(t.TempDir(), secondIssuer))
+			if c.wantErr != "" {
+				if err == nil || !strings.Contains(err.Error(), c.wantErr) {
+					t.Errorf("got error %v, want %q", err, c.wantErr)
+				}
+				wantWrites(t, f)
+				return
+			}
+			if err != nil || !strings.Contains(out, c.wantWarn) {
+				t.Errorf("got error %v, want a warning with %q:\n%s", err, c.wantWarn, out)
+			}
+			wantWrites(t, f, issuerRole+"/secret-id")
+		})
+	}
+}
+
+func TestRetryWithCorrectedIssuer(t *testing.T) {
+	t.Parallel()
+	t.Run("after the SecretID was saved", func(t *testing.T) {
+		t.Parallel()
+		f, dir := newFake(), t.TempDir()
+		f.fail["write auth/approle/role/signet-keeper/secret-id"] = vaultapi.ErrUnavailable
+		_, err := run(t, f, func(c *vaultinit.Config) {
+			freshInit(dir, firstIssuer)(c)
+			c.KeeperCredentialsDir = t.TempDir()
+		})
+		if !errors.Is(err, vaultapi.ErrUnavailable) {
+			t.Fatalf("got %v, want %v", err, vaultapi.ErrUnavailable)
+		}
+		if _, err := run(t, f, freshInit(t.TempDir(), secondIssuer)); err == nil {
+			t.Error("another directory joined the deployment")
+		}
+		mustRun(t, f, freshInit(dir, secondIssuer))
+	})
+	t.Run("after the SecretID could not be saved", func(t *testing.T) {
+		t.Parallel()
+		f, dir := newFake(), t.TempDir()
+		if err := os.Mkdir(filepath.Join(dir, "secret_id"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := run(t, f, freshInit(dir, firstIssuer)); err == nil || len(f.secretIDs) != 1 {
+			t.Fatalf("got error %v and %d SecretIDs, want an error and 1", err, len(f.secretIDs))
+		}
+		mustRun(t, f, freshInit(t.TempDir(), secondIssuer))
+	})
+}
+
+func TestSecretIDRequestMetadata(t *testing.T) {
+	t.Parallel()
+	for owner, want := range map[secretid.Owner]string{
+		{}:                                  "",
+		{Host: "app1"}:                      " metadata=host=app1",
+		{Issuer: firstIssuer}:               " metadata=issuer=" + firstIssuer,
+		{Host: "app1", Issuer: firstIssuer}: " metadata=host=app1,issuer=" + firstIssuer,
+		{Issuer: firstIssuer + "/Tenant"}:   "",
+		{Issuer: firstIssuer + "/$(id)"}:    "",
+		{Issuer: firstIssuer + strings.Repeat("/long", 10)}: "",
+	} {
+		_, got, _ := strings.Cut(vaultinit.SecretIDRequest(issuerRole, owner), "/secret-id")
+		if got != want {
+			t.Errorf("%+v: got %q, want %q", owner, got, want)
+		}
+	}
+}
