@@ -25,14 +25,13 @@ import (
 // jwts answers POST /dev/jwt: it signs any header and claims with the keys of signet.
 type jwts struct {
 	issuer, audience string
-	// users returns the rules for users of another issuer, by its URL.
-	users func(iss string) []clients.UserRule
-	vault *vaulttest.Fake
-	queue *signqueue.Queue
-	keys  map[string]signer.Key // by ring; "" = the first ring's
+	registry         *clients.Registry
+	vault            *vaulttest.Fake
+	queue            *signqueue.Queue
+	keys             map[string]signer.Key // by ring; "" = the first ring's
 }
 
-func newJWTs(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, audience string, users func(iss string) []clients.UserRule) (*jwts, error) {
+func newJWTs(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, audience string, registry *clients.Registry) (*jwts, error) {
 	rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
 		Vault:           vault,
 		Rings:           cfg.Rings,
@@ -47,7 +46,7 @@ func newJWTs(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, aud
 	j := &jwts{
 		issuer:   cfg.Issuer,
 		audience: audience,
-		users:    users,
+		registry: registry,
 		vault:    vault,
 		queue: signqueue.New(signqueue.Config{
 			Vault: vault, InFlight: cfg.Signing.InFlight, BatchMax: cfg.Signing.BatchMax, QueueMax: cfg.Signing.QueueMax,
@@ -138,7 +137,12 @@ func (j *jwts) goodToken(key signer.Key, iss json.RawMessage) (header, claims ma
 	}
 	requested := ""
 	_ = json.Unmarshal(iss, &requested) // stays "" if there is none, or if it is no text
-	rules := j.users(requested)
+	var rules []clients.UserRule
+	for _, id := range j.registry.IDs() {
+		if c, ok := j.registry.Lookup(id); ok {
+			rules = append(rules, c.Users(requested)...)
+		}
+	}
 	if len(rules) == 0 {
 		return header, claims
 	}

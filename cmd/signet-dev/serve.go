@@ -79,7 +79,7 @@ func (p program) publicHandler(ctx context.Context, cfg *config.Config, vault *v
 	if err != nil {
 		return nil, err
 	}
-	jwts, err := newJWTs(ctx, cfg, vault, s.audience, registry.Users)
+	jwts, err := newJWTs(ctx, cfg, vault, s.audience, registry)
 	if err != nil {
 		return nil, err
 	}
