@@ -176,14 +176,14 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 		f.vault.CreateKey(r.Name, transit.ParamsOf(r.Algorithm, r.RSABits).KeyType)
 	}
 	f.cfg = keyadmin.Config{
-		Vault: f.vault, Rings: rings, Revoked: f.redis, Uses: f.redis, Patience: time.Hour,
+		Vault: f.vault, Rings: rings, Revoked: f.redis, Uses: f.redis, Timeout: time.Hour,
 		Pause: func(ctx context.Context, d time.Duration) bool {
 			f.advance(d)
 			return ctx.Err() == nil
 		},
 		Shared: vaultkeys.Shared{KIDs: f.redis, Deactivations: f.redis, FirstSeen: f.redis, MaxTTLs: f.redis, Retirements: &f.retired},
 		Now:    func() time.Time { return f.now }, Logger: slog.New(slog.NewTextHandler(f.log, nil)),
-		Did: func(s keyadmin.Step) { f.steps = append(f.steps, s) },
+		OnWrite: func(s keyadmin.Step) { f.steps = append(f.steps, s) },
 	}
 	f.noteInRedis()
 	f.advance(time.Hour)

@@ -27,7 +27,7 @@ func TestRetireWithForgedFence(t *testing.T) {
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	f.forgeFence("es", 2, f.now.Add(-24*time.Hour))
 
-	p := f.planRetire(keyadmin.Retire{})
+	p := f.planRetire(keyadmin.RetireOptions{})
 	// The refusal says that tokens of version 1 are still valid, and when the last of them expires.
 	f.wantRefusals(p, "live tokens of version 1 die: the last of them is over at "+created.Add(retireWait).Format("2006-01-02 15:04:05"))
 	if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, "before version 2 was made") {
@@ -35,7 +35,7 @@ func TestRetireWithForgedFence(t *testing.T) {
 	}
 
 	f.advance(retireWait - delay) // now retireWait has passed since the creation of version 2, but not since the fence
-	f.wantNoRefusals(f.planRetire(keyadmin.Retire{}))
+	f.wantNoRefusals(f.planRetire(keyadmin.RetireOptions{}))
 }
 
 // TestTrimWithForgedRetirement: a forged time of the retirement must not shorten the wait before a trim.
@@ -95,7 +95,7 @@ func TestTimesOutOfRange(t *testing.T) {
 		listed := map[string]time.Time{
 			"the revocation":         listing.Revoked[0].At.Time,
 			"the creation of hs 1":   findVersion(t, listing, "hs", 1).CreatedAt.Time,
-			"the last token of es 1": findVersion(t, listing, "es", 1).Use.LastIssued.Time,
+			"the last token of es 1": findVersion(t, listing, "es", 1).Usage.LastIssued.Time,
 		}
 		for what, got := range listed {
 			if !got.IsZero() {

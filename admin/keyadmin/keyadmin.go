@@ -45,34 +45,34 @@ type Config struct {
 	// the replicas' keys. So the Operator then writes nothing there, and ignores the times. A revocation
 	// writes the revoked list nevertheless.
 	OtherVault bool
-	// BarElsewhere puts kids on the revoked lists of other sites, which share this Vault and have a Redis of their own;
+	// RevokeAtOtherSites puts kids on the revoked lists of other sites, which share this Vault and have a Redis of their own;
 	// nil = there are none.
-	BarElsewhere func(ctx context.Context, kids []string) error
-	// Patience limits the revocation of one ring. For the other commands it limits the wait after
+	RevokeAtOtherSites func(ctx context.Context, kids []string) error
+	// Timeout limits the revocation of one ring. For the other commands it limits the wait after
 	// each write until Vault shows the effect. 0 = 1m.
-	Patience time.Duration
+	Timeout time.Duration
 	// Pause waits between two readings, and reports false if ctx ended; nil = waiting.Pause.
-	Pause func(ctx context.Context, d time.Duration) bool
-	Now   func() time.Time   // the clock, used only where Vault's answer has no Date; nil = time.Now
-	Did   func(Step)         // is called after each write; required
-	Note  func(audit.Record) // takes an issuance record of each kid that Vault derives for an HS256 ring; nil = no records
+	Pause   func(ctx context.Context, d time.Duration) bool
+	Now     func() time.Time   // the clock, used only where Vault's answer has no Date; nil = time.Now
+	OnWrite func(Step)         // is called after each write; required
+	Emit    func(audit.Record) // takes an issuance record of each kid that Vault derives for an HS256 ring; nil = no records
 	// Logger logs each write, and the public keys that Vault does not list any more after it; required.
 	Logger *slog.Logger
 }
 
 var (
-	// ErrChoice means that the command names something that does not exist, or contradicts itself.
-	ErrChoice = errors.New("that cannot be meant")
-	// ErrRefused means that a plan is not carried out without force.
-	ErrRefused = errors.New("refused")
+	// ErrInvalidArgument means that the command names something that does not exist, or contradicts itself.
+	ErrInvalidArgument = errors.New("that cannot be meant")
+	// ErrRejected means that a plan is not carried out without force.
+	ErrRejected = errors.New("refused")
 	// ErrChanged means that the ring was changed since the plan, by a keeper or another
 	// operator.
 	ErrChanged = errors.New("the ring changed since the plan was made: look at the new plan")
-	// ErrNoLogin means that there is no token for Vault, so that no request is sent.
-	ErrNoLogin = errors.New("no login to Vault")
-	// ErrUnsettled means that the time is up, but Vault does not show the effect of the writes:
+	// ErrNoToken means that there is no token for Vault, so that no request is sent.
+	ErrNoToken = errors.New("no login to Vault")
+	// ErrTimeout means that the time is up, but Vault does not show the effect of the writes:
 	// the node that answers lags behind, or somebody undoes each write.
-	ErrUnsettled = errors.New("not done within the time")
+	ErrTimeout = errors.New("not done within the time")
 )
 
 // Operator carries out an operator's commands. Its methods must not be called concurrently.
@@ -84,7 +84,7 @@ type Operator struct {
 
 // New returns an Operator. It sends no request.
 func New(cfg Config) *Operator {
-	cfg.Patience = cmp.Or(cfg.Patience, time.Minute)
+	cfg.Timeout = cmp.Or(cfg.Timeout, time.Minute)
 	if cfg.Pause == nil {
 		cfg.Pause = waiting.Pause
 	}
@@ -96,7 +96,7 @@ func New(cfg Config) *Operator {
 		cfg.Shared.FirstSeen = otherVault{}
 	}
 	paths := transit.Paths{Mount: cfg.Mount}
-	return &Operator{cfg: cfg, paths: paths, constants: transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Note}}
+	return &Operator{cfg: cfg, paths: paths, constants: transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Emit}}
 }
 
 const pauseBetween = 500 * time.Millisecond
@@ -106,7 +106,7 @@ func (o *Operator) wait(ctx context.Context) error {
 		return nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("%w of %v", ErrUnsettled, o.cfg.Patience)
+		return fmt.Errorf("%w of %v", ErrTimeout, o.cfg.Timeout)
 	}
 	return ctx.Err()
 }
@@ -124,9 +124,9 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 		names = append(names, o.cfg.Rings[i].Name)
 	}
 	if name == "" {
-		return nil, fmt.Errorf("%w: the configuration has several rings, name one of %q", ErrChoice, names)
+		return nil, fmt.Errorf("%w: the configuration has several rings, name one of %q", ErrInvalidArgument, names)
 	}
-	return nil, fmt.Errorf("%w: the configuration has no ring %q, but %q", ErrChoice, name, names)
+	return nil, fmt.Errorf("%w: the configuration has no ring %q, but %q", ErrInvalidArgument, name, names)
 }
 
 // otherVault answers each question about a time with an error, because the times in Redis belong to the
@@ -164,22 +164,22 @@ type KIDUses interface {
 
 // Step is one write of a plan, described for people.
 type Step struct {
-	Where string // Vault's path, or Redis' key
-	What  string // what is written there; empty if the path says it all
-	Means string // the effect on versions and live tokens
+	Path   string // Vault's path, or Redis' key
+	Data   string // what is written there; empty if the path says it all
+	Effect string // the effect on versions and live tokens
 
 	parameters map[string]string
 	action     lifecycle.Action // the same in the terms of package lifecycle; only for the steps of a [Plan]
 }
 
 func vaultStep(path string, parameters map[string]string, means string) Step {
-	return Step{Where: path, What: parameterText(parameters), Means: means, parameters: parameters}
+	return Step{Path: path, Data: parameterText(parameters), Effect: means, parameters: parameters}
 }
 
-func (s Step) String() string { return strings.TrimSpace(s.Where + "  " + s.What) }
+func (s Step) String() string { return strings.TrimSpace(s.Path + "  " + s.Data) }
 
 func (o *Operator) write(ctx context.Context, s Step) error {
-	if _, err := o.cfg.Vault.Write(ctx, s.Where, s.parameters, nil); err != nil {
+	if _, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, nil); err != nil {
 		return err
 	}
 	o.reportWritten(s)
@@ -187,12 +187,12 @@ func (o *Operator) write(ctx context.Context, s Step) error {
 }
 
 func (o *Operator) reportWritten(s Step) {
-	args := []any{"where", s.Where}
-	if s.What != "" {
-		args = append(args, "what", s.What)
+	args := []any{"where", s.Path}
+	if s.Data != "" {
+		args = append(args, "what", s.Data)
 	}
 	o.cfg.Logger.Info("keys: written", args...)
-	o.cfg.Did(s)
+	o.cfg.OnWrite(s)
 }
 
 func parameterText(parameters map[string]string) string {

@@ -52,7 +52,7 @@ func (o *Operator) ringListing(ctx context.Context, state *ringState) RingListin
 	out := RingListing{
 		Name:           config.Name,
 		Algorithm:      config.Algorithm,
-		Now:            Moment{state.Now},
+		Now:            Timestamp{state.Now},
 		Ring:           state.Key.Ring,
 		RotationPeriod: Seconds(config.Policy.RotationPeriod),
 	}
@@ -67,21 +67,21 @@ func (o *Operator) ringListing(ctx context.Context, state *ringState) RingListin
 // uses has the counters by kid; nil = they are not known.
 func versionListing(state *ringState, v *vaultkeys.KeyVersion, uses map[string]redisstate.KIDUse) VersionListing {
 	row := VersionListing{
-		Version: v.Version, KID: v.KID, State: state.versionState(v), CreatedAt: Moment{v.CreatedAt}, PublicKey: v.JWK(),
-		SignsFrom:  When(state.SignsFrom(v.Version)),
-		SignsUntil: When(state.SignsUntil(v.Version)),
-		RetiresAt:  When(state.RetiresAt(v.Version)),
+		Version: v.Version, KID: v.KID, State: state.versionState(v), CreatedAt: Timestamp{v.CreatedAt}, PublicKey: v.JWK(),
+		SignsFrom:  Estimate(state.SignsFrom(v.Version)),
+		SignsUntil: Estimate(state.SignsUntil(v.Version)),
+		RetiresAt:  Estimate(state.RetiresAt(v.Version)),
 	}
 	if !v.CreatedAt.IsZero() {
 		age := Seconds(max(0, state.Now.Sub(v.CreatedAt)))
 		row.Age = &age
-		row.Over = state.AgeLimitExceeded(v.Version, v.CreatedAt)
+		row.ExceededLimit = state.AgeLimitExceeded(v.Version, v.CreatedAt)
 	}
 	if uses != nil {
 		use := uses[v.KID]
-		row.Use = &Use{
+		row.Usage = &Usage{
 			Issued: use.Issued, Introspected: use.Introspected, Fetched: use.Fetched,
-			LastIssued: Moment{zeroIfImplausible(use.LastIssued, state.Now)},
+			LastIssued: Timestamp{zeroIfImplausible(use.LastIssued, state.Now)},
 		}
 	}
 	return row
@@ -90,7 +90,7 @@ func versionListing(state *ringState, v *vaultkeys.KeyVersion, uses map[string]r
 func unlistedRows(state *ringState) []VersionListing {
 	var out []VersionListing
 	for n := state.Key.MinLive() - 1; n >= 1; n-- {
-		gone := When{Reason: "Vault lists it no more"}
+		gone := Estimate{Reason: "Vault lists it no more"}
 		row := VersionListing{Version: n, KID: state.notedKIDs()[n], State: lifecycle.Retired, SignsFrom: gone, SignsUntil: gone, RetiresAt: gone}
 		if n < state.Key.MinAvailable {
 			row.State = lifecycle.Trimmed
@@ -126,7 +126,7 @@ func (o *Operator) uses(ctx context.Context, state *ringState) map[string]rediss
 // entry describes a revoked kid: the lists that have it, and its state in the rings that were read.
 func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
 	revocation, inRedis := r.redis[kid]
-	entry := RevokedKID{KID: kid, Ring: revocation.Ring, Version: revocation.Version, At: Moment{revocation.At}}
+	entry := RevokedKID{KID: kid, Ring: revocation.Ring, Version: revocation.Version, At: Timestamp{revocation.At}}
 	if slices.Contains(r.config, kid) {
 		entry.Lists = append(entry.Lists, "config")
 	}
@@ -138,7 +138,7 @@ func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
 			entry.ListedBy = state.Config.Name
 		}
 		if state.Config.Name == entry.Ring {
-			entry.IsUntrimmed = state.Key.IsRetired(entry.Version)
+			entry.Untrimmed = state.Key.IsRetired(entry.Version)
 		}
 	}
 	return entry
@@ -158,7 +158,7 @@ type Listing struct {
 type RingListing struct {
 	Name           string           `json:"ring"`
 	Algorithm      signer.Algorithm `json:"algorithm"`
-	Now            Moment           `json:"time"` // Vault's clock
+	Now            Timestamp        `json:"time"` // Vault's clock
 	lifecycle.Ring                  // the latest version and the minimums; its field Versions is not in the JSON
 	RotationPeriod Seconds          `json:"rotation_period_seconds"`
 	Versions       []VersionListing `json:"versions"` // newest first
@@ -167,44 +167,44 @@ type RingListing struct {
 // VersionListing shows one version. Values that are not known, or do not apply, are null in the
 // JSON.
 type VersionListing struct {
-	Version    int                `json:"version"`
-	KID        string             `json:"kid,omitempty"`
-	State      lifecycle.State    `json:"state"`
-	CreatedAt  Moment             `json:"created_at"` // Vault's creation time; for HS256 the time when it was first seen
-	SignsFrom  When               `json:"signs_from"`
-	SignsUntil When               `json:"signs_until"`
-	RetiresAt  When               `json:"retires_at"`
-	Age        *Seconds           `json:"age_seconds"`
-	Over       lifecycle.AgeLimit `json:"over,omitempty"` // the limit that the age exceeds; only for a version that signs, or will sign
-	Use        *Use               `json:"use"`
-	PublicKey  json.RawMessage    `json:"public_key,omitempty"` // as a JSON Web Key; none for HS256
+	Version       int                `json:"version"`
+	KID           string             `json:"kid,omitempty"`
+	State         lifecycle.State    `json:"state"`
+	CreatedAt     Timestamp          `json:"created_at"` // Vault's creation time; for HS256 the time when it was first seen
+	SignsFrom     Estimate           `json:"signs_from"`
+	SignsUntil    Estimate           `json:"signs_until"`
+	RetiresAt     Estimate           `json:"retires_at"`
+	Age           *Seconds           `json:"age_seconds"`
+	ExceededLimit lifecycle.AgeLimit `json:"over,omitempty"` // the limit that the age exceeds; only for a version that signs, or will sign
+	Usage         *Usage             `json:"use"`
+	PublicKey     json.RawMessage    `json:"public_key,omitempty"` // as a JSON Web Key; none for HS256
 }
 
-// Use counts how often a kid was used.
-type Use struct {
-	Issued       int64  `json:"issued"`
-	Introspected int64  `json:"introspected"`
-	Fetched      int64  `json:"jwks_fetches"`
-	LastIssued   Moment `json:"last_issued"`
+// Usage counts how often a kid was used.
+type Usage struct {
+	Issued       int64     `json:"issued"`
+	Introspected int64     `json:"introspected"`
+	Fetched      int64     `json:"jwks_fetches"`
+	LastIssued   Timestamp `json:"last_issued"`
 }
 
-// When is a [lifecycle.Estimate] in JSON.
-type When lifecycle.Estimate
+// Estimate is a [lifecycle.Estimate] in JSON.
+type Estimate lifecycle.Estimate
 
 // MarshalJSON implements json.Marshaler.
-func (w When) MarshalJSON() ([]byte, error) {
+func (w Estimate) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
-		At      Moment `json:"at"`
-		Planned bool   `json:"planned,omitempty"`
-		Reason  string `json:"reason,omitempty"`
-	}{At: Moment{w.At}, Planned: w.Planned, Reason: w.Reason})
+		At      Timestamp `json:"at"`
+		Planned bool      `json:"planned,omitempty"`
+		Reason  string    `json:"reason,omitempty"`
+	}{At: Timestamp{w.At}, Planned: w.Planned, Reason: w.Reason})
 }
 
-// Moment is a time. Its JSON is in UTC, or null for the zero time, which means "not known".
-type Moment struct{ time.Time }
+// Timestamp is a time. Its JSON is in UTC, or null for the zero time, which means "not known".
+type Timestamp struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
-func (m Moment) MarshalJSON() ([]byte, error) {
+func (m Timestamp) MarshalJSON() ([]byte, error) {
 	if m.IsZero() {
 		return []byte("null"), nil
 	}
@@ -222,15 +222,15 @@ func (s Seconds) MarshalJSON() ([]byte, error) {
 // RevokedKID is an entry of the revoked list, which has the kids of the configuration's revoked_kids and
 // those that were revoked in Redis.
 type RevokedKID struct {
-	KID     string   `json:"kid"`
-	Ring    string   `json:"ring,omitempty"`
-	Version int      `json:"version,omitempty"`
-	At      Moment   `json:"at"`
-	Lists   []string `json:"lists"` // the lists that have the kid: config, redis, or both
+	KID     string    `json:"kid"`
+	Ring    string    `json:"ring,omitempty"`
+	Version int       `json:"version,omitempty"`
+	At      Timestamp `json:"at"`
+	Lists   []string  `json:"lists"` // the lists that have the kid: config, redis, or both
 	// ListedBy is the ring in which Vault still lists the key, although a revocation deletes it; "" = none.
 	// Replicas raise an alarm about such a key.
 	ListedBy string `json:"still_listed_by,omitempty"`
-	// IsUntrimmed means that Vault does not list the version, and has it all the same: an operator could lower
+	// Untrimmed means that Vault does not list the version, and has it all the same: an operator could lower
 	// min_decryption_version, and it would verify again.
-	IsUntrimmed bool `json:"-"`
+	Untrimmed bool `json:"-"`
 }

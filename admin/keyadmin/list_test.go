@@ -30,7 +30,7 @@ func findVersion(t *testing.T, listing *keyadmin.Listing, ring string, number in
 // A time that is left out must be missing in the listing too, with a reason.
 type wantVersion struct {
 	state                            lifecycle.State
-	signsFrom, signsUntil, retiresAt keyadmin.When
+	signsFrom, signsUntil, retiresAt keyadmin.Estimate
 }
 
 func (f *fixture) wantListed(number int, want wantVersion) {
@@ -41,7 +41,7 @@ func (f *fixture) wantListed(number int, want wantVersion) {
 	}
 	for _, event := range []struct {
 		name      string
-		got, want keyadmin.When
+		got, want keyadmin.Estimate
 	}{
 		{"signs from", v.SignsFrom, want.signsFrom},
 		{"signs until", v.SignsUntil, want.signsUntil},
@@ -60,8 +60,8 @@ func (f *fixture) wantListed(number int, want wantVersion) {
 func TestListThroughALife(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	at := func(at time.Time) keyadmin.When { return keyadmin.When{At: at} }
-	planned := func(at time.Time) keyadmin.When { return keyadmin.When{At: at, Planned: true} }
+	at := func(at time.Time) keyadmin.Estimate { return keyadmin.Estimate{At: at} }
+	planned := func(at time.Time) keyadmin.Estimate { return keyadmin.Estimate{At: at, Planned: true} }
 
 	// Version 1 is alone, and its rotation is due in a minute. newFixture created it an hour ago,
 	// which is the rotation period.
@@ -171,12 +171,12 @@ func TestListAges(t *testing.T) {
 		if *v.Age != keyadmin.Seconds(c.age) {
 			t.Errorf("the age is listed as %v, want %v", time.Duration(*v.Age), c.age)
 		}
-		if v.Over != c.over {
-			t.Errorf("at the age of %v the limit %q is exceeded, want %q", c.age, v.Over, c.over)
+		if v.ExceededLimit != c.over {
+			t.Errorf("at the age of %v the limit %q is exceeded, want %q", c.age, v.ExceededLimit, c.over)
 		}
 		f.vault.Rotate("es")
 		f.advance(delay)
-		if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Retiring || v.Over != lifecycle.NoLimit {
+		if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Retiring || v.ExceededLimit != lifecycle.NoLimit {
 			t.Errorf("version 1 does not sign any more, so its age exceeds no limit; got %+v", v)
 		}
 	}
@@ -189,12 +189,12 @@ func TestListHealthyRotation(t *testing.T) {
 	f := newFixture(t) // with version 1, as old as the rotation period
 	f.vault.Rotate("es")
 	f.advance(delay - time.Second)
-	if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Active || v.Over != lifecycle.NoLimit {
+	if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Active || v.ExceededLimit != lifecycle.NoLimit {
 		t.Errorf("want version 1 active, and no limit exceeded; got %+v", v)
 	}
 	f.advance(20 * time.Minute) // version 2 signs, and its fence has come
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
-	if v := findVersion(t, f.list(), "es", 2); v.State != lifecycle.Active || v.Over != lifecycle.NoLimit {
+	if v := findVersion(t, f.list(), "es", 2); v.State != lifecycle.Active || v.ExceededLimit != lifecycle.NoLimit {
 		t.Errorf("want version 2 active, and no limit exceeded; got %+v", v)
 	}
 }
@@ -216,7 +216,7 @@ func TestListRevoked(t *testing.T) {
 	}
 	want := map[string]keyadmin.RevokedKID{
 		one:     {KID: one, Lists: []string{"config"}, ListedBy: "es"},
-		two:     {KID: two, Ring: "es", Version: 2, At: keyadmin.Moment{Time: f.now}, Lists: []string{"redis"}, ListedBy: "es"},
+		two:     {KID: two, Ring: "es", Version: 2, At: keyadmin.Timestamp{Time: f.now}, Lists: []string{"redis"}, ListedBy: "es"},
 		foreign: {KID: foreign, Lists: []string{"config", "redis"}},
 	}
 	for _, r := range listing.Revoked {
@@ -268,7 +268,7 @@ func TestListWithoutRedis(t *testing.T) {
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	f.redis.err = errDown
 	listing := f.list()
-	if v := findVersion(t, listing, "es", 1); v.Use != nil || !v.RetiresAt.At.IsZero() || v.RetiresAt.Reason == "" {
+	if v := findVersion(t, listing, "es", 1); v.Usage != nil || !v.RetiresAt.At.IsZero() || v.RetiresAt.Reason == "" {
 		t.Errorf("want no counters, and a reason instead of the time of the retirement; got %+v", v)
 	}
 	hs := findVersion(t, listing, "hs", 2)
@@ -302,7 +302,7 @@ func TestListOneRing(t *testing.T) {
 	if len(listing.Rings) != 1 || listing.Rings[0].Name != "b" || listing.Complete {
 		t.Errorf("want only ring b, in an incomplete listing; got %+v", listing)
 	}
-	if _, err := f.operator().List(t.Context(), "c"); !errors.Is(err, keyadmin.ErrChoice) {
+	if _, err := f.operator().List(t.Context(), "c"); !errors.Is(err, keyadmin.ErrInvalidArgument) {
 		t.Errorf("there is no ring c: %v", err)
 	}
 	f.vault.DeleteKey("a")
@@ -337,11 +337,11 @@ func TestListCounts(t *testing.T) {
 	f.redis.uses[f.kid("es", 1)] = use
 	f.vault.Rotate("es")
 	listing := f.list()
-	want := keyadmin.Use{Issued: 1, Introspected: 2, Fetched: 3, LastIssued: keyadmin.Moment{Time: f.now}}
-	if v := findVersion(t, listing, "es", 1); v.Use == nil || *v.Use != want {
-		t.Errorf("got %+v, want %+v", v.Use, want)
+	want := keyadmin.Usage{Issued: 1, Introspected: 2, Fetched: 3, LastIssued: keyadmin.Timestamp{Time: f.now}}
+	if v := findVersion(t, listing, "es", 1); v.Usage == nil || *v.Usage != want {
+		t.Errorf("got %+v, want %+v", v.Usage, want)
 	}
-	if v := findVersion(t, listing, "es", 2); v.Use == nil || *v.Use != (keyadmin.Use{}) {
-		t.Errorf("version 2 was never counted, want zeros, got %+v", v.Use)
+	if v := findVersion(t, listing, "es", 2); v.Usage == nil || *v.Usage != (keyadmin.Usage{}) {
+		t.Errorf("version 2 was never counted, want zeros, got %+v", v.Usage)
 	}
 }

@@ -59,8 +59,8 @@ func TestRevokeAllThreeTimesAtOnce(t *testing.T) {
 				if err != nil {
 					t.Fatalf("before request %d: %v", n, err)
 				}
-				if s := f.state("es"); s.Avail != 2 || s.MinDec != 2 || out.Signs["es"] < 2 {
-					t.Errorf("before request %d: the ring is %+v and signs with %d, want version 1 deleted, and 2 kept", n, s, out.Signs["es"])
+				if s := f.state("es"); s.Avail != 2 || s.MinDec != 2 || out.SigningVersions["es"] < 2 {
+					t.Errorf("before request %d: the ring is %+v and signs with %d, want version 1 deleted, and 2 kept", n, s, out.SigningVersions["es"])
 				}
 				f.wantRevokedKIDs(leaked)
 				if wasInterrupted := vault.n <= 0; !wasInterrupted {
@@ -78,7 +78,7 @@ func TestRevokeAllTwiceAtOnceWithHS256(t *testing.T) {
 	all := keyadmin.Suspects{All: true}
 	leaked := f.firstHMACKID()
 	second := f.operator()
-	var secondPlan *keyadmin.Revocations
+	var secondPlan *keyadmin.RevocationPlan
 	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool {
 		var err error
 		secondPlan, err = second.PlanRevoke(ctx, all)

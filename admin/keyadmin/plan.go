@@ -19,12 +19,12 @@ import (
 type Plan struct {
 	Ring     string
 	Steps    []Step
-	Refusals []string               // why the plan is not carried out without force
-	Gone     []vaultkeys.KeyVersion // the versions that the plan retires, or deletes in a trim
+	Blockers []string               // why the plan is not carried out without force
+	Removed  []vaultkeys.KeyVersion // the versions that the plan retires, or deletes in a trim
 	Notes    Notes
-	// Again is when to run the same command again, on Vault's clock: to take the next step, or to be
+	// RetryAt is when to run the same command again, on Vault's clock: to take the next step, or to be
 	// no longer refused. Zero = there is no such time.
-	Again time.Time
+	RetryAt time.Time
 
 	ring   *vaultkeys.RingConfig
 	replan func(context.Context) (*Plan, error)
@@ -54,18 +54,18 @@ func (p *Plan) addAction(o *Operator, a lifecycle.Action, means string) {
 }
 
 func (p *Plan) refuse(format string, args ...any) {
-	p.Refusals = append(p.Refusals, fmt.Sprintf(format, args...))
+	p.Blockers = append(p.Blockers, fmt.Sprintf(format, args...))
 }
 
-// Do carries out a plan. force means in spite of its refusals.
+// Apply carries out a plan. force means in spite of its refusals.
 //
 // Before each step Do reads the ring and makes the plan anew, because others may have changed the
 // ring. It returns [ErrChanged] if the new plan does not have the same steps that are left of this
 // plan, or if it has refusals and force is not set. The steps that were done until then need not
 // be undone.
-func (o *Operator) Do(ctx context.Context, p *Plan, force bool) error {
-	if len(p.Refusals) > 0 && !force {
-		return fmt.Errorf("%w: %s", ErrRefused, strings.Join(p.Refusals, "; "))
+func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
+	if len(p.Blockers) > 0 && !force {
+		return fmt.Errorf("%w: %s", ErrRejected, strings.Join(p.Blockers, "; "))
 	}
 	isSame := func(a, b Step) bool { return a.action == b.action }
 	for i, step := range p.Steps {
@@ -73,12 +73,12 @@ func (o *Operator) Do(ctx context.Context, p *Plan, force bool) error {
 		if err != nil {
 			return err
 		}
-		refused := len(current.Refusals) > 0 && !force
+		refused := len(current.Blockers) > 0 && !force
 		if refused || !slices.EqualFunc(current.Steps, p.Steps[i:], isSame) {
 			return fmt.Errorf("ring %q: %w", p.Ring, ErrChanged)
 		}
 		if step.action.Kind == lifecycle.Retire {
-			o.logPublicKeys(p.Ring, current.Gone)
+			o.logPublicKeys(p.Ring, current.Removed)
 		}
 		if err := o.carryOut(ctx, p.ring, step); err != nil {
 			return fmt.Errorf("%s of ring %q: %w", step.action.Kind, p.Ring, err)
@@ -89,7 +89,7 @@ func (o *Operator) Do(ctx context.Context, p *Plan, force bool) error {
 
 // If no answer to the write arrives, its effect tells whether Vault carried it out.
 func (o *Operator) carryOut(ctx context.Context, ring *vaultkeys.RingConfig, step Step) error {
-	ctx, cancel := context.WithTimeout(ctx, o.cfg.Patience)
+	ctx, cancel := context.WithTimeout(ctx, o.cfg.Timeout)
 	defer cancel()
 	writeErr := o.write(ctx, step)
 	if writeErr != nil && !errors.Is(writeErr, vaultapi.ErrUnavailable) {
@@ -171,12 +171,12 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 	})
 }
 
-// Retire says which versions to retire.
-type Retire struct {
+// RetireOptions says which versions to retire.
+type RetireOptions struct {
 	Ring string // may be empty if there is only one
 	To   int    // the lowest version that stays; 0 = the one that signs now
 	// Force asks for a retirement in one run, without the wait after min_encryption_version has
-	// risen. Live tokens die, so the plan has a refusal, and [Operator.Do] needs force too.
+	// risen. Live tokens die, so the plan has a refusal, and [Operator.Apply] needs force too.
 	Force bool
 }
 
@@ -184,19 +184,19 @@ type Retire struct {
 //
 // Without force, a retirement takes two runs. The plan of the first run only raises
 // min_encryption_version, so that Vault makes no new tokens with the older versions. Then the
-// operator has to wait for the longest life of a token and a margin; [Plan.Again] says until when.
+// operator has to wait for the longest life of a token and a margin; [Plan.RetryAt] says until when.
 // The plan of the second run raises min_decryption_version.
-func (o *Operator) PlanRetire(ctx context.Context, r Retire) (*Plan, error) {
+func (o *Operator) PlanRetire(ctx context.Context, r RetireOptions) (*Plan, error) {
 	return o.plan(ctx, r.Ring, func(state *ringState, p *Plan) error {
 		signing := state.SigningVersion()
 		switch {
 		case signing == 0:
-			return fmt.Errorf("%w: ring %q: no version may sign, for all are revoked; signet keys revoke adds one", ErrRefused, p.Ring)
+			return fmt.Errorf("%w: ring %q: no version may sign, for all are revoked; signet keys revoke adds one", ErrRejected, p.Ring)
 		case r.To < 0 || r.To > state.Key.Latest:
-			return fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrChoice, p.Ring, r.To, state.Key.Latest)
+			return fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrInvalidArgument, p.Ring, r.To, state.Key.Latest)
 		case r.To > signing:
 			return fmt.Errorf("%w: ring %q signs with version %d: retiring it for version %d, which verifiers may not know yet, is an emergency (signet keys revoke)",
-				ErrRefused, p.Ring, signing, r.To)
+				ErrRejected, p.Ring, signing, r.To)
 		case r.To == 0:
 			r.To = signing // r is kept for Plan.replan, so the plan stays the same even if another version signs by then
 		}
@@ -214,7 +214,7 @@ func (o *Operator) PlanRetire(ctx context.Context, r Retire) (*Plan, error) {
 	})
 }
 
-func (o *Operator) retire(state *ringState, p *Plan, r *Retire) {
+func (o *Operator) retire(state *ringState, p *Plan, r *RetireOptions) {
 	wait := state.ExpiryWait()
 	older := versionRange(state.Key.MinLive(), r.To-1)
 	if state.Key.MinEncryption < r.To { // Vault may still sign with the older versions
@@ -224,7 +224,7 @@ func (o *Operator) retire(state *ringState, p *Plan, r *Retire) {
 			if !state.fenceNoted {
 				p.refuse("without Redis it is not remembered when it rose, so nothing can tell when %s may retire", older)
 			}
-			p.Again = state.Now.Add(wait)
+			p.RetryAt = state.Now.Add(wait)
 			return
 		}
 		p.refuse("live tokens of %s die: Vault may have signed one just now, which lives for up to %v", older, wait)
@@ -234,10 +234,10 @@ func (o *Operator) retire(state *ringState, p *Plan, r *Retire) {
 			p.refuse("live tokens of %s may die: %s", older, due.Reason)
 		} else if due.At.After(state.Now) {
 			p.refuse("live tokens of %s die: the last of them is over at %s", older, clock(due.At))
-			p.Again = due.At
+			p.RetryAt = due.At
 		}
 	}
-	p.Gone = state.below(r.To)
+	p.Removed = state.below(r.To)
 	means := fmt.Sprintf("%s: no longer in the JWK set, and introspected as inactive, until min_decryption_version is lowered again", older)
 	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: r.To}, means)
 }
@@ -257,13 +257,13 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 		if due.IsZero() {
 			p.refuse("when %s retired is not known", older)
 		} else if due.After(state.Now) {
-			p.Again = due
+			p.RetryAt = due
 			p.refuse("%s: first seen retired at %s; until %s lowering min_decryption_version could still bring them back for live tokens",
 				older, clock(state.RetiredSince), clock(due))
 		}
 		for n := oldest; n < lowest; n++ {
 			found := state.byNumber(n)
-			p.Gone = append(p.Gone, found[0]) // if Vault has used the number for two keys, only the first in the list still exists
+			p.Removed = append(p.Removed, found[0]) // if Vault has used the number for two keys, only the first in the list still exists
 		}
 		if state.Key.MinEncryption < lowest { // Vault refuses to trim above min_encryption_version
 			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: lowest}, "what a trim needs: nothing that is listed signs less than before")

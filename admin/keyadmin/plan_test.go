@@ -20,7 +20,7 @@ import (
 // These constants are for the argument force of Do. With force, Do carries out a plan in spite of its
 // refusals.
 //
-// The field Force of [keyadmin.Retire] is something else: it asks for a plan that retires versions in one run
+// The field Force of [keyadmin.RetireOptions] is something else: it asks for a plan that retires versions in one run
 // and not in two. Live tokens die then, so such a plan always has a refusal, and Do needs force as well.
 const (
 	withForce    = true
@@ -36,7 +36,7 @@ func (f *fixture) planRotate() *keyadmin.Plan {
 	return p
 }
 
-func (f *fixture) planRetire(r keyadmin.Retire) *keyadmin.Plan {
+func (f *fixture) planRetire(r keyadmin.RetireOptions) *keyadmin.Plan {
 	f.t.Helper()
 	p, err := f.operator().PlanRetire(f.t.Context(), r)
 	if err != nil {
@@ -59,7 +59,7 @@ func (f *fixture) planTrim() *keyadmin.Plan {
 func (f *fixture) carryOut(p *keyadmin.Plan) {
 	f.t.Helper()
 	f.steps = nil
-	if err := f.operator().Do(f.t.Context(), p, withoutForce); err != nil {
+	if err := f.operator().Apply(f.t.Context(), p, withoutForce); err != nil {
 		f.t.Fatal(err)
 	}
 }
@@ -68,7 +68,7 @@ func (f *fixture) carryOut(p *keyadmin.Plan) {
 // f.steps, because no test checks the writes of such a plan.
 func (f *fixture) carryOutWithForce(p *keyadmin.Plan) {
 	f.t.Helper()
-	if err := f.operator().Do(f.t.Context(), p, withForce); err != nil {
+	if err := f.operator().Apply(f.t.Context(), p, withForce); err != nil {
 		f.t.Fatal(err)
 	}
 }
@@ -77,20 +77,20 @@ func (f *fixture) carryOutWithForce(p *keyadmin.Plan) {
 // calls Do without force. Do must refuse the plan, and name all refusals.
 func (f *fixture) wantRefusals(p *keyadmin.Plan, texts ...string) {
 	f.t.Helper()
-	all := strings.Join(p.Refusals, "\n")
+	all := strings.Join(p.Blockers, "\n")
 	for _, text := range texts {
 		if !strings.Contains(all, text) {
 			f.t.Errorf("no refusal says %q: %q", text, all)
 		}
 	}
-	if len(p.Refusals) != len(texts) {
-		f.t.Fatalf("refused %q, want %q", p.Refusals, texts)
+	if len(p.Blockers) != len(texts) {
+		f.t.Fatalf("refused %q, want %q", p.Blockers, texts)
 	}
-	err := f.operator().Do(f.t.Context(), p, withoutForce)
-	if !errors.Is(err, keyadmin.ErrRefused) {
-		f.t.Fatalf("Do returns %v, want %v", err, keyadmin.ErrRefused)
+	err := f.operator().Apply(f.t.Context(), p, withoutForce)
+	if !errors.Is(err, keyadmin.ErrRejected) {
+		f.t.Fatalf("Do returns %v, want %v", err, keyadmin.ErrRejected)
 	}
-	for _, refusal := range p.Refusals {
+	for _, refusal := range p.Blockers {
 		if !strings.Contains(err.Error(), refusal) {
 			f.t.Errorf("the error of Do does not say %q: %v", refusal, err)
 		}
@@ -100,8 +100,8 @@ func (f *fixture) wantRefusals(p *keyadmin.Plan, texts ...string) {
 // wantNoRefusals fails the test if the plan has refusals, so that it needs force.
 func (f *fixture) wantNoRefusals(p *keyadmin.Plan) {
 	f.t.Helper()
-	if len(p.Refusals) > 0 {
-		f.t.Errorf("refused %q, want no refusal", p.Refusals)
+	if len(p.Blockers) > 0 {
+		f.t.Errorf("refused %q, want no refusal", p.Blockers)
 	}
 }
 
@@ -109,7 +109,7 @@ func (f *fixture) wantNoRefusals(p *keyadmin.Plan) {
 func wantGone(t *testing.T, p *keyadmin.Plan, versions ...int) {
 	t.Helper()
 	var got []int
-	for _, v := range p.Gone {
+	for _, v := range p.Removed {
 		got = append(got, v.Version)
 	}
 	if !slices.Equal(got, versions) {
@@ -125,7 +125,7 @@ func TestRotate(t *testing.T) {
 
 	// Version 1 is alone: version 2 can be added. Version 2 signs after delay, the publish_delay.
 	p := f.planRotate()
-	if signs := f.now.Add(delay).Format("2006-01-02 15:04:05"); !strings.Contains(p.Steps[0].Means, signs) {
+	if signs := f.now.Add(delay).Format("2006-01-02 15:04:05"); !strings.Contains(p.Steps[0].Effect, signs) {
 		t.Fatalf("the step does not say that the version signs from %s: %+v", signs, p)
 	}
 	f.carryOut(p)
@@ -163,13 +163,13 @@ func TestRetire(t *testing.T) {
 	f := twoVersions(t)
 
 	// A retirement in one run would end live tokens, so Do refuses it without force.
-	f.wantRefusals(f.planRetire(keyadmin.Retire{Force: true}), "live tokens of version 1 die")
+	f.wantRefusals(f.planRetire(keyadmin.RetireOptions{Force: true}), "live tokens of version 1 die")
 
 	// The first run.
-	p := f.planRetire(keyadmin.Retire{})
+	p := f.planRetire(keyadmin.RetireOptions{})
 	f.wantNoRefusals(p)
 	wantGone(t, p)
-	if p.Again.IsZero() {
+	if p.RetryAt.IsZero() {
 		t.Error("the plan does not say when to run the command again")
 	}
 	f.carryOut(p)
@@ -181,20 +181,20 @@ func TestRetire(t *testing.T) {
 
 	// The second run comes too early, by noteDelay.
 	f.advance(retireWait)
-	p = f.planRetire(keyadmin.Retire{})
+	p = f.planRetire(keyadmin.RetireOptions{})
 	f.wantRefusals(p, "live tokens of version 1 die: the last of them is over at "+due.Format("2006-01-02 15:04:05"))
-	if !p.Again.Equal(due) {
-		t.Errorf("the plan says to run the command again at %v, want %v", p.Again, due)
+	if !p.RetryAt.Equal(due) {
+		t.Errorf("the plan says to run the command again at %v, want %v", p.RetryAt, due)
 	}
 
 	// The second run comes in time.
 	f.advance(noteDelay)
 	kid := f.kid("es", 1)
-	p = f.planRetire(keyadmin.Retire{To: 2})
+	p = f.planRetire(keyadmin.RetireOptions{To: 2})
 	f.wantNoRefusals(p)
 	wantGone(t, p, 1)
-	if p.Gone[0].KID != kid || len(p.Gone[0].JWK()) == 0 {
-		t.Errorf("the plan has %+v, want kid %s and a public key", p.Gone[0], kid)
+	if p.Removed[0].KID != kid || len(p.Removed[0].JWK()) == 0 {
+		t.Errorf("the plan has %+v, want kid %s and a public key", p.Removed[0], kid)
 	}
 	f.carryOut(p)
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
@@ -203,7 +203,7 @@ func TestRetire(t *testing.T) {
 	}
 
 	// A third run has nothing to do.
-	p = f.planRetire(keyadmin.Retire{})
+	p = f.planRetire(keyadmin.RetireOptions{})
 	f.carryOut(p)
 	if len(p.Steps) > 0 || len(f.steps) > 0 {
 		t.Errorf("nothing is left to retire, but %v was planned and %v written", p.Steps, f.steps)
@@ -214,11 +214,11 @@ func TestRetire(t *testing.T) {
 // force: the field Force asks for the plan with one run, and withForce has Do carry out this plan although
 // live tokens die.
 func (f *fixture) retireByForce() error {
-	p, err := f.operator().PlanRetire(f.t.Context(), keyadmin.Retire{Force: true})
+	p, err := f.operator().PlanRetire(f.t.Context(), keyadmin.RetireOptions{Force: true})
 	if err != nil {
 		return err
 	}
-	return f.operator().Do(f.t.Context(), p, withForce)
+	return f.operator().Apply(f.t.Context(), p, withForce)
 }
 
 // TestRetirementIsRemembered retires version 1 by force. Redis must remember the new
@@ -288,9 +288,9 @@ func TestRetireWaitsForWhatReplicasReport(t *testing.T) {
 		f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 		f.noteInRedis()
 		f.advance(wait + margin)
-		f.wantRefusals(f.planRetire(keyadmin.Retire{}), "live tokens of version 1 die")
+		f.wantRefusals(f.planRetire(keyadmin.RetireOptions{}), "live tokens of version 1 die")
 		f.advance(noteDelay)
-		f.wantNoRefusals(f.planRetire(keyadmin.Retire{}))
+		f.wantNoRefusals(f.planRetire(keyadmin.RetireOptions{}))
 	}
 }
 
@@ -301,21 +301,21 @@ func TestRetireNeverBeyondTheSigner(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.Rotate("es")
-	planError := func(r keyadmin.Retire) error {
+	planError := func(r keyadmin.RetireOptions) error {
 		_, err := f.operator().PlanRetire(t.Context(), r)
 		return err
 	}
-	if err := planError(keyadmin.Retire{To: 2, Force: true}); !errors.Is(err, keyadmin.ErrRefused) || !strings.Contains(err.Error(), "signs with version 1") {
+	if err := planError(keyadmin.RetireOptions{To: 2, Force: true}); !errors.Is(err, keyadmin.ErrRejected) || !strings.Contains(err.Error(), "signs with version 1") {
 		t.Errorf("retiring the version that signs: %v", err)
 	}
 	for _, to := range []int{-1, 3} {
-		if err := planError(keyadmin.Retire{To: to}); !errors.Is(err, keyadmin.ErrChoice) {
+		if err := planError(keyadmin.RetireOptions{To: to}); !errors.Is(err, keyadmin.ErrInvalidArgument) {
 			t.Errorf("retiring up to version %d, which does not exist: %v", to, err)
 		}
 	}
 	f.redis.revoked[f.kid("es", 1)] = redisstate.Revocation{}
 	f.redis.revoked[f.kid("es", 2)] = redisstate.Revocation{}
-	if err := planError(keyadmin.Retire{}); !errors.Is(err, keyadmin.ErrRefused) {
+	if err := planError(keyadmin.RetireOptions{}); !errors.Is(err, keyadmin.ErrRejected) {
 		t.Errorf("retiring while all versions are revoked: %v", err)
 	}
 }
@@ -326,9 +326,9 @@ func TestRetireWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := twoVersions(t)
 	f.redis.err = errDown
-	f.wantRefusals(f.planRetire(keyadmin.Retire{}), "without Redis it is not remembered")
+	f.wantRefusals(f.planRetire(keyadmin.RetireOptions{}), "without Redis it is not remembered")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
-	p := f.planRetire(keyadmin.Retire{})
+	p := f.planRetire(keyadmin.RetireOptions{})
 	f.wantRefusals(p, "live tokens of version 1 may die: unknown when min_encryption_version was raised (redis is down)")
 	f.carryOutWithForce(p)
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
@@ -385,8 +385,8 @@ func TestTrimSymmetric(t *testing.T) {
 	p := f.planTrim()
 	f.wantNoRefusals(p)
 	wantGone(t, p, 1)
-	if p.Gone[0].KID != kid {
-		t.Errorf("the plan has kid %q, want %q", p.Gone[0].KID, kid)
+	if p.Removed[0].KID != kid {
+		t.Errorf("the plan has kid %q, want %q", p.Removed[0].KID, kid)
 	}
 	f.carryOut(p)
 }
@@ -405,7 +405,7 @@ func TestPlansOfAChangedRing(t *testing.T) {
 	plans := map[string]func(f *fixture) (*keyadmin.Plan, error){
 		"rotate": func(f *fixture) (*keyadmin.Plan, error) { return f.operator().PlanRotate(f.t.Context(), "") },
 		"retire": func(f *fixture) (*keyadmin.Plan, error) {
-			return f.operator().PlanRetire(f.t.Context(), keyadmin.Retire{})
+			return f.operator().PlanRetire(f.t.Context(), keyadmin.RetireOptions{})
 		},
 		"trim": func(f *fixture) (*keyadmin.Plan, error) { return f.operator().PlanTrim(f.t.Context(), "") },
 	}
@@ -431,11 +431,11 @@ func TestPlansOfAChangedRing(t *testing.T) {
 				change(f)
 				changed := f.state("es")
 				newPlan, err := plan(f)
-				isSamePlan := err == nil && stepsOf(newPlan) == stepsOf(p) && len(newPlan.Refusals) == 0
+				isSamePlan := err == nil && stepsOf(newPlan) == stepsOf(p) && len(newPlan.Blockers) == 0
 
 				// Do carries out the first plan, or refuses to. From here on, err is the error of Do.
 				f.steps = nil
-				err = f.operator().Do(t.Context(), p, withoutForce)
+				err = f.operator().Apply(t.Context(), p, withoutForce)
 				if isSamePlan && err != nil {
 					t.Errorf("the same plan would be made again, but it is not carried out: %v", err)
 				}

@@ -19,16 +19,16 @@ type Outcome struct {
 	// Missing are the kids that could not be put on the revoked list in Redis. Replicas refuse them
 	// only if they are in the configuration's revoked_kids.
 	Missing []string
-	// Signs has the version that signs now, by ring. A ring is missing here if its revocation in Vault
+	// SigningVersions has the version that signs now, by ring. A ring is missing here if its revocation in Vault
 	// has failed.
-	Signs map[string]int
-	Gone  map[string][]vaultkeys.KeyVersion // by ring: the versions that Vault does not list any more
-	// Left says what to revoke in further runs, one after the other, to finish a revocation that has failed. The
+	SigningVersions map[string]int
+	Removed         map[string][]vaultkeys.KeyVersion // by ring: the versions that Vault does not list any more
+	// Remaining says what to revoke in further runs, one after the other, to finish a revocation that has failed. The
 	// same suspects again could also mean the versions that this run has added.
-	Left []Suspects
-	// Spared are the rings to which nothing was done: no other version may sign, and Vault has refused to add one. Each
+	Remaining []Suspects
+	// Skipped are the rings to which nothing was done: no other version may sign, and Vault has refused to add one. Each
 	// is given as the suspects that revoke it with Force.
-	Spared []Suspects
+	Skipped []Suspects
 }
 
 // Revoke carries out the plan. It puts the kids on the revoked lists, which replicas obey within seconds. Then it
@@ -38,8 +38,8 @@ type Outcome struct {
 // Revoke does nothing to the ring, unless the suspects have Force: the ring would give no tokens.
 //
 // A step that fails does not stop the others; the error joins all failures.
-func (o *Operator) Revoke(ctx context.Context, p *Revocations) (*Outcome, error) {
-	out := &Outcome{Signs: map[string]int{}, Gone: map[string][]vaultkeys.KeyVersion{}}
+func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, error) {
+	out := &Outcome{SigningVersions: map[string]int{}, Removed: map[string][]vaultkeys.KeyVersion{}}
 	all := make([]*ringRevoker, 0, len(p.Rings))
 	for i := range p.Rings {
 		all = append(all, &ringRevoker{o: o, plan: p.Rings[i], revokedKIDs: p.AllKIDs, lastSeen: "the ring could not be read"})
@@ -56,7 +56,7 @@ func (o *Operator) Revoke(ctx context.Context, p *Revocations) (*Outcome, error)
 			sparedKIDs = append(sparedKIDs, r.plan.kids()...)
 			spared := r.plan.suspects(r.plan.UpTo, p.asked.All)
 			spared.Force = true
-			out.Spared = append(out.Spared, spared)
+			out.Skipped = append(out.Skipped, spared)
 			continue
 		}
 		if refusal != nil {
@@ -66,8 +66,8 @@ func (o *Operator) Revoke(ctx context.Context, p *Revocations) (*Outcome, error)
 	}
 	isSpared := func(kid string) bool { return slices.Contains(sparedKIDs, kid) }
 
-	if o.cfg.BarElsewhere != nil { // a failure at another site does not end the revocation, which is urgent
-		errs = append(errs, o.cfg.BarElsewhere(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), isSpared)))
+	if o.cfg.RevokeAtOtherSites != nil { // a failure at another site does not end the revocation, which is urgent
+		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), isSpared)))
 	}
 	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return isSpared(k.KID) })
 	missing, _ := o.addToRevokedList(ctx, kids) // the second try, after Vault's steps, reports the error
@@ -85,13 +85,13 @@ func (o *Operator) Revoke(ctx context.Context, p *Revocations) (*Outcome, error)
 	}
 	err = errors.Join(append(errs, p.Incomplete)...)
 	if err != nil {
-		out.Left = o.left(p, out)
+		out.Remaining = o.left(p, out)
 	}
 	return out, err
 }
 
 // If the plan puts no kid of the ring on the revoked list, an earlier run has done so.
-func (p *Revocations) bars(ring *RingRevocation) bool {
+func (p *RevocationPlan) bars(ring *RingRevocation) bool {
 	kids := ring.kids()
 	return slices.ContainsFunc(p.KIDs, func(k RevokedKID) bool { return slices.Contains(kids, k.KID) })
 }
@@ -105,13 +105,13 @@ func (r *RingRevocation) kids() (kids []string) {
 	return kids
 }
 
-func (o *Operator) left(p *Revocations, out *Outcome) (left []Suspects) {
+func (o *Operator) left(p *RevocationPlan, out *Outcome) (left []Suspects) {
 	missing := slices.Clone(out.Missing) // without the kids that have a place in left
 	isPlanned := map[string]bool{}
 	for i := range p.Rings {
 		ring := &p.Rings[i]
 		isPlanned[ring.Ring] = true
-		if _, isDone := out.Signs[ring.Ring]; !isDone {
+		if _, isDone := out.SigningVersions[ring.Ring]; !isDone {
 			left = append(left, ring.suspects(ring.UpTo, p.asked.All))
 		}
 		var kids []string
@@ -166,7 +166,7 @@ func (o *Operator) addToRevokedList(ctx context.Context, kids []RevokedKID) (mis
 			err = revokeErr
 			continue
 		}
-		o.reportWritten(Step{Where: "revoked list", What: k.KID})
+		o.reportWritten(Step{Path: "revoked list", Data: k.KID})
 	}
 	return missing, err
 }

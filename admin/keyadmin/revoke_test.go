@@ -20,7 +20,7 @@ import (
 // foreign is a well-formed kid that no ring has.
 const foreign = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
-func (f *fixture) revoke(s keyadmin.Suspects) (*keyadmin.Revocations, *keyadmin.Outcome, error) {
+func (f *fixture) revoke(s keyadmin.Suspects) (*keyadmin.RevocationPlan, *keyadmin.Outcome, error) {
 	f.t.Helper()
 	o := f.operator()
 	p, err := o.PlanRevoke(f.t.Context(), s)
@@ -114,7 +114,7 @@ func TestRevoke(t *testing.T) {
 					t.Errorf("planned that %d signs, want %d", r.Next, c.signs)
 				}
 			}
-			isOnList := func(s keyadmin.Step) bool { return s.Where == "revoked list" }
+			isOnList := func(s keyadmin.Step) bool { return s.Path == "revoked list" }
 			written := slices.DeleteFunc(slices.Clone(f.steps), isOnList)
 			if len(written) != c.writes {
 				t.Errorf("wrote %v to Vault, want %d writes", written, c.writes)
@@ -149,16 +149,16 @@ func TestRevoke(t *testing.T) {
 
 func wantSigns(t *testing.T, out *keyadmin.Outcome, ring string, version int) {
 	t.Helper()
-	if out.Signs[ring] != version {
-		t.Errorf("version %d of ring %s signs, want %d", out.Signs[ring], ring, version)
+	if out.SigningVersions[ring] != version {
+		t.Errorf("version %d of ring %s signs, want %d", out.SigningVersions[ring], ring, version)
 	}
 }
 
-func wantDying(t *testing.T, p *keyadmin.Revocations, want []int) {
+func wantDying(t *testing.T, p *keyadmin.RevocationPlan, want []int) {
 	t.Helper()
 	var got []int
 	for _, r := range p.Rings {
-		for _, v := range r.Dying {
+		for _, v := range r.Affected {
 			got = append(got, v.Version)
 		}
 	}
@@ -297,7 +297,7 @@ func TestRevokeGoesOnByItself(t *testing.T) {
 func wantOutcomeGone(t *testing.T, out *keyadmin.Outcome, versions ...int) {
 	t.Helper()
 	var got []int
-	for _, v := range out.Gone["es"] {
+	for _, v := range out.Removed["es"] {
 		got = append(got, v.Version)
 	}
 	if !slices.Equal(got, versions) {
@@ -351,7 +351,7 @@ func TestRevokeAmongOthers(t *testing.T) {
 				if s := f.state("es"); s.Avail < 3 {
 					t.Errorf("a change before request %d: version 2 is not deleted: %+v", n, s)
 				}
-				if signs := out.Signs["es"]; signs < 3 {
+				if signs := out.SigningVersions["es"]; signs < 3 {
 					t.Errorf("a change before request %d: version %d signs, want 3 or newer", n, signs)
 				}
 				f.wantRevokedKIDs(kid)
@@ -365,11 +365,11 @@ func TestRevokeAmongOthers(t *testing.T) {
 func TestRevokeDoesNotHold(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
-	f.cfg.Patience = 50 * time.Millisecond // of real time
+	f.cfg.Timeout = 50 * time.Millisecond // of real time
 	f.cfg.Vault = &refusingVault{ReadWriter: f.vault, suffix: "transit/keys/es/trim", err: vaultapi.ErrBadRequest}
 	_, _, err := f.revoke(keyadmin.Suspects{Version: 2})
-	if !errors.Is(err, keyadmin.ErrUnsettled) {
-		t.Fatalf("%v, want %v", err, keyadmin.ErrUnsettled)
+	if !errors.Is(err, keyadmin.ErrTimeout) {
+		t.Fatalf("%v, want %v", err, keyadmin.ErrTimeout)
 	}
 	for _, want := range []string{"min_available_version 0", `ring "es"`} {
 		if !strings.Contains(err.Error(), want) {
@@ -502,7 +502,7 @@ func TestRevokeListsAtLast(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.redis.err = errDown
-	f.cfg.Did = func(keyadmin.Step) { f.redis.err = nil }
+	f.cfg.OnWrite = func(keyadmin.Step) { f.redis.err = nil }
 	kid := f.kid("es", 2)
 	_, out, err := f.revoke(keyadmin.Suspects{Version: 2})
 	if err != nil {
@@ -663,7 +663,7 @@ func TestRevokeRefusesWhatCannotBeMeant(t *testing.T) {
 		{All: true, Version: 1}, // of which ring?
 		{All: true, Ring: "c"},
 	} {
-		if p, err := f.operator().PlanRevoke(t.Context(), s); !errors.Is(err, keyadmin.ErrChoice) {
+		if p, err := f.operator().PlanRevoke(t.Context(), s); !errors.Is(err, keyadmin.ErrInvalidArgument) {
 			t.Errorf("%+v: %+v, %v", s, p, err)
 		}
 	}
@@ -677,8 +677,8 @@ func TestWrongAbove(t *testing.T) {
 		"above the latest version": {Version: 2, Rotate: true, Above: 4},
 		"without a ring":           {All: true, Rotate: true, Above: 3},
 	} {
-		if _, err := f.operator().PlanRevoke(t.Context(), s); !errors.Is(err, keyadmin.ErrChoice) {
-			t.Errorf("Above %s: %v, want %v", name, err, keyadmin.ErrChoice)
+		if _, err := f.operator().PlanRevoke(t.Context(), s); !errors.Is(err, keyadmin.ErrInvalidArgument) {
+			t.Errorf("Above %s: %v, want %v", name, err, keyadmin.ErrInvalidArgument)
 		}
 	}
 }
@@ -693,7 +693,7 @@ func TestRevokeCancelled(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := f.operator().Revoke(ctx, p); !errors.Is(err, context.Canceled) || errors.Is(err, keyadmin.ErrUnsettled) {
+	if _, err := f.operator().Revoke(ctx, p); !errors.Is(err, context.Canceled) || errors.Is(err, keyadmin.ErrTimeout) {
 		t.Error(err)
 	}
 }
@@ -762,7 +762,7 @@ func TestNotesOfAReplacedKey(t *testing.T) {
 	}
 }
 
-// TestRevokeSeveralKIDs: further runs, which revoke what Outcome.Left says, must write nothing to Vault.
+// TestRevokeSeveralKIDs: further runs, which revoke what Outcome.Remaining says, must write nothing to Vault.
 func TestRevokeSeveralKIDs(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.ES256))
@@ -776,7 +776,7 @@ func TestRevokeSeveralKIDs(t *testing.T) {
 	f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 
 	f.redis.err = nil
-	for _, s := range out.Left {
+	for _, s := range out.Remaining {
 		if _, _, err := f.revoke(s); err != nil {
 			t.Fatalf("%+v: %v", s, err)
 		}

@@ -14,9 +14,9 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Revocations is the plan of a revocation, for all rings. The suspect versions are those that the operator wants
+// RevocationPlan is the plan of a revocation, for all rings. The suspect versions are those that the operator wants
 // to revoke; see [Suspects].
-type Revocations struct {
+type RevocationPlan struct {
 	KIDs    []RevokedKID // the kids to add to the revoked list in Redis
 	Rings   []RingRevocation
 	AllKIDs []string // the whole revoked list as it will be, for the configuration
@@ -26,9 +26,9 @@ type Revocations struct {
 	// complete.
 	Incomplete error
 	Unlisted   []string // the kids that the operator named, and that no ring has, as far as the rings could be read
-	// SparedKIDs are kids that the operator named, and that stay as they are: Vault refuses to tell whether another
+	// SkippedKIDs are kids that the operator named, and that stay as they are: Vault refuses to tell whether another
 	// version may sign in their place.
-	SparedKIDs []string
+	SkippedKIDs []string
 
 	suspectKIDs []string // the kids of all suspect versions, also those that are on the revoked list already
 	asked       Suspects
@@ -40,8 +40,8 @@ type RingRevocation struct {
 	SuspectVersions []vaultkeys.KeyVersion // the suspect versions; a kid that is not known is empty
 	// UpTo is the highest suspect version. All older versions are deleted together with it, because Vault
 	// can only delete everything below a number.
-	UpTo  int
-	Dying []DyingVersion // the listed versions that are deleted; the tokens that they signed become invalid
+	UpTo     int
+	Affected []AffectedVersion // the listed versions that are deleted; the tokens that they signed become invalid
 	// Next is the version that will sign, as far as is known when the plan is made. Early is set if
 	// its publish_delay is not over by then, so that some verifiers do not know it yet.
 	Next  int
@@ -55,8 +55,8 @@ type RingRevocation struct {
 	state *ringState // the reading from which the plan was made
 }
 
-// DyingVersion is a version that a revocation deletes.
-type DyingVersion struct {
+// AffectedVersion is a version that a revocation deletes.
+type AffectedVersion struct {
 	vaultkeys.KeyVersion
 	State   lifecycle.State
 	Suspect bool // false if it is deleted only because it is older than a suspect one
@@ -64,15 +64,15 @@ type DyingVersion struct {
 
 // PlanRevoke makes the plan of a revocation. After an interrupted revocation, the plan has only the
 // steps that are left.
-func (o *Operator) PlanRevoke(ctx context.Context, s Suspects) (*Revocations, error) {
+func (o *Operator) PlanRevoke(ctx context.Context, s Suspects) (*RevocationPlan, error) {
 	found, err := o.findSuspects(ctx, s)
 	// If only some rings could be read, those are revoked. A kid can be put on the revoked list even if
 	// no ring could be read.
 	canRevokeSome := len(found) > 0 || len(s.KIDs) > 0
-	if err != nil && (errors.Is(err, ErrChoice) || !canRevokeSome) {
+	if err != nil && (errors.Is(err, ErrInvalidArgument) || !canRevokeSome) {
 		return nil, err
 	}
-	p := &Revocations{Rings: found, Incomplete: err, asked: s}
+	p := &RevocationPlan{Rings: found, Incomplete: err, asked: s}
 	if err != nil {
 		p.Notes.add("not every ring could be read, so nothing is done to it: %v", err)
 	}
@@ -85,12 +85,12 @@ func (o *Operator) PlanRevoke(ctx context.Context, s Suspects) (*Revocations, er
 			continue
 		}
 		if isDenied(err) && !s.Force {
-			p.SparedKIDs = append(p.SparedKIDs, kid)
+			p.SkippedKIDs = append(p.SkippedKIDs, kid)
 			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("nothing was done to kid %s, which may be the only one that signs: "+
 				"with --force it is barred all the same, and then its ring gives no tokens until it has another version", kid))
 			continue
 		}
-		p.addKID(RevokedKID{KID: kid, At: Moment{o.cfg.Now().Round(0)}}, &r)
+		p.addKID(RevokedKID{KID: kid, At: Timestamp{o.cfg.Now().Round(0)}}, &r)
 		p.Unlisted = append(p.Unlisted, kid)
 		if err != nil {
 			p.Notes.add("no ring that could be read lists kid %s. If it is the one that signs, its ring gives no tokens until a further run has made another version: "+
@@ -107,16 +107,16 @@ func (o *Operator) PlanRevoke(ctx context.Context, s Suspects) (*Revocations, er
 // isDenied reports whether a ring could not be read because Vault refuses the token, or there is none. The replicas have
 // a login of their own.
 func isDenied(err error) bool {
-	kinds := []error{ErrNoLogin, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
+	kinds := []error{ErrNoToken, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
 
-// MissingRights returns the paths to which the plan writes and the token's policies allow no writes. If the token may
+// MissingPermissions returns the paths to which the plan writes and the token's policies allow no writes. If the token may
 // not ask for its rights, the error says so.
-func (o *Operator) MissingRights(ctx context.Context, p *Revocations) (paths []string, err error) {
+func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (paths []string, err error) {
 	for i := range p.Rings {
 		for _, step := range p.Rings[i].Steps {
-			paths = append(paths, step.Where)
+			paths = append(paths, step.Path)
 		}
 	}
 	capabilities, err := transit.Capabilities(ctx, o.cfg.Vault, paths)
@@ -130,11 +130,11 @@ func (o *Operator) MissingRights(ctx context.Context, p *Revocations) (paths []s
 }
 
 // planRing completes the plan of a ring whose suspect versions are known.
-func (o *Operator) planRing(p *Revocations, ring *RingRevocation, r *revokedList) {
+func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedList) {
 	p.Notes.addAll(ring.state.notes)
 	for _, v := range ring.SuspectVersions {
 		if v.KID != "" {
-			p.addKID(RevokedKID{KID: v.KID, Ring: ring.Ring, Version: v.Version, At: Moment{ring.state.Now}}, r)
+			p.addKID(RevokedKID{KID: v.KID, Ring: ring.Ring, Version: v.Version, At: Timestamp{ring.state.Now}}, r)
 			continue
 		}
 		p.Notes.add("ring %s: the kid of version %d is not known, so it cannot go on the revoked list: only Vault's own steps kill it",
@@ -151,7 +151,7 @@ func (o *Operator) planRing(p *Revocations, ring *RingRevocation, r *revokedList
 	}
 }
 
-func (p *Revocations) above(ring *RingRevocation, r *revokedList) int {
+func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
 	state := ring.state
 	latest := state.Key.Latest
 	if p.asked.Above > 0 {
@@ -180,7 +180,7 @@ func (p *Revocations) above(ring *RingRevocation, r *revokedList) int {
 	return 0
 }
 
-func (p *Revocations) addKID(k RevokedKID, r *revokedList) {
+func (p *RevocationPlan) addKID(k RevokedKID, r *revokedList) {
 	if slices.Contains(p.suspectKIDs, k.KID) {
 		return
 	}
@@ -203,7 +203,7 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 	r.Early = !state.Config.Algorithm.Symmetric() && (!listed || activation.After(state.Now))
 	for _, v := range state.below(minimum) {
 		isSuspect := slices.ContainsFunc(r.SuspectVersions, func(suspect vaultkeys.KeyVersion) bool { return suspect.Version == v.Version })
-		r.Dying = append(r.Dying, DyingVersion{KeyVersion: v, State: state.versionState(&v), Suspect: isSuspect})
+		r.Affected = append(r.Affected, AffectedVersion{KeyVersion: v, State: state.versionState(&v), Suspect: isSuspect})
 	}
 }
 

@@ -44,7 +44,7 @@ type ringRevoker struct {
 //
 // All rings are asked for before the first answer is awaited, because Vault needs seconds to make an RSA key.
 func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) []error {
-	ctx, cancel := context.WithTimeout(ctx, min(successorTimeout, o.cfg.Patience))
+	ctx, cancel := context.WithTimeout(ctx, min(successorTimeout, o.cfg.Timeout))
 	defer cancel()
 	errs := make([]error, len(rings))
 	for i, r := range rings {
@@ -102,14 +102,14 @@ func isRefusal(err error) bool {
 }
 
 func (r *ringRevoker) revoke(ctx context.Context, out *Outcome) error {
-	ctx, cancel := context.WithTimeout(ctx, r.o.cfg.Patience)
+	ctx, cancel := context.WithTimeout(ctx, r.o.cfg.Timeout)
 	defer cancel()
 	err := r.run(ctx)
 	if err == nil {
-		out.Signs[r.plan.Ring] = r.signs
+		out.SigningVersions[r.plan.Ring] = r.signs
 	}
 	isListed := func(v vaultkeys.KeyVersion) bool { return v.Version >= r.lowest }
-	out.Gone[r.plan.Ring] = slices.DeleteFunc(r.dying, isListed)
+	out.Removed[r.plan.Ring] = slices.DeleteFunc(r.dying, isListed)
 	return err
 }
 
@@ -191,7 +191,7 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	r.latest = latest
 	r.rotation = r.o.revocationSteps(state, latest+1)[0]
 	// The request outlives the wait for it: if the caller hung up, Vault might lose the key that it is making.
-	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.o.cfg.Patience)
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.o.cfg.Timeout)
 	r.adding = waiting.Start(func() (int, error) {
 		defer cancel()
 		number, err := r.o.rotate(asking, r.rotation)
@@ -203,7 +203,7 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 // rotate returns the number of the new version, or 0 if Vault does not tell it: before version 1.14, it answers 204.
 func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	var key lifecycle.Ring
-	_, err := o.cfg.Vault.Write(ctx, s.Where, s.parameters, &key)
+	_, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, &key)
 	answer, isError := errors.AsType[*vaultapi.Error](err)
 	hasNoNumber := isError && answer.Status == http.StatusNoContent
 	if err != nil && !hasNoNumber {

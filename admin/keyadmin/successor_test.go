@@ -44,7 +44,7 @@ func TestRevokeSparesTheOnlyKey(t *testing.T) {
 			kidA, kidB := f.kid("a", 1), f.kid("b", 1)
 			f.refuseWrites("transit/keys/a/rotate", refusal)
 			var elsewhere []string
-			f.cfg.BarElsewhere = func(_ context.Context, kids []string) error {
+			f.cfg.RevokeAtOtherSites = func(_ context.Context, kids []string) error {
 				elsewhere = kids
 				return nil
 			}
@@ -59,23 +59,23 @@ func TestRevokeSparesTheOnlyKey(t *testing.T) {
 			if !slices.Equal(elsewhere, []string{kidB}) {
 				t.Errorf("barred at other sites: %q, want %q", elsewhere, kidB)
 			}
-			if len(out.Spared) != 1 || out.Spared[0].Ring != "a" || !out.Spared[0].Force {
-				t.Fatalf("spared: %+v, want ring a with Force", out.Spared)
+			if len(out.Skipped) != 1 || out.Skipped[0].Ring != "a" || !out.Skipped[0].Force {
+				t.Fatalf("spared: %+v, want ring a with Force", out.Skipped)
 			}
 
-			patience := f.cfg.Patience
-			f.cfg.Patience = 20 * time.Millisecond // of real time, for Vault goes on refusing
-			if _, _, err := f.revoke(out.Spared[0]); err == nil {
+			patience := f.cfg.Timeout
+			f.cfg.Timeout = 20 * time.Millisecond // of real time, for Vault goes on refusing
+			if _, _, err := f.revoke(out.Skipped[0]); err == nil {
 				t.Error("with Force, the revocation does not fail, although Vault has still refused the rotation")
 			}
 			f.wantRevokedKIDs(kidA, kidB)
 			_, again, err := f.revoke(keyadmin.Suspects{Ring: "a", Version: 1})
-			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(again.Spared) > 0 {
-				t.Errorf("the key is barred already, and another run spares it: %+v, %v", again.Spared, err)
+			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(again.Skipped) > 0 {
+				t.Errorf("the key is barred already, and another run spares it: %+v, %v", again.Skipped, err)
 			}
 			f.vault.Fail(nil)
-			f.cfg.Patience = patience
-			for _, s := range out.Left {
+			f.cfg.Timeout = patience
+			for _, s := range out.Remaining {
 				if _, _, err := f.revoke(s); err != nil {
 					t.Fatal(err)
 				}
@@ -100,9 +100,9 @@ func TestRevokeWithoutAnswer(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t)
 			f.refuseWrites("transit/keys/es/rotate", silence)
-			f.cfg.Patience = 20 * time.Millisecond // of real time
-			if _, _, err := f.revoke(keyadmin.Suspects{Version: 1}); !errors.Is(err, keyadmin.ErrUnsettled) {
-				t.Errorf("error %v, want %v", err, keyadmin.ErrUnsettled)
+			f.cfg.Timeout = 20 * time.Millisecond // of real time
+			if _, _, err := f.revoke(keyadmin.Suspects{Version: 1}); !errors.Is(err, keyadmin.ErrTimeout) {
+				t.Errorf("error %v, want %v", err, keyadmin.ErrTimeout)
 			}
 			f.wantRevokedKIDs(f.kid("es", 1))
 		})
@@ -150,7 +150,7 @@ func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 					f := threeVersions(t)
 					f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // version 1 does not sign any more
 					if name == "Vault is sealed" {
-						f.cfg.Patience = 500 * time.Millisecond // of real time: longer than any pause of this machine
+						f.cfg.Timeout = 500 * time.Millisecond // of real time: longer than any pause of this machine
 					}
 					requests := 0
 					f.vault.Hook(func(_ context.Context, op, path string) {

@@ -66,7 +66,7 @@ const planningTime = 2 * time.Second
 
 // A run that plans after another has added an HS256 version must take that version for suspect. So a revocation of all
 // versions leaves the others the time to plan before it changes such a ring.
-func (o *Operator) awaitOtherPlans(ctx context.Context, p *Revocations) {
+func (o *Operator) awaitOtherPlans(ctx context.Context, p *RevocationPlan) {
 	isSymmetric := func(r RingRevocation) bool { return r.state.Config.Algorithm.Symmetric() }
 	if p.asked.meansLatest() && slices.ContainsFunc(p.Rings, isSymmetric) {
 		o.cfg.Pause(ctx, planningTime) // if ctx has ended, the next request says so

@@ -40,19 +40,19 @@ func (s Suspects) check() error {
 	isAboveWithoutRotate := s.Above != 0 && !s.Rotate
 	switch {
 	case s.Version < 0:
-		return fmt.Errorf("%w: version %d", ErrChoice, s.Version)
+		return fmt.Errorf("%w: version %d", ErrInvalidArgument, s.Version)
 	case s.Above < 0 || isAboveWithoutRotate:
-		return fmt.Errorf("%w: --above is a version, and for --rotate", ErrChoice)
+		return fmt.Errorf("%w: --above is a version, and for --rotate", ErrInvalidArgument)
 	case s.Above > 0 && s.All && s.Ring == "":
-		return fmt.Errorf("%w: --above is of one ring, name it", ErrChoice)
+		return fmt.Errorf("%w: --above is of one ring, name it", ErrInvalidArgument)
 	case len(s.KIDs) > 0 && (s.All || s.Ring != "" || s.Version != 0):
-		return fmt.Errorf("%w: --kid stands alone", ErrChoice)
+		return fmt.Errorf("%w: --kid stands alone", ErrInvalidArgument)
 	case len(s.KIDs) == 0 && !s.All && s.Version == 0:
-		return fmt.Errorf("%w: say what: --kid KID, or --ring RING --version N, or --all", ErrChoice)
+		return fmt.Errorf("%w: say what: --kid KID, or --ring RING --version N, or --all", ErrInvalidArgument)
 	}
 	for _, kid := range s.KIDs {
 		if !signer.IsKID(kid) { // no kid ever leaves the revoked list, so a typing error must not get there
-			return fmt.Errorf("%w: %q is no kid of Signet's, which has 43 characters of base64url, the last one of AEIMQUYcgkosw048; to revoke a key of keys.former, remove it from that file and restart the replicas", ErrChoice, kid)
+			return fmt.Errorf("%w: %q is no kid of Signet's, which has 43 characters of base64url, the last one of AEIMQUYcgkosw048; to revoke a key of keys.former, remove it from that file and restart the replicas", ErrInvalidArgument, kid)
 		}
 	}
 	return nil
@@ -110,9 +110,9 @@ func (o *Operator) findInRing(ctx context.Context, state *ringState, s Suspects)
 			ring.SuspectVersions = append(ring.SuspectVersions, state.byKID(kid)...)
 		}
 	case s.Version > state.Key.Latest:
-		return ring, fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrChoice, ring.Ring, s.Version, state.Key.Latest)
+		return ring, fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrInvalidArgument, ring.Ring, s.Version, state.Key.Latest)
 	case s.Above > state.Key.Latest:
-		return ring, fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrChoice, ring.Ring, s.Above, state.Key.Latest)
+		return ring, fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrInvalidArgument, ring.Ring, s.Above, state.Key.Latest)
 	case s.All:
 		if s.meansLatest() {
 			ring.UpTo = o.newestSuspect(ctx, state)

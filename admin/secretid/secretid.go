@@ -52,9 +52,9 @@ type Owner struct {
 	Issuer string // the deployment's issuer URL
 }
 
-// Make creates a SecretID for owner. role is the path of the AppRole, such as
+// Create creates a SecretID for owner. role is the path of the AppRole, such as
 // auth/approle/role/signet-issuer.
-func Make(ctx context.Context, vault transit.ReadWriter, role string, owner Owner) (Secret, error) {
+func Create(ctx context.Context, vault transit.ReadWriter, role string, owner Owner) (Secret, error) {
 	var settings struct {
 		TTL int64 `json:"secret_id_ttl"`
 	}
@@ -113,7 +113,7 @@ func create(ctx context.Context, vault transit.ReadWriter, role string, notes ma
 }
 
 // Destroy destroys a secret id, so that nobody can log in with it. Tokens of earlier logins stay
-// valid: see [Login.End].
+// valid: see [Login.Revoke].
 func Destroy(ctx context.Context, vault transit.ReadWriter, role, accessor string) error {
 	_, err := vault.Write(ctx, role+"/secret-id-accessor/destroy", map[string]string{"secret_id_accessor": accessor}, nil)
 	return err
@@ -129,17 +129,17 @@ type Vault interface {
 // Info is what Vault tells about an existing secret id: all but the secret, which only [Secret] has.
 type Info struct {
 	Accessor string            `json:"secret_id_accessor"`
-	Made     time.Time         `json:"creation_time"`
-	Ends     time.Time         `json:"expiration_time"` // zero = never
-	Notes    map[string]string `json:"metadata"`
+	Created  time.Time         `json:"creation_time"`
+	Expires  time.Time         `json:"expiration_time"` // zero = never
+	Metadata map[string]string `json:"metadata"`
 }
 
 // Host returns the name of the host for which the secret id was created. It returns "" if the notes do
 // not have the name. That is so for secret ids that were created with Vault's own command line.
-func (i *Info) Host() string { return i.Notes[hostNote] }
+func (i *Info) Host() string { return i.Metadata[hostNote] }
 
 // Issuer returns the issuer URL recorded with the SecretID, or "" if there is none.
-func (i *Info) Issuer() string { return i.Notes[issuerNote] }
+func (i *Info) Issuer() string { return i.Metadata[issuerNote] }
 
 // List returns the secret ids of a role, the oldest first.
 func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
@@ -162,7 +162,7 @@ func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 		}
 		all = append(all, info)
 	}
-	slices.SortFunc(all, func(a, b Info) int { return cmp.Or(a.Made.Compare(b.Made), cmp.Compare(a.Accessor, b.Accessor)) })
+	slices.SortFunc(all, func(a, b Info) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Accessor, b.Accessor)) })
 	return all, nil
 }
 
@@ -197,9 +197,9 @@ type Login struct {
 }
 
 // Used reports whether the login used the given secret id. It compares the notes, which are different for
-// each secret id that [Make] has created. Secret ids that were created with Vault's own command line have no
+// each secret id that [Create] has created. Secret ids that were created with Vault's own command line have no
 // notes. So if a login used one of these, Used returns true for all of these.
-func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.notes, secretID.Notes) }
+func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.notes, secretID.Metadata) }
 
 // Logins returns the logins with an AppRole. Vault has no list of them, so Logins looks up every token in
 // Vault. Before each token it calls progress with the number of tokens looked up so far, and the number of
@@ -245,9 +245,9 @@ func mayLookUp(ctx context.Context, vault Vault) bool {
 	return isEndedToken(err)
 }
 
-// End ends a login at once, by revoking its token. If the host's secret id is still valid, the host logs
+// Revoke ends a login at once, by revoking its token. If the host's secret id is still valid, the host logs
 // in again. To lock a host out, destroy its secret id first.
-func (l *Login) End(ctx context.Context, vault transit.ReadWriter) error {
+func (l *Login) Revoke(ctx context.Context, vault transit.ReadWriter) error {
 	_, err := vault.Write(ctx, "auth/token/revoke-accessor", map[string]string{"accessor": l.Accessor}, nil)
 	if isEndedToken(err) {
 		return nil

@@ -14,7 +14,7 @@ import (
 // mustMake creates a secret id for a host.
 func mustMake(t *testing.T, f *fake, host string) secretid.Secret {
 	t.Helper()
-	made, err := secretid.Make(t.Context(), f, role, secretid.Owner{Host: host})
+	made, err := secretid.Create(t.Context(), f, role, secretid.Owner{Host: host})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,11 +65,11 @@ func TestTheEndIsNoted(t *testing.T) {
 			if id.Accessor != made.Accessor || id.Host() != "app1" {
 				t.Errorf("made %s for app1, listed %+v", made.Accessor, id)
 			}
-			if got := id.Notes[vaultapi.SecretIDExpiryKey]; got != c.wantEnd {
+			if got := id.Metadata[vaultapi.SecretIDExpiryKey]; got != c.wantEnd {
 				t.Errorf("the notes say that it expires at %q, want %q", got, c.wantEnd)
 			}
-			if c.wantEnd != "" && id.Ends.Format(time.RFC3339) != c.wantEnd {
-				t.Errorf("in Vault it expires at %s, want %s", id.Ends, c.wantEnd)
+			if c.wantEnd != "" && id.Expires.Format(time.RFC3339) != c.wantEnd {
+				t.Errorf("in Vault it expires at %s, want %s", id.Expires, c.wantEnd)
 			}
 		})
 	}
@@ -108,7 +108,7 @@ func TestLogins(t *testing.T) {
 		t.Fatalf("by %s: %+v, want %s", id.Accessor, logins, want)
 	}
 	before := len(f.tokens)
-	if err := logins[0].End(t.Context(), f); err != nil {
+	if err := logins[0].Revoke(t.Context(), f); err != nil {
 		t.Fatal(err)
 	}
 	if _, exists := f.tokens[want]; exists || len(f.tokens) != before-1 {
@@ -136,7 +136,7 @@ func TestIssuerIsRecorded(t *testing.T) {
 		"too long for Vault": {issuer + strings.Repeat("x", 512), ""},
 	} {
 		f := newFake()
-		if _, err := secretid.Make(t.Context(), f, role, secretid.Owner{Issuer: c.issuer}); err != nil {
+		if _, err := secretid.Create(t.Context(), f, role, secretid.Owner{Issuer: c.issuer}); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if got := mustList(t, f)[0].Issuer(); got != c.want {

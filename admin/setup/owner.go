@@ -40,9 +40,9 @@ func serviceMay(permission fs.FileMode, path, reached string) bool {
 	return true
 }
 
-// ServiceReaches reports whether a service could use dir as its directory. The service could not use a
+// ServiceCanAccess reports whether a service could use dir as its directory. The service could not use a
 // directory below /home or /tmp, for example, because these are hidden from it.
-func ServiceReaches(dir string) bool { return serviceMay(othersSearch, filepath.Dir(dir), "/") }
+func ServiceCanAccess(dir string) bool { return serviceMay(othersSearch, filepath.Dir(dir), "/") }
 
 // Owner is the user who owns a directory.
 type Owner struct {

@@ -36,7 +36,7 @@ func (c *check) checkMount(ctx context.Context) error {
 		_, err = c.cfg.Operator.Read(ctx, path, &m)
 	}
 	// A refused login does not end the run. It is reported below, like every other error.
-	if !LoginRefused(err) && endsRun(err) {
+	if !LoginRejected(err) && endsRun(err) {
 		return err
 	}
 	if err != nil {
@@ -115,7 +115,7 @@ func (c *check) checkAuditDevices(ctx context.Context) error {
 	var devices map[string]device
 	_, err := c.cfg.Operator.Read(ctx, AuditDevices, &devices)
 	switch {
-	case LoginRefused(err):
+	case LoginRejected(err):
 		notChecked(fmt.Sprintf("Vault refuses the operator's token (%v)", err), "set VAULT_TOKEN to one that is good, or run `vault login`")
 		return nil
 	case endsRun(err):

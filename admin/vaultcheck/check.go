@@ -112,14 +112,14 @@ func (c *check) addFinding(severity finding.Severity, where, problem, remedy str
 // endsRun reports whether the run must end because of an error: Vault did not answer, or refuses even the
 // token of a new login. If Vault's policy refuses a request, that is an answer, and the run continues.
 //
-// A refused login is an ErrUnavailable too. Callers that report it as a finding call [LoginRefused]
+// A refused login is an ErrUnavailable too. Callers that report it as a finding call [LoginRejected]
 // before endsRun.
 func endsRun(err error) bool {
 	return errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrTokenInvalid)
 }
 
-// LoginRefused reports whether an error means that Vault refused a login.
-func LoginRefused(err error) bool { return errors.Is(err, vaultapi.ErrLoginRejected) }
+// LoginRejected reports whether an error means that Vault refused a login.
+func LoginRejected(err error) bool { return errors.Is(err, vaultapi.ErrLoginRejected) }
 
 func (c *check) loginRemedy(who vaultinit.Identity) string {
 	if who.Login.Workload() != "" { // the role names who may log in, and there are no credentials to write
@@ -158,14 +158,14 @@ func (c *check) login(ctx context.Context, who vaultinit.Identity, conn transit.
 	id := &identity{Identity: who, conn: conn}
 	_, err := conn.Read(ctx, "auth/token/lookup-self", &id.self)
 	switch {
-	case LoginRefused(err):
-		c.addFinding(finding.Fail, who.Whose,
+	case LoginRejected(err):
+		c.addFinding(finding.Fail, who.Name,
 			fmt.Sprintf("Vault refuses the login of %s (%v), so nothing was checked with it", who.Setting, err), c.loginRemedy(who))
 		return nil, nil //nolint:nilnil // the finding is the result
 	case endsRun(err):
 		return nil, err
 	case err != nil:
-		c.addFinding(finding.Unknown, who.Whose,
+		c.addFinding(finding.Unknown, who.Name,
 			fmt.Sprintf("its token may not look itself up (%v), so its policies and its end were not checked", err), c.missingRightRemedy(id))
 		return id, nil
 	}
@@ -179,12 +179,12 @@ func (c *check) login(ctx context.Context, who vaultinit.Identity, conn transit.
 		return nil, err
 	}
 	// Only a refused login is a finding here. If Vault is down, the next request of the run shows that.
-	if _, err := second.Read(ctx, "auth/token/lookup-self", nil); LoginRefused(err) {
+	if _, err := second.Read(ctx, "auth/token/lookup-self", nil); LoginRejected(err) {
 		remedy := c.loginRemedy(who)
 		if who.Login.Workload() == "" {
 			remedy = fmt.Sprintf("`vault write %s secret_id_num_uses=0`, then %s", who.Login.Role(who.Policy), remedy)
 		}
-		c.addFinding(finding.Fail, who.Whose,
+		c.addFinding(finding.Fail, who.Name,
 			fmt.Sprintf("its credentials are good for one login only, and this check has used them up: Vault refuses the second one (%v), and Signet logs in again whenever its token ends",
 				err),
 			remedy)
@@ -193,16 +193,16 @@ func (c *check) login(ctx context.Context, who vaultinit.Identity, conn transit.
 }
 
 func (c *check) judgeToken(id *identity) {
-	c.judge(!id.root(), finding.Fail, id.Whose, "its token is a root token, which may do everything; what it cannot do was not checked",
+	c.judge(!id.root(), finding.Fail, id.Name, "its token is a root token, which may do everything; what it cannot do was not checked",
 		fmt.Sprintf("%s makes an AppRole with the policy %s alone; name its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Policy, id.Setting))
 	if id.root() {
 		return // a root token never expires, and its policies do not matter: more findings would only follow from this one
 	}
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil
-	c.judge(expires, finding.Fail, id.Whose, "its token never expires, so a stolen one is good for ever",
+	c.judge(expires, finding.Fail, id.Name, "its token never expires, so a stolen one is good for ever",
 		fmt.Sprintf("%s makes an AppRole whose tokens live a day at most; name its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
-	if id.Whose == "issuer" {
-		c.judge(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Whose,
+	if id.Name == "issuer" {
+		c.judge(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Name,
 			"its token has the policy default, which Vault renders anew for every request: that halves the rate of signatures",
 			c.cfg.vaultInit("")+" takes it from the "+id.Login.Kind()+"; a token that is made otherwise wants no_default_policy=true")
 	}

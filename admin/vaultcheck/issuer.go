@@ -50,7 +50,7 @@ func (c *check) readKeys(ctx context.Context, id *identity) error {
 				c.cfg.vaultInit("")+" makes it, or says how to import it")
 			continue
 		case err != nil:
-			c.addFinding(finding.Fail, path, fmt.Sprintf("the %s may not read it (%v)", id.Whose, err), c.missingRightRemedy(id))
+			c.addFinding(finding.Fail, path, fmt.Sprintf("the %s may not read it (%v)", id.Name, err), c.missingRightRemedy(id))
 			continue
 		}
 		if isFirst := len(c.keys) == 0; isFirst {
@@ -81,7 +81,7 @@ func (c *check) judgeVersions(path string, k *vaultinit.JWTKey, d *transit.KeyDa
 func (c *check) judgeFlags(path string, k vaultinit.Key, d *transit.KeyData) {
 	useAnotherKey := fmt.Sprintf("Vault cannot undo that: write another key name under %s in %s, then run %s",
 		k.Setting, c.cfg.Setup.ConfigPath, c.cfg.vaultInit("--narrow-policies"))
-	unfit := k.Unfit(d)
+	unfit := k.Problems(d)
 	for _, problem := range unfit {
 		c.addFinding(finding.Fail, path, problem, useAnotherKey)
 	}
@@ -242,7 +242,7 @@ func (c *check) mustWork(ctx context.Context, id *identity, path string, request
 		key := path[strings.LastIndex(path, "/")+1:]
 		remedy = "compare the key with the configuration: `vault read " + c.paths.Key(key) + "`"
 	}
-	c.judge(err == nil, finding.Fail, path, fmt.Sprintf("Vault refuses the %s what it needs (%v)", id.Whose, err), remedy)
+	c.judge(err == nil, finding.Fail, path, fmt.Sprintf("Vault refuses the %s what it needs (%v)", id.Name, err), remedy)
 	return nil
 }
 
@@ -265,7 +265,7 @@ func (c *check) mustBeRefused(ctx context.Context, id *identity, path, misuse st
 		}
 	}
 	c.judge(len(allowed) == 0, finding.Fail, path,
-		fmt.Sprintf("the %s may %s: Vault lets %s through (%s)", id.Whose, misuse, join(allowed), id.policyNote()), c.extraRightRemedy(id))
+		fmt.Sprintf("the %s may %s: Vault lets %s through (%s)", id.Name, misuse, join(allowed), id.policyNote()), c.extraRightRemedy(id))
 	return nil
 }
 

@@ -29,7 +29,7 @@ func (c *check) checkKeeper(ctx context.Context) error {
 		keeper, issuer := id.self, c.issuer.self
 		sameToken := keeper.Accessor != "" && keeper.Accessor == issuer.Accessor
 		sameEntity := keeper.EntityID != "" && keeper.EntityID == issuer.EntityID // all tokens of an AppRole have one entity
-		c.judge(!sameToken && !sameEntity, finding.Fail, id.Whose, "is the same identity as the issuer, so whoever signs can rotate and retire keys too",
+		c.judge(!sameToken && !sameEntity, finding.Fail, id.Name, "is the same identity as the issuer, so whoever signs can rotate and retire keys too",
 			fmt.Sprintf("%s makes the keeper's own; name it under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
 	}
 	parts := []func(context.Context, *identity) error{c.keeperReads}

@@ -140,7 +140,7 @@ func (c *check) mustLack(ctx context.Context, id *identity, rights []right) erro
 		if more := len(allowed) - namedPaths; more > 0 {
 			named = fmt.Sprintf("%s and %d more", join(allowed[:namedPaths]), more)
 		}
-		c.judge(len(allowed) == 0, finding.Fail, id.Whose, fmt.Sprintf("may %s: %s (%s)", r.what, named, id.policyNote()), c.extraRightRemedy(id))
+		c.judge(len(allowed) == 0, finding.Fail, id.Name, fmt.Sprintf("may %s: %s (%s)", r.what, named, id.policyNote()), c.extraRightRemedy(id))
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (c *check) capabilities(ctx context.Context, id *identity, paths []string) 
 	if endsRun(err) {
 		return nil, err
 	}
-	c.judge(err == nil, finding.Unknown, id.Whose,
+	c.judge(err == nil, finding.Unknown, id.Name,
 		fmt.Sprintf("its token may not ask sys/capabilities-self (%v), so what it cannot do (rotate, export, back up, delete, change policies) was not checked",
 			err),
 		c.missingRightRemedy(id))

@@ -23,9 +23,9 @@ func TestDryRunShowsChanges(t *testing.T) {
 	dryRun := func(change func(*vaultinit.Config)) (string, error) {
 		t.Helper()
 		return run(t, f, func(c *vaultinit.Config) {
-			c.DryRun = true   // write nothing, and print what would be done
-			c.Complete = true // return ErrIncomplete if anything is still to be done
-			c.Brief = true    // print no advice at the end, so that the output ends with the policies
+			c.DryRun = true           // write nothing, and print what would be done
+			c.FailIfIncomplete = true // return ErrIncomplete if anything is still to be done
+			c.Brief = true            // print no advice at the end, so that the output ends with the policies
 			if change != nil {
 				change(c)
 			}

@@ -101,7 +101,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 	if answer.RoleID == "" {
 		return errors.New("vault's answer holds no role id")
 	}
-	secret, err := secretid.Make(ctx, c.vault, role, c.owner())
+	secret, err := secretid.Create(ctx, c.vault, role, c.owner())
 	if err != nil {
 		return err
 	}

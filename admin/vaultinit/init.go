@@ -81,8 +81,8 @@ type Config struct {
 
 	// DryRun says to write nothing, and to print what would be done and what would change in the policies.
 	DryRun bool
-	// Complete says that a dry run returns [ErrIncomplete] if anything is still to be done.
-	Complete bool
+	// FailIfIncomplete says that a dry run returns [ErrIncomplete] if anything is still to be done.
+	FailIfIncomplete bool
 	// Confirm asks the operator whether to go on. Run prints its plan, calls Confirm, and ends with its
 	// error if there is one. nil = Run prints no plan and starts at once.
 	Confirm func() error
@@ -168,7 +168,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return cfg.printCommands(ctx, policies)
 	}
 	// Run reads some things right after it has created them, when a standby may not know them yet.
-	cfg.vault = &Settled{ReadWriter: cfg.Conn, created: map[string]time.Time{}}
+	cfg.vault = &ReadAfterWriteClient{ReadWriter: cfg.Conn, created: map[string]time.Time{}}
 
 	s := survey{cfg: &cfg, paths: transit.Paths{Mount: cfg.Mount}, policies: policies}
 	steps, err := s.plan(ctx)
@@ -204,13 +204,13 @@ func Run(ctx context.Context, cfg Config) error {
 	if r.err != nil {
 		return r.err
 	}
-	if cfg.DryRun && cfg.Complete && r.incomplete {
+	if cfg.DryRun && cfg.FailIfIncomplete && r.incomplete {
 		return ErrIncomplete
 	}
 	return nil
 }
 
-// ErrIncomplete is the error of a dry run with [Config.Complete] if anything is still to be done.
+// ErrIncomplete is the error of a dry run with [Config.FailIfIncomplete] if anything is still to be done.
 var ErrIncomplete = errors.New("something is missing in Vault, or to be changed")
 
 func (c *Config) confirm(ctx context.Context, s *survey, steps []step) error {

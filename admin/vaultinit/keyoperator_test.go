@@ -12,7 +12,7 @@ const keyOperatorPath = "sys/policies/acl/signet-key-operator"
 
 func dryRunForPipeline(c *vaultinit.Config) {
 	c.DryRun = true
-	c.Complete = true
+	c.FailIfIncomplete = true
 }
 
 // TestKeyOperatorPolicy: Run must leave the operators' own policy as it is, and name the rings that it lacks.

@@ -33,9 +33,9 @@ type Login struct {
 	// NAMESPACE/NAME, the subject of a JWT, or a client's certificate in PEM. A new role needs it.
 	// "" = an existing role keeps its workload. An AppRole has no workload, but secret ids.
 	Bound string
-	// Presumed says that Bound was taken from the configuration, because the operator named no
+	// BoundInferred says that Bound was taken from the configuration, because the operator named no
 	// certificate. An existing role then keeps its own certificate.
-	Presumed bool
+	BoundInferred bool
 	// Audience is the audience of the workload's token (Kubernetes, JWT); "" = an existing role keeps
 	// its audience, and a new one gets none.
 	Audience string
@@ -168,7 +168,7 @@ func certificatePEM(c *x509.Certificate) string {
 // Identity is the issuer or the keeper. There is none for auditors, because they are people who have a login
 // to Vault already.
 type Identity struct {
-	Whose   string // "issuer" or "keeper"
+	Name    string // "issuer" or "keeper"
 	Policy  string // the name of the identity's policy, and of its role
 	Login   Login  // how the identity logs in; an empty Method = Run creates no role for it
 	Setting string // the section of the configuration that says how the identity logs in
@@ -182,11 +182,11 @@ type Identity struct {
 func (c *Config) Identities() []Identity {
 	return []Identity{
 		{
-			Whose: "issuer", Policy: c.Name.Issuer(), Login: c.Issuer, Setting: "vault.auth",
+			Name: "issuer", Policy: c.Name.Issuer(), Login: c.Issuer, Setting: "vault.auth",
 			dir: c.CredentialsDir, usualDir: "/etc/signet/credentials", flagPrefix: "--",
 		},
 		{
-			Whose: "keeper", Policy: c.Name.Keeper(), Login: c.Keeper, Setting: "keeper.vault.auth",
+			Name: "keeper", Policy: c.Name.Keeper(), Login: c.Keeper, Setting: "keeper.vault.auth",
 			dir: c.KeeperCredentialsDir, usualDir: "/etc/signet/keeper", flagPrefix: "--keeper-",
 		},
 	}

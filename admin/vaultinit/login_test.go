@@ -221,7 +221,7 @@ func TestRenewedCertificates(t *testing.T) {
 		client    x509.Certificate
 		authority string // the certificate after the client's; "" = none
 		turned    bool
-		presumed  bool              // Login.Presumed is set, and the role exists already with the certificate "old"
+		presumed  bool              // Login.BoundInferred is set, and the role exists already with the certificate "old"
 		want      map[string]string // members of the role; nil = the client's certificate itself
 	}{
 		"a client with names": {
@@ -264,7 +264,7 @@ func TestRenewedCertificates(t *testing.T) {
 				file = c.authority + client.text
 			}
 			mustRun(t, f, func(cfg *vaultinit.Config) {
-				cfg.Issuer = vaultinit.Login{Method: vaultinit.Cert, Bound: file, Presumed: c.presumed}
+				cfg.Issuer = vaultinit.Login{Method: vaultinit.Cert, Bound: file, BoundInferred: c.presumed}
 			})
 			for member, want := range c.want {
 				if got := fmt.Sprint(f.stored["auth/cert/certs/signet-issuer"][member]); got != want {

@@ -37,7 +37,7 @@ func KeyOperator(cfg Config) (Policy, error) {
 	return policies[0], nil
 }
 
-// Written returns every policy that `signet vault init` may have written for this deployment so far.
+// KnownPolicies returns every policy that `signet vault init` may have written for this deployment so far.
 // `signet audit reconcile` compares them with the writes in Vault's audit log, which goes back to the
 // first run. Earlier policies differ from those of [Policies] in two ways:
 //
@@ -48,7 +48,7 @@ func KeyOperator(cfg Config) (Policy, error) {
 // The policy of [KeyOperator] is not among them, because it belongs to the operators once it is written.
 //
 // No earlier policy allows more than those of [Policies].
-func Written(cfg Config) (all []Policy, err error) {
+func KnownPolicies(cfg Config) (all []Policy, err error) {
 	for _, rings := range earlierLists(cfg.Rings) {
 		for _, jwts := range append(earlierLists(cfg.JWTs), nil) {
 			earlier := cfg

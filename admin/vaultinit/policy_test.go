@@ -184,7 +184,7 @@ func TestDedicatedMountKeepsOthers(t *testing.T) {
 	}
 }
 
-// TestReleasedPolicies checks that [vaultinit.Written] still has the policies that the first
+// TestReleasedPolicies checks that [vaultinit.KnownPolicies] still has the policies that the first
 // release wrote for one ES256 ring. Otherwise `signet audit reconcile` would take those writes
 // for misuse. Whoever changes a policy keeps its template in templates/released.
 func TestReleasedPolicies(t *testing.T) {
@@ -197,7 +197,7 @@ func TestReleasedPolicies(t *testing.T) {
 
 func wantReleased(t *testing.T, cfg vaultinit.Config) {
 	t.Helper()
-	written, err := vaultinit.Written(cfg)
+	written, err := vaultinit.KnownPolicies(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,10 +11,10 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Settled is a connection to a Vault in which something was created a moment ago. Behind a load balancer
+// ReadAfterWriteClient is a connection to a Vault in which something was created a moment ago. Behind a load balancer
 // a standby may answer a read, and not know the new thing yet. So if a new path is not found, Settled reads
 // it again until it is found, for [settling] at most.
-type Settled struct {
+type ReadAfterWriteClient struct {
 	transit.ReadWriter
 
 	// created has the time at which a path was created. The time also applies to everything below the
@@ -29,13 +29,13 @@ const (
 	retryPause = 150 * time.Millisecond
 )
 
-// Settle returns a connection to a Vault in which everything may have been created just now.
-func Settle(conn transit.ReadWriter) *Settled {
-	return &Settled{ReadWriter: conn, created: map[string]time.Time{"": time.Now()}}
+// NewReadAfterWriteClient returns a connection to a Vault in which everything may have been created just now.
+func NewReadAfterWriteClient(conn transit.ReadWriter) *ReadAfterWriteClient {
+	return &ReadAfterWriteClient{ReadWriter: conn, created: map[string]time.Time{"": time.Now()}}
 }
 
 // Read implements transit.ReadWriter.
-func (s *Settled) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
+func (s *ReadAfterWriteClient) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
 	for {
 		answer, err := s.ReadWriter.Read(ctx, path, out)
 		mayLag := errors.Is(err, vaultapi.ErrNotFound) && s.isNew(path)
@@ -49,7 +49,7 @@ func (s *Settled) Read(ctx context.Context, path string, out any) (vaultapi.Meta
 }
 
 // Write implements transit.ReadWriter.
-func (s *Settled) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
+func (s *ReadAfterWriteClient) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
 	answer, err := s.ReadWriter.Write(ctx, path, in, out)
 	if err == nil {
 		s.created[path] = time.Now()
@@ -58,7 +58,7 @@ func (s *Settled) Write(ctx context.Context, path string, in, out any) (vaultapi
 }
 
 // isNew reports whether the path may have been created so recently that a standby does not know it yet.
-func (s *Settled) isNew(path string) bool {
+func (s *ReadAfterWriteClient) isNew(path string) bool {
 	for newPath, createdAt := range s.created {
 		isBelow := newPath == "" || path == newPath || strings.HasPrefix(path, newPath+"/")
 		if isBelow && time.Since(createdAt) < settling {

@@ -49,7 +49,7 @@ func TestJoiningExistingDeployment(t *testing.T) {
 			f := newFake()
 			mustRun(t, f, nil)
 			for _, issuer := range c.recorded {
-				if _, err := secretid.Make(t.Context(), f, c.role, secretid.Owner{Issuer: issuer}); err != nil {
+				if _, err := secretid.Create(t.Context(), f, c.role, secretid.Owner{Issuer: issuer}); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -51,10 +51,10 @@ func (c *Config) Keys() []Key {
 // Imported reports whether an operator imports the key. Otherwise Vault generates it.
 func (k Key) Imported() bool { return k.JWT != nil && k.JWT.Imported }
 
-// Unfit returns the reasons why Signet cannot use the key that Vault has: see [transit.KeyData.Problems].
+// Problems returns the reasons why Signet cannot use the key that Vault has: see [transit.KeyData.Problems].
 // One more reason is that the key should be imported, and Vault has generated it. Vault does not import
 // into such a key.
-func (k Key) Unfit(d *transit.KeyData) []string {
+func (k Key) Problems(d *transit.KeyData) []string {
 	problems := d.Problems(k.Params.KeyType)
 	if k.Imported() && !d.Imported {
 		problems = append(problems, "was made by Vault, which imports nothing into it")
@@ -66,7 +66,7 @@ func (k Key) Unfit(d *transit.KeyData) []string {
 // because Vault cannot change these properties.
 func (k Key) checkFit(path string, d *transit.KeyData) error {
 	var problems []error
-	for _, problem := range k.Unfit(d) {
+	for _, problem := range k.Problems(d) {
 		problems = append(problems, fmt.Errorf("%s %s; Vault cannot undo that: write another key name under %s in the configuration and run this again",
 			path, problem, k.Setting))
 	}

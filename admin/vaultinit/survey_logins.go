@@ -133,7 +133,7 @@ func (s *survey) role(ctx context.Context, id Identity) (step, error) {
 	if err != nil {
 		return out, err
 	}
-	if exists && id.Login.Presumed {
+	if exists && id.Login.BoundInferred {
 		id.Login.Bound = "" // the existing role keeps its certificate
 	}
 	role := id.role()

@@ -87,14 +87,14 @@ func (c *Config) printCommands(ctx context.Context, policies []Policy) error {
 // exchanges the token for the secret id, and writes the secret id to its file.
 func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
 	unwrap := "signet vault secret-id unwrap"
-	if id.Whose == "keeper" {
+	if id.Name == "keeper" {
 		unwrap += " --keeper"
 	}
 	roleIDFile, secretIDFile := id.files()
 	role := id.Login.Role(id.Policy)
 	r.script(fmt.Sprintf("\n# The login of the %s, for the people who run Signet. Its role_id belongs into %q. "+
 		"What the wrapping_token shows, once and within three days, belongs into %q: `%s` puts it there.\n"+
-		"vault read %s/role-id\n%s", id.Whose, roleIDFile, secretIDFile, unwrap, role, SecretIDRequest(role, owner)))
+		"vault read %s/role-id\n%s", id.Name, roleIDFile, secretIDFile, unwrap, role, SecretIDRequest(role, owner)))
 }
 
 func (r *report) script(text string) { r.line("%s", script(text)) }

@@ -196,7 +196,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		return nil, err
 	}
 	expected := connect.VaultInitConfig(cfg, vaultinit.Config{})
-	policies, err := vaultinit.Written(expected)
+	policies, err := vaultinit.KnownPolicies(expected)
 	if err != nil {
 		return nil, err
 	}

@@ -111,7 +111,7 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 	k.vaultErr = k.login.Connect(cmd.Context(), 0)
 	var vault transit.ReadWriter = k.login.Conn // an unreachable Vault may still recover
 	if k.login.Conn == nil {                    // no token
-		vault = noVault{fmt.Errorf("%w: %w", keyadmin.ErrNoLogin, k.vaultErr)}
+		vault = noVault{fmt.Errorf("%w: %w", keyadmin.ErrNoToken, k.vaultErr)}
 	}
 	if k.login.IsElsewhere() {
 		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s: its state is not recorded in Redis, and the times in Redis are ignored; "+
@@ -134,12 +134,12 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 		Revoked:     shared.Revoked,
 		Uses:        shared.Uses,
 		OtherVault:  k.login.IsElsewhere(),
-		BarElsewhere: func(ctx context.Context, kids []string) error {
+		RevokeAtOtherSites: func(ctx context.Context, kids []string) error {
 			return k.revokeAtOtherSites(ctx, kids, otherSites)
 		},
-		Logger: logger,
-		Did:    func(s keyadmin.Step) { k.cmd.Printf("done: %s\n", s) },
-		Note:   func(r audit.Record) { k.derived = append(k.derived, r) },
+		Logger:  logger,
+		OnWrite: func(s keyadmin.Step) { k.cmd.Printf("done: %s\n", s) },
+		Emit:    func(r audit.Record) { k.derived = append(k.derived, r) },
 	})
 	return k, nil
 }
@@ -169,7 +169,7 @@ func (k *keys) notes(all []string) {
 // permission error.
 func (k *keys) explain(err error) error {
 	switch {
-	case errors.Is(err, keyadmin.ErrChoice):
+	case errors.Is(err, keyadmin.ErrInvalidArgument):
 		return cli.Usagef("%w", err)
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
 		return fmt.Errorf("%w; your token needs %s", err, k.policy())
@@ -201,12 +201,12 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 		return k.explain(err)
 	}
 	k.printPlan(plan)
-	if len(plan.Refusals) > 0 && !o.force {
+	if len(plan.Blockers) > 0 && !o.force {
 		if o.DryRun {
 			k.note("this plan requires --force%s", againAfter(plan))
 			return nil
 		}
-		return fmt.Errorf("%w: no changes were made%s; use --force to override", keyadmin.ErrRefused, againAfter(plan))
+		return fmt.Errorf("%w: no changes were made%s; use --force to override", keyadmin.ErrRejected, againAfter(plan))
 	}
 	if len(plan.Steps) == 0 {
 		k.cmd.Println("Nothing to do.")
@@ -222,13 +222,13 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Apply this plan?", word); err != nil {
 		return err
 	}
-	err = k.operator.Do(ctx, plan, o.force)
+	err = k.operator.Apply(ctx, plan, o.force)
 	k.login.Record(audit.Record{Ring: plan.Ring}, err)
 	if err != nil {
 		return k.explain(err)
 	}
-	k.printGone(plan.Ring, plan.Gone)
-	hasMoreToDo := len(plan.Gone) == 0 && !plan.Again.IsZero()
+	k.printGone(plan.Ring, plan.Removed)
+	hasMoreToDo := len(plan.Removed) == 0 && !plan.RetryAt.IsZero()
 	if hasMoreToDo {
 		// `signet keys retire` could only raise min_encryption_version, because the old
 		// versions' tokens must expire first. Plan again to learn the retirement time,
@@ -244,16 +244,16 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 
 // retryHint returns a clause that says when to run the command again, or "" if there is no need.
 func againAfter(p *keyadmin.Plan) string {
-	if p.Again.IsZero() {
+	if p.RetryAt.IsZero() {
 		return ""
 	}
-	return "; run it again after " + cli.UTC(p.Again) + " UTC"
+	return "; run it again after " + cli.UTC(p.RetryAt) + " UTC"
 }
 
 func (k *keys) printPlan(p *keyadmin.Plan) {
 	k.notes(p.Notes)
 	k.printSteps(p.Ring, p.Steps)
-	for _, reason := range p.Refusals {
+	for _, reason := range p.Blockers {
 		k.note("ring %s: %s", p.Ring, reason)
 	}
 }
@@ -263,7 +263,7 @@ func (k *keys) printSteps(ring string, steps []keyadmin.Step) {
 		k.cmd.Printf("Ring %s:\n", ring)
 	}
 	for i, s := range steps {
-		k.cmd.Printf("  %d. %s\n     %s\n", i+1, s, s.Means)
+		k.cmd.Printf("  %d. %s\n     %s\n", i+1, s, s.Effect)
 	}
 }
 
@@ -336,7 +336,7 @@ func newKeysRetireCommand() *cobra.Command {
 				return cli.Usagef("--to %d: specify the lowest version to keep", to)
 			}
 			return o.change(cmd, func(ctx context.Context, op *keyadmin.Operator) (*keyadmin.Plan, error) {
-				return op.PlanRetire(ctx, keyadmin.Retire{Ring: o.ring, To: to, Force: o.force})
+				return op.PlanRetire(ctx, keyadmin.RetireOptions{Ring: o.ring, To: to, Force: o.force})
 			})
 		},
 	}

@@ -86,7 +86,7 @@ func (k *keys) printTable(l *keyadmin.Listing) {
 	for _, r := range l.Rings {
 		for _, v := range r.Versions {
 			cells := cli.CellsOf(r.Name, v.Version, v.KID, v.State, v.CreatedAt.Time, timeText(v.SignsFrom), timeText(v.SignsUntil), timeText(v.RetiresAt), ageText(&v, r.RotationPeriod))
-			versions = append(versions, append(cells, useCells(v.Use)...))
+			versions = append(versions, append(cells, useCells(v.Usage)...))
 		}
 	}
 	kept, leftOut := cli.FitTable(versions, cli.TerminalWidth(cli.Stdout(k.cmd)))
@@ -117,7 +117,7 @@ func (k *keys) inVault(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	switch {
 	case r.ListedBy != "":
 		return "STILL LISTED by " + r.ListedBy + ": " + k.command("revoke --kid "+r.KID)
-	case r.IsUntrimmed:
+	case r.Untrimmed:
 		return "NOT DELETED: " + k.command(fmt.Sprintf("revoke --ring %s --version %d", r.Ring, r.Version))
 	case l.Complete: // every ring was read
 		return "gone"
@@ -126,7 +126,7 @@ func (k *keys) inVault(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 }
 
 // formatTime marks planned times with ~.
-func timeText(w keyadmin.When) string {
+func timeText(w keyadmin.Estimate) string {
 	if w.At.IsZero() || !w.Planned {
 		return cli.UTC(w.At)
 	}
@@ -138,7 +138,7 @@ func ageText(v *keyadmin.VersionListing, period keyadmin.Seconds) string {
 		return cli.None
 	}
 	text := cli.DurationText(time.Duration(*v.Age)) + " of " + cli.DurationText(time.Duration(period))
-	switch v.Over {
+	switch v.ExceededLimit {
 	case lifecycle.RotationPeriodLimit:
 		text += " !"
 	case lifecycle.CryptoperiodLimit:
@@ -149,7 +149,7 @@ func ageText(v *keyadmin.VersionListing, period keyadmin.Seconds) string {
 }
 
 // usageCells formats a kid's usage counters. u is nil if they are unknown.
-func useCells(u *keyadmin.Use) []string {
+func useCells(u *keyadmin.Usage) []string {
 	if u == nil {
 		return []string{cli.None, cli.None, cli.None, cli.None}
 	}

@@ -113,8 +113,8 @@ func keysRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sit
 	if o.DryRun {
 		return nil
 	}
-	if isNothingLeft := len(plan.KIDs)+len(plan.Rings) == 0; isNothingLeft && len(plan.SparedKIDs) > 0 {
-		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), commandsToRepeat("", sites, []keyadmin.Suspects{{KIDs: plan.SparedKIDs, Force: true}}, ""))
+	if isNothingLeft := len(plan.KIDs)+len(plan.Rings) == 0; isNothingLeft && len(plan.SkippedKIDs) > 0 {
+		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), commandsToRepeat("", sites, []keyadmin.Suspects{{KIDs: plan.SkippedKIDs, Force: true}}, ""))
 	}
 	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "This cannot be undone.", "revoke"); err != nil {
 		return err
@@ -124,10 +124,10 @@ func keysRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sit
 }
 
 // noteMissingPermissions prints the steps that Vault would deny to the operator's token.
-func (k *keys) noteMissingRights(ctx context.Context, plan *keyadmin.Revocations) {
+func (k *keys) noteMissingRights(ctx context.Context, plan *keyadmin.RevocationPlan) {
 	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // do not delay an emergency
 	defer cancel()
-	missing, err := k.operator.MissingRights(ctx, plan)
+	missing, err := k.operator.MissingPermissions(ctx, plan)
 	if err != nil {
 		k.note("cannot check your token's permissions: %v", err)
 		return
@@ -143,15 +143,15 @@ func (k *keys) noteMissingRights(ctx context.Context, plan *keyadmin.Revocations
 
 // revoke applies a revocation at all sites. It then prints the remaining manual steps or, after a
 // failure, the commands that finish the revocation.
-func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.Revocations, s *keyadmin.Suspects, sites []string) error {
+func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keyadmin.Suspects, sites []string) error {
 	ctx := cmd.Context()
 	done, err := k.operator.Revoke(ctx, plan)
 	defer func() { // last, so that the remaining steps are printed first
 		k.login.Record(audit.Record{Ring: s.Ring}, err)
 	}()
 	for _, r := range plan.Rings {
-		k.printGone(r.Ring, done.Gone[r.Ring])
-		if signs := done.Signs[r.Ring]; signs > 0 {
+		k.printGone(r.Ring, done.Removed[r.Ring])
+		if signs := done.SigningVersions[r.Ring]; signs > 0 {
 			k.cmd.Printf("\nRing %s: the revoked versions are deleted from Vault. Version %d signs now.\n", r.Ring, signs)
 		}
 	}
@@ -164,19 +164,19 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.Revocations, s *keyadmi
 	}
 	failure := k.explain(err)
 	mayBeUnread := plan.Incomplete != nil && len(plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
-	if mayBeUnread || len(done.Signs)+len(done.Spared) < len(plan.Rings) {
+	if mayBeUnread || len(done.SigningVersions)+len(done.Skipped) < len(plan.Rings) {
 		failure = fmt.Errorf("%w\nuntil the revocation is complete in Vault, a ring with no other signing version cannot issue tokens", failure)
 	}
-	if len(done.Spared) > 0 {
+	if len(done.Skipped) > 0 {
 		// Omit --yes, so that each command prompts even if the whole output is pasted.
-		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, commandsToRepeat("", sites, done.Spared, ""))
+		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, commandsToRepeat("", sites, done.Skipped, ""))
 	}
-	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, commandsToRepeat("", sites, done.Left, " --yes"))
+	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, commandsToRepeat("", sites, done.Remaining, " --yes"))
 }
 
 // checkUnlisted fails if VAULT_ADDR points at another Vault that does not have a revoked kid. The
 // kid may be the signing key in the configured Vault, where no replacement was created.
-func (k *keys) checkUnlisted(plan *keyadmin.Revocations, sites []string) error {
+func (k *keys) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted
 	if len(kids) == 0 || !k.login.IsElsewhere() {
 		return nil
@@ -214,7 +214,7 @@ func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) e
 
 // printRevocation prints the kids to revoke and, for each ring, the affected versions and the
 // writes to Vault.
-func (k *keys) printRevocation(p *keyadmin.Revocations) {
+func (k *keys) printRevocation(p *keyadmin.RevocationPlan) {
 	k.notes(p.Notes)
 	if len(p.KIDs) > 0 {
 		k.cmd.Println("Add to the revoked list (replicas stop publishing, signing with and accepting these kids, regardless of Vault):")
@@ -232,7 +232,7 @@ func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 		k.cmd.Printf("Ring %s: nothing left to do in Vault.\n", r.Ring)
 		return
 	}
-	for _, v := range r.Dying {
+	for _, v := range r.Affected {
 		fate := "is also deleted, invalidating its live tokens"
 		if v.Suspect {
 			fate = "is revoked, invalidating its live tokens"
@@ -249,7 +249,7 @@ func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 
 // printNextSteps prints the remaining manual steps, how long verifiers may still accept the
 // revoked keys, and the state of the rings.
-func (k *keys) printLeft(ctx context.Context, p *keyadmin.Revocations) (err error) {
+func (k *keys) printLeft(ctx context.Context, p *keyadmin.RevocationPlan) (err error) {
 	c := k.cfg.Keys
 	if len(p.AllKIDs) > 0 {
 		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation also holds without Redis:\n%s", revokedKIDs(p.AllKIDs))

@@ -258,7 +258,7 @@ func (o *initOptions) prepareProcess() error {
 	}
 	// For /etc/signet the owner is the service's user, who must be able to read the new files.
 	owner, ok := setup.OwnerOf(o.Dir)
-	if !ok || !setup.ServiceReaches(o.Dir) { // this process is not root's, or the directory is, or it is below /home
+	if !ok || !setup.ServiceCanAccess(o.Dir) { // this process is not root's, or the directory is, or it is below /home
 		return nil
 	}
 	if token != "" { // the token may be from root's ~/.vault-token, which the owner cannot read

@@ -115,7 +115,7 @@ func (o *initOptions) makeSecretID(cmd *cobra.Command, role *appRole) (string, e
 	if err := login.Connect(cmd.Context(), 0); err != nil {
 		return "", err
 	}
-	made, err := secretid.Make(cmd.Context(), login.Conn, role.path, role.owner(o.otherHost))
+	made, err := secretid.Create(cmd.Context(), login.Conn, role.path, role.owner(o.otherHost))
 	if err != nil {
 		err = login.Hint(fmt.Errorf("making a secret id: %w", err))
 	}

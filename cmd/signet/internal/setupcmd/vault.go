@@ -84,7 +84,7 @@ take precedence over the address, namespace and CA in the configuration.`,
 			if wait < 0 {
 				return cli.Usagef("--wait %s: give a time to wait, such as 60s", wait)
 			}
-			if o.Complete && !o.DryRun {
+			if o.FailIfIncomplete && !o.DryRun {
 				return cli.Usagef("--exit-code is for --dry-run")
 			}
 			cfg, err := config.Load(path)
@@ -105,7 +105,7 @@ take precedence over the address, namespace and CA in the configuration.`,
 	flags := cmd.Flags()
 	cli.AddConfigFlag(flags, &path)
 	flags.BoolVar(&o.DryRun, "dry-run", false, "print what would be done, and what changes in the policies; change nothing")
-	flags.BoolVar(&o.Complete, "exit-code", false, "with --dry-run: end with exit code 3 if there is something to do")
+	flags.BoolVar(&o.FailIfIncomplete, "exit-code", false, "with --dry-run: end with exit code 3 if there is something to do")
 	flags.BoolVar(&o.NarrowPolicies, "narrow-policies", false, "let the policies lose paths that they have now, such as those of a removed ring")
 	flags.BoolVar(&o.NewKeys, "new-keys", false, "the configuration names another transit engine than before: make new keys there, which ends all sessions")
 	flags.BoolVar(&o.DedicatedMount, "dedicated-mount", false, "the transit engine is Signet's alone: let Vault's audit log show what is signed, its jti and the key version readably")
@@ -146,9 +146,9 @@ func setWorkload(l *vaultinit.Login, flag string, a *config.Auth) error {
 		l.Bound = flag
 		return nil
 	}
-	l.Presumed = flag == ""
+	l.BoundInferred = flag == ""
 	text, err := regularfile.Read(cmp.Or(flag, a.Cert), strictyaml.MaxSize)
-	if l.Presumed && errors.Is(err, fs.ErrNotExist) {
+	if l.BoundInferred && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
@@ -166,7 +166,7 @@ func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration)
 	o.Out = login.Cmd.OutOrStdout()
 	o = connect.VaultInitConfig(login.Config, o)
 	_, _, err := cli.OperatorToken()
-	needsAnswer := !o.DryRun || o.Complete // Complete is --exit-code
+	needsAnswer := !o.DryRun || o.FailIfIncomplete // Complete is --exit-code
 	if errors.Is(err, cli.ErrNoOperatorToken) && !needsAnswer {
 		return vaultinit.Run(ctx, o) // without a connection, Run prints commands
 	}

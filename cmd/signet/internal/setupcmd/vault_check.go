@@ -126,7 +126,7 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 	}
 	check.Issuer = issuer
 	if mayLag {
-		check.Issuer = vaultinit.Settle(issuer)
+		check.Issuer = vaultinit.NewReadAfterWriteClient(issuer)
 	}
 	var keeper *vaultapi.Conn
 	if cfg.Keeper != nil {

@@ -101,7 +101,7 @@ func (f *secretIDFlags) connect(cmd *cobra.Command) (*appRole, error) {
 // configuration and login.
 func (r *appRole) command(words string) string {
 	keeper := ""
-	if r.who.Whose == "keeper" {
+	if r.who.Name == "keeper" {
 		keeper = " --keeper"
 	}
 	return fmt.Sprintf("signet vault secret-id %s --config %s%s", words, shellword.Quote(r.cfg.Path()), keeper)

@@ -44,7 +44,7 @@ that they were made for. An accessor names a secret id, and nobody can log in wi
 			}
 			all := []secretIDJSON{}
 			for _, id := range ids {
-				all = append(all, secretIDJSON{Accessor: id.Accessor, Host: id.Host(), Made: id.Made, Ends: id.Ends, ThisHost: id.Accessor == own})
+				all = append(all, secretIDJSON{Accessor: id.Accessor, Host: id.Host(), Made: id.Created, Ends: id.Expires, ThisHost: id.Accessor == own})
 			}
 			return format.Show(cmd, all, func(t cli.Table) { writeSecretIDs(t, ids, own) })
 		},
@@ -62,6 +62,6 @@ func writeSecretIDs(t cli.Table, ids []secretid.Info, own string) {
 		if id.Accessor == own {
 			host += " (used by this host)"
 		}
-		t.Row(id.Accessor, host, id.Made, id.Ends)
+		t.Row(id.Accessor, host, id.Created, id.Expires)
 	}
 }

@@ -79,7 +79,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	made, err := secretid.Make(ctx, r.login.Conn, r.path, r.owner(hostName()))
+	made, err := secretid.Create(ctx, r.login.Conn, r.path, r.owner(hostName()))
 	if err != nil {
 		return fmt.Errorf("making a secret id: %w", err)
 	}
@@ -98,7 +98,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 // wrap makes a secret id for another host, and prints a token that shows it once.
 func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	ctx := cmd.Context()
-	made, err := secretid.Make(ctx, r.login.Conn, r.path, r.owner(host))
+	made, err := secretid.Create(ctx, r.login.Conn, r.path, r.owner(host))
 	if err != nil {
 		return fmt.Errorf("making a secret id: %w", err)
 	}

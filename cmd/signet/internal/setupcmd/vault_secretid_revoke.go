@@ -199,7 +199,7 @@ func (o *secretIDRevocation) endLogins(cmd *cobra.Command, r *appRole, ids []sec
 		if !o.allLogins && !isChosen {
 			continue
 		}
-		if err := login.End(ctx, r.login.Conn); err != nil {
+		if err := login.Revoke(ctx, r.login.Conn); err != nil {
 			return ended, err
 		}
 		ended++
