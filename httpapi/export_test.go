@@ -1,5 +1,8 @@
 package httpapi
 
+// MaxUnverifiedLogouts is the capacity of the queue of unverified logouts.
+const MaxUnverifiedLogouts = maxUnverifiedLogouts
+
 // The fuzz tests call these parsers of requests.
 var (
 	ParseItem = parseItem

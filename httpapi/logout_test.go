@@ -1,0 +1,202 @@
+package httpapi_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"signet/audit"
+	"signet/clients/assertion"
+	"signet/httpapi"
+	"signet/issuer"
+	"signet/testutil/logtest"
+	"signet/testutil/polltest"
+)
+
+// A logoutBackend fakes token verification and Redis for the logout queues. A logout token
+// is the user's name. Names starting with "new-" verify from keyKnownAt on, and names
+// starting with "forged-" never do.
+type logoutBackend struct {
+	httpapi.UseCases
+
+	keyKnownAt time.Time
+
+	mu                 sync.Mutex
+	readOnly           bool
+	noReplica          bool
+	verifications      map[string]int
+	applied, confirmed map[string]bool
+}
+
+type logoutVerifier struct {
+	httpapi.Assertions
+
+	backend *logoutBackend
+}
+
+func (v logoutVerifier) VerifyLogout(_ context.Context, user string) (assertion.Logout, error) {
+	b := v.backend
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.verifications[user]++
+	if strings.HasPrefix(user, "forged-") || strings.HasPrefix(user, "new-") && time.Now().Before(b.keyKnownAt) {
+		return assertion.Logout{}, assertion.ErrUnavailable
+	}
+	return assertion.Logout{Subject: user, Ended: []assertion.EndedLogin{{Name: user}}}, nil
+}
+
+func (b *logoutBackend) LogoutWithoutAck(_ context.Context, l assertion.Logout, _ audit.Record) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.readOnly {
+		return &issuer.Error{Code: issuer.Unavailable, Description: "read-only"}
+	}
+	b.applied[l.Subject] = true
+	return nil
+}
+
+func (b *logoutBackend) Logout(ctx context.Context, l assertion.Logout, record audit.Record) error {
+	if err := b.LogoutWithoutAck(ctx, l, record); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.noReplica {
+		return &issuer.Error{Code: issuer.Unavailable, Description: "no replica"}
+	}
+	b.confirmed[l.Subject] = true
+	return nil
+}
+
+func (b *logoutBackend) setRedis(readOnly, noReplica bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.readOnly, b.noReplica = readOnly, noReplica
+}
+
+// A logoutFixture runs the logout queues. It must be used inside a synctest bubble.
+type logoutFixture struct {
+	*logoutBackend
+
+	t      *testing.T
+	public http.Handler
+	log    *logtest.Buffer
+	stop   func()
+}
+
+func newLogoutFixture(t *testing.T) *logoutFixture {
+	f := &logoutFixture{t: t, log: &logtest.Buffer{}, logoutBackend: &logoutBackend{
+		keyKnownAt:    time.Now().Add(assertion.RefetchPause),
+		verifications: map[string]int{}, applied: map[string]bool{}, confirmed: map[string]bool{},
+	}}
+	server := httpapi.New(httpapi.Config{
+		Issuer: issuerURL, UseCases: f.logoutBackend, Assertions: logoutVerifier{backend: f.logoutBackend},
+		Deadline: time.Second, Logger: slog.New(slog.NewJSONHandler(f.log, nil)),
+	})
+	f.public = server.Public()
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = server.RepeatLogouts(ctx) })
+	f.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	t.Cleanup(f.stop)
+	return f
+}
+
+// queue sends n logouts, which must all get a 503.
+func (f *logoutFixture) queue(prefix string, n int) {
+	f.t.Helper()
+	for i := range n {
+		w := httptest.NewRecorder()
+		f.public.ServeHTTP(w, request(http.MethodPost, "/oauth2/logout", encodeForm("logout_token", fmt.Sprint(prefix, i))))
+		if w.Code != http.StatusServiceUnavailable {
+			f.t.Fatalf("got status %d, want 503: %s", w.Code, w.Body)
+		}
+	}
+}
+
+func (f *logoutFixture) wantAfter(d time.Duration, applied, confirmed int) {
+	f.t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.applied) != applied || len(f.confirmed) != confirmed {
+		f.t.Errorf("got %d logouts applied and %d confirmed, want %d and %d", len(f.applied), len(f.confirmed), applied, confirmed)
+	}
+}
+
+func (f *logoutFixture) wantLogged(text string, want int) {
+	f.t.Helper()
+	if got := strings.Count(f.log.String(), text); got != want {
+		f.t.Errorf("logged %q %d times, want %d", text, got, want)
+	}
+}
+
+func TestQueuedLogoutsApplyWithoutReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLogoutFixture(t)
+		f.setRedis(true, true)
+		f.queue("user-", 50)
+		f.wantAfter(time.Minute, 0, 0)
+		f.setRedis(false, true)
+		f.wantAfter(time.Second, 50, 0)
+		f.setRedis(false, false)
+		f.wantAfter(time.Second, 50, 50)
+		f.stop()
+		f.wantLogged("back-channel logout failed", 0)
+	})
+}
+
+func TestUnverifiedLogoutIsRetriedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLogoutFixture(t)
+		f.queue("forged-", 1)
+		f.queue("new-", 1)
+		f.wantAfter(assertion.RefetchPause+time.Second, 1, 1)
+		f.wantAfter(time.Hour, 1, 1)
+		f.stop()
+		if want := map[string]int{"forged-0": 2, "new-0": 2}; !maps.Equal(f.verifications, want) {
+			t.Errorf("got verifications %v, want %v", f.verifications, want)
+		}
+		f.wantLogged("dropping a logout token", 1)
+	})
+}
+
+func TestForgedLogoutsDoNotDisplaceVerifiedOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLogoutFixture(t)
+		f.setRedis(true, false)
+		f.queue("forged-first-", 1)
+		synctest.Wait() // the retry loop holds this one outside the queue
+		f.queue("forged-", httpapi.MaxUnverifiedLogouts+7)
+		f.wantLogged("will not be retried", 7)
+		f.queue("user-", 3)
+		f.setRedis(false, false)
+		f.wantAfter(time.Second, 3, 3)
+		f.stop()
+		f.wantLogged("dropping a logout token", httpapi.MaxUnverifiedLogouts+1)
+	})
+}
+
+func TestLogoutSignedWithNewKey(t *testing.T) {
+	t.Parallel()
+	s := newUserServer(t)
+	session, _ := s.logIn("portal", s.okta.idToken("alice", time.Minute, nil)) // fetches the JWKS
+	s.okta.rotateKey()
+	s.logout(s.okta.logoutToken(0))
+	s.repeatLogouts()
+	polltest.Until(t, time.Minute, "the session is revoked", func() bool {
+		return jsonBody(t, s.post("portal", "/oauth2/introspect", "token", session))["active"] == false
+	})
+}
