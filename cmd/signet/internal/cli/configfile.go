@@ -78,11 +78,11 @@ func runsService(cmd *cobra.Command) bool {
 // ForEachSite calls do with each site's configuration path and joins the errors. It continues
 // after a failure, because a site may be unreachable in an emergency.
 func ForEachSite(configs []string, do func(path string) error) error {
-	var failed []error
+	var errs []error
 	for _, path := range configs {
 		if err := do(path); err != nil {
-			failed = append(failed, fmt.Errorf("%s: %w", path, err))
+			errs = append(errs, fmt.Errorf("%s: %w", path, err))
 		}
 	}
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }

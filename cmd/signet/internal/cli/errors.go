@@ -10,12 +10,12 @@ import (
 // WithoutLineNumbers strips the line numbers from validation errors. Use it for generated
 // YAML, which the user has never seen.
 func WithoutLineNumbers(err error) error {
-	bad, ok := errors.AsType[*strictyaml.Error](err)
+	invalid, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
 		return err
 	}
-	all := make([]error, 0, len(bad.Violations))
-	for _, v := range bad.Violations {
+	all := make([]error, 0, len(invalid.Violations))
+	for _, v := range invalid.Violations {
 		field := v.Where
 		if field == "" { // file-level violation
 			field = "the file"

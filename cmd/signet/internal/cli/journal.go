@@ -23,7 +23,7 @@ import (
 //
 // Command records go to a separate file next to audit.file. If it cannot be written, the
 // record is printed to stderr instead: in an emergency, the work matters more than its record.
-func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, failed error) {
+func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr error) {
 	_, name, _ := strings.Cut(cmd.CommandPath(), " ") // drop "signet"
 	r.Event = audit.EventCommand
 	r.Kind = name
@@ -31,14 +31,14 @@ func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, failed err
 	for _, f := range givenFlags(cmd) {
 		r.Flags = append(r.Flags, "--"+f.name+"="+f.value)
 	}
-	if failed != nil {
-		r.Reason = failed.Error()
+	if cmdErr != nil {
+		r.Reason = cmdErr.Error()
 	}
 	if a.File == "" {
 		printRecord(cmd, a, r, "audit.file is not set")
 		return
 	}
-	if err := keepRecords(cmd, a, r); err != nil {
+	if err := saveRecords(cmd, a, r); err != nil {
 		printRecord(cmd, a, r, fmt.Sprintf("could not be saved: %v", err))
 	}
 }
@@ -48,12 +48,12 @@ func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, failed err
 // not necessarily have write access to the file.
 func AuditDerived(cmd *cobra.Command, a config.Audit, derived []audit.Record) {
 	if a.File != "" && len(derived) > 0 {
-		_ = keepRecords(cmd, a, derived...)
+		_ = saveRecords(cmd, a, derived...)
 	}
 }
 
 // saveRecords appends records to the command record file.
-func keepRecords(cmd *cobra.Command, a config.Audit, records ...audit.Record) error {
+func saveRecords(cmd *cobra.Command, a config.Audit, records ...audit.Record) error {
 	file := a.File + audit.CommandsSuffix
 	if err := writeRecords(cmd, a, journal.Config{File: file}, records...); err != nil {
 		return err
@@ -63,12 +63,12 @@ func keepRecords(cmd *cobra.Command, a config.Audit, records ...audit.Record) er
 }
 
 // printRecord prints r to stderr, with the reason why it was not saved.
-func printRecord(cmd *cobra.Command, a config.Audit, r audit.Record, why string) {
+func printRecord(cmd *cobra.Command, a config.Audit, r audit.Record, reason string) {
 	var lines bytes.Buffer
 	_ = writeRecords(cmd, a, journal.Config{Stdout: &lines}, r) // cannot fail on a buffer
 	if all := bytes.Split(lines.Bytes(), []byte("\n")); len(all) > 1 {
 		commandRecord := all[1] // all[0] is the start record
-		cmd.PrintErrf("audit record (%s): %s\n", why, commandRecord)
+		cmd.PrintErrf("audit record (%s): %s\n", reason, commandRecord)
 	}
 }
 

@@ -85,8 +85,8 @@ func (l *OperatorLogin) Connect(ctx context.Context, wait time.Duration) error {
 	deadline := time.Now().Add(wait)
 	lastShown := ""
 	for {
-		asking, cancel := context.WithTimeout(ctx, CheckTimeout)
-		_, err := conn.Read(asking, "sys/health", nil)
+		attemptCtx, cancel := context.WithTimeout(ctx, CheckTimeout)
+		_, err := conn.Read(attemptCtx, "sys/health", nil)
 		cancel()
 		if err == nil {
 			return nil
@@ -94,9 +94,9 @@ func (l *OperatorLogin) Connect(ctx context.Context, wait time.Duration) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("interrupted: %w", ctx.Err())
 		}
-		reason := whyNoAnswer(err)
-		isRefused := errors.Is(err, vaultapi.ErrLoginRejected)
-		if isRefused || !time.Now().Before(deadline) {
+		reason := diagnose(err)
+		rejected := errors.Is(err, vaultapi.ErrLoginRejected)
+		if rejected || !time.Now().Before(deadline) {
 			return fmt.Errorf("vault at %s: %s: %w", l.Vault.Address, reason, err)
 		}
 		if reason != lastShown {
@@ -122,7 +122,7 @@ func (l *OperatorLogin) Hint(err error) error {
 
 // Record calls [WriteAuditRecord] with the token's display name added. It looks up the name
 // even after Ctrl-C, because interrupted work is recorded too.
-func (l *OperatorLogin) Record(r audit.Record, failed error) {
+func (l *OperatorLogin) Record(r audit.Record, cmdErr error) {
 	if l.Conn != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(l.Cmd.Context()), 5*time.Second)
 		defer cancel()
@@ -132,11 +132,11 @@ func (l *OperatorLogin) Record(r audit.Record, failed error) {
 		_, _ = l.Conn.Read(ctx, "auth/token/lookup-self", &self) // best effort
 		r.DisplayName = self.DisplayName
 	}
-	AuditCommand(l.Cmd, l.Config.Audit, r, failed)
+	AuditCommand(l.Cmd, l.Config.Audit, r, cmdErr)
 }
 
 // diagnose explains a connection error and suggests a fix.
-func whyNoAnswer(err error) string {
+func diagnose(err error) string {
 	switch {
 	case errors.Is(err, vaultapi.ErrSealed):
 		return "sealed (run `vault operator unseal`)"

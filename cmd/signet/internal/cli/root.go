@@ -24,7 +24,7 @@ serves the JWKS, and stores refresh tokens in Redis.`,
 	root.Version = version
 	root.SetVersionTemplate(versionLine(version))
 	root.Flags().Bool("version", false, "print the version") // cobra's default flag would also take -v
-	addCommonRules(root)
+	applyDefaults(root)
 	return root
 }
 
@@ -40,9 +40,9 @@ func noArgs(cmd *cobra.Command, args []string) error {
 // applyDefaults sets up the behavior shared by cmd and its descendants. Command groups print
 // their help. Other commands reject arguments unless they set Args, report missing flags as
 // usage errors, locate their configuration and complete --ring.
-func addCommonRules(cmd *cobra.Command) {
+func applyDefaults(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
-		addCommonRules(child)
+		applyDefaults(child)
 	}
 	if cmd.HasSubCommands() && cmd.RunE == nil {
 		cmd.Args = noArgs

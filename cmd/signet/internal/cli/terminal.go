@@ -137,11 +137,11 @@ func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, 
 	if _, err := fmt.Fprintf(out, "\n%s Type %s to continue: ", question, want); err != nil {
 		return fmt.Errorf("writing the prompt: %w", err)
 	}
-	answer, err := ReadLine(ctx, bufio.NewReader(io.LimitReader(in, 1<<10)))
+	input, err := ReadLine(ctx, bufio.NewReader(io.LimitReader(in, 1<<10)))
 	if err != nil {
 		return err
 	}
-	if answer != want {
+	if input != want {
 		return errNotConfirmed
 	}
 	return nil
@@ -182,8 +182,8 @@ func (p *Progress) Printf(format string, args ...any) {
 
 // PrintStatus prints one line in the column layout of `signet vault init`, such as
 // "written      clients        /etc/signet/clients.yaml".
-func PrintDone(cmd *cobra.Command, did, thing, name string) {
-	cmd.Printf("%-12s %-14s %s\n", did, thing, name)
+func PrintDone(cmd *cobra.Command, status, kind, name string) {
+	cmd.Printf("%-12s %-14s %s\n", status, kind, name)
 }
 
 // Format is the value of --output.
@@ -241,7 +241,7 @@ type givenFlag struct{ name, value string }
 func givenFlags(cmd *cobra.Command) (all []givenFlag) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
-		if list, isList := f.Value.(pflag.SliceValue); isList {
+		if list, ok := f.Value.(pflag.SliceValue); ok {
 			values = list.GetSlice()
 		}
 		for _, value := range values {
@@ -261,11 +261,11 @@ func CommandLine(cmd *cobra.Command) string {
 }
 
 // Plural returns a number and its noun, such as "1 finding" or "2 findings".
-func Plural[N int | uint64](n N, thing string) string {
+func Plural[N int | uint64](n N, noun string) string {
 	if n == 1 {
-		return "1 " + thing
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %ss", n, thing)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // A Table prints aligned columns. Write errors are returned by Flush.
@@ -286,7 +286,7 @@ func (t Table) Cells(texts []string) {
 // sanitizes them because they may be untrusted.
 func CellsOf(values ...any) (texts []string) {
 	for _, value := range values {
-		if at, isTime := value.(time.Time); isTime {
+		if at, ok := value.(time.Time); ok {
 			value = UTC(at)
 		}
 		texts = append(texts, OrNone(Sanitize(fmt.Sprint(value))))
@@ -310,20 +310,20 @@ func TerminalWidth(out io.Writer) int {
 // FitTable drops columns from the right until the table fits width, and returns the headers of
 // the dropped columns. rows[0] is the header. The first column is always kept, and a width of
 // zero keeps all columns.
-func FitTable(rows [][]string, width int) (kept [][]string, leftOut []string) {
+func FitTable(rows [][]string, width int) (kept [][]string, dropped []string) {
 	const gap = 2 // padding used by NewTable
 	names := rows[0]
-	room := width
+	remaining := width
 	fitting := 0
 	for column := range names {
 		widest := 0
 		for _, cells := range rows {
 			widest = max(widest, utf8.RuneCountInString(cells[column]))
 		}
-		if width > 0 && column > 0 && widest > room {
+		if width > 0 && column > 0 && widest > remaining {
 			break
 		}
-		room -= widest + gap
+		remaining -= widest + gap
 		fitting++
 	}
 	for _, cells := range rows {

@@ -12,12 +12,12 @@ func TestFitTable(t *testing.T) {
 	for width, want := range map[int]string{
 		0: "[]", 17: "[]", 16: "[AGE]", 12: "[AGE]", 11: "[KID AGE]", 1: "[KID AGE]",
 	} {
-		kept, leftOut := FitTable(rows, width)
-		if got := fmt.Sprint(leftOut); got != want {
+		kept, dropped := FitTable(rows, width)
+		if got := fmt.Sprint(dropped); got != want {
 			t.Errorf("width %d: %s are left out, want %s", width, got, want)
 		}
 		for i, cells := range kept {
-			if len(cells)+len(leftOut) != len(rows[i]) {
+			if len(cells)+len(dropped) != len(rows[i]) {
 				t.Errorf("width %d: row %d has %q", width, i, cells)
 			}
 		}

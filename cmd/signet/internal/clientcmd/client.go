@@ -24,11 +24,11 @@ func New() *cobra.Command {
 		Short:   "Manage clients and their secrets",
 		Example: "  signet client new --id orders --grant client_credentials --audience https://billing.example.com",
 	}
-	cmd.AddCommand(newClientListCommand(), newClientNewCommand(), newClientSecretCommand())
+	cmd.AddCommand(newListCommand(), newCreateCommand(), newSecretCommand())
 	return cmd
 }
 
-func newClientNewCommand() *cobra.Command {
+func newCreateCommand() *cobra.Command {
 	var entry clients.Entry
 	var format cli.Format
 	var file string
@@ -55,13 +55,13 @@ func newClientNewCommand() *cobra.Command {
   signet client new --id portal --grant token_exchange --grant refresh_token \
     --users '{issuer: okta, audience: 0oa1portal}' --audience https://api.example.com --claim groups`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := clientNew(cmd, entry, file, format); err != nil {
+			if err := createClient(cmd, entry, file, format); err != nil {
 				return err
 			}
 			if file != "" {
-				warnOfRefusal(cmd, file, entry.ID)
+				warnIfRejected(cmd, file, entry.ID)
 			}
-			for _, note := range withoutEffect(entry) {
+			for _, note := range lintEntry(entry) {
 				cmd.PrintErrln("note: " + note)
 			}
 			return nil
@@ -96,16 +96,16 @@ func newClientNewCommand() *cobra.Command {
 
 // createClient generates a secret and prints it with the client's entry. If file is set, the
 // entry is added to it first, so that no secret is printed if the write fails.
-func clientNew(cmd *cobra.Command, entry clients.Entry, file string, format cli.Format) error {
+func createClient(cmd *cobra.Command, entry clients.Entry, file string, format cli.Format) error {
 	secret, hash := clients.NewSecret()
 	entry.Secrets = []string{hash}
 	text, err := entry.YAML()
 	if err != nil {
 		return cli.Usagef("invalid client: %w", cli.WithoutLineNumbers(err))
 	}
-	where := "Add this entry under `clients:` in the clients file:\n\n" + text
+	footer := "Add this entry under `clients:` in the clients file:\n\n" + text
 	if file != "" {
-		where = fmt.Sprintf("Updated %s: added client %s.\n", file, entry.ID)
+		footer = fmt.Sprintf("Updated %s: added client %s.\n", file, entry.ID)
 		err := editClients(file, entry.ID, func(path, text string) (string, error) {
 			otherFile, err := clients.FindDuplicate(path, entry.ID)
 			if err != nil {
@@ -125,9 +125,9 @@ func clientNew(cmd *cobra.Command, entry clients.Entry, file string, format cli.
 		}
 	}
 	if format == cli.FormatJSON {
-		err = cli.EncodeJSON(cmd.OutOrStdout(), newClient{ID: entry.ID, Secret: secret, Hash: hash, Entry: text})
+		err = cli.EncodeJSON(cmd.OutOrStdout(), secretOutput{ID: entry.ID, Secret: secret, Hash: hash, Entry: text})
 	} else {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Client secret (shown only once):\n\n  %s\n\n%s", secret, where)
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Client secret (shown only once):\n\n  %s\n\n%s", secret, footer)
 	}
 	if err != nil && file != "" {
 		return fmt.Errorf("updated %s with client %s but could not print the secret; remove the entry and try again: %w", file, entry.ID, err)
@@ -136,7 +136,7 @@ func clientNew(cmd *cobra.Command, entry clients.Entry, file string, format cli.
 }
 
 // secretOutput is the JSON output of `signet client new` and `signet client secret`.
-type newClient struct {
+type secretOutput struct {
 	ID     string `json:"id"`
 	Secret string `json:"secret"`
 	Hash   string `json:"hash"`
@@ -158,7 +158,7 @@ func editClients(path, id string, edit func(path, text string) (string, error)) 
 }
 
 // findConfigFor returns the configuration that refers to a clients file, or nil if none loads.
-func configOf(file string) *config.Config {
+func findConfigFor(file string) *config.Config {
 	dir := filepath.Dir(file)
 	for _, path := range []string{filepath.Join(dir, cli.LocalConfig), filepath.Join(dir, "..", cli.LocalConfig), cli.LocalConfig, cli.InstalledConfig} {
 		// In a shared directory such as /tmp, another user could plant a configuration
@@ -176,14 +176,14 @@ func configOf(file string) *config.Config {
 
 // warnIfRejected prints the errors that replicas will log for a client. They are only warnings,
 // because a script may be about to add the missing issuer.
-func warnOfRefusal(cmd *cobra.Command, file, id string) {
-	cfg := configOf(file)
+func warnIfRejected(cmd *cobra.Command, file, id string) {
+	cfg := findConfigFor(file)
 	if cfg == nil {
 		return
 	}
 	registry, err := cli.ReadClients(cfg)
 	if err == nil {
-		if _, isListed := registry.Lookup(id); !isListed {
+		if _, ok := registry.Lookup(id); !ok {
 			cmd.PrintErrf("warning: replicas will not find the client in %s: they only read .yaml and .yml files\n", file)
 		}
 		err = errors.Join(registry.Errors()...)
@@ -200,7 +200,7 @@ func warnOfRefusal(cmd *cobra.Command, file, id string) {
 
 // lintEntry returns a note for each part of e that has no effect. These are not errors, because
 // the operator may complete the entry later.
-func withoutEffect(e clients.Entry) (notes []string) {
+func lintEntry(e clients.Entry) (notes []string) {
 	noSessions := e.Sessions == "" || e.Sessions == string(clients.SessionsNone)
 	if len(e.Grants) == 0 && len(e.JWTs) == 0 && !e.Introspect && noSessions {
 		notes = append(notes, "without --grant, --introspect, --sessions or --jwt, the client can only revoke tokens")

@@ -16,7 +16,7 @@ import (
 	"signet/server/connect"
 )
 
-func newClientListCommand() *cobra.Command {
+func newListCommand() *cobra.Command {
 	var configPath string
 	var format cli.Format
 	cmd := &cobra.Command{
@@ -58,7 +58,7 @@ type listedClient struct {
 	ID          string             `json:"id"`
 	File        string             `json:"file"`
 	Line        int                `json:"line"`
-	Refused     bool               `json:"refused"` // a replica starting with these files would reject it
+	Rejected    bool               `json:"refused"` // a replica starting with these files would reject it
 	Credentials []listedCredential `json:"credentials"`
 }
 
@@ -74,12 +74,12 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 	if err != nil {
 		return fmt.Errorf("loading clients: %w", err)
 	}
-	for _, refused := range registry.Errors() {
-		cmd.PrintErrf("warning: replicas reject this configuration:\n%v\n", refused)
+	for _, rejected := range registry.Errors() {
+		cmd.PrintErrf("warning: replicas reject this configuration:\n%v\n", rejected)
 	}
 	list := clientList{Clients: []listedClient{}}
 	for _, entry := range registry.List() {
-		client := listedClient{ID: entry.Client.ID, File: entry.File, Line: entry.Line, Refused: entry.Client.Rejected, Credentials: []listedCredential{}}
+		client := listedClient{ID: entry.Client.ID, File: entry.File, Line: entry.Line, Rejected: entry.Client.Rejected, Credentials: []listedCredential{}}
 		for _, credential := range entry.Client.Credentials() {
 			client.Credentials = append(client.Credentials, listedCredential{Credential: credential})
 		}
@@ -89,7 +89,7 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 	if err := format.Show(cmd, list, list.fill); err != nil {
 		return err
 	}
-	cmd.PrintErrln(list.noteOnUses(err))
+	cmd.PrintErrln(list.usageCaveat(err))
 	return nil
 }
 
@@ -124,7 +124,7 @@ func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 }
 
 // usageCaveat describes the limits of the usage data. err is the result of readUses.
-func (l *clientList) noteOnUses(err error) string {
+func (l *clientList) usageCaveat(err error) string {
 	switch {
 	case err != nil:
 		return fmt.Sprintf("warning: usage data is unavailable: %v", err)
@@ -137,15 +137,15 @@ func (l *clientList) noteOnUses(err error) string {
 func (l *clientList) fill(t cli.Table) {
 	t.Row("CLIENT", "FILE", "CREDENTIAL", "LAST USED", "FROM")
 	for _, client := range l.Clients {
-		place := fmt.Sprintf("%s:%d", client.File, client.Line)
-		if client.Refused {
-			place += " (rejected)"
+		location := fmt.Sprintf("%s:%d", client.File, client.Line)
+		if client.Rejected {
+			location += " (rejected)"
 		}
 		if len(client.Credentials) == 0 {
-			t.Row(client.ID, place, cli.None, cli.None, cli.None) // not "never": its credentials may be misspelled but in use
+			t.Row(client.ID, location, cli.None, cli.None, cli.None) // not "never": its credentials may be misspelled but in use
 		}
 		for _, c := range client.Credentials {
-			t.Row(client.ID, place, strings.TrimSpace(fmt.Sprintf("%s %.40s", c.Name, c.KID)), l.lastUse(c), c.From)
+			t.Row(client.ID, location, strings.TrimSpace(fmt.Sprintf("%s %.40s", c.Name, c.KID)), l.lastUse(c), c.From)
 		}
 	}
 }

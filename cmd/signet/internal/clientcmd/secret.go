@@ -16,7 +16,7 @@ import (
 	"signet/internal/waiting"
 )
 
-func newClientSecretCommand() *cobra.Command {
+func newSecretCommand() *cobra.Command {
 	var file, id string
 	var dropOld, dryRun bool
 	var format cli.Format
@@ -74,7 +74,7 @@ func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 	}
 	out := cmd.OutOrStdout()
 	if format == cli.FormatJSON {
-		err = cli.EncodeJSON(out, newClient{ID: id, Secret: secret, Hash: hash})
+		err = cli.EncodeJSON(out, secretOutput{ID: id, Secret: secret, Hash: hash})
 	} else {
 		_, err = fmt.Fprintf(out, "Client secret (shown only once):\n\n  %s\n\nAdded its hash to %s.\n", secret, file)
 	}
@@ -123,7 +123,7 @@ func dropOldSecrets(cmd *cobra.Command, file, id string, dryRun bool, format cli
 	printLastUses(cmd, file, id, before)
 	if !dryRun {
 		cmd.PrintErrf("\nTo undo this, restore this line in the entry for %s:\n\n  secrets: [\"%s\"]\n", id, strings.Join(before, `", "`))
-		warnOfRefusal(cmd, file, id) // for example, a duplicate entry in another file
+		warnIfRejected(cmd, file, id) // for example, a duplicate entry in another file
 	}
 	return err
 }
@@ -136,7 +136,7 @@ func printLastUses(cmd *cobra.Command, file, id string, hashes []string) {
 	}
 	list := clientList{Clients: []listedClient{client}}
 	err := errors.New("no signet.yaml refers to this file; use `signet client list --config FILE`")
-	if cfg := configOf(file); cfg != nil {
+	if cfg := findConfigFor(file); cfg != nil {
 		waiting.Pause(cmd.Context(), redisstate.UseDelay) // otherwise a secret that was just used could look unused
 		err = list.readUses(cmd.Context(), cfg)
 	}
@@ -151,5 +151,5 @@ func printLastUses(cmd *cobra.Command, file, id string, hashes []string) {
 			cmd.PrintErrf("The %s secret %s has no recorded use.\n", age, secret.Name)
 		}
 	}
-	cmd.PrintErrln(list.noteOnUses(err))
+	cmd.PrintErrln(list.usageCaveat(err))
 }

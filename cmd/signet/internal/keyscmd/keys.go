@@ -49,7 +49,7 @@ func New() *cobra.Command {
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3`,
 		PersistentPreRunE: cli.CheckFlags,
 	}
-	cmd.AddCommand(newKeysListCommand(), newKeysRotateCommand(), newKeysRetireCommand(), newKeysTrimCommand(), newKeysRevokeCommand(), newKeysPublishCommand())
+	cmd.AddCommand(newListCommand(), newRotateCommand(), newRetireCommand(), newTrimCommand(), newRevokeCommand(), newPublishCommand())
 	return cmd
 }
 
@@ -63,14 +63,14 @@ type keysOptions struct {
 	deletes bool // not a flag: deletion is permanent, so the user must type the ring's name
 }
 
-func (o *keysOptions) add(cmd *cobra.Command) {
+func (o *keysOptions) addCommonFlags(cmd *cobra.Command) {
 	cli.AddConfigFlag(cmd.Flags(), &o.configPath)
 	cmd.Flags().StringVar(&o.ring, "ring", "", "key ring name")
 }
 
 // addChangeFlags adds the flags of a command that changes a ring.
-func (o *keysOptions) addForChange(cmd *cobra.Command, forceHelp string) {
-	o.add(cmd)
+func (o *keysOptions) addChangeFlags(cmd *cobra.Command, forceHelp string) {
+	o.addCommonFlags(cmd)
 	o.PlanOptions.AddFlags(cmd)
 	cmd.Flags().BoolVar(&o.force, "force", false, forceHelp)
 }
@@ -182,11 +182,11 @@ func (k *keys) policy() string {
 	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates it; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
 }
 
-type planMaker func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
+type planFunc func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
 
 // change prints a plan, asks for confirmation, applies the plan and prints the ring. A plan that
 // fails a safety check requires --force.
-func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
+func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, o.configPath)
 	if err != nil {
@@ -203,10 +203,10 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 	k.printPlan(plan)
 	if len(plan.Blockers) > 0 && !o.force {
 		if o.DryRun {
-			k.note("this plan requires --force%s", againAfter(plan))
+			k.note("this plan requires --force%s", retryHint(plan))
 			return nil
 		}
-		return fmt.Errorf("%w: no changes were made%s; use --force to override", keyadmin.ErrRejected, againAfter(plan))
+		return fmt.Errorf("%w: no changes were made%s; use --force to override", keyadmin.ErrRejected, retryHint(plan))
 	}
 	if len(plan.Steps) == 0 {
 		k.cmd.Println("Nothing to do.")
@@ -227,9 +227,9 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 	if err != nil {
 		return k.explain(err)
 	}
-	k.printGone(plan.Ring, plan.Removed)
-	hasMoreToDo := len(plan.Removed) == 0 && !plan.RetryAt.IsZero()
-	if hasMoreToDo {
+	k.printRemoved(plan.Ring, plan.Removed)
+	incomplete := len(plan.Removed) == 0 && !plan.RetryAt.IsZero()
+	if incomplete {
 		// `signet keys retire` could only raise min_encryption_version, because the old
 		// versions' tokens must expire first. Plan again to learn the retirement time,
 		// which depends on when the minimum was raised.
@@ -237,13 +237,13 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planMaker) error {
 		if err != nil {
 			return k.explain(err)
 		}
-		k.cmd.Printf("\nNot retired yet%s.\n", againAfter(next))
+		k.cmd.Printf("\nNot retired yet%s.\n", retryHint(next))
 	}
 	return k.printRing(ctx, plan.Ring)
 }
 
 // retryHint returns a clause that says when to run the command again, or "" if there is no need.
-func againAfter(p *keyadmin.Plan) string {
+func retryHint(p *keyadmin.Plan) string {
 	if p.RetryAt.IsZero() {
 		return ""
 	}
@@ -269,8 +269,8 @@ func (k *keys) printSteps(ring string, steps []keyadmin.Step) {
 
 // printRemoved prints the public keys of retired or deleted versions. Vault stops listing them,
 // but they are needed to verify old tokens, for example in an audit.
-func (k *keys) printGone(ring string, gone []vaultkeys.KeyVersion) {
-	for _, v := range gone {
+func (k *keys) printRemoved(ring string, removed []vaultkeys.KeyVersion) {
+	for _, v := range removed {
 		publicKey := cmp.Or(string(v.JWK()), "no public key (HS256 keys have none; for a version retired earlier, see the log of the keeper or command that retired it)")
 		k.cmd.Printf("\nRing %s, version %d, kid %s, created %s:\n%s\n", ring, v.Version, cli.OrNone(v.KID), cli.UTC(v.CreatedAt), publicKey)
 	}
@@ -288,7 +288,7 @@ func (k *keys) printRing(ctx context.Context, ring string) error {
 	return nil
 }
 
-func newKeysRotateCommand() *cobra.Command {
+func newRotateCommand() *cobra.Command {
 	var o keysOptions
 	cmd := &cobra.Command{
 		Use:         "rotate --config FILE [--ring RING]",
@@ -307,11 +307,11 @@ func newKeysRotateCommand() *cobra.Command {
 			})
 		},
 	}
-	o.addForChange(cmd, "rotate even if a version is waiting to sign or three versions are live")
+	o.addChangeFlags(cmd, "rotate even if a version is waiting to sign or three versions are live")
 	return cmd
 }
 
-func newKeysRetireCommand() *cobra.Command {
+func newRetireCommand() *cobra.Command {
 	var o keysOptions
 	var to int
 	cmd := &cobra.Command{
@@ -340,12 +340,12 @@ func newKeysRetireCommand() *cobra.Command {
 			})
 		},
 	}
-	o.addForChange(cmd, "retire immediately, invalidating live tokens")
+	o.addChangeFlags(cmd, "retire immediately, invalidating live tokens")
 	cmd.Flags().IntVar(&to, "to", 0, "lowest version to keep (default: the current signing version)")
 	return cmd
 }
 
-func newKeysTrimCommand() *cobra.Command {
+func newTrimCommand() *cobra.Command {
 	o := keysOptions{deletes: true}
 	cmd := &cobra.Command{
 		Use:         "trim --config FILE [--ring RING]",
@@ -368,6 +368,6 @@ func newKeysTrimCommand() *cobra.Command {
 			})
 		},
 	}
-	o.addForChange(cmd, "also delete recently retired versions")
+	o.addChangeFlags(cmd, "also delete recently retired versions")
 	return cmd
 }

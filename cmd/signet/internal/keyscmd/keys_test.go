@@ -506,7 +506,7 @@ func TestAgeText(t *testing.T) {
 		lifecycle.CryptoperiodLimit:   "2d of 1d !!",
 	} {
 		v := keyadmin.VersionListing{Age: new(keyadmin.Seconds(2 * day)), ExceededLimit: over}
-		if got := ageText(&v, keyadmin.Seconds(day)); got != want {
+		if got := formatAge(&v, keyadmin.Seconds(day)); got != want {
 			t.Errorf("%q: %s, want %s", over, got, want)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-func newKeysListCommand() *cobra.Command {
+func newListCommand() *cobra.Command {
 	var o keysOptions
 	var format cli.Format
 	cmd := &cobra.Command{
@@ -74,7 +74,7 @@ func newKeysListCommand() *cobra.Command {
 			return k.explain(err)
 		},
 	}
-	o.add(cmd)
+	o.addCommonFlags(cmd)
 	format.AddFlags(cmd)
 	return cmd
 }
@@ -85,17 +85,17 @@ func (k *keys) printTable(l *keyadmin.Listing) {
 	versions := [][]string{{"RING", "VERSION", "KID", "STATE", "CREATED", "SIGNS FROM", "SIGNS UNTIL", "RETIRES AT", "AGE", "ISSUED", "INTROSPECTED", "JWKS FETCHES", "LAST ISSUED"}}
 	for _, r := range l.Rings {
 		for _, v := range r.Versions {
-			cells := cli.CellsOf(r.Name, v.Version, v.KID, v.State, v.CreatedAt.Time, timeText(v.SignsFrom), timeText(v.SignsUntil), timeText(v.RetiresAt), ageText(&v, r.RotationPeriod))
-			versions = append(versions, append(cells, useCells(v.Usage)...))
+			cells := cli.CellsOf(r.Name, v.Version, v.KID, v.State, v.CreatedAt.Time, formatTime(v.SignsFrom), formatTime(v.SignsUntil), formatTime(v.RetiresAt), formatAge(&v, r.RotationPeriod))
+			versions = append(versions, append(cells, usageCells(v.Usage)...))
 		}
 	}
-	kept, leftOut := cli.FitTable(versions, cli.TerminalWidth(cli.Stdout(k.cmd)))
+	kept, dropped := cli.FitTable(versions, cli.TerminalWidth(cli.Stdout(k.cmd)))
 	t := cli.NewTable(k.cmd.OutOrStdout())
 	for _, cells := range kept {
 		t.Cells(cells)
 	}
-	if len(leftOut) > 0 {
-		t.Row(fmt.Sprintf("(Columns omitted: %s. Run `%s | less -S` to see them all.)", strings.Join(leftOut, ", "), k.command("list")))
+	if len(dropped) > 0 {
+		t.Row(fmt.Sprintf("(Columns omitted: %s. Run `%s | less -S` to see them all.)", strings.Join(dropped, ", "), k.command("list")))
 	}
 	if len(l.Revoked) > 0 {
 		k.revokedRows(t, l)
@@ -107,13 +107,13 @@ func (k *keys) revokedRows(t cli.Table, l *keyadmin.Listing) {
 	t.Row()
 	t.Row("REVOKED KID", "RING", "VERSION", "AT", "LIST", "VAULT")
 	for _, r := range l.Revoked {
-		t.Row(r.KID, r.Ring, cli.KeyVersion(r.Version), r.At.Time, strings.Join(r.Lists, ","), k.inVault(&r, l))
+		t.Row(r.KID, r.Ring, cli.KeyVersion(r.Version), r.At.Time, strings.Join(r.Lists, ","), k.vaultStatus(&r, l))
 	}
 }
 
 // vaultStatus describes whether Vault still has a revoked version. "Listed" refers to Vault's
 // listing of the ring, not to the revoked list.
-func (k *keys) inVault(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
+func (k *keys) vaultStatus(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	switch {
 	case r.ListedBy != "":
 		return "STILL LISTED by " + r.ListedBy + ": " + k.command("revoke --kid "+r.KID)
@@ -126,14 +126,14 @@ func (k *keys) inVault(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 }
 
 // formatTime marks planned times with ~.
-func timeText(w keyadmin.Estimate) string {
+func formatTime(w keyadmin.Estimate) string {
 	if w.At.IsZero() || !w.Planned {
 		return cli.UTC(w.At)
 	}
 	return "~" + cli.UTC(w.At)
 }
 
-func ageText(v *keyadmin.VersionListing, period keyadmin.Seconds) string {
+func formatAge(v *keyadmin.VersionListing, period keyadmin.Seconds) string {
 	if v.Age == nil {
 		return cli.None
 	}
@@ -149,7 +149,7 @@ func ageText(v *keyadmin.VersionListing, period keyadmin.Seconds) string {
 }
 
 // usageCells formats a kid's usage counters. u is nil if they are unknown.
-func useCells(u *keyadmin.Usage) []string {
+func usageCells(u *keyadmin.Usage) []string {
 	if u == nil {
 		return []string{cli.None, cli.None, cli.None, cli.None}
 	}

@@ -19,8 +19,8 @@ import (
 	"signet/signer"
 )
 
-func newKeysPublishCommand() *cobra.Command {
-	var p publication
+func newPublishCommand() *cobra.Command {
+	var p publishOptions
 	cmd := &cobra.Command{
 		Use:   "publish --from URL --out DIR",
 		Short: "Export the JWKS and discovery document as static files",
@@ -37,7 +37,7 @@ func newKeysPublishCommand() *cobra.Command {
 		algorithm are included too.`,
 		Example: `  signet keys publish --from https://signet.internal --out public
   signet keys publish --from https://signet.internal --out google --ring signet-rs256`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return p.write(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return p.run(cmd) },
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&p.from, "from", "", "URL of a replica, such as https://signet.internal (required)")
@@ -50,20 +50,20 @@ func newKeysPublishCommand() *cobra.Command {
 }
 
 // publishOptions holds the flags of `signet keys publish`.
-type publication struct{ from, out, ring, config, caCert string }
+type publishOptions struct{ from, out, ring, config, caCert string }
 
-func (p *publication) write(cmd *cobra.Command) error {
+func (p *publishOptions) run(cmd *cobra.Command) error {
 	if !clients.IsSecureURL(p.from) || strings.Contains(p.from, "?") {
 		return cli.Usagef("--from must be an https URL, such as https://signet.internal: an attacker who can replace a key in transit can forge tokens")
 	}
 	if p.out == "" { // an empty path would resolve to the root directory
 		return cli.Usagef("--out is empty: specify a directory, such as public")
 	}
-	issuer, served, err := p.readServed(cmd.Context())
+	issuer, served, err := p.fetch(cmd.Context())
 	if err != nil {
 		return fmt.Errorf("cannot fetch the issuer's documents from %s; nothing was written: %w", p.from, err)
 	}
-	keys, err := p.choose(served)
+	keys, err := p.selectKeys(served)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (p *publication) write(cmd *cobra.Command) error {
 
 // fetch ignores the discovery document's jwks_uri, which may point at the mirror instead of the
 // replica.
-func (p *publication) readServed(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
+func (p *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
 	issuer, set, err = jwkscopy.Read(func(name string) ([]byte, error) {
 		// The documents are public, so no bearer token is needed.
 		return tlsutil.Get(ctx, strings.TrimRight(p.from, "/")+"/.well-known/"+name, p.caCert, "")
@@ -116,7 +116,7 @@ func printKeyChanges(cmd *cobra.Command, before jose.JSONWebKeySet, keys []signe
 }
 
 // selectKeys returns the served keys, filtered by the algorithm of --ring if that is set.
-func (p *publication) choose(served jose.JSONWebKeySet) ([]signer.Key, error) {
+func (p *publishOptions) selectKeys(served jose.JSONWebKeySet) ([]signer.Key, error) {
 	only := signer.Algorithm("") // any
 	if p.ring != "" {
 		cfg, err := config.Load(p.config)

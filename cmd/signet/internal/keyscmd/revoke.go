@@ -22,7 +22,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-func newKeysRevokeCommand() *cobra.Command {
+func newRevokeCommand() *cobra.Command {
 	var o cli.PlanOptions
 	var s keyadmin.Suspects
 	var sites []string
@@ -71,7 +71,7 @@ func newKeysRevokeCommand() *cobra.Command {
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --force
   signet keys revoke --config berlin.yaml --config paris.yaml --all`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return keysRevoke(cmd, &o, s, sites)
+			return runRevoke(cmd, &o, s, sites)
 		},
 	}
 	o.AddFlags(cmd)
@@ -89,7 +89,7 @@ func newKeysRevokeCommand() *cobra.Command {
 
 // runRevoke plans, confirms and applies a revocation. It changes keys in the first site's Vault;
 // at the other sites it only updates the revoked lists in Redis.
-func keysRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sites []string) error {
+func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sites []string) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, sites[0], sites[1:]...)
 	if err != nil {
@@ -108,13 +108,13 @@ func keysRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sit
 	}
 	k.printRevocation(plan)
 	if !o.Yes || o.DryRun { // the user will review the plan
-		k.noteMissingRights(ctx, plan)
+		k.noteMissingPermissions(ctx, plan)
 	}
 	if o.DryRun {
 		return nil
 	}
-	if isNothingLeft := len(plan.KIDs)+len(plan.Rings) == 0; isNothingLeft && len(plan.SkippedKIDs) > 0 {
-		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), commandsToRepeat("", sites, []keyadmin.Suspects{{KIDs: plan.SkippedKIDs, Force: true}}, ""))
+	if nothingToDo := len(plan.KIDs)+len(plan.Rings) == 0; nothingToDo && len(plan.SkippedKIDs) > 0 {
+		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), retryCommands("", sites, []keyadmin.Suspects{{KIDs: plan.SkippedKIDs, Force: true}}, ""))
 	}
 	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "This cannot be undone.", "revoke"); err != nil {
 		return err
@@ -124,7 +124,7 @@ func keysRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sit
 }
 
 // noteMissingPermissions prints the steps that Vault would deny to the operator's token.
-func (k *keys) noteMissingRights(ctx context.Context, plan *keyadmin.RevocationPlan) {
+func (k *keys) noteMissingPermissions(ctx context.Context, plan *keyadmin.RevocationPlan) {
 	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // do not delay an emergency
 	defer cancel()
 	missing, err := k.operator.MissingPermissions(ctx, plan)
@@ -135,8 +135,8 @@ func (k *keys) noteMissingRights(ctx context.Context, plan *keyadmin.RevocationP
 	for _, path := range missing {
 		k.note("your token cannot write to %s", path)
 	}
-	mayNotRead := errors.Is(plan.Incomplete, vaultapi.ErrPermissionDenied)
-	if mayNotRead || len(missing) > 0 {
+	readDenied := errors.Is(plan.Incomplete, vaultapi.ErrPermissionDenied)
+	if readDenied || len(missing) > 0 {
 		k.note("your token needs %s", k.policy())
 	}
 }
@@ -150,28 +150,28 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keya
 		k.login.Record(audit.Record{Ring: s.Ring}, err)
 	}()
 	for _, r := range plan.Rings {
-		k.printGone(r.Ring, done.Removed[r.Ring])
+		k.printRemoved(r.Ring, done.Removed[r.Ring])
 		if signs := done.SigningVersions[r.Ring]; signs > 0 {
 			k.cmd.Printf("\nRing %s: the revoked versions are deleted from Vault. Version %d signs now.\n", r.Ring, signs)
 		}
 	}
 	if err == nil {
-		printErr := k.printLeft(ctx, plan)
+		printErr := k.printNextSteps(ctx, plan)
 		return errors.Join(printErr, k.checkUnlisted(plan, sites))
 	}
 	if len(done.Missing) > 0 { // without Redis, only the configuration can revoke these kids
-		k.cmd.PrintErrf("\n*** NOT ON THE REVOKED LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart them:\n%s\n", revokedKIDs(done.Missing))
+		k.cmd.PrintErrf("\n*** NOT ON THE REVOKED LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart them:\n%s\n", revokedKIDsYAML(done.Missing))
 	}
 	failure := k.explain(err)
-	mayBeUnread := plan.Incomplete != nil && len(plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
-	if mayBeUnread || len(done.SigningVersions)+len(done.Skipped) < len(plan.Rings) {
+	inUnreadRing := plan.Incomplete != nil && len(plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
+	if inUnreadRing || len(done.SigningVersions)+len(done.Skipped) < len(plan.Rings) {
 		failure = fmt.Errorf("%w\nuntil the revocation is complete in Vault, a ring with no other signing version cannot issue tokens", failure)
 	}
 	if len(done.Skipped) > 0 {
 		// Omit --yes, so that each command prompts even if the whole output is pasted.
-		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, commandsToRepeat("", sites, done.Skipped, ""))
+		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, retryCommands("", sites, done.Skipped, ""))
 	}
-	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, commandsToRepeat("", sites, done.Remaining, " --yes"))
+	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, done.Remaining, " --yes"))
 }
 
 // checkUnlisted fails if VAULT_ADDR points at another Vault that does not have a revoked kid. The
@@ -183,7 +183,7 @@ func (k *keys) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) erro
 	}
 	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revoked list. If the configured Vault has it, its ring may be unable to issue tokens until you run:%s",
 		k.login.Vault.Address, strings.Join(kids, ", "),
-		commandsToRepeat("VAULT_ADDR= ", sites, []keyadmin.Suspects{{KIDs: kids}}, " --yes"))
+		retryCommands("VAULT_ADDR= ", sites, []keyadmin.Suspects{{KIDs: kids}}, " --yes"))
 }
 
 // revokeAtOtherSites adds kids to the other sites' revoked lists.
@@ -233,11 +233,11 @@ func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 		return
 	}
 	for _, v := range r.Affected {
-		fate := "is also deleted, invalidating its live tokens"
+		outcome := "is also deleted, invalidating its live tokens"
 		if v.Suspect {
-			fate = "is revoked, invalidating its live tokens"
+			outcome = "is revoked, invalidating its live tokens"
 		}
-		k.cmd.Printf("Ring %s: version %d, %s, kid %s %s.\n", r.Ring, v.Version, v.State, cli.OrNone(v.KID), fate)
+		k.cmd.Printf("Ring %s: version %d, %s, kid %s %s.\n", r.Ring, v.Version, v.State, cli.OrNone(v.KID), outcome)
 	}
 	early := ""
 	if r.Early {
@@ -249,10 +249,10 @@ func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 
 // printNextSteps prints the remaining manual steps, how long verifiers may still accept the
 // revoked keys, and the state of the rings.
-func (k *keys) printLeft(ctx context.Context, p *keyadmin.RevocationPlan) (err error) {
+func (k *keys) printNextSteps(ctx context.Context, p *keyadmin.RevocationPlan) (err error) {
 	c := k.cfg.Keys
 	if len(p.AllKIDs) > 0 {
-		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation also holds without Redis:\n%s", revokedKIDs(p.AllKIDs))
+		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation also holds without Redis:\n%s", revokedKIDsYAML(p.AllKIDs))
 	}
 	duration := strictyaml.FormatDuration // as in signet.yaml
 	k.cmd.Printf(`
@@ -274,7 +274,7 @@ Remaining exposure:
 }
 
 // revokedKIDsYAML returns the signet.yaml fragment that revokes kids.
-func revokedKIDs(kids []string) string {
+func revokedKIDsYAML(kids []string) string {
 	return "  keys:\n    revoked_kids:\n      - " + strings.Join(kids, "\n      - ") + "\n"
 }
 
@@ -283,14 +283,14 @@ func revokedKIDs(kids []string) string {
 //
 // yes is " --yes" if the user has already confirmed. Without it, the first of several pasted
 // commands would prompt and consume the second as its input.
-func commandsToRepeat(variables string, sites []string, left []keyadmin.Suspects, yes string) string {
+func retryCommands(env string, sites []string, remaining []keyadmin.Suspects, yes string) string {
 	var configs strings.Builder
 	for _, site := range sites {
 		configs.WriteString(" --config " + shellword.Quote(site))
 	}
-	lines := make([]string, 0, len(left))
-	for _, s := range left {
-		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s", variables, configs.String(), suspectFlags(&s), yes))
+	lines := make([]string, 0, len(remaining))
+	for _, s := range remaining {
+		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s", env, configs.String(), suspectFlags(&s), yes))
 	}
 	return strings.Join(slices.Compact(lines), "") // a ring and its version may yield the same command
 }

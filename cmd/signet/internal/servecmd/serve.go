@@ -71,7 +71,7 @@ func NewServe() *cobra.Command {
 }
 
 // logFlushInterval is how long request log lines may be buffered to batch their writes.
-const logWait = 10 * time.Millisecond
+const logFlushInterval = 10 * time.Millisecond
 
 // newLogger returns a buffered JSON logger. The caller must call flush before exiting.
 func newLogger(w io.Writer, levelName string) (logger *slog.Logger, flush func(), err error) {
@@ -79,7 +79,7 @@ func newLogger(w io.Writer, levelName string) (logger *slog.Logger, flush func()
 	if err := level.UnmarshalText([]byte(levelName)); err != nil {
 		return nil, nil, cli.Usagef("--log-level %s: use debug, info, warn or error", levelName)
 	}
-	lines := logbuffer.New(w, logWait)
+	lines := logbuffer.New(w, logFlushInterval)
 	return slog.New(logbuffer.JSON(lines, level, httpapi.RequestLine)), lines.Flush, nil
 }
 
@@ -168,8 +168,8 @@ func validate(path string, withoutSecrets bool) (*config.Config, *clients.Regist
 	case err != nil:
 		problems = append(problems, cli.MarkViolations(err))
 	default:
-		for _, refused := range registry.Errors() {
-			problems = append(problems, cli.MarkViolations(refused))
+		for _, rejected := range registry.Errors() {
+			problems = append(problems, cli.MarkViolations(rejected))
 		}
 	}
 	// Catch an audit.file that points at another file, such as the clients file or signet.yaml.

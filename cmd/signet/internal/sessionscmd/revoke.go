@@ -22,7 +22,7 @@ type revokeOptions struct {
 	sids  []string
 }
 
-func newSessionsRevokeCommand() *cobra.Command {
+func newRevokeCommand() *cobra.Command {
 	var o revokeOptions
 	cmd := &cobra.Command{
 		Use:         "revoke",
@@ -56,19 +56,19 @@ func newSessionsRevokeCommand() *cobra.Command {
 				}
 			}
 			if len(o.sites) == 1 {
-				return sessionsRevoke(cmd, o.sites[0], &o)
+				return runRevoke(cmd, o.sites[0], &o)
 			}
-			return cli.ForEachSite(o.sites, func(path string) error { return sessionsRevoke(cmd, path, &o) })
+			return cli.ForEachSite(o.sites, func(path string) error { return runRevoke(cmd, path, &o) })
 		},
 	}
 	cli.AddSitesFlag(cmd, &o.sites)
-	addOwner(cmd, &o.owner)
+	addOwnerFlags(cmd, &o.owner)
 	o.AddFlags(cmd)
 	cmd.Flags().StringSliceVar(&o.sids, "sid", nil, "session ID to revoke (repeatable)")
 	return cmd
 }
 
-func sessionsRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
+func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 	ctx := cmd.Context()
 	s, err := openSessions(configPath, cmd)
 	if err != nil {
@@ -84,7 +84,7 @@ func sessionsRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) err
 		if err != nil {
 			return err
 		}
-		plan = fmt.Sprintf("This revokes all sessions %[1]s (%[2]d active) and every access token issued so far %[1]s.", ownerText(o.owner), n)
+		plan = fmt.Sprintf("This revokes all sessions %[1]s (%[2]d active) and every access token issued so far %[1]s.", describeOwner(o.owner), n)
 		word = cmp.Or(o.owner.Subject, o.owner.ClientID)
 	}
 	if len(o.sites) > 1 {
@@ -131,11 +131,11 @@ func (s *sessions) revoke(ctx context.Context, o *revokeOptions) (n int, more bo
 		return s.store.RevokeAll(ctx, o.owner)
 	}
 	for _, sid := range o.sids {
-		ended, err := s.store.Revoke(ctx, sid, refresh.Owner{})
+		revoked, err := s.store.Revoke(ctx, sid, refresh.Owner{})
 		if err != nil {
 			return n, false, err
 		}
-		if ended {
+		if revoked {
 			n++
 		}
 	}

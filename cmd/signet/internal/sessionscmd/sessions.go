@@ -38,11 +38,11 @@ func New() *cobra.Command {
   signet sessions revoke --config signet.yaml --subject user:alice`,
 		PersistentPreRunE: cli.CheckFlags,
 	}
-	cmd.AddCommand(newSessionsListCommand(), newSessionsRevokeCommand())
+	cmd.AddCommand(newListCommand(), newRevokeCommand())
 	return cmd
 }
 
-func addOwner(cmd *cobra.Command, owner *refresh.Owner) {
+func addOwnerFlags(cmd *cobra.Command, owner *refresh.Owner) {
 	cmd.Flags().StringVar(&owner.Subject, "subject", "", "select the sessions of this subject, such as user:alice")
 	cmd.Flags().StringVar(&owner.ClientID, "client", "", "select the sessions of this client; can be combined with --subject")
 }
@@ -71,21 +71,21 @@ func openSessions(configPath string, cmd *cobra.Command) (*sessions, error) {
 }
 
 // eachPage calls yield with each page of an owner's sessions until yield returns false.
-func (s *sessions) eachPage(ctx context.Context, o refresh.Owner, use func([]refresh.Session) (more bool)) error {
+func (s *sessions) eachPage(ctx context.Context, o refresh.Owner, yield func([]refresh.Session) (more bool)) error {
 	cursor := ""
 	for {
 		page, next, err := s.store.List(ctx, refresh.ListRequest{Owner: o, Limit: refresh.MaxLimit, Cursor: cursor})
 		if err != nil {
 			return s.explain(err)
 		}
-		if !use(page) || next == "" {
+		if !yield(page) || next == "" {
 			return nil
 		}
 		cursor = next
 	}
 }
 
-func ownerText(o refresh.Owner) string {
+func describeOwner(o refresh.Owner) string {
 	switch {
 	case o.ClientID == "":
 		return "for " + o.Subject
@@ -107,7 +107,7 @@ func (s *sessions) explain(err error) error {
 	return err
 }
 
-func newSessionsListCommand() *cobra.Command {
+func newListCommand() *cobra.Command {
 	var configPath string
 	var owner refresh.Owner
 	var format cli.Format
@@ -126,8 +126,8 @@ func newSessionsListCommand() *cobra.Command {
 		Example: `  signet sessions list --config signet.yaml
   signet sessions list --config signet.yaml --subject user:alice -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ofAllClients := owner == refresh.Owner{}
-			if ofAllClients && cmd.Flags().Changed("limit") {
+			allClients := owner == refresh.Owner{}
+			if allClients && cmd.Flags().Changed("limit") {
 				return cli.Usagef("--limit requires --subject or --client")
 			}
 			if limit < 0 {
@@ -138,14 +138,14 @@ func newSessionsListCommand() *cobra.Command {
 				return err
 			}
 			defer s.redis.Close() //nolint:errcheck // nothing was written
-			if ofAllClients {
+			if allClients {
 				return s.count(cmd.Context(), format)
 			}
 			return s.list(cmd.Context(), owner, limit, format)
 		},
 	}
 	cli.AddConfigFlag(cmd.Flags(), &configPath)
-	addOwner(cmd, &owner)
+	addOwnerFlags(cmd, &owner)
 	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of sessions to list; 0 for no limit")
 	format.AddFlags(cmd)
 	return cmd
@@ -185,7 +185,7 @@ func (s *sessions) count(ctx context.Context, format cli.Format) error {
 
 // countOwner returns the number of an owner's sessions and their most recent use, if any.
 func (s *sessions) countOwner(ctx context.Context, o refresh.Owner) (n int, last time.Time, err error) {
-	status := cli.Progress{Out: s.cmd.ErrOrStderr()}
+	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
 	err = s.eachPage(ctx, o, func(page []refresh.Session) bool {
 		n += len(page)
 		for i := range page {
@@ -193,7 +193,7 @@ func (s *sessions) countOwner(ctx context.Context, o refresh.Owner) (n int, last
 				last = page[i].LastUsedAt
 			}
 		}
-		status.Printf("counting sessions %s: %d", ownerText(o), n)
+		progress.Printf("counting sessions %s: %d", describeOwner(o), n)
 		return true
 	})
 	return n, last, err
@@ -201,7 +201,7 @@ func (s *sessions) countOwner(ctx context.Context, o refresh.Owner) (n int, last
 
 // list prints up to limit sessions. Zero means no limit.
 func (s *sessions) list(ctx context.Context, o refresh.Owner, limit int, format cli.Format) error {
-	status := cli.Progress{Out: s.cmd.ErrOrStderr()}
+	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
 	found := []refresh.Session{} // encode as [], not null
 	limitReached := false
 	err := s.eachPage(ctx, o, func(page []refresh.Session) bool {
@@ -210,7 +210,7 @@ func (s *sessions) list(ctx context.Context, o refresh.Owner, limit int, format 
 			found = found[:limit]
 			limitReached = true
 		}
-		status.Printf("reading sessions: %d", len(found))
+		progress.Printf("reading sessions: %d", len(found))
 		return !limitReached
 	})
 	if err != nil {

@@ -70,14 +70,14 @@ func New() *cobra.Command {
 			if cmd.Flags().Changed("jwt") && o.jwt == "" {
 				return cli.Usagef("--jwt is empty: specify a profile from jwts, such as release-bot")
 			}
-			if err := o.check(); err != nil {
+			if err := o.validate(); err != nil {
 				return err
 			}
 			if out != "" {
 				if cli.IsSameFile(out, o.secretFile) || cli.IsSameFile(out, o.assertionFile) {
 					return cli.Usagef("--out is the credential file: the token would overwrite it")
 				}
-				return keepToken(cmd, &o, out)
+				return keepFresh(cmd, &o, out)
 			}
 			token, _, err := o.get(cmd.Context())
 			if err != nil {
@@ -105,16 +105,16 @@ func New() *cobra.Command {
 //
 // Until the first success it retries only outages, because the command line may be wrong. After
 // that it retries every error, because an operator may fix whatever changed.
-func keepToken(cmd *cobra.Command, o *tokenRequest, out string) error {
+func keepFresh(cmd *cobra.Command, o *tokenRequest, out string) error {
 	ctx := cmd.Context()
 	written := false
 	failures := 0 // consecutive
 	for {
-		life, err := writeToken(ctx, o, out)
+		ttl, err := writeToken(ctx, o, out)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // a signal is the normal way to stop
 		}
-		if err != nil && !written && !errors.Is(err, errAway) {
+		if err != nil && !written && !errors.Is(err, errUnavailable) {
 			return err
 		}
 		var pause time.Duration
@@ -123,7 +123,7 @@ func keepToken(cmd *cobra.Command, o *tokenRequest, out string) error {
 			failures++
 			cmd.PrintErrf("signet: %v; %s is unchanged, retrying in %v\n", err, out, pause.Round(time.Millisecond))
 		} else {
-			pause = renewAfter(life)
+			pause = renewAfter(ttl)
 			if !written || failures > 0 {
 				cmd.PrintErrf("signet: wrote a fresh token to %s\n", out)
 			}
@@ -138,12 +138,12 @@ func keepToken(cmd *cobra.Command, o *tokenRequest, out string) error {
 
 // writeToken requests a token and writes it to out. It omits the trailing newline, which some
 // programs would treat as part of the token.
-func writeToken(ctx context.Context, o *tokenRequest, out string) (life time.Duration, err error) {
-	token, life, err := o.get(ctx)
+func writeToken(ctx context.Context, o *tokenRequest, out string) (ttl time.Duration, err error) {
+	token, ttl, err := o.get(ctx)
 	if err != nil {
 		return 0, err
 	}
-	return life, regularfile.Rewrite(out, func(w io.Writer) error {
+	return ttl, regularfile.Rewrite(out, func(w io.Writer) error {
 		_, err := io.WriteString(w, token)
 		return err
 	})
@@ -151,8 +151,8 @@ func writeToken(ctx context.Context, o *tokenRequest, out string) (life time.Dur
 
 // renewAfter returns between one half and two thirds of a token's lifetime, leaving the rest to
 // ride out an outage. The jitter spreads out workloads that started together.
-func renewAfter(life time.Duration) time.Duration {
-	return life/2 + rand.N(life/6+1) //nolint:gosec // G404: jitter
+func renewAfter(ttl time.Duration) time.Duration {
+	return ttl/2 + rand.N(ttl/6+1) //nolint:gosec // G404: jitter
 }
 
 // retryAfter returns the backoff given the number of previous consecutive failures. It doubles
@@ -178,9 +178,9 @@ type tokenRequest struct {
 }
 
 // errUnavailable marks transient failures.
-var errAway = errors.New("no token received from Signet")
+var errUnavailable = errors.New("no token received from Signet")
 
-func (o *tokenRequest) check() error {
+func (o *tokenRequest) validate() error {
 	if !isIssuerURL(o.issuer) {
 		return cli.Usagef("--issuer must be Signet's issuer URL, such as https://tokens.example.com")
 	}
@@ -190,9 +190,9 @@ func (o *tokenRequest) check() error {
 	if o.jwt == "" {
 		return nil
 	}
-	hasAudienceOrScope := len(o.audiences)+len(o.scopes) > 0
+	audienceOrScope := len(o.audiences)+len(o.scopes) > 0
 	clientByAssertion := o.client != "" && o.secretFile == ""
-	if hasAudienceOrScope || clientByAssertion {
+	if audienceOrScope || clientByAssertion {
 		return cli.Usagef("--jwt cannot be combined with --audience or --scope, which the profile sets, and accepts --client only with --client-secret-file")
 	}
 	return nil
@@ -203,14 +203,14 @@ func isIssuerURL(text string) bool {
 	if err != nil || u.Host == "" || u.User != nil {
 		return false
 	}
-	isHTTP := u.Scheme == "https" || u.Scheme == "http"
-	return isHTTP && !strings.ContainsAny(text, "?#")
+	validScheme := u.Scheme == "https" || u.Scheme == "http"
+	return validScheme && !strings.ContainsAny(text, "?#")
 }
 
 // get requests a token and returns it with its remaining lifetime. It rereads the credential
 // on each call, because platforms rotate these files.
-func (o *tokenRequest) get(ctx context.Context) (token string, life time.Duration, err error) {
-	proof, err := o.readProof()
+func (o *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration, err error) {
+	credential, err := o.readCredential()
 	if err != nil {
 		return "", 0, fmt.Errorf("%w; pass another --assertion-file, or use --client with --client-secret-file; to project /var/run/secrets/signet/token into a pod, add:\n"+podVolume, err, o.issuer)
 	}
@@ -221,41 +221,41 @@ func (o *tokenRequest) get(ctx context.Context) (token string, life time.Duratio
 	const timeout = 10 * time.Second // Signet responds within 4s
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req, err := o.newHTTPRequest(ctx, proof)
+	req, err := o.newHTTPRequest(ctx, credential)
 	if err != nil {
 		return "", 0, err
 	}
 	resp, err := client.Do(req)
-	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "", 0, fmt.Errorf("the certificate of %s is not trusted: %w; %s", o.issuer, bad.Err, tlsutil.Remedy(bad, "pass the PEM file of its CA with --ca-cert"))
+	if certErr, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return "", 0, fmt.Errorf("the certificate of %s is not trusted: %w; %s", o.issuer, certErr.Err, tlsutil.Remedy(certErr, "pass the PEM file of its CA with --ca-cert"))
 	}
 	if err != nil {
-		return "", 0, fmt.Errorf("%w: %w; check that --issuer is correct and reachable", errAway, err)
+		return "", 0, fmt.Errorf("%w: %w; check that --issuer is correct and reachable", errUnavailable, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
-		return "", 0, fmt.Errorf("%w: reading the response from %s: %w", errAway, o.endpoint(), err)
+		return "", 0, fmt.Errorf("%w: reading the response from %s: %w", errUnavailable, o.endpoint(), err)
 	}
 	return readResponse(o.endpoint(), resp.StatusCode, body)
 }
 
 // readCredential reads the client secret or the assertion. The default Kubernetes token may be
 // meant for another audience, such as the API server, and must then not be sent to Signet.
-func (o *tokenRequest) readProof() (string, error) {
+func (o *tokenRequest) readCredential() (string, error) {
 	if o.secretFile != "" {
 		secret, err := config.Secret{File: o.secretFile}.Read()
 		return strings.TrimSpace(secret), err // secrets never start with whitespace
 	}
-	proof, err := o.readAssertion()
+	credential, err := o.readAssertion()
 	if err != nil {
 		return "", err
 	}
-	isDefaultFile := !o.assertionGiven
-	if isDefaultFile && !hasAudience(proof, o.issuer) {
+	defaultFile := !o.assertionGiven
+	if defaultFile && !hasAudience(credential, o.issuer) {
 		return "", fmt.Errorf("%s is not intended for %s and was not sent", o.assertionFile, o.issuer)
 	}
-	return proof, nil
+	return credential, nil
 }
 
 // readAssertion also accepts a platform response that contains the JWT, such as GitHub's.
@@ -287,10 +287,10 @@ func (o *tokenRequest) endpoint() string {
 // newHTTPRequest builds the request. A secret always goes in the Authorization header (RFC 6749
 // section 2.3.1). An assertion goes in that header for the JWT endpoint, and in the form for
 // the token endpoint.
-func (o *tokenRequest) newHTTPRequest(ctx context.Context, proof string) (*http.Request, error) {
+func (o *tokenRequest) newHTTPRequest(ctx context.Context, credential string) (*http.Request, error) {
 	body := "" // the JWT endpoint takes no parameters
 	if o.jwt == "" {
-		body = o.form(proof).Encode()
+		body = o.form(credential).Encode()
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, o.endpoint(), strings.NewReader(body))
 	if err != nil {
@@ -299,16 +299,16 @@ func (o *tokenRequest) newHTTPRequest(ctx context.Context, proof string) (*http.
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	switch {
 	case o.secretFile != "":
-		req.SetBasicAuth(url.QueryEscape(o.client), url.QueryEscape(proof))
+		req.SetBasicAuth(url.QueryEscape(o.client), url.QueryEscape(credential))
 	case o.jwt != "":
-		req.Header.Set("Authorization", "Bearer "+proof)
+		req.Header.Set("Authorization", "Bearer "+credential)
 	}
 	return req, nil
 }
 
 // form returns the token endpoint's parameters. They include the assertion (RFC 7523 section
 // 2.2) but never a secret.
-func (o *tokenRequest) form(proof string) url.Values {
+func (o *tokenRequest) form(credential string) url.Values {
 	form := url.Values{
 		"grant_type": {"client_credentials"},
 		"audience":   o.audiences,
@@ -316,7 +316,7 @@ func (o *tokenRequest) form(proof string) url.Values {
 	}
 	if o.secretFile == "" {
 		form.Set("client_id", o.client) // an empty parameter counts as omitted
-		form.Set("client_assertion", proof)
+		form.Set("client_assertion", credential)
 		form.Set("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer")
 	}
 	return form
@@ -335,7 +335,7 @@ func hasAudience(text, issuer string) bool {
 
 // readResponse parses a response from the token endpoint (RFC 6749 sections 5.1 and 5.2) or from
 // the JWT endpoint, whose errors follow RFC 9457.
-func readResponse(endpoint string, status int, body []byte) (token string, life time.Duration, err error) {
+func readResponse(endpoint string, status int, body []byte) (token string, ttl time.Duration, err error) {
 	var response struct {
 		AccessToken string `json:"access_token"` // token endpoint
 		JWT         string `json:"jwt"`          // JWT endpoint
@@ -347,14 +347,14 @@ func readResponse(endpoint string, status int, body []byte) (token string, life 
 	}
 	err = json.Unmarshal(body, &response)
 	token = cmp.Or(response.AccessToken, response.JWT)
-	validLife := response.ExpiresIn > 0 && response.ExpiresIn < math.MaxInt32 // must fit in a time.Duration
-	if status == http.StatusOK && err == nil && token != "" && validLife {
+	validTTL := response.ExpiresIn > 0 && response.ExpiresIn < math.MaxInt32 // must fit in a time.Duration
+	if status == http.StatusOK && err == nil && token != "" && validTTL {
 		return token, time.Duration(response.ExpiresIn) * time.Second, nil
 	}
 	description := cmp.Or(response.Description, response.Detail, http.StatusText(status))
 	switch {
 	case status >= http.StatusInternalServerError || status == http.StatusTooManyRequests:
-		return "", 0, fmt.Errorf("%w: %s returned %d: %q", errAway, endpoint, status, description)
+		return "", 0, fmt.Errorf("%w: %s returned %d: %q", errUnavailable, endpoint, status, description)
 	case err != nil || response.Error == "" || status == http.StatusNotFound: // Signet returns 404 for unknown paths
 		return "", 0, fmt.Errorf("%s returned %d without a valid token response: --issuer must be Signet's own URL, and --jwt requires Signet 0.3.0 or later", endpoint, status)
 	}

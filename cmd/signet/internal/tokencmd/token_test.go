@@ -360,9 +360,9 @@ func TestTokenFileNeedsABeginning(t *testing.T) {
 func TestTokenTimes(t *testing.T) {
 	t.Parallel()
 	for range 1000 { // the times are random
-		const life = 5 * time.Minute
-		if d := renewAfter(life); d < life/2 || d > life*2/3+time.Second {
-			t.Fatalf("a token of %v is renewed after %v", life, d)
+		const ttl = 5 * time.Minute
+		if d := renewAfter(ttl); d < ttl/2 || d > ttl*2/3+time.Second {
+			t.Fatalf("a token of %v is renewed after %v", ttl, d)
 		}
 		for failures, longest := range map[int]time.Duration{
 			0:    time.Second,
