@@ -17,15 +17,29 @@ import (
 // Policy is an ACL policy of Vault, written in HCL.
 type Policy struct{ Name, Text string }
 
+// matches reports whether text equals p's text, ignoring surrounding whitespace.
+func (p Policy) matches(text string) bool {
+	return strings.TrimSpace(text) == strings.TrimSpace(p.Text)
+}
+
 //go:embed templates/*.tmpl templates/released/*.tmpl
 var templates embed.FS
 
 var parsed = template.Must(template.ParseFS(templates, "templates/*.tmpl", "templates/released/*.tmpl"))
 
+var (
+	currentTemplates = []string{"issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl"}
+	// equivalentTemplates are released templates that differ from the current ones only in
+	// comments. Run leaves their policies in place.
+	equivalentTemplates = []string{"issuer.1.hcl.tmpl", "keeper.1.hcl.tmpl", "auditor.2.hcl.tmpl"}
+	// outdatedTemplates are released templates with different rules. Run updates their policies.
+	outdatedTemplates = []string{"auditor.1.hcl.tmpl"}
+)
+
 // Policies returns the policies for the issuer, the keeper and auditors, in this order. The files in deploy/vault
 // are the policies for one ES256 ring and otherwise default settings.
 func Policies(cfg Config) ([]Policy, error) {
-	return render(cfg, "issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl")
+	return render(cfg, currentTemplates...)
 }
 
 // KeyOperator returns the policy for people who change keys by `signet keys`.
@@ -54,7 +68,7 @@ func KnownPolicies(cfg Config) (all []Policy, err error) {
 			earlier := cfg
 			earlier.Rings = rings
 			earlier.JWTs = jwts
-			policies, err := render(earlier, "issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl", "auditor.1.hcl.tmpl")
+			policies, err := render(earlier, slices.Concat(currentTemplates, equivalentTemplates, outdatedTemplates)...)
 			if err != nil {
 				return nil, err
 			}

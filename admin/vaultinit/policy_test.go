@@ -201,7 +201,9 @@ func wantReleased(t *testing.T, cfg vaultinit.Config) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, file := range map[string]string{"signet-issuer": "issuer", "signet-keeper": "keeper", "signet-auditor": "auditor"} {
+	for file, name := range map[string]string{
+		"issuer": "signet-issuer", "keeper": "signet-keeper", "auditor": "signet-auditor", "auditor.2": "signet-auditor",
+	} {
 		text := filetest.Read(t, "testdata/released/"+file+".hcl")
 		if !slices.Contains(written, vaultinit.Policy{Name: name, Text: string(text)}) {
 			t.Errorf("the text of %s that was released is not known any more", name)

@@ -16,11 +16,18 @@ func (s *survey) policySteps(ctx context.Context) ([]step, error) {
 	if err != nil || hasKeysElsewhere { // then the policies lose paths only because the transit engine is another one
 		return nil, err
 	}
+	equivalent, err := render(*s.cfg, equivalentTemplates...)
+	if err != nil {
+		return nil, err
+	}
 	var steps []step
 	for _, p := range s.policies {
 		stored, err := s.storedPolicy(ctx, p.Name)
 		if err != nil {
 			return nil, err
+		}
+		if slices.ContainsFunc(equivalent, func(e Policy) bool { return e.Name == p.Name && e.matches(stored) }) {
+			p.Text = stored
 		}
 		steps = append(steps, s.policy(p, stored))
 		lost := s.lostPaths(stored, p.Text)
@@ -78,7 +85,7 @@ func (s *survey) refuseNewKeys(ctx context.Context) (hasKeysElsewhere bool, err 
 // policy returns the step for a policy. stored is its text in Vault; "" = there is none.
 func (s *survey) policy(p Policy, stored string) step {
 	out := step{kind: "policy", name: p.Name}
-	if strings.TrimSpace(stored) == strings.TrimSpace(p.Text) {
+	if p.matches(stored) {
 		return out
 	}
 	out.apply = func(ctx context.Context) error {

@@ -1,5 +1,6 @@
-# signet-auditor: for people who check what was signed. Written by `signet vault init`; changes are overwritten by it.
-# It reads public keys and their states, and finds values in Vault's hashed audit log. It cannot sign or change anything.
+# signet-auditor: the policy for auditors. Written by `signet vault init`, which overwrites manual changes.
+# It allows reading public keys and key metadata, and hashing values to search Vault's audit log.
+# It does not allow signing or any change.
 
 path "transit/keys" {
   capabilities = ["list"]
@@ -13,12 +14,12 @@ path "transit/keys/signet-refresh" {
   capabilities = ["read"]
 }
 
-# Which audit devices there are; sudo is Vault's own demand for this path.
+# List the audit devices. Vault requires sudo for this path.
 path "sys/audit" {
   capabilities = ["read", "sudo"]
 }
 
-# The hashes under which a value appears in the audit logs of the device "file" and of others beside it.
+# Compute the HMAC of a value as it appears in the log of the "file" audit device, or of any other.
 path "sys/audit-hash/file" {
   capabilities = ["update"]
 }
@@ -27,8 +28,8 @@ path "sys/audit-hash/*" {
   capabilities = ["update"]
 }
 
-# Its own token, and no other. The default policy would allow this too, but Vault renders that one anew for every
-# request, which halves the rate of signatures: the AppRole leaves it out.
+# Manage the caller's own token. The role omits the default policy, which would also allow this,
+# because Vault renders that policy on every request, halving signing throughput.
 path "auth/token/lookup-self" {
   capabilities = ["read"]
 }
@@ -41,7 +42,7 @@ path "auth/token/revoke-self" {
   capabilities = ["update"]
 }
 
-# What it may do itself: `signet vault check` proves with it what it cannot.
+# `signet vault check` uses this to verify that the token has no excess permissions.
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }

@@ -1,10 +1,10 @@
-# signet-issuer: what `signet serve` may do in Vault. Written by `signet vault init`; changes are overwritten by it.
-# It signs with its rings and reads public keys. It cannot rotate, configure, export, back up or delete any key.
+# signet-issuer: the policy for `signet serve`. Written by `signet vault init`, which overwrites manual changes.
+# It allows signing and reading public keys, but not rotating, configuring, exporting, backing up or deleting keys.
 #
-# Every parameter must be sent as a JSON string, pinned to a version: Vault compares strings only, refuses what is not
-# listed, and so refuses "the latest version", another hash and another encoding. Listing "" as denied is no
-# decoration: an empty string passes any allow list, and transit reads it as its default.
-# Paths are exact: sign/<key>/<hash> and hmac/<key>/<hash>, which choose the hash in the path, are not covered.
+# Requests must pin a key version and send parameters as JSON strings, because Vault compares only strings.
+# Unlisted values are rejected, which rules out the latest version, other hashes and other encodings.
+# The empty string must be denied explicitly: it passes any allow list, and transit treats it as the default.
+# Paths are exact, so sign/<key>/<hash> and hmac/<key>/<hash>, which select the hash by path, are denied.
 
 # Ring signet-es256: ES256.
 path "transit/keys/signet-es256" {
@@ -30,7 +30,7 @@ path "transit/sign/signet-es256" {
   }
 }
 
-# The secret behind refresh tokens: only this one label can be derived from it.
+# The refresh token MAC key. Only this one derivation label is allowed.
 path "transit/keys/signet-refresh" {
   capabilities = ["read"]
 }
@@ -48,8 +48,8 @@ path "transit/hmac/signet-refresh" {
   }
 }
 
-# Its own token, and no other. The default policy would allow this too, but Vault renders that one anew for every
-# request, which halves the rate of signatures: the AppRole leaves it out.
+# Manage the caller's own token. The role omits the default policy, which would also allow this,
+# because Vault renders that policy on every request, halving signing throughput.
 path "auth/token/lookup-self" {
   capabilities = ["read"]
 }
@@ -62,7 +62,7 @@ path "auth/token/revoke-self" {
   capabilities = ["update"]
 }
 
-# What it may do itself: `signet vault check` proves with it what it cannot.
+# `signet vault check` uses this to verify that the token has no excess permissions.
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }

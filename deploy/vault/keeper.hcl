@@ -1,6 +1,6 @@
-# signet-keeper: what rotates and retires keys. Written by `signet vault init`; changes are overwritten by it.
-# It adds versions, raises minimum versions and trims what is below them. It cannot sign, nor make a key exportable,
-# deletable or open to plaintext backups.
+# signet-keeper: the policy for key rotation. Written by `signet vault init`, which overwrites manual changes.
+# It allows adding versions, raising minimum versions and trimming. It does not allow signing, or enabling
+# export, deletion or plaintext backups of a key.
 
 # Ring signet-es256: ES256.
 path "transit/keys/signet-es256" {
@@ -37,8 +37,8 @@ path "transit/keys/signet-es256/trim" {
   }
 }
 
-# Its own token, and no other. The default policy would allow this too, but Vault renders that one anew for every
-# request, which halves the rate of signatures: the AppRole leaves it out.
+# Manage the caller's own token. The role omits the default policy, which would also allow this,
+# because Vault renders that policy on every request, halving signing throughput.
 path "auth/token/lookup-self" {
   capabilities = ["read"]
 }
@@ -51,7 +51,7 @@ path "auth/token/revoke-self" {
   capabilities = ["update"]
 }
 
-# What it may do itself: `signet vault check` proves with it what it cannot.
+# `signet vault check` uses this to verify that the token has no excess permissions.
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }

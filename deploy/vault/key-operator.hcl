@@ -1,9 +1,9 @@
-# signet-key-operator: what a person's token needs for `signet keys list`, `rotate`, `retire`, `trim` and `revoke`.
-# It cannot sign, nor make a key exportable, deletable or open to plaintext backups. It can end tokens early and delete
-# key versions for good: give it to few, for a short time.
+# signet-key-operator: the policy for operators who run `signet keys list`, `rotate`, `retire`, `trim` and `revoke`.
+# It does not allow signing, or enabling export, deletion or plaintext backups of a key. It does allow invalidating
+# tokens and permanently deleting key versions, so grant it sparingly and briefly.
 #
-# `signet vault init` writes it only where there is none, so you may change it. For a ring that you add later, add the
-# ring's blocks.
+# `signet vault init` creates this policy but never overwrites it, so you may edit it. When you add a ring,
+# add its path rules here.
 
 # Ring signet-es256: ES256.
 path "transit/keys/signet-es256" {
@@ -40,8 +40,8 @@ path "transit/keys/signet-es256/trim" {
   }
 }
 
-# Ring signet-hs256: HS256. The kid of a version is derived from the HMAC of one label (signet-kid). Any
-# other input would be a signature.
+# Ring signet-hs256: HS256. A version's kid is derived from the HMAC of one label (signet-kid). Any
+# other input would yield a signature.
 path "transit/keys/signet-hs256" {
   capabilities = ["read"]
 }
@@ -89,8 +89,8 @@ path "transit/hmac/signet-hs256" {
   }
 }
 
-# The user's name for the audit log, and what `signet keys revoke --dry-run` asks. Vault's default policy allows both, but
-# a token may lack it.
+# Look up the operator's name for audit records, and check permissions for `signet keys revoke --dry-run`.
+# Vault's default policy allows both, but a token may not have that policy.
 path "auth/token/lookup-self" {
   capabilities = ["read"]
 }
