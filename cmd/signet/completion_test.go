@@ -7,7 +7,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestCompletion presses TAB behind flags. The shell must get their values, and no names of files (:4).
+// The trailing ":4" is cobra's directive to suppress file name completion.
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	config := filetest.New(t, "signet.yaml", clitest.ValidConfig)

@@ -11,10 +11,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// TestFindsInstalledConfig runs commands without --config on a host that has /etc/signet/signet.yaml. A
-// command takes that file if the working directory has no signet.yaml. Services do not.
-//
-// Each row is a process in a mount namespace, where /etc has only this file.
+// Commands fall back to /etc/signet/signet.yaml, but services do not. Each case runs in a
+// mount namespace with its own /etc.
 func TestFindsInstalledConfig(t *testing.T) {
 	t.Parallel()
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
@@ -27,25 +25,25 @@ func TestFindsInstalledConfig(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		dir, args string
-		want      string // all that the command prints
+		want      string // complete output
 	}{
-		"a check": {
+		"check": {
 			dir: empty, args: "serve --check --without-secrets", want: "/etc/signet/signet.yaml is valid\n",
 		},
-		"a command that changes something": {
+		"mutating command": {
 			dir: empty, args: "vault secret-id unwrap",
-			want: "note: there is no signet.yaml here, so this is about /etc/signet/signet.yaml\n" +
-				"signet: wrong usage: vault.auth of /etc/signet/signet.yaml logs in by token, which has no secret ids\n",
+			want: "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml\n" +
+				"signet: usage error: vault.auth in /etc/signet/signet.yaml uses the token auth method, which has no SecretIDs\n",
 		},
-		"a command that changes something, at several sites": {
+		"mutating multi-site command": {
 			dir: empty, args: "sessions revoke --yes --sid x",
-			want: "note: there is no signet.yaml here, so this is about /etc/signet/signet.yaml\n" +
-				"signet: wrong usage: --sid \"x\" is no sid: it has 22 letters, digits, - and _, as `signet sessions list` and the claim sid have it\n",
+			want: "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml\n" +
+				"signet: usage error: --sid \"x\" is not a valid session ID: want 22 letters, digits, - or _, as in `signet sessions list` and the sid claim\n",
 		},
-		"a signet.yaml in the working directory": {
+		"local signet.yaml": {
 			dir: withLocal, args: "serve --check --without-secrets", want: "signet.yaml is valid\n",
 		},
-		"a signet.yaml that is a link to nowhere": {
+		"dangling symlink": {
 			dir: withLink, args: "serve --check",
 			want: "signet: reading the configuration: open signet.yaml: no such file or directory; name it with --config, or have `signet init` write one\n",
 		},
@@ -53,11 +51,11 @@ func TestFindsInstalledConfig(t *testing.T) {
 			dir: empty, args: "serve --check --config other.yaml",
 			want: "signet: reading the configuration: open other.yaml: no such file or directory; name it with --config, or have `signet init` write one\n",
 		},
-		"a replica": {
+		"replica": {
 			dir: empty, args: "serve",
 			want: "signet: reading the configuration: open signet.yaml: no such file or directory; name it with --config, or have `signet init` write one\n",
 		},
-		"a keeper": {
+		"keeper": {
 			dir: empty, args: "keeper",
 			want: "signet: reading the configuration: open signet.yaml: no such file or directory; name it with --config, or have `signet init` write one\n",
 		},

@@ -11,13 +11,11 @@ import (
 	"time"
 )
 
-// TestConfirm asks the user to type "es", and gives several answers. Only an answer whose first
-// line is "es" must count as a confirmation. Blanks around the word do not matter.
 func TestConfirm(t *testing.T) {
 	for answer, want := range map[string]error{
 		"es\n":     nil,
 		" es \n":   nil,
-		"es":       nil, // the input ends without a newline
+		"es":       nil, // no trailing newline
 		"yes\n":    errNotConfirmed,
 		"\n":       errNotConfirmed,
 		"":         errNotConfirmed,
@@ -26,16 +24,15 @@ func TestConfirm(t *testing.T) {
 		var out bytes.Buffer
 		err := new(PlanOptions).Confirm(t.Context(), strings.NewReader(answer), &out, "Do this?", "es")
 		if !errors.Is(err, want) {
-			t.Errorf("%q: %v, want %v", answer, err, want)
+			t.Errorf("%q: got %v, want %v", answer, err, want)
 		}
-		if want := "Do this? Type es to go on:"; !strings.Contains(out.String(), want) {
+		if want := "Do this? Type es to continue:"; !strings.Contains(out.String(), want) {
 			t.Errorf("got prompt %q, want %q", &out, want)
 		}
 	}
 }
 
-// TestConfirmCancelled asks for a confirmation after ctx has ended, as it does at Ctrl-C. confirm
-// must return errNotConfirmed at once: both if nobody answers, and if the answer is the right word.
+// After Ctrl-C, Confirm must fail immediately, even if the right word is waiting to be read.
 func TestConfirmCancelled(t *testing.T) {
 	silent, keyboard := io.Pipe()
 	defer func() { _ = keyboard.Close() }()
@@ -48,8 +45,7 @@ func TestConfirmCancelled(t *testing.T) {
 	}
 }
 
-// TestIsTerminal checks that every character device except /dev/null counts as a terminal.
-// /dev/zero stands for a terminal, because a test may have none.
+// /dev/zero plays the terminal, because tests may not have a real one.
 func TestIsTerminal(t *testing.T) {
 	for path, want := range map[string]bool{
 		os.DevNull:  false,
@@ -61,17 +57,15 @@ func TestIsTerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := IsTerminal(file); got != want {
-			t.Errorf("%s: %v, want %v", path, got, want)
+			t.Errorf("IsTerminal(%s) = %v, want %v", path, got, want)
 		}
 		_ = file.Close()
 	}
 	if IsTerminal(strings.NewReader("")) {
-		t.Error("a reader that is no file is taken for a terminal")
+		t.Error("IsTerminal(strings.Reader) = true, want false")
 	}
 }
 
-// TestDurationText writes durations. The text must have the largest unit, and the next smaller one
-// unless that is 0.
 func TestDurationText(t *testing.T) {
 	const day = 24 * time.Hour
 	for d, want := range map[time.Duration]string{
@@ -86,7 +80,7 @@ func TestDurationText(t *testing.T) {
 		90 * day:                           "90d",
 	} {
 		if got := DurationText(d); got != want {
-			t.Errorf("%v: %s, want %s", d, got, want)
+			t.Errorf("FormatDuration(%v) = %s, want %s", d, got, want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// teams is a signet.yaml with a directory of clients files beside it, and a Redis.
+// clientsFixture is a signet.yaml, a directory of clients files and a Redis.
 type teams struct {
 	dir   string
 	redis *miniredis.Miniredis
@@ -39,7 +39,7 @@ func newTeams(t *testing.T, files map[string]string) teams {
 
 func (f teams) file(name string) string { return filepath.Join(f.dir, "clients", name) }
 
-// use stores a use of 2 hours ago, as a replica does.
+// recordUse stores a use from two hours ago, in the format that replicas write.
 func (f teams) use(t *testing.T, client, credential, from string) {
 	t.Helper()
 	at := time.Now().Add(-2 * time.Hour).UnixMilli()
@@ -66,15 +66,15 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 	})
 	list := []string{"client", "list", "--config", filepath.Join(f.dir, "signet.yaml")}
 	stdout, stderr := signet.Run(t, clitest.ExitOK, list...)
-	clitest.WantTexts(t, stdout+stderr, "unknown", "no replica of 0.7.0 or later has run")
+	clitest.WantTexts(t, stdout+stderr, "unknown", "no replica of 0.7.0 or later has used")
 
 	f.use(t, "orders", clients.SecretName(old), "10.0.3.7")
 	f.use(t, "cards", "key kPrK_qmx", "\x1b[2J")
 	stdout, stderr = signet.Run(t, clitest.ExitOK, list...)
-	clitest.WantTexts(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "uses are known since 20")
+	clitest.WantTexts(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage is tracked since 20")
 	got := regexp.MustCompile(`  +`).ReplaceAllString(regexp.MustCompile(`20\S+ \d\S+`).ReplaceAllString(stdout, "TIME"), "|")
 	want := `CLIENT|FILE|CREDENTIAL|LAST USED|FROM
-pay|bank.yaml:2 (refused)|-|-|-
+pay|bank.yaml:2 (rejected)|-|-|-
 cards|bank.yaml:3|key kPrK_qmx first|TIME|?[2J
 cards|bank.yaml:3|workload of ci|never|-
 orders|shop.yaml:2|` + clients.SecretName(old) + `|TIME|10.0.3.7
@@ -91,7 +91,7 @@ dead|shop.yaml:4|-|-|-
 	if err := json.Unmarshal([]byte(stdout), &listed); err != nil || len(listed.Clients) != 4 || strings.Contains(stdout, "uses_since") {
 		t.Errorf("without Redis: %v\n%s", err, stdout)
 	}
-	clitest.WantTexts(t, stderr, "the last uses are not known: ")
+	clitest.WantTexts(t, stderr, "usage data is unavailable: ")
 }
 
 func TestDropOldSecretInUse(t *testing.T) {
@@ -101,23 +101,23 @@ func TestDropOldSecretInUse(t *testing.T) {
 	before := "clients:\n  - id: orders\n    " + line + "\n"
 	f := newTeams(t, map[string]string{"shop.yaml": before})
 	f.use(t, "orders", clients.SecretName(old), "10.0.3.7")
-	uses := []string{"The old secret " + clients.SecretName(old) + " was last used 2h", "from 10.0.3.7", "No use of the new secret"}
+	uses := []string{"The old secret " + clients.SecretName(old) + " was last used 2h", "from 10.0.3.7", "has no recorded use"}
 	secret := []string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders"}
 
 	signet.Run(t, clitest.ExitUsage, append(secret, "--dry-run")...)
 	_, stderr := signet.Run(t, clitest.ExitOK, append(secret, "--drop-old", "--dry-run")...)
 	clitest.WantTexts(t, stderr, uses...)
 	if got := string(filetest.Read(t, f.file("shop.yaml"))); got != before {
-		t.Errorf("after --dry-run the file has\n%s", got)
+		t.Errorf("--dry-run changed the file:\n%s", got)
 	}
 	_, stderr = signet.Run(t, clitest.ExitOK, append(secret, "--drop-old")...)
 	clitest.WantTexts(t, stderr, append(uses, line)...)
 	if got := string(filetest.Read(t, f.file("shop.yaml"))); strings.Contains(got, old) {
-		t.Errorf("the file still has the old secret:\n%s", got)
+		t.Errorf("the file still contains the old secret:\n%s", got)
 	}
 }
 
-// TestClientNewWarns adds clients that replicas refuse. Mistakes of other clients are not its business.
+// `client new` warns about errors in the new client only, not about those in other clients.
 func TestClientNewWarns(t *testing.T) {
 	t.Parallel()
 	f := newTeams(t, map[string]string{"shop.yaml": "clients: [{id: orders}]\n", "broken.yaml": "clients: ["})
@@ -131,11 +131,11 @@ func TestClientNewWarns(t *testing.T) {
 	} {
 		args := []string{"client", "new", "--file", c.file, "--id", c.id, "--grant", "client_credentials", "--audience", "https://a"}
 		_, stderr := signet.Run(t, clitest.ExitOK, append(args, strings.Fields(c.flags)...)...)
-		if !strings.Contains(stderr, c.want) || strings.Contains(stderr, "replicas refuse the client") != (c.want != "") {
+		if !strings.Contains(stderr, c.want) || strings.Contains(stderr, "replicas will reject the client") != (c.want != "") {
 			t.Errorf("%s: got %q, want %q", c.id, stderr, c.want)
 		}
 		clitest.WantTexts(t, string(filetest.Read(t, c.file)), "id: "+c.id)
 	}
 	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
-	clitest.WantTexts(t, stderr, "replicas do not find the client")
+	clitest.WantTexts(t, stderr, "replicas will not find the client")
 }

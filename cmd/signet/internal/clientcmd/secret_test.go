@@ -12,9 +12,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestClientSecret changes the secret of a client in three steps, as an operator does: a new secret beside
-// the old one, then the new one alone, and then nothing is left to do. The clients file is named by a link.
-// It must keep its mode, and everything but the secrets.
+// TestClientSecret rotates a secret through a symlink to the clients file. The file's mode and
+// its other contents must be preserved.
 func TestClientSecret(t *testing.T) {
 	t.Parallel()
 	const before = "# ours\nclients:\n- id: orders # Bob's\n  secrets: [OLD]\n"
@@ -30,8 +29,8 @@ func TestClientSecret(t *testing.T) {
 	run := func(flags ...string) string {
 		t.Helper()
 		stdout, stderr := signet.Run(t, clitest.ExitOK, append([]string{"client", "secret", "--file", link, "--id", "orders"}, flags...)...)
-		if stderr != "" && !strings.Contains(stderr, "the last uses are not known: no signet.yaml") {
-			t.Errorf("stderr: %s", stderr)
+		if stderr != "" && !strings.Contains(stderr, "usage data is unavailable: no signet.yaml") {
+			t.Errorf("unexpected stderr: %s", stderr)
 		}
 		return stdout
 	}
@@ -39,16 +38,16 @@ func TestClientSecret(t *testing.T) {
 		t.Helper()
 		want := strings.Replace(before, "OLD", strings.Join(hashes, ", "), 1)
 		if got := string(filetest.Read(t, file)); got != want {
-			t.Errorf("the file has\n%s\nwant\n%s", got, want)
+			t.Errorf("got file\n%s\nwant\n%s", got, want)
 		}
 		if info, err := os.Lstat(file); err != nil || info.Mode() != 0o640 {
-			t.Errorf("the file's mode is %v, %v", info.Mode(), err)
+			t.Errorf("got mode %v, %v, want 0640", info.Mode(), err)
 		}
 	}
 
 	added := run()
-	secret := strings.Fields(added)[5] // behind "Client secret, shown only now:"
-	clitest.WantTexts(t, added, "Client secret, shown only now:\n\n  sgc_", "signet client secret --file "+link+" --id orders --drop-old\n")
+	secret := strings.Fields(added)[5] // follows "Client secret (shown only once):"
+	clitest.WantTexts(t, added, "Client secret (shown only once):\n\n  sgc_", "signet client secret --file "+link+" --id orders --drop-old\n")
 	wantSecrets(old, clients.Hash(secret))
 
 	clitest.WantTexts(t, run("--drop-old"), "Removed:\n\n  "+old+"\n")
@@ -61,7 +60,7 @@ func TestClientSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	if made.ID != "orders" || made.Hash != clients.Hash(made.Secret) {
-		t.Errorf("got %+v", made)
+		t.Errorf("got %+v, want client orders and the hash of its secret", made)
 	}
 	wantSecrets(clients.Hash(secret), made.Hash)
 	var dropped struct{ Dropped []string }
@@ -69,12 +68,11 @@ func TestClientSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(dropped.Dropped) != 1 || dropped.Dropped[0] != clients.Hash(secret) {
-		t.Errorf("got %+v", dropped)
+		t.Errorf("got %+v, want only the previous hash", dropped)
 	}
 }
 
-// TestClientSecretRefuses names files in which no secret can be added. Each must stay as it is, and no secret
-// may be printed.
+// On failure, the file must be unchanged and no secret may be printed.
 func TestClientSecretRefuses(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"clients.yaml": "clients: [{id: orders}]\n", "wrong.yaml": "clients: [{id: orders, grant: x}]\n"})
@@ -86,10 +84,10 @@ func TestClientSecretRefuses(t *testing.T) {
 		want string
 	}{
 		"--id orders":                                    {clitest.ExitUsage, `required flag(s) "file" not set`},
-		"--file= --id orders":                            {clitest.ExitUsage, "--file says nothing: give it a value"},
-		"--file DIR --id orders":                         {clitest.ExitUsage, "is a directory: name a file in it, such as "},
-		"--file DIR/none.yaml --id orders":               {clitest.ExitFailed, "there is no " + dir + "/none.yaml: "},
-		"--file DIR/link --id orders":                    {clitest.ExitFailed, "there is no " + dir + "/link: "},
+		"--file= --id orders":                            {clitest.ExitUsage, "--file is empty: give it a value"},
+		"--file DIR --id orders":                         {clitest.ExitUsage, "is a directory: specify a file in it, such as "},
+		"--file DIR/none.yaml --id orders":               {clitest.ExitFailed, dir + "/none.yaml does not exist: "},
+		"--file DIR/link --id orders":                    {clitest.ExitFailed, dir + "/link does not exist: "},
 		"--file DIR/clients.yaml --id a":                 {clitest.ExitFailed, dir + `/clients.yaml stays as it is: it has no client "a"`},
 		"--file DIR/wrong.yaml --id orders":              {clitest.ExitFailed, "wrong.yaml:1: clients[orders].grant: unknown key"},
 		"--file DIR/clients.yaml --drop-old":             {clitest.ExitUsage, `required flag(s) "id" not set`},
@@ -99,10 +97,10 @@ func TestClientSecretRefuses(t *testing.T) {
 		stdout, stderr := signet.Run(t, c.code, args...)
 		clitest.WantTexts(t, stderr, c.want)
 		if stdout != "" {
-			t.Errorf("%s: stdout: %s", line, stdout)
+			t.Errorf("%s: unexpected stdout: %s", line, stdout)
 		}
 	}
 	if got := string(filetest.Read(t, filepath.Join(dir, "clients.yaml"))); got != "clients: [{id: orders}]\n" {
-		t.Errorf("the file has %s", got)
+		t.Errorf("the file changed: %s", got)
 	}
 }

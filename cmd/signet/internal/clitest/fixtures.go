@@ -11,18 +11,17 @@ import (
 	"signet/testutil/filetest"
 )
 
-// WantTexts fails the test for each part that is not in the text.
+// WantContains reports an error for each part that text does not contain.
 func WantTexts(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
-			t.Errorf("no %q in\n%s", part, text)
+			t.Errorf("got:\n%[2]s\nwant it to contain %[1]q", part, text)
 		}
 	}
 }
 
-// NewDir writes files, given by their names, into a new directory, and returns the path of that
-// directory.
+// NewDir writes files, keyed by name, to a temporary directory and returns its path.
 func NewDir(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -32,7 +31,7 @@ func NewDir(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-// Answers returns a handler that always gives the same answer.
+// Respond returns a handler that always sends the given response.
 func Answers(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(status)
@@ -40,15 +39,15 @@ func Answers(status int, body string) http.HandlerFunc {
 	}
 }
 
-// FakeVault starts a Vault in which nothing is mounted. It answers the first sealedFor requests as
-// a sealed Vault does. Then it accepts the token "operators" in the namespace "team".
+// FakeVault starts a fake Vault with no mounts. It is sealed for the first sealedFor requests,
+// and then accepts the token "operators" in the namespace "team".
 func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.Int32) {
 	t.Helper()
 	requests = &atomic.Int32{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		namespace := "team"
 		if r.URL.Path == "/v1/sys/health" {
-			namespace = "" // it exists in the root namespace only
+			namespace = "" // exists only in the root namespace
 		}
 		isAllowed := r.Header.Get("X-Vault-Token") == "operators" && r.Header.Get("X-Vault-Namespace") == namespace
 		isMissing := strings.HasPrefix(r.URL.Path, "/v1/transit/keys/") || strings.Contains(r.URL.Path, "/role/") || strings.HasPrefix(r.URL.Path, "/v1/sys/policies/")
@@ -62,7 +61,7 @@ func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.
 			Answers(http.StatusNotFound, `{"errors":[]}`)(w, r)
 		default:
 			if r.Method != http.MethodGet {
-				t.Errorf("a dry run wrote: %s %s", r.Method, r.URL.Path)
+				t.Errorf("unexpected write in a dry run: %s %s", r.Method, r.URL.Path)
 			}
 			Answers(http.StatusOK, `{"data":{}}`)(w, r)
 		}

@@ -27,8 +27,7 @@ func newKeysFixture(t *testing.T) *keysFixture {
 	return &keysFixture{clitest.NewDeployment(t)}
 }
 
-// keys runs a command of `signet keys`. It ends the test if the exit code is not wantCode, and
-// fails it for each text that the command does not print.
+// keys runs a `signet keys` subcommand and checks its exit code and that it prints texts.
 func (f *keysFixture) keys(t *testing.T, wantCode int, args []string, texts ...string) (stdout, stderr string) {
 	t.Helper()
 	args = append([]string{"keys"}, args...)
@@ -37,7 +36,7 @@ func (f *keysFixture) keys(t *testing.T, wantCode int, args []string, texts ...s
 	return stdout, stderr
 }
 
-// addRing adds a ring to the configuration, and its key to Vault.
+// addRing adds a ring to the configuration and its key to Vault.
 func (f *keysFixture) addRing(t *testing.T, name, algorithm, keyType string) {
 	t.Helper()
 	f.Vault.CreateKey(name, keyType)
@@ -50,7 +49,7 @@ func (f *keysFixture) addRing(t *testing.T, name, algorithm, keyType string) {
 	filetest.Write(t, f.Config, strings.Replace(string(text), rings, rings+entry, 1))
 }
 
-// refuse has Vault refuse all requests to a path, as if the token's policy did not allow them.
+// deny makes Vault deny all requests to path, as a policy would.
 func (f *keysFixture) refuse(path string) {
 	f.Vault.Fail(func(_, requested string) error {
 		if requested == path {
@@ -74,7 +73,7 @@ func (f *keysFixture) kids(t *testing.T) map[string]map[int]string {
 		}
 	}
 	if err := json.Unmarshal([]byte(stdout), &list); err != nil {
-		t.Fatalf("%v in %s", err, stdout)
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	kids := map[string]map[int]string{}
 	for _, r := range list.Rings {
@@ -86,8 +85,7 @@ func (f *keysFixture) kids(t *testing.T) map[string]map[int]string {
 	return kids
 }
 
-// TestKeysListNamesConfig lists a revoked key that Vault still has. The command that revokes it again must be about
-// the same configuration.
+// The suggested revoke command must use the same configuration file.
 func TestKeysListNamesConfig(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
@@ -95,7 +93,7 @@ func TestKeysListNamesConfig(t *testing.T) {
 	f.keys(t, clitest.ExitOK, []string{"list"}, "STILL LISTED by es: signet keys revoke --kid "+kid+" --config "+f.Config+"\n")
 }
 
-// TestKeysListRevoked lists revoked kids whose versions are trimmed, only retired, and still listed.
+// The revoked kids cover versions that are trimmed, only retired, and still listed.
 func TestKeysListRevoked(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Rotate("es")
@@ -123,21 +121,19 @@ func TestKeysListRevoked(t *testing.T) {
 		`],"notes":[`)
 }
 
-// TestKeysList lists a ring with one version, as a table and as JSON.
 func TestKeysList(t *testing.T) {
 	f := newKeysFixture(t)
-	// 90 days are the default rotation period. ~ marks a planned time.
+	// The default rotation period is 90 days, and ~ marks a planned time.
 	stdout, stderr := f.keys(t, clitest.ExitOK, []string{"list"}, "RING", "active", "of 90d", "~")
 	if lines := strings.Count(stdout, "\n"); lines != 2 {
-		t.Errorf("%d lines, want the header and one version:\n%s", lines, stdout)
+		t.Errorf("got %d lines, want the header and one version:\n%s", lines, stdout)
 	}
 	if strings.Contains(stdout, "REVOKED") {
-		t.Errorf("it lists revoked kids:\n%s", stdout)
+		t.Errorf("unexpected revoked kids:\n%s", stdout)
 	}
-	// Without a report of a replica's max_ttl, one note is expected: tokens count as living for
-	// 12h.
-	if strings.Contains(stderr, "note") && !strings.Contains(stderr, "count as living for 12h") {
-		t.Errorf("notes: %s", stderr)
+	// No replica has reported its max_ttl, so a note about assuming 12h is expected.
+	if strings.Contains(stderr, "note") && !strings.Contains(stderr, "12h") {
+		t.Errorf("unexpected notes: %s", stderr)
 	}
 
 	stdout, _ = f.keys(t, clitest.ExitOK, []string{"list", "-o", "json"})
@@ -149,25 +145,25 @@ func TestKeysList(t *testing.T) {
 		Revoked, Notes []any
 	}
 	if err := json.Unmarshal([]byte(stdout), &list); err != nil {
-		t.Fatalf("%v in %s", err, stdout)
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if list.Revoked == nil || list.Notes == nil {
-		t.Errorf("a list is null in %s", stdout)
+		t.Errorf("got null instead of a list in %s", stdout)
 	}
 	if len(list.Rings) != 1 {
-		t.Fatalf("%d rings, want 1: %s", len(list.Rings), stdout)
+		t.Fatalf("got %d rings, want 1: %s", len(list.Rings), stdout)
 	}
 	for _, name := range []string{"version", "kid", "state", "created_at", "signs_from", "signs_until", "retires_at", "age_seconds", "use", "public_key"} {
 		if _, ok := list.Rings[0].Versions[0][name]; !ok {
-			t.Errorf("no %s in %s", name, stdout)
+			t.Errorf("missing %s in %s", name, stdout)
 		}
 	}
 	withoutIndent := strings.Join(strings.Fields(stdout), " ")
-	clitest.WantTexts(t, withoutIndent, `"reason": "no newer version may sign"`) // of retires_at
+	clitest.WantTexts(t, withoutIndent, `"reason": "no newer version may sign"`) // the reason for retires_at
 }
 
-// TestKeysLeaveDerivations lists a ring whose kids Vault derives. If audit.file is configured, the file for
-// records of commands must have a record of each derivation. Otherwise the command must work without it.
+// Each kid that Vault derives for a command is recorded if audit.file is set, and silently
+// skipped otherwise.
 func TestKeysLeaveDerivations(t *testing.T) {
 	f := newKeysFixture(t)
 	f.addRing(t, "hs", "HS256", "hmac")
@@ -181,12 +177,11 @@ func TestKeysLeaveDerivations(t *testing.T) {
 	f.keys(t, clitest.ExitOK, []string{"list", "--ring", "hs"})
 	derived := clitest.ReadCommandRecords(t, serviceFile+audit.CommandsSuffix, audit.EventDerived)
 	if len(derived) != 2 || derived[0].Ring != "hs" || derived[0].KeyVersion != 1 || derived[1].KeyVersion != 2 {
-		t.Errorf("%+v, want one of each version", derived)
+		t.Errorf("got %+v, want one record per version", derived)
 	}
 }
 
-// TestKeysNeedsTerminal runs commands that ask for a confirmation where there is no terminal.
-// They must fail before they read anything from Vault.
+// Without a terminal, commands that prompt must fail before reading from Vault.
 func TestKeysNeedsTerminal(t *testing.T) {
 	f := newKeysFixture(t)
 	for _, args := range [][]string{{"rotate"}, {"retire"}, {"trim"}, {"revoke", "--all"}} {
@@ -197,15 +192,13 @@ func TestKeysNeedsTerminal(t *testing.T) {
 	}
 }
 
-// TestKeysWrongUsage gives flags that are wrong, empty, or do not fit together. Each command must
-// end with the exit code of wrong usage.
 func TestKeysWrongUsage(t *testing.T) {
 	f := newKeysFixture(t)
 	for _, args := range [][]string{
 		{"list", "-o", "xml"},
 		{"list", "extra"},
 
-		// A ring or a version that is not there.
+		// Unknown ring or version.
 		{"list", "--ring", "other"},
 		{"rotate", "--yes", "--ring", "other"},
 		{"retire", "--yes", "--to", "-1"},
@@ -214,7 +207,7 @@ func TestKeysWrongUsage(t *testing.T) {
 		{"revoke", "--yes", "--version", "7"},
 		{"revoke", "--yes", "--kid", "x"},
 
-		// Empty flags, which must not mean every ring or every version.
+		// Empty flags must not select every ring or version.
 		{"list", "--ring", ""},
 		{"rotate", "--yes", "--ring", ""},
 		{"retire", "--yes", "--ring", ""},
@@ -224,7 +217,7 @@ func TestKeysWrongUsage(t *testing.T) {
 		{"revoke", "--yes", "--all", "--version", "0"},
 		{"revoke", "--yes", "--all", "--rotate", "--above", "0"},
 
-		// Nothing to revoke, and two things that exclude each other.
+		// Missing or conflicting selectors.
 		{"revoke", "--yes"},
 		{"revoke", "--yes", "--all", "--kid", strings.Repeat("A", 43)},
 	} {
@@ -232,8 +225,8 @@ func TestKeysWrongUsage(t *testing.T) {
 	}
 }
 
-// TestKeysDryRun prints the plan of each command, for a ring whose second version can sign: the version
-// is 50 hours old, and the default publish_delay is 24 hours. Nothing may be written to Vault or Redis.
+// A dry run must not write to Vault or Redis. Version 2 can sign, because it is 50 hours old and
+// the default publish_delay is 24 hours.
 func TestKeysDryRun(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Rotate("es")
@@ -242,10 +235,10 @@ func TestKeysDryRun(t *testing.T) {
 	f.keys(t, clitest.ExitOK, []string{"rotate", "--dry-run"}, "transit/keys/es/rotate", "version 3")
 	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run"}, "min_encryption_version=2")
 	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run", "--force"}, "min_decryption_version=2", "live tokens of version 1 die")
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--all"}, "transit/keys/es/rotate", "min_available_version=3", "before its publish_delay is over")
+	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--all"}, "transit/keys/es/rotate", "min_available_version=3", "before its publish_delay has passed")
 
 	f.Vault.Retire("es", 2) // so that version 1 can be trimmed
-	f.keys(t, clitest.ExitOK, []string{"trim", "--dry-run"}, "min_available_version=2", "without --force this is refused")
+	f.keys(t, clitest.ExitOK, []string{"trim", "--dry-run"}, "min_available_version=2", "this plan requires --force")
 
 	for _, path := range []string{"/rotate", "/config", "/trim"} {
 		if f.Vault.Calls("write", "transit/keys/es"+path) > 0 {
@@ -253,32 +246,31 @@ func TestKeysDryRun(t *testing.T) {
 		}
 	}
 	if f.Redis.Exists("signet:revoked") {
-		t.Error("a dry run revoked")
+		t.Error("a dry run changed the revoked list")
 	}
 }
 
-// TestKeysRevokeWithoutVault revokes a kid while Vault is sealed. The kid must get onto the revoked list in Redis, and the
-// command must fail and say how to finish the revocation. A version cannot be revoked by its number then, because only
-// Vault knows its kid.
+// While Vault is sealed, --kid still updates the revoked list and the error explains how to
+// finish. --version fails, because only Vault knows the version's kid.
 func TestKeysRevokeWithoutVault(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Seal(true)
-	kid := strings.Repeat("A", 43) // a kid has 43 characters
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, "it is sealed", "done: revoked list  "+kid, "run it again", "--kid "+kid)
+	kid := strings.Repeat("A", 43)
+	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, "sealed (run", "done: revoked list  "+kid, "to finish the revocation", "--kid "+kid)
 	f.wantRevoked(t, kid, true)
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"}, "it is sealed")
+	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"}, "sealed (run")
 }
 
-// wantRevoked fails the test unless a kid is on the revoked list, or is not.
+// wantRevoked checks whether kid is on the revoked list.
 func (f *keysFixture) wantRevoked(t *testing.T, kid string, want bool) {
 	t.Helper()
 	if got := f.Redis.HGet("signet:revoked", kid) != ""; got != want {
-		t.Errorf("the kid %s is on the revoked list: %v, want %v", kid, got, want)
+		t.Errorf("kid %s: got revoked = %v, want %v", kid, got, want)
 	}
 }
 
-// TestKeysRevokeWithoutToken revokes the kid that signs, without a token for Vault, and with one that may not read keys.
-// Replicas have a login of their own, and would give no tokens any more. So the kid must only be barred with --force.
+// Without a usable Vault token, revoking the signing kid requires --force, because replicas
+// would stop issuing tokens.
 func TestKeysRevokeWithoutToken(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
@@ -290,31 +282,31 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, wantReason, "nothing was done to kid "+kid, "--kid "+kid+" --force")
 		f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--kid", kid}, wantReason)
 		f.wantRevoked(t, kid, false)
-		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid, "--force"}, wantReason, "gives no tokens")
+		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid, "--force"}, wantReason, "cannot issue tokens")
 		f.wantRevoked(t, kid, true)
 		f.Redis.Del("signet:revoked")
 		f.Vault.Fail(nil)
 	}
 }
 
-// TestKeysRevokeWithoutRight revokes the only version of a ring with a token that may not rotate it, as with that of
-// `signet init`. Before, --dry-run must name what the token lacks. Nothing may be done, and the command with --force that
-// is printed must work, also if the path of the configuration has a space. A run with the right then finishes it.
+// The token cannot rotate, like the one used for `signet init`, and the ring has one version.
+// --dry-run must name the missing permission, a real run must change nothing, and the suggested
+// --force command must quote the configuration path. A fully authorized run finishes the job.
 func TestKeysRevokeWithoutRight(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
-	spaced := filepath.Join(t.TempDir(), "signet of Ann.yaml")
+	spaced := filepath.Join(t.TempDir(), "with space.yaml")
 	filetest.Write(t, spaced, string(filetest.Read(t, f.Config)))
 	f.Config = spaced
 	f.refuse("transit/keys/es/rotate")
 
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token may not write to transit/keys/es/rotate", "signet-key-operator")
+	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
 	force := "signet keys revoke --config '" + spaced + "' --ring es --version 1 --force\n"
 	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"},
-		`ring "es": nothing was done to it, and its key still signs`, "signet-key-operator", "gives no tokens until it has another version", force)
+		`ring "es": nothing was done to it, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", force)
 	f.wantRevoked(t, kid, false)
 
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "es", "--version", "1", "--force"}, "with --force its key is barred", "gives no tokens")
+	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "es", "--version", "1", "--force"}, "with --force its key is barred", "cannot issue tokens")
 	f.wantRevoked(t, kid, true)
 	f.Vault.Fail(nil)
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--ring", "es", "--version", "1"}, "Version 2 signs now")
@@ -325,14 +317,14 @@ func TestKeysRevokeWithoutRight(t *testing.T) {
 		}
 		return nil
 	})
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "2"}, "whether your token may do this is not known")
+	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "2"}, "cannot check your token's permissions")
 }
 
-// runPrintedCommands runs the commands that a failed revocation has printed, and each must succeed. It
-// returns them, and what the last one prints.
+// runPrintedCommands runs the retry commands from a failed revocation and expects them to succeed.
+// It returns the commands and the output of the last one.
 func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 	t.Helper()
-	_, commands, _ = strings.Cut(stderr, "run it again, it does what is left:")
+	_, commands, _ = strings.Cut(stderr, "to finish the revocation, run:")
 	for line := range strings.Lines(commands) {
 		if args, isCommand := strings.CutPrefix(strings.TrimSpace(line), "signet "); isCommand {
 			stdout, _ = signet.Run(t, clitest.ExitOK, strings.Fields(args)...)
@@ -341,46 +333,45 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 	return commands, stdout
 }
 
-// TestKeysRevokeRepeated runs a revocation that fails, because Redis or Vault does not answer fully. When
-// both answer again, the test runs the commands that the first run has printed, and no others. All suspect
-// kids must then be on the revoked list and in the last command's lines for the configuration. No ring may
-// have more than one new version.
+// After a partial failure of Redis or Vault, the printed commands alone must finish the
+// revocation: every suspect kid ends up on the revoked list and in the revoked_kids snippet, and
+// no ring gains more than one version.
 //
-// The ring es has the versions 1 and 2. The ring hs has them too, and version 1 cannot sign any more, so
-// Vault does not compute its kid: only Redis knows it.
+// Both rings have versions 1 and 2. Version 1 of hs is deactivated, so Vault cannot derive its
+// kid and only Redis knows it.
 func TestKeysRevokeRepeated(t *testing.T) {
 	redisDown := func(f *keysFixture) { f.Redis.SetError("LOADING Redis is loading the dataset in memory") }
 	for name, c := range map[string]struct {
 		args   []string
 		fail   func(f *keysFixture)
-		want   map[string][]int // by ring: the versions whose kids must be on the list
-		latest map[string]int   // by ring: the latest version afterwards
+		want   map[string][]int // revoked versions by ring
+		latest map[string]int   // final latest version by ring
 	}{
-		"all versions, without Redis": {
+		"all, Redis down": {
 			args: []string{"--all"}, fail: redisDown,
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
-		"all versions and a new one, without Redis": {
+		"all with --rotate, Redis down": {
 			args: []string{"--all", "--rotate"}, fail: redisDown,
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
-		"one version, without Redis": {
+		"one version, Redis down": {
 			args: []string{"--ring", "es", "--version", "2"}, fail: redisDown,
 			want: map[string][]int{"es": {2}}, latest: map[string]int{"es": 3, "hs": 2},
 		},
-		"one version whose kid only Redis knows, without Redis": {
+		"kid known only to Redis, Redis down": {
 			args: []string{"--ring", "hs", "--version", "1"}, fail: redisDown,
 			want: map[string][]int{"hs": {1}}, latest: map[string]int{"es": 2, "hs": 3},
 		},
-		"all versions, and Vault refuses to trim": {
+		"all, trim denied": {
 			args: []string{"--all"}, fail: func(f *keysFixture) { f.refuse("transit/keys/es/trim") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
-		"all versions, without Redis, and Vault refuses to trim": {
+		"all, Redis down and trim denied": {
 			args: []string{"--all"}, fail: func(f *keysFixture) { redisDown(f); f.refuse("transit/keys/es/trim") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
-		"all versions, and a ring cannot be read": {
+		"all, one ring unreadable": {
 			args: []string{"--all"}, fail: func(f *keysFixture) { f.refuse("transit/keys/es") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
@@ -390,11 +381,11 @@ func TestKeysRevokeRepeated(t *testing.T) {
 			f.addRing(t, "hs", "HS256", "hmac")
 			f.Vault.Rotate("es")
 			f.Vault.Rotate("hs")
-			kids := f.kids(t) // the listing also notes the kids of hs in Redis
+			kids := f.kids(t) // listing also stores the kids of hs in Redis
 			f.Vault.Deactivate("hs", 2)
 
 			c.fail(f)
-			_, stderr := f.keys(t, clitest.ExitFailed, append([]string{"revoke", "--yes"}, c.args...), "run it again")
+			_, stderr := f.keys(t, clitest.ExitFailed, append([]string{"revoke", "--yes"}, c.args...), "to finish the revocation")
 			f.Redis.SetError("")
 			f.Vault.Fail(nil)
 
@@ -403,29 +394,27 @@ func TestKeysRevokeRepeated(t *testing.T) {
 				for _, version := range versions {
 					kid := kids[ring][version]
 					if f.Redis.HGet("signet:revoked", kid) == "" {
-						t.Errorf("ring %s: the kid of version %d is not on the revoked list after%s", ring, version, commands)
+						t.Errorf("ring %s: version %d is not on the revoked list after running%s", ring, version, commands)
 					}
 					clitest.WantTexts(t, stdout, "      - "+kid+"\n")
 				}
 			}
 			for ring, want := range c.latest {
 				if latest := len(f.kids(t)[ring]); latest != want {
-					t.Errorf("ring %s has had %d versions, want %d", ring, latest, want)
+					t.Errorf("ring %s: got %d versions, want %d", ring, latest, want)
 				}
 			}
 		})
 	}
 }
 
-// TestKeysRevokeRepeatedForASite revokes all versions at two sites while the Redis of the second does not
-// answer. The first run deletes the versions in Vault, and the later ones, by version and by kid, find nothing left there.
-// The commands that each of them prints must put the kid on the list of the second site.
+// The second site's Redis is down. The first run deletes the versions in Vault, so the later runs
+// find nothing there, yet the commands that each run prints must update the second site.
 //
-// Somebody has written a text among the kids in the first site's Redis, which ends a shell command. It must not be in
-// the printed commands.
+// The first site's revoked list contains a shell injection, which must not reach those commands.
 func TestKeysRevokeRepeatedForASite(t *testing.T) {
 	const forged = "x; reboot"
-	f := newKeysFixture(t) // its Redis is that of the second site
+	f := newKeysFixture(t) // provides the second site's Redis
 	kid := f.kids(t)["es"][1]
 	text, err := os.ReadFile(f.Config)
 	if err != nil {
@@ -447,14 +436,14 @@ func TestKeysRevokeRepeatedForASite(t *testing.T) {
 		f.Redis.Del("signet:revoked")
 		commands, _ := runPrintedCommands(t, stderr)
 		if f.Redis.HGet("signet:revoked", kid) == "" || strings.Contains(commands, forged) {
-			t.Errorf("the kid is not on the second site's list, or the text is in a command:%s", commands)
+			t.Errorf("want the kid on the second site's list and no injection in the commands:%s", commands)
 		}
 	}
 }
 
-// TestKeysRevokeAtAnotherVault revokes the kid that signs while VAULT_ADDR, left over from other work, names another
-// Vault. The kid goes on the configuration's revoked list, and without a new version the ring gives no tokens. So the
-// command must fail, and print the one for the configuration's Vault.
+// A leftover VAULT_ADDR points at another Vault. The signing kid lands on the configured revoked
+// list without a replacement version, so the command must fail and print the command to run
+// against the configured Vault.
 func TestKeysRevokeAtAnotherVault(t *testing.T) {
 	f := newKeysFixture(t)
 	signing := f.kids(t)["es"][1]
@@ -463,31 +452,30 @@ func TestKeysRevokeAtAnotherVault(t *testing.T) {
 	t.Setenv("VAULT_ADDR", address)
 
 	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", signing}, "the Vault at "+address, "VAULT_ADDR= signet keys revoke --config "+f.Config+" --kid "+signing+" --yes")
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", f.kids(t)["es"][1]}) // the other Vault has this one
+	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", f.kids(t)["es"][1]}) // this kid is in the other Vault
 	t.Setenv("VAULT_ADDR", "")
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signing}, "Version 2 signs now")
 }
 
-// TestKeysRevokeForgedKID has a text in Redis in place of a kid, which ends a shell command and begins
-// another. People paste what a failed revocation prints, so the text must not be there.
+// Operators paste the output of a failed revocation, so a shell injection stored as a kid in Redis
+// must not be printed.
 func TestKeysRevokeForgedKID(t *testing.T) {
 	const forged = "x; reboot"
 	f := newKeysFixture(t)
 	f.addRing(t, "hs", "HS256", "hmac")
 	f.Vault.Rotate("hs")
-	f.Vault.Deactivate("hs", 2) // Vault does not compute the kid of version 1 any more
+	f.Vault.Deactivate("hs", 2) // Vault can no longer derive the kid of version 1
 	f.Redis.HSet("signet:kids:hs", "1", forged)
 	f.refuse("transit/keys/hs/trim")
 	stdout, stderr := f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "hs", "--version", "1"})
-	_, commands, _ := strings.Cut(stderr, "run it again")
+	_, commands, _ := strings.Cut(stderr, "to finish the revocation")
 	clitest.WantTexts(t, commands, "--ring hs --version 1")
 	if strings.Contains(stdout+stderr, forged) {
-		t.Errorf("the text is printed:\n%s%s", stdout, stderr)
+		t.Errorf("the forged kid was printed:\n%s%s", stdout, stderr)
 	}
 }
 
-// TestKeysDenied uses a Vault token without rights. The error must name the policy that the token
-// needs.
+// A permission error must name the required policy.
 func TestKeysDenied(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Fail(func(string, string) error {
@@ -496,8 +484,6 @@ func TestKeysDenied(t *testing.T) {
 	f.keys(t, clitest.ExitFailed, []string{"list"}, "permission denied", "deploy/vault/key-operator.hcl")
 }
 
-// TestAgeText writes the age of versions that exceed different limits. The text must have the mark
-// of that limit.
 func TestAgeText(t *testing.T) {
 	const day = 24 * time.Hour
 	for over, want := range map[lifecycle.AgeLimit]string{
@@ -507,7 +493,7 @@ func TestAgeText(t *testing.T) {
 	} {
 		v := keyadmin.VersionListing{Age: new(keyadmin.Seconds(2 * day)), ExceededLimit: over}
 		if got := formatAge(&v, keyadmin.Seconds(day)); got != want {
-			t.Errorf("%q: %s, want %s", over, got, want)
+			t.Errorf("%q: got %s, want %s", over, got, want)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (p *publishOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	printKeyChanges(cmd, before, keys)
-	cmd.Printf("%s has %s of %s\n", dir, cli.Plural(len(keys), "key"), issuer)
+	cmd.Printf("%s has %s for %s\n", dir, cli.Plural(len(keys), "key"), issuer)
 	return nil
 }
 

@@ -18,13 +18,12 @@ import (
 	"signet/vaultkeys"
 )
 
-// TestFormerIssuer runs a replica with the key of a former issuer, and copies what it publishes. The copy
-// must have this key and Signet's own, with both algorithms, and the hashes of this key's certificate. An issuance
-// record must say which keys were published.
+// TestFormerIssuer checks that a replica publishes a former issuer's key, with its certificate
+// thumbprints, alongside its own key, and records the published keys.
 //
-// Then the copy takes the place of the former issuer's file, as if an operator had saved that file when its
-// address led to Signet already. The replica must still publish each key once, also while Vault is sealed, and
-// warn of its own key in the file. When this key is revoked, it must not stay published.
+// It then uses the published JWKS as the former issuer's file, as if an operator had downloaded
+// it after the address already pointed to Signet. Each key must still be published once, even
+// while Vault is sealed. The replica must warn about its own key and drop it when it is revoked.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	_, former := clitest.NewJWKs(t)
@@ -46,7 +45,7 @@ func TestFormerIssuer(t *testing.T) {
 	r := startServe(t, path, secret)
 	kids, copied := copyKeys(t, r)
 	if len(kids) != 2 || kids[1] != former.KeyID {
-		t.Fatalf("the keys are %q, want Signet's own and %q", kids, former.KeyID)
+		t.Fatalf("got kids %q, want Signet's own and %q", kids, former.KeyID)
 	}
 	clitest.WantTexts(t, copied, `"x5t":"MjAgYnl0ZXMgb2YgYSBTSEEtMS4"`, `"x5t#S256":"YW5kIHRoZXNlIGFyZSAzMiBvZiBhIFNIQS0yNTYuLi4"`)
 	metadata := r.get("http://" + r.public + "/.well-known/openid-configuration")
@@ -70,30 +69,29 @@ func TestFormerIssuer(t *testing.T) {
 	filetest.Write(t, filepath.Join(dir, "former.json"), copied)
 	r = startServe(t, path, secret)
 	if again, _ := copyKeys(t, r); !slices.Equal(again, kids) {
-		t.Errorf("while Vault is sealed, the keys are %q, want %q", again, kids)
+		t.Errorf("Vault sealed: got kids %q, want %q", again, kids)
 	}
 	fake.Seal(false)
-	r.waitUntil("it warns of its own key", func() bool {
+	r.waitUntil("the replica warns about its own key", func() bool {
 		return strings.Contains(r.log.String(), "keys.former.file has a key of Signet itself")
 	})
 	if again, _ := copyKeys(t, r); !slices.Equal(again, kids) {
-		t.Errorf("the keys are %q, want %q", again, kids)
+		t.Errorf("got kids %q, want %q", again, kids)
 	}
 	r.stop()
 	r.exitCode()
 
 	filetest.Write(t, path, strings.Replace(files["signet.yaml"], "keys: {", "keys: {revoked_kids: ["+kids[0]+"], ", 1))
 	if left, _ := copyKeys(t, startServe(t, path, secret)); !slices.Equal(left, kids[1:]) {
-		t.Errorf("after Signet's own key was revoked, the keys are %q, want %q", left, kids[1:])
+		t.Errorf("after revoking Signet's key: got kids %q, want %q", left, kids[1:])
 	}
 }
 
-// copyKeys waits until a replica serves its JWK set, and copies the set by `signet keys publish`. It returns
-// the kids and the text of the copy.
+// mirrorJWKS runs `signet keys publish` against r and returns the kids and the JWKS it wrote.
 func copyKeys(t *testing.T, r *runningReplica) (kids []string, text string) {
 	t.Helper()
 	r.waitListening()
-	r.waitUntil("the JWK set is served", func() bool {
+	r.waitUntil("the JWKS is served", func() bool {
 		code, _ := r.jwks()
 		return code == 200
 	})

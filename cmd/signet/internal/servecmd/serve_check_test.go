@@ -13,25 +13,23 @@ import (
 	"signet/testutil/realtest"
 )
 
-// TestCheckAsRoot runs `signet serve --check` as root, in a directory that belongs to the user
-// of the service. If root owns one of the files, the check can read and write it, but the service
-// cannot. The configuration is valid all the same, but a note must name the setting of that file and
-// the user of the service.
+// When root runs --check in a directory owned by the service's user, files that only root can
+// access produce a note, not a violation.
 func TestCheckAsRoot(t *testing.T) {
 	t.Parallel()
 	realtest.Need(t, os.Geteuid() == 0, "root, to become another user")
 	const nobody = 65534
 	for name, c := range map[string]struct {
-		ofRoot   string   // the file that root owns; "" = none
-		wantNote []string // parts of the note; nil = there must be no note
+		ofRoot   string   // file owned by root, if any
+		wantNote []string // substrings of the expected note, if any
 	}{
 		"the service owns all files": {},
 		"root owns a secret":         {ofRoot: "token", wantNote: []string{"note: nobody owns ", "vault.auth.token"}},
-		"root owns the records":      {ofRoot: "records.jsonl", wantNote: []string{"note: audit.file: the user nobody cannot write it"}},
+		"root owns the records":      {ofRoot: "records.jsonl", wantNote: []string{"note: audit.file is not writable by user nobody"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			etc, err := os.MkdirTemp("/srv", "signet") // not t.TempDir, which is in a directory that only root can enter
+			etc, err := os.MkdirTemp("/srv", "signet") // only root can enter the parent of t.TempDir
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -63,7 +61,7 @@ func TestCheckAsRoot(t *testing.T) {
 			}
 			clitest.WantTexts(t, string(output), c.wantNote...)
 			if c.wantNote == nil && strings.Contains(string(output), "note: ") {
-				t.Errorf("it has a note:\n%s", output)
+				t.Errorf("unexpected note:\n%s", output)
 			}
 		})
 	}
@@ -75,13 +73,12 @@ func TestCheckNotesPlainHTTP(t *testing.T) {
 		dir := clitest.NewDir(t, map[string]string{"signet.yaml": strings.Replace(clitest.ValidConfig, "127.0.0.1:0", address, 1), "clients.yaml": "clients: []\n"})
 		_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--without-secrets", "--config", filepath.Join(dir, "signet.yaml"))
 		if strings.Contains(stderr, "plain HTTP") != wantNote {
-			t.Errorf("%s: want a note about plain HTTP: %v, got:\n%s", address, wantNote, stderr)
+			t.Errorf("%s: want plain HTTP note = %v, got:\n%s", address, wantNote, stderr)
 		}
 	}
 }
 
-// TestServeCheck runs `signet serve --check` on valid directories, and on directories in which
-// something is wrong or missing. The command must report everything that is wrong in one run.
+// --check must report all problems in a single run.
 func TestServeCheck(t *testing.T) {
 	t.Parallel()
 	const noClients = "clients: []\n"
@@ -90,72 +87,72 @@ func TestServeCheck(t *testing.T) {
 	withTLS := strings.Replace(clitest.ValidConfig, `"127.0.0.1:0"}`, `"127.0.0.1:0", tls: {cert: cert.pem, key: key.pem}}`, 1)
 	for name, c := range map[string]struct {
 		files map[string]string
-		flag  string   // one more flag; "" = none
-		wrong []string // what the errors say; none = the directory is valid
+		flag  string   // optional extra flag
+		wrong []string // substrings of the errors; empty if valid
 	}{
 		"valid": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": noClients},
 		},
-		"valid, with a client": {
+		"valid with a client": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: a}]\n"},
 		},
-		"valid, with TLS": {
+		"valid with TLS": {
 			files: map[string]string{"signet.yaml": withTLS, "token": "x", "clients.yaml": noClients, "cert.pem": cert, "key.pem": key},
 		},
-		"an invalid configuration": {
+		"invalid configuration": {
 			files: map[string]string{"signet.yaml": "isuer: x\nrings: []\n"},
 			wrong: []string{"violations found", ":1: isuer", "rings: there is no key ring"},
 		},
-		"a configuration that is not YAML": {
+		"malformed YAML": {
 			files: map[string]string{"signet.yaml": "{"},
 			wrong: []string{"violations found", "signet.yaml:"},
 		},
-		"a missing secret": {
+		"missing secret": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": noClients},
 			wrong: []string{"vault.auth.token", "token", "add --without-secrets"},
 		},
-		"valid, in a pipeline without secrets and certificates": {
+		"valid without secrets": {
 			files: map[string]string{"signet.yaml": withTLS + "audit: {file: /no/such/directory/records}\n", "clients.yaml": "clients: [{id: a}]\n"},
 			flag:  "--without-secrets",
 		},
-		"an invalid client, in a pipeline": {
+		"invalid client without secrets": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a, ttl: 9h, keys: {file: a.pem}}]\n"},
 			flag:  "--without-secrets",
 			wrong: []string{"clients[a].ttl: 9h is longer than max_ttl", "clients[a].keys.file: open", "a.pem: no such file"},
 		},
-		"an empty secret": {
+		"empty secret": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "\n", "clients.yaml": noClients},
 			wrong: []string{"vault.auth.token", "empty"},
 		},
-		"an invalid client": {
+		"invalid client": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: 'a:b'}]\n"},
 			wrong: []string{"clients.yaml:1", "client id"},
 		},
-		"a client of a ring that is not there": {
+		"client with unknown ring": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: a, ring: other}]\n"},
 			wrong: []string{"other"},
 		},
-		"no clients file": {
+		"missing clients file": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x"},
 			wrong: []string{"clients.yaml", "signet client new"},
 		},
-		"records into the clients file": {
+		"audit.file is the clients file": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: clients.yaml}\n", "token": "x", "clients.yaml": noClients},
 			wrong: []string{"audit.file: ", "clients.yaml: it does not end in an issuance record"},
 		},
-		"records into the configuration": {
+		"audit.file is the configuration": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: signet.yaml}\n", "token": "x", "clients.yaml": noClients},
 			wrong: []string{"audit.file: ", "signet.yaml: it does not end in an issuance record"},
 		},
-		"records into a device": {
+		"audit.file is a device": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: /dev/null}\n", "token": "x", "clients.yaml": noClients},
 			wrong: []string{"audit.file: /dev/null: it is not a regular file", "audit.stdout: true"},
 		},
-		"three things at once": {
+		"several problems": {
 			files: map[string]string{"signet.yaml": withTLS, "clients.yaml": "clients: [{id: 'a:b'}]\n"},
 			wrong: []string{"vault.auth.token", "clients.yaml:1", "listen.tls"},
 		},
-		"the key of another certificate": {
+		"mismatched TLS key": {
 			files: map[string]string{"signet.yaml": withTLS, "token": "x", "clients.yaml": noClients, "cert.pem": cert, "key.pem": otherKey},
 			wrong: []string{"listen.tls", "does not match"},
 		},
@@ -171,38 +168,37 @@ func TestServeCheck(t *testing.T) {
 				stdout, stderr := signet.Run(t, clitest.ExitFound, args...)
 				clitest.WantTexts(t, stderr, c.wrong...)
 				if stdout != "" {
-					t.Errorf("stdout: %s", stdout)
+					t.Errorf("unexpected stdout: %s", stdout)
 				}
 				return
 			}
 			stdout, stderr := signet.Run(t, clitest.ExitOK, args...)
 			if want := path + " is valid\n"; stdout != want {
-				t.Errorf("stdout: %q, want %q", stdout, want)
+				t.Errorf("got stdout %q, want %q", stdout, want)
 			}
 			if c.files["clients.yaml"] != noClients {
 				if stderr != "" {
-					t.Errorf("stderr: %q, want nothing", stderr)
+					t.Errorf("got stderr %q, want none", stderr)
 				}
 				return
 			}
-			note := "note: " + filepath.Join(filepath.Dir(path), "clients.yaml") + " lists nobody"
+			note := "note: " + filepath.Join(filepath.Dir(path), "clients.yaml") + " has no clients"
 			if !strings.HasPrefix(stderr, note) {
-				t.Errorf("stderr: %q, want %q", stderr, note)
+				t.Errorf("got stderr %q, want prefix %q", stderr, note)
 			}
 		})
 	}
 }
 
-// TestWarnsOfConvertedNumbers writes claims with numbers that YAML converts, such as an id with
-// leading zeros, which is octal. `serve --check` must warn of them. It must not refuse them,
-// because an existing installation may rely on the converted number.
+// YAML converts some numbers, such as an ID with leading zeros, which it reads as octal. That is
+// only a warning, because an existing installation may rely on the converted value.
 func TestWarnsOfConvertedNumbers(t *testing.T) {
 	t.Parallel()
 	for claims, wantWarning := range map[string]string{
 		"claims: {iss: 0012345}":                                 "claims.iss: YAML reads the number 0012345 as 5349, and the JWT says so too; write it in quotes, or 5349 if that is meant\n",
 		"claims: {iss: a, ids: [7, {id: 0x1F}]}":                 "claims.ids: YAML reads the number 0x1F as 31,",
 		"header: {ver: 1_000}, claims: {iss: a}":                 "header.ver: YAML reads the number 1_000 as 1000,",
-		"claims: {iss: 12345, sub: \"0012345\", n: -17, r: 1.5}": "", // none
+		"claims: {iss: 12345, sub: \"0012345\", n: -17, r: 1.5}": "", // no warning
 	} {
 		path := clitest.WriteConfig(t, map[string]string{
 			"signet.yaml":  clitest.ValidConfig + "jwts: [{name: bank, key: bank, " + claims + "}]\n",
@@ -217,18 +213,16 @@ func TestWarnsOfConvertedNumbers(t *testing.T) {
 			continue
 		}
 		if want := "warning: jwts[0]." + wantWarning; !strings.HasPrefix(stderr, want) {
-			t.Errorf("%s: %q, want %q", claims, stderr, want)
+			t.Errorf("%s: got %q, want %q", claims, stderr, want)
 		}
 	}
 }
 
-// TestWarnsOfShortPublishDelay sets publish_delay to values around 15 minutes, the time for which
-// many verifiers keep a key set. A shorter delay must lead to a warning, and not to an error,
-// because existing installations have such values. The second ring has no delay and must lead to no
-// warning: HS256 has no public keys to publish.
+// Many verifiers cache a JWKS for 15 minutes. A shorter publish_delay is only a warning, because
+// existing installations use such values. HS256 rings are exempt, as they publish no keys.
 func TestWarnsOfShortPublishDelay(t *testing.T) {
 	t.Parallel()
-	// With such short times, Signet itself is content with a publish_delay of 10s.
+	// These settings make a publish_delay of 10s valid.
 	const keys = "keys: {refresh_interval: 1s, jwks_max_age: 1s, stale_if_error: 1s, clock_skew: 1s}\n"
 	for delay, wantWarning := range map[string]bool{"15m": false, "14m59s": true, "10s": true} {
 		rings := "algorithm: ES256, publish_delay: " + delay + "}, {name: signet-hs256, algorithm: HS256, publish_delay: 0s}]"
@@ -246,13 +240,11 @@ func TestWarnsOfShortPublishDelay(t *testing.T) {
 		}
 		want := "warning: rings[0].publish_delay: " + delay + " is shorter than "
 		if !strings.HasPrefix(stderr, want) || strings.Count(stderr, "\n") != 1 {
-			t.Errorf("publish_delay %s: %q, want one line that begins with %q", delay, stderr, want)
+			t.Errorf("publish_delay %s: got %q, want one line starting with %q", delay, stderr, want)
 		}
 	}
 }
 
-// TestCheckWritable checks paths at which `signet serve` could write its records, and some at which
-// it could not.
 func TestCheckWritable(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -262,11 +254,11 @@ func TestCheckWritable(t *testing.T) {
 		"":                                      false, // no file is configured
 		file:                                    false,
 		filepath.Join(dir, "new"):               false,
-		filepath.Join(dir, "new", "dir", "new"): false, // `signet serve` makes the missing directories
-		filepath.Join(file, "new"):              true,  // a file is no directory
+		filepath.Join(dir, "new", "dir", "new"): false, // `signet serve` creates missing directories
+		filepath.Join(file, "new"):              true,  // the parent is not a directory
 	} {
 		if err := checkWritable(path); (err != nil) != wantError {
-			t.Errorf("%q: %v, want an error: %v", path, err, wantError)
+			t.Errorf("%q: got %v, want error = %v", path, err, wantError)
 		}
 	}
 }

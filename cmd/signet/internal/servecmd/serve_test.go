@@ -37,22 +37,21 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// runningReplica is `signet serve` or `signet keeper`, run in this process until the test calls stop.
+// runningReplica is an in-process `signet serve` or `signet keeper`.
 type runningReplica struct {
 	t      *testing.T
 	log    *logBuffer
-	stop   context.CancelFunc // does what a signal does
-	code   chan int           // has the exit code
-	secret string             // of the client "orders"
+	stop   context.CancelFunc // simulates a signal
+	code   chan int           // receives the exit code
+	secret string             // secret of client "orders"
 	client *http.Client
 
-	public, ops string // the addresses, set by waitListening
+	public, ops string // listen addresses, set by waitListening
 }
 
-// logBuffer has the log of a replica.
 type logBuffer struct{ logtest.Buffer }
 
-// addresses returns the replica's addresses; ok is false until they are in the log.
+// addresses returns the listen addresses once they have been logged.
 func (l *logBuffer) addresses() (public, ops string, ok bool) {
 	for line := range strings.Lines(l.String()) {
 		var record struct{ Msg, Public, Ops string }
@@ -63,9 +62,8 @@ func (l *logBuffer) addresses() (public, ops string, ok bool) {
 	return "", "", false
 }
 
-// replicaFiles returns the files of a replica's directory by their names, and the secret of its
-// only client, "orders". vault and redis are the addresses of servers. listen has settings for the
-// section listen, in YAML, such as "drain: 0s".
+// replicaFiles returns a replica's files, keyed by name, and the secret of its only client,
+// "orders". listen is extra YAML for the listen section, such as "drain: 0s".
 func replicaFiles(t *testing.T, vault, redis, listen string) (files map[string]string, secret string) {
 	t.Helper()
 	secret, hash := clients.NewSecret()
@@ -82,14 +80,12 @@ redis: {addresses: [%q], insecure: true}
 	}, secret
 }
 
-// startServe starts `signet serve`, and stops it at the end of the test.
 func startServe(t *testing.T, config, secret string) *runningReplica {
 	t.Helper()
 	return startCommand(t, secret, "serve", "--config", config)
 }
 
-// startCommand starts a command line, and stops it at the end of the test. secret is the secret of
-// the client "orders".
+// startCommand runs a command until the test ends. secret belongs to client "orders".
 func startCommand(t *testing.T, secret string, args ...string) *runningReplica {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
@@ -111,16 +107,16 @@ func startCommand(t *testing.T, secret string, args ...string) *runningReplica {
 	return r
 }
 
-// waitListening waits until the replica listens, and keeps its addresses.
+// waitListening waits until the replica is listening and records its addresses.
 func (r *runningReplica) waitListening() {
 	r.t.Helper()
-	r.waitUntil("it listens", func() (ok bool) {
+	r.waitUntil("the replica is listening", func() (ok bool) {
 		r.public, r.ops, ok = r.log.addresses()
 		return ok
 	})
 }
 
-// exitCode waits until the replica has ended. It may be called again.
+// exitCode waits for the replica to exit. It can be called repeatedly.
 func (r *runningReplica) exitCode() int {
 	r.t.Helper()
 	select {
@@ -133,14 +129,12 @@ func (r *runningReplica) exitCode() int {
 	}
 }
 
-// waitUntil waits until isTrue returns true. condition describes in words what it checks, for the
-// error.
 func (r *runningReplica) waitUntil(condition string, isTrue func() bool) {
 	r.t.Helper()
 	polltest.Until(r.t, 20*time.Second, condition, isTrue, r.log)
 }
 
-// probe returns the status code at a path of the ops listener; 0 = it does not answer.
+// probe returns the status code for a path on the ops listener, or 0 if the request fails.
 func (r *runningReplica) probe(path string) int {
 	code, err := r.do(http.MethodGet, "http://"+r.ops+path, nil)
 	if err != nil {
@@ -149,10 +143,10 @@ func (r *runningReplica) probe(path string) int {
 	return code
 }
 
-// page returns the text at a path of the ops listener; "" = it does not answer.
+// page is like get, for a path on the ops listener.
 func (r *runningReplica) page(path string) string { return r.get("http://" + r.ops + path) }
 
-// get returns the text at a URL; "" = it does not answer.
+// get returns the body at address, or "" if the request fails.
 func (r *runningReplica) get(address string) string {
 	response, err := r.client.Get(address) //nolint:noctx // the client has a timeout
 	if err != nil {
@@ -166,18 +160,16 @@ func (r *runningReplica) get(address string) string {
 	return string(text)
 }
 
-// jwks asks for the JWK set.
 func (r *runningReplica) jwks() (code int, err error) {
 	return r.do(http.MethodGet, "http://"+r.public+"/.well-known/jwks.json", nil)
 }
 
-// token asks for a token as the client "orders".
+// token requests a token as client "orders".
 func (r *runningReplica) token() (code int, err error) {
 	return r.do(http.MethodPost, "http://"+r.public+"/oauth2/token", url.Values{"grant_type": {"client_credentials"}})
 }
 
-// do sends a request, and returns the status code of the answer. A request with a form is
-// authenticated as the client "orders".
+// do sends a request and returns the status code. Form requests authenticate as client "orders".
 func (r *runningReplica) do(method, target string, form url.Values) (code int, err error) {
 	request, err := http.NewRequestWithContext(context.Background(), method, target, strings.NewReader(form.Encode()))
 	if err != nil {
@@ -195,10 +187,9 @@ func (r *runningReplica) do(method, target string, form url.Values) (code int, e
 	return response.StatusCode, errors.Join(err, response.Body.Close())
 }
 
-// TestServe runs a replica from its start to its end. When the replica is stopped, one request is
-// still waiting for Vault. The replica must first go on serving for the time of listen.drain, so
-// that load balancers notice the end. Then it must refuse new requests, and still answer the
-// waiting one.
+// TestServe stops a replica while a request is waiting for Vault. The replica must keep serving
+// for listen.drain so that load balancers notice, then reject new requests and complete the one
+// in flight.
 func TestServe(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
@@ -206,20 +197,19 @@ func TestServe(t *testing.T) {
 	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
 
-	// While the replica runs, it answers all kinds of requests.
-	r.waitUntil("it is ready to sign", func() bool { return r.probe("/readyz") == 200 && r.probe("/readyz/sign") == 200 })
+	r.waitUntil("the replica is ready to sign", func() bool { return r.probe("/readyz") == 200 && r.probe("/readyz/sign") == 200 })
 	if code, err := r.token(); code != 200 || err != nil {
-		t.Fatalf("token: %d, %v", code, err)
+		t.Fatalf("token: got %d, %v, want 200", code, err)
 	}
 	if code := r.probe("/metrics"); code != 200 {
-		t.Errorf("metrics: %d", code)
+		t.Errorf("metrics: got %d, want 200", code)
 	}
 	clitest.WantTexts(t, r.page("/status"), `<dd><span class="value">signs</span>`, "1 token in the last hour")
 	if code, err := r.jwks(); code != 200 || err != nil {
-		t.Errorf("jwks: %d, %v", code, err)
+		t.Errorf("JWKS: got %d, %v, want 200", code, err)
 	}
 
-	// A request for a token waits for Vault.
+	// Block a token request in Vault.
 	vaultAsked, answerNow := holdSignature(fake)
 	answered := make(chan error, 1)
 	go func() {
@@ -231,44 +221,44 @@ func TestServe(t *testing.T) {
 	}()
 	<-vaultAsked
 
-	// The replica is stopped. At first it only tells load balancers that it is not ready.
+	// While draining, only the readiness probe fails.
 	r.stop()
-	r.waitUntil("it says that it drains", func() bool { return r.probe("/readyz") == 503 })
+	r.waitUntil("the replica is draining", func() bool { return r.probe("/readyz") == 503 })
 	if code := r.probe("/livez"); code != 200 {
-		t.Errorf("while draining, /livez has %d", code)
+		t.Errorf("/livez while draining: got %d, want 200", code)
 	}
 	if code, err := r.jwks(); code != 200 || err != nil {
-		t.Errorf("while draining, it does not serve: %d, %v", code, err)
+		t.Errorf("JWKS while draining: got %d, %v, want 200", code, err)
 	}
 
-	// Then it refuses new requests, but still waits for the request under way.
-	r.waitUntil("it refuses new requests", func() bool {
+	// After draining, new requests fail but the one in flight completes.
+	r.waitUntil("new requests fail", func() bool {
 		_, err := r.jwks()
 		return err != nil
 	})
 	if code := r.probe("/livez"); code != 200 {
-		t.Errorf("while a request is under way, /livez has %d", code)
+		t.Errorf("/livez with a request in flight: got %d, want 200", code)
 	}
 	answerNow()
 	if err := <-answered; err != nil {
-		t.Errorf("the request that was under way: %v", err)
+		t.Errorf("in-flight request: %v", err)
 	}
 	if code := r.exitCode(); code != clitest.ExitOK {
-		t.Errorf("exit code %d", code)
+		t.Errorf("got exit code %d, want 0", code)
 	}
 
-	for _, secret := range []string{"hvs.SECRET", secret, "eyJ"} { // eyJ begins every JWT
+	for _, secret := range []string{"hvs.SECRET", secret, "eyJ"} { // every JWT starts with eyJ
 		if strings.Contains(r.log.String(), secret) {
-			t.Errorf("%.4s... is in the log", secret)
+			t.Errorf("%.4s... was logged", secret)
 		}
 	}
 }
 
-// holdSignature makes Vault hold back its answers to requests for signatures until answer is
-// called. asked is closed at the first such request.
+// blockSigning blocks Vault's sign requests until release is called. The first such request
+// closes started.
 func holdSignature(fake *vaulttest.Fake) (asked <-chan struct{}, answer func()) {
-	begun := make(chan struct{})   // closed at the first request
-	proceed := make(chan struct{}) // closed by answer
+	begun := make(chan struct{})
+	proceed := make(chan struct{})
 	var once sync.Once
 	fake.Hook(func(ctx context.Context, op, path string) {
 		if op != "write" || !strings.HasPrefix(path, "transit/sign/") {
@@ -277,15 +267,14 @@ func holdSignature(fake *vaulttest.Fake) (asked <-chan struct{}, answer func()) 
 		once.Do(func() { close(begun) })
 		select {
 		case <-proceed:
-		case <-ctx.Done(): // the test has failed, and never calls answer
+		case <-ctx.Done(): // the test failed before calling release
 		}
 	})
 	return begun, func() { close(proceed) }
 }
 
-// TestVaultsAuthorityReplaced starts a replica whose ca_cert is not the authority of Vault's
-// certificate. The log must say which file to replace. After the file has been replaced, the
-// replica must become ready without a restart.
+// If ca_cert does not match Vault's certificate, the log names the setting, and replacing the file
+// fixes the replica without a restart.
 func TestVaultsAuthorityReplaced(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
@@ -297,56 +286,54 @@ func TestVaultsAuthorityReplaced(t *testing.T) {
 	t.Cleanup(server.Close)
 	files, secret := replicaFiles(t, server.URL, miniredis.RunT(t).Addr(), "drain: 0s")
 	files["signet.yaml"] = strings.Replace(files["signet.yaml"], "insecure: true, auth", "ca_cert: ca.pem, auth", 1)
-	files["ca.pem"], _ = pemtest.Pair(t, "the old authority")
+	files["ca.pem"], _ = pemtest.Pair(t, "old CA")
 	path := clitest.WriteConfig(t, files)
 	r := startServe(t, path, secret)
 	r.waitListening()
-	r.waitUntil("the log has the remedy", func() bool {
+	r.waitUntil("the remedy is logged", func() bool {
 		return strings.Contains(r.log.String(), `"remedy":"trust the server's certificate: put its authority into vault.ca_cert`)
 	})
 	newAuthority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	filetest.Write(t, filepath.Join(filepath.Dir(path), "ca.pem"), newAuthority)
-	r.waitUntil("it is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
+	r.waitUntil("the replica is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
 }
 
-// TestServeWaits starts a replica while Vault is sealed and Redis does not run. The replica must
-// wait for Vault, because it needs the keys. After Vault has been unsealed, it must sign although
-// Redis still does not run.
+// A replica waits for a sealed Vault, because it needs the keys, but signs without Redis.
 func TestServeWaits(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
 	fake.Seal(true)
 	files, secret := replicaFiles(t, vault, "127.0.0.1:"+redistest.FreePort(t), "drain: 0s")
-	// A publish_delay of 10m leads to a warning, which must be in the log. This delay is valid only with
-	// a short stale_if_error, because it must be longer than verifiers may keep an old JWK set.
+	// A 10m publish_delay triggers a warning. It is valid only with a short stale_if_error,
+	// because it must exceed the time for which verifiers may cache the JWKS.
 	shortDelay := strings.Replace(files["signet.yaml"], "algorithm: ES256}", "publish_delay: 10m}", 1)
 	files["signet.yaml"] = shortDelay + "keys: {stale_if_error: 1m}\n"
 	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
-	clitest.WantTexts(t, r.log.String(), `"level":"WARN","msg":"rings[0].publish_delay: 10m is shorter`) // as `serve --check` warns
-	r.waitUntil("it has tried", func() bool { return strings.Contains(r.log.String(), "not read yet") })
+	clitest.WantTexts(t, r.log.String(), `"level":"WARN","msg":"rings[0].publish_delay: 10m is shorter`) // same warning as `serve --check`
+	r.waitUntil("the replica reports a failure", func() bool { return strings.Contains(r.log.String(), "not read yet") })
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/readyz/sign": 503} {
 		if code := r.probe(path); code != want {
-			t.Errorf("%s: %d, want %d", path, code, want)
+			t.Errorf("%s: got %d, want %d", path, code, want)
 		}
 	}
 	if code, err := r.token(); code != 503 || err != nil {
-		t.Errorf("token: %d, %v, want 503", code, err)
+		t.Errorf("token: got %d, %v, want 503", code, err)
 	}
 	fake.Seal(false)
-	r.waitUntil("it is ready without Redis", func() bool { return r.probe("/readyz") == 200 })
-	r.waitUntil("it signs", func() bool {
+	r.waitUntil("the replica is ready without Redis", func() bool { return r.probe("/readyz") == 200 })
+	r.waitUntil("the replica signs", func() bool {
 		code, _ := r.token()
 		return code == 200
 	})
 	r.stop()
 	if code := r.exitCode(); code != clitest.ExitOK {
-		t.Errorf("exit code %d", code)
+		t.Errorf("got exit code %d, want 0", code)
 	}
 }
 
-// TestServeEnds starts replicas with faults that only an operator can mend. They must end at
-// once, and name the fault. Their records must end with a stop, for no replica has crashed.
+// Errors that only an operator can fix make the replica exit immediately. It must still write a
+// stop record, because it did not crash.
 func TestServeEnds(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
@@ -356,10 +343,10 @@ func TestServeEnds(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = taken.Close() })
 	takenAddress := fmt.Sprintf("%q", taken.Addr().String())
-	// A replica that drains before it ends would run for five minutes, and the test would fail.
+	// The long drain time fails the test if the replica drains before exiting.
 	good, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 5m")
 	good["signet.yaml"] += "audit: {file: records.jsonl}\n"
-	// replace returns the files with one text replaced, in whichever file has it.
+	// replace returns a copy of the files with old replaced in each.
 	replace := func(old, replacement string) map[string]string {
 		changed := map[string]string{}
 		for name, content := range good {
@@ -367,25 +354,25 @@ func TestServeEnds(t *testing.T) {
 		}
 		return changed
 	}
-	fake.CreateKey("signet-es256", "ed25519") // only the first case reads this key, and the configuration says ES256
+	fake.CreateKey("signet-es256", "ed25519") // does not match ES256; only the first case reads the key
 	for name, c := range map[string]struct {
 		files     map[string]string
 		wantError string
 	}{
-		"a key in Vault of another type": {good, "does not fit the configuration"},
-		"a port that is taken":           {replace(`listen: {address: "127.0.0.1:0"`, `listen: {address: `+takenAddress), "listen.address"},
-		"an ops port that is taken":      {replace(`ops: {address: "127.0.0.1:0"`, `ops: {address: `+takenAddress), "ops.address"},
-		"an invalid client":              {replace("clients: [{id: orders", "clients: [{id: 'a:b'"), "client id"},
-		"no certificate":                 {replace(`drain: 5m`, `tls: {cert: /nowhere.pem, key: /nowhere.key}`), "listen.tls"},
-		"no password of Redis":           {replace(`redis: {`, `redis: {password: {file: nothing}, `), "redis.password"},
-		"no password of the sentinels":   {replace(`redis: {`, `redis: {master_name: m, sentinel_password: {file: nothing}, `), "redis.sentinel_password"},
+		"wrong key type":            {good, "does not fit the configuration"},
+		"port in use":               {replace(`listen: {address: "127.0.0.1:0"`, `listen: {address: `+takenAddress), "listen.address"},
+		"ops port in use":           {replace(`ops: {address: "127.0.0.1:0"`, `ops: {address: `+takenAddress), "ops.address"},
+		"invalid client":            {replace("clients: [{id: orders", "clients: [{id: 'a:b'"), "client id"},
+		"missing certificate":       {replace(`drain: 5m`, `tls: {cert: /nowhere.pem, key: /nowhere.key}`), "listen.tls"},
+		"missing Redis password":    {replace(`redis: {`, `redis: {password: {file: nothing}, `), "redis.password"},
+		"missing Sentinel password": {replace(`redis: {`, `redis: {master_name: m, sentinel_password: {file: nothing}, `), "redis.sentinel_password"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			config := clitest.WriteConfig(t, c.files)
 			r := startServe(t, config, secret)
 			if code := r.exitCode(); code != clitest.ExitFailed {
-				t.Errorf("exit code %d, want %d", code, clitest.ExitFailed)
+				t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
 			}
 			clitest.WantTexts(t, r.log.String(), c.wantError)
 			records := filetest.Read(t, filepath.Join(filepath.Dir(config), "records.jsonl"))
@@ -395,7 +382,6 @@ func TestServeEnds(t *testing.T) {
 	}
 }
 
-// TestServeTLS sends requests over TLS. The replica must speak HTTP/2, and must refuse TLS 1.1.
 func TestServeTLS(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
@@ -425,19 +411,18 @@ func TestServeTLS(t *testing.T) {
 		return response.ProtoMajor, response.Body.Close()
 	}
 	if version, err := get(&tls.Config{}); version != 2 || err != nil {
-		t.Errorf("HTTP/%d, %v, want HTTP/2", version, err)
+		t.Errorf("got HTTP/%d, %v, want HTTP/2", version, err)
 	}
 	if _, err := get(&tls.Config{MaxVersion: tls.VersionTLS11, MinVersion: tls.VersionTLS10}); err == nil {
-		t.Error("TLS 1.1 is accepted")
+		t.Error("TLS 1.1 was accepted")
 	}
 }
 
-// TestSecondSignal sends two signals to a replica in a process of its own. The first must let
-// it drain, here for five minutes, and the second must end it at once.
+// The first signal starts draining, and the second kills the process.
 func TestSecondSignal(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
-	files, _ := replicaFiles(t, vault, "127.0.0.1:1", "drain: 5m") // there is no Redis: this test needs none
+	files, _ := replicaFiles(t, vault, "127.0.0.1:1", "drain: 5m") // Redis is not needed
 	log := &logBuffer{}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "--config", clitest.WriteConfig(t, files))
 	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")
@@ -453,14 +438,14 @@ func TestSecondSignal(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := &runningReplica{t: t, log: log} // only to wait for texts in the log
+	r := &runningReplica{t: t, log: log} // only used to watch the log
 	r.waitListening()
 
 	sendSignal()
-	r.waitUntil("it drains", func() bool { return strings.Contains(log.String(), `"msg":"draining"`) })
+	r.waitUntil("the replica is draining", func() bool { return strings.Contains(log.String(), `"msg":"draining"`) })
 	select {
 	case err := <-ended:
-		t.Fatalf("ended at the first signal: %v\n%s", err, log)
+		t.Fatalf("exited on the first signal: %v\n%s", err, log)
 	default:
 	}
 
@@ -469,16 +454,15 @@ func TestSecondSignal(t *testing.T) {
 	case err := <-ended:
 		status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus)
 		if !ok || !status.Signaled() {
-			t.Errorf("ended with %v, %v, and not by the signal", cmd.ProcessState, err)
+			t.Errorf("got %v, %v, want death by signal", cmd.ProcessState, err)
 		}
 	case <-time.After(10 * time.Second):
 		_ = cmd.Process.Kill()
-		t.Errorf("a second signal does not end it:\n%s", log)
+		t.Errorf("still running after the second signal:\n%s", log)
 	}
 }
 
-// TestServeLogsOutageOnce starts a replica while a proxy answers in Vault's place. The replica tries again
-// and again, and must log the outage once, with what to do.
+// The replica keeps retrying during a Vault outage, but logs the outage and its remedy only once.
 func TestServeLogsOutageOnce(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int32
@@ -490,22 +474,19 @@ func TestServeLogsOutageOnce(t *testing.T) {
 	files, secret := replicaFiles(t, proxy.URL, miniredis.RunT(t).Addr(), "drain: 0s")
 	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
-	r.waitUntil("it has tried some times", func() bool { return requests.Load() >= 15 })
+	r.waitUntil("the replica has retried", func() bool { return requests.Load() >= 15 })
 	for text, want := range map[string]int{
 		"reading a key ring":            1,
 		"reading the refresh token key": 1,
-		`"remedy":"it goes on once Vault answers; if Vault is running, vault.address may be wrong: ` + proxy.URL: 2, // for each of the two
+		`"remedy":"it goes on once Vault answers; if Vault is running, vault.address may be wrong: ` + proxy.URL: 2, // once per message
 	} {
 		if got := strings.Count(r.log.String(), `"`+strings.TrimPrefix(text, `"`)); got != want {
-			t.Errorf("%q is in the log %d times, want %d: %s", text, got, want, r.log)
+			t.Errorf("%q was logged %d times, want %d: %s", text, got, want, r.log)
 		}
 	}
 }
 
-// TestClientsFingerprint runs two replicas with the same clients, and compares their metrics
-// signet_clients_fingerprint. At first the metrics must be the same. After a change of the first
-// replica's clients file they must differ. After the same change at the second replica they must be
-// the same again.
+// signet_clients_fingerprint is equal on two replicas exactly when their clients are the same.
 func TestClientsFingerprint(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
@@ -522,7 +503,7 @@ func TestClientsFingerprint(t *testing.T) {
 		return a != "" && a == b
 	}
 	if !same() {
-		t.Error("the fingerprints of the same clients differ")
+		t.Error("identical clients have different fingerprints")
 	}
 	removeClients := func(i int) {
 		t.Helper()

@@ -24,18 +24,16 @@ import (
 	"signet/testutil/filetest"
 )
 
-// sessionsFixture is a Redis with sessions, and the path of a configuration with the clients
-// "login" and "orders".
+// sessionsFixture is a Redis and a configuration with the clients "login" and "orders".
 type sessionsFixture struct {
 	t      *testing.T
 	redis  *miniredis.Miniredis
 	config string
 	store  *refresh.Store
-	logins byte // how many sessions the test has created; each gets this number as its family
+	logins byte // sessions created so far; doubles as the family ID
 }
 
-// newSessionsFixture starts a Redis without sessions. Vault does not run, because the commands for
-// sessions do not need it.
+// newSessionsFixture starts an empty Redis. The session commands do not need Vault.
 func newSessionsFixture(t *testing.T) *sessionsFixture {
 	t.Helper()
 	f := &sessionsFixture{t: t, redis: miniredis.RunT(t)}
@@ -61,7 +59,7 @@ clients: {file: `+clientsFile+`}
 	return f
 }
 
-// login creates a session, and returns its refresh token and its sid.
+// login creates a session.
 func (f *sessionsFixture) login(subject, clientID, label string) (token, sid string) {
 	f.t.Helper()
 	f.logins++
@@ -73,23 +71,21 @@ func (f *sessionsFixture) login(subject, clientID, label string) (token, sid str
 	return token, session.SID
 }
 
-// isActive reports whether the session of a refresh token has not ended.
 func (f *sessionsFixture) isActive(token string) bool {
 	f.t.Helper()
-	_, err := f.store.Inspect(f.t.Context(), token, "login") // all clients have the same terms
+	_, err := f.store.Inspect(f.t.Context(), token, "login") // all clients have the same session policy
 	return err == nil
 }
 
-// sessions runs a command of `signet sessions`, and ends the test if the exit code is not wantCode.
+// sessions runs a `signet sessions` subcommand and checks its exit code.
 func (f *sessionsFixture) sessions(wantCode int, args ...string) (stdout, stderr string) {
 	f.t.Helper()
 	args = append([]string{"sessions"}, args...)
 	return signet.Run(f.t, wantCode, append(args, "--config", f.config)...)
 }
 
-// TestSessionsWait makes Redis delay one answer for twice the configured timeout. `signet serve`
-// would give up after that timeout, but the commands for sessions must wait for the answer. Both
-// commands read the sessions from Redis with ZRANGE.
+// Unlike `signet serve`, the session commands must outlast the configured Redis timeout. Both read
+// sessions with ZRANGE.
 func TestSessionsWait(t *testing.T) {
 	f := newSessionsFixture(t)
 	f.login("user:alice", "login", "")
@@ -99,20 +95,18 @@ func TestSessionsWait(t *testing.T) {
 			if command == "ZRANGE" {
 				slowOnce.Do(func() { time.Sleep(2 * config.DefaultRedisTimeout) })
 			}
-			return false // miniredis then carries out the command
+			return false // let miniredis handle the command
 		})
 		stdout, _ := f.sessions(clitest.ExitOK, args...)
 		clitest.WantTexts(t, stdout, "1") // the number of sessions
 	}
 }
 
-// TestSessionsList creates three sessions. It counts the sessions of all clients, and lists those
-// of a subject and those of a client, as tables and as JSON.
 func TestSessionsList(t *testing.T) {
 	f := newSessionsFixture(t)
 	f.login("user:alice", "login", "Firefox on Linux")
-	_, sidOfBob := f.login("user:bob", "login", "\x1b[2J\tx") // a terminal would obey this label
-	f.login("user:alice", "gone", "")                         // a client that is no longer in the file
+	_, sidOfBob := f.login("user:bob", "login", "\x1b[2J\tx") // terminal escape sequence
+	f.login("user:alice", "gone", "")                         // a client that was removed from the file
 
 	stdout, _ := f.sessions(clitest.ExitOK, "list")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
@@ -120,22 +114,22 @@ func TestSessionsList(t *testing.T) {
 		t.Fatalf("want the header and two clients:\n%s", stdout)
 	}
 	if cells := strings.Fields(lines[1]); cells[0] != "login" || cells[1] != "2" {
-		t.Errorf("want 2 sessions of login: %s", lines[1])
+		t.Errorf("want 2 sessions for login: %s", lines[1])
 	}
 	if got := strings.Join(strings.Fields(lines[2]), " "); got != "orders 0 -" {
-		t.Errorf("want no session of orders: %s", lines[2])
+		t.Errorf("want no sessions for orders: %s", lines[2])
 	}
 
 	stdout, _ = f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
 	clitest.WantTexts(t, stdout, "Firefox on Linux")
 	if strings.Count(stdout, "user:alice") != 2 || strings.Contains(stdout, "bob") {
-		t.Errorf("want the two sessions of alice:\n%s", stdout)
+		t.Errorf("want only alice's two sessions:\n%s", stdout)
 	}
 
 	stdout, _ = f.sessions(clitest.ExitOK, "list", "--client", "login")
 	clitest.WantTexts(t, stdout, sidOfBob)
 	if strings.Contains(stdout, "\x1b") {
-		t.Errorf("%q has control characters", stdout)
+		t.Errorf("%q contains control characters", stdout)
 	}
 
 	stdout, stderr := f.sessions(clitest.ExitOK, "list", "--client", "login", "--limit", "1", "-o", "json")
@@ -147,10 +141,10 @@ func TestSessionsList(t *testing.T) {
 		} `json:"sessions"`
 	}
 	if err := json.Unmarshal([]byte(stdout), &list); err != nil {
-		t.Fatalf("%v in %s", err, stdout)
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if len(list.Sessions) != 1 || list.Sessions[0].Scope != "profile" {
-		t.Errorf("%+v, want one session with the scope profile", list.Sessions)
+		t.Errorf("got %+v, want one session with scope profile", list.Sessions)
 	}
 	clitest.WantTexts(t, stderr, "more than 1")
 
@@ -159,18 +153,15 @@ func TestSessionsList(t *testing.T) {
 		Clients []clientCount `json:"clients"`
 	}
 	if err := json.Unmarshal([]byte(stdout), &counts); err != nil {
-		t.Fatalf("%v in %s", err, stdout)
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if len(counts.Clients) != 2 || counts.Clients[0].Sessions != 2 || counts.Clients[0].LastUsedAt.IsZero() {
-		t.Errorf("%+v, want two clients, the first with 2 sessions and a time", counts.Clients)
+		t.Errorf("got %+v, want two clients, the first with 2 sessions and a last use", counts.Clients)
 	}
 }
 
-// TestCommandsLeaveRecords revokes sessions while audit.file is configured. Each command must write
-// an audit record into the file for records of commands, which has the name of audit.file and
-// ".commands". Each record has the hash of the one before, and this chain must be whole. A dry run
-// must write no record. If the file cannot be written, a command must still do its work, and print
-// the record.
+// Every revocation except a dry run appends to an intact hash chain in audit.file + ".commands".
+// If that file is not writable, the command still succeeds and prints the record.
 func TestCommandsLeaveRecords(t *testing.T) {
 	f := newSessionsFixture(t)
 	dir := filepath.Join(t.TempDir(), "records")
@@ -185,34 +176,33 @@ func TestCommandsLeaveRecords(t *testing.T) {
 	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes")
 	f.sessions(clitest.ExitOK, "revoke", "--subject", "user:bob", "--dry-run")
 	if _, stderr := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:bob", "--yes"); stderr != "" {
-		t.Errorf("stderr: %s", stderr)
+		t.Errorf("unexpected stderr: %s", stderr)
 	}
 
 	left := clitest.ReadCommandRecords(t, serviceFile+".commands", audit.EventCommand)
 	if len(left) != 2 {
-		t.Fatalf("%d records of commands, want 2: %+v", len(left), left)
+		t.Fatalf("got %d command records, want 2: %+v", len(left), left)
 	}
 	if r := left[0]; r.Kind != "sessions revoke" || r.SID != sid || r.User == "" || !slices.Contains(r.Flags, "--sid="+sid) {
-		t.Errorf("%+v, want the command, its user, and the sid %s", r, sid)
+		t.Errorf("got %+v, want the command, its user and sid %s", r, sid)
 	}
 	if r := left[1]; r.Subject != "user:bob" || r.Count != 1 || r.Reason != "" {
-		t.Errorf("%+v, want one session of user:bob, and no error", r)
+		t.Errorf("got %+v, want one session for user:bob and no error", r)
 	}
 
-	// Without the directory, the file cannot be written.
+	// Make the file unwritable.
 	f.login("user:carol", "login", "")
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
 	stdout, stderr := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:carol", "--yes")
-	clitest.WantTexts(t, stdout, "Sessions ended: 1.")
-	clitest.WantTexts(t, stderr, "could not be kept")
+	clitest.WantTexts(t, stdout, "Sessions revoked: 1.")
+	clitest.WantTexts(t, stderr, "could not be saved")
 	_, record, _ := strings.Cut(stderr, ": {") // the record is the JSON object at the end
 	schematest.Check(t, []byte("{"+record))
 }
 
-// TestSessionsRevoke revokes one session by its sid, then all sessions of a subject, and then all
-// sessions of a client. Each time all other sessions must stay active.
+// Revoking by sid, subject or client must leave all other sessions active.
 func TestSessionsRevoke(t *testing.T) {
 	f := newSessionsFixture(t)
 	aliceAtLogin, sid := f.login("user:alice", "login", "")
@@ -221,49 +211,48 @@ func TestSessionsRevoke(t *testing.T) {
 	wantActive := func(token string, want bool, which string) {
 		t.Helper()
 		if got := f.isActive(token); got != want {
-			t.Errorf("the session of %s is active: %v, want %v", which, got, want)
+			t.Errorf("%s: got active = %v, want %v", which, got, want)
 		}
 	}
 
 	stdout, _ := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--dry-run")
-	clitest.WantTexts(t, stdout, "of user:alice (2 now)")
+	clitest.WantTexts(t, stdout, "for user:alice (2 active)")
 	wantActive(aliceAtLogin, true, "alice at login")
 
 	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes")
-	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes") // may be repeated
+	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes") // idempotent
 	wantActive(aliceAtLogin, false, "alice at login")
 	wantActive(aliceAtOther, true, "alice at other")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--yes")
-	clitest.WantTexts(t, stdout, "Sessions ended: 1.")
+	clitest.WantTexts(t, stdout, "Sessions revoked: 1.")
 	wantActive(aliceAtOther, false, "alice at other")
 	wantActive(bobAtLogin, true, "bob at login")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--client", "login", "--yes")
-	clitest.WantTexts(t, stdout, "Sessions ended: 1.")
+	clitest.WantTexts(t, stdout, "Sessions revoked: 1.")
 	wantActive(bobAtLogin, false, "bob at login")
 
-	// A revocation of all sessions does not affect later logins.
+	// Revoking all sessions does not affect later logins.
 	laterLogin, _ := f.login("user:alice", "login", "")
-	wantActive(laterLogin, true, "alice, who logs in again,")
+	wantActive(laterLogin, true, "alice's new login")
 }
 
-// TestSessionsRefuse gives flags that do not say clearly which sessions are meant. Each command
-// must fail, and none may revoke a session.
+// Ambiguous selectors must fail without revoking anything.
 func TestSessionsRefuse(t *testing.T) {
 	f := newSessionsFixture(t)
 	token, _ := f.login("user:alice", "login", "")
 	for line, wantError := range map[string]string{
-		"revoke --yes":                                "say which sessions",
-		"revoke --yes --sid x --subject y":            "say which sessions",
-		"revoke --yes --sid x":                        "is no sid",
-		"revoke --yes --sid=":                         "says nothing",
-		"revoke --yes --subject=":                     "says nothing",
-		"revoke --yes --subject user:alice --client=": "says nothing",
+		"revoke --yes":                                "select sessions with",
+		"revoke --yes --sid x --subject y":            "select sessions with",
+		"revoke --yes --sid x":                        "is not a valid session ID",
+		"revoke --yes --sid=":                         "is empty",
+		"revoke --yes --subject=":                     "is empty",
+		"revoke --yes --subject user:alice --client=": "is empty",
 		"revoke --subject user:alice":                 "use --yes",
 		"revoke --yes user:alice":                     "unknown argument",
-		"list --client=":                              "says nothing",
-		"list --limit 3":                              "name a --subject",
+		"list --client=":                              "is empty",
+		"list --limit 3":                              "--limit requires --subject",
 		"list --client x --limit -1":                  "--limit",
 		"list -o yaml":                                "use table or json",
 	} {
@@ -271,12 +260,11 @@ func TestSessionsRefuse(t *testing.T) {
 		clitest.WantTexts(t, stderr, wantError)
 	}
 	if !f.isActive(token) {
-		t.Error("a command that failed has revoked a session")
+		t.Error("a failed command revoked a session")
 	}
 }
 
-// TestSessionsWithoutRedis runs the commands after Redis was stopped. The errors must have the
-// address of Redis.
+// Errors must include the Redis address.
 func TestSessionsWithoutRedis(t *testing.T) {
 	f := newSessionsFixture(t)
 	address := f.redis.Addr()

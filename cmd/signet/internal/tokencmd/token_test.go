@@ -21,10 +21,10 @@ import (
 	"signet/testutil/polltest"
 )
 
-// podToken stands for the token of a pod's service account, by which a workload proves who it is.
+// podToken is a placeholder for a pod's service account token.
 const podToken = "eyJ.ASSERTION.x"
 
-// newTokenEndpoint starts a server that answers at /oauth2/token, and returns its URL: the issuer.
+// newTokenEndpoint serves /oauth2/token and returns the issuer URL.
 func newTokenEndpoint(t *testing.T, answer http.HandlerFunc) string {
 	t.Helper()
 	mux := http.NewServeMux()
@@ -34,9 +34,8 @@ func newTokenEndpoint(t *testing.T, answer http.HandlerFunc) string {
 	return server.URL
 }
 
-// TestTokenProvesTheWorkload gets tokens with an assertion and with a secret. The token endpoint
-// must receive the secret in the Authorization header, and the assertion in the form. Each row has
-// the whole text that it must receive: the user and the password of the header, and then the form.
+// A secret is sent in the Authorization header, and an assertion in the form. Each case's want is
+// "user:password form".
 func TestTokenProvesTheWorkload(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken + "\n", "secret": "s%c:ret\n"})
@@ -69,7 +68,7 @@ func TestTokenProvesTheWorkload(t *testing.T) {
 	} {
 		stdout, stderr := signet.Run(t, clitest.ExitOK, append([]string{"token", "--issuer", issuer + "/"}, c.flags...)...)
 		if stdout != "eyJ.a.b\n" || stderr != "" {
-			t.Errorf("%v: stdout %q, stderr %q", c.flags, stdout, stderr)
+			t.Errorf("%v: got stdout %q and stderr %q, want only the token", c.flags, stdout, stderr)
 		}
 		if got := <-received; got != c.want {
 			t.Errorf("%v: the endpoint received\n%s, want\n%s", c.flags, got, c.want)
@@ -77,8 +76,8 @@ func TestTokenProvesTheWorkload(t *testing.T) {
 	}
 }
 
-// TestTokenFromAnAnswer: the file of the assertion may have the whole answer of the platform, as GitHub gives it. Of
-// two JWTs, none may be sent.
+// The assertion file may hold a whole platform response, such as GitHub's. If it contains two
+// JWTs, neither is sent.
 func TestTokenFromAnAnswer(t *testing.T) {
 	t.Parallel()
 	const jwt = "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln"
@@ -93,12 +92,10 @@ func TestTokenFromAnAnswer(t *testing.T) {
 		t.Errorf("the endpoint received %q, want %q", got, jwt)
 	}
 	_, stderr := signet.Run(t, clitest.ExitFailed, "token", "--issuer", issuer, "--assertion-file", dir+"/two")
-	clitest.WantTexts(t, stderr, "2 JWTs, and none was sent")
+	clitest.WantTexts(t, stderr, "2 JWTs, so none was sent")
 }
 
-// TestTokenForAnotherServer gets a JWT for another server with --jwt. The fake Signet accepts two
-// callers: the pod, which authenticates by podToken, and the client "release", which has a secret.
-// The fake refuses all other clients.
+// The fake Signet accepts only podToken and the client "release".
 func TestTokenForAnotherServer(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "s"})
@@ -122,9 +119,9 @@ func TestTokenForAnotherServer(t *testing.T) {
 	}{
 		"--assertion-file " + dir + "/jwt":                         {clitest.ExitOK, "eyJ.j.w\n"},
 		"--client release --client-secret-file " + dir + "/secret": {clitest.ExitOK, "eyJ.j.w\n"},
-		"--client other --client-secret-file " + dir + "/secret":   {clitest.ExitFailed, `refused with "access_denied": "not yours"`},
-		"--assertion-file " + dir + "/jwt --audience x":            {clitest.ExitUsage, "--jwt goes with neither --audience nor --scope"},
-		"--assertion-file " + dir + "/jwt --client one-of-several": {clitest.ExitUsage, "only beside --client-secret-file"},
+		"--client other --client-secret-file " + dir + "/secret":   {clitest.ExitFailed, `rejected the request with "access_denied": "not yours"`},
+		"--assertion-file " + dir + "/jwt --audience x":            {clitest.ExitUsage, "--jwt cannot be combined with --audience or --scope"},
+		"--assertion-file " + dir + "/jwt --client one-of-several": {clitest.ExitUsage, "only with --client-secret-file"},
 	} {
 		args := []string{"token", "--issuer", server.URL, "--jwt", "bot"}
 		stdout, stderr := signet.Run(t, want.code, append(args, strings.Fields(flags)...)...)
@@ -132,9 +129,7 @@ func TestTokenForAnotherServer(t *testing.T) {
 	}
 }
 
-// TestTokenSaysWhatIsWrong gives flags and files that are wrong, and uses servers that refuse the
-// request, do not answer, or are not Signet. The error must say what is wrong and what to do. It
-// must never have a credential.
+// Errors must say what is wrong and how to fix it, and must never include a credential.
 func TestTokenSaysWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "no JWT"})
@@ -154,53 +149,52 @@ func TestTokenSaysWhatIsWrong(t *testing.T) {
 		code          int
 		wantError     string
 	}{
-		"no issuer":              {"", bySecret, clitest.ExitUsage, "--issuer must be the URL"},
-		"an issuer with a query": {"https://x/?a=b", bySecret, clitest.ExitUsage, "--issuer must be the URL"},
-		"a secret alone":         {closed.URL, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "belongs to a --client"},
-		"two proofs":             {closed.URL, bySecret + " " + byAssertion, clitest.ExitUsage, "takes the place of --assertion-file"},
-		"the secret's file":      {closed.URL, bySecret + " --out " + dir + "/secret", clitest.ExitUsage, "the token would replace it"},
-		"an empty profile":       {closed.URL, bySecret + " --jwt=", clitest.ExitUsage, "--jwt is empty: name one of the configuration's jwts"},
+		"no issuer":             {"", bySecret, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"issuer with a query":   {"https://x/?a=b", bySecret, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"secret without client": {closed.URL, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
+		"secret and assertion":  {closed.URL, bySecret + " " + byAssertion, clitest.ExitUsage, "cannot be combined with --assertion-file"},
+		"--out is the secret":   {closed.URL, bySecret + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
+		"empty profile":         {closed.URL, bySecret + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
 
-		"no assertion":    {closed.URL, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; name another file with --assertion-file"},
-		"an empty secret": {closed.URL, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
-		"no authority":    {untrusted.URL, bySecret + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
+		"no assertion":    {closed.URL, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
+		"empty secret":    {closed.URL, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
+		"invalid CA file": {untrusted.URL, bySecret + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
 
-		"no server":                 {closed.URL, bySecret, clitest.ExitFailed, "connection refused; see whether --issuer is right"},
-		"an untrusted certificate":  {untrusted.URL, bySecret, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; name the file of its authority with --ca-cert"},
-		"a server that is not ours": {serving(404, "<html>"), bySecret, clitest.ExitFailed, "answered 404, and not as a token endpoint does: --issuer must be Signet's own URL"},
-		"another path of Signet's":  {serving(404, `{"error":"not_found","detail":"there is nothing at this path"}`), bySecret, clitest.ExitFailed, "--issuer must be Signet's own URL"},
-		"a redirect": {newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
+		"no server":             {closed.URL, bySecret, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
+		"untrusted certificate": {untrusted.URL, bySecret, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; pass the PEM file of its CA with --ca-cert"},
+		"not Signet":            {serving(404, "<html>"), bySecret, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL"},
+		"wrong path":            {serving(404, `{"error":"not_found","detail":"there is nothing at this path"}`), bySecret, clitest.ExitFailed, "--issuer must be Signet's own URL"},
+		"redirect": {newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, untrusted.URL, http.StatusTemporaryRedirect)
-		}), bySecret, clitest.ExitFailed, "answered 307"},
+		}), bySecret, clitest.ExitFailed, "returned 307"},
 
-		"a wrong secret":      {serving(401, refusal), bySecret, clitest.ExitFailed, `refused with "invalid_client": "client authentication failed"; see the client's entry`},
-		"an unknown workload": {serving(401, refusal), byAssertion, clitest.ExitFailed, "and whether it is this workload's"},
-		"a scope that is not allowed, with control characters": {
+		"wrong secret":     {serving(401, refusal), bySecret, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"; check the client's entry`},
+		"unknown workload": {serving(401, refusal), byAssertion, clitest.ExitFailed, "that it matches this workload"},
+		"control characters in the error": {
 			serving(400, `{"error":"invalid_scope","error_description":"not \u001b[31mallowed"}`),
-			bySecret, clitest.ExitFailed, `"invalid_scope": "not \x1b[31mallowed"; see the client's entry`,
+			bySecret, clitest.ExitFailed, `"invalid_scope": "not \x1b[31mallowed"; check the client's entry`,
 		},
 
-		"an outage":              {serving(503, `{"error":"temporarily_unavailable","error_description":"try later"}`), bySecret, clitest.ExitFailed, `answered 503: "try later"`},
-		"a proxy's outage":       {serving(502, "<html>"), bySecret, clitest.ExitFailed, `answered 502: "Bad Gateway"`},
-		"a token without an end": {serving(200, `{"access_token":"x"}`), bySecret, clitest.ExitFailed, "answered 200, and not as"},
+		"outage":             {serving(503, `{"error":"temporarily_unavailable","error_description":"try later"}`), bySecret, clitest.ExitFailed, `returned 503: "try later"`},
+		"proxy outage":       {serving(502, "<html>"), bySecret, clitest.ExitFailed, `returned 502: "Bad Gateway"`},
+		"missing expires_in": {serving(200, `{"access_token":"x"}`), bySecret, clitest.ExitFailed, "returned 200 without a valid"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			stdout, stderr := signet.Run(t, c.code, append([]string{"token", "--issuer", c.issuer}, strings.Fields(c.flags)...)...)
 			clitest.WantTexts(t, stderr, c.wantError)
 			if stdout != "" {
-				t.Errorf("stdout: %s", stdout)
+				t.Errorf("unexpected stdout: %s", stdout)
 			}
 			if strings.Contains(stderr, "SECRET") || strings.Contains(stderr, podToken) {
-				t.Errorf("the error has a credential: %s", stderr)
+				t.Errorf("the error contains a credential: %s", stderr)
 			}
 		})
 	}
 }
 
-// TestTokenForTheAPIServer puts tokens into the default file of assertions. Kubernetes writes a
-// token for its own API server there. The command must send a token from this file only if Signet
-// is its only audience. Otherwise it must fail, and say how a pod gets a token for Signet.
+// The default assertion file usually holds a token for the Kubernetes API server. It is sent only
+// if Signet is its sole audience; otherwise the error explains how to project a token.
 func TestTokenForTheAPIServer(t *testing.T) {
 	t.Parallel()
 	var received atomic.Int64
@@ -214,7 +208,7 @@ func TestTokenForTheAPIServer(t *testing.T) {
 		`{"aud":"` + issuer + `/"}`:                                      true,
 		`{"aud":["https://kubernetes.default.svc.cluster.local","k3s"]}`: false,
 		`{"aud":["` + issuer + `","https://kubernetes.default.svc"]}`:    false,
-		`{"iss":"kubernetes/serviceaccount","sub":"` + issuer + `"}`:     false, // as before Kubernetes 1.21, without an audience
+		`{"iss":"kubernetes/serviceaccount","sub":"` + issuer + `"}`:     false, // no audience, as before Kubernetes 1.21
 	} {
 		jwt := encode([]byte(`{"alg":"RS256"}`)) + "." + encode([]byte(claims)) + "." + encode([]byte("signature"))
 		file := filetest.New(t, "token", jwt)
@@ -222,12 +216,12 @@ func TestTokenForTheAPIServer(t *testing.T) {
 		request := tokenRequest{
 			issuer:         issuer,
 			assertionFile:  file,
-			assertionGiven: false, // so this file counts as the default one
+			assertionGiven: false, // treat the file as the default
 		}
 		_, _, err := request.get(t.Context())
 		sent := received.Load() > before
 		if sent != wantSent {
-			t.Errorf("%s: sent: %v, want %v", claims, sent, wantSent)
+			t.Errorf("%s: got sent = %v, want %v", claims, sent, wantSent)
 		}
 		if wantSent {
 			if err != nil {
@@ -236,20 +230,18 @@ func TestTokenForTheAPIServer(t *testing.T) {
 			continue
 		}
 		if err == nil {
-			t.Errorf("%s: no error", claims)
+			t.Errorf("%s: got no error", claims)
 			continue
 		}
-		clitest.WantTexts(t, err.Error(), file+" is not for "+issuer+", and was not sent", `serviceAccountToken: {path: token, audience: "`+issuer+`"}`)
+		clitest.WantTexts(t, err.Error(), file+" is not intended for "+issuer+" and was not sent", `serviceAccountToken: {path: token, audience: "`+issuer+`"}`)
 		if strings.Contains(err.Error(), jwt) {
-			t.Errorf("%s: the error has the token: %v", claims, err)
+			t.Errorf("%s: the error contains the token: %v", claims, err)
 		}
 	}
 	help, _ := signet.Run(t, clitest.ExitOK, "token", "--help")
 	clitest.WantTexts(t, help, "serviceAccountToken: {path: token, audience:")
 }
 
-// TestTokenTrustsAnAuthority gets a token from a server whose certificate is only trusted because
-// of --ca-cert.
 func TestTokenTrustsAnAuthority(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewTLSServer(clitest.Answers(200, `{"access_token":"abc","expires_in":1}`))
@@ -258,14 +250,12 @@ func TestTokenTrustsAnAuthority(t *testing.T) {
 	dir := clitest.NewDir(t, map[string]string{"ca.pem": string(ca), "jwt": podToken})
 	stdout, _ := signet.Run(t, clitest.ExitOK, "token", "--issuer", server.URL, "--ca-cert", dir+"/ca.pem", "--assertion-file", dir+"/jwt")
 	if stdout != "abc\n" {
-		t.Errorf("stdout: %q", stdout)
+		t.Errorf("got stdout %q, want the token", stdout)
 	}
 }
 
-// TestTokenFile keeps a token in a file. The server answers the 1st, 3rd and 4th request with an
-// error. So the file must first get the token of the 2nd answer, keep it during the failures, and
-// then get the tokens of the 5th and 6th answer. At the end, a signal must end the command with
-// exit code 0.
+// Requests 1, 3 and 4 fail. The file must get token 2, keep it through the failures, and then get
+// tokens 5 and 6. A signal stops the command with exit code 0.
 func TestTokenFile(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
@@ -275,7 +265,7 @@ func TestTokenFile(t *testing.T) {
 		switch n := requests.Add(1); n {
 		case 1, 3:
 			clitest.Answers(503, `{"error":"temporarily_unavailable","error_description":"try later"}`)(w, r)
-		case 4: // after the first token even a refusal does not end the command
+		case 4: // after the first token, even a rejection is retried
 			clitest.Answers(401, `{"error":"invalid_client","error_description":"no"}`)(w, r)
 		default:
 			clitest.Answers(200, fmt.Sprintf(`{"access_token":"token-%d","expires_in":1}`, n))(w, r)
@@ -297,49 +287,46 @@ func TestTokenFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info.Mode().Perm() != 0o600 {
-		t.Errorf("the file has mode %v", info.Mode())
+		t.Errorf("got mode %v, want 0600", info.Mode())
 	}
 	stop()
 	if code := <-ended; code != clitest.ExitOK {
-		t.Errorf("exit code %d", code)
+		t.Errorf("got exit code %d, want 0", code)
 	}
 	if stdout.Len() > 0 {
-		t.Errorf("stdout: %s", &stdout)
+		t.Errorf("unexpected stdout: %s", &stdout)
 	}
 	left, err := os.ReadDir(dir)
 	if err != nil || len(left) != 2 { // the assertion and the token
-		t.Errorf("the directory has %v, %v", left, err)
+		t.Errorf("got directory entries %v, %v, want 2", left, err)
 	}
 	for text, want := range map[string]int{
-		"has a fresh token": 2, // the first, and the one after the failures
-		`"try later"; ` + file + " stays as it is, and the next try is in ": 2, // the 1st and the 3rd answer
-		"refused with": 1, // the 4th answer
+		"wrote a fresh token": 2, // initially, and after the failures
+		`"try later"; ` + file + " is unchanged, retrying in ": 2, // requests 1 and 3
+		"rejected the request with":                            1, // request 4
 	} {
 		if n := strings.Count(stderr.String(), text); n != want {
-			t.Errorf("%q is there %d times, want %d:\n%s", text, n, want, stderr)
+			t.Errorf("%q was printed %d times, want %d:\n%s", text, n, want, stderr)
 		}
 	}
 }
 
-// waitForToken waits until the file has the token want. Until then the file may be missing or have
-// another token, but never a part of one.
+// waitForToken waits until file contains want, and fails if it ever sees a partial token.
 func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 	t.Helper()
-	polltest.Until(t, 30*time.Second, "the file has "+want, func() bool {
+	polltest.Until(t, 30*time.Second, "the file contains "+want, func() bool {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return false
 		}
 		if !strings.HasPrefix(string(text), "token-") {
-			t.Fatalf("the file has %q\n%s", text, stderr)
+			t.Fatalf("got partial token %q\n%s", text, stderr)
 		}
 		return string(text) == want
 	}, stderr)
 }
 
-// TestTokenFileNeedsABeginning starts the command with a server that refuses the first request, and
-// then with a file that cannot be written. Waiting would not help in these cases, so the command
-// must end at once.
+// Before the first token, a rejection or an unwritable file is fatal, because retrying would not help.
 func TestTokenFileNeedsABeginning(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
@@ -354,15 +341,12 @@ func TestTokenFileNeedsABeginning(t *testing.T) {
 	}
 }
 
-// TestTokenTimes checks the two random times of the command. A token must be renewed after a half
-// to two thirds of its life. The longest pause after a failure must double with each failure, up to
-// a minute, and the pause must be a half to the whole of it.
 func TestTokenTimes(t *testing.T) {
 	t.Parallel()
-	for range 1000 { // the times are random
+	for range 1000 { // the delays are jittered
 		const ttl = 5 * time.Minute
 		if d := renewAfter(ttl); d < ttl/2 || d > ttl*2/3+time.Second {
-			t.Fatalf("a token of %v is renewed after %v", ttl, d)
+			t.Fatalf("renewAfter(%v) = %v, want one half to two thirds of that", ttl, d)
 		}
 		for failures, longest := range map[int]time.Duration{
 			0:    time.Second,
@@ -372,14 +356,13 @@ func TestTokenTimes(t *testing.T) {
 			1000: time.Minute,
 		} {
 			if d := retryAfter(failures); d <= longest/2 || d > longest {
-				t.Fatalf("after %d failures the next try is in %v, want %v to %v", failures, d, longest/2, longest)
+				t.Fatalf("retryAfter(%d) = %v, want %v to %v", failures, d, longest/2, longest)
 			}
 		}
 	}
 }
 
-// TestSidecar parses the command line of the pod in docs/kubernetes.md. The command must accept its
-// flags, and write a file.
+// The sidecar's command line in docs/kubernetes.md must parse and set --out.
 func TestSidecar(t *testing.T) {
 	t.Parallel()
 	page := string(filetest.Read(t, "../../../../docs/kubernetes.md"))
@@ -393,6 +376,6 @@ func TestSidecar(t *testing.T) {
 		t.Errorf("%q: %v", line, err)
 	}
 	if !cmd.Flags().Changed("out") {
-		t.Errorf("%q writes no file", line)
+		t.Errorf("%q does not set --out", line)
 	}
 }

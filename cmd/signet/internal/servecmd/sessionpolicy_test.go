@@ -15,17 +15,15 @@ import (
 	"signet/server/connect"
 )
 
-// TestSessionTerms combines the section refresh of signet.yaml with a client's entry in
-// clients.yaml:
-//   - The value in the entry must apply, but not beyond the limit in signet.yaml. A value beyond
-//     that limit must lead to a warning, and the limit applies.
-//   - LostAfter must be set only if the entry has a grace, and more than 30 s of it apply.
+// A client's session settings apply up to the limits in the refresh section of signet.yaml. A
+// larger value is capped with a warning. LostAfter is set only if the client sets grace and the
+// effective value exceeds 30s.
 func TestSessionTerms(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	const defaultIdle, defaultGrace = 7 * day, 30 * time.Second
 	for _, c := range []struct {
-		refresh, entry string // in signet.yaml and clients.yaml
+		refresh, entry string // from signet.yaml and clients.yaml
 		want           refresh.SessionPolicy
 		wantWarning    string
 	}{
@@ -74,19 +72,19 @@ func TestSessionTerms(t *testing.T) {
 		defaults := refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}
 		terms := issuer.SessionTerms(defaults, registry)
 		if got := terms("app"); got != c.want {
-			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 		if got := terms("removed"); got != defaults {
-			t.Errorf("%s: a client without an entry has %+v, want %+v", name, got, defaults)
+			t.Errorf("%s: unknown client: got %+v, want %+v", name, got, defaults)
 		}
 
-		// `serve --check` must warn as the log does.
+		// `serve --check` prints the same warning as the log.
 		_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--config", path)
 		for _, text := range []string{stderr, log.String()} {
 			clitest.WantTexts(t, text, c.wantWarning)
-			// A warning about a value beyond the limit says which value applies.
-			if c.wantWarning == "" && strings.Contains(text, "applies") {
-				t.Errorf("%s: it warns: %s", name, text)
+			// Every warning about a capped value names the client.
+			if c.wantWarning == "" && strings.Contains(text, "clients[app]") {
+				t.Errorf("%s: unexpected warning: %s", name, text)
 			}
 		}
 	}
