@@ -12,7 +12,7 @@ import (
 )
 
 func TestConfirm(t *testing.T) {
-	for answer, want := range map[string]error{
+	for input, want := range map[string]error{
 		"es\n":     nil,
 		" es \n":   nil,
 		"es":       nil, // no trailing newline
@@ -22,9 +22,9 @@ func TestConfirm(t *testing.T) {
 		"no\nes\n": errNotConfirmed,
 	} {
 		var out bytes.Buffer
-		err := new(PlanOptions).Confirm(t.Context(), strings.NewReader(answer), &out, "Do this?", "es")
+		err := new(PlanOptions).Confirm(t.Context(), strings.NewReader(input), &out, "Do this?", "es")
 		if !errors.Is(err, want) {
-			t.Errorf("%q: got %v, want %v", answer, err, want)
+			t.Errorf("%q: got %v, want %v", input, err, want)
 		}
 		if want := "Do this? Type es to continue:"; !strings.Contains(out.String(), want) {
 			t.Errorf("got prompt %q, want %q", &out, want)
@@ -33,7 +33,7 @@ func TestConfirm(t *testing.T) {
 }
 
 // After Ctrl-C, Confirm must fail immediately, even if the right word is waiting to be read.
-func TestConfirmCancelled(t *testing.T) {
+func TestConfirmCanceled(t *testing.T) {
 	silent, keyboard := io.Pipe()
 	defer func() { _ = keyboard.Close() }()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -66,7 +66,7 @@ func TestIsTerminal(t *testing.T) {
 	}
 }
 
-func TestDurationText(t *testing.T) {
+func TestFormatDuration(t *testing.T) {
 	const day = 24 * time.Hour
 	for d, want := range map[time.Duration]string{
 		0:                                  "0s",

@@ -18,14 +18,14 @@ import (
 )
 
 // clientsFixture is a signet.yaml, a directory of clients files and a Redis.
-type teams struct {
+type clientsFixture struct {
 	dir   string
 	redis *miniredis.Miniredis
 }
 
-func newTeams(t *testing.T, files map[string]string) teams {
+func newClientsFixture(t *testing.T, files map[string]string) clientsFixture {
 	t.Helper()
-	f := teams{dir: t.TempDir(), redis: miniredis.RunT(t)}
+	f := clientsFixture{dir: t.TempDir(), redis: miniredis.RunT(t)}
 	settings := fmt.Sprintf("redis: {addresses: [%q], insecure: true}\nclients: {file: clients}", f.redis.Addr())
 	filetest.Write(t, filepath.Join(f.dir, "signet.yaml"), strings.Replace(clitest.ValidConfig, "redis: {tls: {}}", settings, 1))
 	if err := os.Mkdir(f.file(""), 0o700); err != nil {
@@ -37,10 +37,10 @@ func newTeams(t *testing.T, files map[string]string) teams {
 	return f
 }
 
-func (f teams) file(name string) string { return filepath.Join(f.dir, "clients", name) }
+func (f clientsFixture) file(name string) string { return filepath.Join(f.dir, "clients", name) }
 
 // recordUse stores a use from two hours ago, in the format that replicas write.
-func (f teams) use(t *testing.T, client, credential, from string) {
+func (f clientsFixture) recordUse(t *testing.T, client, credential, from string) {
 	t.Helper()
 	at := time.Now().Add(-2 * time.Hour).UnixMilli()
 	for key, value := range map[string]string{"clients-since": fmt.Sprint(at), "client:" + client + " " + credential: fmt.Sprint(at, " ", from)} {
@@ -53,7 +53,7 @@ func (f teams) use(t *testing.T, client, credential, from string) {
 func TestClientList(t *testing.T) {
 	t.Parallel()
 	old, fresh := clients.Hash("old"), clients.Hash("new")
-	f := newTeams(t, map[string]string{
+	f := newClientsFixture(t, map[string]string{
 		"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + old + "\", \"" + fresh + "\"]\n  - {id: dead}\n",
 		// RFC 8037 appendix A.3 has the thumbprint of this key.
 		"bank.yaml": `clients:
@@ -68,8 +68,8 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 	stdout, stderr := signet.Run(t, clitest.ExitOK, list...)
 	clitest.WantTexts(t, stdout+stderr, "unknown", "no replica of 0.7.0 or later has used")
 
-	f.use(t, "orders", clients.SecretName(old), "10.0.3.7")
-	f.use(t, "cards", "key kPrK_qmx", "\x1b[2J")
+	f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
+	f.recordUse(t, "cards", "key kPrK_qmx", "\x1b[2J")
 	stdout, stderr = signet.Run(t, clitest.ExitOK, list...)
 	clitest.WantTexts(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage is tracked since 20")
 	got := regexp.MustCompile(`  +`).ReplaceAllString(regexp.MustCompile(`20\S+ \d\S+`).ReplaceAllString(stdout, "TIME"), "|")
@@ -99,8 +99,8 @@ func TestDropOldSecretInUse(t *testing.T) {
 	old, fresh := clients.Hash("old"), clients.Hash("new")
 	line := `secrets: ["` + old + `", "` + fresh + `"]`
 	before := "clients:\n  - id: orders\n    " + line + "\n"
-	f := newTeams(t, map[string]string{"shop.yaml": before})
-	f.use(t, "orders", clients.SecretName(old), "10.0.3.7")
+	f := newClientsFixture(t, map[string]string{"shop.yaml": before})
+	f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
 	uses := []string{"The old secret " + clients.SecretName(old) + " was last used 2h", "from 10.0.3.7", "has no recorded use"}
 	secret := []string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders"}
 
@@ -120,7 +120,7 @@ func TestDropOldSecretInUse(t *testing.T) {
 // `client new` warns about errors in the new client only, not about those in other clients.
 func TestClientNewWarns(t *testing.T) {
 	t.Parallel()
-	f := newTeams(t, map[string]string{"shop.yaml": "clients: [{id: orders}]\n", "broken.yaml": "clients: ["})
+	f := newClientsFixture(t, map[string]string{"shop.yaml": "clients: [{id: orders}]\n", "broken.yaml": "clients: ["})
 	for _, c := range []struct{ id, flags, file, want string }{
 		{"slow", "--ttl 9h", f.file("bank.yaml"), "bank.yaml:6: clients[slow].ttl: 9h is longer than max_ttl 1h"},
 		{"batch", "--ring x", f.file("bank.yaml"), `clients[batch].ring: there is no ring "x"`},

@@ -55,14 +55,14 @@ func TestClientSecret(t *testing.T) {
 	clitest.WantTexts(t, run("--drop-old"), "Nothing to do")
 	wantSecrets(clients.Hash(secret))
 
-	var made struct{ ID, Secret, Hash string }
-	if err := json.Unmarshal([]byte(run("-o", "json")), &made); err != nil {
+	var created struct{ ID, Secret, Hash string }
+	if err := json.Unmarshal([]byte(run("-o", "json")), &created); err != nil {
 		t.Fatal(err)
 	}
-	if made.ID != "orders" || made.Hash != clients.Hash(made.Secret) {
-		t.Errorf("got %+v, want client orders and the hash of its secret", made)
+	if created.ID != "orders" || created.Hash != clients.Hash(created.Secret) {
+		t.Errorf("got %+v, want client orders and the hash of its secret", created)
 	}
-	wantSecrets(clients.Hash(secret), made.Hash)
+	wantSecrets(clients.Hash(secret), created.Hash)
 	var dropped struct{ Dropped []string }
 	if err := json.Unmarshal([]byte(run("--drop-old", "-o", "json")), &dropped); err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestClientSecret(t *testing.T) {
 }
 
 // On failure, the file must be unchanged and no secret may be printed.
-func TestClientSecretRefuses(t *testing.T) {
+func TestClientSecretErrors(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"clients.yaml": "clients: [{id: orders}]\n", "wrong.yaml": "clients: [{id: orders, grant: x}]\n"})
 	if err := os.Symlink("none.yaml", filepath.Join(dir, "link")); err != nil {

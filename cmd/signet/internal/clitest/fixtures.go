@@ -49,15 +49,15 @@ func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.
 		if r.URL.Path == "/v1/sys/health" {
 			namespace = "" // exists only in the root namespace
 		}
-		isAllowed := r.Header.Get("X-Vault-Token") == "operators" && r.Header.Get("X-Vault-Namespace") == namespace
-		isMissing := strings.HasPrefix(r.URL.Path, "/v1/transit/keys/") || strings.Contains(r.URL.Path, "/role/") || strings.HasPrefix(r.URL.Path, "/v1/sys/policies/")
-		isSealed := requests.Add(1) <= sealedFor
+		allowed := r.Header.Get("X-Vault-Token") == "operators" && r.Header.Get("X-Vault-Namespace") == namespace
+		missing := strings.HasPrefix(r.URL.Path, "/v1/transit/keys/") || strings.Contains(r.URL.Path, "/role/") || strings.HasPrefix(r.URL.Path, "/v1/sys/policies/")
+		sealed := requests.Add(1) <= sealedFor
 		switch {
-		case isSealed:
+		case sealed:
 			Answers(http.StatusServiceUnavailable, `{"errors":["Vault is sealed"]}`)(w, r)
-		case !isAllowed:
+		case !allowed:
 			Answers(http.StatusForbidden, `{"errors":["2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n"]}`)(w, r)
-		case isMissing:
+		case missing:
 			Answers(http.StatusNotFound, `{"errors":[]}`)(w, r)
 		default:
 			if r.Method != http.MethodGet {

@@ -50,7 +50,7 @@ func (f *keysFixture) addRing(t *testing.T, name, algorithm, keyType string) {
 }
 
 // deny makes Vault deny all requests to path, as a policy would.
-func (f *keysFixture) refuse(path string) {
+func (f *keysFixture) deny(path string) {
 	f.Vault.Fail(func(_, requested string) error {
 		if requested == path {
 			return &vaultapi.Error{Status: http.StatusForbidden, Messages: []string{"permission denied"}}
@@ -164,7 +164,7 @@ func TestKeysList(t *testing.T) {
 
 // Each kid that Vault derives for a command is recorded if audit.file is set, and silently
 // skipped otherwise.
-func TestKeysLeaveDerivations(t *testing.T) {
+func TestKeysRecordsDerivations(t *testing.T) {
 	f := newKeysFixture(t)
 	f.addRing(t, "hs", "HS256", "hmac")
 	f.Vault.Rotate("hs")
@@ -192,7 +192,7 @@ func TestKeysNeedsTerminal(t *testing.T) {
 	}
 }
 
-func TestKeysWrongUsage(t *testing.T) {
+func TestKeysUsageErrors(t *testing.T) {
 	f := newKeysFixture(t)
 	for _, args := range [][]string{
 		{"list", "-o", "xml"},
@@ -276,7 +276,7 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 	kid := f.kids(t)["es"][1]
 	for wantReason, prepare := range map[string]func(){
 		"no Vault token":      func() { clitest.ClearVaultToken(t) },
-		"signet-key-operator": func() { t.Setenv("VAULT_TOKEN", "other"); f.refuse("transit/keys/es") },
+		"signet-key-operator": func() { t.Setenv("VAULT_TOKEN", "other"); f.deny("transit/keys/es") },
 	} {
 		prepare()
 		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, wantReason, "nothing was done to kid "+kid, "--kid "+kid+" --force")
@@ -292,13 +292,13 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 // The token cannot rotate, like the one used for `signet init`, and the ring has one version.
 // --dry-run must name the missing permission, a real run must change nothing, and the suggested
 // --force command must quote the configuration path. A fully authorized run finishes the job.
-func TestKeysRevokeWithoutRight(t *testing.T) {
+func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
 	spaced := filepath.Join(t.TempDir(), "with space.yaml")
 	filetest.Write(t, spaced, string(filetest.Read(t, f.Config)))
 	f.Config = spaced
-	f.refuse("transit/keys/es/rotate")
+	f.deny("transit/keys/es/rotate")
 
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
 	force := "signet keys revoke --config '" + spaced + "' --ring es --version 1 --force\n"
@@ -326,7 +326,7 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 	t.Helper()
 	_, commands, _ = strings.Cut(stderr, "to finish the revocation, run:")
 	for line := range strings.Lines(commands) {
-		if args, isCommand := strings.CutPrefix(strings.TrimSpace(line), "signet "); isCommand {
+		if args, ok := strings.CutPrefix(strings.TrimSpace(line), "signet "); ok {
 			stdout, _ = signet.Run(t, clitest.ExitOK, strings.Fields(args)...)
 		}
 	}
@@ -339,7 +339,7 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 //
 // Both rings have versions 1 and 2. Version 1 of hs is deactivated, so Vault cannot derive its
 // kid and only Redis knows it.
-func TestKeysRevokeRepeated(t *testing.T) {
+func TestKeysRevokeRetry(t *testing.T) {
 	redisDown := func(f *keysFixture) { f.Redis.SetError("LOADING Redis is loading the dataset in memory") }
 	for name, c := range map[string]struct {
 		args   []string
@@ -364,15 +364,15 @@ func TestKeysRevokeRepeated(t *testing.T) {
 			want: map[string][]int{"hs": {1}}, latest: map[string]int{"es": 2, "hs": 3},
 		},
 		"all, trim denied": {
-			args: []string{"--all"}, fail: func(f *keysFixture) { f.refuse("transit/keys/es/trim") },
+			args: []string{"--all"}, fail: func(f *keysFixture) { f.deny("transit/keys/es/trim") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
 		"all, Redis down and trim denied": {
-			args: []string{"--all"}, fail: func(f *keysFixture) { redisDown(f); f.refuse("transit/keys/es/trim") },
+			args: []string{"--all"}, fail: func(f *keysFixture) { redisDown(f); f.deny("transit/keys/es/trim") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
 		"all, one ring unreadable": {
-			args: []string{"--all"}, fail: func(f *keysFixture) { f.refuse("transit/keys/es") },
+			args: []string{"--all"}, fail: func(f *keysFixture) { f.deny("transit/keys/es") },
 			want: map[string][]int{"es": {1, 2}, "hs": {1, 2}}, latest: map[string]int{"es": 3, "hs": 3},
 		},
 	} {
@@ -412,7 +412,7 @@ func TestKeysRevokeRepeated(t *testing.T) {
 // find nothing there, yet the commands that each run prints must update the second site.
 //
 // The first site's revoked list contains a shell injection, which must not reach those commands.
-func TestKeysRevokeRepeatedForASite(t *testing.T) {
+func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	const forged = "x; reboot"
 	f := newKeysFixture(t) // provides the second site's Redis
 	kid := f.kids(t)["es"][1]
@@ -466,7 +466,7 @@ func TestKeysRevokeForgedKID(t *testing.T) {
 	f.Vault.Rotate("hs")
 	f.Vault.Deactivate("hs", 2) // Vault can no longer derive the kid of version 1
 	f.Redis.HSet("signet:kids:hs", "1", forged)
-	f.refuse("transit/keys/hs/trim")
+	f.deny("transit/keys/hs/trim")
 	stdout, stderr := f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "hs", "--version", "1"})
 	_, commands, _ := strings.Cut(stderr, "to finish the revocation")
 	clitest.WantTexts(t, commands, "--ring hs --version 1")
@@ -484,7 +484,7 @@ func TestKeysDenied(t *testing.T) {
 	f.keys(t, clitest.ExitFailed, []string{"list"}, "permission denied", "deploy/vault/key-operator.hcl")
 }
 
-func TestAgeText(t *testing.T) {
+func TestFormatAge(t *testing.T) {
 	const day = 24 * time.Hour
 	for over, want := range map[lifecycle.AgeLimit]string{
 		lifecycle.NoLimit:             "2d of 1d",

@@ -156,7 +156,7 @@ func TestKeysPublishByRing(t *testing.T) {
 }
 
 // If the replica serves something invalid, the existing mirror must be left unchanged.
-func TestKeysPublishRefuses(t *testing.T) {
+func TestKeysPublishErrors(t *testing.T) {
 	t.Parallel()
 	es, _ := clitest.NewJWKs(t)
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -214,7 +214,7 @@ func TestKeysPublishRefuses(t *testing.T) {
 	}
 }
 
-func TestPublishFromUntrusted(t *testing.T) {
+func TestPublishUntrustedCertificate(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	t.Cleanup(server.Close)
 	_, stderr := signet.Run(t, clitest.ExitFailed, "keys", "publish", "--from", server.URL, "--out", t.TempDir())

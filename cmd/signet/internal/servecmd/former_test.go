@@ -43,7 +43,7 @@ func TestFormerIssuer(t *testing.T) {
 	dir := filepath.Dir(path)
 
 	r := startServe(t, path, secret)
-	kids, copied := copyKeys(t, r)
+	kids, copied := mirrorJWKS(t, r)
 	if len(kids) != 2 || kids[1] != former.KeyID {
 		t.Fatalf("got kids %q, want Signet's own and %q", kids, former.KeyID)
 	}
@@ -68,27 +68,27 @@ func TestFormerIssuer(t *testing.T) {
 	fake.Seal(true)
 	filetest.Write(t, filepath.Join(dir, "former.json"), copied)
 	r = startServe(t, path, secret)
-	if again, _ := copyKeys(t, r); !slices.Equal(again, kids) {
+	if again, _ := mirrorJWKS(t, r); !slices.Equal(again, kids) {
 		t.Errorf("Vault sealed: got kids %q, want %q", again, kids)
 	}
 	fake.Seal(false)
 	r.waitUntil("the replica warns about its own key", func() bool {
 		return strings.Contains(r.log.String(), "keys.former.file has a key of Signet itself")
 	})
-	if again, _ := copyKeys(t, r); !slices.Equal(again, kids) {
+	if again, _ := mirrorJWKS(t, r); !slices.Equal(again, kids) {
 		t.Errorf("got kids %q, want %q", again, kids)
 	}
 	r.stop()
 	r.exitCode()
 
 	filetest.Write(t, path, strings.Replace(files["signet.yaml"], "keys: {", "keys: {revoked_kids: ["+kids[0]+"], ", 1))
-	if left, _ := copyKeys(t, startServe(t, path, secret)); !slices.Equal(left, kids[1:]) {
-		t.Errorf("after revoking Signet's key: got kids %q, want %q", left, kids[1:])
+	if remaining, _ := mirrorJWKS(t, startServe(t, path, secret)); !slices.Equal(remaining, kids[1:]) {
+		t.Errorf("after revoking Signet's key: got kids %q, want %q", remaining, kids[1:])
 	}
 }
 
 // mirrorJWKS runs `signet keys publish` against r and returns the kids and the JWKS it wrote.
-func copyKeys(t *testing.T, r *runningReplica) (kids []string, text string) {
+func mirrorJWKS(t *testing.T, r *runningReplica) (kids []string, text string) {
 	t.Helper()
 	r.waitListening()
 	r.waitUntil("the JWKS is served", func() bool {

@@ -20,12 +20,12 @@ func TestCheckAsRoot(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to become another user")
 	const nobody = 65534
 	for name, c := range map[string]struct {
-		ofRoot   string   // file owned by root, if any
-		wantNote []string // substrings of the expected note, if any
+		rootOwned string   // file owned by root, if any
+		wantNote  []string // substrings of the expected note, if any
 	}{
 		"the service owns all files": {},
-		"root owns a secret":         {ofRoot: "token", wantNote: []string{"note: nobody owns ", "vault.auth.token"}},
-		"root owns the records":      {ofRoot: "records.jsonl", wantNote: []string{"note: audit.file is not writable by user nobody"}},
+		"root owns a secret":         {rootOwned: "token", wantNote: []string{"note: nobody owns ", "vault.auth.token"}},
+		"root owns the records":      {rootOwned: "records.jsonl", wantNote: []string{"note: audit.file is not writable by user nobody"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -45,7 +45,7 @@ func TestCheckAsRoot(t *testing.T) {
 			} {
 				path := filepath.Join(etc, file)
 				filetest.Write(t, path, text)
-				if file == c.ofRoot {
+				if file == c.rootOwned {
 					continue
 				}
 				if err := os.Chown(path, nobody, nobody); err != nil {
@@ -86,9 +86,9 @@ func TestServeCheck(t *testing.T) {
 	_, otherKey := pemtest.Pair(t, "b.example.com")
 	withTLS := strings.Replace(clitest.ValidConfig, `"127.0.0.1:0"}`, `"127.0.0.1:0", tls: {cert: cert.pem, key: key.pem}}`, 1)
 	for name, c := range map[string]struct {
-		files map[string]string
-		flag  string   // optional extra flag
-		wrong []string // substrings of the errors; empty if valid
+		files      map[string]string
+		flag       string   // optional extra flag
+		wantErrors []string // substrings of the errors; empty if valid
 	}{
 		"valid": {
 			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": noClients},
@@ -100,61 +100,61 @@ func TestServeCheck(t *testing.T) {
 			files: map[string]string{"signet.yaml": withTLS, "token": "x", "clients.yaml": noClients, "cert.pem": cert, "key.pem": key},
 		},
 		"invalid configuration": {
-			files: map[string]string{"signet.yaml": "isuer: x\nrings: []\n"},
-			wrong: []string{"violations found", ":1: isuer", "rings: there is no key ring"},
+			files:      map[string]string{"signet.yaml": "isuer: x\nrings: []\n"},
+			wantErrors: []string{"violations found", ":1: isuer", "rings: there is no key ring"},
 		},
 		"malformed YAML": {
-			files: map[string]string{"signet.yaml": "{"},
-			wrong: []string{"violations found", "signet.yaml:"},
+			files:      map[string]string{"signet.yaml": "{"},
+			wantErrors: []string{"violations found", "signet.yaml:"},
 		},
 		"missing secret": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": noClients},
-			wrong: []string{"vault.auth.token", "token", "add --without-secrets"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": noClients},
+			wantErrors: []string{"vault.auth.token", "token", "add --without-secrets"},
 		},
 		"valid without secrets": {
 			files: map[string]string{"signet.yaml": withTLS + "audit: {file: /no/such/directory/records}\n", "clients.yaml": "clients: [{id: a}]\n"},
 			flag:  "--without-secrets",
 		},
 		"invalid client without secrets": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a, ttl: 9h, keys: {file: a.pem}}]\n"},
-			flag:  "--without-secrets",
-			wrong: []string{"clients[a].ttl: 9h is longer than max_ttl", "clients[a].keys.file: open", "a.pem: no such file"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "clients.yaml": "clients: [{id: a, ttl: 9h, keys: {file: a.pem}}]\n"},
+			flag:       "--without-secrets",
+			wantErrors: []string{"clients[a].ttl: 9h is longer than max_ttl", "clients[a].keys.file: open", "a.pem: no such file"},
 		},
 		"empty secret": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "\n", "clients.yaml": noClients},
-			wrong: []string{"vault.auth.token", "empty"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "token": "\n", "clients.yaml": noClients},
+			wantErrors: []string{"vault.auth.token", "empty"},
 		},
 		"invalid client": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: 'a:b'}]\n"},
-			wrong: []string{"clients.yaml:1", "client id"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: 'a:b'}]\n"},
+			wantErrors: []string{"clients.yaml:1", "client id"},
 		},
 		"client with unknown ring": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: a, ring: other}]\n"},
-			wrong: []string{"other"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: a, ring: other}]\n"},
+			wantErrors: []string{"other"},
 		},
 		"missing clients file": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x"},
-			wrong: []string{"clients.yaml", "signet client new"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x"},
+			wantErrors: []string{"clients.yaml", "signet client new"},
 		},
 		"audit.file is the clients file": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: clients.yaml}\n", "token": "x", "clients.yaml": noClients},
-			wrong: []string{"audit.file: ", "clients.yaml: it does not end in an issuance record"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: clients.yaml}\n", "token": "x", "clients.yaml": noClients},
+			wantErrors: []string{"audit.file: ", "clients.yaml: it does not end in an issuance record"},
 		},
 		"audit.file is the configuration": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: signet.yaml}\n", "token": "x", "clients.yaml": noClients},
-			wrong: []string{"audit.file: ", "signet.yaml: it does not end in an issuance record"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: signet.yaml}\n", "token": "x", "clients.yaml": noClients},
+			wantErrors: []string{"audit.file: ", "signet.yaml: it does not end in an issuance record"},
 		},
 		"audit.file is a device": {
-			files: map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: /dev/null}\n", "token": "x", "clients.yaml": noClients},
-			wrong: []string{"audit.file: /dev/null: it is not a regular file", "audit.stdout: true"},
+			files:      map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: /dev/null}\n", "token": "x", "clients.yaml": noClients},
+			wantErrors: []string{"audit.file: /dev/null: it is not a regular file", "audit.stdout: true"},
 		},
 		"several problems": {
-			files: map[string]string{"signet.yaml": withTLS, "clients.yaml": "clients: [{id: 'a:b'}]\n"},
-			wrong: []string{"vault.auth.token", "clients.yaml:1", "listen.tls"},
+			files:      map[string]string{"signet.yaml": withTLS, "clients.yaml": "clients: [{id: 'a:b'}]\n"},
+			wantErrors: []string{"vault.auth.token", "clients.yaml:1", "listen.tls"},
 		},
 		"mismatched TLS key": {
-			files: map[string]string{"signet.yaml": withTLS, "token": "x", "clients.yaml": noClients, "cert.pem": cert, "key.pem": otherKey},
-			wrong: []string{"listen.tls", "does not match"},
+			files:      map[string]string{"signet.yaml": withTLS, "token": "x", "clients.yaml": noClients, "cert.pem": cert, "key.pem": otherKey},
+			wantErrors: []string{"listen.tls", "does not match"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -164,9 +164,9 @@ func TestServeCheck(t *testing.T) {
 			if c.flag != "" {
 				args = append(args, c.flag)
 			}
-			if len(c.wrong) > 0 {
+			if len(c.wantErrors) > 0 {
 				stdout, stderr := signet.Run(t, clitest.ExitFound, args...)
-				clitest.WantTexts(t, stderr, c.wrong...)
+				clitest.WantTexts(t, stderr, c.wantErrors...)
 				if stdout != "" {
 					t.Errorf("unexpected stdout: %s", stdout)
 				}
@@ -192,7 +192,7 @@ func TestServeCheck(t *testing.T) {
 
 // YAML converts some numbers, such as an ID with leading zeros, which it reads as octal. That is
 // only a warning, because an existing installation may rely on the converted value.
-func TestWarnsOfConvertedNumbers(t *testing.T) {
+func TestCheckWarnsAboutConvertedNumbers(t *testing.T) {
 	t.Parallel()
 	for claims, wantWarning := range map[string]string{
 		"claims: {iss: 0012345}":                                 "claims.iss: YAML reads the number 0012345 as 5349, and the JWT says so too; write it in quotes, or 5349 if that is meant\n",
@@ -220,7 +220,7 @@ func TestWarnsOfConvertedNumbers(t *testing.T) {
 
 // Many verifiers cache a JWKS for 15 minutes. A shorter publish_delay is only a warning, because
 // existing installations use such values. HS256 rings are exempt, as they publish no keys.
-func TestWarnsOfShortPublishDelay(t *testing.T) {
+func TestCheckWarnsAboutShortPublishDelay(t *testing.T) {
 	t.Parallel()
 	// These settings make a publish_delay of 10s valid.
 	const keys = "keys: {refresh_interval: 1s, jwks_max_age: 1s, stale_if_error: 1s, clock_skew: 1s}\n"

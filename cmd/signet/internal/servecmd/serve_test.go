@@ -129,9 +129,9 @@ func (r *runningReplica) exitCode() int {
 	}
 }
 
-func (r *runningReplica) waitUntil(condition string, isTrue func() bool) {
+func (r *runningReplica) waitUntil(desc string, cond func() bool) {
 	r.t.Helper()
-	polltest.Until(r.t, 20*time.Second, condition, isTrue, r.log)
+	polltest.Until(r.t, 20*time.Second, desc, cond, r.log)
 }
 
 // probe returns the status code for a path on the ops listener, or 0 if the request fails.
@@ -210,16 +210,16 @@ func TestServe(t *testing.T) {
 	}
 
 	// Block a token request in Vault.
-	vaultAsked, answerNow := holdSignature(fake)
-	answered := make(chan error, 1)
+	started, release := blockSigning(fake)
+	done := make(chan error, 1)
 	go func() {
 		code, err := r.token()
 		if code != 200 {
 			err = errors.Join(err, fmt.Errorf("status %d", code))
 		}
-		answered <- err
+		done <- err
 	}()
-	<-vaultAsked
+	<-started
 
 	// While draining, only the readiness probe fails.
 	r.stop()
@@ -239,8 +239,8 @@ func TestServe(t *testing.T) {
 	if code := r.probe("/livez"); code != 200 {
 		t.Errorf("/livez with a request in flight: got %d, want 200", code)
 	}
-	answerNow()
-	if err := <-answered; err != nil {
+	release()
+	if err := <-done; err != nil {
 		t.Errorf("in-flight request: %v", err)
 	}
 	if code := r.exitCode(); code != clitest.ExitOK {
@@ -256,26 +256,26 @@ func TestServe(t *testing.T) {
 
 // blockSigning blocks Vault's sign requests until release is called. The first such request
 // closes started.
-func holdSignature(fake *vaulttest.Fake) (asked <-chan struct{}, answer func()) {
-	begun := make(chan struct{})
+func blockSigning(fake *vaulttest.Fake) (started <-chan struct{}, release func()) {
+	first := make(chan struct{})
 	proceed := make(chan struct{})
 	var once sync.Once
 	fake.Hook(func(ctx context.Context, op, path string) {
 		if op != "write" || !strings.HasPrefix(path, "transit/sign/") {
 			return
 		}
-		once.Do(func() { close(begun) })
+		once.Do(func() { close(first) })
 		select {
 		case <-proceed:
 		case <-ctx.Done(): // the test failed before calling release
 		}
 	})
-	return begun, func() { close(proceed) }
+	return first, func() { close(proceed) }
 }
 
 // If ca_cert does not match Vault's certificate, the log names the setting, and replacing the file
 // fixes the replica without a restart.
-func TestVaultsAuthorityReplaced(t *testing.T) {
+func TestServeReloadsVaultCA(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
 	target, err := url.Parse(vault)
@@ -293,13 +293,13 @@ func TestVaultsAuthorityReplaced(t *testing.T) {
 	r.waitUntil("the remedy is logged", func() bool {
 		return strings.Contains(r.log.String(), `"remedy":"trust the server's certificate: put its authority into vault.ca_cert`)
 	})
-	newAuthority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	filetest.Write(t, filepath.Join(filepath.Dir(path), "ca.pem"), newAuthority)
+	newCA := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	filetest.Write(t, filepath.Join(filepath.Dir(path), "ca.pem"), newCA)
 	r.waitUntil("the replica is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
 }
 
 // A replica waits for a sealed Vault, because it needs the keys, but signs without Redis.
-func TestServeWaits(t *testing.T) {
+func TestServeWaitsForVault(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
 	fake.Seal(true)
@@ -334,7 +334,7 @@ func TestServeWaits(t *testing.T) {
 
 // Errors that only an operator can fix make the replica exit immediately. It must still write a
 // stop record, because it did not crash.
-func TestServeEnds(t *testing.T) {
+func TestServeFatalErrors(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
 	taken, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -430,8 +430,8 @@ func TestSecondSignal(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
 	sendSignal := func() {
 		t.Helper()
 		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -444,14 +444,14 @@ func TestSecondSignal(t *testing.T) {
 	sendSignal()
 	r.waitUntil("the replica is draining", func() bool { return strings.Contains(log.String(), `"msg":"draining"`) })
 	select {
-	case err := <-ended:
+	case err := <-exited:
 		t.Fatalf("exited on the first signal: %v\n%s", err, log)
 	default:
 	}
 
 	sendSignal()
 	select {
-	case err := <-ended:
+	case err := <-exited:
 		status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus)
 		if !ok || !status.Signaled() {
 			t.Errorf("got %v, %v, want death by signal", cmd.ProcessState, err)

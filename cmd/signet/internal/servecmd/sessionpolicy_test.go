@@ -18,7 +18,7 @@ import (
 // A client's session settings apply up to the limits in the refresh section of signet.yaml. A
 // larger value is capped with a warning. LostAfter is set only if the client sets grace and the
 // effective value exceeds 30s.
-func TestSessionTerms(t *testing.T) {
+func TestSessionPolicy(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	const defaultIdle, defaultGrace = 7 * day, 30 * time.Second
@@ -70,11 +70,11 @@ func TestSessionTerms(t *testing.T) {
 			t.Fatal(err)
 		}
 		defaults := refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}
-		terms := issuer.SessionTerms(defaults, registry)
-		if got := terms("app"); got != c.want {
+		policy := issuer.SessionTerms(defaults, registry)
+		if got := policy("app"); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
-		if got := terms("removed"); got != defaults {
+		if got := policy("removed"); got != defaults {
 			t.Errorf("%s: unknown client: got %+v, want %+v", name, got, defaults)
 		}
 

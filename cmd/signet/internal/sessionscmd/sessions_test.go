@@ -86,7 +86,7 @@ func (f *sessionsFixture) sessions(wantCode int, args ...string) (stdout, stderr
 
 // Unlike `signet serve`, the session commands must outlast the configured Redis timeout. Both read
 // sessions with ZRANGE.
-func TestSessionsWait(t *testing.T) {
+func TestSessionsToleratesSlowRedis(t *testing.T) {
 	f := newSessionsFixture(t)
 	f.login("user:alice", "login", "")
 	for _, args := range [][]string{{"list"}, {"revoke", "--client", "login", "--yes"}} {
@@ -105,8 +105,8 @@ func TestSessionsWait(t *testing.T) {
 func TestSessionsList(t *testing.T) {
 	f := newSessionsFixture(t)
 	f.login("user:alice", "login", "Firefox on Linux")
-	_, sidOfBob := f.login("user:bob", "login", "\x1b[2J\tx") // terminal escape sequence
-	f.login("user:alice", "gone", "")                         // a client that was removed from the file
+	_, bobSID := f.login("user:bob", "login", "\x1b[2J\tx") // terminal escape sequence
+	f.login("user:alice", "gone", "")                       // a client that was removed from the file
 
 	stdout, _ := f.sessions(clitest.ExitOK, "list")
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
@@ -127,7 +127,7 @@ func TestSessionsList(t *testing.T) {
 	}
 
 	stdout, _ = f.sessions(clitest.ExitOK, "list", "--client", "login")
-	clitest.WantTexts(t, stdout, sidOfBob)
+	clitest.WantTexts(t, stdout, bobSID)
 	if strings.Contains(stdout, "\x1b") {
 		t.Errorf("%q contains control characters", stdout)
 	}
@@ -162,7 +162,7 @@ func TestSessionsList(t *testing.T) {
 
 // Every revocation except a dry run appends to an intact hash chain in audit.file + ".commands".
 // If that file is not writable, the command still succeeds and prints the record.
-func TestCommandsLeaveRecords(t *testing.T) {
+func TestRevokeWritesAuditRecords(t *testing.T) {
 	f := newSessionsFixture(t)
 	dir := filepath.Join(t.TempDir(), "records")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -179,14 +179,14 @@ func TestCommandsLeaveRecords(t *testing.T) {
 		t.Errorf("unexpected stderr: %s", stderr)
 	}
 
-	left := clitest.ReadCommandRecords(t, serviceFile+".commands", audit.EventCommand)
-	if len(left) != 2 {
-		t.Fatalf("got %d command records, want 2: %+v", len(left), left)
+	records := clitest.ReadCommandRecords(t, serviceFile+".commands", audit.EventCommand)
+	if len(records) != 2 {
+		t.Fatalf("got %d command records, want 2: %+v", len(records), records)
 	}
-	if r := left[0]; r.Kind != "sessions revoke" || r.SID != sid || r.User == "" || !slices.Contains(r.Flags, "--sid="+sid) {
+	if r := records[0]; r.Kind != "sessions revoke" || r.SID != sid || r.User == "" || !slices.Contains(r.Flags, "--sid="+sid) {
 		t.Errorf("got %+v, want the command, its user and sid %s", r, sid)
 	}
-	if r := left[1]; r.Subject != "user:bob" || r.Count != 1 || r.Reason != "" {
+	if r := records[1]; r.Subject != "user:bob" || r.Count != 1 || r.Reason != "" {
 		t.Errorf("got %+v, want one session for user:bob and no error", r)
 	}
 
@@ -239,7 +239,7 @@ func TestSessionsRevoke(t *testing.T) {
 }
 
 // Ambiguous selectors must fail without revoking anything.
-func TestSessionsRefuse(t *testing.T) {
+func TestSessionsUsageErrors(t *testing.T) {
 	f := newSessionsFixture(t)
 	token, _ := f.login("user:alice", "login", "")
 	for line, wantError := range map[string]string{

@@ -25,10 +25,10 @@ import (
 const podToken = "eyJ.ASSERTION.x"
 
 // newTokenEndpoint serves /oauth2/token and returns the issuer URL.
-func newTokenEndpoint(t *testing.T, answer http.HandlerFunc) string {
+func newTokenEndpoint(t *testing.T, handler http.HandlerFunc) string {
 	t.Helper()
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /oauth2/token", answer)
+	mux.HandleFunc("POST /oauth2/token", handler)
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
 	return server.URL
@@ -36,7 +36,7 @@ func newTokenEndpoint(t *testing.T, answer http.HandlerFunc) string {
 
 // A secret is sent in the Authorization header, and an assertion in the form. Each case's want is
 // "user:password form".
-func TestTokenProvesTheWorkload(t *testing.T) {
+func TestTokenClientAuthentication(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken + "\n", "secret": "s%c:ret\n"})
 	received := make(chan string, 1)
@@ -78,7 +78,7 @@ func TestTokenProvesTheWorkload(t *testing.T) {
 
 // The assertion file may hold a whole platform response, such as GitHub's. If it contains two
 // JWTs, neither is sent.
-func TestTokenFromAnAnswer(t *testing.T) {
+func TestTokenAssertionInPlatformResponse(t *testing.T) {
 	t.Parallel()
 	const jwt = "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln"
 	dir := clitest.NewDir(t, map[string]string{"one": `{"count":1,"value":"` + jwt + `"}`, "two": jwt + "\n" + strings.Replace(jwt, "c2ln", "c2lo", 1)})
@@ -96,16 +96,16 @@ func TestTokenFromAnAnswer(t *testing.T) {
 }
 
 // The fake Signet accepts only podToken and the client "release".
-func TestTokenForAnotherServer(t *testing.T) {
+func TestTokenThirdPartyJWT(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "s"})
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/jwts/bot", func(w http.ResponseWriter, r *http.Request) {
 		client, _, _ := r.BasicAuth()
-		isPod := r.Header.Get("Authorization") == "Bearer "+podToken
+		fromPod := r.Header.Get("Authorization") == "Bearer "+podToken
 		hasBody := r.ContentLength != 0 // this endpoint takes no parameters
-		isAllowed := isPod || client == "release"
-		if hasBody || !isAllowed {
+		allowed := fromPod || client == "release"
+		if hasBody || !allowed {
 			clitest.Answers(403, `{"status":403,"detail":"not yours","error":"access_denied"}`)(w, r)
 			return
 		}
@@ -130,7 +130,7 @@ func TestTokenForAnotherServer(t *testing.T) {
 }
 
 // Errors must say what is wrong and how to fix it, and must never include a credential.
-func TestTokenSaysWhatIsWrong(t *testing.T) {
+func TestTokenErrors(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "no JWT"})
 	bySecret := "--client orders --client-secret-file " + dir + "/secret"
@@ -142,7 +142,7 @@ func TestTokenSaysWhatIsWrong(t *testing.T) {
 	serving := func(status int, body string) (issuer string) {
 		return newTokenEndpoint(t, clitest.Answers(status, body))
 	}
-	const refusal = `{"error":"invalid_client","error_description":"client authentication failed"}`
+	const rejection = `{"error":"invalid_client","error_description":"client authentication failed"}`
 
 	for name, c := range map[string]struct {
 		issuer, flags string
@@ -168,8 +168,8 @@ func TestTokenSaysWhatIsWrong(t *testing.T) {
 			http.Redirect(w, r, untrusted.URL, http.StatusTemporaryRedirect)
 		}), bySecret, clitest.ExitFailed, "returned 307"},
 
-		"wrong secret":     {serving(401, refusal), bySecret, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"; check the client's entry`},
-		"unknown workload": {serving(401, refusal), byAssertion, clitest.ExitFailed, "that it matches this workload"},
+		"wrong secret":     {serving(401, rejection), bySecret, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"; check the client's entry`},
+		"unknown workload": {serving(401, rejection), byAssertion, clitest.ExitFailed, "that it matches this workload"},
 		"control characters in the error": {
 			serving(400, `{"error":"invalid_scope","error_description":"not \u001b[31mallowed"}`),
 			bySecret, clitest.ExitFailed, `"invalid_scope": "not \x1b[31mallowed"; check the client's entry`,
@@ -195,7 +195,7 @@ func TestTokenSaysWhatIsWrong(t *testing.T) {
 
 // The default assertion file usually holds a token for the Kubernetes API server. It is sent only
 // if Signet is its sole audience; otherwise the error explains how to project a token.
-func TestTokenForTheAPIServer(t *testing.T) {
+func TestTokenDefaultAssertionAudience(t *testing.T) {
 	t.Parallel()
 	var received atomic.Int64
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
@@ -242,7 +242,7 @@ func TestTokenForTheAPIServer(t *testing.T) {
 	clitest.WantTexts(t, help, "serviceAccountToken: {path: token, audience:")
 }
 
-func TestTokenTrustsAnAuthority(t *testing.T) {
+func TestTokenCustomCA(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewTLSServer(clitest.Answers(200, `{"access_token":"abc","expires_in":1}`))
 	t.Cleanup(server.Close)
@@ -275,9 +275,9 @@ func TestTokenFile(t *testing.T) {
 	defer stop()
 	var stdout bytes.Buffer
 	stderr := &logtest.Buffer{}
-	ended := make(chan int, 1)
+	exited := make(chan int, 1)
 	go func() {
-		ended <- signet.Exec(ctx, []string{"token", "--issuer", issuer, "--assertion-file", dir + "/jwt", "--out", file}, &stdout, stderr)
+		exited <- signet.Exec(ctx, []string{"token", "--issuer", issuer, "--assertion-file", dir + "/jwt", "--out", file}, &stdout, stderr)
 	}()
 	for _, want := range []string{"token-2", "token-5", "token-6"} {
 		waitForToken(t, file, want, stderr)
@@ -290,15 +290,15 @@ func TestTokenFile(t *testing.T) {
 		t.Errorf("got mode %v, want 0600", info.Mode())
 	}
 	stop()
-	if code := <-ended; code != clitest.ExitOK {
+	if code := <-exited; code != clitest.ExitOK {
 		t.Errorf("got exit code %d, want 0", code)
 	}
 	if stdout.Len() > 0 {
 		t.Errorf("unexpected stdout: %s", &stdout)
 	}
-	left, err := os.ReadDir(dir)
-	if err != nil || len(left) != 2 { // the assertion and the token
-		t.Errorf("got directory entries %v, %v, want 2", left, err)
+	entries, err := os.ReadDir(dir)
+	if err != nil || len(entries) != 2 { // the assertion and the token
+		t.Errorf("got directory entries %v, %v, want 2", entries, err)
 	}
 	for text, want := range map[string]int{
 		"wrote a fresh token": 2, // initially, and after the failures
@@ -327,13 +327,13 @@ func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 }
 
 // Before the first token, a rejection or an unwritable file is fatal, because retrying would not help.
-func TestTokenFileNeedsABeginning(t *testing.T) {
+func TestTokenFileInitialFailure(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
-	refuses := newTokenEndpoint(t, clitest.Answers(401, `{"error":"invalid_client","error_description":"no"}`))
+	rejects := newTokenEndpoint(t, clitest.Answers(401, `{"error":"invalid_client","error_description":"no"}`))
 	grants := newTokenEndpoint(t, clitest.Answers(200, `{"access_token":"abc","expires_in":1}`))
 	for _, c := range []struct{ issuer, file, wantError string }{
-		{issuer: refuses, file: dir + "/token", wantError: "invalid_client"},
+		{issuer: rejects, file: dir + "/token", wantError: "invalid_client"},
 		{issuer: grants, file: "/nowhere/token", wantError: "/nowhere"},
 	} {
 		_, stderr := signet.Run(t, clitest.ExitFailed, "token", "--issuer", c.issuer, "--assertion-file", dir+"/jwt", "--out", c.file)
@@ -341,7 +341,7 @@ func TestTokenFileNeedsABeginning(t *testing.T) {
 	}
 }
 
-func TestTokenTimes(t *testing.T) {
+func TestRenewalAndRetryDelays(t *testing.T) {
 	t.Parallel()
 	for range 1000 { // the delays are jittered
 		const ttl = 5 * time.Minute
