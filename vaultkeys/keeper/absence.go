@@ -8,11 +8,11 @@ import (
 	"signet/internal/waiting"
 )
 
-// WarnIfAbsent logs a warning if no keeper runs. It is for a replica, which keeps no rings itself. seen asks Redis
-// whether any keeper has the lease.
+// WarnIfAbsent logs a warning if no keeper is running. It is for replicas without an
+// in-process keeper. leaseHeld reports whether any keeper holds the lease.
 //
-// A keeper may start later than the replica, so WarnIfAbsent asks for a minute, with a pause before each time. If Redis
-// fails, it gives up without a warning: a keeper may be running.
+// A keeper may start after the replica, so WarnIfAbsent polls for a minute. If Redis
+// fails, it returns without a warning, since a keeper may be running.
 func WarnIfAbsent(ctx context.Context, seen func(context.Context) (bool, error), logger *slog.Logger) error {
 	const searches = 12
 	for range searches {
@@ -21,12 +21,12 @@ func WarnIfAbsent(ctx context.Context, seen func(context.Context) (bool, error),
 		}
 		isRunning, err := seen(ctx)
 		if err != nil {
-			return nil //nolint:nilerr // the replica's check of Redis reports what is wrong with it
+			return nil //nolint:nilerr // the replica's Redis health check reports the failure
 		}
 		if isRunning {
 			return nil
 		}
 	}
-	logger.WarnContext(ctx, "nobody keeps the key rings: no version is made or retired but by hand", "remedy", "add the section keeper to signet.yaml, or run `signet keeper` beside the replicas")
+	logger.WarnContext(ctx, "no keeper is running; keys will not be rotated or retired automatically", "remedy", "add a keeper section to signet.yaml, or run `signet keeper` alongside the replicas")
 	return nil
 }

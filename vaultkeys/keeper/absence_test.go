@@ -12,8 +12,8 @@ import (
 	"signet/vaultkeys/keeper"
 )
 
-// TestWarnWithout has a keeper that never starts, one that starts after 50 seconds, and a Redis that fails. Only the
-// first must lead to a warning, after a minute.
+// Only a keeper that is absent for a full minute causes a warning. One that starts after
+// 50 seconds does not, and neither does a Redis failure.
 func TestWarnWithout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -23,19 +23,19 @@ func TestWarnWithout(t *testing.T) {
 			warns bool
 		}{
 			"no keeper":        {seen: func(context.Context) (bool, error) { return false, nil }, warns: true},
-			"a late keeper":    {seen: func(context.Context) (bool, error) { return time.Since(began) >= 50*time.Second, nil }},
-			"Redis is failing": {seen: func(context.Context) (bool, error) { return false, errors.New("away") }},
+			"late keeper":      {seen: func(context.Context) (bool, error) { return time.Since(began) >= 50*time.Second, nil }},
+			"Redis is failing": {seen: func(context.Context) (bool, error) { return false, errors.New("unavailable") }},
 		} {
 			began = time.Now()
 			var log strings.Builder
 			if err := keeper.WarnIfAbsent(t.Context(), c.seen, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
-			if warns := strings.Contains(log.String(), "nobody keeps the key rings"); warns != c.warns {
-				t.Errorf("%s: it warns: %v, want %v", name, warns, c.warns)
+			if warns := strings.Contains(log.String(), "no keeper is running"); warns != c.warns {
+				t.Errorf("%s: warned = %v, want %v", name, warns, c.warns)
 			}
 			if took := time.Since(began); c.warns && took != time.Minute {
-				t.Errorf("%s: the warning came after %v", name, took)
+				t.Errorf("%s: warned after %v, want 1m", name, took)
 			}
 		}
 	})

@@ -10,8 +10,8 @@ import (
 	"signet/vaultkeys/keeper"
 )
 
-// TestReplacesRevokedVersions revokes every version of a ring as soon as it exists, as somebody may who can write to
-// Redis. Two keepers must add versions at once, but only one each quarter of an hour, and four a day.
+// An attacker with write access to Redis revokes every new version. Two keepers must replace
+// them promptly, but together add at most one every 15 minutes and four per day.
 func TestReplacesRevokedVersions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -26,35 +26,35 @@ func TestReplacesRevokedVersions(t *testing.T) {
 			list.kids = append(list.kids, kidOf(t, f, "es", n+1))
 		}
 		for _, k := range keepers {
-			_ = k.Round(t.Context()) // fails while no version may be added
+			_ = k.Round(t.Context()) // fails while rate limited
 		}
 		switch f.state("es").Latest {
 		case len(made):
 		case len(made) + 1:
 			made = append(made, f.Now())
 		default:
-			t.Fatalf("several versions were added at once: %+v", f.state("es"))
+			t.Fatalf("several versions were added in one round: %+v", f.state("es"))
 		}
 	}
-	wantAges := []time.Duration{ // of each version when the next one was made
-		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four a day, the first version included
+	wantAges := []time.Duration{ // age of each version when its successor is created
+		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four per day, including the first
 		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute,
 	}
 	if len(made) <= len(wantAges) {
-		t.Fatalf("%d versions were made, want more than %d: %v\n%s", len(made), len(wantAges), made, f.log)
+		t.Fatalf("%d versions were created, want more than %d: %v\n%s", len(made), len(wantAges), made, f.log)
 	}
 	for i, want := range wantAges {
 		if age := made[i+1].Sub(made[i]); age < want || age > want+interval {
-			t.Errorf("version %d was made %v after the one before, want %v", i+2, age, want)
+			t.Errorf("version %d was created %v after its predecessor, want %v", i+2, age, want)
 		}
 	}
-	if text := f.log.String(); !strings.Contains(text, "the keeper adds one at 2026-03-02T12:00:00Z") {
-		t.Errorf("the log does not say when a version is added:\n%s", text)
+	if text := f.log.String(); !strings.Contains(text, "the keeper will add one at 2026-03-02T12:00:00Z") {
+		t.Errorf("the log does not say when a version will be added:\n%s", text)
 	}
 }
 
-// TestReplacesTheOnlyOneThatSigns: no version may sign, although the older one, which is fenced, is not
-// revoked. The keeper must add one, also if the ring has no scheduled rotations.
+// The signing version is revoked and its predecessor is deactivated. The keeper must add a
+// version even though no rotation is scheduled.
 func TestReplacesTheOnlyOneThatSigns(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, unrotated("es", signer.ES256))
@@ -66,15 +66,14 @@ func TestReplacesTheOnlyOneThatSigns(t *testing.T) {
 	f.wantState("es", state{Latest: 3, MinDec: 1, MinEnc: 2})
 }
 
-// TestNoReplacementOfAnotherType: the versions of further rotations could not sign either, so the keeper must
-// not add any.
+// A replacement would have the wrong key type too, so the keeper must not add one.
 func TestNoReplacementOfAnotherType(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.RotateTo("es", "rsa-2048")
 	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "es", 1)}) }
 	f.Advance(time.Hour)
-	if err := f.keeper(f.vault).Round(t.Context()); err == nil || !strings.Contains(err.Error(), "the newest one is of another type") {
+	if err := f.keeper(f.vault).Round(t.Context()); err == nil || !strings.Contains(err.Error(), "the newest version has the wrong type") {
 		t.Errorf("error %v, want one that names the type", err)
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 1})

@@ -12,16 +12,16 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// pausable is a keeper that runs in a synctest bubble, where time.Sleep takes no time. Its ring es has two
-// versions, and min_encryption_version is 2.
+// A pausable runs a keeper in a synctest bubble and simulates process pauses. Its ring es
+// has two versions and a min_encryption_version of 2.
 type pausable struct {
 	*fixture
-	lost atomic.Int64 // the time in which the keeper stood still
+	lost atomic.Int64 // total time spent paused
 }
 
 func (p *pausable) now() time.Time { return time.Now().Add(time.Duration(p.lost.Load())) }
 
-// standStill lets time pass on all clocks while no goroutine runs.
+// pause advances all clocks without letting any goroutine run.
 func (p *pausable) standStill(d time.Duration) { p.lost.Add(int64(d)) }
 
 func newPausable(t *testing.T, minDecryption int) *pausable {
@@ -40,7 +40,7 @@ func (p *pausable) run(l keeper.Lease) {
 	go func() { _ = k.Run(p.t.Context()) }()
 }
 
-// While the keeper stood still, the minimum may have been lowered and raised again.
+// A minimum may have been lowered and raised again during the pause.
 func TestWaitsAnewAfterALongStandstill(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after state }{
@@ -63,7 +63,7 @@ func TestWaitsAnewAfterALongStandstill(t *testing.T) {
 	}
 }
 
-// A machine that is paused for seconds again and again, as by snapshots, must not postpone a retirement for ever.
+// Repeated short pauses, such as VM snapshots, must not postpone a retirement indefinitely.
 func TestShortStandstillsPostponeNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -85,7 +85,8 @@ func (l pausingLease) Hold(context.Context) (bool, error) {
 	return true, nil
 }
 
-// The keeper stands still between its last reading and the retirement. Meanwhile an operator lets version 1 sign again.
+// The keeper is paused between its last read and the retirement, while an operator lets
+// version 1 sign again.
 func TestNoWriteByAReadingFromBeforeAStandstill(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -107,7 +108,7 @@ func TestNoWriteByAReadingFromBeforeAStandstill(t *testing.T) {
 			t.Fatal("the keeper was never about to write")
 		}
 		if s := p.state("es"); s.MinDec != 1 {
-			t.Errorf("version 1 is retired although it may have signed just now: %+v", s)
+			t.Errorf("version 1 was retired although it may have just signed: %+v", s)
 		}
 	})
 }
