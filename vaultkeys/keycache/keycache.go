@@ -1,5 +1,5 @@
-// Package keycache keeps a copy of the JWK set in a file (keys.cache_file). A replica that starts while Vault
-// does not answer publishes the keys of that file until it has read its key rings.
+// Package keycache persists the JWKS to a file (keys.cache_file). A replica that starts
+// while Vault is unavailable serves the cached keys until it has read its rings.
 package keycache
 
 import (
@@ -25,14 +25,14 @@ import (
 
 // Config configures [Open].
 type Config struct {
-	Path     string        // "" = there is no file
-	Interval time.Duration // how often [Cache.Run] compares the file with the JWK set of the rings
+	Path     string        // empty disables the cache
+	Interval time.Duration // how often [Cache.Run] checks for changes
 	MaxAge   time.Duration // keys.jwks_max_age
 	Rings    *vaultkeys.Rings
 	Logger   *slog.Logger
 }
 
-// Cache is the file of a replica.
+// A Cache is a replica's JWKS cache file.
 type Cache struct {
 	cfg     Config
 	atStart cachedKeys
@@ -40,44 +40,44 @@ type Cache struct {
 
 type cachedKeys struct {
 	keys   []signer.Key
-	readAt time.Time // zero = not known: releases before 0.4.0 wrote no time
+	readAt time.Time // zero for files written before 0.4.0
 }
 
-// rewriteAfter is how old the time in the file may get while the keys stay the same.
+// rewriteAfter is how often the file's timestamp is updated while the keys are unchanged.
 const rewriteAfter = time.Minute
 
-// Open reads the file. If it is missing or damaged, the replica has nothing to publish
-// until Vault answers, but starts all the same.
+// Open reads the cache file. A missing or corrupt file does not prevent startup, but
+// leaves the replica with no JWKS until Vault responds.
 func Open(cfg Config) *Cache {
 	c := &Cache{cfg: cfg}
 	path, logger := cfg.Path, cfg.Logger
 	if path == "" {
 		return c
 	}
-	cached, err := read(path) // has no keys after an error
+	cached, err := read(path) // empty on error
 	c.atStart = cached
 	switch {
 	case errors.Is(err, errNotACache):
-		logger.Error("keys.cache_file names another file, which stays as it is: no JWK set is kept; name a file of its own", "file", path)
-		c.cfg.Path = "" // so that Run does not overwrite it
+		logger.Error("keys.cache_file points to an unrelated file, which is left untouched; the JWKS will not be cached until you set a dedicated path", "file", path)
+		c.cfg.Path = "" // keep Run from overwriting it
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		logger.Warn("keys.cache_file is of no use: the JWK set waits for Vault", "file", path, "error", err)
-	case len(cached.keys) == 0: // there is nothing to publish
-	case c.outdated(): // the HTTP API refuses to publish a set that is marked as outdated
-		logger.Warn("until Vault answers there is no JWK set: that of keys.cache_file is so old that it may lack a key that signs", "file", path, "read", cached.readAt)
+		logger.Warn("keys.cache_file is unusable; the JWKS is unavailable until Vault responds", "file", path, "error", err)
+	case len(cached.keys) == 0: // nothing to publish
+	case c.outdated(): // the HTTP API does not serve an outdated set
+		logger.Warn("keys.cache_file is too old and may lack a signing key; the JWKS is unavailable until Vault responds", "file", path, "read", cached.readAt)
 	default:
-		logger.Info("until Vault answers, the JWK set is that of keys.cache_file", "file", path, "read", cached.readAt)
+		logger.Info("serving the JWKS from keys.cache_file until Vault responds", "file", path, "read", cached.readAt)
 	}
 	return c
 }
 
-// errNotACache means that a file does not begin like a key cache. Then it is another program's file, and must
-// not be overwritten.
-var errNotACache = errors.New("no key cache")
+// errNotACache indicates that a file lacks the cache's prefix. It presumably belongs to
+// another program and must not be overwritten.
+var errNotACache = errors.New("not a key cache")
 
-// The file has a JWK set (RFC 7517 section 5).
+// read parses the cache file, which holds a JWKS (RFC 7517 section 5).
 func read(path string) (cachedKeys, error) {
-	text, err := os.ReadFile(path) //nolint:gosec // G304: the operator names it
+	text, err := os.ReadFile(path) //nolint:gosec // G304: the path is operator-configured
 	if err != nil {
 		return cachedKeys{}, err
 	}
@@ -85,7 +85,7 @@ func read(path string) (cachedKeys, error) {
 		return cachedKeys{}, errNotACache
 	}
 	var set struct {
-		Keys   []json.RawMessage `json:"keys"` // not a jose.JSONWebKeySet, which silently leaves out keys that it cannot read
+		Keys   []json.RawMessage `json:"keys"` // jose.JSONWebKeySet would silently skip unreadable keys
 		ReadAt time.Time         `json:"read_at"`
 	}
 	if err := json.Unmarshal(text, &set); err != nil {
@@ -105,22 +105,22 @@ func read(path string) (cachedKeys, error) {
 func readKey(text []byte) (signer.Key, error) {
 	var jwk jose.JSONWebKey
 	if err := jwk.UnmarshalJSON(text); err != nil {
-		return signer.Key{}, fmt.Errorf("a key in it cannot be read: %w", err)
+		return signer.Key{}, fmt.Errorf("parsing key: %w", err)
 	}
 	thumbprint, err := vaultkeys.Thumbprint(jwk.Key)
 	if err != nil {
-		return signer.Key{}, fmt.Errorf("the key %.50q in it: %w", jwk.KeyID, err)
+		return signer.Key{}, fmt.Errorf("key %.50q: %w", jwk.KeyID, err)
 	}
 	if thumbprint != jwk.KeyID {
-		return signer.Key{}, fmt.Errorf("the key %.50q in it is another one", jwk.KeyID)
+		return signer.Key{}, fmt.Errorf("key %.50q does not match its kid", jwk.KeyID)
 	}
 	return signer.Key{KID: jwk.KeyID, Algorithm: signer.Algorithm(jwk.Algorithm), Public: jwk.Key}, nil
 }
 
-// write writes the keys of the rings in a JWK set, and the time at which it was read. The time comes after the
-// keys, because releases before 0.4.0 know the file by its beginning.
+// write saves the rings' keys and their read time. The time follows the keys because
+// releases before 0.4.0 recognize the file by its prefix.
 func write(path string, set vaultkeys.KeySet) error {
-	ofFormerIssuer := func(k signer.Key) bool { return k.Ring == "" } // they are in a file of their own
+	ofFormerIssuer := func(k signer.Key) bool { return k.Ring == "" } // stored in their own file
 	body, _, err := vaultkeys.MarshalJWKS(slices.DeleteFunc(slices.Clone(set.Keys), ofFormerIssuer))
 	if err != nil {
 		return err
@@ -136,45 +136,45 @@ func write(path string, set vaultkeys.KeySet) error {
 	})
 }
 
-// Files of releases before 0.4.0 have no time. They never count as outdated, as in those releases.
+// outdated reports whether the cached keys are too old to serve. Files written before
+// 0.4.0 have no timestamp and, as in those releases, never expire.
 func (c *Cache) outdated() bool {
 	return !c.atStart.readAt.IsZero() && c.cfg.Rings.Outdated(c.atStart.readAt)
 }
 
-// KeySet returns the keys that the file held at the start, without those that have been revoked, and with those of the
-// former issuer.
+// KeySet returns the keys cached at startup, minus revoked keys, plus the former issuer's.
 func (c *Cache) KeySet() vaultkeys.KeySet {
 	isRevoked := func(k signer.Key) bool { return c.cfg.Rings.Revoked(k.KID) }
 	keys := slices.DeleteFunc(slices.Clone(c.atStart.keys), isRevoked)
-	if len(keys) == 0 { // an empty set would make verifiers refuse every token
+	if len(keys) == 0 { // an empty set would make verifiers reject every token
 		return vaultkeys.KeySet{}
 	}
 	keys = c.cfg.Rings.WithFormer(keys)
 	body, etag, err := vaultkeys.MarshalJWKS(keys)
-	if err != nil { // does not happen: readKey has refused keys that cannot be published
+	if err != nil { // unreachable: readKey rejects unpublishable keys
 		return vaultkeys.KeySet{}
 	}
 	return vaultkeys.KeySet{
 		Body:     body,
 		ETag:     etag,
 		Keys:     keys,
-		MaxAge:   min(vaultkeys.StaleMaxAge, c.cfg.MaxAge), // short, so that verifiers soon ask again
+		MaxAge:   min(vaultkeys.StaleMaxAge, c.cfg.MaxAge), // so that verifiers refresh soon
 		ReadAt:   c.atStart.readAt,
 		Loaded:   true,
 		Outdated: c.outdated(),
 	}
 }
 
-// Run writes the JWK set of the rings into the file whenever the keys have changed, and also when the time in
-// the file is older than rewriteAfter.
+// Run rewrites the file whenever the keys change or its timestamp is older than
+// rewriteAfter, until ctx is done.
 func (c *Cache) Run(ctx context.Context) error {
 	if c.cfg.Path == "" {
 		return nil
 	}
 	var written vaultkeys.KeySet
 	outage := waiting.Outage{
-		Begins: "keys.cache_file cannot be written: a replica that starts while Vault is away will publish no keys, or old ones",
-		Ends:   "keys.cache_file is written again",
+		Begins: "failed to write keys.cache_file; a replica that starts while Vault is unavailable will publish outdated keys or none",
+		Ends:   "keys.cache_file is writable again",
 	}
 	for {
 		set := c.cfg.Rings.JWKS()

@@ -29,8 +29,8 @@ func newPublicKey(t *testing.T) signer.Key {
 	return signer.Key{KID: kid, Algorithm: signer.ES256, Public: private.Public()}
 }
 
-// The file has whole seconds, and no keys of the former issuer. It must begin with the keys, because releases before
-// 0.4.0 recognize it by that.
+// The file truncates the time to seconds and omits the former issuer's keys. It must start
+// with the keys, because releases before 0.4.0 recognize it by that prefix.
 func TestRoundTrip(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jwks.json")
 	readAt := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -47,17 +47,17 @@ func TestRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(cached.keys) != 1 || cached.keys[0].KID != key.KID {
-		t.Errorf("read the keys %+v, want %s", cached.keys, key.KID)
+		t.Errorf("keys = %+v, want %s", cached.keys, key.KID)
 	}
 	if !cached.readAt.Equal(readAt) {
-		t.Errorf("read the time %s, want %s", cached.readAt, readAt)
+		t.Errorf("readAt = %s, want %s", cached.readAt, readAt)
 	}
 	if text := filetest.Read(t, path); !strings.HasPrefix(string(text), `{"keys":[{`) {
 		t.Errorf("the file does not begin with the keys: %s", text)
 	}
 }
 
-// unreadList is Redis' list of revoked kids, which the replicas of TestCache do not read.
+// unreadList is a revocation list that TestCache never reads.
 type unreadList struct{ vaultkeys.RevokedList }
 
 func TestCache(t *testing.T) {
@@ -80,21 +80,21 @@ func TestCache(t *testing.T) {
 	for name, c := range map[string]struct {
 		file           string
 		revoked        []string
-		requireRevoked bool   // nothing may be published before Redis' list of revoked kids is read
-		want           string // the published set; "" = none
+		requireRevoked bool   // publish nothing until the revocation list is read
+		want           string // the published JWKS, if any
 		wantOutdated   bool
-		wantDamaged    bool // the log says that the file is of no use
+		wantDamaged    bool // the file is logged as unusable
 	}{
-		"read an hour ago":              {file: bothReadBefore(time.Hour), want: both},
-		"read two days ago":             {file: bothReadBefore(48 * time.Hour), want: both, wantOutdated: true},
-		"without a time, before 0.4.0":  {file: both, want: both},
-		"one of two keys is revoked":    {file: both, revoked: kids[:1], want: setOf(jwks[1])},
-		"all keys are revoked":          {file: setOf(jwks[0]), revoked: kids[:]},
-		"Redis' list has not been read": {file: setOf(jwks[0]), requireRevoked: true},
-		"cut off":                       {file: setOf(jwks[0])[:40], wantDamaged: true},
-		"empty":                         {file: "", wantDamaged: true},
-		"a JWK without a key":           {file: setOf(`{"kty":"EC","kid":"x"}`), wantDamaged: true},
-		"a key with the kid of another": {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantDamaged: true},
+		"read an hour ago":             {file: bothReadBefore(time.Hour), want: both},
+		"read two days ago":            {file: bothReadBefore(48 * time.Hour), want: both, wantOutdated: true},
+		"no timestamp, before 0.4.0":   {file: both, want: both},
+		"one of two keys is revoked":   {file: both, revoked: kids[:1], want: setOf(jwks[1])},
+		"all keys are revoked":         {file: setOf(jwks[0]), revoked: kids[:]},
+		"revocation list not yet read": {file: setOf(jwks[0]), requireRevoked: true},
+		"truncated":                    {file: setOf(jwks[0])[:40], wantDamaged: true},
+		"empty":                        {file: "", wantDamaged: true},
+		"JWK without key material":     {file: setOf(`{"kty":"EC","kid":"x"}`), wantDamaged: true},
+		"mismatched kid":               {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantDamaged: true},
 	} {
 		filetest.Write(t, path, c.file)
 		rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
@@ -118,8 +118,8 @@ func TestCache(t *testing.T) {
 		if got.Loaded && (got.MaxAge != maxAge || len(got.ETag) < 10) {
 			t.Errorf("%s: max-age %s, want %s; etag %s", name, got.MaxAge, maxAge, got.ETag)
 		}
-		if damaged := strings.Contains(log.String(), "is of no use"); damaged != c.wantDamaged {
-			t.Errorf("%s: damaged: %v, want %v: %s", name, damaged, c.wantDamaged, log.String())
+		if damaged := strings.Contains(log.String(), "is unusable"); damaged != c.wantDamaged {
+			t.Errorf("%s: logged as unusable = %v, want %v: %s", name, damaged, c.wantDamaged, log.String())
 		}
 	}
 }
