@@ -2,5 +2,5 @@
 
 package simulation
 
-// raceDetector says that the race detector is on, which makes everything many times slower.
+// raceDetector reports whether the race detector is enabled.
 const raceDetector = true

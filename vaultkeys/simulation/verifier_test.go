@@ -11,51 +11,49 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// caching is the way in which a verifier caches the JWK set.
+// caching is a verifier's JWKS caching strategy.
 type caching int
 
 const (
-	honoursMaxAge          caching = iota // caches for the max-age of the answer
-	fixed5m                               // caches for 5 minutes, whatever the answer says
+	honoursMaxAge          caching = iota // caches for the response's max-age
+	fixed5m                               // caches for 5 minutes, ignoring max-age
 	fixed15m                              // caches for 15 minutes
-	honoursMaxAgeRefetches                // caches for the max-age, and fetches the set again for an unknown kid
-	twoHoursRefetches                     // caches for 2 hours, and fetches the set again for an unknown kid
+	honoursMaxAgeRefetches                // caches for max-age and refetches on an unknown kid
+	twoHoursRefetches                     // caches for 2 hours and refetches on an unknown kid
 	twoHours                              // caches for 2 hours
 	cachingsCount          int     = iota
 )
 
 func (c caching) String() string {
-	return [...]string{"honours max-age", "keeps 5m", "keeps 15m", "honours max-age, asks for an unknown kid", "keeps 2h, asks for an unknown kid", "keeps 2h"}[c]
+	return [...]string{"honors max-age", "caches 5m", "caches 15m", "honors max-age, refetches unknown kids", "caches 2h, refetches unknown kids", "caches 2h"}[c]
 }
 
-// isCovered reports whether Signet promises that such a verifier accepts all valid tokens. The promise
-// covers verifiers that never keep a JWK set for longer than the shortest publish_delay allows for. These
-// are the first ones in the list of constants.
+// covered reports whether Signet guarantees that such a verifier accepts all valid tokens,
+// which requires caching no longer than the shortest publish_delay allows for.
 func (c caching) isCovered() bool { return c <= honoursMaxAgeRefetches }
 
-// refetches reports whether the verifier fetches the set again for an unknown kid.
+// refetches reports whether the verifier refetches the JWKS on an unknown kid.
 func (c caching) refetches() bool { return c == honoursMaxAgeRefetches || c == twoHoursRefetches }
 
-// verifier is a resource server that checks tokens all the time. It fetches the JWK set again as soon as its
-// copy is not fresh any more. While fetches fail, it tries again every 30 s, and uses the old copy for a
-// limited time.
+// A verifier is a busy resource server that refetches the JWKS as soon as it goes stale. On
+// failure, it retries every 30s and keeps using the old set for a limited time.
 type verifier struct {
 	w       *world
 	id      int
 	rng     *rand.Rand
 	caching caching
-	clock   time.Duration // by how much its clock is ahead of the true time
+	clock   time.Duration // offset from the true time
 
-	refetchInterval time.Duration // the shortest time between two fetches for unknown kids
+	refetchInterval time.Duration // minimum time between refetches for unknown kids
 	lastRefetch     instant
 
-	hasSet      bool    // it has a JWK set that it may use
-	set         served  // the set; its field at is the time of the fetch
-	nextFetch   instant // when the verifier fetches the set again: when the set is not fresh any more, or after a failed fetch
-	usableUntil instant // then the verifier must not use the set any more, even if fetches fail
+	hasSet      bool    // set is usable
+	set         served  // set.at is the fetch time
+	nextFetch   instant // when set goes stale, or the next retry
+	usableUntil instant // set must not be used after this, even if fetches fail
 }
 
-// cachings says how the verifiers cache. Of 20 verifiers in a row, each uses one entry.
+// cachings is the mix of strategies, assigned to verifiers round robin.
 var cachings = slices.Concat(
 	slices.Repeat([]caching{honoursMaxAge}, 8),
 	slices.Repeat([]caching{fixed5m}, 2),
@@ -73,8 +71,8 @@ func newVerifier(w *world, id int) *verifier {
 	}
 }
 
-// accepts reports whether the verifier has the key in its JWK set, and so accepts tokens of the key. ok is
-// false if the verifier has no set that it may use, because no replica has answered it for too long.
+// accepts reports whether the verifier's JWKS contains k. ok is false if it has no usable JWKS
+// because its fetches have failed for too long.
 func (v *verifier) accepts(k *key) (accepted, ok bool) {
 	v.advance()
 	if !v.hasSet {
@@ -88,10 +86,10 @@ func (v *verifier) accepts(k *key) (accepted, ok bool) {
 	return v.set.keySet.has(k.index), true
 }
 
-// advance does the fetches that the verifier would have done until now.
+// advance replays the fetches due up to now.
 func (v *verifier) advance() {
 	now := v.w.now
-	// A verifier that has checked no token for hours does not catch up on all of its fetches.
+	// After hours of idleness, skip ahead rather than replay every fetch.
 	if !v.hasSet || now-v.nextFetch > 3*time.Hour {
 		v.forget()
 	}
@@ -103,12 +101,12 @@ func (v *verifier) advance() {
 	}
 }
 
-// refetch does the fetch that is due at nextFetch. If no replica answers, it tries again every 30 s, until a
-// fetch succeeds or the next try would be in the future.
+// refetch performs the fetch due at nextFetch, retrying every 30s until it succeeds or reaches
+// the current time.
 func (v *verifier) refetch() {
 	at := v.refetchTime()
 	for at <= v.w.now {
-		if v.fetch(at) { // has also set nextFetch
+		if v.fetch(at) { // also sets nextFetch
 			return
 		}
 		at += 30 * time.Second
@@ -116,11 +114,11 @@ func (v *verifier) refetch() {
 	v.nextFetch = at
 }
 
-// refetchTime returns when the verifier can do the fetch that is due at nextFetch. Usually that is at once.
-// In two of 24 cases the verifier's own network fails for a while. In one of the two, the network is back
-// while the old set may still be used, and in the other up to two minutes later.
+// refetchTime returns when the fetch due at nextFetch happens. One time in 12, a network failure
+// at the verifier delays it, either within the old set's usable period or up to two minutes
+// beyond.
 func (v *verifier) refetchTime() instant {
-	if v.nextFetch >= v.usableUntil { // no fetch has succeeded before the end of the old set
+	if v.nextFetch >= v.usableUntil { // the old set has already expired
 		return v.nextFetch
 	}
 	switch v.rng.IntN(24) {
@@ -132,8 +130,8 @@ func (v *verifier) refetchTime() instant {
 	return v.nextFetch
 }
 
-// forget has the verifier begin anew, with a first fetch two to four hours ago. advance then does the later
-// fetches. Each fetch replaces the whole set, so the sets from before make no difference.
+// reset restarts the verifier with a first fetch two to four hours ago. Earlier fetches do not
+// matter, because each one replaces the whole set.
 func (v *verifier) forget() {
 	v.hasSet = false
 	v.lastRefetch = -day
@@ -144,8 +142,7 @@ func (v *verifier) forget() {
 	}
 }
 
-// fetch fetches the set from a random replica, and tries up to two others if that replica serves no set. It
-// reports whether one of them did.
+// fetch tries up to three random replicas and reports whether one served a JWKS.
 func (v *verifier) fetch(at instant) bool {
 	for range 3 {
 		s := v.w.replicas[v.rng.IntN(len(v.w.replicas))].serve(at)
@@ -158,8 +155,8 @@ func (v *verifier) fetch(at instant) bool {
 		life := v.life(s.maxAge)
 		v.nextFetch = at + life
 		v.usableUntil = at + life + s.staleIfError
-		// These verifiers ignore max-age while the set is fresh. But Signet's promise covers them (see
-		// isCovered). So they must not use a set for longer than the verifiers that honour max-age.
+		// These verifiers ignore max-age, but the guarantee covers them, so they must not use a
+		// set for longer than those that honor it.
 		if v.caching == fixed5m || v.caching == fixed15m {
 			v.usableUntil = at + v.w.cfg.jwksMaxAge + s.staleIfError
 		}
@@ -168,7 +165,7 @@ func (v *verifier) fetch(at instant) bool {
 	return false
 }
 
-// life returns for how long a set is fresh after the verifier has fetched it.
+// ttl returns how long a fetched set stays fresh.
 func (v *verifier) life(maxAge time.Duration) time.Duration {
 	switch v.caching {
 	case fixed5m:
@@ -179,18 +176,17 @@ func (v *verifier) life(maxAge time.Duration) time.Duration {
 		return 2 * time.Hour
 	case honoursMaxAge, honoursMaxAgeRefetches:
 	}
-	// A replica answers with a max-age that is up to a tenth shorter than the configured one.
+	// Replicas jitter max-age down by up to 10%.
 	return maxAge - between(v.rng, 0, maxAge/10)
 }
 
-// keySet is a parsed JWK set, as a set of bits. Bit i is set if the key with the index i is in the JWK set.
-// The index counts the keys that Vault has had in this run, of which there may be 512.
+// keySet is a JWKS as a bitset of key indexes. It supports up to 512 keys per run.
 type keySet [8]uint64
 
 func (k *keySet) add(i int)     { k[i/64] |= 1 << (i % 64) }
 func (k keySet) has(i int) bool { return k[i/64]>>(i%64)&1 == 1 }
 
-// parseSet parses a JWK set, and checks that no kid is shown with two keys. Each set is parsed only once.
+// parseSet parses a JWKS, caching the result, and checks that each kid has only one key.
 func (w *world) parseSet(set vaultkeys.KeySet) keySet {
 	if known, ok := w.sets[set.ETag]; ok {
 		return known
@@ -205,7 +201,7 @@ func (w *world) parseSet(set vaultkeys.KeySet) keySet {
 	for _, jwk := range parsed.Keys {
 		k := w.keys[jwk.Kid]
 		if k == nil {
-			w.report.violation(w.now, oneKeyPerKID, "a JWK set with the kid %s, which no key of Vault's has", jwk.Kid)
+			w.report.violation(w.now, oneKeyPerKID, "JWKS contains kid %s, which matches no key in Vault", jwk.Kid)
 			continue
 		}
 		isAnotherKey := k.x != "" && k.x != jwk.X
@@ -219,25 +215,25 @@ func (w *world) parseSet(set vaultkeys.KeySet) keySet {
 	return out
 }
 
-// key is a key that Vault has, or once had: the key of one version of the ring.
+// A key is the key material of a current or former version.
 type key struct {
-	index int // its bit in a keySet
+	index int // bit in a keySet
 	kid   string
-	x     string // the member x of its JWK; "" = no JWK set had the key yet
+	x     string // the JWK's x member; empty until first published
 
-	madeBy string // who added the version: bySchedule or byHand
+	madeBy string // bySchedule or byOperator
 
 	listed       bool
-	listedSince  instant // when Vault last began to list it
-	skippedDelay bool    // an emergency or a restore made it sign before its publish_delay was over
-	deleted      bool    // an emergency or a restore deleted it, so its live tokens are refused
-	revokedAt    instant // 0 = it is not revoked
+	listedSince  instant // when Vault most recently started listing it
+	skippedDelay bool    // may sign before publish_delay, after an emergency or restore
+	deleted      bool    // removed by an emergency or restore, so its tokens may be rejected
+	revokedAt    instant // zero if not revoked
 
-	tokens     int     // the number of tokens that it signed
-	lastExpiry instant // when the last of them expires by the slowest clock
+	tokens     int     // tokens signed
+	lastExpiry instant // when the last token expires on the slowest clock
 }
 
-// addKey adds a new key of Vault's to the world. madeBy is bySchedule or byHand.
+// addKey registers a new Vault key.
 func (w *world) addKey(v transit.KeyVersionData, madeBy string) *key {
 	public, err := vaultkeys.ParsePublic(signer.EdDSA, 0, v.PublicKey)
 	if err != nil {
@@ -253,7 +249,7 @@ func (w *world) addKey(v transit.KeyVersionData, madeBy string) *key {
 	return k
 }
 
-// listedKeys returns the keys that a key read shows if Vault is in that state, with their version numbers.
+// listedKeys returns the keys that Vault lists in state s, with their version numbers.
 func (w *world) listedKeys(s state) map[*key]int {
 	out := map[*key]int{}
 	for n, v := range s.versions {
