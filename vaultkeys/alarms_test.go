@@ -10,7 +10,8 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// kinds is a list with spaces, ordered by ring, and then by kind.
+// wantAlarms checks the active alarms against kinds, a space-separated list sorted by ring
+// and then by kind.
 func (f *fixture) wantAlarms(t *testing.T, kinds string) {
 	t.Helper()
 	if got := f.alarmKinds(); got != kinds {
@@ -30,7 +31,7 @@ func TestConditionAlarms(t *testing.T) {
 		f.load(t)
 		f.Advance(time.Hour)
 		f.load(t)
-		f.wantAlarms(t, "clock_skew deletion_allowed clock_skew") // the last one is of ring "other"
+		f.wantAlarms(t, "clock_skew deletion_allowed clock_skew") // the last belongs to ring "other"
 		for _, a := range f.rings.Alarms() {
 			if want := (vaultkeys.Alarm{Ring: a.Ring, Kind: a.Kind, Since: since}); a != want {
 				t.Errorf("alarm %+v, want %+v", a, want)
@@ -42,14 +43,12 @@ func TestConditionAlarms(t *testing.T) {
 		f.wantAlarms(t, "")
 	}
 	if n := strings.Count(f.log.String(), "alarm=deletion_allowed"); n != 2 {
-		t.Errorf("logged %d times, want once each time the condition began\n%s", n, f.log)
+		t.Errorf("logged %d times, want once per occurrence\n%s", n, f.log)
 	}
 }
 
-// TestDuplicateKeyAlarm: a ring that gets a key of its own again still publishes the shared key until the
-// last token of that key has expired, and the alarm about the shared key ends only then.
-//
-// Each time ring "other" gets another key, there is also an alarm key_changed.
+// After a ring gets its own key again, it publishes the shared key until that key's last
+// token expires, and the alarm lasts as long. Each key replacement also raises key_changed.
 func TestDuplicateKeyAlarm(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("other", signer.ES256))
@@ -70,17 +69,16 @@ func TestAlarmsOfFailedReads(t *testing.T) {
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("other", signer.ES256))
 	f.load(t)
 	f.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true})
-	_ = f.rings.Load(t.Context()) // fails, because the key of ring "es" is exportable
+	_ = f.rings.Load(t.Context()) // fails because "es" is exportable
 	f.wantAlarms(t, "misconfigured")
 
-	// While Vault is sealed, the last reads get too old to sign by: a ring is stale after half of
-	// publishDelay.
+	// While Vault is sealed, the rings go stale after half of publishDelay.
 	f.vault.Seal(true)
 	f.Advance(publishDelay)
 	_ = f.rings.Load(t.Context())
 	f.wantAlarms(t, "misconfigured stale stale")
 
-	// Vault cannot make an exportable key unexportable again.
+	// The exportable flag cannot be unset, so recreate the key.
 	f.vault.Seal(false)
 	f.vault.CreateKey("es", "ecdsa-p256")
 	f.load(t)
@@ -98,26 +96,26 @@ func TestEventAlarms(t *testing.T) {
 	f.Advance(maxTTL + time.Hour - time.Nanosecond)
 	f.load(t)
 	if got := f.rings.Alarms(); len(got) != 1 || got[0] != vanished {
-		t.Fatalf("%+v, want %+v", got, vanished)
+		t.Fatalf("alarms = %+v, want %+v", got, vanished)
 	}
 	f.Advance(time.Nanosecond)
 	f.wantAlarms(t, "")
 
-	// Version 2 comes back, and vanishes a second time.
+	// Version 2 reappears, then goes missing again.
 	f.vault.Hide("es", 2, false)
 	f.load(t)
 	f.vault.Hide("es", 2, true)
 	f.load(t)
 	vanished.Since = f.Now()
 	if got := f.rings.Alarms(); len(got) != 1 || got[0] != vanished {
-		t.Fatalf("the second time: %+v, want %+v", got, vanished)
+		t.Fatalf("second occurrence: alarms = %+v, want %+v", got, vanished)
 	}
 	if n := strings.Count(f.log.String(), "alarm=version_vanished"); n != 2 {
 		t.Fatalf("logged %d times, want twice\n%s", n, f.log)
 	}
 }
 
-// TestAlarmOfTheKeeper: reads of the ring do not end an alarm that a keeper has raised.
+// Reading the ring must not clear an alarm raised by a keeper.
 func TestAlarmOfTheKeeper(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil)
@@ -138,10 +136,10 @@ func TestEveryAlarmHasItsTexts(t *testing.T) {
 	for _, kind := range vaultkeys.AlarmKinds() {
 		found := vaultkeys.Alarm{Kind: kind}.Finding()
 		if found.Problem == "" || found.Remedy == "" {
-			t.Errorf("%s has the problem %q and the remedy %q", kind, found.Problem, found.Remedy)
+			t.Errorf("%s: problem = %q, remedy = %q; want both set", kind, found.Problem, found.Remedy)
 		}
 		if other, taken := kindOf[found.Problem]; taken {
-			t.Errorf("%s and %s have the same problem", kind, other)
+			t.Errorf("%s and %s have the same problem text", kind, other)
 		}
 		kindOf[found.Problem] = kind
 	}

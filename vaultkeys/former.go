@@ -8,14 +8,15 @@ import (
 	"signet/signer"
 )
 
-// FormerIssuer is the issuer that Signet has replaced under the same name (docs/recipes/moving.md). Its public keys
-// are in the JWK set with those of the rings, so that verifiers accept its last tokens. Signet accepts none of them.
+// A FormerIssuer is the issuer that Signet replaced under the same name (see
+// docs/recipes/moving.md). Its public keys are included in the JWKS so that verifiers
+// accept its remaining tokens. Signet itself does not accept them.
 type FormerIssuer struct {
 	Keys  []signer.Key
-	Until time.Time // when the keys leave the JWK set
+	Until time.Time // when the keys are removed from the JWKS
 }
 
-// FormerKeys returns the keys of the former issuer; none after Until.
+// FormerKeys returns the former issuer's keys, or nil once Until has passed.
 func (r *Rings) FormerKeys() []signer.Key {
 	if !r.cfg.Now().Before(r.cfg.Former.Until) {
 		return nil
@@ -23,11 +24,11 @@ func (r *Rings) FormerKeys() []signer.Key {
 	return slices.Clone(r.cfg.Former.Keys)
 }
 
-// WithFormer returns the keys to publish: Signet's own, and those of the former issuer that are neither revoked nor
-// among Signet's own.
+// WithFormer merges the former issuer's keys into own, omitting revoked keys and
+// duplicates.
 //
-// Some verifiers use only the first key of an algorithm, or the first and the last. So the former issuer's
-// keys follow the first key of their algorithm. They are last only if there is no second one.
+// Some verifiers try only the first, or the first and last, key of an algorithm. The
+// former keys are therefore inserted directly after the first key of their algorithm.
 func (r *Rings) WithFormer(own []signer.Key) []signer.Key {
 	left := slices.DeleteFunc(r.FormerKeys(), func(k signer.Key) bool {
 		isOwn := slices.ContainsFunc(own, func(o signer.Key) bool { return o.KID == k.KID })
@@ -47,13 +48,13 @@ func (r *Rings) WithFormer(own []signer.Key) []signer.Key {
 	return append(keys, left...)
 }
 
-// warnAboutFormerKeys logs which of the former issuer's keys are Signet's own. This happens if the file was
-// saved when the address of the former issuer's keys led to Signet already.
+// warnAboutFormerKeys logs any former key that is one of Signet's own. This happens if
+// the file was saved after the former issuer's JWKS URL already pointed to Signet.
 func (r *Rings) warnAboutFormerKeys(ctx context.Context) {
 	for _, k := range r.FormerKeys() {
 		if _, isOwn := r.VerificationKey(k.KID); isOwn {
-			r.cfg.Logger.WarnContext(ctx, "keys.former.file has a key of Signet itself, which would stay published after its retirement",
-				"kid", k.KID, "remedy", "remove this key from the file, and restart the replicas")
+			r.cfg.Logger.WarnContext(ctx, "keys.former.file contains one of Signet's own keys, which would stay published after retirement",
+				"kid", k.KID, "remedy", "remove this key from the file and restart the replicas")
 		}
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"signet/vaultkeys"
 )
 
-// TestFormerIssuer adds the keys of a former issuer to the JWK set. In each algorithm, Signet's own key must
-// stay the first, and also the last if there are two. Programs for gateways with room for two keys read these.
+// For each algorithm, Signet's own keys must stay first and, if there are two, last,
+// because those are the keys used for gateways that accept only two.
 //
-// One of the keys is Signet's own, as if the file had been saved from Signet itself. The log must say so, and the set
-// must have the key once. At the end the former issuer's keys must leave the set, although no ring is read again.
+// One former key is Signet's own, as if the file had been saved from Signet. It must be
+// logged and published only once. Former keys must expire without a ring reload.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("rs", signer.RS256))
@@ -36,16 +36,16 @@ func TestFormerIssuer(t *testing.T) {
 	}, []vaultkeys.RingConfig{ring("es", signer.ES256), ring("rs", signer.RS256)})
 	f.load(t)
 	if got, want := f.kids(t), []string{own[0], "former-es", own[1], "former-rs", "", "former-ps"}; !slices.Equal(got, want) {
-		t.Errorf("with one key in each ring: %q, want %q", got, want)
+		t.Errorf("one key per ring: kids = %q, want %q", got, want)
 	}
 	if got, want := f.rings.Algorithms(), []signer.Algorithm{signer.ES256, signer.RS256, signer.PS256}; !slices.Equal(got, want) {
-		t.Errorf("the algorithms are %q, want %q", got, want)
+		t.Errorf("Algorithms() = %q, want %q", got, want)
 	}
 
 	f.vault.Rotate("es")
 	f.load(t)
 	if got := f.kids(t); len(got) != 7 || got[0] != own[0] || got[1] != "former-es" || !signer.IsKID(got[2]) {
-		t.Errorf("with two keys in the ring es: %q, want former-es between them", got)
+		t.Errorf("two keys in ring es: kids = %q, want former-es between them", got)
 	}
 
 	ended, end := context.WithCancel(t.Context())
@@ -53,15 +53,15 @@ func TestFormerIssuer(t *testing.T) {
 	if err := f.rings.Run(ended); err != nil {
 		t.Fatal(err)
 	}
-	if log := f.log.String(); strings.Count(log, "keys.former.file has a key of Signet itself") != 1 || !strings.Contains(log, "kid="+own[0]) {
+	if log := f.log.String(); strings.Count(log, "keys.former.file contains one of Signet's own keys") != 1 || !strings.Contains(log, "kid="+own[0]) {
 		t.Errorf("the log does not name Signet's own key: %s", log)
 	}
 
 	f.Advance(time.Minute)
 	if got := f.kids(t); len(got) != 3 || slices.Contains(got, "former-es") {
-		t.Errorf("after the end: %q, want Signet's own keys", got)
+		t.Errorf("after expiry: kids = %q, want only Signet's own", got)
 	}
 	if got := f.rings.Algorithms(); len(got) != 2 {
-		t.Errorf("after the end, the algorithms are %q", got)
+		t.Errorf("after expiry: Algorithms() = %q, want 2 algorithms", got)
 	}
 }

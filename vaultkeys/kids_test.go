@@ -18,19 +18,18 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// kidNotes implements vaultkeys.KIDStore in memory. In the product the notes are in Redis, and all replicas
-// share them.
+// fakeKIDStore is an in-memory vaultkeys.KIDStore.
 //
-// For an HS256 version, there are notes of its kid and of a proof. The proof is the HMAC of
-// vaultkeys.KIDLabel under the version, in base64. The kid is the SHA-256 of that HMAC. Vault computes no
-// HMAC with a fenced version, which is below min_encryption_version, but still verifies the proof.
+// An HS256 version has both a kid and a proof. The proof is the base64 HMAC of
+// vaultkeys.KIDLabel, and the kid is that HMAC's SHA-256 hash. Vault can verify a proof
+// for a deactivated version but cannot compute one.
 type kidNotes struct {
 	mu     sync.Mutex
 	kids   map[string]map[int]string // by ring and version
 	proofs map[string]map[int]string // by ring and version
-	err    error                     // what every call returns; nil = calls succeed
-	broken string                    // a ring whose kids cannot be read; "" = all can be read
-	writes int                       // how often a kid was noted, without the proofs
+	err    error                     // returned by every call
+	broken string                    // if set, Load fails for this ring
+	writes int                       // successful Save calls
 }
 
 func newKIDNotes() *kidNotes {
@@ -57,7 +56,7 @@ func (n *kidNotes) SaveProof(_ context.Context, ring string, version int, proof 
 	return n.err
 }
 
-// setNote sets the note of a version. notes are the kids or the proofs of a kidNotes.
+// setEntry sets a version's entry in a fakeKIDStore's kids or proofs.
 func setNote(notes map[string]map[int]string, ring string, version int, text string) {
 	if notes[ring] == nil {
 		notes[ring] = map[int]string{}
@@ -82,11 +81,9 @@ func (n *kidNotes) LoadProofs(_ context.Context, ring string) (map[int]string, e
 
 var errRedisDown = errors.New("connection refused")
 
-// newFencedFixture returns a replica with an HS256 ring "hs" that has two versions. Version 1 is
-// fenced, so replicas that start later cannot learn its kid from Vault.
-//
-// newFencedFixture also returns that kid, and the notes that the replica made before version 1 was
-// fenced.
+// newDeactivatedFixture returns a replica whose HS256 ring "hs" has two versions, with
+// version 1 deactivated so that later replicas cannot get its kid from Vault. It also
+// returns that kid and the store in which the replica recorded it.
 func newFencedFixture(t *testing.T) (f *fixture, notes *kidNotes, fencedKID string) {
 	t.Helper()
 	notes = newKIDNotes()
@@ -101,12 +98,11 @@ func newFencedFixture(t *testing.T) (f *fixture, notes *kidNotes, fencedKID stri
 	return f, notes, fencedKID
 }
 
-// withNotes configures a replica that uses notes.
 func withNotes(notes vaultkeys.KIDStore) func(*vaultkeys.RingsConfig) {
 	return func(c *vaultkeys.RingsConfig) { c.KIDs = notes }
 }
 
-// noteKIDs has a replica note the kids and proofs of its rings.
+// recordKIDs has the replica record its kids and proofs.
 func (f *fixture) noteKIDs(t *testing.T) {
 	t.Helper()
 	noteKIDs := vaultkeys.KIDNoter(f.rings)
@@ -117,24 +113,23 @@ func bothRings() []vaultkeys.RingConfig {
 	return []vaultkeys.RingConfig{ring("hs", signer.HS256), ring("es", signer.ES256)}
 }
 
-// wantVersion1 fails the test unless tokens with a kid verify with version 1.
+// wantVersion1 checks that kid resolves to version 1.
 func (f *fixture) wantVersion1(t *testing.T, kid string) {
 	t.Helper()
 	if k, ok := f.rings.VerificationKey(kid); !ok || k.Version != 1 {
-		t.Fatalf("kid %q verifies: %v, with %+v; want version 1\n%s", kid, ok, k, f.log)
+		t.Fatalf("VerificationKey(%q): ok = %v, key = %+v; want version 1\n%s", kid, ok, k, f.log)
 	}
 }
 
-// wantUnknown fails the test if tokens with a kid verify.
+// wantUnknown checks that kid does not resolve.
 func (f *fixture) wantUnknown(t *testing.T, kid string) {
 	t.Helper()
 	if k, ok := f.rings.VerificationKey(kid); ok {
-		t.Fatalf("kid %q verifies with %+v\n%s", kid, k, f.log)
+		t.Fatalf("VerificationKey(%q) = %+v, want none\n%s", kid, k, f.log)
 	}
 }
 
-// A replica starts after version 1 was fenced. It learns the kid of version 1 from another replica's
-// note, and can verify that version's tokens.
+// A replica that starts after a deactivation recovers the kid from a recorded proof.
 func TestKIDOfAFencedVersionIsRecalled(t *testing.T) {
 	t.Parallel()
 	f, notes, fencedKID := newFencedFixture(t)
@@ -142,13 +137,13 @@ func TestKIDOfAFencedVersionIsRecalled(t *testing.T) {
 	late.load(t)
 	late.wantVersion1(t, fencedKID)
 	if key := late.signing(t, "hs"); key.Version != 2 {
-		t.Fatalf("signs with %+v", key)
+		t.Fatalf("signing key = %+v, want version 2", key)
 	}
 	if late.alarmKinds() != "" || late.alarmCount(t, "hs", "kid_unknown") != 0 {
-		t.Fatalf("alarm: %s", late.log)
+		t.Fatalf("unexpected alarm: %s", late.log)
 	}
 	want := `
-# HELP signet_ring_versions Key versions of a ring by state.
+# HELP signet_ring_versions Number of key versions in the ring, by state.
 # TYPE signet_ring_versions gauge
 signet_ring_versions{ring="es",state="active"} 1
 signet_ring_versions{ring="es",state="barred"} 0
@@ -167,16 +162,16 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 		t.Error(err)
 	}
 
-	// The new replica notes the kid of version 2 of ring "hs". It does not note the kid of version 1,
-	// which it has from a note itself, nor that of ring "es", which is noted already.
+	// Only version 2 of "hs" needs recording: version 1 came from the store, and "es" is
+	// already there.
 	writesBefore := notes.writes
 	late.noteKIDs(t)
 	if n := notes.writes - writesBefore; n != 1 {
-		t.Errorf("%d notes, want 1", n)
+		t.Errorf("got %d writes, want 1", n)
 	}
 
-	// Somebody lowers min_encryption_version. Then Vault computes the kid of version 1 again, and a
-	// false note does no harm.
+	// Once min_encryption_version is lowered, Vault derives the kid again and an invalid
+	// proof is harmless.
 	setNote(notes.proofs, "hs", 1, "false")
 	f.vault.Deactivate("hs", 1)
 	late.load(t)
@@ -187,9 +182,8 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 	late.wantUnknown(t, fencedKID)
 }
 
-// A replica starts after version 1 was fenced, and Redis cannot be read. So the kid of version 1 is
-// unknown, and there is an alarm. Each read of the ring tries again to read the notes, until it
-// succeeds.
+// While Redis is unavailable, the deactivated version's kid is unknown and raises an
+// alarm. Every ring read retries the recovery.
 func TestRecallIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	f, notes, fencedKID := newFencedFixture(t)
@@ -203,35 +197,34 @@ func TestRecallIsTriedAgain(t *testing.T) {
 		t.Fatalf("alarms %q, counted %v times", late.alarmKinds(), late.alarmCount(t, "hs", "kid_unknown"))
 	}
 	log := late.log.String()
-	if strings.Count(log, "cannot be recalled") != 1 || strings.Count(log, "alarm=kid_unknown") != 1 {
+	if strings.Count(log, "failed to load kids") != 1 || strings.Count(log, "alarm=kid_unknown") != 1 {
 		t.Fatalf("want one line about Redis and one about the kid:\n%s", log)
 	}
-	if n := f.vault.Calls("write", "transit/hmac/hs"); n != 4 { // two replicas asked once for each of two versions
-		t.Errorf("Vault was asked %d times, want 4", n)
+	if n := f.vault.Calls("write", "transit/hmac/hs"); n != 4 { // two replicas, two versions each
+		t.Errorf("got %d Vault requests, want 4", n)
 	}
 
 	notes.err = nil
 	late.load(t)
 	late.wantVersion1(t, fencedKID)
 	if late.alarmKinds() != "" {
-		t.Fatalf("the alarm still holds: %q", late.alarmKinds())
+		t.Fatalf("alarms = %q, want none", late.alarmKinds())
 	}
 
-	// A kid that was recalled stays known while Redis is down.
+	// A recovered kid survives a Redis outage.
 	notes.err = errRedisDown
 	late.load(t)
 	late.wantVersion1(t, fencedKID)
 
-	// After a new login the replica asks for all kids again, because it may have logged in to another
-	// Vault.
+	// A new login invalidates the cache, because it may be to a different Vault.
 	notes.err = nil
 	f.vault.Login()
 	late.load(t)
 	late.wantVersion1(t, fencedKID)
 }
 
-// newRevokingReplica starts another replica, which knows version 1 of ring "hs" only from the notes. Its
-// configuration revokes the kid of that version.
+// newRevokingReplica returns a replica that revokes revokedKID in its configuration and
+// knows version 1 of "hs" only from the store.
 func newRevokingReplica(f *fixture, notes *kidNotes, revokedKID string) *fixture {
 	return newReplica(f.Clock, f.vault, func(c *vaultkeys.RingsConfig) {
 		c.KIDs = notes
@@ -239,31 +232,30 @@ func newRevokingReplica(f *fixture, notes *kidNotes, revokedKID string) *fixture
 	}, bothRings())
 }
 
-// A thief has the key of version 1, whose kid is revoked. The thief signs a token with another kid in its
-// header, and writes notes to Redis which say that version 1 has this kid. If a replica believed them, the
-// token would be valid. So a replica must ignore a note of a kid, unless Vault confirms the proof of that kid.
+// An attacker with the revoked version 1 key records a new kid for it in Redis and signs
+// tokens under that kid. Replicas must ignore any kid whose proof Vault does not verify.
 func TestRevokedVersionGetsNoOtherKID(t *testing.T) {
 	t.Parallel()
 	f, notes, revokedKID := newFencedFixture(t)
 	trueProof := notes.proofs["hs"][1]
-	f.vault.Deactivate("hs", 1) // for a moment, because Vault computes no HMAC with a fenced version
+	f.vault.Deactivate("hs", 1) // temporarily, since a deactivated version cannot compute HMACs
 	otherLabel := proofOf(t, f, 1, "alias")
 	f.vault.Deactivate("hs", 2)
 
 	for name, c := range map[string]struct {
-		proof    string // the noted proof; "" = none
-		warnings int    // how many log lines say that the proof is false
+		proof    string // the recorded proof, if any
+		warnings int    // expected "invalid kid proof" log lines
 		alarm    string
 	}{
 		"no proof": {proof: "", warnings: 0, alarm: "kid_unknown"},
-		// The replica learns the revoked kid, and sees that Vault still lists the version.
-		"the true proof": {proof: trueProof, warnings: 0, alarm: "revoked_listed"},
+		// The replica recovers the revoked kid and sees that Vault still lists it.
+		"valid proof": {proof: trueProof, warnings: 0, alarm: "revoked_listed"},
 
-		"an invented proof":            {proof: inventedProof(sha256.Size), warnings: 1, alarm: "kid_unknown"},
-		"the proof of a newer version": {proof: proofOf(t, f, 2, vaultkeys.KIDLabel), warnings: 1, alarm: "kid_unknown"},
-		"the HMAC of another label":    {proof: otherLabel, warnings: 1, alarm: "kid_unknown"},
-		"a proof that is too long":     {proof: inventedProof(sha256.Size + 3), warnings: 1, alarm: "kid_unknown"},
-		"a proof that is not base64":   {proof: "?", warnings: 1, alarm: "kid_unknown"},
+		"forged proof":             {proof: inventedProof(sha256.Size), warnings: 1, alarm: "kid_unknown"},
+		"proof of a newer version": {proof: proofOf(t, f, 2, vaultkeys.KIDLabel), warnings: 1, alarm: "kid_unknown"},
+		"HMAC of another label":    {proof: otherLabel, warnings: 1, alarm: "kid_unknown"},
+		"proof too long":           {proof: inventedProof(sha256.Size + 3), warnings: 1, alarm: "kid_unknown"},
+		"proof not base64":         {proof: "?", warnings: 1, alarm: "kid_unknown"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			notedKID := kidOfProof(c.proof)
@@ -276,34 +268,33 @@ func TestRevokedVersionGetsNoOtherKID(t *testing.T) {
 			}
 
 			for _, kid := range []string{revokedKID, notedKID} {
-				// The kid of version 2 may verify, but not with version 1.
+				// Version 2's kid may resolve, but not to version 1.
 				if k, ok := late.rings.VerificationKey(kid); ok && k.Version == 1 {
-					t.Errorf("kid %q verifies with %+v", kid, k)
+					t.Errorf("kid %q resolves to %+v", kid, k)
 				}
 			}
-			if n := strings.Count(late.log.String(), "is false and ignored"); n != c.warnings {
+			if n := strings.Count(late.log.String(), "ignoring invalid kid proof"); n != c.warnings {
 				t.Errorf("%d warnings, want %d:\n%s", n, c.warnings, late.log)
 			}
 			if got := late.alarmKinds(); got != c.alarm {
 				t.Errorf("alarms %q, want %q", got, c.alarm)
 			}
-			// The replica asks Vault about a proof only once, however often it reads the ring.
+			// Each proof is verified at most once, however often the ring is read.
 			if n := f.vault.Calls("write", "transit/verify/hs") - requestsBefore; n > 1 {
-				t.Errorf("Vault was asked %d times, want once at most", n)
+				t.Errorf("got %d Vault requests, want at most 1", n)
 			}
 		})
 	}
 }
 
-// The note of a proof is missing or false, so a replica that starts late does not know the kid of version 1.
-// Then the first replica, which has the proof from Vault, corrects the note. Now the late replica knows the
-// kid, and sees that it is revoked.
+// A replica that has the proof from Vault repairs a missing or invalid entry, so that a
+// later replica can recover the kid and see that it is revoked.
 func TestFalseProofIsCorrected(t *testing.T) {
 	t.Parallel()
 	for name, proof := range map[string]string{
-		"no proof":                   "",
-		"an invented proof":          inventedProof(sha256.Size),
-		"a proof that is not base64": "?",
+		"no proof":         "",
+		"forged proof":     inventedProof(sha256.Size),
+		"proof not base64": "?",
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, notes, revokedKID := newFencedFixture(t)
@@ -318,7 +309,7 @@ func TestFalseProofIsCorrected(t *testing.T) {
 
 			f.noteKIDs(t)
 			if got := notes.proofs["hs"][1]; got != trueProof {
-				t.Errorf("the noted proof is %q, want %q", got, trueProof)
+				t.Errorf("recorded proof = %q, want %q", got, trueProof)
 			}
 			late.load(t)
 			if got := late.alarmKinds(); got != "revoked_listed" {
@@ -329,20 +320,19 @@ func TestFalseProofIsCorrected(t *testing.T) {
 	}
 }
 
-// inventedProof returns a text in the form of a proof, whose MAC has so many bytes.
+// forgedProof returns a base64 proof with a bogus MAC of size bytes.
 func inventedProof(size int) string {
 	return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), size))
 }
 
-// kidOfProof returns the kid that follows from a proof, whether the proof is true or not.
+// kidOfProof returns the kid that proof implies, whether or not it is valid.
 func kidOfProof(proof string) string {
-	mac, _ := base64.StdEncoding.DecodeString(proof) // for a proof that is not base64, any kid will do
+	mac, _ := base64.StdEncoding.DecodeString(proof) // any kid will do if decoding fails
 	sum := sha256.Sum256(mac)
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// proofOf returns the HMAC of a label under a version of ring "hs", in base64. With
-// vaultkeys.KIDLabel that is the proof of the version's kid.
+// proofOf returns the base64 HMAC of label under a version of ring "hs".
 func proofOf(t *testing.T, f *fixture, version int, label string) string {
 	t.Helper()
 	constants := transit.Deriver{Vault: f.vault}
@@ -353,7 +343,7 @@ func proofOf(t *testing.T, f *fixture, version int, label string) string {
 	return base64.StdEncoding.EncodeToString(mac)
 }
 
-// If the noted kids of one ring cannot be read, the kids of the other rings are noted all the same.
+// A failure to load one ring's kids must not stop the others from being recorded.
 func TestOneRingsNotesFail(t *testing.T) {
 	t.Parallel()
 	notes := newKIDNotes()
@@ -362,35 +352,34 @@ func TestOneRingsNotesFail(t *testing.T) {
 	f.load(t)
 	f.noteKIDs(t)
 	if notes.kids["es"][1] == "" {
-		t.Errorf("the kid of ring es is not noted: %v", notes.kids)
+		t.Errorf("kid of ring es was not recorded: %v", notes.kids)
 	}
 	if notes.proofs["hs"][1] == "" {
-		t.Errorf("the proof of ring hs is not noted: %v", notes.proofs)
+		t.Errorf("proof of ring hs was not recorded: %v", notes.proofs)
 	}
-	if n := strings.Count(f.log.String(), "cannot be noted"); n != 1 {
+	if n := strings.Count(f.log.String(), "failed to record kids"); n != 1 {
 		t.Errorf("%d log lines about ring hs, want 1:\n%s", n, f.log)
 	}
 }
 
-// A replica notes each kid once. If that fails, or if the note is lost later, the replica notes the kid
-// again.
+// Each kid is recorded once, and again if the write fails or the entry is lost.
 func TestKIDsAreNoted(t *testing.T) {
 	t.Parallel()
 	notes := newKIDNotes()
 	f := newFixture(t, withNotes(notes), bothRings()...)
 	noteKIDs := vaultkeys.KIDNoter(f.rings)
-	noteKIDs(t.Context()) // before the first read there is nothing to note
+	noteKIDs(t.Context()) // nothing to record before the first read
 
 	// Redis is down.
 	f.load(t)
 	notes.err = errRedisDown
 	noteKIDs(t.Context())
 	noteKIDs(t.Context())
-	if notes.writes != 0 || strings.Count(f.log.String(), "cannot be noted") != 1 {
-		t.Fatalf("%d notes\n%s", notes.writes, f.log)
+	if notes.writes != 0 || strings.Count(f.log.String(), "failed to record kids") != 1 {
+		t.Fatalf("got %d writes, want none and one logged failure\n%s", notes.writes, f.log)
 	}
 
-	// Redis is up again, and the key of ring "es" is rotated.
+	// Redis recovers, and "es" is rotated.
 	notes.err = nil
 	for range 3 {
 		f.load(t)
@@ -399,37 +388,37 @@ func TestKIDsAreNoted(t *testing.T) {
 	f.vault.Rotate("es")
 	f.load(t)
 	noteKIDs(t.Context())
-	if notes.writes != 3 { // two versions of "es", and one of "hs"
-		t.Fatalf("%d notes, want 3: %v", notes.writes, notes.kids)
+	if notes.writes != 3 { // two versions of "es", one of "hs"
+		t.Fatalf("got %d writes, want 3: %v", notes.writes, notes.kids)
 	}
 	if notes.kids["es"][2] != esKID(t, f, 2) || notes.kids["hs"][1] != f.signing(t, "hs").KID {
-		t.Fatalf("noted %v", notes.kids)
+		t.Fatalf("unexpected recorded kids: %v", notes.kids)
 	}
-	if !strings.Contains(f.log.String(), "noted for other replicas again") || f.alarmKinds() != "" {
+	if !strings.Contains(f.log.String(), "recording kids for other replicas again") || f.alarmKinds() != "" {
 		t.Fatalf("log:\n%s", f.log)
 	}
 
-	// Redis was emptied. The replica notes all three kids again.
+	// After Redis is flushed, all three kids are recorded again.
 	before := maps.Clone(notes.kids["es"])
 	notes.kids = map[string]map[int]string{}
 	noteKIDs(t.Context())
 	if notes.writes != 6 || !maps.Equal(notes.kids["es"], before) {
-		t.Fatalf("%d notes: %v", notes.writes, notes.kids)
+		t.Fatalf("got %d writes, want 6: %v", notes.writes, notes.kids)
 	}
 
-	// Another replica has read a newer key from Vault, and has replaced a note of this replica. This
-	// replica does not change the note back, and raises no alarm.
-	newerKID := kidOfProof("") // any valid kid would do
+	// Another replica saw a newer key and overwrote an entry. This replica must neither
+	// revert it nor raise an alarm.
+	newerKID := kidOfProof("") // any valid kid
 	setNote(notes.kids, "es", 2, newerKID)
 	noteKIDs(t.Context())
 	if notes.writes != 6 || f.alarmKinds() != "" {
-		t.Fatalf("%d notes, alarms %q", notes.writes, f.alarmKinds())
+		t.Fatalf("got %d writes and alarms %q, want 6 and none", notes.writes, f.alarmKinds())
 	}
 }
 
-// A key with three versions is replaced while no replica runs. The next replica that starts raises one
-// alarm. A later rotation, which adds a version 2, is not taken for another replacement, although there
-// is a note about the old version 2.
+// Replacing a three-version key while no replica is running raises one alarm at the next
+// startup. A later rotation must not be mistaken for another replacement because of the
+// old version 2's entry.
 func TestKeyReplacedWhileNoReplicaRan(t *testing.T) {
 	t.Parallel()
 	for _, alg := range []signer.Algorithm{signer.ES256, signer.HS256} {
@@ -444,7 +433,7 @@ func TestKeyReplacedWhileNoReplicaRan(t *testing.T) {
 			f.noteKIDs(t)
 			oldKID := notes.kids["k"][1]
 
-			// The key is replaced, and a second replica starts. The first one does not run any more.
+			// The first replica has stopped. Replace the key and start a second.
 			f.vault.CreateKey("k", transit.ParamsOf(alg, 0).KeyType)
 			second := newReplica(f.Clock, f.vault, withNotes(notes), rings)
 			noteKIDs := vaultkeys.KIDNoter(second.rings)
@@ -464,22 +453,21 @@ func TestKeyReplacedWhileNoReplicaRan(t *testing.T) {
 			second.load(t)
 			noteKIDs(t.Context())
 			if second.alarmCount(t, "k", "key_changed") != 1 {
-				t.Fatalf("a rotation is taken for a replacement: %s", second.log)
+				t.Fatalf("rotation was mistaken for a replacement: %s", second.log)
 			}
 
-			// By now the notes are about the new key, so a third replica must raise no alarm.
+			// The store describes the new key, so a third replica raises no alarm.
 			third := newReplica(f.Clock, f.vault, withNotes(notes), rings)
 			third.load(t)
 			third.noteKIDs(t)
 			if third.alarmKinds() != "" {
-				t.Fatalf("noticed again at each start: %s", third.log)
+				t.Fatalf("alarm raised again at startup: %s", third.log)
 			}
 		})
 	}
 }
 
-// A key is replaced while a replica runs. The replica raises the alarm when it reads the ring. When it
-// notes the new kid, it must not raise the alarm a second time.
+// Reading a replaced key raises the alarm. Recording its kid must not raise it again.
 func TestKeyReplacedWhileAReplicaRuns(t *testing.T) {
 	t.Parallel()
 	notes := newKIDNotes()
@@ -494,6 +482,6 @@ func TestKeyReplacedWhileAReplicaRuns(t *testing.T) {
 		t.Errorf("%v alarms, want 1:\n%s", n, f.log)
 	}
 	if got, want := notes.kids["es"][1], esKID(t, f, 1); got != want {
-		t.Errorf("kid %s is noted, want %s", got, want)
+		t.Errorf("recorded kid = %s, want %s", got, want)
 	}
 }

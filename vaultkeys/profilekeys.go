@@ -14,13 +14,14 @@ import (
 
 const alarmProfileKey = "jwt_key_unusable"
 
-// ProfileKeys knows the keys of profiles. A profile describes a JWT by which a client authenticates at
-// another server, and names the transit key and version that sign it.
+// ProfileKeys holds the signing keys for JWT profiles. A profile describes a JWT with
+// which a client authenticates to a third-party service, and names the transit key and
+// version that sign it.
 //
-// These keys belong to no ring: Signet neither publishes nor rotates them. If a profile's key is missing
-// or unfit, only this profile cannot sign, until a later read finds the key in order.
+// These keys are not part of a ring and are never published or rotated. A missing or
+// invalid key disables only its own profile, until a later read succeeds.
 //
-// ProfileKeys implements signer.SigningKeys, whose methods here take the name of a profile.
+// ProfileKeys implements signer.SigningKeys, with profile names in place of ring names.
 type ProfileKeys struct {
 	rings   *Rings
 	readers map[string]*profileReader
@@ -37,30 +38,27 @@ type profileReader struct {
 type profileReading struct {
 	key signer.Key
 	err error
-	// failingSince is when the first of the failed reads in a row ended; zero = the last read
-	// succeeded, or there was none.
+	// failingSince is when the current run of failed reads began, or zero if there is none.
 	failingSince time.Time
 }
 
-// NewProfileKeys returns the keys of some profiles. The keys are not read yet: call Run.
+// NewProfileKeys returns a ProfileKeys for profiles. Call Run to read the keys.
 func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 	p := &ProfileKeys{rings: rings, readers: map[string]*profileReader{}}
 	for _, profile := range profiles {
 		r := &profileReader{Profile: profile, outage: waiting.Outage{
-			Begins: profileKeyText.Problem, Ends: "JWTs of a profile can be signed", Severe: true,
+			Begins: profileKeyText.Problem, Ends: "JWT profile can sign again", Severe: true,
 		}}
-		r.last.Store(&profileReading{err: fmt.Errorf("%w: key %q was not read yet", signer.ErrUnavailable, profile.Key)})
+		r.last.Store(&profileReading{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
 		r.reads = transit.NewSharedReader(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
 		p.readers[profile.Name] = r
-		// The series begins with 0, as in newRingMetrics. The label ring has the key's name, because the key has no
-		// ring.
+		// Start the series at 0, as in newRingMetrics. The key name serves as the ring label.
 		rings.metrics.alarms.WithLabelValues(profile.Key, alarmProfileKey)
 	}
 	return p
 }
 
-// Run reads every key once. After that, it reads the keys that cannot sign again each interval, until
-// ctx ends.
+// Run reads every key, then retries the unusable ones each interval until ctx is done.
 func (p *ProfileKeys) Run(ctx context.Context, interval time.Duration) error {
 	for {
 		for _, r := range p.readers {
@@ -74,8 +72,8 @@ func (p *ProfileKeys) Run(ctx context.Context, interval time.Duration) error {
 	}
 }
 
-// SigningKey returns the key version that signs a profile's JWTs. It fails while the local clock differs
-// from Vault's, because the other server might refuse a JWT with wrong dates.
+// SigningKey returns the profile's key version. It fails during clock skew, because the
+// third-party service might reject a JWT with wrong timestamps.
 func (p *ProfileKeys) SigningKey(profile string) (signer.Key, error) {
 	if err := p.rings.checkClock(); err != nil {
 		return signer.Key{}, err
@@ -84,8 +82,8 @@ func (p *ProfileKeys) SigningKey(profile string) (signer.Key, error) {
 	return last.key, last.err
 }
 
-// Refresh reads a profile's key again, as [Rings.Refresh] does a ring. If the local clock may be wrong, Refresh also reads the rings,
-// because their reads compare the clock with Vault's.
+// Refresh reloads the profile's key; see [Rings.Refresh]. If the clock appears skewed, it
+// also reloads the rings, since ring reads are what measure the skew.
 func (p *ProfileKeys) Refresh(ctx context.Context, profile string) error {
 	if p.rings.ClockSkewed() {
 		if err := p.rings.Load(ctx); err != nil {
@@ -125,10 +123,10 @@ func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer
 	if reason := reading.Unusable[profile.Version]; reason != nil {
 		return signer.Key{}, reason
 	}
-	return signer.Key{}, fmt.Errorf("key %q has no version %d: make or import it, or name another in jwts", profile.Key, profile.Version)
+	return signer.Key{}, fmt.Errorf("key %q has no version %d; create or import it, or set a different version in jwts", profile.Key, profile.Version)
 }
 
-// Alarms returns an alarm for each profile whose key was read and cannot sign.
+// Alarms returns an alarm for each profile whose last key read failed.
 func (p *ProfileKeys) Alarms() (all []Alarm) {
 	for _, r := range p.readers {
 		last := r.last.Load()

@@ -39,20 +39,20 @@ func TestProfileKeys(t *testing.T) {
 	}
 	wantUnusable("does not exist")
 	if !strings.Contains(log.String(), "alarm=jwt_key_unusable") {
-		t.Errorf("logged\n%s", &log)
+		t.Errorf("alarm was not logged:\n%s", &log)
 	}
 	vault.CreateKey("app", "ecdsa-p256")
 	wantUnusable("has no version 2")
-	// The alarm was counted twice: once for each read that failed.
+	// Each failed read counts once.
 	if err := testutil.GatherAndCompare(metrics, strings.NewReader(`
-		# HELP signet_ring_alarms_total Alarming conditions seen while reading a key ring, once a read for as long as they hold.
+		# HELP signet_ring_alarms_total Alarm conditions detected while reading a key ring, counted once per read while they persist.
 		# TYPE signet_ring_alarms_total counter
 		signet_ring_alarms_total{kind="jwt_key_unusable",ring="app"} 2
 	`), "signet_ring_alarms_total"); err != nil {
 		t.Error(err)
 	}
 
-	// The profile signs with version 2, although there is a version 3, too.
+	// The profile is pinned to version 2, even though version 3 exists.
 	vault.Rotate("app")
 	vault.Rotate("app")
 	if err := keys.Refresh(t.Context(), "bot"); err != nil {
@@ -62,6 +62,6 @@ func TestProfileKeys(t *testing.T) {
 		t.Errorf("SigningKey: version %d of %q, %v; want version 2 of app", key.Version, key.Ring, err)
 	}
 	if alarms := keys.Alarms(); len(alarms) != 0 {
-		t.Errorf("alarms %v although the key is in order", alarms)
+		t.Errorf("alarms = %v, want none for a valid key", alarms)
 	}
 }

@@ -22,7 +22,6 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// newClock returns a clock that moves only when a test advances it.
 func newClock() *clocktest.Clock { return clocktest.New(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)) }
 
 const (
@@ -33,7 +32,7 @@ const (
 
 var policy = lifecycle.Policy{PublishDelay: publishDelay, MaxTTL: maxTTL, RefreshInterval: refreshInterval}
 
-// fixture is a replica with its rings in a fake Vault, and a clock that both use.
+// A fixture is a replica and a fake Vault that share a fake clock.
 type fixture struct {
 	*clocktest.Clock
 	vault *vaulttest.Fake
@@ -42,19 +41,17 @@ type fixture struct {
 	reg   *prometheus.Registry
 }
 
-// ring returns the configuration of a ring with the policy above.
 func ring(name string, alg signer.Algorithm) vaultkeys.RingConfig {
 	return vaultkeys.RingConfig{Name: name, Algorithm: alg, Policy: policy}
 }
 
-// newFixture returns a fake Vault with a key for each of the given rings, and a replica that has not read
-// the keys yet. If no ring is given, there is one for ES256, named "es". edit may change the replica's
-// configuration.
+// newFixture returns an unloaded replica and a fake Vault with a key for each ring. The
+// default is a single ES256 ring named "es". edit, if non-nil, adjusts the configuration.
 func newFixture(t *testing.T, edit func(*vaultkeys.RingsConfig), rings ...vaultkeys.RingConfig) *fixture {
 	t.Helper()
 	clock := newClock()
 	vault := vaulttest.New(clock.Now)
-	vault.Strict = true // refuse what the policy of a replica's Vault token refuses
+	vault.Strict = true // enforce the replica's Vault policy
 	if len(rings) == 0 {
 		rings = []vaultkeys.RingConfig{ring("es", signer.ES256)}
 	}
@@ -64,8 +61,7 @@ func newFixture(t *testing.T, edit func(*vaultkeys.RingsConfig), rings ...vaultk
 	return newReplica(clock, vault, edit, rings)
 }
 
-// newReplica returns a replica that has not read its rings yet. The keys of the rings must exist in the fake
-// Vault. edit may change the replica's configuration.
+// newReplica is like newFixture but uses an existing Vault, which must have the keys.
 func newReplica(clock *clocktest.Clock, vault *vaulttest.Fake, edit func(*vaultkeys.RingsConfig), rings []vaultkeys.RingConfig) *fixture {
 	f := &fixture{Clock: clock, vault: vault, log: &bytes.Buffer{}, reg: prometheus.NewRegistry()}
 	cfg := vaultkeys.RingsConfig{
@@ -79,8 +75,7 @@ func newReplica(clock *clocktest.Clock, vault *vaulttest.Fake, edit func(*vaultk
 	return f
 }
 
-// newSynctestRings returns rings for a test in a bubble of package synctest. Their clock is time.Now, which
-// shows the bubble's simulated time.
+// newSynctestRings returns rings that use time.Now, for use in a synctest bubble.
 func newSynctestRings(vault transit.Vault, rings ...vaultkeys.RingConfig) *vaultkeys.Rings {
 	return vaultkeys.NewRings(vaultkeys.RingsConfig{
 		Vault: vault, Rings: rings, RefreshInterval: refreshInterval, ClockSkew: 5 * time.Second,
@@ -88,7 +83,6 @@ func newSynctestRings(vault transit.Vault, rings ...vaultkeys.RingConfig) *vault
 	})
 }
 
-// load has the replica read its rings, and fails the test on an error.
 func (f *fixture) load(t *testing.T) {
 	t.Helper()
 	if err := f.rings.Load(t.Context()); err != nil {
@@ -106,7 +100,7 @@ func (f *fixture) failReadsOf(ring string) {
 	})
 }
 
-// signing returns the key version with which a ring signs now, and fails the test if there is none.
+// signing returns the ring's signing key, failing the test if there is none.
 func (f *fixture) signing(t *testing.T, ring string) signer.Key {
 	t.Helper()
 	k, err := f.rings.SigningKey(ring)
@@ -116,20 +110,20 @@ func (f *fixture) signing(t *testing.T, ring string) signer.Key {
 	return k
 }
 
-// verifies reports whether the replica verifies tokens with a kid.
+// verifies reports whether kid resolves to a verification key.
 func (f *fixture) verifies(kid string) bool {
 	_, ok := f.rings.VerificationKey(kid)
 	return ok
 }
 
-// kids returns the kids of the replica's JWK set.
+// kids returns the kids in the replica's JWKS.
 func (f *fixture) kids(t *testing.T) []string {
 	t.Helper()
 	return kidsOf(t, f.rings.JWKS().Body)
 }
 
-// kidsOf returns the kids of a JWK set, in order, as go-jose reads them. It fails the test if a key is
-// not a valid public key for signatures. t is a *testing.T or, in tests with package rapid, a *rapid.T.
+// kidsOf parses a JWKS with go-jose and returns its kids in order. It fails the test
+// unless every key is a valid public signature key.
 func kidsOf(t rapid.TB, body []byte) []string {
 	t.Helper()
 	var set jose.JSONWebKeySet
@@ -146,13 +140,13 @@ func kidsOf(t rapid.TB, body []byte) []string {
 	return kids
 }
 
-// alarmCount returns how often an alarm of a ring was counted in the metrics.
+// alarmCount returns the value of the ring's alarm counter.
 func (f *fixture) alarmCount(t *testing.T, ring, kind string) float64 {
 	t.Helper()
 	return metrictest.Sum(t, f.reg, "signet_ring_alarms_total", ring, kind)
 }
 
-// alarmKinds returns the kinds of the present alarms, separated by spaces.
+// alarmKinds returns the active alarm kinds, separated by spaces.
 func (f *fixture) alarmKinds() string {
 	var kinds []string
 	for _, a := range f.rings.Alarms() {
@@ -161,7 +155,7 @@ func (f *fixture) alarmKinds() string {
 	return strings.Join(kinds, " ")
 }
 
-// esKID returns the kid of a version of ring "es": the thumbprint of its public key in the fake.
+// esKID returns the thumbprint of a version of ring "es".
 func esKID(t *testing.T, f *fixture, version int) string {
 	t.Helper()
 	kid, err := vaultkeys.Thumbprint(f.vault.Public("es", version))

@@ -13,23 +13,21 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// simulation is a fake Vault with two rings, and two replicas that read them. Random actions change the
-// rings.
+// A simulation applies random actions to two rings in a fake Vault, read by two replicas.
 type simulation struct {
 	*clocktest.Clock
 	vault    *vaulttest.Fake
 	replicas [2]*vaultkeys.Rings
-	revoked  string // a kid of ring "es" that the configuration revokes from the start
+	revoked  string // a kid of ring "es" revoked in the configuration
 
-	sealed bool // whether Vault is sealed
-	// orderly is true until a version is hidden or a key is replaced. Until then, both replicas must give
-	// the same answers. Afterwards their answers may differ, because they depend on when each replica has
-	// read the ring.
+	sealed bool
+	// orderly is true until a version is hidden or a key is replaced. After that, the
+	// replicas may disagree, depending on when each read the ring.
 	orderly bool
 	rings   map[string]*ringNumbers // by name
 }
 
-// ringNumbers has the version numbers of a ring in Vault.
+// ringNumbers tracks a ring's version numbers in Vault.
 type ringNumbers struct {
 	latest int
 	minDec int // min_decryption_version
@@ -38,8 +36,8 @@ type ringNumbers struct {
 
 var ringNames = []string{"es", "ed"}
 
-// newSimulation returns a simulation in which both replicas have read the rings. Ring "es" has two
-// versions, of which the second one is revoked.
+// newSimulation returns a simulation with both replicas loaded. Version 2 of ring "es" is
+// revoked.
 func newSimulation(t *rapid.T) *simulation {
 	s := &simulation{Clock: newClock(), orderly: true, rings: map[string]*ringNumbers{}}
 	s.vault = vaulttest.New(s.Now)
@@ -64,21 +62,20 @@ func newSimulation(t *rapid.T) *simulation {
 	return s
 }
 
-// createKey creates the key of a ring. It replaces an older key.
+// createKey creates or replaces the ring's key.
 func (s *simulation) createKey(ring string) {
 	s.vault.CreateKey(ring, map[string]string{"es": "ecdsa-p256", "ed": "ed25519"}[ring])
 	s.rings[ring] = &ringNumbers{latest: 1, minDec: 1}
 }
 
-// actions returns the actions that the simulation draws from, by name. The empty name has a special
-// meaning for package rapid: it calls check after each action.
+// actions returns the actions for rapid, which runs the unnamed one after each of the others.
 func (s *simulation) actions() map[string]func(*rapid.T) {
 	anyRing := rapid.SampledFrom(ringNames)
 	return map[string]func(*rapid.T){
 		"rotate": func(t *rapid.T) {
 			name := anyRing.Draw(t, "ring")
 			s.rings[name].latest++
-			lag := time.Duration(rapid.IntRange(0, 3).Draw(t, "lag")) * time.Hour // of the clock of a Vault node
+			lag := time.Duration(rapid.IntRange(0, 3).Draw(t, "lag")) * time.Hour // Vault node clock lag
 			s.vault.RotateAt(name, s.Now().Add(-lag))
 		},
 		"minimums": func(t *rapid.T) {
@@ -108,14 +105,14 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 		},
 		"wait":       func(t *rapid.T) { s.Advance(time.Duration(rapid.IntRange(1, 30).Draw(t, "hours")) * time.Hour) },
 		"read":       s.read,
-		"read again": s.read, // the same action under two names is drawn twice as often
+		"read again": s.read, // listed twice to double its weight
 		"":           s.check,
 	}
 }
 
-// read has both replicas read the rings. The reads may fail, because Vault is sealed or lists no version.
+// read reloads both replicas. This may fail if Vault is sealed or lists no versions.
 func (s *simulation) read(t *rapid.T) {
-	s.Advance(time.Second) // past the shortest time between two reads
+	s.Advance(time.Second) // exceed the minimum interval between reads
 	for _, r := range s.replicas {
 		if err := r.Load(t.Context()); err != nil && !errors.Is(err, signer.ErrUnavailable) {
 			t.Fatalf("Load: %v", err)
@@ -123,9 +120,8 @@ func (s *simulation) read(t *rapid.T) {
 	}
 }
 
-// check fails the test if a replica signs with a key that it does not publish. It also fails the test if
-// the replicas sign with different keys or publish different ones, although they got the same answers from
-// Vault.
+// check verifies that each replica publishes its signing keys, and that replicas given the
+// same Vault responses agree.
 func (s *simulation) check(t *rapid.T) {
 	for _, name := range ringNames {
 		var keys [2]signer.Key
@@ -139,20 +135,19 @@ func (s *simulation) check(t *rapid.T) {
 			}
 		}
 		if s.orderly && (keys[0].KID != keys[1].KID || (errs[0] == nil) != (errs[1] == nil)) {
-			t.Fatalf("replicas that got the same answer from Vault sign with %+v and %+v", keys[0], keys[1])
+			t.Fatalf("replicas with the same Vault responses sign with %+v and %+v", keys[0], keys[1])
 		}
 	}
 	first, second := s.replicas[0].JWKS(), s.replicas[1].JWKS()
 	if !first.Loaded || !second.Loaded {
-		t.Fatal("the set was unloaded")
+		t.Fatal("JWKS is not loaded")
 	}
 	if s.orderly && first.ETag != second.ETag {
-		t.Fatalf("replicas that got the same answer from Vault publish different sets:\n%s\n%s", first.Body, second.Body)
+		t.Fatalf("replicas with the same Vault responses publish different sets:\n%s\n%s", first.Body, second.Body)
 	}
 }
 
-// checkSigningKey fails the test unless the key that signs is published once, verifies, and is not
-// revoked.
+// checkSigningKey checks that k is published exactly once, verifies and is not revoked.
 func (s *simulation) checkSigningKey(t *rapid.T, r *vaultkeys.Rings, k signer.Key) {
 	kids := kidsOf(t, r.JWKS().Body)
 	published := map[string]int{}
@@ -166,15 +161,15 @@ func (s *simulation) checkSigningKey(t *rapid.T, r *vaultkeys.Rings, k signer.Ke
 		t.Fatal("a revoked kid signs or is published")
 	}
 	if v, ok := r.VerificationKey(k.KID); !ok || v.Ring != k.Ring || v.Version != k.Version || v.KID != k.KID {
-		t.Fatalf("the signing key verifies as %+v, %v", v, ok)
+		t.Fatalf("VerificationKey(signing kid) = %+v, %v", v, ok)
 	}
 	if kid, err := vaultkeys.Thumbprint(k.Public); err != nil || kid != k.KID {
-		t.Fatalf("kid %s does not name its key: %v", k.KID, err)
+		t.Fatalf("kid %s is not its key's thumbprint: %v", k.KID, err)
 	}
 }
 
-// Operators rotate and replace keys and raise their minimum versions, in any order, and Vault is sealed at
-// times. Whatever happens, a replica signs only with keys that it publishes and that are not revoked.
+// Under any sequence of rotations, replacements, raised minimums and seals, replicas sign
+// only with published, unrevoked keys.
 func TestWhateverOperatorsDo(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) { t.Repeat(newSimulation(t).actions()) })

@@ -23,7 +23,7 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// The key and the thumbprint are the example of RFC 7638 section 3.1.
+// The test vector is from RFC 7638 section 3.1.
 func TestThumbprintIsRFC7638(t *testing.T) {
 	t.Parallel()
 	const n = "0vx7agoebGcQSuuPiLJXZptN9nndrQmbXEps2aiAFbWhM78LhWx4cbbfAAtVT86zwu1RK7aPFFxuhDR1L6tSoc_BJECPebWKRXjBZCiFV4n3oknjhMs" +
@@ -39,7 +39,7 @@ func TestThumbprintIsRFC7638(t *testing.T) {
 	}
 }
 
-// Thumbprint refuses private and symmetric keys, and public keys that are incomplete.
+// Thumbprint rejects private, symmetric and incomplete keys.
 func TestThumbprintRefusesOtherThanPublicKeys(t *testing.T) {
 	t.Parallel()
 	_, private, err := ed25519.GenerateKey(nil)
@@ -55,13 +55,13 @@ func TestThumbprintRefusesOtherThanPublicKeys(t *testing.T) {
 		"empty RSA":     &rsa.PublicKey{},
 	} {
 		if kid, err := vaultkeys.Thumbprint(key); err == nil {
-			t.Errorf("%s: thumbprint %q", name, kid)
+			t.Errorf("%s: Thumbprint = %q, want an error", name, kid)
 		}
 	}
 }
 
-// createPaddedKey creates keys for ring "es" until a coordinate of the key begins with a zero byte. The
-// JWK must have that byte, too (RFC 7518 section 6.2.1.2). size is the length of a coordinate.
+// createPaddedKey recreates the key of ring "es" until a size-byte coordinate has a
+// leading zero, which the JWK must preserve (RFC 7518 section 6.2.1.2).
 func createPaddedKey(t *testing.T, f *fixture, alg signer.Algorithm, size int) {
 	t.Helper()
 	for range 400 { // at least one key in 128 has such a coordinate
@@ -79,13 +79,13 @@ func createPaddedKey(t *testing.T, f *fixture, alg signer.Algorithm, size int) {
 			return
 		}
 	}
-	t.Logf("%s: met no coordinate with a leading zero", alg)
+	t.Logf("%s: found no coordinate with a leading zero", alg)
 }
 
-// The JWK of an EC key has exactly the members that verifiers need, and coordinates of full length.
+// An EC JWK has exactly the required members and full-length coordinates.
 func TestJWKSMembers(t *testing.T) {
 	t.Parallel()
-	sizes := map[signer.Algorithm]int{signer.ES256: 32, signer.ES384: 48, signer.ES512: 66} // of a coordinate, in bytes
+	sizes := map[signer.Algorithm]int{signer.ES256: 32, signer.ES384: 48, signer.ES512: 66} // coordinate size in bytes
 	for alg, size := range sizes {
 		f := newFixture(t, nil, ring("es", alg))
 		createPaddedKey(t, f, alg, size)
@@ -114,11 +114,11 @@ func TestJWKSMembers(t *testing.T) {
 	}
 }
 
-// ParsePublic accepts a key only if its type, curve and length are those that the algorithm uses.
+// A key's type, curve and size must match the algorithm.
 func TestParsePublicRefusesOtherKeys(t *testing.T) {
 	t.Parallel()
 	vault := vaulttest.New(nil)
-	texts := map[string]string{} // the public key of each type, as Vault returns it
+	texts := map[string]string{} // public keys by type, as Vault returns them
 	for _, typ := range []string{"ecdsa-p256", "ecdsa-p384", "ecdsa-p521", "rsa-2048", "rsa-3072", "ed25519"} {
 		vault.CreateKey(typ, typ)
 		var out struct {
@@ -136,7 +136,7 @@ func TestParsePublicRefusesOtherKeys(t *testing.T) {
 			continue
 		}
 		for typ, text := range texts {
-			fits := transit.ParamsOf(alg, 0).KeyType == typ // 0 = the default size of an RSA key, 2048 bits
+			fits := transit.ParamsOf(alg, 0).KeyType == typ // 0 selects the default RSA size
 			if _, err := vaultkeys.ParsePublic(alg, 0, text); (err == nil) != fits {
 				t.Errorf("%s with a %s key: %v", alg, typ, err)
 			}
@@ -146,7 +146,7 @@ func TestParsePublicRefusesOtherKeys(t *testing.T) {
 		t.Errorf("RSA 3072: %v", err)
 	}
 
-	// Older versions of Vault wrote imported RSA keys in the form of PKCS #1.
+	// Older Vault versions return imported RSA keys in PKCS #1 form.
 	pkcs1, ok := vault.Public("rsa-2048", 1).(*rsa.PublicKey)
 	if !ok {
 		t.Fatal("not an RSA key")
@@ -157,8 +157,8 @@ func TestParsePublicRefusesOtherKeys(t *testing.T) {
 	}
 }
 
-// Vault lists the versions by text, where "10" comes before "9". The JWK set has the newest version
-// first, after version 1, which signs.
+// Vault sorts versions as strings, with "10" before "9". The JWKS lists the signing
+// version 1, then the rest newest first.
 func TestVersionsSortAsNumbers(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil)
@@ -175,23 +175,22 @@ func TestVersionsSortAsNumbers(t *testing.T) {
 	}
 }
 
-// ClockOffset returns the smallest difference between the clocks that explains an answer. Vault may
-// have read its clock at any time between sent and received. Date has whole seconds, so Vault's clock
-// may have been up to a second later.
+// ClockOffset returns the smallest offset consistent with the request's duration and
+// Date's one-second resolution.
 func TestClockOffset(t *testing.T) {
 	t.Parallel()
 	date := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for name, tc := range map[string]struct {
-		sent, received time.Duration // by the local clock, after the answer's Date
+		sent, received time.Duration // local times, relative to Date
 		want           time.Duration
 	}{
-		"equal":                  {sent: 0, received: 0, want: 0},
-		"within the second":      {sent: time.Second, received: time.Second, want: 0},
-		"ahead":                  {sent: 7 * time.Second, received: 7 * time.Second, want: 6 * time.Second},
-		"behind":                 {sent: -6 * time.Second, received: -6 * time.Second, want: -6 * time.Second},
-		"a slow answer":          {sent: -9 * time.Second, received: 9 * time.Second, want: 0},
-		"slow and surely ahead":  {sent: 3 * time.Second, received: 9 * time.Second, want: 2 * time.Second},
-		"slow and surely behind": {sent: -9 * time.Second, received: -2 * time.Second, want: -2 * time.Second},
+		"equal":                     {sent: 0, received: 0, want: 0},
+		"within the second":         {sent: time.Second, received: time.Second, want: 0},
+		"ahead":                     {sent: 7 * time.Second, received: 7 * time.Second, want: 6 * time.Second},
+		"behind":                    {sent: -6 * time.Second, received: -6 * time.Second, want: -6 * time.Second},
+		"slow response":             {sent: -9 * time.Second, received: 9 * time.Second, want: 0},
+		"slow and certainly ahead":  {sent: 3 * time.Second, received: 9 * time.Second, want: 2 * time.Second},
+		"slow and certainly behind": {sent: -9 * time.Second, received: -2 * time.Second, want: -2 * time.Second},
 	} {
 		if got := vaultkeys.ClockOffset(date.Add(tc.sent), date.Add(tc.received), date); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
@@ -199,7 +198,7 @@ func TestClockOffset(t *testing.T) {
 	}
 }
 
-// Whatever text Vault answers, ParsePublic returns an error, or a key with a kid of the usual length.
+// For any input, ParsePublic either fails or returns a key with a well-formed kid.
 func FuzzParsePublic(f *testing.F) {
 	vault := vaulttest.New(nil)
 	for _, typ := range []string{"ecdsa-p256", "ed25519", "rsa-2048"} {
@@ -210,7 +209,7 @@ func FuzzParsePublic(f *testing.F) {
 	}
 	ed25519Key := base64.StdEncoding.EncodeToString(make([]byte, ed25519.PublicKeySize))
 	f.Add(slices.Index(signer.Algorithms(), signer.EdDSA), ed25519Key)
-	// index is the index of the algorithm in signer.Algorithms.
+	// index selects from signer.Algorithms.
 	f.Fuzz(func(t *testing.T, index int, text string) {
 		algs := signer.Algorithms()
 		if index < 0 || index >= len(algs) {
@@ -220,21 +219,21 @@ func FuzzParsePublic(f *testing.F) {
 		if err != nil {
 			return
 		}
-		// Thumbprint may still refuse the key, such as a low-order Ed25519 point.
+		// Thumbprint may still reject the key, for example a low-order Ed25519 point.
 		if kid, err := vaultkeys.Thumbprint(pub); err == nil && len(kid) != 43 {
 			t.Fatalf("kid %q", kid)
 		}
 	})
 }
 
-// A version number has only one form: no sign, no leading zero and no space.
+// Only canonical version numbers parse: no sign, leading zeros or spaces.
 func FuzzParseVersion(f *testing.F) {
 	for _, seed := range []string{"1", "10", "0", "-1", "+1", "01", "1 ", "", "99999999999999999999"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		if n, ok := transit.ParseVersion(text); ok && (n < 1 || strconv.Itoa(n) != text) {
-			t.Fatalf("%q is version %d", text, n)
+			t.Fatalf("%q parsed as version %d", text, n)
 		}
 	})
 }
