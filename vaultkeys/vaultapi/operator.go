@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// The methods in this file are for operators' commands only.
+// The methods in this file are used only by operator commands.
 
-// List returns the names below a path. If there are none, the error is [ErrNotFound].
+// List returns the keys under path, or [ErrNotFound] if there are none.
 func (c *Conn) List(ctx context.Context, path string) ([]string, error) {
 	var names struct {
 		Keys []string `json:"keys"`
@@ -19,8 +19,8 @@ func (c *Conn) List(ctx context.Context, path string) ([]string, error) {
 	return names.Keys, err
 }
 
-// Wrap has Vault keep some secrets for the time ttl, and returns a wrapping token. With that token,
-// [Conn.Unwrap] gets the secrets back, but only once
+// Wrap stores secrets in Vault for ttl and returns a single-use wrapping token for
+// [Conn.Unwrap]
 // (https://developer.hashicorp.com/vault/docs/concepts/response-wrapping).
 func (c *Conn) Wrap(ctx context.Context, secrets map[string]string, ttl time.Duration) (token string, err error) {
 	const path = "sys/wrapping/wrap"
@@ -36,13 +36,13 @@ func (c *Conn) Wrap(ctx context.Context, secrets map[string]string, ttl time.Dur
 		return "", err
 	}
 	if r.wrapped == nil {
-		return "", &Error{Op: "write", Path: path, Messages: []string{"an answer without a wrapping token"}, kind: ErrMalformed}
+		return "", &Error{Op: "write", Path: path, Messages: []string{"response has no wrapping token"}, kind: ErrMalformed}
 	}
 	return r.wrapped.Token, nil
 }
 
-// Unwrap gets the secrets that [Conn.Wrap] has given to Vault, and decodes them into out. It works only
-// once for each wrapping token, and needs no login.
+// Unwrap consumes a wrapping token from [Conn.Wrap] and decodes its secrets into out. It
+// does not require authentication.
 func (c *Conn) Unwrap(ctx context.Context, token string, out any) error {
 	_, err := c.send(ctx, call{op: "read", method: http.MethodPost, path: "sys/wrapping/unwrap", token: token, out: out})
 	return err

@@ -13,19 +13,18 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// TestSecretIDEnds checks that a Conn learns from the answer to a login when its secret id ends. The Conn
-// must still know that time when no login is possible any more. If a login is less than a week before the
-// end, the Conn must log an alarm.
+// A Conn learns its SecretID's expiry from the login response and retains it after logins start
+// failing. A login within a week of the expiry logs an alarm.
 func TestSecretIDEnds(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct {
-		endsIn    time.Duration // 0 = the secret id has no note of its end
+		endsIn    time.Duration // zero if the metadata has no expiry
 		wantAlarm bool
 	}{
 		"unknown":       {endsIn: 0, wantAlarm: false},
 		"in eight days": {endsIn: 8 * day, wantAlarm: false},
 		"in six days":   {endsIn: 6 * day, wantAlarm: true},
-		"has ended":     {endsIn: -day, wantAlarm: true},
+		"expired":       {endsIn: -day, wantAlarm: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -46,7 +45,7 @@ func TestSecretIDEnds(t *testing.T) {
 				}
 				conn.mustRead(t)
 				if ends := conn.SecretIDExpiry(); !ends.Equal(want) {
-					t.Errorf("ends %s, want %s", ends, want)
+					t.Errorf("got expiry %s, want %s", ends, want)
 				}
 				if alarm := strings.Contains(conn.log.String(), "alarm=secret_id_ends"); alarm != c.wantAlarm {
 					t.Errorf("alarm %t, want %t:\n%s", alarm, c.wantAlarm, conn.log)
@@ -55,17 +54,16 @@ func TestSecretIDEnds(t *testing.T) {
 				vault.revoke()
 				vault.intercept(loginPath, func(*http.Request) *http.Response { return refusal(http.StatusBadRequest, "invalid role or secret ID") })
 				if err := conn.read(t); !errors.Is(err, vaultapi.ErrLoginRejected) {
-					t.Errorf("a read without a login: %v", err)
+					t.Errorf("got %v, want ErrLoginRejected", err)
 				}
 				if ends := conn.SecretIDExpiry(); !ends.Equal(want) {
-					t.Errorf("once no login is possible: ends %s, want %s", ends, want)
+					t.Errorf("after a rejected login: got expiry %s, want %s", ends, want)
 				}
 			})
 		})
 	}
 }
 
-// TestList lists names, and a path without any.
 func TestList(t *testing.T) {
 	t.Parallel()
 	vault := newFakeVault()
@@ -85,8 +83,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-// TestWrap wraps a secret, with and without success. No error may show the secret. Then it unwraps another
-// secret.
+// Wrap and Unwrap work, and errors never contain the secret.
 func TestWrap(t *testing.T) {
 	t.Parallel()
 	vault := newFakeVault()
@@ -111,7 +108,7 @@ func TestWrap(t *testing.T) {
 	}
 
 	var wrapped struct {
-		Value string `json:"value"` // fakeVault answers most paths with the value x
+		Value string `json:"value"` // fakeVault returns "x" for most paths
 	}
 	vault.grant("hvs.wrapping", 0, 0)
 	if err := conn.Unwrap(t.Context(), "hvs.wrapping", &wrapped); err != nil || wrapped.Value != "x" {

@@ -16,23 +16,23 @@ import (
 	"signet/internal/tlsutil"
 )
 
-// proxy is the proxy that the environment names for Vault: HTTPS_PROXY, unless NO_PROXY has
-// Vault's host. It is used only if Vault cannot be reached directly.
+// proxy is the HTTP proxy that HTTPS_PROXY and NO_PROXY select for Vault. It is used only
+// if Vault cannot be reached directly.
 type proxy struct {
-	name    string          // for errors: the variable, and the URL in it without its password
-	network *http.Transport // nil = the proxy must not be used, but errors name it
-	inUse   atomic.Bool     // Vault was reached through the proxy, and not directly, so all requests go there
+	name    string          // variable name and redacted URL, for errors
+	network *http.Transport // nil if the proxy is disallowed and only mentioned in errors
+	inUse   atomic.Bool     // set after a successful fallback; all later requests use the proxy
 }
 
-// directTimeout is how long connecting directly may take if there is a proxy to try next. A
-// firewall may drop the packets silently, so that the connection is never refused.
+// directTimeout bounds a direct dial when there is a proxy to fall back to, because a
+// firewall may drop packets silently.
 const directTimeout = 3 * time.Second
 
-// newProxy returns nil if the environment names no proxy for Vault.
+// newProxy returns nil if the environment configures no proxy for Vault.
 func newProxy(address *url.URL, c Config) (*proxy, error) {
-	proxyURL, _ := httpproxy.FromEnvironment().ProxyFunc()(address) // fails only in a CGI program, whose caller may have set HTTP_PROXY
+	proxyURL, _ := httpproxy.FromEnvironment().ProxyFunc()(address) // fails only under CGI, where the client may control HTTP_PROXY
 	if proxyURL == nil {
-		return nil, nil //nolint:nilnil // there is none
+		return nil, nil //nolint:nilnil // no proxy
 	}
 	p := &proxy{name: strings.ToUpper(address.Scheme) + "_PROXY, " + proxyURL.Redacted()}
 	if !c.UseProxy {
@@ -53,7 +53,7 @@ func newProxy(address *url.URL, c Config) (*proxy, error) {
 	return p, nil
 }
 
-// send sends a request directly, or through the proxy if no direct connection can be made.
+// send sends req directly, falling back to the proxy if the dial fails.
 func (t transport) send(req *http.Request) (*http.Response, error) {
 	if t.proxy != nil && t.proxy.inUse.Load() {
 		return t.proxy.network.RoundTrip(req)
@@ -65,7 +65,7 @@ func (t transport) send(req *http.Request) (*http.Response, error) {
 		return resp, directErr
 	}
 	if t.proxy.network == nil {
-		return nil, fmt.Errorf("%w (Signet's own login connects directly, and not by %s)", directErr, t.proxy.name)
+		return nil, fmt.Errorf("%w (Signet's service identities connect directly and ignore %s)", directErr, t.proxy.name)
 	}
 	again, err := copyRequest(req)
 	if err != nil {
@@ -73,13 +73,13 @@ func (t transport) send(req *http.Request) (*http.Response, error) {
 	}
 	resp, err = t.proxy.network.RoundTrip(again)
 	if err != nil {
-		return nil, fmt.Errorf("directly: %w; by %s: %w", directErr, t.proxy.name, err)
+		return nil, fmt.Errorf("directly: %w; via %s: %w", directErr, t.proxy.name, err)
 	}
 	t.proxy.inUse.Store(true)
 	return resp, nil
 }
 
-// copyRequest returns a copy of a request that has been sent, with a body that can be read again.
+// copyRequest clones a sent request with a fresh body.
 func copyRequest(req *http.Request) (*http.Request, error) {
 	again := req.Clone(req.Context())
 	if req.GetBody == nil {

@@ -16,8 +16,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// newProxy starts an HTTP proxy that connects every CONNECT request to the same address,
-// whatever host the request names, and counts them.
+// newProxy starts an HTTP proxy that counts CONNECT requests and tunnels them all to one
+// address, regardless of the requested host.
 func newProxy(t *testing.T, to string, connects *atomic.Int32) *httptest.Server {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -48,12 +48,11 @@ func newProxy(t *testing.T, to string, connects *atomic.Int32) *httptest.Server 
 	return srv
 }
 
-// thisMachine is an address of this machine for which Go's HTTP clients may use a proxy. They
-// never do so for localhost and 127.0.0.1.
+// thisMachine is a local address that Go will proxy, unlike localhost and 127.0.0.1.
 const thisMachine = "0.0.0.0"
 
-// TestProxy checks that requests go to Vault directly, and through HTTPS_PROXY only if no direct
-// connection can be made and the configuration allows it. No error may show the proxy's password.
+// HTTPS_PROXY is used only if it is allowed and the direct connection fails. Errors never
+// contain the proxy's password.
 func TestProxy(t *testing.T) {
 	cert, key := pemtest.Pair(t, thisMachine)
 	caCert := filetest.New(t, "ca.pem", cert)
@@ -69,7 +68,7 @@ func TestProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	closed := redistest.FreePort(t) // nobody listens there, so a direct connection is refused
+	closed := redistest.FreePort(t) // nothing listens, so a direct dial fails
 	const proxyName = "HTTPS_PROXY, http://user:xxxxx@127.0.0.1:"
 	for name, c := range map[string]struct {
 		port         string
@@ -77,13 +76,13 @@ func TestProxy(t *testing.T) {
 		noProxy      string // NO_PROXY
 		proxyIsDown  bool
 		wantConnects int32    // requests to the proxy
-		wantError    []string // texts in the error; nil = no error
+		wantError    []string // substrings of the error; nil for success
 	}{
 		"direct connection": {port: open, useProxy: true},
 		"through the proxy": {port: closed, useProxy: true, wantConnects: 1},
 		"host in NO_PROXY":  {port: closed, useProxy: true, noProxy: thisMachine, wantError: []string{"connection refused"}},
-		"proxy not allowed": {port: closed, wantError: []string{"connection refused", "connects directly, and not by " + proxyName}},
-		"proxy is down":     {port: closed, useProxy: true, proxyIsDown: true, wantError: []string{"directly: dial tcp", "by " + proxyName}},
+		"proxy not allowed": {port: closed, wantError: []string{"connection refused", "connect directly and ignore " + proxyName}},
+		"proxy is down":     {port: closed, useProxy: true, proxyIsDown: true, wantError: []string{"directly: dial tcp", "via " + proxyName}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var connects atomic.Int32
@@ -116,7 +115,7 @@ func TestProxy(t *testing.T) {
 				}
 			}
 			if strings.Contains(err.Error(), "word") {
-				t.Errorf("the error shows the password: %v", err)
+				t.Errorf("error contains the password: %v", err)
 			}
 		})
 	}
