@@ -15,16 +15,16 @@ import (
 
 // A Conn learns its SecretID's expiry from the login response and retains it after logins start
 // failing. A login within a week of the expiry logs an alarm.
-func TestSecretIDEnds(t *testing.T) {
+func TestSecretIDExpiry(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct {
-		endsIn    time.Duration // zero if the metadata has no expiry
+		expiresIn time.Duration // zero if the metadata has no expiry
 		wantAlarm bool
 	}{
-		"unknown":       {endsIn: 0, wantAlarm: false},
-		"in eight days": {endsIn: 8 * day, wantAlarm: false},
-		"in six days":   {endsIn: 6 * day, wantAlarm: true},
-		"expired":       {endsIn: -day, wantAlarm: true},
+		"unknown":       {expiresIn: 0, wantAlarm: false},
+		"in eight days": {expiresIn: 8 * day, wantAlarm: false},
+		"in six days":   {expiresIn: 6 * day, wantAlarm: true},
+		"expired":       {expiresIn: -day, wantAlarm: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -32,32 +32,34 @@ func TestSecretIDEnds(t *testing.T) {
 				vault.grant("hvs.x", 0, 0)
 				want := time.Time{}
 				metadata := "{}"
-				if c.endsIn != 0 {
-					want = time.Now().Add(c.endsIn).UTC().Truncate(time.Second)
+				if c.expiresIn != 0 {
+					want = time.Now().Add(c.expiresIn).UTC().Truncate(time.Second)
 					metadata = fmt.Sprintf(`{"role_name":"signet-issuer",%q:%q}`, vaultapi.SecretIDExpiryKey, want.Format(time.RFC3339))
 				}
 				vault.intercept(loginPath, func(*http.Request) *http.Response {
-					return reply(`{"auth":{"client_token":"hvs.x","lease_duration":3600,"metadata":` + metadata + `}}`)
+					return okResponse(`{"auth":{"client_token":"hvs.x","lease_duration":3600,"metadata":` + metadata + `}}`)
 				})
 				conn := connect(t, vault, appRole(), nil)
-				if ends := conn.SecretIDExpiry(); !ends.IsZero() {
-					t.Errorf("before the login: %s", ends)
+				if expiry := conn.SecretIDExpiry(); !expiry.IsZero() {
+					t.Errorf("before the login: %s", expiry)
 				}
 				conn.mustRead(t)
-				if ends := conn.SecretIDExpiry(); !ends.Equal(want) {
-					t.Errorf("got expiry %s, want %s", ends, want)
+				if expiry := conn.SecretIDExpiry(); !expiry.Equal(want) {
+					t.Errorf("got expiry %s, want %s", expiry, want)
 				}
 				if alarm := strings.Contains(conn.log.String(), "alarm=secret_id_ends"); alarm != c.wantAlarm {
 					t.Errorf("alarm %t, want %t:\n%s", alarm, c.wantAlarm, conn.log)
 				}
 
 				vault.revoke()
-				vault.intercept(loginPath, func(*http.Request) *http.Response { return refusal(http.StatusBadRequest, "invalid role or secret ID") })
+				vault.intercept(loginPath, func(*http.Request) *http.Response {
+					return errorResponse(http.StatusBadRequest, "invalid role or secret ID")
+				})
 				if err := conn.read(t); !errors.Is(err, vaultapi.ErrLoginRejected) {
 					t.Errorf("got %v, want ErrLoginRejected", err)
 				}
-				if ends := conn.SecretIDExpiry(); !ends.Equal(want) {
-					t.Errorf("after a rejected login: got expiry %s, want %s", ends, want)
+				if expiry := conn.SecretIDExpiry(); !expiry.Equal(want) {
+					t.Errorf("after a rejected login: got expiry %s, want %s", expiry, want)
 				}
 			})
 		})
@@ -70,14 +72,14 @@ func TestList(t *testing.T) {
 	conn := connect(t, vault, appRole(), nil)
 	vault.intercept("/names", func(r *http.Request) *http.Response {
 		if r.Method != "LIST" {
-			return refusal(http.StatusMethodNotAllowed, "unsupported operation")
+			return errorResponse(http.StatusMethodNotAllowed, "unsupported operation")
 		}
-		return reply(`{"data":{"keys":["a","b"]}}`)
+		return okResponse(`{"data":{"keys":["a","b"]}}`)
 	})
 	if names, err := conn.List(t.Context(), "some/names"); err != nil || !slices.Equal(names, []string{"a", "b"}) {
 		t.Errorf("%v, %v", names, err)
 	}
-	vault.intercept("/names", func(*http.Request) *http.Response { return answer(http.StatusNotFound, `{"errors":[]}`) })
+	vault.intercept("/names", func(*http.Request) *http.Response { return newResponse(http.StatusNotFound, `{"errors":[]}`) })
 	if names, err := conn.List(t.Context(), "some/names"); !errors.Is(err, vaultapi.ErrNotFound) || names != nil {
 		t.Errorf("without names: %v, %v", names, err)
 	}
@@ -89,7 +91,7 @@ func TestWrap(t *testing.T) {
 	vault := newFakeVault()
 	conn := connect(t, vault, appRole(), nil)
 	vault.intercept("sys/wrapping/wrap", func(r *http.Request) *http.Response {
-		return reply(fmt.Sprintf(`{"data":null,"wrap_info":{"token":"wrapped for %s","ttl":10}}`, r.Header.Get("X-Vault-Wrap-TTL")))
+		return okResponse(fmt.Sprintf(`{"data":null,"wrap_info":{"token":"wrapped for %s","ttl":10}}`, r.Header.Get("X-Vault-Wrap-TTL")))
 	})
 	secrets := map[string]string{"secret_id": secretID}
 	if token, err := conn.Wrap(t.Context(), secrets, time.Hour); err != nil || token != "wrapped for 1h0m0s" {
@@ -99,7 +101,7 @@ func TestWrap(t *testing.T) {
 		http.StatusBadRequest: `{"errors":["bad ` + secretID + `"]}`,
 		http.StatusOK:         `{"data":{}}`, // without a token
 	} {
-		vault.intercept("sys/wrapping/wrap", func(*http.Request) *http.Response { return answer(status, body) })
+		vault.intercept("sys/wrapping/wrap", func(*http.Request) *http.Response { return newResponse(status, body) })
 		token, err := conn.Wrap(t.Context(), secrets, time.Hour)
 		if err == nil || token != "" {
 			t.Fatalf("status %d: %q, %v", status, token, err)

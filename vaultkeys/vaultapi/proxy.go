@@ -19,9 +19,9 @@ import (
 // proxy is the HTTP proxy that HTTPS_PROXY and NO_PROXY select for Vault. It is used only
 // if Vault cannot be reached directly.
 type proxy struct {
-	name    string          // variable name and redacted URL, for errors
-	network *http.Transport // nil if the proxy is disallowed and only mentioned in errors
-	inUse   atomic.Bool     // set after a successful fallback; all later requests use the proxy
+	name      string          // variable name and redacted URL, for errors
+	transport *http.Transport // nil if the proxy is disallowed and only mentioned in errors
+	inUse     atomic.Bool     // set after a successful fallback; all later requests use the proxy
 }
 
 // directTimeout bounds a direct dial when there is a proxy to fall back to, because a
@@ -38,16 +38,16 @@ func newProxy(address *url.URL, c Config) (*proxy, error) {
 	if !c.UseProxy {
 		return p, nil
 	}
-	trust := &tls.Config{MinVersion: tls.VersionTLS12}
+	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CACert != "" {
-		authority, err := tlsutil.Load(c.CACert)
+		roots, err := tlsutil.Load(c.CACert)
 		if err != nil {
 			return nil, fmt.Errorf("reading vault's CA certificate: %w", err)
 		}
-		trust.RootCAs = authority
+		tlsConfig.RootCAs = roots
 	}
-	p.network = &http.Transport{
-		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: trust, DisableCompression: true,
+	p.transport = &http.Transport{
+		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: tlsConfig, DisableCompression: true,
 		MaxConnsPerHost: c.MaxConns, MaxIdleConnsPerHost: c.MaxConns, IdleConnTimeout: idleTimeout,
 	}
 	return p, nil
@@ -56,22 +56,22 @@ func newProxy(address *url.URL, c Config) (*proxy, error) {
 // send sends req directly, falling back to the proxy if the dial fails.
 func (t transport) send(req *http.Request) (*http.Response, error) {
 	if t.proxy != nil && t.proxy.inUse.Load() {
-		return t.proxy.network.RoundTrip(req)
+		return t.proxy.transport.RoundTrip(req)
 	}
-	resp, directErr := t.network.RoundTrip(req)
-	network, ok := errors.AsType[*net.OpError](directErr)
-	notConnected := ok && network.Op == "dial"
+	resp, directErr := t.base.RoundTrip(req)
+	opErr, ok := errors.AsType[*net.OpError](directErr)
+	notConnected := ok && opErr.Op == "dial"
 	if !notConnected || t.proxy == nil {
 		return resp, directErr
 	}
-	if t.proxy.network == nil {
+	if t.proxy.transport == nil {
 		return nil, fmt.Errorf("%w (Signet's service identities connect directly and ignore %s)", directErr, t.proxy.name)
 	}
-	again, err := copyRequest(req)
+	clone, err := copyRequest(req)
 	if err != nil {
 		return nil, err
 	}
-	resp, err = t.proxy.network.RoundTrip(again)
+	resp, err = t.proxy.transport.RoundTrip(clone)
 	if err != nil {
 		return nil, fmt.Errorf("directly: %w; via %s: %w", directErr, t.proxy.name, err)
 	}
@@ -81,14 +81,14 @@ func (t transport) send(req *http.Request) (*http.Response, error) {
 
 // copyRequest clones a sent request with a fresh body.
 func copyRequest(req *http.Request) (*http.Request, error) {
-	again := req.Clone(req.Context())
+	clone := req.Clone(req.Context())
 	if req.GetBody == nil {
-		return again, nil
+		return clone, nil
 	}
 	body, err := req.GetBody()
 	if err != nil {
 		return nil, err
 	}
-	again.Body = body
-	return again, nil
+	clone.Body = body
+	return clone, nil
 }

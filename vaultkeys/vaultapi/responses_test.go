@@ -51,7 +51,7 @@ func multiError(message string) string { return "1 error occurred:\n\t* " + mess
 
 // Each known error response from Vault 1.21 or a proxy maps to the right error kind, and none
 // is retried.
-func TestRefusals(t *testing.T) {
+func TestErrorResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		path       string // defaults to engine/thing
 		status     int
@@ -118,7 +118,7 @@ func TestRefusals(t *testing.T) {
 				if strings.HasPrefix(r.URL.Path, "/v1/auth/") { // the login succeeds
 					return nil
 				}
-				return answer(c.status, c.body)
+				return newResponse(c.status, c.body)
 			}
 			conn := connect(t, vault, appRole(), nil)
 			_, err := conn.Write(vaultapi.WithoutQuotaRetry(t.Context()), path, map[string]string{"a": "b"}, &struct{}{})
@@ -142,11 +142,11 @@ func TestRefusals(t *testing.T) {
 
 // Standbys return 429 or 473 from sys/health. That is not an error, since they forward
 // requests.
-func TestStandbyWorks(t *testing.T) {
+func TestStandbyIsHealthy(t *testing.T) {
 	for _, status := range []int{200, 429, 473} {
 		vault := newFakeVault()
 		vault.intercept("sys/health", func(*http.Request) *http.Response {
-			return answer(status, `{"initialized":true,"sealed":false,"standby":true,"version":"1.21.2","cluster_id":"c"}`)
+			return newResponse(status, `{"initialized":true,"sealed":false,"standby":true,"version":"1.21.2","cluster_id":"c"}`)
 		})
 		meta, err := connect(t, vault, appRole(), nil).Read(t.Context(), "sys/health", nil)
 		if err != nil || meta.Version != "1.21.2" || meta.Cluster != "c" {
@@ -160,22 +160,22 @@ func TestStandbyWorks(t *testing.T) {
 func TestQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		vault := newFakeVault()
-		refusedUntil := time.Now().Add(time.Second)
+		limitedUntil := time.Now().Add(time.Second)
 		vault.interceptor = func(*http.Request) *http.Response {
-			if time.Now().Before(refusedUntil) {
-				return refusal(http.StatusTooManyRequests, `request path "x": rate limit quota exceeded`)
+			if time.Now().Before(limitedUntil) {
+				return errorResponse(http.StatusTooManyRequests, `request path "x": rate limit quota exceeded`)
 			}
 			return nil
 		}
 		// The login and the request wait for the quota.
 		c := connect(t, vault, appRole(), nil)
 		c.mustRead(t)
-		if late := time.Since(refusedUntil); late > time.Second/2 {
+		if late := time.Since(limitedUntil); late > time.Second/2 {
 			t.Errorf("response arrived %v after the rate limit was lifted", late)
 		}
 
 		// WithoutQuotaRetry fails immediately, and a read waits only until its deadline.
-		refusedUntil = time.Now().Add(time.Second)
+		limitedUntil = time.Now().Add(time.Second)
 		_, err := c.Write(vaultapi.WithoutQuotaRetry(t.Context()), "transit/sign/es", nil, nil)
 		wantKinds(t, err, "rate limited", "unavailable")
 		if n := vault.count("transit/sign/es"); n != 1 {
@@ -185,14 +185,14 @@ func TestQuota(t *testing.T) {
 		defer cancel()
 		_, err = c.Read(ctx, goodPath, nil)
 		wantKinds(t, err, "rate limited", "unavailable")
-		if !time.Now().Before(refusedUntil) {
+		if !time.Now().Before(limitedUntil) {
 			t.Error("request continued after its context was done")
 		}
 	})
 }
 
 // A 200 response without the expected data is an error and is not retried.
-func TestMalformedAnswers(t *testing.T) {
+func TestMalformedResponses(t *testing.T) {
 	for name, body := range map[string]string{
 		"empty":              ``,
 		"not JSON":           `<html>captive portal</html>`,
@@ -208,7 +208,7 @@ func TestMalformedAnswers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			vault := newFakeVault()
-			vault.intercept(goodPath, func(*http.Request) *http.Response { return reply(body) })
+			vault.intercept(goodPath, func(*http.Request) *http.Response { return okResponse(body) })
 			c := connect(t, vault, appRole(), nil)
 			wantKinds(t, c.read(t), "malformed", "unavailable")
 			if vault.count(goodPath) != 1 {
@@ -219,7 +219,7 @@ func TestMalformedAnswers(t *testing.T) {
 }
 
 // No request is sent after a login that returns 200 without a usable token.
-func TestLoginAnswersWithoutAToken(t *testing.T) {
+func TestLoginResponseWithoutToken(t *testing.T) {
 	for name, body := range map[string]string{
 		"empty":          ``,
 		"no auth":        `{"request_id":"r","data":{}}`,
@@ -230,7 +230,7 @@ func TestLoginAnswersWithoutAToken(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			vault := newFakeVault()
-			vault.interceptor = func(*http.Request) *http.Response { return reply(body) }
+			vault.interceptor = func(*http.Request) *http.Response { return okResponse(body) }
 			c := connect(t, vault, appRole(), nil)
 			wantKinds(t, c.read(t), "login", "unavailable")
 			if vault.count(goodPath) != 0 {
@@ -241,10 +241,10 @@ func TestLoginAnswersWithoutAToken(t *testing.T) {
 }
 
 // An empty response is malformed only if the caller wants data.
-func TestAnswersWithoutContent(t *testing.T) {
+func TestEmptyResponses(t *testing.T) {
 	for name, resp := range map[string]func() *http.Response{
-		"204":       func() *http.Response { return answer(http.StatusNoContent, "") },
-		"empty 200": func() *http.Response { return reply("") },
+		"204":       func() *http.Response { return newResponse(http.StatusNoContent, "") },
+		"empty 200": func() *http.Response { return okResponse("") },
 	} {
 		vault := newFakeVault()
 		vault.intercept(goodPath, func(*http.Request) *http.Response { return resp() })
@@ -266,7 +266,7 @@ func TestMeta(t *testing.T) {
 		if !strings.HasSuffix(r.URL.Path, goodPath) {
 			return nil
 		}
-		resp := reply(`{"request_id":"the-id","data":{"value":"x"},"unknown":{"to":["us"]},"warnings":["mind"]}`)
+		resp := okResponse(`{"request_id":"the-id","data":{"value":"x"},"unknown":{"to":["us"]},"warnings":["mind"]}`)
 		resp.Header.Set("Date", date.Format(http.TimeFormat))
 		return resp
 	}
@@ -334,11 +334,11 @@ func TestBadPaths(t *testing.T) {
 
 // Tokens and credentials echoed in a response must not reach errors or logs. conn.read checks
 // the errors, and connect checks the log.
-func TestSecretsAreNeverShown(t *testing.T) {
+func TestSecretsAreRedacted(t *testing.T) {
 	t.Run("login", func(t *testing.T) {
 		vault := newFakeVault()
 		vault.interceptor = func(*http.Request) *http.Response {
-			return refusal(http.StatusBadRequest, "role "+roleID+" secret "+secretID)
+			return errorResponse(http.StatusBadRequest, "role "+roleID+" secret "+secretID)
 		}
 		c := connect(t, vault, appRole(), nil)
 		if err := c.read(t); !strings.Contains(err.Error(), "[redacted]") {
@@ -348,7 +348,7 @@ func TestSecretsAreNeverShown(t *testing.T) {
 	t.Run("request", func(t *testing.T) {
 		vault := newFakeVault()
 		vault.intercept(goodPath, func(r *http.Request) *http.Response {
-			return refusal(http.StatusForbidden, "permission denied for "+r.Header.Get("X-Vault-Token"))
+			return errorResponse(http.StatusForbidden, "permission denied for "+r.Header.Get("X-Vault-Token"))
 		})
 		c := connect(t, vault, appRole(), nil)
 		if err := c.read(t); !errors.Is(err, vaultapi.ErrPermissionDenied) {
@@ -358,7 +358,7 @@ func TestSecretsAreNeverShown(t *testing.T) {
 	t.Run("warnings", func(t *testing.T) {
 		vault := newFakeVault()
 		vault.intercept(goodPath, func(r *http.Request) *http.Response {
-			return reply(fmt.Sprintf(`{"warnings":["do not use %s"],"data":{"value":"x"}}`, r.Header.Get("X-Vault-Token")))
+			return okResponse(fmt.Sprintf(`{"warnings":["do not use %s"],"data":{"value":"x"}}`, r.Header.Get("X-Vault-Token")))
 		})
 		c := connect(t, vault, appRole(), nil)
 		c.mustRead(t)
@@ -369,7 +369,7 @@ func TestSecretsAreNeverShown(t *testing.T) {
 	t.Run("long, with control characters", func(t *testing.T) {
 		vault := newFakeVault()
 		vault.intercept(goodPath, func(*http.Request) *http.Response {
-			return refusal(http.StatusBadRequest, strings.Repeat("ä\r\n\x1b[31m", 1<<12))
+			return errorResponse(http.StatusBadRequest, strings.Repeat("ä\r\n\x1b[31m", 1<<12))
 		})
 		c := connect(t, vault, appRole(), nil)
 		if text := c.read(t).Error(); len(text) > 1024 || strings.ContainsAny(text, "\r\n\x1b") {
@@ -380,7 +380,7 @@ func TestSecretsAreNeverShown(t *testing.T) {
 
 // FuzzResponse checks that every response yields either data or an error of exactly one
 // general kind, and that errors never contain the token.
-func FuzzAnswer(f *testing.F) {
+func FuzzResponse(f *testing.F) {
 	for _, body := range []string{`{"data":{"value":"x"}}`, `{"errors":["permission denied"]}`, `{"errors":null}`, `[]`, `{"data":null,"data":{}}`, ``} {
 		for _, status := range []int{200, 204, 307, 400, 403, 404, 429, 500, 503} {
 			f.Add(status, body)
@@ -396,7 +396,7 @@ func FuzzAnswer(f *testing.F) {
 		}
 		vault := newFakeVault()
 		vault.grant("hvs.fuzz", 0, 0)
-		vault.intercept(goodPath, func(*http.Request) *http.Response { return answer(status, body) })
+		vault.intercept(goodPath, func(*http.Request) *http.Response { return newResponse(status, body) })
 		c := connect(t, vault, vaultapi.Token(fixed("hvs.fuzz")), nil)
 		var out struct {
 			Value string `json:"value"`
