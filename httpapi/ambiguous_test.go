@@ -90,7 +90,7 @@ func TestErrorFormatWithIssuerPath(t *testing.T) {
 func TestMisplacedSecretsAreNotLogged(t *testing.T) {
 	t.Parallel()
 	var records []audit.Record
-	s := newTestServer(t, func(c *httpapi.Config) { c.Note = func(r audit.Record) { records = append(records, r) } })
+	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = func(r audit.Record) { records = append(records, r) } })
 	_, refreshToken := s.login()
 	for _, secret := range []string{refreshToken, s.secrets["orders"]} {
 		asID := request(http.MethodPost, "/oauth2/token", "")

@@ -72,7 +72,7 @@ func (r *slowRequest) wantStatus(name string, status int) {
 func TestSlowestBodyIsEnded(t *testing.T) {
 	t.Parallel()
 	const size = 40 << 10
-	s := newTestServer(t, func(c *httpapi.Config) { c.MaxUnfinished = 3*size - 100 })
+	s := newTestServer(t, func(c *httpapi.Config) { c.BodyMemoryLimit = 3*size - 100 })
 	form := "grant_type=client_credentials&padding="
 	large := form + strings.Repeat("a", size)
 	small := s.begin(t, "orders", "/oauth2/token", formType, form+strings.Repeat("a", 8<<10-len(form)))
@@ -98,7 +98,7 @@ func TestSlowestBodyIsEnded(t *testing.T) {
 func TestNewestBodyIsNotEnded(t *testing.T) {
 	t.Parallel()
 	const size = 40 << 10
-	s := newTestServer(t, func(c *httpapi.Config) { c.MaxUnfinished = size })
+	s := newTestServer(t, func(c *httpapi.Config) { c.BodyMemoryLimit = size })
 	padding := strings.Repeat(" ", size)
 	proven := s.begin(t, "login", "/v1/tokens", "application/json", goodJSON+padding)
 	newest := s.begin(t, "orders", "/oauth2/token", formType, "grant_type=client_credentials&padding="+padding)
@@ -109,7 +109,7 @@ func TestNewestBodyIsNotEnded(t *testing.T) {
 // A request must be answered at once, although its body never ends.
 func TestEndedBodyIsAnswered(t *testing.T) {
 	t.Parallel()
-	s := newTestServer(t, func(c *httpapi.Config) { c.MaxUnfinished = 100 << 10 })
+	s := newTestServer(t, func(c *httpapi.Config) { c.BodyMemoryLimit = 100 << 10 })
 	for name, choose := range map[string]func(p *http.Protocols){
 		"HTTP/1.1": func(p *http.Protocols) { p.SetHTTP1(true) },
 		"HTTP/2":   func(p *http.Protocols) { p.SetUnencryptedHTTP2(true) },

@@ -18,7 +18,7 @@ import (
 )
 
 // instantTokens answers with a token at once, so that only the cost of HTTP is measured.
-type instantTokens struct{ httpapi.UseCases }
+type instantTokens struct{ httpapi.TokenService }
 
 func (instantTokens) Token(context.Context, *issuer.Caller, clients.Grant, issuer.TokenRequest) (*issuer.Response, error) {
 	return &issuer.Response{AccessToken: "h.p." + strings.Repeat("s", 700), TokenType: "Bearer", ExpiresIn: 300}, nil
@@ -28,13 +28,13 @@ func (instantTokens) Token(context.Context, *issuer.Caller, clients.Grant, issue
 func measuredRequests(t testing.TB) map[string]func() {
 	t.Helper()
 	s := newTestServer(t, func(c *httpapi.Config) {
-		c.UseCases = instantTokens{c.UseCases}
+		c.Service = instantTokens{c.Service}
 		// The test server's own Keys and Fetched would add to the cost.
 		set := c.Keys()
 		c.Keys = func() vaultkeys.KeySet { return set }
-		c.Fetched = nil
+		c.OnJWKSFetch = nil
 		// The log of `signet serve`.
-		c.Logger = slog.New(logbuffer.JSON(logbuffer.New(io.Discard, time.Second), slog.LevelInfo, httpapi.RequestLine))
+		c.Logger = slog.New(logbuffer.JSON(logbuffer.New(io.Discard, time.Second), slog.LevelInfo, httpapi.IsRoutineAccessLog))
 	})
 	// sender builds the request only once, so that the cost of building it is not measured.
 	sender := func(method, path, body string) func() {

@@ -281,7 +281,7 @@ func TestListInAnOutage(t *testing.T) {
 	}
 }
 
-type panickingUseCases struct{ httpapi.UseCases }
+type panickingUseCases struct{ httpapi.TokenService }
 
 func (panickingUseCases) IssueList(context.Context, *issuer.Caller, []issuer.IssueRequest) ([]issuer.IssueResult, error) {
 	down := &issuer.Error{Code: issuer.Unavailable, Description: "down"}
@@ -290,7 +290,7 @@ func (panickingUseCases) IssueList(context.Context, *issuer.Caller, []issuer.Iss
 
 func TestListWithABug(t *testing.T) {
 	t.Parallel()
-	s := newTestServer(t, func(c *httpapi.Config) { c.UseCases = panickingUseCases{} })
+	s := newTestServer(t, func(c *httpapi.Config) { c.Service = panickingUseCases{} })
 	w := s.send(s.tokensRequest("login", listOf(goodJSON, goodJSON, goodJSON)))
 	answers := s.listAnswers(w)
 	for i, status := range []float64{503, 500, 503} {
@@ -314,7 +314,7 @@ func TestListWithABug(t *testing.T) {
 func TestListRefusalsAreNoted(t *testing.T) {
 	t.Parallel()
 	notes := &schematest.Recorder{}
-	s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Emit })
+	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = notes.Emit })
 	s.redis.SetError("LOADING")
 	body := listOf(goodJSON, `{"subject":"admin:root"}`, `{"subject":"user:bob","refresh":true}`, `{"sub":"x"}`)
 	s.listAnswers(s.send(s.tokensRequest("login", body)))

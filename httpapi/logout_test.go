@@ -25,7 +25,7 @@ import (
 // is the user's name. Names starting with "new-" verify from keyKnownAt on, and names
 // starting with "forged-" never do.
 type logoutBackend struct {
-	httpapi.UseCases
+	httpapi.TokenService
 
 	keyKnownAt time.Time
 
@@ -98,13 +98,13 @@ func newLogoutFixture(t *testing.T) *logoutFixture {
 		verifications: map[string]int{}, applied: map[string]bool{}, confirmed: map[string]bool{},
 	}}
 	server := httpapi.New(httpapi.Config{
-		Issuer: issuerURL, UseCases: f.logoutBackend, Assertions: logoutVerifier{backend: f.logoutBackend},
+		Issuer: issuerURL, Service: f.logoutBackend, Assertions: logoutVerifier{backend: f.logoutBackend},
 		Deadline: time.Second, Logger: slog.New(slog.NewJSONHandler(f.log, nil)),
 	})
 	f.public = server.Public()
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { _ = server.RepeatLogouts(ctx) })
+	running.Go(func() { _ = server.RetryLogouts(ctx) })
 	f.stop = func() {
 		cancel()
 		running.Wait()

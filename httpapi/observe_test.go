@@ -125,7 +125,7 @@ func TestAccessLog(t *testing.T) {
 }
 
 type fakeUseCases struct {
-	httpapi.UseCases
+	httpapi.TokenService
 	fail func(context.Context) error
 }
 
@@ -136,7 +136,7 @@ func (f fakeUseCases) Token(ctx context.Context, _ *issuer.Caller, _ clients.Gra
 func TestPanic(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) {
-		c.UseCases = fakeUseCases{fail: func(context.Context) error { panic("the secret is 42") }}
+		c.Service = fakeUseCases{fail: func(context.Context) error { panic("the secret is 42") }}
 	})
 	for range 2 {
 		w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials")
@@ -165,7 +165,7 @@ func TestDeadline(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) {
 		c.Deadline = 20 * time.Millisecond
-		c.UseCases = fakeUseCases{fail: func(ctx context.Context) error {
+		c.Service = fakeUseCases{fail: func(ctx context.Context) error {
 			<-ctx.Done()
 			return &issuer.Error{Code: issuer.Unavailable, Description: "too slow"}
 		}}
@@ -184,14 +184,14 @@ func TestEveryCodeHasItsStatus(t *testing.T) {
 		issuer.InvalidTarget: 400, issuer.AccessDenied: 403, issuer.Unavailable: 503, issuer.ServerError: 500,
 	} {
 		s := newTestServer(t, func(c *httpapi.Config) {
-			c.UseCases = fakeUseCases{fail: func(context.Context) error {
+			c.Service = fakeUseCases{fail: func(context.Context) error {
 				return &issuer.Error{Code: code, Description: "a \"quoted\" \\ text\nof <two> lines é", RetryAfter: 7 * time.Second}
 			}}
 		})
 		s.wantRefusal(s.post("orders", "/oauth2/token", "grant_type", "client_credentials"), status, string(code))
 	}
 	s := newTestServer(t, func(c *httpapi.Config) {
-		c.UseCases = fakeUseCases{fail: func(context.Context) error { return context.DeadlineExceeded }}
+		c.Service = fakeUseCases{fail: func(context.Context) error { return context.DeadlineExceeded }}
 	})
 	s.wantRefusal(s.post("orders", "/oauth2/token", "grant_type", "client_credentials"), 500, "server_error")
 }
@@ -303,7 +303,7 @@ func TestRefusalsAreNoted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			notes := &schematest.Recorder{}
-			s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Emit })
+			s := newTestServer(t, func(c *httpapi.Config) { c.Emit = notes.Emit })
 			r := request(http.MethodPost, c.path, c.body)
 			r.Header.Set("X-Request-Id", "req-1")
 			if c.client != "" {

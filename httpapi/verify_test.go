@@ -27,7 +27,7 @@ func verifyRequest(method, query, token string) *http.Request {
 func TestVerify(t *testing.T) {
 	t.Parallel()
 	notes := &schematest.Recorder{}
-	s := newTestServer(t, func(c *httpapi.Config) { c.Note = notes.Emit })
+	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = notes.Emit })
 	token, refreshToken := s.login()
 	notes.Take(t) // the records of the login do not count
 	const ours = "?audience=https%3A%2F%2Fapi.example.com"

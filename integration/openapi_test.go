@@ -23,7 +23,7 @@ import (
 // the same name as the example request, and the replica's answer must have the same members.
 // Examples of faults are left out, because package httpapi tests them.
 func TestExamples(t *testing.T) {
-	doc, err := openapitest.Description()
+	doc, err := openapitest.Spec()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,11 +28,11 @@ func Keep(ctx context.Context, cfg *config.Config, version string, logger *slog.
 		return err
 	}
 	probes := httpapi.New(httpapi.Config{
-		Issuer:        cfg.Issuer,
-		AwaitedServer: k.awaitedServer,
-		Logger:        logger,
-		Registerer:    p.metrics,
-		Gatherer:      p.metrics,
+		Issuer:            cfg.Issuer,
+		PendingDependency: k.awaitedServer,
+		Logger:            logger,
+		Registerer:        p.metrics,
+		Gatherer:          p.metrics,
 	})
 	ops := newServer(probes.Ops(), logger)
 	if err := ops.listen(ctx, cfg.Ops.Address, "ops.address"); err != nil {

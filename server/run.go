@@ -102,7 +102,7 @@ func (s *service) spawnBackground(ctx context.Context) {
 	s.work.Spawn(ctx, "clients", s.registry.Run)
 	s.work.Spawn(ctx, "issuance records", s.journal.Run)
 	s.work.Spawn(ctx, "reopening of the issuance records", s.reopenRecords)
-	s.work.Spawn(ctx, "repeats of logouts", s.api.RepeatLogouts)
+	s.work.Spawn(ctx, "repeats of logouts", s.api.RetryLogouts)
 	s.work.Spawn(ctx, "counts by kid", s.usage.Run)
 	s.work.Spawn(ctx, "last uses of clients", s.shared.ClientUses.Run)
 	s.work.Spawn(ctx, "history of the status page", s.status.Run)

@@ -31,7 +31,7 @@ type Exchange struct {
 // refuse a request that does not fit. If there are many exchanges of the same kind, Check skips some of
 // them, see isSampled.
 func Check(e Exchange) error {
-	doc, err := Description()
+	doc, err := Spec()
 	if err != nil {
 		return err
 	}

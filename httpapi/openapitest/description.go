@@ -16,8 +16,8 @@ import (
 	"signet/docs"
 )
 
-// Description returns docs/openapi.yaml, which it reads once.
-var Description = sync.OnceValues(func() (*openapi3.T, error) {
+// Spec returns docs/openapi.yaml, which it reads once.
+var Spec = sync.OnceValues(func() (*openapi3.T, error) {
 	doc, err := openapi3.NewLoader().LoadFromData(docs.OpenAPI)
 	if err != nil {
 		return nil, fmt.Errorf("reading docs/openapi.yaml: %w", err)

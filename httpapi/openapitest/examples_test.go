@@ -14,7 +14,7 @@ import (
 func TestEveryCodeHasAnExample(t *testing.T) {
 	t.Parallel()
 	page := filetest.Read(t, "../../docs/api.md")
-	doc, err := openapitest.Description()
+	doc, err := openapitest.Spec()
 	if err != nil {
 		t.Fatal(err)
 	}

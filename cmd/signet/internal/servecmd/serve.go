@@ -80,7 +80,7 @@ func newLogger(w io.Writer, levelName string) (logger *slog.Logger, flush func()
 		return nil, nil, cli.Usagef("--log-level %s: use debug, info, warn or error", levelName)
 	}
 	lines := logbuffer.New(w, logFlushInterval)
-	return slog.New(logbuffer.JSON(lines, level, httpapi.RequestLine)), lines.Flush, nil
+	return slog.New(logbuffer.JSON(lines, level, httpapi.IsRoutineAccessLog)), lines.Flush, nil
 }
 
 // checkConfig implements `signet serve --check`, which needs neither Vault nor Redis.
