@@ -64,7 +64,7 @@ func TestDuplicateKeyAlarm(t *testing.T) {
 	f.wantAlarms(t, "key_changed key_changed")
 }
 
-func TestAlarmsOfFailedReads(t *testing.T) {
+func TestAlarmsAfterFailedReads(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("other", signer.ES256))
 	f.load(t)
@@ -90,13 +90,13 @@ func TestEventAlarms(t *testing.T) {
 	f := newFixture(t, nil)
 	f.vault.Rotate("es")
 	f.load(t)
-	vanished := vaultkeys.Alarm{Ring: "es", Kind: "version_vanished", Version: 2, KID: esKID(t, f, 2), Since: f.Now()}
+	missing := vaultkeys.Alarm{Ring: "es", Kind: "version_vanished", Version: 2, KID: esKID(t, f, 2), Since: f.Now()}
 	f.vault.Hide("es", 2, true)
 	f.load(t)
 	f.Advance(maxTTL + time.Hour - time.Nanosecond)
 	f.load(t)
-	if got := f.rings.Alarms(); len(got) != 1 || got[0] != vanished {
-		t.Fatalf("alarms = %+v, want %+v", got, vanished)
+	if got := f.rings.Alarms(); len(got) != 1 || got[0] != missing {
+		t.Fatalf("alarms = %+v, want %+v", got, missing)
 	}
 	f.Advance(time.Nanosecond)
 	f.wantAlarms(t, "")
@@ -106,9 +106,9 @@ func TestEventAlarms(t *testing.T) {
 	f.load(t)
 	f.vault.Hide("es", 2, true)
 	f.load(t)
-	vanished.Since = f.Now()
-	if got := f.rings.Alarms(); len(got) != 1 || got[0] != vanished {
-		t.Fatalf("second occurrence: alarms = %+v, want %+v", got, vanished)
+	missing.Since = f.Now()
+	if got := f.rings.Alarms(); len(got) != 1 || got[0] != missing {
+		t.Fatalf("second occurrence: alarms = %+v, want %+v", got, missing)
 	}
 	if n := strings.Count(f.log.String(), "alarm=version_vanished"); n != 2 {
 		t.Fatalf("logged %d times, want twice\n%s", n, f.log)
@@ -116,7 +116,7 @@ func TestEventAlarms(t *testing.T) {
 }
 
 // Reading the ring must not clear an alarm raised by a keeper.
-func TestAlarmOfTheKeeper(t *testing.T) {
+func TestKeeperAlarmSurvivesReads(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil)
 	f.load(t)
@@ -130,7 +130,7 @@ func TestAlarmOfTheKeeper(t *testing.T) {
 	}
 }
 
-func TestEveryAlarmHasItsTexts(t *testing.T) {
+func TestEveryAlarmHasFinding(t *testing.T) {
 	t.Parallel()
 	kindOf := map[string]string{}
 	for _, kind := range vaultkeys.AlarmKinds() {

@@ -30,29 +30,29 @@ func (r *Rings) FormerKeys() []signer.Key {
 // Some verifiers try only the first, or the first and last, key of an algorithm. The
 // former keys are therefore inserted directly after the first key of their algorithm.
 func (r *Rings) WithFormer(own []signer.Key) []signer.Key {
-	left := slices.DeleteFunc(r.FormerKeys(), func(k signer.Key) bool {
-		isOwn := slices.ContainsFunc(own, func(o signer.Key) bool { return o.KID == k.KID })
-		return isOwn || r.Revoked(k.KID)
+	remaining := slices.DeleteFunc(r.FormerKeys(), func(k signer.Key) bool {
+		duplicate := slices.ContainsFunc(own, func(o signer.Key) bool { return o.KID == k.KID })
+		return duplicate || r.Revoked(k.KID)
 	})
 	var keys []signer.Key
 	for _, o := range own {
 		keys = append(keys, o)
-		hasSameAlgorithm := func(k signer.Key) bool { return k.Algorithm == o.Algorithm }
-		for _, k := range left {
-			if hasSameAlgorithm(k) {
+		sameAlgorithm := func(k signer.Key) bool { return k.Algorithm == o.Algorithm }
+		for _, k := range remaining {
+			if sameAlgorithm(k) {
 				keys = append(keys, k)
 			}
 		}
-		left = slices.DeleteFunc(left, hasSameAlgorithm)
+		remaining = slices.DeleteFunc(remaining, sameAlgorithm)
 	}
-	return append(keys, left...)
+	return append(keys, remaining...)
 }
 
 // warnAboutFormerKeys logs any former key that is one of Signet's own. This happens if
 // the file was saved after the former issuer's JWKS URL already pointed to Signet.
 func (r *Rings) warnAboutFormerKeys(ctx context.Context) {
 	for _, k := range r.FormerKeys() {
-		if _, isOwn := r.VerificationKey(k.KID); isOwn {
+		if _, duplicate := r.VerificationKey(k.KID); duplicate {
 			r.cfg.Logger.WarnContext(ctx, "keys.former.file contains one of Signet's own keys, which would stay published after retirement",
 				"kid", k.KID, "remedy", "remove this key from the file and restart the replicas")
 		}

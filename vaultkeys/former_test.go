@@ -21,8 +21,8 @@ func TestFormerIssuer(t *testing.T) {
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("rs", signer.RS256))
 	f.load(t)
 	own := f.kids(t)
-	key := func(kid string, alg signer.Algorithm, like string) signer.Key {
-		return signer.Key{KID: kid, Algorithm: alg, Public: f.vault.Public(like, 1)}
+	key := func(kid string, alg signer.Algorithm, keyName string) signer.Key {
+		return signer.Key{KID: kid, Algorithm: alg, Public: f.vault.Public(keyName, 1)}
 	}
 	former := vaultkeys.FormerIssuer{Until: f.Now().Add(time.Minute), Keys: []signer.Key{
 		key("former-rs", signer.RS256, "rs"), key("former-es", signer.ES256, "es"),
@@ -48,9 +48,9 @@ func TestFormerIssuer(t *testing.T) {
 		t.Errorf("two keys in ring es: kids = %q, want former-es between them", got)
 	}
 
-	ended, end := context.WithCancel(t.Context())
-	end()
-	if err := f.rings.Run(ended); err != nil {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := f.rings.Run(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if log := f.log.String(); strings.Count(log, "keys.former.file contains one of Signet's own keys") != 1 || !strings.Contains(log, "kid="+own[0]) {

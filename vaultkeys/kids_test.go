@@ -23,7 +23,7 @@ import (
 // An HS256 version has both a kid and a proof. The proof is the base64 HMAC of
 // vaultkeys.KIDLabel, and the kid is that HMAC's SHA-256 hash. Vault can verify a proof
 // for a deactivated version but cannot compute one.
-type kidNotes struct {
+type fakeKIDStore struct {
 	mu     sync.Mutex
 	kids   map[string]map[int]string // by ring and version
 	proofs map[string]map[int]string // by ring and version
@@ -32,39 +32,39 @@ type kidNotes struct {
 	writes int                       // successful Save calls
 }
 
-func newKIDNotes() *kidNotes {
-	return &kidNotes{kids: map[string]map[int]string{}, proofs: map[string]map[int]string{}}
+func newFakeKIDStore() *fakeKIDStore {
+	return &fakeKIDStore{kids: map[string]map[int]string{}, proofs: map[string]map[int]string{}}
 }
 
-func (n *kidNotes) Save(_ context.Context, ring string, version int, kid string) error {
+func (n *fakeKIDStore) Save(_ context.Context, ring string, version int, kid string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err != nil {
 		return n.err
 	}
 	n.writes++
-	setNote(n.kids, ring, version, kid)
+	setEntry(n.kids, ring, version, kid)
 	return nil
 }
 
-func (n *kidNotes) SaveProof(_ context.Context, ring string, version int, proof string) error {
+func (n *fakeKIDStore) SaveProof(_ context.Context, ring string, version int, proof string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err == nil {
-		setNote(n.proofs, ring, version, proof)
+		setEntry(n.proofs, ring, version, proof)
 	}
 	return n.err
 }
 
 // setEntry sets a version's entry in a fakeKIDStore's kids or proofs.
-func setNote(notes map[string]map[int]string, ring string, version int, text string) {
-	if notes[ring] == nil {
-		notes[ring] = map[int]string{}
+func setEntry(entries map[string]map[int]string, ring string, version int, value string) {
+	if entries[ring] == nil {
+		entries[ring] = map[int]string{}
 	}
-	notes[ring][version] = text
+	entries[ring][version] = value
 }
 
-func (n *kidNotes) Load(_ context.Context, ring string) (map[int]string, error) {
+func (n *fakeKIDStore) Load(_ context.Context, ring string) (map[int]string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if ring == n.broken {
@@ -73,7 +73,7 @@ func (n *kidNotes) Load(_ context.Context, ring string) (map[int]string, error) 
 	return maps.Clone(n.kids[ring]), n.err
 }
 
-func (n *kidNotes) LoadProofs(_ context.Context, ring string) (map[int]string, error) {
+func (n *fakeKIDStore) LoadProofs(_ context.Context, ring string) (map[int]string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return maps.Clone(n.proofs[ring]), n.err
@@ -84,29 +84,29 @@ var errRedisDown = errors.New("connection refused")
 // newDeactivatedFixture returns a replica whose HS256 ring "hs" has two versions, with
 // version 1 deactivated so that later replicas cannot get its kid from Vault. It also
 // returns that kid and the store in which the replica recorded it.
-func newFencedFixture(t *testing.T) (f *fixture, notes *kidNotes, fencedKID string) {
+func newDeactivatedFixture(t *testing.T) (f *fixture, store *fakeKIDStore, deactivatedKID string) {
 	t.Helper()
-	notes = newKIDNotes()
-	f = newFixture(t, withNotes(notes), ring("es", signer.ES256), ring("hs", signer.HS256))
+	store = newFakeKIDStore()
+	f = newFixture(t, withKIDStore(store), ring("es", signer.ES256), ring("hs", signer.HS256))
 	f.load(t)
-	f.noteKIDs(t)
-	fencedKID = f.signing(t, "hs").KID
+	f.recordKIDs(t)
+	deactivatedKID = f.signing(t, "hs").KID
 
 	f.vault.Rotate("hs")
 	f.vault.Deactivate("hs", 2)
 	f.load(t)
-	return f, notes, fencedKID
+	return f, store, deactivatedKID
 }
 
-func withNotes(notes vaultkeys.KIDStore) func(*vaultkeys.RingsConfig) {
-	return func(c *vaultkeys.RingsConfig) { c.KIDs = notes }
+func withKIDStore(store vaultkeys.KIDStore) func(*vaultkeys.RingsConfig) {
+	return func(c *vaultkeys.RingsConfig) { c.KIDs = store }
 }
 
 // recordKIDs has the replica record its kids and proofs.
-func (f *fixture) noteKIDs(t *testing.T) {
+func (f *fixture) recordKIDs(t *testing.T) {
 	t.Helper()
-	noteKIDs := vaultkeys.KIDNoter(f.rings)
-	noteKIDs(t.Context())
+	recordKIDs := vaultkeys.KIDRecorder(f.rings)
+	recordKIDs(t.Context())
 }
 
 func bothRings() []vaultkeys.RingConfig {
@@ -130,12 +130,12 @@ func (f *fixture) wantUnknown(t *testing.T, kid string) {
 }
 
 // A replica that starts after a deactivation recovers the kid from a recorded proof.
-func TestKIDOfAFencedVersionIsRecalled(t *testing.T) {
+func TestDeactivatedKIDIsRecovered(t *testing.T) {
 	t.Parallel()
-	f, notes, fencedKID := newFencedFixture(t)
-	late := newReplica(f.Clock, f.vault, withNotes(notes), bothRings())
+	f, store, deactivatedKID := newDeactivatedFixture(t)
+	late := newReplica(f.Clock, f.vault, withKIDStore(store), bothRings())
 	late.load(t)
-	late.wantVersion1(t, fencedKID)
+	late.wantVersion1(t, deactivatedKID)
 	if key := late.signing(t, "hs"); key.Version != 2 {
 		t.Fatalf("signing key = %+v, want version 2", key)
 	}
@@ -164,35 +164,35 @@ signet_ring_versions{ring="hs",state="vanished"} 0
 
 	// Only version 2 of "hs" needs recording: version 1 came from the store, and "es" is
 	// already there.
-	writesBefore := notes.writes
-	late.noteKIDs(t)
-	if n := notes.writes - writesBefore; n != 1 {
+	writesBefore := store.writes
+	late.recordKIDs(t)
+	if n := store.writes - writesBefore; n != 1 {
 		t.Errorf("got %d writes, want 1", n)
 	}
 
 	// Once min_encryption_version is lowered, Vault derives the kid again and an invalid
 	// proof is harmless.
-	setNote(notes.proofs, "hs", 1, "false")
+	setEntry(store.proofs, "hs", 1, "false")
 	f.vault.Deactivate("hs", 1)
 	late.load(t)
-	late.wantVersion1(t, fencedKID)
+	late.wantVersion1(t, deactivatedKID)
 
 	f.vault.Retire("hs", 2)
 	late.load(t)
-	late.wantUnknown(t, fencedKID)
+	late.wantUnknown(t, deactivatedKID)
 }
 
 // While Redis is unavailable, the deactivated version's kid is unknown and raises an
 // alarm. Every ring read retries the recovery.
-func TestRecallIsTriedAgain(t *testing.T) {
+func TestKIDRecoveryIsRetried(t *testing.T) {
 	t.Parallel()
-	f, notes, fencedKID := newFencedFixture(t)
-	notes.err = errRedisDown
-	late := newReplica(f.Clock, f.vault, withNotes(notes), bothRings())
+	f, store, deactivatedKID := newDeactivatedFixture(t)
+	store.err = errRedisDown
+	late := newReplica(f.Clock, f.vault, withKIDStore(store), bothRings())
 	for range 3 {
 		late.load(t)
 	}
-	late.wantUnknown(t, fencedKID)
+	late.wantUnknown(t, deactivatedKID)
 	if late.alarmKinds() != "kid_unknown" || late.alarmCount(t, "hs", "kid_unknown") != 3 {
 		t.Fatalf("alarms %q, counted %v times", late.alarmKinds(), late.alarmCount(t, "hs", "kid_unknown"))
 	}
@@ -204,40 +204,40 @@ func TestRecallIsTriedAgain(t *testing.T) {
 		t.Errorf("got %d Vault requests, want 4", n)
 	}
 
-	notes.err = nil
+	store.err = nil
 	late.load(t)
-	late.wantVersion1(t, fencedKID)
+	late.wantVersion1(t, deactivatedKID)
 	if late.alarmKinds() != "" {
 		t.Fatalf("alarms = %q, want none", late.alarmKinds())
 	}
 
 	// A recovered kid survives a Redis outage.
-	notes.err = errRedisDown
+	store.err = errRedisDown
 	late.load(t)
-	late.wantVersion1(t, fencedKID)
+	late.wantVersion1(t, deactivatedKID)
 
 	// A new login invalidates the cache, because it may be to a different Vault.
-	notes.err = nil
+	store.err = nil
 	f.vault.Login()
 	late.load(t)
-	late.wantVersion1(t, fencedKID)
+	late.wantVersion1(t, deactivatedKID)
 }
 
 // newRevokingReplica returns a replica that revokes revokedKID in its configuration and
 // knows version 1 of "hs" only from the store.
-func newRevokingReplica(f *fixture, notes *kidNotes, revokedKID string) *fixture {
+func newRevokingReplica(f *fixture, store *fakeKIDStore, revokedKID string) *fixture {
 	return newReplica(f.Clock, f.vault, func(c *vaultkeys.RingsConfig) {
-		c.KIDs = notes
+		c.KIDs = store
 		c.RevokedKIDs = []string{revokedKID}
 	}, bothRings())
 }
 
 // An attacker with the revoked version 1 key records a new kid for it in Redis and signs
 // tokens under that kid. Replicas must ignore any kid whose proof Vault does not verify.
-func TestRevokedVersionGetsNoOtherKID(t *testing.T) {
+func TestRevokedVersionCannotBeAliased(t *testing.T) {
 	t.Parallel()
-	f, notes, revokedKID := newFencedFixture(t)
-	trueProof := notes.proofs["hs"][1]
+	f, store, revokedKID := newDeactivatedFixture(t)
+	validProof := store.proofs["hs"][1]
 	f.vault.Deactivate("hs", 1) // temporarily, since a deactivated version cannot compute HMACs
 	otherLabel := proofOf(t, f, 1, "alias")
 	f.vault.Deactivate("hs", 2)
@@ -249,25 +249,25 @@ func TestRevokedVersionGetsNoOtherKID(t *testing.T) {
 	}{
 		"no proof": {proof: "", warnings: 0, alarm: "kid_unknown"},
 		// The replica recovers the revoked kid and sees that Vault still lists it.
-		"valid proof": {proof: trueProof, warnings: 0, alarm: "revoked_listed"},
+		"valid proof": {proof: validProof, warnings: 0, alarm: "revoked_listed"},
 
-		"forged proof":             {proof: inventedProof(sha256.Size), warnings: 1, alarm: "kid_unknown"},
+		"forged proof":             {proof: forgedProof(sha256.Size), warnings: 1, alarm: "kid_unknown"},
 		"proof of a newer version": {proof: proofOf(t, f, 2, vaultkeys.KIDLabel), warnings: 1, alarm: "kid_unknown"},
 		"HMAC of another label":    {proof: otherLabel, warnings: 1, alarm: "kid_unknown"},
-		"proof too long":           {proof: inventedProof(sha256.Size + 3), warnings: 1, alarm: "kid_unknown"},
+		"proof too long":           {proof: forgedProof(sha256.Size + 3), warnings: 1, alarm: "kid_unknown"},
 		"proof not base64":         {proof: "?", warnings: 1, alarm: "kid_unknown"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			notedKID := kidOfProof(c.proof)
-			setNote(notes.kids, "hs", 1, notedKID)
-			setNote(notes.proofs, "hs", 1, c.proof)
+			recordedKID := kidOfProof(c.proof)
+			setEntry(store.kids, "hs", 1, recordedKID)
+			setEntry(store.proofs, "hs", 1, c.proof)
 			requestsBefore := f.vault.Calls("write", "transit/verify/hs")
-			late := newRevokingReplica(f, notes, revokedKID)
+			late := newRevokingReplica(f, store, revokedKID)
 			for range 3 {
 				late.load(t)
 			}
 
-			for _, kid := range []string{revokedKID, notedKID} {
+			for _, kid := range []string{revokedKID, recordedKID} {
 				// Version 2's kid may resolve, but not to version 1.
 				if k, ok := late.rings.VerificationKey(kid); ok && k.Version == 1 {
 					t.Errorf("kid %q resolves to %+v", kid, k)
@@ -289,27 +289,27 @@ func TestRevokedVersionGetsNoOtherKID(t *testing.T) {
 
 // A replica that has the proof from Vault repairs a missing or invalid entry, so that a
 // later replica can recover the kid and see that it is revoked.
-func TestFalseProofIsCorrected(t *testing.T) {
+func TestInvalidProofIsRepaired(t *testing.T) {
 	t.Parallel()
 	for name, proof := range map[string]string{
 		"no proof":         "",
-		"forged proof":     inventedProof(sha256.Size),
+		"forged proof":     forgedProof(sha256.Size),
 		"proof not base64": "?",
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, notes, revokedKID := newFencedFixture(t)
-			trueProof := notes.proofs["hs"][1]
-			setNote(notes.kids, "hs", 1, kidOfProof(proof))
-			setNote(notes.proofs, "hs", 1, proof)
-			late := newRevokingReplica(f, notes, revokedKID)
+			f, store, revokedKID := newDeactivatedFixture(t)
+			validProof := store.proofs["hs"][1]
+			setEntry(store.kids, "hs", 1, kidOfProof(proof))
+			setEntry(store.proofs, "hs", 1, proof)
+			late := newRevokingReplica(f, store, revokedKID)
 			late.load(t)
 			if got := late.alarmKinds(); got != "kid_unknown" {
 				t.Errorf("before the correction: alarms %q, want %q", got, "kid_unknown")
 			}
 
-			f.noteKIDs(t)
-			if got := notes.proofs["hs"][1]; got != trueProof {
-				t.Errorf("recorded proof = %q, want %q", got, trueProof)
+			f.recordKIDs(t)
+			if got := store.proofs["hs"][1]; got != validProof {
+				t.Errorf("recorded proof = %q, want %q", got, validProof)
 			}
 			late.load(t)
 			if got := late.alarmKinds(); got != "revoked_listed" {
@@ -321,7 +321,7 @@ func TestFalseProofIsCorrected(t *testing.T) {
 }
 
 // forgedProof returns a base64 proof with a bogus MAC of size bytes.
-func inventedProof(size int) string {
+func forgedProof(size int) string {
 	return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), size))
 }
 
@@ -344,18 +344,18 @@ func proofOf(t *testing.T, f *fixture, version int, label string) string {
 }
 
 // A failure to load one ring's kids must not stop the others from being recorded.
-func TestOneRingsNotesFail(t *testing.T) {
+func TestKIDStoreFailureIsPerRing(t *testing.T) {
 	t.Parallel()
-	notes := newKIDNotes()
-	notes.broken = "hs"
-	f := newFixture(t, withNotes(notes), bothRings()...)
+	store := newFakeKIDStore()
+	store.broken = "hs"
+	f := newFixture(t, withKIDStore(store), bothRings()...)
 	f.load(t)
-	f.noteKIDs(t)
-	if notes.kids["es"][1] == "" {
-		t.Errorf("kid of ring es was not recorded: %v", notes.kids)
+	f.recordKIDs(t)
+	if store.kids["es"][1] == "" {
+		t.Errorf("kid of ring es was not recorded: %v", store.kids)
 	}
-	if notes.proofs["hs"][1] == "" {
-		t.Errorf("proof of ring hs was not recorded: %v", notes.proofs)
+	if store.proofs["hs"][1] == "" {
+		t.Errorf("proof of ring hs was not recorded: %v", store.proofs)
 	}
 	if n := strings.Count(f.log.String(), "failed to record kids"); n != 1 {
 		t.Errorf("%d log lines about ring hs, want 1:\n%s", n, f.log)
@@ -363,83 +363,83 @@ func TestOneRingsNotesFail(t *testing.T) {
 }
 
 // Each kid is recorded once, and again if the write fails or the entry is lost.
-func TestKIDsAreNoted(t *testing.T) {
+func TestKIDsAreRecorded(t *testing.T) {
 	t.Parallel()
-	notes := newKIDNotes()
-	f := newFixture(t, withNotes(notes), bothRings()...)
-	noteKIDs := vaultkeys.KIDNoter(f.rings)
-	noteKIDs(t.Context()) // nothing to record before the first read
+	store := newFakeKIDStore()
+	f := newFixture(t, withKIDStore(store), bothRings()...)
+	recordKIDs := vaultkeys.KIDRecorder(f.rings)
+	recordKIDs(t.Context()) // nothing to record before the first read
 
 	// Redis is down.
 	f.load(t)
-	notes.err = errRedisDown
-	noteKIDs(t.Context())
-	noteKIDs(t.Context())
-	if notes.writes != 0 || strings.Count(f.log.String(), "failed to record kids") != 1 {
-		t.Fatalf("got %d writes, want none and one logged failure\n%s", notes.writes, f.log)
+	store.err = errRedisDown
+	recordKIDs(t.Context())
+	recordKIDs(t.Context())
+	if store.writes != 0 || strings.Count(f.log.String(), "failed to record kids") != 1 {
+		t.Fatalf("got %d writes, want none and one logged failure\n%s", store.writes, f.log)
 	}
 
 	// Redis recovers, and "es" is rotated.
-	notes.err = nil
+	store.err = nil
 	for range 3 {
 		f.load(t)
-		noteKIDs(t.Context())
+		recordKIDs(t.Context())
 	}
 	f.vault.Rotate("es")
 	f.load(t)
-	noteKIDs(t.Context())
-	if notes.writes != 3 { // two versions of "es", one of "hs"
-		t.Fatalf("got %d writes, want 3: %v", notes.writes, notes.kids)
+	recordKIDs(t.Context())
+	if store.writes != 3 { // two versions of "es", one of "hs"
+		t.Fatalf("got %d writes, want 3: %v", store.writes, store.kids)
 	}
-	if notes.kids["es"][2] != esKID(t, f, 2) || notes.kids["hs"][1] != f.signing(t, "hs").KID {
-		t.Fatalf("unexpected recorded kids: %v", notes.kids)
+	if store.kids["es"][2] != esKID(t, f, 2) || store.kids["hs"][1] != f.signing(t, "hs").KID {
+		t.Fatalf("unexpected recorded kids: %v", store.kids)
 	}
 	if !strings.Contains(f.log.String(), "recording kids for other replicas again") || f.alarmKinds() != "" {
 		t.Fatalf("log:\n%s", f.log)
 	}
 
 	// After Redis is flushed, all three kids are recorded again.
-	before := maps.Clone(notes.kids["es"])
-	notes.kids = map[string]map[int]string{}
-	noteKIDs(t.Context())
-	if notes.writes != 6 || !maps.Equal(notes.kids["es"], before) {
-		t.Fatalf("got %d writes, want 6: %v", notes.writes, notes.kids)
+	before := maps.Clone(store.kids["es"])
+	store.kids = map[string]map[int]string{}
+	recordKIDs(t.Context())
+	if store.writes != 6 || !maps.Equal(store.kids["es"], before) {
+		t.Fatalf("got %d writes, want 6: %v", store.writes, store.kids)
 	}
 
 	// Another replica saw a newer key and overwrote an entry. This replica must neither
 	// revert it nor raise an alarm.
 	newerKID := kidOfProof("") // any valid kid
-	setNote(notes.kids, "es", 2, newerKID)
-	noteKIDs(t.Context())
-	if notes.writes != 6 || f.alarmKinds() != "" {
-		t.Fatalf("got %d writes and alarms %q, want 6 and none", notes.writes, f.alarmKinds())
+	setEntry(store.kids, "es", 2, newerKID)
+	recordKIDs(t.Context())
+	if store.writes != 6 || f.alarmKinds() != "" {
+		t.Fatalf("got %d writes and alarms %q, want 6 and none", store.writes, f.alarmKinds())
 	}
 }
 
 // Replacing a three-version key while no replica is running raises one alarm at the next
 // startup. A later rotation must not be mistaken for another replacement because of the
 // old version 2's entry.
-func TestKeyReplacedWhileNoReplicaRan(t *testing.T) {
+func TestKeyReplacedBeforeStartup(t *testing.T) {
 	t.Parallel()
 	for _, alg := range []signer.Algorithm{signer.ES256, signer.HS256} {
 		t.Run(string(alg), func(t *testing.T) {
 			t.Parallel()
 			rings := []vaultkeys.RingConfig{ring("k", alg)}
-			notes := newKIDNotes()
-			f := newFixture(t, withNotes(notes), rings...)
+			store := newFakeKIDStore()
+			f := newFixture(t, withKIDStore(store), rings...)
 			f.vault.Rotate("k")
 			f.vault.Rotate("k")
 			f.load(t)
-			f.noteKIDs(t)
-			oldKID := notes.kids["k"][1]
+			f.recordKIDs(t)
+			oldKID := store.kids["k"][1]
 
 			// The first replica has stopped. Replace the key and start a second.
 			f.vault.CreateKey("k", transit.ParamsOf(alg, 0).KeyType)
-			second := newReplica(f.Clock, f.vault, withNotes(notes), rings)
-			noteKIDs := vaultkeys.KIDNoter(second.rings)
+			second := newReplica(f.Clock, f.vault, withKIDStore(store), rings)
+			recordKIDs := vaultkeys.KIDRecorder(second.rings)
 			for range 2 {
 				second.load(t)
-				noteKIDs(t.Context())
+				recordKIDs(t.Context())
 			}
 			if n := second.alarmCount(t, "k", "key_changed"); n != 1 {
 				t.Fatalf("%v alarms, want 1: %s", n, second.log)
@@ -451,15 +451,15 @@ func TestKeyReplacedWhileNoReplicaRan(t *testing.T) {
 
 			f.vault.Rotate("k")
 			second.load(t)
-			noteKIDs(t.Context())
+			recordKIDs(t.Context())
 			if second.alarmCount(t, "k", "key_changed") != 1 {
 				t.Fatalf("rotation was mistaken for a replacement: %s", second.log)
 			}
 
 			// The store describes the new key, so a third replica raises no alarm.
-			third := newReplica(f.Clock, f.vault, withNotes(notes), rings)
+			third := newReplica(f.Clock, f.vault, withKIDStore(store), rings)
 			third.load(t)
-			third.noteKIDs(t)
+			third.recordKIDs(t)
 			if third.alarmKinds() != "" {
 				t.Fatalf("alarm raised again at startup: %s", third.log)
 			}
@@ -468,20 +468,20 @@ func TestKeyReplacedWhileNoReplicaRan(t *testing.T) {
 }
 
 // Reading a replaced key raises the alarm. Recording its kid must not raise it again.
-func TestKeyReplacedWhileAReplicaRuns(t *testing.T) {
+func TestKeyReplacedAtRuntime(t *testing.T) {
 	t.Parallel()
-	notes := newKIDNotes()
-	f := newFixture(t, withNotes(notes), ring("es", signer.ES256))
-	noteKIDs := vaultkeys.KIDNoter(f.rings)
+	store := newFakeKIDStore()
+	f := newFixture(t, withKIDStore(store), ring("es", signer.ES256))
+	recordKIDs := vaultkeys.KIDRecorder(f.rings)
 	f.load(t)
-	noteKIDs(t.Context())
+	recordKIDs(t.Context())
 	f.vault.CreateKey("es", "ecdsa-p256")
 	f.load(t)
-	noteKIDs(t.Context())
+	recordKIDs(t.Context())
 	if n := f.alarmCount(t, "es", "key_changed"); n != 1 {
 		t.Errorf("%v alarms, want 1:\n%s", n, f.log)
 	}
-	if got, want := notes.kids["es"][1], esKID(t, f, 1); got != want {
+	if got, want := store.kids["es"][1], esKID(t, f, 1); got != want {
 		t.Errorf("recorded kid = %s, want %s", got, want)
 	}
 }

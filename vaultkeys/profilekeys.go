@@ -31,11 +31,11 @@ type profileReader struct {
 	signer.Profile
 
 	reads  *transit.SharedReader
-	last   atomic.Pointer[profileReading]
+	last   atomic.Pointer[profileState]
 	outage waiting.Outage
 }
 
-type profileReading struct {
+type profileState struct {
 	key signer.Key
 	err error
 	// failingSince is when the current run of failed reads began, or zero if there is none.
@@ -47,9 +47,9 @@ func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 	p := &ProfileKeys{rings: rings, readers: map[string]*profileReader{}}
 	for _, profile := range profiles {
 		r := &profileReader{Profile: profile, outage: waiting.Outage{
-			Begins: profileKeyText.Problem, Ends: "JWT profile can sign again", Severe: true,
+			Begins: profileKeyFinding.Problem, Ends: "JWT profile can sign again", Severe: true,
 		}}
-		r.last.Store(&profileReading{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
+		r.last.Store(&profileState{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
 		r.reads = transit.NewSharedReader(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
 		p.readers[profile.Name] = r
 		// Start the series at 0, as in newRingMetrics. The key name serves as the ring label.
@@ -104,23 +104,23 @@ func (p *ProfileKeys) read(ctx context.Context, r *profileReader) error {
 		p.rings.metrics.alarms.WithLabelValues(r.Key, alarmProfileKey).Inc()
 	}
 	r.outage.LogCause(log, err, fmt.Sprint(err))
-	r.last.Store(&profileReading{key: key, err: err, failingSince: failingSince})
+	r.last.Store(&profileState{key: key, err: err, failingSince: failingSince})
 	return err
 }
 
 func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer.Key, error) {
 	key := &RingConfig{Name: profile.Key, Algorithm: profile.Algorithm, RSABits: profile.RSABits}
-	reading, err := ReadRing(ctx, p.rings.cfg.Vault, transit.Paths{Mount: p.rings.cfg.Mount}, key, time.Now)
+	kr, err := ReadRing(ctx, p.rings.cfg.Vault, transit.Paths{Mount: p.rings.cfg.Mount}, key, time.Now)
 	if err != nil {
 		return signer.Key{}, err
 	}
-	if err := reading.Validate(); err != nil {
+	if err := kr.Validate(); err != nil {
 		return signer.Key{}, err
 	}
-	if v := reading.Listed(profile.Version); v != nil {
+	if v := kr.Listed(profile.Version); v != nil {
 		return v.Key, nil
 	}
-	if reason := reading.Unusable[profile.Version]; reason != nil {
+	if reason := kr.Unusable[profile.Version]; reason != nil {
 		return signer.Key{}, reason
 	}
 	return signer.Key{}, fmt.Errorf("key %q has no version %d; create or import it, or set a different version in jwts", profile.Key, profile.Version)

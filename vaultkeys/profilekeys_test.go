@@ -25,13 +25,13 @@ func TestProfileKeys(t *testing.T) {
 	if alarms := keys.Alarms(); len(alarms) != 0 {
 		t.Errorf("before the first read: %+v", alarms)
 	}
-	wantUnusable := func(why string) {
+	wantUnusable := func(wantText string) {
 		t.Helper()
 		if err := keys.Refresh(t.Context(), "bot"); !errors.Is(err, signer.ErrUnavailable) {
 			t.Errorf("Refresh: %v", err)
 		}
-		if _, err := keys.SigningKey("bot"); !errors.Is(err, signer.ErrUnavailable) || !strings.Contains(err.Error(), why) {
-			t.Errorf("SigningKey: %v, want %s", err, why)
+		if _, err := keys.SigningKey("bot"); !errors.Is(err, signer.ErrUnavailable) || !strings.Contains(err.Error(), wantText) {
+			t.Errorf("SigningKey: %v, want %s", err, wantText)
 		}
 		if alarms := keys.Alarms(); len(alarms) != 1 || alarms[0].Ring != "app" || alarms[0].Finding().Problem == "" || alarms[0].Since.IsZero() {
 			t.Errorf("alarms %+v", alarms)

@@ -170,7 +170,7 @@ func (s *simulation) checkSigningKey(t *rapid.T, r *vaultkeys.Rings, k signer.Ke
 
 // Under any sequence of rotations, replacements, raised minimums and seals, replicas sign
 // only with published, unrevoked keys.
-func TestWhateverOperatorsDo(t *testing.T) {
+func TestRandomOperatorActions(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) { t.Repeat(newSimulation(t).actions()) })
 }

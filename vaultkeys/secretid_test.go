@@ -10,27 +10,27 @@ import (
 
 // The alarm is raised when the SecretID has less than a week left, and clears after a
 // login with a new one. The steps are cumulative.
-func TestSecretIDEnds(t *testing.T) {
+func TestSecretIDExpiryAlarm(t *testing.T) {
 	t.Parallel()
 	const week = 7 * 24 * time.Hour
-	var ends time.Time // zero if the SecretID never expires
-	f := newFixture(t, func(c *vaultkeys.RingsConfig) { c.SecretIDExpiry = func() time.Time { return ends } }, ring("es", signer.ES256))
+	var expiry time.Time // zero if the SecretID never expires
+	f := newFixture(t, func(c *vaultkeys.RingsConfig) { c.SecretIDExpiry = func() time.Time { return expiry } }, ring("es", signer.ES256))
 	f.load(t)
 	start := f.Now()
-	firstEnd := start.Add(week + time.Second)
+	firstExpiry := start.Add(week + time.Second)
 	for _, step := range []struct {
-		name  string
-		after time.Duration // since the start
-		ends  time.Time
-		alarm string
+		name   string
+		after  time.Duration // since the start
+		expiry time.Time
+		alarm  string
 	}{
-		{name: "no expiry", ends: time.Time{}},
-		{name: "a week before expiry", after: time.Second, ends: firstEnd},
-		{name: "less than a week before expiry", after: time.Second + time.Nanosecond, ends: firstEnd, alarm: "secret_id_ends"},
-		{name: "an hour later", after: time.Hour, ends: firstEnd, alarm: "secret_id_ends"},
-		{name: "after login with a new SecretID", after: time.Hour, ends: start.Add(10 * week)},
+		{name: "no expiry", expiry: time.Time{}},
+		{name: "a week before expiry", after: time.Second, expiry: firstExpiry},
+		{name: "less than a week before expiry", after: time.Second + time.Nanosecond, expiry: firstExpiry, alarm: "secret_id_ends"},
+		{name: "an hour later", after: time.Hour, expiry: firstExpiry, alarm: "secret_id_ends"},
+		{name: "after login with a new SecretID", after: time.Hour, expiry: start.Add(10 * week)},
 	} {
-		ends = step.ends
+		expiry = step.expiry
 		f.Advance(start.Add(step.after).Sub(f.Now()))
 		f.load(t)
 		if got := f.alarmKinds(); got != step.alarm {

@@ -40,7 +40,7 @@ func TestThumbprintIsRFC7638(t *testing.T) {
 }
 
 // Thumbprint rejects private, symmetric and incomplete keys.
-func TestThumbprintRefusesOtherThanPublicKeys(t *testing.T) {
+func TestThumbprintRejectsNonPublicKeys(t *testing.T) {
 	t.Parallel()
 	_, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -115,10 +115,10 @@ func TestJWKSMembers(t *testing.T) {
 }
 
 // A key's type, curve and size must match the algorithm.
-func TestParsePublicRefusesOtherKeys(t *testing.T) {
+func TestParsePublicRejectsMismatchedKeys(t *testing.T) {
 	t.Parallel()
 	vault := vaulttest.New(nil)
-	texts := map[string]string{} // public keys by type, as Vault returns them
+	encoded := map[string]string{} // public keys by type, as Vault returns them
 	for _, typ := range []string{"ecdsa-p256", "ecdsa-p384", "ecdsa-p521", "rsa-2048", "rsa-3072", "ed25519"} {
 		vault.CreateKey(typ, typ)
 		var out struct {
@@ -129,20 +129,20 @@ func TestParsePublicRefusesOtherKeys(t *testing.T) {
 		if _, err := vault.Read(t.Context(), "transit/keys/"+typ, &out); err != nil {
 			t.Fatal(err)
 		}
-		texts[typ] = out.Keys["1"].PublicKey
+		encoded[typ] = out.Keys["1"].PublicKey
 	}
 	for _, alg := range signer.Algorithms() {
 		if alg.Symmetric() {
 			continue
 		}
-		for typ, text := range texts {
-			fits := transit.ParamsOf(alg, 0).KeyType == typ // 0 selects the default RSA size
-			if _, err := vaultkeys.ParsePublic(alg, 0, text); (err == nil) != fits {
+		for typ, text := range encoded {
+			matches := transit.ParamsOf(alg, 0).KeyType == typ // 0 selects the default RSA size
+			if _, err := vaultkeys.ParsePublic(alg, 0, text); (err == nil) != matches {
 				t.Errorf("%s with a %s key: %v", alg, typ, err)
 			}
 		}
 	}
-	if _, err := vaultkeys.ParsePublic(signer.RS256, 3072, texts["rsa-3072"]); err != nil {
+	if _, err := vaultkeys.ParsePublic(signer.RS256, 3072, encoded["rsa-3072"]); err != nil {
 		t.Errorf("RSA 3072: %v", err)
 	}
 

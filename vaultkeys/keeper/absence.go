@@ -13,17 +13,17 @@ import (
 //
 // A keeper may start after the replica, so WarnIfAbsent polls for a minute. If Redis
 // fails, it returns without a warning, since a keeper may be running.
-func WarnIfAbsent(ctx context.Context, seen func(context.Context) (bool, error), logger *slog.Logger) error {
-	const searches = 12
-	for range searches {
+func WarnIfAbsent(ctx context.Context, leaseHeld func(context.Context) (bool, error), logger *slog.Logger) error {
+	const attempts = 12
+	for range attempts {
 		if !waiting.Pause(ctx, 5*time.Second) {
 			return ctx.Err()
 		}
-		isRunning, err := seen(ctx)
+		running, err := leaseHeld(ctx)
 		if err != nil {
 			return nil //nolint:nilerr // the replica's Redis health check reports the failure
 		}
-		if isRunning {
+		if running {
 			return nil
 		}
 	}

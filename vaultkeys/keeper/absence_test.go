@@ -14,27 +14,27 @@ import (
 
 // Only a keeper that is absent for a full minute causes a warning. One that starts after
 // 50 seconds does not, and neither does a Redis failure.
-func TestWarnWithout(t *testing.T) {
+func TestWarnIfAbsent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
+		start := time.Now()
 		for name, c := range map[string]struct {
-			seen  func(ctx context.Context) (bool, error)
-			warns bool
+			leaseHeld func(ctx context.Context) (bool, error)
+			warns     bool
 		}{
-			"no keeper":        {seen: func(context.Context) (bool, error) { return false, nil }, warns: true},
-			"late keeper":      {seen: func(context.Context) (bool, error) { return time.Since(began) >= 50*time.Second, nil }},
-			"Redis is failing": {seen: func(context.Context) (bool, error) { return false, errors.New("unavailable") }},
+			"no keeper":        {leaseHeld: func(context.Context) (bool, error) { return false, nil }, warns: true},
+			"late keeper":      {leaseHeld: func(context.Context) (bool, error) { return time.Since(start) >= 50*time.Second, nil }},
+			"Redis is failing": {leaseHeld: func(context.Context) (bool, error) { return false, errors.New("unavailable") }},
 		} {
-			began = time.Now()
+			start = time.Now()
 			var log strings.Builder
-			if err := keeper.WarnIfAbsent(t.Context(), c.seen, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
+			if err := keeper.WarnIfAbsent(t.Context(), c.leaseHeld, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 			if warns := strings.Contains(log.String(), "no keeper is running"); warns != c.warns {
 				t.Errorf("%s: warned = %v, want %v", name, warns, c.warns)
 			}
-			if took := time.Since(began); c.warns && took != time.Minute {
+			if took := time.Since(start); c.warns && took != time.Minute {
 				t.Errorf("%s: warned after %v, want 1m", name, took)
 			}
 		}

@@ -19,19 +19,19 @@ func TestReplacesRevokedVersions(t *testing.T) {
 	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(list, nil) }
 	keepers := []*keeper.Keeper{f.keeper(f.vault), f.keeper(f.vault)}
 	f.Advance(20 * time.Minute)
-	made := []time.Time{f.Now().Add(-20 * time.Minute)}
-	for began := f.Now(); f.Now().Sub(began) < 49*time.Hour; f.Advance(interval) {
+	created := []time.Time{f.Now().Add(-20 * time.Minute)}
+	for start := f.Now(); f.Now().Sub(start) < 49*time.Hour; f.Advance(interval) {
 		list.kids = nil
-		for n := range made {
+		for n := range created {
 			list.kids = append(list.kids, kidOf(t, f, "es", n+1))
 		}
 		for _, k := range keepers {
 			_ = k.Round(t.Context()) // fails while rate limited
 		}
 		switch f.state("es").Latest {
-		case len(made):
-		case len(made) + 1:
-			made = append(made, f.Now())
+		case len(created):
+		case len(created) + 1:
+			created = append(created, f.Now())
 		default:
 			t.Fatalf("several versions were added in one round: %+v", f.state("es"))
 		}
@@ -40,11 +40,11 @@ func TestReplacesRevokedVersions(t *testing.T) {
 		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute, // four per day, including the first
 		20 * time.Minute, 15 * time.Minute, 15 * time.Minute, 24*time.Hour - 50*time.Minute,
 	}
-	if len(made) <= len(wantAges) {
-		t.Fatalf("%d versions were created, want more than %d: %v\n%s", len(made), len(wantAges), made, f.log)
+	if len(created) <= len(wantAges) {
+		t.Fatalf("%d versions were created, want more than %d: %v\n%s", len(created), len(wantAges), created, f.log)
 	}
 	for i, want := range wantAges {
-		if age := made[i+1].Sub(made[i]); age < want || age > want+interval {
+		if age := created[i+1].Sub(created[i]); age < want || age > want+interval {
 			t.Errorf("version %d was created %v after its predecessor, want %v", i+2, age, want)
 		}
 	}
@@ -55,7 +55,7 @@ func TestReplacesRevokedVersions(t *testing.T) {
 
 // The signing version is revoked and its predecessor is deactivated. The keeper must add a
 // version even though no rotation is scheduled.
-func TestReplacesTheOnlyOneThatSigns(t *testing.T) {
+func TestReplacesRevokedSigningVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, unrotated("es", signer.ES256))
 	f.vault.Rotate("es")
@@ -67,7 +67,7 @@ func TestReplacesTheOnlyOneThatSigns(t *testing.T) {
 }
 
 // A replacement would have the wrong key type too, so the keeper must not add one.
-func TestNoReplacementOfAnotherType(t *testing.T) {
+func TestNoReplacementAfterWrongKeyType(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.RotateTo("es", "rsa-2048")

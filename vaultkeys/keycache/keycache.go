@@ -35,7 +35,7 @@ type Config struct {
 // A Cache is a replica's JWKS cache file.
 type Cache struct {
 	cfg     Config
-	atStart cachedKeys
+	initial cachedKeys
 }
 
 type cachedKeys struct {
@@ -55,7 +55,7 @@ func Open(cfg Config) *Cache {
 		return c
 	}
 	cached, err := read(path) // empty on error
-	c.atStart = cached
+	c.initial = cached
 	switch {
 	case errors.Is(err, errNotACache):
 		logger.Error("keys.cache_file points to an unrelated file, which is left untouched; the JWKS will not be cached until you set a dedicated path", "file", path)
@@ -77,18 +77,18 @@ var errNotACache = errors.New("not a key cache")
 
 // read parses the cache file, which holds a JWKS (RFC 7517 section 5).
 func read(path string) (cachedKeys, error) {
-	text, err := os.ReadFile(path) //nolint:gosec // G304: the path is operator-configured
+	data, err := os.ReadFile(path) //nolint:gosec // G304: the path is operator-configured
 	if err != nil {
 		return cachedKeys{}, err
 	}
-	if len(text) > 0 && !bytes.HasPrefix(text, []byte(`{"keys":`)) {
+	if len(data) > 0 && !bytes.HasPrefix(data, []byte(`{"keys":`)) {
 		return cachedKeys{}, errNotACache
 	}
 	var set struct {
 		Keys   []json.RawMessage `json:"keys"` // jose.JSONWebKeySet would silently skip unreadable keys
 		ReadAt time.Time         `json:"read_at"`
 	}
-	if err := json.Unmarshal(text, &set); err != nil {
+	if err := json.Unmarshal(data, &set); err != nil {
 		return cachedKeys{}, err
 	}
 	cached := cachedKeys{readAt: set.ReadAt}
@@ -102,9 +102,9 @@ func read(path string) (cachedKeys, error) {
 	return cached, nil
 }
 
-func readKey(text []byte) (signer.Key, error) {
+func readKey(data []byte) (signer.Key, error) {
 	var jwk jose.JSONWebKey
-	if err := jwk.UnmarshalJSON(text); err != nil {
+	if err := jwk.UnmarshalJSON(data); err != nil {
 		return signer.Key{}, fmt.Errorf("parsing key: %w", err)
 	}
 	thumbprint, err := vaultkeys.Thumbprint(jwk.Key)
@@ -120,8 +120,8 @@ func readKey(text []byte) (signer.Key, error) {
 // write saves the rings' keys and their read time. The time follows the keys because
 // releases before 0.4.0 recognize the file by its prefix.
 func write(path string, set vaultkeys.KeySet) error {
-	ofFormerIssuer := func(k signer.Key) bool { return k.Ring == "" } // stored in their own file
-	body, _, err := vaultkeys.MarshalJWKS(slices.DeleteFunc(slices.Clone(set.Keys), ofFormerIssuer))
+	former := func(k signer.Key) bool { return k.Ring == "" } // stored in their own file
+	body, _, err := vaultkeys.MarshalJWKS(slices.DeleteFunc(slices.Clone(set.Keys), former))
 	if err != nil {
 		return err
 	}
@@ -130,8 +130,8 @@ func write(path string, set vaultkeys.KeySet) error {
 		return err
 	}
 	return regularfile.Rewrite(path, func(out io.Writer) error {
-		withoutEnd := bytes.TrimSuffix(body, []byte("}")) // another member follows
-		_, err := fmt.Fprintf(out, `%s,"read_at":%s}`, withoutEnd, readAt)
+		unclosed := bytes.TrimSuffix(body, []byte("}")) // another member follows
+		_, err := fmt.Fprintf(out, `%s,"read_at":%s}`, unclosed, readAt)
 		return err
 	})
 }
@@ -139,13 +139,13 @@ func write(path string, set vaultkeys.KeySet) error {
 // outdated reports whether the cached keys are too old to serve. Files written before
 // 0.4.0 have no timestamp and, as in those releases, never expire.
 func (c *Cache) outdated() bool {
-	return !c.atStart.readAt.IsZero() && c.cfg.Rings.Outdated(c.atStart.readAt)
+	return !c.initial.readAt.IsZero() && c.cfg.Rings.Outdated(c.initial.readAt)
 }
 
 // KeySet returns the keys cached at startup, minus revoked keys, plus the former issuer's.
 func (c *Cache) KeySet() vaultkeys.KeySet {
-	isRevoked := func(k signer.Key) bool { return c.cfg.Rings.Revoked(k.KID) }
-	keys := slices.DeleteFunc(slices.Clone(c.atStart.keys), isRevoked)
+	revoked := func(k signer.Key) bool { return c.cfg.Rings.Revoked(k.KID) }
+	keys := slices.DeleteFunc(slices.Clone(c.initial.keys), revoked)
 	if len(keys) == 0 { // an empty set would make verifiers reject every token
 		return vaultkeys.KeySet{}
 	}
@@ -159,7 +159,7 @@ func (c *Cache) KeySet() vaultkeys.KeySet {
 		ETag:     etag,
 		Keys:     keys,
 		MaxAge:   min(vaultkeys.StaleMaxAge, c.cfg.MaxAge), // so that verifiers refresh soon
-		ReadAt:   c.atStart.readAt,
+		ReadAt:   c.initial.readAt,
 		Loaded:   true,
 		Outdated: c.outdated(),
 	}

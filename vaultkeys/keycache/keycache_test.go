@@ -35,10 +35,10 @@ func TestRoundTrip(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jwks.json")
 	readAt := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	key := newPublicKey(t)
-	ofRing := key
-	ofRing.Ring = "es"
-	ofFormerIssuer := newPublicKey(t)
-	written := vaultkeys.KeySet{Keys: []signer.Key{ofRing, ofFormerIssuer}, ReadAt: readAt.Add(time.Millisecond)}
+	ringKey := key
+	ringKey.Ring = "es"
+	former := newPublicKey(t)
+	written := vaultkeys.KeySet{Keys: []signer.Key{ringKey, former}, ReadAt: readAt.Add(time.Millisecond)}
 	if err := write(path, written); err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestCache(t *testing.T) {
 	}
 	setOf := func(jwks ...string) string { return `{"keys":[` + strings.Join(jwks, ",") + `]}` }
 	both := setOf(jwks[:]...)
-	bothReadBefore := func(age time.Duration) string {
+	bothWithAge := func(age time.Duration) string {
 		readAt := time.Now().Add(-age).UTC().Format(time.RFC3339)
 		return strings.TrimSuffix(both, "}") + `,"read_at":"` + readAt + `"}`
 	}
@@ -83,18 +83,18 @@ func TestCache(t *testing.T) {
 		requireRevoked bool   // publish nothing until the revocation list is read
 		want           string // the published JWKS, if any
 		wantOutdated   bool
-		wantDamaged    bool // the file is logged as unusable
+		wantCorrupt    bool // the file is logged as unusable
 	}{
-		"read an hour ago":             {file: bothReadBefore(time.Hour), want: both},
-		"read two days ago":            {file: bothReadBefore(48 * time.Hour), want: both, wantOutdated: true},
+		"read an hour ago":             {file: bothWithAge(time.Hour), want: both},
+		"read two days ago":            {file: bothWithAge(48 * time.Hour), want: both, wantOutdated: true},
 		"no timestamp, before 0.4.0":   {file: both, want: both},
 		"one of two keys is revoked":   {file: both, revoked: kids[:1], want: setOf(jwks[1])},
 		"all keys are revoked":         {file: setOf(jwks[0]), revoked: kids[:]},
 		"revocation list not yet read": {file: setOf(jwks[0]), requireRevoked: true},
-		"truncated":                    {file: setOf(jwks[0])[:40], wantDamaged: true},
-		"empty":                        {file: "", wantDamaged: true},
-		"JWK without key material":     {file: setOf(`{"kty":"EC","kid":"x"}`), wantDamaged: true},
-		"mismatched kid":               {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantDamaged: true},
+		"truncated":                    {file: setOf(jwks[0])[:40], wantCorrupt: true},
+		"empty":                        {file: "", wantCorrupt: true},
+		"JWK without key material":     {file: setOf(`{"kty":"EC","kid":"x"}`), wantCorrupt: true},
+		"mismatched kid":               {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantCorrupt: true},
 	} {
 		filetest.Write(t, path, c.file)
 		rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
@@ -118,8 +118,8 @@ func TestCache(t *testing.T) {
 		if got.Loaded && (got.MaxAge != maxAge || len(got.ETag) < 10) {
 			t.Errorf("%s: max-age %s, want %s; etag %s", name, got.MaxAge, maxAge, got.ETag)
 		}
-		if damaged := strings.Contains(log.String(), "is unusable"); damaged != c.wantDamaged {
-			t.Errorf("%s: logged as unusable = %v, want %v: %s", name, damaged, c.wantDamaged, log.String())
+		if corrupt := strings.Contains(log.String(), "is unusable"); corrupt != c.wantCorrupt {
+			t.Errorf("%s: logged as unusable = %v, want %v: %s", name, corrupt, c.wantCorrupt, log.String())
 		}
 	}
 }

@@ -15,13 +15,13 @@ import (
 type caching int
 
 const (
-	honoursMaxAge          caching = iota // caches for the response's max-age
-	fixed5m                               // caches for 5 minutes, ignoring max-age
-	fixed15m                              // caches for 15 minutes
-	honoursMaxAgeRefetches                // caches for max-age and refetches on an unknown kid
-	twoHoursRefetches                     // caches for 2 hours and refetches on an unknown kid
-	twoHours                              // caches for 2 hours
-	cachingsCount          int     = iota
+	honorsMaxAge          caching = iota // caches for the response's max-age
+	fixed5m                              // caches for 5 minutes, ignoring max-age
+	fixed15m                             // caches for 15 minutes
+	honorsMaxAgeRefetches                // caches for max-age and refetches on an unknown kid
+	twoHoursRefetches                    // caches for 2 hours and refetches on an unknown kid
+	twoHours                             // caches for 2 hours
+	numCachings           int     = iota
 )
 
 func (c caching) String() string {
@@ -30,10 +30,10 @@ func (c caching) String() string {
 
 // covered reports whether Signet guarantees that such a verifier accepts all valid tokens,
 // which requires caching no longer than the shortest publish_delay allows for.
-func (c caching) isCovered() bool { return c <= honoursMaxAgeRefetches }
+func (c caching) covered() bool { return c <= honorsMaxAgeRefetches }
 
 // refetches reports whether the verifier refetches the JWKS on an unknown kid.
-func (c caching) refetches() bool { return c == honoursMaxAgeRefetches || c == twoHoursRefetches }
+func (c caching) refetches() bool { return c == honorsMaxAgeRefetches || c == twoHoursRefetches }
 
 // A verifier is a busy resource server that refetches the JWKS as soon as it goes stale. On
 // failure, it retries every 30s and keeps using the old set for a limited time.
@@ -47,18 +47,18 @@ type verifier struct {
 	refetchInterval time.Duration // minimum time between refetches for unknown kids
 	lastRefetch     instant
 
-	hasSet      bool    // set is usable
-	set         served  // set.at is the fetch time
-	nextFetch   instant // when set goes stale, or the next retry
-	usableUntil instant // set must not be used after this, even if fetches fail
+	hasSet      bool         // set is usable
+	set         jwksResponse // set.at is the fetch time
+	nextFetch   instant      // when set goes stale, or the next retry
+	usableUntil instant      // set must not be used after this, even if fetches fail
 }
 
 // cachings is the mix of strategies, assigned to verifiers round robin.
 var cachings = slices.Concat(
-	slices.Repeat([]caching{honoursMaxAge}, 8),
+	slices.Repeat([]caching{honorsMaxAge}, 8),
 	slices.Repeat([]caching{fixed5m}, 2),
 	slices.Repeat([]caching{fixed15m}, 3),
-	slices.Repeat([]caching{honoursMaxAgeRefetches}, 4),
+	slices.Repeat([]caching{honorsMaxAgeRefetches}, 4),
 	slices.Repeat([]caching{twoHoursRefetches}, 2),
 	slices.Repeat([]caching{twoHours}, 1),
 )
@@ -91,7 +91,7 @@ func (v *verifier) advance() {
 	now := v.w.now
 	// After hours of idleness, skip ahead rather than replay every fetch.
 	if !v.hasSet || now-v.nextFetch > 3*time.Hour {
-		v.forget()
+		v.reset()
 	}
 	for v.hasSet && v.nextFetch <= now {
 		v.refetch()
@@ -132,7 +132,7 @@ func (v *verifier) refetchTime() instant {
 
 // reset restarts the verifier with a first fetch two to four hours ago. Earlier fetches do not
 // matter, because each one replaces the whole set.
-func (v *verifier) forget() {
+func (v *verifier) reset() {
 	v.hasSet = false
 	v.lastRefetch = -day
 	for range 5 {
@@ -152,9 +152,9 @@ func (v *verifier) fetch(at instant) bool {
 		v.hasSet = true
 		v.set = s
 		v.set.at = at
-		life := v.life(s.maxAge)
-		v.nextFetch = at + life
-		v.usableUntil = at + life + s.staleIfError
+		ttl := v.ttl(s.maxAge)
+		v.nextFetch = at + ttl
+		v.usableUntil = at + ttl + s.staleIfError
 		// These verifiers ignore max-age, but the guarantee covers them, so they must not use a
 		// set for longer than those that honor it.
 		if v.caching == fixed5m || v.caching == fixed15m {
@@ -166,7 +166,7 @@ func (v *verifier) fetch(at instant) bool {
 }
 
 // ttl returns how long a fetched set stays fresh.
-func (v *verifier) life(maxAge time.Duration) time.Duration {
+func (v *verifier) ttl(maxAge time.Duration) time.Duration {
 	switch v.caching {
 	case fixed5m:
 		return 5 * time.Minute
@@ -174,7 +174,7 @@ func (v *verifier) life(maxAge time.Duration) time.Duration {
 		return 15 * time.Minute
 	case twoHours, twoHoursRefetches:
 		return 2 * time.Hour
-	case honoursMaxAge, honoursMaxAgeRefetches:
+	case honorsMaxAge, honorsMaxAgeRefetches:
 	}
 	// Replicas jitter max-age down by up to 10%.
 	return maxAge - between(v.rng, 0, maxAge/10)
@@ -204,8 +204,8 @@ func (w *world) parseSet(set vaultkeys.KeySet) keySet {
 			w.report.violation(w.now, oneKeyPerKID, "JWKS contains kid %s, which matches no key in Vault", jwk.Kid)
 			continue
 		}
-		isAnotherKey := k.x != "" && k.x != jwk.X
-		if out.has(k.index) || isAnotherKey {
+		mismatch := k.x != "" && k.x != jwk.X
+		if out.has(k.index) || mismatch {
 			w.report.violation(w.now, oneKeyPerKID, "kid %s is shown with two keys", jwk.Kid)
 		}
 		k.x = jwk.X
@@ -221,7 +221,7 @@ type key struct {
 	kid   string
 	x     string // the JWK's x member; empty until first published
 
-	madeBy string // bySchedule or byOperator
+	createdBy string // bySchedule or byOperator
 
 	listed       bool
 	listedSince  instant // when Vault most recently started listing it
@@ -234,7 +234,7 @@ type key struct {
 }
 
 // addKey registers a new Vault key.
-func (w *world) addKey(v transit.KeyVersionData, madeBy string) *key {
+func (w *world) addKey(v transit.KeyVersionData, createdBy string) *key {
 	public, err := vaultkeys.ParsePublic(signer.EdDSA, 0, v.PublicKey)
 	if err != nil {
 		panic(err)
@@ -243,7 +243,7 @@ func (w *world) addKey(v transit.KeyVersionData, madeBy string) *key {
 	if err != nil {
 		panic(err)
 	}
-	k := &key{index: len(w.keys), kid: kid, madeBy: madeBy}
+	k := &key{index: len(w.keys), kid: kid, createdBy: createdBy}
 	w.keys[kid] = k
 	w.byPublicKey[v.PublicKey] = k
 	return k

@@ -19,12 +19,12 @@ import (
 
 // A mirrorMonitor detects outdated JWKS mirrors. Mirrors serve verifiers that cannot
 // reach a replica.
-type copyWatch struct {
-	rings  *Rings
-	copies []*publicCopy
+type mirrorMonitor struct {
+	rings   *Rings
+	mirrors []*jwksMirror
 }
 
-type publicCopy struct {
+type jwksMirror struct {
 	url     string
 	keys    map[string]signer.Algorithm // by kid; nil until the first successful read
 	readAt  time.Time                   // last successful read; initially when monitoring began
@@ -32,10 +32,10 @@ type publicCopy struct {
 	outage  waiting.Outage
 }
 
-func newCopyWatch(r *Rings) *copyWatch {
-	w := &copyWatch{rings: r}
+func newMirrorMonitor(r *Rings) *mirrorMonitor {
+	w := &mirrorMonitor{rings: r}
 	for _, url := range r.cfg.JWKSMirrors {
-		w.copies = append(w.copies, &publicCopy{url: url, readAt: r.cfg.Now(), outage: waiting.Outage{
+		w.mirrors = append(w.mirrors, &jwksMirror{url: url, readAt: r.cfg.Now(), outage: waiting.Outage{
 			Begins: "failed to read JWKS mirror",
 			Ends:   "JWKS mirror is readable again",
 		}})
@@ -44,54 +44,54 @@ func newCopyWatch(r *Rings) *copyWatch {
 }
 
 // run polls the mirrors every ten minutes, and at least four times per publish_delay.
-func (w *copyWatch) run(ctx context.Context) {
-	if len(w.copies) == 0 {
+func (w *mirrorMonitor) run(ctx context.Context) {
+	if len(w.mirrors) == 0 {
 		return
 	}
-	pause := 10 * time.Minute
+	interval := 10 * time.Minute
 	for _, ring := range w.rings.cfg.Rings {
 		if !ring.Algorithm.Symmetric() {
-			pause = min(pause, ring.Policy.PublishDelay/4)
+			interval = min(interval, ring.Policy.PublishDelay/4)
 		}
 	}
 	for ctx.Err() == nil {
-		w.round(ctx)
-		waiting.Pause(ctx, waiting.Jitter(pause))
+		w.poll(ctx)
+		waiting.Pause(ctx, waiting.Jitter(interval))
 	}
 }
 
 // poll reads and evaluates each mirror. Evaluating only after a read avoids a false
 // alarm when a key is revoked and the mirror republished between reads.
-func (w *copyWatch) round(ctx context.Context) {
-	for _, c := range w.copies {
+func (w *mirrorMonitor) poll(ctx context.Context) {
+	for _, c := range w.mirrors {
 		c.readErr = c.read(ctx, w.rings.cfg.Now)
 		c.outage.LogChange(ctx, w.rings.cfg.Logger.With("copy", c.url), c.readErr)
 	}
 	for _, reader := range w.rings.readers {
 		var found []fault
-		for _, c := range w.copies {
+		for _, c := range w.mirrors {
 			logArgs := []any{"copy", c.url}
 			if c.readErr != nil {
 				logArgs = append(logArgs, "error", c.readErr)
 			}
-			for _, alarm := range w.faultsOf(c, reader) {
+			for _, alarm := range w.alarms(c, reader) {
 				found = append(found, fault{RingEvent: alarm, logArgs: logArgs})
 			}
 		}
-		reader.faultsOfCopies.Store(&found)
+		reader.mirrorFaults.Store(&found)
 	}
 }
 
 // read fetches the mirror. On error, it keeps the previous keys.
-func (c *publicCopy) read(ctx context.Context, now func() time.Time) error {
+func (c *jwksMirror) read(ctx context.Context, now func() time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, transit.ReadTimeout)
 	defer cancel()
-	text, err := tlsutil.Get(ctx, c.url, "", "")
+	body, err := tlsutil.Get(ctx, c.url, "", "")
 	if err != nil {
 		return err
 	}
 	var set jose.JSONWebKeySet
-	if err := json.Unmarshal(text, &set); err != nil {
+	if err := json.Unmarshal(body, &set); err != nil {
 		return fmt.Errorf("invalid JWKS: %w", err)
 	}
 	c.readAt = now()
@@ -104,31 +104,31 @@ func (c *publicCopy) read(ctx context.Context, now func() time.Time) error {
 
 // covers reports whether the mirror should contain ring's keys. A non-empty mirror with
 // no key for the ring's algorithm omits it deliberately (`signet keys publish --ring`).
-func (c *publicCopy) isFor(ring *RingConfig) bool {
+func (c *jwksMirror) covers(ring *RingConfig) bool {
 	algorithms := slices.Collect(maps.Values(c.keys))
 	return len(algorithms) == 0 || slices.Contains(algorithms, ring.Algorithm)
 }
 
-func (w *copyWatch) faultsOf(c *publicCopy, reader *ringReader) (alarms []RingEvent) {
+func (w *mirrorMonitor) alarms(c *jwksMirror, reader *ringReader) (alarms []RingEvent) {
 	ring, s := reader.cfg, reader.snapshot()
-	if s == nil || ring.Algorithm.Symmetric() || !c.isFor(ring) {
+	if s == nil || ring.Algorithm.Symmetric() || !c.covers(ring) {
 		return nil
 	}
 	now := w.rings.cfg.Now()
 	// Beyond this limit, verifiers such as cloud providers soon reject all tokens.
-	unreadLimit := min(time.Hour, s.Policy.PublishDelay/2)
-	if now.Sub(c.readAt) >= unreadLimit {
-		alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmCopyUnread})
+	maxUnreadable := min(time.Hour, s.Policy.PublishDelay/2)
+	if now.Sub(c.readAt) >= maxUnreadable {
+		alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmMirrorUnreadable})
 	}
 	for kid, alg := range c.keys {
 		if alg == ring.Algorithm && w.rings.revoked.Has(kid) {
-			alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmCopyRevoked, KID: kid})
+			alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmMirrorRevoked, KID: kid})
 		}
 	}
 	return append(alarms, c.missingKeys(s, now)...)
 }
 
-func (c *publicCopy) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent) {
+func (c *jwksMirror) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent) {
 	if c.keys == nil {
 		return nil
 	}
@@ -140,10 +140,10 @@ func (c *publicCopy) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent
 		if !signs && !willSign {
 			continue
 		}
-		_, copied := c.keys[v.KID]
-		halfTime := v.CreatedAt.Add(ring.Policy.PublishDelay / 2)
-		if !copied && !now.Before(halfTime) {
-			alarms = append(alarms, v.event(alarmCopyLags))
+		_, mirrored := c.keys[v.KID]
+		deadline := v.CreatedAt.Add(ring.Policy.PublishDelay / 2)
+		if !mirrored && !now.Before(deadline) {
+			alarms = append(alarms, v.event(alarmMirrorLagging))
 		}
 	}
 	return alarms

@@ -13,15 +13,15 @@ import (
 // Who created a version.
 const (
 	bySchedule = "the schedule"
-	byHand     = "an operator"
+	byOperator = "an operator"
 )
 
 // checkChange runs just before Vault's state changes. It counts the change and checks that no
 // key is retired with unexpired tokens. Minimums raised by a restore count as neither a
 // deactivation nor a retirement.
-func (w *world) judgeChange(c change) {
+func (w *world) checkChange(c change) {
 	if c.kind == "rotate" {
-		w.judgeRotation(c)
+		w.checkRotation(c)
 	}
 	if c.kind == "trim" {
 		w.report.count("trims")
@@ -29,8 +29,8 @@ func (w *world) judgeChange(c change) {
 	if c.to.minEnc > c.from.minEnc && c.kind != "restore" {
 		w.report.count("deactivations")
 	}
-	isRetirement := c.to.minDec > c.from.minDec && c.kind != "restore"
-	if !isRetirement {
+	retirement := c.to.minDec > c.from.minDec && c.kind != "restore"
+	if !retirement {
 		return
 	}
 	w.report.count("retirements")
@@ -40,7 +40,7 @@ func (w *world) judgeChange(c change) {
 			continue
 		}
 		switch {
-		case w.writer == aRevocation: // revocation deletes keys regardless of their tokens
+		case w.writer == writerRevocation: // revocation deletes keys regardless of their tokens
 			k.deleted = true
 		case !k.deleted && k.lastExpiry > w.now:
 			w.report.violation(w.now, keysOutliveTokens, "%s is retired %v before its last token expires", k.kid, k.lastExpiry-w.now)
@@ -49,35 +49,35 @@ func (w *world) judgeChange(c change) {
 }
 
 // checkRotation registers the new key and checks the number of live versions.
-func (w *world) judgeRotation(c change) {
-	madeBy := byHand
-	if w.writer == aKeeper {
-		madeBy = bySchedule
+func (w *world) checkRotation(c change) {
+	createdBy := byOperator
+	if w.writer == writerKeeper {
+		createdBy = bySchedule
 	}
-	k := w.addKey(c.to.versions[c.to.latest], madeBy)
-	k.skippedDelay = w.writer == aRevocation || !w.maySign(c.from)
-	w.report.count("rotations by " + madeBy)
+	k := w.addKey(c.to.versions[c.to.latest], createdBy)
+	k.skippedDelay = w.writer == writerRevocation || !w.canSign(c.from)
+	w.report.count("rotations by " + createdBy)
 	// If two keepers perform the same rotation, the second version is unscheduled.
-	isDoubled := w.now-w.lastRotation < time.Minute
-	if isDoubled {
+	duplicate := w.now-w.lastRotation < time.Minute
+	if duplicate {
 		w.report.count("duplicate rotations")
 	}
-	if madeBy == byHand || isDoubled {
+	if createdBy == byOperator || duplicate {
 		w.unscheduled = append(w.unscheduled, c.to.latest)
 	}
 	w.lastRotation = w.now
 	// The schedule allows three live versions: one retiring, one active and one published.
 	live := c.to.latest - c.to.minDec + 1
-	broughtBack := w.overfull || w.lowered
-	if live > 3+len(w.unscheduled) && !broughtBack {
-		w.report.violation(w.now, fewLiveVersions, "%d live versions after a rotation by %s, %d of them unscheduled", live, madeBy, len(w.unscheduled))
+	restored := w.overfull || w.lowered
+	if live > 3+len(w.unscheduled) && !restored {
+		w.report.violation(w.now, fewLiveVersions, "%d live versions after a rotation by %s, %d of them unscheduled", live, createdBy, len(w.unscheduled))
 	}
-	w.report.noteLargest("live versions", live)
+	w.report.recordMax("live versions", live)
 }
 
 // canSign reports whether s lists an unrevoked version at or above min_encryption_version.
 // After a restore there may be none, in which case the next version signs immediately.
-func (w *world) maySign(s state) bool {
+func (w *world) canSign(s state) bool {
 	for k, n := range w.listedKeys(s) {
 		if n >= s.minEnc && k.revokedAt == 0 {
 			return true
@@ -99,7 +99,7 @@ func (w *world) updateListedKeys(c change) {
 		}
 	}
 	for k := range before {
-		if _, isListed := after[k]; !isListed {
+		if _, listed := after[k]; !listed {
 			k.listed = false
 			// The backup lacks this key, so its unexpired tokens may be rejected.
 			k.deleted = k.deleted || c.kind == "restore"
@@ -110,9 +110,9 @@ func (w *world) updateListedKeys(c change) {
 	}
 	w.unscheduled = slices.DeleteFunc(w.unscheduled, func(n int) bool { return n < c.to.minDec || n > c.to.latest })
 	// Only a restore sets overfull, which lasts until enough versions are retired.
-	isOverfull := c.to.latest-c.to.minDec+1 > 3
-	if c.kind == "restore" || !isOverfull {
-		w.overfull = isOverfull
+	overfull := c.to.latest-c.to.minDec+1 > 3
+	if c.kind == "restore" || !overfull {
+		w.overfull = overfull
 	}
 }
 
@@ -126,11 +126,11 @@ func (w *world) compareReplicas() {
 	var chosen []choice
 	for _, r := range w.replicas {
 		r.catchUp()
-		hasHadTime := max(r.reconnectedAt, r.started)+refreshInterval < w.now
-		if !r.up || !r.canRead() || !hasHadTime {
+		hadTime := max(r.reconnectedAt, r.started)+refreshInterval < w.now
+		if !r.up || !r.canRead() || !hadTime {
 			continue
 		}
-		if !r.rings.Ready() && w.now < w.redis.backAt+refreshInterval {
+		if !r.rings.Ready() && w.now < w.redis.recoveredAt+refreshInterval {
 			continue // still waiting for the revocation list after a Redis outage
 		}
 		if r.polled < w.lastChange {
@@ -156,7 +156,7 @@ func (w *world) compareReplicas() {
 func (w *world) settled(r *replica) bool {
 	// A disconnected replica notices the restore when it reconnects. Reconnections after
 	// missingUntil are unrelated.
-	noticed := max(w.lastRestore, min(r.reconnectedAt, w.vanishedUntil))
+	noticed := max(w.lastRestore, min(r.reconnectedAt, w.missingUntil))
 	return w.now > noticed+r.policy.MaxTTL+2*refreshInterval
 }
 
@@ -221,34 +221,34 @@ func (w *world) verify(t token, v *verifier) {
 	}
 	w.report.count("verifications, verifier " + v.caching.String())
 	if !accepted {
-		w.judgeRefusal(t, v)
+		w.checkRejection(t, v)
 	}
 }
 
 // checkRejection classifies v's rejection of a valid token. It is a violation unless it
 // closely follows an emergency or a restore, or v caches for longer than the guarantee covers.
-func (w *world) judgeRefusal(t token, v *verifier) {
+func (w *world) checkRejection(t token, v *verifier) {
 	k := t.key
 	// The longest time v may use a JWKS.
-	life := w.cfg.jwksMaxAge + w.cfg.staleIfError
-	if !v.caching.isCovered() {
-		life += 2 * time.Hour
+	ttl := w.cfg.jwksMaxAge + w.cfg.staleIfError
+	if !v.caching.covered() {
+		ttl += 2 * time.Hour
 	}
 	switch {
-	case k.skippedDelay && w.now <= k.listedSince+refreshInterval+life:
+	case k.skippedDelay && w.now <= k.listedSince+refreshInterval+ttl:
 		w.report.count("rejected after an emergency or restore, within the bound")
-	case k.skippedDelay && v.set.cutOff:
+	case k.skippedDelay && v.set.disconnected:
 		w.report.count("rejected after an emergency or restore, using a disconnected replica's JWKS")
-	case v.caching.isCovered():
-		w.reportRefusal(tokensAccepted, t, v)
-	case w.cfg.covers2hCaches && k.madeBy == bySchedule:
-		w.reportRefusal(acceptedBy2hCaches, t, v)
+	case v.caching.covered():
+		w.reportRejection(tokensAccepted, t, v)
+	case w.cfg.covers2hCaches && k.createdBy == bySchedule:
+		w.reportRejection(acceptedBy2hCaches, t, v)
 	default:
 		w.report.count("rejected by 2h caches (not guaranteed)")
 	}
 }
 
-func (w *world) reportRefusal(what promise, t token, v *verifier) {
+func (w *world) reportRejection(what guarantee, t token, v *verifier) {
 	w.report.violation(w.now, what, "verifier %d (%s, clock offset %v) has a JWKS fetched %v ago without %s, listed for %v; token signed by replica %d %v ago with TTL %v",
 		v.id, v.caching, v.clock, w.now-v.set.at, t.key.kid, w.now-t.key.listedSince, t.replica, w.now-t.signed, t.exp.Sub(t.iat))
 }
@@ -274,8 +274,8 @@ func (w *world) introspect(t token, r *replica) {
 	}
 	w.report.count("introspections")
 	switch {
-	case ok && w.knownAsRevoked(k, 0):
-		w.reportRevokedAlive(k, r)
+	case ok && w.revocationPropagated(k, 0):
+		w.reportRevokedInUse(k, r)
 	case !ok && !k.deleted && k.skippedDelay && !r.canRead():
 		w.report.count("inactive at a disconnected replica after an emergency or restore")
 	case !ok && !k.deleted:
@@ -287,7 +287,7 @@ func (w *world) introspect(t token, r *replica) {
 // revocationPropagated reports whether k was revoked long enough ago that its tokens must be
 // rejected. After Redis loses data, replicas need two refresh intervals: one to restore the
 // list and one to read it. cached is a verifier's longest use of a JWKS, or 0 for a replica.
-func (w *world) knownAsRevoked(k *key, cached time.Duration) bool {
+func (w *world) revocationPropagated(k *key, cached time.Duration) bool {
 	if k.revokedAt == 0 {
 		return false
 	}
@@ -295,8 +295,8 @@ func (w *world) knownAsRevoked(k *key, cached time.Duration) bool {
 	return w.now > knownToReplicas+cached
 }
 
-func (w *world) reportRevokedAlive(k *key, r *replica) {
-	w.report.violation(w.now, revokedStaysDead, "replica %d verifies with %s, revoked %v ago", r.id, k.kid, w.now-k.revokedAt)
+func (w *world) reportRevokedInUse(k *key, r *replica) {
+	w.report.violation(w.now, revokedStaysRevoked, "replica %d verifies with %s, revoked %v ago", r.id, k.kid, w.now-k.revokedAt)
 }
 
 // presentForged presents verifiers and replicas with a token that an attacker signed using
@@ -306,64 +306,64 @@ func (w *world) presentForged(k *key) {
 		v := w.verifiers[w.rng.IntN(len(w.verifiers))]
 		accepted, _ := v.accepts(k)
 		w.report.count("forged tokens")
-		mustRefuse := v.caching.isCovered() && w.knownAsRevoked(k, w.cfg.jwksMaxAge+w.cfg.staleIfError)
+		mustReject := v.caching.covered() && w.revocationPropagated(k, w.cfg.jwksMaxAge+w.cfg.staleIfError)
 		switch {
-		case accepted && mustRefuse:
-			w.report.violation(w.now, revokedStaysDead, "verifier %d (%s) accepts %s, revoked %v ago", v.id, v.caching, k.kid, w.now-k.revokedAt)
+		case accepted && mustReject:
+			w.report.violation(w.now, revokedStaysRevoked, "verifier %d (%s) accepts %s, revoked %v ago", v.id, v.caching, k.kid, w.now-k.revokedAt)
 		case accepted:
 			w.report.count("forged tokens accepted, within the bound")
 		}
 	}
 	for _, r := range w.replicas {
 		r.catchUp()
-		if _, ok := r.rings.VerificationKey(k.kid); ok && r.up && w.knownAsRevoked(k, 0) {
-			w.reportRevokedAlive(k, r)
+		if _, ok := r.rings.VerificationKey(k.kid); ok && r.up && w.revocationPropagated(k, 0) {
+			w.reportRevokedInUse(k, r)
 		}
 	}
 }
 
 // A guarantee must hold throughout a run.
-type promise string
+type guarantee string
 
 const (
-	tokensAccepted      promise = "a verifier that honors max-age never rejects a valid token"
-	tokensActive        promise = "introspection never reports a valid token as inactive"
-	keysOutliveTokens   promise = "no token outlives its key"
-	fewLiveVersions     promise = "a ring has at most three live versions, excluding manual rotations"
-	replicasAgree       promise = "replicas agree within one refresh interval"
-	revokedStaysDead    promise = "a revoked key is never used again"
-	retiredStaysRetired promise = "a retired version never returns for more than three minutes"
-	oneKeyPerKID        promise = "verifiers are never shown two keys for one kid"
-	acceptedBy2hCaches  promise = "with a long publish_delay, even 2h caches accept valid tokens after a scheduled rotation"
+	tokensAccepted      guarantee = "a verifier that honors max-age never rejects a valid token"
+	tokensActive        guarantee = "introspection never reports a valid token as inactive"
+	keysOutliveTokens   guarantee = "no token outlives its key"
+	fewLiveVersions     guarantee = "a ring has at most three live versions, excluding manual rotations"
+	replicasAgree       guarantee = "replicas agree within one refresh interval"
+	revokedStaysRevoked guarantee = "a revoked key is never used again"
+	retiredStaysRetired guarantee = "a retired version never returns for more than three minutes"
+	oneKeyPerKID        guarantee = "verifiers are never shown two keys for one kid"
+	acceptedBy2hCaches  guarantee = "with a long publish_delay, even 2h caches accept valid tokens after a scheduled rotation"
 )
 
 // A report counts a run's events and violations.
 type report struct {
 	seed       uint64
-	broken     map[promise]int // violation counts
-	violations []string        // the first five per guarantee
-	counts     map[string]int  // event counts
+	violated   map[guarantee]int // violation counts
+	violations []string          // the first five per guarantee
+	counts     map[string]int    // event counts
 }
 
 func newReport(seed uint64) *report {
-	return &report{seed: seed, broken: map[promise]int{}, counts: map[string]int{}}
+	return &report{seed: seed, violated: map[guarantee]int{}, counts: map[string]int{}}
 }
 
 func (r *report) count(what string) { r.counts[what]++ }
 
 // violation records that a guarantee was violated.
-func (r *report) violation(at instant, what promise, format string, args ...any) {
-	r.broken[what]++
-	if r.broken[what] <= 5 {
+func (r *report) violation(at instant, what guarantee, format string, args ...any) {
+	r.violated[what]++
+	if r.violated[what] <= 5 {
 		r.violations = append(r.violations, fmt.Sprintf("seed %d, %s (%v): violated: %s: %s",
 			r.seed, epoch.Add(at).Format(time.RFC3339Nano), at, what, fmt.Sprintf(format, args...)))
 	}
 }
 
 // full reports whether there are enough violations to end the run.
-func (r *report) isFull() bool {
+func (r *report) full() bool {
 	total := 0
-	for _, n := range r.broken {
+	for _, n := range r.violated {
 		total += n
 	}
 	return total >= 100
@@ -378,6 +378,6 @@ func (r *report) String() string {
 }
 
 // recordMax tracks the maximum of n.
-func (r *report) noteLargest(what string, n int) {
+func (r *report) recordMax(what string, n int) {
 	r.counts["max "+what] = max(r.counts["max "+what], n)
 }

@@ -64,7 +64,7 @@ func (r *Rings) versions(s *snapshot, ring *lifecycle.RingState) []VersionState 
 		}
 		add(&v, state)
 	}
-	for _, v := range s.vanished {
+	for _, v := range s.missing {
 		add(&v, lifecycle.Missing)
 	}
 	return out

@@ -16,13 +16,13 @@ import (
 // has two versions and a min_encryption_version of 2.
 type pausable struct {
 	*fixture
-	lost atomic.Int64 // total time spent paused
+	pausedFor atomic.Int64 // total time spent paused
 }
 
-func (p *pausable) now() time.Time { return time.Now().Add(time.Duration(p.lost.Load())) }
+func (p *pausable) now() time.Time { return time.Now().Add(time.Duration(p.pausedFor.Load())) }
 
 // pause advances all clocks without letting any goroutine run.
-func (p *pausable) standStill(d time.Duration) { p.lost.Add(int64(d)) }
+func (p *pausable) pause(d time.Duration) { p.pausedFor.Add(int64(d)) }
 
 func newPausable(t *testing.T, minDecryption int) *pausable {
 	t.Helper()
@@ -41,7 +41,7 @@ func (p *pausable) run(l keeper.Lease) {
 }
 
 // A minimum may have been lowered and raised again during the pause.
-func TestWaitsAnewAfterALongStandstill(t *testing.T) {
+func TestLongPauseResetsWait(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after state }{
 		"retire": {before: state{Latest: 2, MinDec: 1, MinEnc: 2}, after: state{Latest: 2, MinDec: 2, MinEnc: 2}},
@@ -53,7 +53,7 @@ func TestWaitsAnewAfterALongStandstill(t *testing.T) {
 				p := newPausable(t, c.before.MinDec)
 				p.run(&lease{held: true})
 				time.Sleep(time.Minute)
-				p.standStill(2 * retireDue)
+				p.pause(2 * retireDue)
 				time.Sleep(retireDue)
 				p.wantState("es", c.before)
 				time.Sleep(3 * interval)
@@ -64,13 +64,13 @@ func TestWaitsAnewAfterALongStandstill(t *testing.T) {
 }
 
 // Repeated short pauses, such as VM snapshots, must not postpone a retirement indefinitely.
-func TestShortStandstillsPostponeNothing(t *testing.T) {
+func TestShortPausesDoNotDelayRetirement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := newPausable(t, 1)
 		p.run(&lease{held: true})
-		for began := p.now(); p.now().Sub(began) < retireDue+3*interval; {
-			p.standStill(5 * time.Second)
+		for start := p.now(); p.now().Sub(start) < retireDue+3*interval; {
+			p.pause(5 * time.Second)
 			time.Sleep(time.Minute)
 		}
 		p.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
@@ -87,24 +87,24 @@ func (l pausingLease) Hold(context.Context) (bool, error) {
 
 // The keeper is paused between its last read and the retirement, while an operator lets
 // version 1 sign again.
-func TestNoWriteByAReadingFromBeforeAStandstill(t *testing.T) {
+func TestNoWriteFromReadBeforePause(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := newPausable(t, 1)
-		readsAtLastRenewal, hasPaused := 0, false
+		readsAtLastRenewal, paused := 0, false
 		p.run(pausingLease{pause: func() {
 			reads := p.vault.Calls("read", "transit/keys/es")
-			isAboutToWrite := reads == readsAtLastRenewal+2
+			aboutToWrite := reads == readsAtLastRenewal+2
 			readsAtLastRenewal = reads
-			if isAboutToWrite && !hasPaused {
-				hasPaused = true
-				p.standStill(20 * time.Second)
+			if aboutToWrite && !paused {
+				paused = true
+				p.pause(20 * time.Second)
 				p.setMinimums("es", minimums{MinDec: 1})
 			}
 		}})
 		time.Sleep(retireDue + 3*interval)
 		synctest.Wait()
-		if !hasPaused {
+		if !paused {
 			t.Fatal("the keeper was never about to write")
 		}
 		if s := p.state("es"); s.MinDec != 1 {

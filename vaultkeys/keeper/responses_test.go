@@ -34,7 +34,7 @@ func (e *editedVault) Read(ctx context.Context, path string, out any) (vaultapi.
 }
 
 // A malformed response must leave the ring unchanged, even though a rotation is due.
-func TestMalformedAnswers(t *testing.T) {
+func TestMalformedResponses(t *testing.T) {
 	t.Parallel()
 	versionsIn := func(data map[string]any) map[string]any {
 		versions, ok := data["keys"].(map[string]any)
@@ -91,7 +91,7 @@ func TestHMACWithoutVersions(t *testing.T) {
 
 // Older Vault versions return imported RSA keys as PKCS #1. Revoking the expected kid
 // shows that the keeper computes the same one, since it then finds no usable version.
-func TestOldRSAKeys(t *testing.T) {
+func TestPKCS1PublicKey(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("rs", signer.RS256))
 	pub, ok := f.vault.Public("rs", 1).(*rsa.PublicKey)
@@ -109,7 +109,7 @@ func TestOldRSAKeys(t *testing.T) {
 // The keeper may count only the time for which a deactivation has certainly held: from the
 // arrival of the first response that shows it to the sending of the latest request. The
 // minimum could have been raised just before the former or lowered just after the latter.
-func TestSlowAnswers(t *testing.T) {
+func TestSlowResponses(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, unrotated("es", signer.ES256))
 	f.vault.Rotate("es")
@@ -150,7 +150,7 @@ func TestSlowAnswers(t *testing.T) {
 
 // The ring's policy must determine both the delay before deactivation, so that all replicas
 // have switched versions, and the keeper's own clock skew limit.
-func TestPolicyOfTheReplicas(t *testing.T) {
+func TestUsesRingPolicy(t *testing.T) {
 	t.Parallel()
 	r := unrotated("es", signer.ES256)
 	r.Policy.RefreshInterval = 3 * interval
@@ -164,22 +164,22 @@ func TestPolicyOfTheReplicas(t *testing.T) {
 	f.vault.Skew(0)
 	k := f.keeper(f.vault)
 	f.round(k)
-	untilFence := ahead + delay + r.Policy.RefreshInterval + r.Policy.ClockSkew
-	wantAfter(t, "deactivated", f.untilChange(k, "es", period), untilFence)
+	untilDeactivation := ahead + delay + r.Policy.RefreshInterval + r.Policy.ClockSkew
+	wantAfter(t, "deactivated", f.untilChange(k, "es", period), untilDeactivation)
 
 	f.vault.Skew(-ahead)
 	f.round(f.keeper(f.vault)) // a new keeper reads the ring in its first round
 }
 
 // The limit is 5s, but a 6s offset may go undetected because Date has whole seconds.
-func TestClockOutOfStep(t *testing.T) {
+func TestClockSkew(t *testing.T) {
 	t.Parallel()
 	for _, by := range []time.Duration{7 * time.Second, -7 * time.Second, 10000 * time.Hour, -10000 * time.Hour} {
 		f := newFixture(t)
 		f.Advance(period)
 		f.vault.Skew(by)
 		err := f.keeper(f.vault).Round(t.Context())
-		if reason := reasonSeen(t, f); err == nil || reason != "clock_skew" {
+		if reason := failureReason(t, f); err == nil || reason != "clock_skew" {
 			t.Errorf("offset %v: error %v with reason %q, want clock_skew", by, err, reason)
 		}
 		f.wantState("es", state{Latest: 1, MinDec: 1})
@@ -188,7 +188,7 @@ func TestClockOutOfStep(t *testing.T) {
 
 // A rotation must be due by both Vault's clock and the keeper's. Without a Date header, the
 // keeper assumes that Vault's clock lags by the maximum skew.
-func TestBothClocksMustSaySo(t *testing.T) {
+func TestStepMustBeDueOnBothClocks(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		skew   time.Duration

@@ -53,7 +53,7 @@ func ReadRing(ctx context.Context, vault transit.ReadWriter, paths transit.Paths
 	if !ring.Algorithm.Symmetric() {
 		r.ListedVersions, r.Unusable, err = listedVersions(ring, &key)
 	}
-	if !r.fitsType() {
+	if !r.typeMatches() {
 		return r, r.Validate() // reports the type mismatch
 	}
 	if key.Latest < 1 {
@@ -86,14 +86,14 @@ func (r *KeyRead) Lists(kid string) bool {
 func keyType(c *RingConfig) string { return transit.ParamsOf(c.Algorithm, c.RSABits).KeyType }
 
 // typeMatches reports whether the key or any of its versions has the ring's key type.
-func (r *KeyRead) fitsType() bool {
+func (r *KeyRead) typeMatches() bool {
 	return len(r.ListedVersions) > 0 || r.Key.Type == keyType(r.Config)
 }
 
 // Validate returns [transit.ErrMisconfigured] if the key must not sign.
 func (r *KeyRead) Validate() error {
 	wantType := keyType(r.Config)
-	if r.fitsType() {
+	if r.typeMatches() {
 		wantType = r.Key.Type
 	}
 	return transit.CheckKey(r.Config.Name, r.path, wantType, &r.Key)
@@ -131,11 +131,11 @@ func (r *KeyRead) VaultTime() time.Time {
 
 // Evaluate sets r.RingState as of now. Every listed version is eligible to sign unless
 // its kid is excluded (revoked, for example) or [FromProof], which implies deactivation.
-func (r *KeyRead) Evaluate(now time.Time, barred func(kid string) bool) {
+func (r *KeyRead) Evaluate(now time.Time, excluded func(kid string) bool) {
 	r.RingState = lifecycle.RingState{Ring: r.Key.Ring, Policy: r.Config.EffectivePolicy(), Now: now}
 	for _, v := range r.ListedVersions {
-		isBarred := v.KID != "" && barred(v.KID) // an unknown kid is never excluded
-		if v.KIDFrom != FromProof && !isBarred {
+		skip := v.KID != "" && excluded(v.KID) // an unknown kid is never excluded
+		if v.KIDFrom != FromProof && !skip {
 			r.Versions = append(r.Versions, lifecycle.Version{Number: v.Version, CreatedAt: v.CreatedAt})
 		}
 	}

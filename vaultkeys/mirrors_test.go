@@ -16,9 +16,9 @@ import (
 )
 
 // A fakeMirror serves a JWKS mirror. It responds with 502 while its body is empty.
-type publicCopy struct{ body atomic.Value }
+type fakeMirror struct{ body atomic.Value }
 
-func (c *publicCopy) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+func (c *fakeMirror) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	body, _ := c.body.Load().(string)
 	if body == "" {
 		w.WriteHeader(http.StatusBadGateway)
@@ -26,10 +26,10 @@ func (c *publicCopy) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, body)
 }
 
-func (c *publicCopy) set(body string) { c.body.Store(body) }
+func (c *fakeMirror) set(body string) { c.body.Store(body) }
 
 // publish copies the replica's JWKS to the mirror.
-func (c *publicCopy) publish(f *fixture) { c.set(string(f.rings.JWKS().Body)) }
+func (c *fakeMirror) publish(f *fixture) { c.set(string(f.rings.JWKS().Body)) }
 
 // newMirrorFixture returns an empty mirror and a replica that monitors it. The replica has
 // three rings with a publish_delay of delay, and its configuration revokes the kid
@@ -37,9 +37,9 @@ func (c *publicCopy) publish(f *fixture) { c.set(string(f.rings.JWKS().Body)) }
 //
 // check polls the mirror, reloads the rings and returns the active alarms as "ring kind
 // version", such as "es copy_lags 2". Version 0 stands for the whole ring.
-func newWatchedCopy(t *testing.T, delay time.Duration, revoked string) (f *fixture, c *publicCopy, check func() string) {
+func newMirrorFixture(t *testing.T, delay time.Duration, revoked string) (f *fixture, c *fakeMirror, check func() string) {
 	t.Helper()
-	c = &publicCopy{}
+	c = &fakeMirror{}
 	server := httptest.NewServer(c)
 	t.Cleanup(server.Close)
 	f = newFixture(t, func(cfg *vaultkeys.RingsConfig) {
@@ -50,9 +50,9 @@ func newWatchedCopy(t *testing.T, delay time.Duration, revoked string) (f *fixtu
 		}
 	}, ring("es", signer.ES256), ring("ed", signer.EdDSA), ring("hs", signer.HS256))
 	f.load(t)
-	checkCopies := vaultkeys.CopyChecker(f.rings)
+	pollMirrors := vaultkeys.MirrorPoller(f.rings)
 	return f, c, func() string {
-		checkCopies(t.Context())
+		pollMirrors(t.Context())
 		f.load(t)
 		var alarms []string
 		for _, a := range f.rings.Alarms() {
@@ -64,9 +64,9 @@ func newWatchedCopy(t *testing.T, delay time.Duration, revoked string) (f *fixtu
 
 // A mirror that lacks a new version halfway through its publish_delay raises an alarm.
 // The steps are cumulative.
-func TestCopyLags(t *testing.T) {
+func TestMirrorLagging(t *testing.T) {
 	t.Parallel()
-	f, c, check := newWatchedCopy(t, publishDelay, "")
+	f, c, check := newMirrorFixture(t, publishDelay, "")
 
 	// The mirror has version 1 of es and ed, but not the new version 2 of es.
 	c.publish(f)
@@ -113,7 +113,7 @@ func TestCopyLags(t *testing.T) {
 
 // A mirror that is unreadable for an hour, or half of publish_delay if shorter, raises an
 // alarm. A mirror that was never read counts as unreadable since startup.
-func TestCopyUnread(t *testing.T) {
+func TestMirrorUnreadable(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		delay time.Duration // publish_delay
@@ -125,7 +125,7 @@ func TestCopyUnread(t *testing.T) {
 		t.Run("publish_delay "+tc.delay.String(), func(t *testing.T) {
 			t.Parallel()
 			const unread = "es copy_unread 0, ed copy_unread 0"
-			f, c, check := newWatchedCopy(t, tc.delay, "")
+			f, c, check := newMirrorFixture(t, tc.delay, "")
 			wantAlarms := func(when, want string) {
 				t.Helper()
 				if got := check(); got != want {
@@ -155,7 +155,7 @@ func TestCopyUnread(t *testing.T) {
 	}
 }
 
-func TestCopyHasRevokedKey(t *testing.T) {
+func TestMirrorHasRevokedKey(t *testing.T) {
 	t.Parallel()
 	public, _, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -163,7 +163,7 @@ func TestCopyHasRevokedKey(t *testing.T) {
 	}
 	// Kids are 43 characters long.
 	revoked := signer.Key{Algorithm: signer.EdDSA, KID: strings.Repeat("r", 43), Public: public}
-	f, c, check := newWatchedCopy(t, publishDelay, revoked.KID)
+	f, c, check := newMirrorFixture(t, publishDelay, revoked.KID)
 	withRevoked, _, err := vaultkeys.MarshalJWKS(append(f.rings.JWKS().Keys, revoked))
 	if err != nil {
 		t.Fatal(err)

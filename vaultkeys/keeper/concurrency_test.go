@@ -16,7 +16,7 @@ import (
 
 // If the ring changes between the two reads that precede a write, the keeper must drop the
 // action it planned from the first.
-func TestReadsAgainBeforeAWrite(t *testing.T) {
+func TestRereadsBeforeWrite(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		ring    vaultkeys.RingConfig
@@ -116,7 +116,7 @@ func (s *laggingVault) Read(ctx context.Context, path string, out any) (vaultapi
 
 // However the keepers' requests interleave, no minimum is lowered, no version is retired
 // early, and old versions are eventually retired.
-func TestLongSeveralKeepers(t *testing.T) {
+func TestLongConcurrentKeepers(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		f := newFixture(t, ringOf("r", rapid.SampledFrom([]signer.Algorithm{signer.EdDSA, signer.HS256}).Draw(rt, "alg")))
@@ -128,8 +128,8 @@ func TestLongSeveralKeepers(t *testing.T) {
 		// index of the keeper making the current request.
 		nested := 0
 		f.vault.Hook(func(ctx context.Context, _, _ string) {
-			isLast := nested == len(keepers)-1
-			if isLast || !rapid.Bool().Draw(rt, "meanwhile") {
+			last := nested == len(keepers)-1
+			if last || !rapid.Bool().Draw(rt, "meanwhile") {
 				return
 			}
 			nested++
@@ -138,7 +138,7 @@ func TestLongSeveralKeepers(t *testing.T) {
 		})
 		defer f.vault.Hook(nil)
 
-		fencedAt := map[int]time.Time{} // when min_encryption_version reached or passed each version
+		deactivatedAt := map[int]time.Time{} // when min_encryption_version reached or passed each version
 		before := f.state("r")
 		for range rapid.IntRange(20, 60).Draw(rt, "rounds") {
 			f.Advance(time.Duration(rapid.IntRange(1, 300).Draw(rt, "seconds")) * time.Second)
@@ -148,7 +148,7 @@ func TestLongSeveralKeepers(t *testing.T) {
 			_ = keepers[0].Round(t.Context()) // only the ring's state matters
 			after := f.state("r")
 			for version := before.MinEnc + 1; version <= after.MinEnc; version++ { // two keepers may both raise it in one round
-				fencedAt[version] = f.Now()
+				deactivatedAt[version] = f.Now()
 			}
 			if after.MinDec < before.MinDec || after.MinEnc < before.MinEnc {
 				rt.Fatalf("a minimum was lowered: %+v became %+v\n%s", before, after, f.log)
@@ -157,8 +157,8 @@ func TestLongSeveralKeepers(t *testing.T) {
 				rt.Fatalf("a version that may sign was retired: %+v became %+v\n%s", before, after, f.log)
 			}
 			if after.MinDec > before.MinDec {
-				at, wasFenced := fencedAt[after.MinDec]
-				if wait := f.Now().Sub(at); !wasFenced || wait < retireDue {
+				at, deactivated := deactivatedAt[after.MinDec]
+				if wait := f.Now().Sub(at); !deactivated || wait < retireDue {
 					rt.Fatalf("%+v became %+v only %v after deactivation, want at least %v\n%s", before, after, wait, retireDue, f.log)
 				}
 			}
@@ -167,7 +167,7 @@ func TestLongSeveralKeepers(t *testing.T) {
 
 		// Let a single keeper complete a rollover.
 		f.vault.Hook(nil)
-		f.Advance(fenceDue)
+		f.Advance(deactivateDue)
 		for range int(retireDue/step) + 20 {
 			f.Advance(step)
 			f.round(keepers[0])
