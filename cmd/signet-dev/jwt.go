@@ -140,7 +140,7 @@ func (j *jwts) goodToken(key signer.Key, iss json.RawMessage) (header, claims ma
 	var rules []clients.UserRule
 	for _, id := range j.registry.IDs() {
 		if c, ok := j.registry.Lookup(id); ok {
-			rules = append(rules, c.Users(requested)...)
+			rules = append(rules, c.UserRules(requested)...)
 		}
 	}
 	if len(rules) == 0 {
