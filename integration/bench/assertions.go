@@ -15,12 +15,11 @@ import (
 	"signet/integration/bench/loadgen"
 )
 
-// platform signs the JWTs of two clients that have no secret. One is a workload, which presents
-// the same token again and again. The other uses private_key_jwt, with a new assertion for each
-// request.
+// A platform signs JWTs for two clients without secrets: a workload that reuses one token,
+// and a private_key_jwt client that needs a new assertion per request.
 type platform struct {
 	key        ed25519.PrivateKey
-	assertions atomic.Int64 // how many assertions were created; the number is the jti of the last one
+	assertions atomic.Int64 // supplies each assertion's jti
 }
 
 const (
@@ -28,14 +27,13 @@ const (
 	workloadSubject = "system:serviceaccount:shop:bench"
 )
 
-// newPlatform returns a platform with a new key.
 func newPlatform() *platform {
 	_, key, _ := ed25519.GenerateKey(nil) // never fails
 	return &platform{key: key}
 }
 
-// registerClients adds both clients to the devstack's clients.yaml, and waits until Signet has read the
-// file.
+// registerClients adds both clients to the devstack's clients.yaml and waits for Signet to
+// reload it.
 func (p *platform) registerClients(ctx context.Context, s *stack) error {
 	path := filepath.Join(s.dir, "clients.yaml")
 	old, err := os.ReadFile(path)
@@ -55,14 +53,13 @@ func (p *platform) registerClients(ctx context.Context, s *stack) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	for {
-		// Signet accepts the workload's token when it has read the file.
 		_, err := loadgen.Once(ctx, s.host("SIGNET_URL"), s.assertionRequest(p.workloadToken(s)))
 		if err == nil {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the clients without a secret are not known: %w", err)
+			return fmt.Errorf("waiting for Signet to load the assertion clients: %w", err)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
@@ -75,7 +72,7 @@ func (p *platform) workloadToken(s *stack) string {
 		s.env["SIGNET_URL"], now+7200, now, workloadIssuer, now+3600, now, workloadSubject))
 }
 
-// newAssertion returns an assertion for private_key_jwt. Signet accepts it only once.
+// newAssertion returns a single-use private_key_jwt assertion.
 func (p *platform) newAssertion(s *stack) string {
 	now := time.Now().Unix()
 	return p.sign(fmt.Sprintf(`{"iss":"keyed","sub":"keyed","aud":%q,"exp":%d,"iat":%d,"jti":"%032d"}`, s.env["SIGNET_URL"], now+60, now, p.assertions.Add(1)))
@@ -83,14 +80,12 @@ func (p *platform) newAssertion(s *stack) string {
 
 var assertionHeader = base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"EdDSA","kid":"bench"}`))
 
-// sign returns a JWT with these claims.
 func (p *platform) sign(claims string) string {
 	input := assertionHeader + "." + base64.RawURLEncoding.EncodeToString([]byte(claims))
 	return input + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(p.key, []byte(input)))
 }
 
-// assertionRequest returns a request for an access token, in which an assertion proves who the
-// client is.
+// assertionRequest returns a token request that authenticates with a client assertion.
 func (s *stack) assertionRequest(assertion string) []byte {
 	form := url.Values{
 		"grant_type": {"client_credentials"}, "client_assertion": {assertion},
@@ -102,12 +97,12 @@ func (s *stack) assertionRequest(assertion string) []byte {
 // privateKeySeries returns a series that sends a new assertion with each request.
 func (p *platform) privateKeySeries(s *stack) series {
 	newCaller := func() loadgen.Caller {
-		return func(answer []byte) ([]byte, error) {
-			if answer != nil && !strings.Contains(string(answer), accessToken) {
-				return nil, fmt.Errorf("%w: no token: %.300s", errAnswer, answer)
+		return func(resp []byte) ([]byte, error) {
+			if resp != nil && !strings.Contains(string(resp), accessToken) {
+				return nil, fmt.Errorf("%w: no token: %.300s", errBadResponse, resp)
 			}
 			return s.assertionRequest(p.newAssertion(s)), nil
 		}
 	}
-	return series{addr: s.host("SIGNET_URL"), perAnswer: 1, newCaller: newCaller}
+	return series{addr: s.host("SIGNET_URL"), perResponse: 1, newCaller: newCaller}
 }

@@ -15,24 +15,21 @@ import (
 	"time"
 )
 
-// The targets of the section audit: how many times as fast as jq the commands must read a log, and
-// how much memory they may use. `reconcile` uses every core and jq only one, but `reconcile` also
-// reads the issuance records, which are larger than the log. So its target is low. Reading the log
-// by mmap would be faster. But if a log rotation truncated the file meanwhile, the program would
-// crash.
+// Targets of the audit section: speed relative to jq, and peak memory. The target for
+// reconcile is low because it also reads the issuance records, which are larger than the
+// log. mmap would be faster, but would crash if log rotation truncated the file.
 const (
 	traceTimesJQ     = 10.0
 	reconcileTimesJQ = 1.0
 	maxAuditPeak     = 200 << 20 // bytes
 )
 
-// auditRounds is how often each program runs. The programs take turns.
+// auditRounds is the number of interleaved runs of each program.
 const auditRounds = 3
 
-// jqFilter is the jq program that finds the same signatures in the log as Signet does.
+// jqFilter extracts the same signatures from the log as Signet does.
 const jqFilter = `select(.type=="response" and (.request.path|startswith("transit/sign/"))) | .request.data.batch_input[] | [.input,.reference] | @tsv`
 
-// auditResult has the figures of the section audit.
 type auditResult struct {
 	LogBytes    int64      `json:"log_bytes"`
 	RecordBytes int64      `json:"record_bytes"`
@@ -40,8 +37,7 @@ type auditResult struct {
 	Runs        []auditRun `json:"runs"`
 }
 
-// auditRun is a program that reads the log, and how long it took: the figures of the median
-// round, but the largest memory of all rounds.
+// An auditRun holds one program's median round, with the peak memory of all rounds.
 type auditRun struct {
 	Name    string        `json:"name"`
 	Wall    time.Duration `json:"wall_ns"`
@@ -49,25 +45,24 @@ type auditRun struct {
 	Slowest time.Duration `json:"wall_slowest_ns"`
 	CPU     time.Duration `json:"cpu_ns"`
 	Peak    int64         `json:"peak_bytes"`
-	// TimesJQ is how many times as fast as jq the program was; AtLeast is the target. 0 = the
-	// program is jq.
+	// TimesJQ is the speed relative to jq, and AtLeast its target. Both are zero for jq.
 	TimesJQ float64 `json:"times_jq,omitempty"`
 	AtLeast float64 `json:"times_jq_at_least,omitempty"`
 
 	args []string // the program and its arguments
 }
 
-// benchAudit writes a clear audit log and its records, and has each program read them.
+// benchAudit writes an unhashed audit log with matching records and times each program on it.
 func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditResult, error) {
 	jq, err := exec.LookPath("jq")
 	if err != nil {
-		return nil, errors.New("signet audit is compared with jq: install it, or leave the section out with -only tokens or -only sessions")
+		return nil, errors.New("the audit section needs jq; install it, or choose another section with -only")
 	}
 	dir, err := os.MkdirTemp("", "signet-bench-audit-")
 	if err != nil {
-		return nil, fmt.Errorf("making a directory: %w", err)
+		return nil, fmt.Errorf("creating a temporary directory: %w", err)
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // it is in the directory for temporary files
+	defer os.RemoveAll(dir) // best-effort cleanup
 	_, _ = fmt.Fprintf(progress, "writing an audit log of %d MB and its records ...\n", megabytes)
 	r, jti, err := writeAudit(dir, int64(megabytes)<<20)
 	if err != nil {
@@ -83,7 +78,7 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 	}
 	rounds := make([][]auditRun, len(r.Runs))
 	for n := range auditRounds {
-		for i, program := range r.Runs { // program is a copy, which gets the figures of this round
+		for i, program := range r.Runs { // program is a copy, so measure does not overwrite earlier rounds
 			_, _ = fmt.Fprintf(progress, "%s, round %d of %d\n", program.Name, n+1, auditRounds)
 			if err := program.measure(ctx); err != nil {
 				return nil, err
@@ -100,8 +95,7 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 	return r, nil
 }
 
-// medianRun returns the run whose time is the median, with the shortest and the longest time and
-// the largest memory of all runs.
+// medianRun returns the median run, with the time range and peak memory of all runs.
 func medianRun(runs []auditRun) auditRun {
 	slices.SortFunc(runs, func(a, b auditRun) int { return cmp.Compare(a.Wall, b.Wall) })
 	median := runs[len(runs)/2]
@@ -112,20 +106,19 @@ func medianRun(runs []auditRun) auditRun {
 	return median
 }
 
-// measure runs the program to its end. The program gets no environment variables, so that it does
-// not connect to a Vault. Its peak memory is at least the memory of this process, because Linux
-// starts the program as a copy of this process. So this process must be small when it calls
-// measure.
+// measure runs the program with an empty environment, so that it cannot reach a Vault. The
+// reported peak memory includes this process's, because Linux forks it first, so call
+// measure while this process is still small.
 func (r *auditRun) measure(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, r.args[0], r.args[1:]...)
 	cmd.Env = []string{}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
-	began := time.Now()
+	start := time.Now()
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("running %s: %w\n%s", r.Name, err, stderr.Bytes())
 	}
-	r.Wall = time.Since(began)
+	r.Wall = time.Since(start)
 	r.CPU = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	if usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
 		r.Peak = int64(usage.Maxrss) << 10 // from KiB
@@ -133,11 +126,11 @@ func (r *auditRun) measure(ctx context.Context) error {
 	return nil
 }
 
-// print prints the table. Its error names each target that was missed.
+// print writes the table and returns an error for each missed target.
 func (r *auditResult) print(out io.Writer) error {
 	var missed []error
 	w := newTable(out, 0)
-	_, _ = fmt.Fprintf(w, "\n%d MB of clear audit log, %d MB of records\twall\tCPU\tpeak memory\ttimes as fast as jq\ttargets\t\n", r.LogBytes>>20, r.RecordBytes>>20)
+	_, _ = fmt.Fprintf(w, "\n%d MB of unhashed audit log, %d MB of records\twall\tCPU\tpeak memory\ttimes as fast as jq\ttargets\t\n", r.LogBytes>>20, r.RecordBytes>>20)
 	for i := range r.Runs {
 		run := &r.Runs[i]
 		times, targets := "-", ""

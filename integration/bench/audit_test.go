@@ -11,15 +11,12 @@ import (
 	"signet/admin/auditor/reconcile"
 )
 
-// TestAuditTargets prints the result of a program that must be 10 times as fast as jq, and use at
-// most 200 MB. The table must mark each missed target, and print must return errMissed if there is
-// one.
 func TestAuditTargets(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		run    auditRun
-		missed int    // number of missed targets
-		prints string // a part of the table
+		missed int
+		prints string // substring of the table
 	}{
 		"at the targets": {run: auditRun{TimesJQ: 10, Peak: 200 << 20}, missed: 0, prints: "10.0"},
 		"too slow":       {run: auditRun{TimesJQ: 9.94, Peak: 1}, missed: 1, prints: ">= 10 times MISSED, <= 200 MB"},
@@ -30,16 +27,15 @@ func TestAuditTargets(t *testing.T) {
 		var out bytes.Buffer
 		err := (&auditResult{Runs: []auditRun{{Name: "jq"}, c.run}}).print(&out)
 		if n := strings.Count(out.String(), "MISSED"); n != c.missed || !strings.Contains(out.String(), c.prints) {
-			t.Errorf("%s: %d targets are marked, want %d, and %q in\n%s", name, n, c.missed, c.prints, out.String())
+			t.Errorf("%s: got %d missed targets, want %d, and %q in\n%s", name, n, c.missed, c.prints, out.String())
 		}
 		if errors.Is(err, errMissed) != (c.missed > 0) {
-			t.Errorf("%s: the error is %v", name, err)
+			t.Errorf("%s: unexpected result %v", name, err)
 		}
 	}
 }
 
-// TestMeasure measures a program that succeeds, and one that fails. The error of the second must
-// have the text that the program printed.
+// The error for a failed program includes its output.
 func TestMeasure(t *testing.T) {
 	t.Parallel()
 	run := auditRun{args: []string{"true"}}
@@ -52,8 +48,7 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
-// TestWrittenAudit writes an audit log of 1 MB and its issuance records. Package reconcile must
-// find each signature in both files, and have no finding.
+// The generated log and records reconcile without findings.
 func TestWrittenAudit(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

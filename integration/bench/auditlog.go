@@ -23,9 +23,8 @@ const (
 	auditRing   = "signet-es256"
 )
 
-// writeAudit writes an audit log of Vault in clear text, of at least size bytes, and the issuance
-// records of the same signatures. It returns the jti of the last token in the log, so that
-// `signet audit trace` must read the whole log to find it.
+// writeAudit writes at least size bytes of unhashed Vault audit log, and matching issuance
+// records. It returns the last token's jti, which forces a trace to read the whole log.
 func writeAudit(dir string, size int64) (r *auditResult, jti string, err error) {
 	// `signet audit` needs a valid configuration, but connects to none of these servers.
 	config := `issuer: https://tokens.example.com
@@ -37,28 +36,26 @@ redis: {insecure: true}
 		return nil, "", fmt.Errorf("writing a configuration: %w", err)
 	}
 
-	// Open both files, with a writer for the format of each.
 	logged, err := os.Create(filepath.Join(dir, logFile))
 	if err != nil {
-		return nil, "", fmt.Errorf("making a log: %w", err)
+		return nil, "", fmt.Errorf("creating the log: %w", err)
 	}
 	defer logged.Close() //nolint:errcheck // synced below
 	recorded, err := os.Create(filepath.Join(dir, recordsFile))
 	if err != nil {
-		return nil, "", fmt.Errorf("making records: %w", err)
+		return nil, "", fmt.Errorf("creating the records: %w", err)
 	}
 	defer recorded.Close() //nolint:errcheck // synced below
 	logBuffer := bufio.NewWriterSize(logged, 1<<20)
 	records := &recordWriter{out: bufio.NewWriterSize(recorded, 1<<20)}
 	log := vaultlogtest.New(logBuffer, vaultlogtest.Config{Clear: vaultinit.ClearRequestKeys})
 
-	// Each round of the loop writes the log and the records of one batch, which is a request for many
-	// signatures. The records are a declaration of each signature, and then the outcome of the batch.
+	// Each iteration writes one batch: its log entries, intent records and outcome.
 	r = &auditResult{}
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	records.write(audit.Record{Time: at, Event: audit.EventStart, Build: "bench"})
 	for ; r.LogBytes < size; at = at.Add(10 * time.Millisecond) {
-		first := records.seq + 1 // the number of the batch's first record, which is the batch's number too
+		first := records.seq + 1 // a batch's ID is the sequence number of its first record
 		b := vaultlogtest.Batch{Time: at, Key: auditRing, Version: 1, ID: vaultlogtest.ID(uint64(r.Signatures))}
 		for range batchSize {
 			digest := sha256.Sum256(fmt.Append(nil, r.Signatures))
@@ -82,8 +79,7 @@ redis: {insecure: true}
 		r.LogBytes = info.Size() + int64(logBuffer.Buffered())
 	}
 
-	// Both files are synced to the disk here. Otherwise the system would write them while the
-	// measured programs read.
+	// Sync now, or writeback would compete with the measured programs.
 	if err := errors.Join(logBuffer.Flush(), records.out.Flush(), logged.Sync(), recorded.Sync()); err != nil {
 		return nil, "", fmt.Errorf("writing a log and records: %w", err)
 	}
@@ -95,8 +91,7 @@ redis: {insecure: true}
 	return r, jti, nil
 }
 
-// tokenRecord returns the record of an access token with typical values. input is the signed hash,
-// in base64.
+// tokenRecord returns a typical access token record. input is the base64-encoded digest.
 func tokenRecord(at time.Time, jti, input string) audit.Record {
 	return audit.Record{
 		Time: at, Event: audit.EventToken, JTI: jti, Grant: "client_credentials", ClientID: "orders", Auth: "client_secret_basic",
@@ -107,15 +102,15 @@ func tokenRecord(at time.Time, jti, input string) audit.Record {
 	}
 }
 
-// recordWriter writes issuance records as Signet does: each has the hash of the one before it.
+// A recordWriter writes hash-chained issuance records, like Signet's journal.
 type recordWriter struct {
 	out  *bufio.Writer
 	seq  uint64 // of the last record
-	head string // the hash of the last record
-	line []byte // a buffer
+	head string // hash of the last record
+	line []byte // reused buffer
 }
 
-// write writes a record. An error of writing is returned by the next out.Flush.
+// write appends r. Errors are reported by the next out.Flush.
 func (w *recordWriter) write(r audit.Record) {
 	w.seq++
 	r.V, r.Seq, r.Replica, r.Prev = audit.Version, w.seq, "signet-1", w.head

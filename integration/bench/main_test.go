@@ -12,17 +12,16 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestArguments runs the command with wrong arguments. Each must be an error before anything is
-// started.
+// Invalid arguments are rejected before anything is started.
 func TestArguments(t *testing.T) {
 	t.Parallel()
-	for args, want := range map[string]string{ // the arguments and a part of the error
+	for args, want := range map[string]string{ // substring of the error
 		"rounds 5":       `unexpected argument "rounds"`,
-		"-rounds 0":      "-rounds is at least 1",
+		"-rounds 0":      "-rounds must be at least 1",
 		"-duration 9ms":  "-duration at least 100ms",
 		"-connections 0": "numbers from 1 to 2000",
 		"-only keys":     "-only is tokens, audit or sessions",
-		"-audit-mb 0":    "-audit-mb is at least 1",
+		"-audit-mb 0":    "-audit-mb must be at least 1",
 		"-sessions 999":  "-sessions at least 1000",
 		"-what":          "not defined: -what",
 		"-json /none/x":  "open /none/x",
@@ -38,7 +37,6 @@ func TestArguments(t *testing.T) {
 	}
 }
 
-// TestHelp checks that -h prints examples and the flags, and that an unknown flag does so too.
 func TestHelp(t *testing.T) {
 	t.Parallel()
 	for _, flag := range []string{"-h", "-what"} {
@@ -49,14 +47,13 @@ func TestHelp(t *testing.T) {
 		}
 		for _, want := range []string{"Usage", "make bench", "-connections"} {
 			if !strings.Contains(progress.String(), want) {
-				t.Errorf("%s: the help does not have %q:\n%s", flag, want, progress.String())
+				t.Errorf("%s: help lacks %q:\n%s", flag, want, progress.String())
 			}
 		}
 	}
 }
 
-// TestQuick checks that -quick, in each form that package flag accepts, changes the defaults of
-// other flags. It must not change a given flag, here -rounds, even if -quick comes last.
+// -quick changes the defaults of other flags, but not flags that were set explicitly.
 func TestQuick(t *testing.T) {
 	t.Parallel()
 	want := options{
@@ -74,8 +71,7 @@ func TestQuick(t *testing.T) {
 	}
 }
 
-// TestFailedRunKeepsFigures gives -json a file with the figures of an earlier run. The context has
-// ended, so the run fails before it measures anything. The file must keep its content.
+// A failed run leaves the results of an earlier run in the -json file.
 func TestFailedRunKeepsFigures(t *testing.T) {
 	t.Parallel()
 	path := filetest.New(t, "bench.json", "earlier figures")

@@ -18,26 +18,25 @@ const (
 	vaultProcess  = "vault"
 	redisProcess  = "redis"
 	signetProcess = "signet"
-	floorProcess  = "floor" // the bare Go server of package floor, to compare Signet with
+	floorProcess  = "floor" // the baseline server of package floor
 	loadProcess   = "load"
 )
 
 var processNames = []string{vaultProcess, redisProcess, signetProcess, floorProcess, loadProcess}
 
-// processes are the processes whose CPU time and memory can be read.
+// processes holds the processes whose CPU time and memory are measured.
 type processes struct {
 	pids map[string]int // by name
-	note string         // says which figures are missing, and why; "" = none
+	note string         // explains missing measurements, if any
 }
 
-// usage is what a process has used so far.
 type usage struct {
 	cpu  time.Duration
-	peak int64 // the most memory since the last resetPeaks, in bytes
+	peak int64 // bytes, since the last resetPeaks
 }
 
-// findProcesses returns the processes to measure. devstack and floor are PIDs. Redis and Signet are
-// child processes of the devstack. Vault runs in the devstack's own process.
+// findProcesses locates the processes to measure, given two PIDs. Vault runs inside the
+// devstack, and Redis and Signet are its children.
 func findProcesses(devstack, floor int) *processes {
 	if _, err := readUsage(os.Getpid()); err != nil {
 		return &processes{note: "CPU time and memory are not available on this machine: " + err.Error()}
@@ -56,13 +55,13 @@ func findProcesses(devstack, floor int) *processes {
 	return p
 }
 
-// child returns the PID of a process with this parent and this name, or 0 if there is none.
+// child returns the PID of parent's child with the given name, or 0 if there is none.
 func child(parent int, name string) int {
 	paths, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			continue // the process has ended
+			continue // the process has exited
 		}
 		status := string(text)
 		if strings.HasPrefix(status, "Name:\t"+name+"\n") && strings.Contains(status, fmt.Sprintf("\nPPid:\t%d\n", parent)) {
@@ -76,7 +75,7 @@ func child(parent int, name string) int {
 // readUsage reads the CPU time of a process from its clock, which is more precise than /proc, and
 // its peak memory from /proc (proc_pid_status(5)).
 func readUsage(pid int) (u usage, err error) {
-	// This is how clock_getcpuclockid(3) computes the id of the clock (CPUCLOCK_SCHED in Linux).
+	// Compute the clock ID as clock_getcpuclockid(3) does (CPUCLOCK_SCHED).
 	const scheduled = 2
 	clockID := int32(^pid<<3 | scheduled)
 	var t unix.Timespec
@@ -94,8 +93,8 @@ func readUsage(pid int) (u usage, err error) {
 	return usage{cpu: time.Duration(t.Nano()), peak: u.peak << 10}, nil // from KiB
 }
 
-// read returns the usage of all processes by name. A process that has ended is left out, without an
-// error: the requests to it fail, and their errors say more.
+// read returns each process's usage by name. It omits processes that have exited, since
+// the failing requests report that better.
 func (p *processes) read() map[string]usage {
 	usages := map[string]usage{}
 	for name, pid := range p.pids {
@@ -106,8 +105,7 @@ func (p *processes) read() map[string]usage {
 	return usages
 }
 
-// resetPeaks resets the peak memory of all processes to their current memory. Where Linux does
-// not allow that, the peaks remain those since the processes started.
+// resetPeaks resets each process's peak memory, where Linux allows it.
 func (p *processes) resetPeaks() {
 	for _, pid := range p.pids {
 		// 5 resets the peak (proc_pid_clear_refs(5)).
@@ -115,9 +113,8 @@ func (p *processes) resetPeaks() {
 	}
 }
 
-// emptyLogs empties Vault's audit log and Signet's issuance records, which would otherwise grow to
-// some GB. Vault's file is truncated, because Vault keeps it open. The records are removed,
-// because Signet then makes a new file.
+// emptyLogs keeps Vault's audit log and the issuance records from growing to gigabytes.
+// Vault keeps its file open, so it is truncated; Signet recreates a removed file.
 func (s *stack) emptyLogs() error {
 	if err := os.Remove(s.env["SIGNET_RECORDS"]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("emptying the logs: %w", err)

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestProcesses starts a program named signet as a child of this process, which stands for the
-// devstack. findProcesses must find it while it runs, and read its usage.
+// The test process plays the devstack, with a child named signet.
 func TestProcesses(t *testing.T) {
 	t.Parallel()
 	sleep, err := exec.LookPath("sleep")
@@ -37,6 +36,6 @@ func TestProcesses(t *testing.T) {
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
 	if usages := p.read(); len(usages) != len(p.pids)-1 {
-		t.Errorf("%+v: want all processes but the one that has ended", usages)
+		t.Errorf("got %+v, want every process except the one that exited", usages)
 	}
 }

@@ -13,18 +13,17 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// The kinds of requests that are measured. Each has a row in the table for each number of
-// connections. The names must stay as they are, so that figures of different days can be compared.
+// Series names. They are stable so that results from different runs can be compared.
 const (
 	direct           = "direct transit/sign" // to Vault, without Signet
 	credentials      = "client_credentials"
-	floorCredentials = "floor: signs in process" // the floor is the bare Go server of package floor, to compare Signet with
+	floorCredentials = "floor: signs in process" // the baseline server of package floor
 	refreshing       = "refresh"
 	issuing          = "POST /v1/tokens"
 	introspect       = "introspection"
 	verifying        = "GET /v1/verify"
 	jwkSet           = "JWK set"
-	static           = "static handler" // the floor serves the JWK set
+	static           = "static handler" // the JWKS, served by the baseline server
 	batches          = "direct, batches of 128"
 	lists            = "list of 1,000"
 
@@ -33,22 +32,22 @@ const (
 	directRS256  = "direct transit/sign, RS256"
 	issuingRS256 = "POST /v1/tokens, RS256"
 
-	// By clients without a secret.
+	// Clients without a secret.
 	workload   = "client_credentials, workload token"
 	privateKey = "client_credentials, private_key_jwt"
 
-	// With a clear audit log in Vault, as `signet vault init --dedicated-mount` sets it up.
+	// With the unhashed audit log that `signet vault init --dedicated-mount` configures.
 	directClear      = "direct transit/sign, clear log"
 	credentialsClear = "client_credentials, clear log"
 )
 
 const (
-	// The numbers of connections that targets are for, beside 1.
+	// Connection counts that have targets, in addition to 1.
 	lowLevel  = 32
 	mainLevel = 128
 	highLevel = 512
 
-	batchSize        = 128 // signatures in a request, the most that Signet asks for
+	batchSize        = 128 // Signet's default maximum
 	batchConnections = 4
 	listLength       = 1000
 )
@@ -58,11 +57,11 @@ type measurement struct {
 	connections int
 }
 
-// group has the measurements that are compared with each other. They take turns in every round, so
-// that a change of the machine's speed affects them all.
+// A group holds measurements that are compared with each other. They are interleaved, so
+// that a change in the machine's speed affects them equally.
 type group struct {
-	members []measurement
-	clear   bool // Vault logs the requests in clear text during the measurements; otherwise as hashes
+	members  []measurement
+	unhashed bool // use an unhashed audit log
 }
 
 func plan(levels []int) []group {
@@ -81,8 +80,8 @@ func plan(levels []int) []group {
 		groups = append(groups, g)
 		if n == mainLevel {
 			otherAlgorithms := group{members: []measurement{{directEdDSA, n}, {issuingEdDSA, n}, {directRS256, n}, {issuingRS256, n}}}
-			clearLog := group{members: []measurement{{directClear, n}, {credentialsClear, n}}, clear: true}
-			groups = append(groups, otherAlgorithms, clearLog)
+			unhashedLog := group{members: []measurement{{directClear, n}, {credentialsClear, n}}, unhashed: true}
+			groups = append(groups, otherAlgorithms, unhashedLog)
 		}
 	}
 	return groups
@@ -90,19 +89,19 @@ func plan(levels []int) []group {
 
 type series struct {
 	addr string // host:port of the server
-	// perAnswer is the number of signatures or documents in an answer. Rates and CPU time are
-	// given for one of them.
-	perAnswer int
-	newCaller func() loadgen.Caller
+	// perResponse is the number of signatures or documents in a response. Rates and CPU
+	// time are reported per signature or document.
+	perResponse int
+	newCaller   func() loadgen.Caller
 }
 
-// An answer has one of these texts for each of its signatures or tokens, so they can be counted.
+// These markers occur once per signature or token in a response.
 const (
 	vaultSignature = `"signature":"vault:v1:`
 	accessToken    = `"access_token":"eyJ`
 )
 
-// The series introspect and verifying are missing: aboutToken creates them again for each round.
+// allSeries returns every series except introspect and verifying; see tokenSeries.
 func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	vault, signet := s.host("VAULT_ADDR"), s.host("SIGNET_URL")
 	all := map[string]series{}
@@ -130,13 +129,13 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	issueList := s.signetRequest("/v1/tokens", map[string]any{"tokens": requests})
 	all[lists] = repeat(signet, issueList, accessToken, listLength)
 
-	// The same requests to Signet and to the floor.
+	// Signet and the baseline server get identical requests.
 	all[credentials] = repeat(signet, s.tokenRequest(), accessToken, 1)
 	all[floorCredentials] = repeat(floor, s.tokenRequest(), accessToken, 1)
 	all[jwkSet] = repeat(signet, s.jwkSetRequest(), `{"keys":`, 1)
 	all[static] = repeat(floor, s.jwkSetRequest(), `{"keys":`, 1)
 
-	// The same requests as without a clear log: only the settings of Vault differ.
+	// Only Vault's settings differ for these.
 	all[directClear] = all[direct]
 	all[credentialsClear] = all[credentials]
 
@@ -144,7 +143,7 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	all[privateKey] = p.privateKeySeries(s)
 	login := s.signetRequest("/v1/tokens", map[string]any{"subject": "user:alice", "refresh": true})
 	refresh := s.signetRequest("/oauth2/token", url.Values{"grant_type": {"refresh_token"}, "refresh_token": {placeholder}})
-	all[refreshing] = series{addr: signet, perAnswer: 1, newCaller: func() loadgen.Caller { return refreshSession(login, refresh) }}
+	all[refreshing] = series{addr: signet, perResponse: 1, newCaller: func() loadgen.Caller { return refreshSession(login, refresh) }}
 	return all
 }
 
@@ -156,29 +155,29 @@ func (s *stack) jwkSetRequest() []byte {
 	return rawRequest("GET /.well-known/jwks.json", s.host("SIGNET_URL"), "Accept: */*", "")
 }
 
-// Each call gets a new token from Signet, because a token expires before this program ends.
-func (s *stack) aboutToken(ctx context.Context, name string) (series, error) {
+// tokenSeries returns a series that presents a fresh token, since tokens expire during a run.
+func (s *stack) tokenSeries(ctx context.Context, name string) (series, error) {
 	signet := s.host("SIGNET_URL")
-	answer, err := loadgen.Once(ctx, signet, s.tokenRequest())
+	resp, err := loadgen.Once(ctx, signet, s.tokenRequest())
 	if err != nil {
-		return series{}, fmt.Errorf("getting a token to ask about: %w", err)
+		return series{}, fmt.Errorf("getting a token to verify: %w", err)
 	}
-	token, err := findText(answer, "access_token")
+	token, err := findString(resp, "access_token")
 	if err != nil {
 		return series{}, err
 	}
 	if name == verifying {
-		// Without the parameter path Signet answers 204, which loadgen does not accept. With it
-		// Signet answers 200 with an empty body.
-		const question = "GET /v1/verify?audience=https%3A%2F%2Fapi.example.com&path=/"
-		request := rawRequest(question, signet, "Authorization: Bearer "+string(token), "")
-		const emptyBody = "" // bytes.Count finds the empty text once in an empty body, and more often in others
+		// The path parameter makes Signet respond with 200 instead of 204, which loadgen
+		// does not accept.
+		const target = "GET /v1/verify?audience=https%3A%2F%2Fapi.example.com&path=/"
+		request := rawRequest(target, signet, "Authorization: Bearer "+string(token), "")
+		const emptyBody = "" // bytes.Count returns 1 only for an empty body
 		return repeat(signet, request, emptyBody, 1), nil
 	}
 	return repeat(signet, s.signetRequest("/oauth2/introspect", url.Values{"token": {string(token)}}), `"active":true`, 1), nil
 }
 
-// signBody returns the body of the request by which Signet asks Vault for n signatures.
+// signBody returns a request for n signatures with the parameters that Signet uses.
 // https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data
 func signBody(algorithm signer.Algorithm, n int) map[string]any {
 	p := transit.ParamsOf(algorithm, 0)
@@ -200,45 +199,44 @@ func signBody(algorithm signer.Algorithm, n int) map[string]any {
 	}
 	var items []map[string]string
 	for i := range n {
-		input[0] = byte(i) // the texts must differ
-		// A reference is as long as a jti, which Signet sends here.
+		input[0] = byte(i) // the inputs must differ
+		// The reference has the length of a jti.
 		items = append(items, map[string]string{"input": base64.StdEncoding.EncodeToString(input), "reference": fmt.Sprintf("0123456789012345678%03d", i)})
 	}
 	body["batch_input"] = items
 	return body
 }
 
-// repeat returns a series that sends the same request again and again. Each answer must have the wanted text
-// perAnswer times.
-func repeat(addr string, request []byte, wanted string, perAnswer int) series {
+// repeat returns a series that always sends the same request. Each response must contain
+// marker exactly perResponse times.
+func repeat(addr string, request []byte, marker string, perResponse int) series {
 	newCaller := func() loadgen.Caller {
-		return func(answer []byte) ([]byte, error) {
-			if answer != nil && bytes.Count(answer, []byte(wanted)) != perAnswer {
-				return nil, fmt.Errorf("%w: %s is not in it %d times: %.300s", errAnswer, wanted, perAnswer, answer)
+		return func(resp []byte) ([]byte, error) {
+			if resp != nil && bytes.Count(resp, []byte(marker)) != perResponse {
+				return nil, fmt.Errorf("%w: want %s %d times in %.300s", errBadResponse, marker, perResponse, resp)
 			}
 			return request, nil
 		}
 	}
-	return series{addr: addr, perAnswer: perAnswer, newCaller: newCaller}
+	return series{addr: addr, perResponse: perResponse, newCaller: newCaller}
 }
 
-// placeholder stands in a request where the refresh token belongs. It has the length of a refresh
-// token, so that the length of the request does not change.
+// placeholder reserves space for the refresh token in a pre-encoded request.
 var placeholder = strings.Repeat("x", 78)
 
 func refreshSession(login, refresh []byte) loadgen.Caller {
 	refresh = bytes.Clone(refresh)
 	tokenIndex := bytes.Index(refresh, []byte(placeholder))
-	return func(answer []byte) ([]byte, error) {
-		if answer == nil {
+	return func(resp []byte) ([]byte, error) {
+		if resp == nil {
 			return login, nil
 		}
-		token, err := findText(answer, "refresh_token")
+		token, err := findString(resp, "refresh_token")
 		if err != nil {
 			return nil, err
 		}
 		if len(token) != len(placeholder) {
-			return nil, fmt.Errorf("%w: a refresh token of %d bytes, want %d", errAnswer, len(token), len(placeholder))
+			return nil, fmt.Errorf("%w: got a refresh token of %d bytes, want %d", errBadResponse, len(token), len(placeholder))
 		}
 		copy(refresh[tokenIndex:], token)
 		return refresh, nil

@@ -18,22 +18,21 @@ import (
 	"signet/refresh"
 )
 
-// The targets of the section sessions, in bytes of Redis' memory.
+// Targets of the sessions section, in bytes of Redis memory.
 const (
 	maxSessionBytes = 600
-	// maxSessionGrowth is how much a session may grow by its refreshes. A refresh replaces the session's
-	// record by a record of the same length, so the session should hardly grow.
+	// maxSessionGrowth is small because a refresh replaces the record with one of equal size.
 	maxSessionGrowth = 16
 )
 
 const (
-	manyRefreshes   = 1_000 // of one session, which must hardly grow by them
-	sampledSessions = 500   // sessions that are listed, refreshed and logged out
-	loginsAtOnce    = 16
-	clientID        = "webshop1" // the client of all sessions
+	manyRefreshes    = 1_000 // of one session, to measure its growth
+	sampledSessions  = 500   // sessions that are listed, refreshed and logged out
+	concurrentLogins = 16
+	clientID         = "webshop1" // the client of all sessions
 )
 
-// figure is a row of the table.
+// A figure is a row of the sessions table.
 type figure struct {
 	Name string `json:"name"`
 	// Unit is bytes or ns.
@@ -41,31 +40,30 @@ type figure struct {
 	Median float64 `json:"median"`
 	Worst  float64 `json:"worst"`
 	Tries  int     `json:"tries"`
-	// AtMost is the target; 0 for none.
+	// AtMost is the target, or zero if there is none.
 	AtMost float64 `json:"at_most,omitempty"`
 }
 
-// sessionBench measures how much memory a session takes in Redis, and how long it takes to list,
-// refresh and end one when there are many.
+// A sessionBench measures a session's memory in Redis and the latency of session
+// operations when there are many sessions.
 type sessionBench struct {
 	redis   *redis.Client
 	store   *refresh.Store
 	n       int                     // number of sessions
-	tokens  [sampledSessions]string // the newest refresh token of each sampled session
-	sids    [sampledSessions]string // the session id of each sampled session
-	figures []figure                // the results so far
+	tokens  [sampledSessions]string // latest refresh tokens
+	sids    [sampledSessions]string
+	figures []figure
 }
 
-// benchSessions stores n sessions in the Redis at an address, and measures the section sessions.
+// benchSessions runs the sessions section with n sessions in the Redis at addr.
 func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) ([]figure, error) {
-	const timeout = 30 * time.Second // so long that a slow operation is measured, and does not end the run
+	const timeout = 30 * time.Second // measure slow operations instead of failing
 	client := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1, DialTimeout: timeout, ReadTimeout: timeout, WriteTimeout: timeout})
 	defer client.Close() //nolint:errcheck // nothing is left to be sent
 	store := refresh.New(refresh.Config{
 		Redis: client, Keys: fixedKey{}, Timeout: timeout, Logger: slog.New(slog.DiscardHandler),
 		Grace: 30 * time.Second,
-		// No session expires during the run, and no tombstone. A tombstone is what Redis keeps of a
-		// revoked session.
+		// Keep sessions and tombstones from expiring during the run.
 		Idle: time.Hour, Absolute: time.Hour, TombstoneTTL: time.Hour,
 	})
 	b := &sessionBench{redis: client, store: store, n: n}
@@ -81,8 +79,8 @@ func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) 
 	if err != nil {
 		return nil, err
 	}
-	b.addBytes(fmt.Sprintf("all memory of Redis, over its %d sessions", n), (after-before)/float64(n), 0)
-	_, _ = fmt.Fprintln(progress, "refreshing, listing and ending sessions ...")
+	b.addBytes(fmt.Sprintf("total Redis memory per session, with %d sessions", n), (after-before)/float64(n), 0)
+	_, _ = fmt.Fprintln(progress, "refreshing, listing and revoking sessions ...")
 	if err := b.measureMemory(ctx); err != nil {
 		return nil, err
 	}
@@ -92,8 +90,7 @@ func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) 
 	return b.figures, nil
 }
 
-// fixedKey is a MAC key for refresh tokens, in place of the one in Vault. It makes no difference
-// for the figures.
+// fixedKey replaces the refresh token MAC key in Vault, which does not affect the results.
 type fixedKey struct{}
 
 func (fixedKey) Current() (int, []byte, error) { return 1, make([]byte, 32), nil }
@@ -102,29 +99,28 @@ func (fixedKey) Secret(_ context.Context, version int) ([]byte, bool, error) {
 	return make([]byte, 32), version == 1, nil
 }
 
-// usedMemory returns the memory that all of Redis uses, in bytes.
+// usedMemory returns Redis's total memory use.
 func (b *sessionBench) usedMemory(ctx context.Context) (bytes float64, err error) {
 	info, err := b.redis.InfoMap(ctx, "memory").Result()
 	if err == nil {
 		_, err = fmt.Sscan(info["Memory"]["used_memory"], &bytes)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("asking Redis for its memory (the devstack's own Redis has no such figure: install redis-server): %w", err)
+		return 0, fmt.Errorf("reading Redis memory use (the embedded Redis does not report it; install redis-server): %w", err)
 	}
 	return bytes, nil
 }
 
-// subject returns the subject of the i-th session. Each subject has one session.
+// subject returns the subject of the ith session. Each subject has one session.
 func subject(i int) string { return fmt.Sprintf("user:%016d", i) }
 
-// createSessions creates n sessions. It uses Signet's own store, so that Redis has the same data as
-// in production.
+// createSessions creates n sessions through Signet's store, so the data is as in production.
 func (b *sessionBench) createSessions(ctx context.Context) error {
 	var created atomic.Int64
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var workers sync.WaitGroup
-	for range loginsAtOnce {
+	for range concurrentLogins {
 		workers.Go(func() {
 			for ctx.Err() == nil {
 				i := int(created.Add(1)) - 1
@@ -142,8 +138,7 @@ func (b *sessionBench) createSessions(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// createSession creates the i-th session. Its texts have a typical length: the subject 21
-// characters, the client 8, the audience and the scope 30 each, and the label 20.
+// createSession creates the ith session, with fields of typical length.
 func (b *sessionBench) createSession(ctx context.Context, i int) error {
 	family := refresh.NewFamily()
 	token, session, err := b.store.Create(ctx, family, refresh.Session{
@@ -160,8 +155,7 @@ func (b *sessionBench) createSession(ctx context.Context, i int) error {
 	return nil
 }
 
-// measureMemory refreshes the first session many times. It adds three figures: the session's memory
-// after the first refresh, its memory after the last one, and the difference.
+// measureMemory records the first session's size after one refresh and after many.
 func (b *sessionBench) measureMemory(ctx context.Context) error {
 	if err := b.refresh(ctx, 0); err != nil {
 		return err
@@ -185,34 +179,31 @@ func (b *sessionBench) measureMemory(ctx context.Context) error {
 	return nil
 }
 
-// sessionMemory returns the memory of the first session, in bytes: that of its record, and its
-// share of the indexes of its subject and its client (docs/redis.md).
+// sessionMemory returns the size of the first session's record plus its share of the
+// subject and client indexes (see docs/redis.md).
 func (b *sessionBench) sessionMemory(ctx context.Context) (bytes float64, err error) {
 	for key, sessions := range map[string]int{
 		"signet:s:" + b.sids[0]:               1,
 		"signet:u:" + indexSuffix(subject(0)): 1,
 		"signet:c:" + indexSuffix(clientID):   b.n,
 	} {
-		// By default Redis estimates the size of an index from a few elements. SAMPLES 0 has it
-		// count all.
+		// SAMPLES 0 makes Redis count every element instead of estimating.
 		const allElements = 0
 		n, err := b.redis.MemoryUsage(ctx, key, allElements).Result()
 		if err != nil {
-			return 0, fmt.Errorf("asking for the memory of %s: %w", key, err)
+			return 0, fmt.Errorf("reading the memory use of %s: %w", key, err)
 		}
 		bytes += float64(n) / float64(sessions)
 	}
 	return bytes, nil
 }
 
-// indexSuffix returns the end of the key of an index in Redis, for a subject or a client
-// (docs/redis.md).
+// indexSuffix returns the suffix of a subject's or client's index key (see docs/redis.md).
 func indexSuffix(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return "{" + base64.RawURLEncoding.EncodeToString(sum[:])[:22] + "}"
 }
 
-// refresh refreshes the i-th session.
 func (b *sessionBench) refresh(ctx context.Context, i int) error {
 	attempt, err := b.store.Check(ctx, b.tokens[i], clientID, "")
 	if err != nil {
@@ -226,32 +217,32 @@ func (b *sessionBench) refresh(ctx context.Context, i int) error {
 	return nil
 }
 
-// list lists the first page of an owner's sessions. It returns an error if the page is empty.
+// list fetches the first page of owner's sessions, which must not be empty.
 func (b *sessionBench) list(ctx context.Context, owner refresh.Owner) error {
 	sessions, _, err := b.store.List(ctx, refresh.ListRequest{Owner: owner})
 	if err != nil {
 		return err
 	}
 	if len(sessions) == 0 {
-		return fmt.Errorf("no session of %+v is listed", owner)
+		return fmt.Errorf("no sessions listed for %+v", owner)
 	}
 	return nil
 }
 
-// logOut ends all sessions of the i-th subject, which must be the i-th session alone.
+// logOut revokes the sessions of the ith subject, who must have exactly one.
 func (b *sessionBench) logOut(ctx context.Context, i int) error {
-	ended, _, err := b.store.RevokeAll(ctx, refresh.Owner{Subject: subject(i)})
+	revoked, _, err := b.store.RevokeAll(ctx, refresh.Owner{Subject: subject(i)})
 	if err != nil {
 		return err
 	}
-	if ended != 1 {
-		return fmt.Errorf("%s had %d sessions", subject(i), ended)
+	if revoked != 1 {
+		return fmt.Errorf("%s had %d sessions", subject(i), revoked)
 	}
 	return nil
 }
 
-// measureTimes runs each operation once for each sampled session, one after another. It adds the
-// median and the longest time of each operation.
+// measureTimes records the median and worst latency of each operation over the sampled
+// sessions.
 func (b *sessionBench) measureTimes(ctx context.Context) error {
 	for _, operation := range []struct {
 		name string
@@ -271,11 +262,11 @@ func (b *sessionBench) measureTimes(ctx context.Context) error {
 	} {
 		var times []time.Duration
 		for i := range sampledSessions {
-			began := time.Now()
+			start := time.Now()
 			if err := operation.run(i); err != nil {
 				return fmt.Errorf("%s: %w", operation.name, err)
 			}
-			times = append(times, time.Since(began))
+			times = append(times, time.Since(start))
 		}
 		slices.Sort(times)
 		b.figures = append(b.figures, figure{
@@ -286,12 +277,12 @@ func (b *sessionBench) measureTimes(ctx context.Context) error {
 	return nil
 }
 
-// addBytes adds a figure in bytes; atMost is its target, or 0 for none.
+// addBytes records a size. atMost is its target, or zero if there is none.
 func (b *sessionBench) addBytes(name string, bytes, atMost float64) {
 	b.figures = append(b.figures, figure{Name: name, Unit: "bytes", Median: bytes, Worst: bytes, Tries: 1, AtMost: atMost})
 }
 
-// printFigures prints the table. Its error names each target that was missed.
+// printFigures writes the table and returns an error for each missed target.
 func printFigures(out io.Writer, figures []figure) error {
 	var missed []error
 	w := newTable(out, 0)
@@ -304,9 +295,9 @@ func printFigures(out io.Writer, figures []figure) error {
 		}
 		target := ""
 		if f.AtMost > 0 {
-			isMissed := f.Worst > f.AtMost
-			target = "<= " + text(f.AtMost) + missedMark(isMissed)
-			if isMissed {
+			tooLarge := f.Worst > f.AtMost
+			target = "<= " + text(f.AtMost) + missedMark(tooLarge)
+			if tooLarge {
 				missed = append(missed, fmt.Errorf("%w: %s is %s, want at most %s", errMissed, f.Name, text(f.Worst), text(f.AtMost)))
 			}
 		}

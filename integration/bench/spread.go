@@ -5,21 +5,20 @@ import (
 	"slices"
 )
 
-// spread is the median and the range of a figure over all rounds.
+// A spread is the median and range of a value over all rounds.
 type spread struct {
 	Median float64 `json:"median"`
 	Min    float64 `json:"min"`
 	Max    float64 `json:"max"`
 }
 
-// spreadOf returns the spread of some values. There must be at least one.
+// spreadOf returns the spread of values, which must not be empty.
 func spreadOf(values []float64) spread {
 	sorted := slices.Sorted(slices.Values(values))
 	n := len(sorted)
 	return spread{Median: (sorted[(n-1)/2] + sorted[n/2]) / 2, Min: sorted[0], Max: sorted[n-1]}
 }
 
-// spreadBy returns the spread of one figure of the rounds.
 func spreadBy(rounds []round, figure func(round) float64) spread {
 	values := make([]float64, 0, len(rounds))
 	for _, r := range rounds {
@@ -28,10 +27,9 @@ func spreadBy(rounds []round, figure func(round) float64) spread {
 	return spreadOf(values)
 }
 
-// ratios divides a figure of one measurement by the same figure of another, round by round, and
-// returns the spread of these ratios. The two measurements took turns, so a slower machine changes
-// both figures of a round, and hardly their ratio. Rounds in which a figure is not known are left
-// out. If no round is left, the spread is zero.
+// ratios returns the spread of per-round ratios between two measurements. Pairing rounds
+// cancels out changes in the machine's speed. Rounds with a missing value are skipped; if
+// none remain, the spread is zero.
 func ratios(numerators, denominators []round, figure func(round) float64) spread {
 	var values []float64
 	for i := range min(len(numerators), len(denominators)) {
@@ -46,7 +44,7 @@ func ratios(numerators, denominators []round, figure func(round) float64) spread
 	return spreadOf(values)
 }
 
-// text returns the median and the range, each in a format such as "%.0f".
+// text formats the median and range with a verb such as "%.0f".
 func (s spread) text(format string) string {
 	return fmt.Sprintf(format+" ("+format+"-"+format+")", s.Median, s.Min, s.Max)
 }

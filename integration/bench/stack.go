@@ -22,15 +22,15 @@ import (
 // stack is a running devstack: Vault, Redis and Signet.
 type stack struct {
 	cmd  *exec.Cmd
-	dir  string            // the directory of the devstack's files
-	done chan struct{}     // closed when the devstack has ended
-	env  map[string]string // the variables in the devstack's env file
+	dir  string
+	done chan struct{}     // closed when the devstack exits
+	env  map[string]string // from the devstack's env file
 
-	vaultToken string // a token of Signet's AppRole, so that it has Signet's rights in Vault
+	vaultToken string // from Signet's AppRole, so it has Signet's permissions
 }
 
-// startStack starts bin/devstack with free ports, and waits until the devstack is ready. The caller
-// must call stop.
+// startStack starts bin/devstack on free ports and waits until it is ready. The caller must
+// call stop.
 func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 	publicPort, opsPort, err := twoFreePorts()
 	if err != nil {
@@ -38,16 +38,15 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 	}
 	dir, err := os.MkdirTemp("", "signet-bench-")
 	if err != nil {
-		return nil, fmt.Errorf("making a directory: %w", err)
+		return nil, fmt.Errorf("creating a temporary directory: %w", err)
 	}
 	s := &stack{dir: dir, done: make(chan struct{})}
 	s.cmd = exec.Command("bin/devstack", "run", "-algorithms", "ES256,RS256,EdDSA") //nolint:noctx // stop ends it, with SIGTERM first
 	s.cmd.Env = append(os.Environ(), "SIGNET_DEVSTACK_DIR="+dir, "SIGNET_PORT="+publicPort, "SIGNET_OPS_PORT="+opsPort)
 	var output bytes.Buffer
 	s.cmd.Stdout, s.cmd.Stderr = &output, &output
-	// If this program is killed, the kernel ends the devstack. The kernel would also do so if only the
-	// thread that starts the devstack ended (prctl(2)). But Go keeps its threads, except those to which a
-	// goroutine was locked, and this program locks none.
+	// Terminate the devstack if this program is killed. Pdeathsig is tied to the starting
+	// thread (prctl(2)), which is safe because Go only ends threads locked to a goroutine.
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	_, _ = fmt.Fprintln(progress, "starting Vault, Redis and Signet ...")
 	if err := s.cmd.Start(); err != nil {
@@ -55,7 +54,7 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 		return nil, fmt.Errorf("starting bin/devstack (run `make bench`, which builds it): %w", err)
 	}
 	go func() {
-		_ = s.cmd.Wait() // the devstack's output says more than this error
+		_ = s.cmd.Wait() // the devstack's output is more useful
 		close(s.done)
 	}()
 	if err := s.connect(ctx); err != nil {
@@ -65,7 +64,7 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 	return s, nil
 }
 
-// connect waits until the devstack is ready, and logs in to its Vault.
+// connect waits until the devstack is ready and authenticates to its Vault.
 func (s *stack) connect(ctx context.Context) error {
 	if err := s.awaitEnv(ctx); err != nil {
 		return err
@@ -73,8 +72,8 @@ func (s *stack) connect(ctx context.Context) error {
 	return s.login(ctx)
 }
 
-// awaitEnv waits for the devstack's env file, and reads it. The devstack writes this file when it
-// is ready. Its lines have the form export NAME='VALUE'.
+// awaitEnv waits for the env file that the devstack writes when it is ready, and parses
+// its lines of the form export NAME='VALUE'.
 func (s *stack) awaitEnv(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("the devstack was not ready within two minutes"))
 	defer cancel()
@@ -90,7 +89,7 @@ func (s *stack) awaitEnv(ctx context.Context) error {
 		}
 		select {
 		case <-s.done:
-			return errors.New("the devstack ended at start")
+			return errors.New("the devstack exited during startup")
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-time.After(100 * time.Millisecond):
@@ -98,7 +97,7 @@ func (s *stack) awaitEnv(ctx context.Context) error {
 	}
 }
 
-// stop ends the devstack, and removes its files.
+// stop terminates the devstack and removes its files.
 func (s *stack) stop() {
 	_ = s.cmd.Process.Signal(syscall.SIGTERM)
 	select {
@@ -110,11 +109,11 @@ func (s *stack) stop() {
 	_ = os.RemoveAll(s.dir)
 }
 
-// twoFreePorts returns two different ports that no process listens on.
+// twoFreePorts returns two distinct unused ports.
 func twoFreePorts() (one, other string, err error) {
 	var ports [2]string
 	for i := range ports {
-		l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // closed at once
+		l, err := net.Listen("tcp", "127.0.0.1:0") // closed immediately
 		if err != nil {
 			return "", "", fmt.Errorf("finding a free port: %w", err)
 		}
@@ -125,27 +124,27 @@ func twoFreePorts() (one, other string, err error) {
 	return ports[0], ports[1], nil
 }
 
-// host returns host:port of the URL in a variable of the env file.
+// host returns the host:port of the URL in an env file variable.
 func (s *stack) host(variable string) string {
 	_, host, _ := strings.Cut(s.env[variable], "://")
 	return host
 }
 
-// login logs in to Vault with the credentials of Signet's AppRole.
+// login authenticates to Vault with Signet's AppRole.
 func (s *stack) login(ctx context.Context) error {
 	credentials := map[string]string{}
 	for _, name := range []string{"role_id", "secret_id"} {
 		raw, err := os.ReadFile(filepath.Join(s.dir, "credentials", name))
 		if err != nil {
-			return fmt.Errorf("reading the credentials for Vault: %w", err)
+			return fmt.Errorf("reading the Vault credentials: %w", err)
 		}
 		credentials[name] = strings.TrimSpace(string(raw))
 	}
-	answer, err := s.askVault(ctx, "auth/approle/login", credentials)
+	resp, err := s.postAsRoot(ctx, "auth/approle/login", credentials)
 	if err != nil {
 		return err
 	}
-	token, err := findText(answer, "client_token")
+	token, err := findString(resp, "client_token")
 	if err != nil {
 		return err
 	}
@@ -153,32 +152,32 @@ func (s *stack) login(ctx context.Context) error {
 	return nil
 }
 
-// askVault posts a request to Vault with the root token, and returns the answer. It is only for the
-// preparation of a measurement. The requests that are measured are made by vaultRequest.
-func (s *stack) askVault(ctx context.Context, path string, body any) ([]byte, error) {
+// postAsRoot sends a setup request to Vault with the root token. Measured requests come
+// from vaultRequest instead.
+func (s *stack) postAsRoot(ctx context.Context, path string, body any) ([]byte, error) {
 	endpoint := s.env["VAULT_ADDR"] + "/v1/" + path
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(encode(body)))
 	if err != nil {
-		return nil, fmt.Errorf("asking Vault: %w", err)
+		return nil, fmt.Errorf("creating a Vault request: %w", err)
 	}
 	req.Header.Set("X-Vault-Token", s.env["VAULT_TOKEN"])
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("asking Vault: %w", err)
+		return nil, fmt.Errorf("calling Vault: %w", err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
-	answer, err := io.ReadAll(resp.Body)
+	defer resp.Body.Close() // read-only
+	respBody, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return nil, fmt.Errorf("asking Vault for %s: %w", path, err)
+		return nil, fmt.Errorf("calling Vault at %s: %w", path, err)
 	}
 	if resp.StatusCode/100 != 2 {
-		return nil, fmt.Errorf("asking Vault for %s: %s: %s", path, resp.Status, answer)
+		return nil, fmt.Errorf("calling Vault at %s: %s: %s", path, resp.Status, respBody)
 	}
-	return answer, nil
+	return respBody, nil
 }
 
-// signetRequest returns the bytes of a request that the demo client posts to Signet. A body of
-// url.Values is sent as a form, any other as JSON.
+// signetRequest encodes a POST from the demo client. It sends url.Values as a form and any
+// other body as JSON.
 func (s *stack) signetRequest(path string, body any) []byte {
 	var contentType, content string
 	if form, ok := body.(url.Values); ok {
@@ -193,36 +192,35 @@ func (s *stack) signetRequest(path string, body any) []byte {
 	return rawRequest("POST "+path, s.host("SIGNET_URL"), headers, content)
 }
 
-// vaultRequest returns the bytes of a request to Vault with Signet's rights.
+// vaultRequest encodes a request to Vault with Signet's permissions.
 func (s *stack) vaultRequest(path string, body any) []byte {
 	return rawRequest("POST /v1/"+path, s.host("VAULT_ADDR"), "X-Vault-Token: "+s.vaultToken, encode(body))
 }
 
-// rawRequest returns the bytes of an HTTP/1.1 request. headers has one or more header lines, with
-// CR LF between them but not after the last.
+// rawRequest encodes an HTTP/1.1 request. Header lines are separated, but not terminated,
+// by CRLF.
 func rawRequest(methodAndPath, host, headers, body string) []byte {
 	return fmt.Appendf(nil, "%s HTTP/1.1\r\nHost: %s\r\nUser-Agent: bench\r\nContent-Length: %d\r\n%s\r\n\r\n%s", methodAndPath, host, len(body), headers, body)
 }
 
-// encode returns a request body as JSON.
 func encode(body any) string {
 	raw, err := json.Marshal(body)
 	if err != nil {
-		panic(err) // bodies have only maps, lists and texts, which can be encoded
+		panic(err) // bodies hold only maps, slices and strings
 	}
 	return string(raw)
 }
 
-// errAnswer means that an answer has the status 200, but not the content that was asked for.
-var errAnswer = errors.New("the answer is not what was asked for")
+// errBadResponse indicates a 200 response with unexpected content.
+var errBadResponse = errors.New("unexpected response")
 
-// findText returns the value of a member in a JSON text. It does not decode the text, because it
-// is called for each answer of a measurement. The value must be a string without escapes.
-func findText(answer []byte, name string) ([]byte, error) {
-	_, rest, found := bytes.Cut(answer, []byte(`"`+name+`":"`))
-	value, _, ended := bytes.Cut(rest, []byte(`"`))
-	if !found || !ended {
-		return nil, fmt.Errorf("%w: no %s: %.300s", errAnswer, name, answer)
+// findString returns the named JSON string member, which must not contain escapes. It
+// avoids decoding because it runs for every measured response.
+func findString(resp []byte, name string) ([]byte, error) {
+	_, rest, found := bytes.Cut(resp, []byte(`"`+name+`":"`))
+	value, _, closed := bytes.Cut(rest, []byte(`"`))
+	if !found || !closed {
+		return nil, fmt.Errorf("%w: no %s: %.300s", errBadResponse, name, resp)
 	}
 	return value, nil
 }

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestStartWithoutDevstack starts a stack in a directory without bin/devstack, which is the directory of
-// this test. The error must name the command that builds the devstack, and no files may be left.
+// Without bin/devstack, the error says how to build it, and no files are left behind.
 func TestStartWithoutDevstack(t *testing.T) {
 	temporary := t.TempDir()
 	t.Setenv("TMPDIR", temporary)
@@ -20,6 +19,6 @@ func TestStartWithoutDevstack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(left) > 0 {
-		t.Errorf("%v is left", left)
+		t.Errorf("files left behind: %v", left)
 	}
 }

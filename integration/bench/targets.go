@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// The figures of a round for which there are targets.
+// Accessors for the values that have targets.
 
 func rateOf(r round) float64 { return r.rate }
 func p50Of(r round) float64  { return r.p50 }
@@ -14,26 +14,24 @@ func p99Of(r round) float64  { return r.p99 }
 
 func peakOf(r round) float64 { return float64(r.peak) / (1 << 20) }
 
-// serviceCPU returns the CPU time for one signature or document, in ms of a core. A round asks only Signet or the
-// floor, and the other is nearly idle, so the greater time is the right one.
+// serviceCPU returns the CPU milliseconds per signature or document. A round loads either
+// Signet or the baseline server, so the larger of the two is the one under test.
 func serviceCPU(r round) float64 {
 	signet := r.cpu[vaultProcess] + r.cpu[redisProcess] + r.cpu[signetProcess]
 	return max(signet, r.cpu[floorProcess]) / 1000 // from µs to ms
 }
 
-// target sets bounds for a figure of one measurement, or for the ratio of this figure to the same
-// figure of another measurement.
+// A target bounds a measured value, or its ratio to the same value of another measurement.
 type target struct {
 	name        string // "A over B" means the ratio of A to B
 	measurement measurement
-	dividedBy   measurement // the other measurement; the zero value = the bounds are for the figure itself
+	dividedBy   measurement // zero for an absolute bound
 	figure      func(round) float64
-	atLeast     bool // the bounds are lower ones; otherwise upper ones
-	// required is the bound that the figure must keep. goal is a stricter bound, which is only
-	// printed. 0 = there is no such bound.
+	atLeast     bool // the bounds are minimums, not maximums
+	// required is enforced, and the stricter goal is only reported. Zero means no bound.
 	required, goal float64
-	// judgedWhenQuick: the short rounds of -quick are long enough to judge this target.
-	judgedWhenQuick bool
+	// enforcedWhenQuick is set if the short rounds of -quick suffice for this target.
+	enforcedWhenQuick bool
 }
 
 var targets = []target{
@@ -73,34 +71,32 @@ var targets = []target{
 		name: "client_credentials over direct, p99", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},
 		figure: p99Of, required: 0.5,
 	},
-	// A single caller waits for two requests, one after the other: its own, and the one to Vault. Between them
-	// several idle processes must wake up, and how long that takes differs by a fifth from run to run.
+	// A single caller waits for two sequential requests, its own and Signet's to Vault.
+	// Waking the idle processes in between varies by a fifth from run to run.
 	{
 		name: "client_credentials over direct, p50", measurement: measurement{credentials, 1}, dividedBy: measurement{direct, 1},
 		figure: p50Of, required: 2.5, goal: 1.8,
 	},
-	// Not compared with single requests: Signet collects the signatures of these, too, so the ratio would get worse
-	// whenever single requests get faster.
+	// Single requests are batched too, so a ratio to them would fall whenever they improve.
 	{
 		name: "list of 1,000 over raw batches, rate", measurement: measurement{lists, 1}, dividedBy: measurement{batches, batchConnections},
 		figure: rateOf, atLeast: true, required: 0.5, goal: 0.7,
 	},
-	// The answer has eight headers that the static handler does not send, and each request is counted. That is a
-	// quarter of the CPU time of so small a request.
+	// Signet sends eight more headers and counts each request, which is a quarter of the
+	// CPU time of such a small request.
 	{
 		name: "JWK set over a static handler, rate", measurement: measurement{jwkSet, mainLevel}, dividedBy: measurement{static, mainLevel},
 		figure: rateOf, atLeast: true, required: 0.75,
 	},
-	// 3.1 is 0.25 ms divided by the 0.08 ms of the floor. The bound is a ratio, because a slower
-	// machine cannot reach 0.25 ms.
+	// 3.1 is 0.25 ms over the baseline's 0.08 ms. A ratio also holds on slower machines.
 	{
 		name: "client_credentials over the floor, CPU", measurement: measurement{credentials, lowLevel}, dividedBy: measurement{floorCredentials, lowLevel},
 		figure: serviceCPU, required: 3.1,
 	},
 	{name: "client_credentials, CPU in ms", measurement: measurement{credentials, lowLevel}, figure: serviceCPU, goal: 0.25},
 	{name: "GET /v1/verify, CPU in ms", measurement: measurement{verifying, mainLevel}, figure: serviceCPU, goal: 0.17},
-	{name: "memory of Signet, client_credentials, MB", measurement: measurement{credentials, highLevel}, figure: peakOf, required: 100, judgedWhenQuick: true},
-	{name: "memory of Signet, refresh, MB", measurement: measurement{refreshing, highLevel}, figure: peakOf, required: 100, judgedWhenQuick: true},
+	{name: "memory of Signet, client_credentials, MB", measurement: measurement{credentials, highLevel}, figure: peakOf, required: 100, enforcedWhenQuick: true},
+	{name: "memory of Signet, refresh, MB", measurement: measurement{refreshing, highLevel}, figure: peakOf, required: 100, enforcedWhenQuick: true},
 }
 
 type verdict struct {
@@ -108,16 +104,15 @@ type verdict struct {
 	Connections int    `json:"connections"`
 	Value       spread `json:"value"`
 	AtLeast     bool   `json:"at_least"`
-	// The names of Required and Goal in JSON must stay as they are, so that files of different days can be
-	// compared.
+	// The JSON names are stable so that results from different runs can be compared.
 	Required float64 `json:"must,omitempty"`
 	Goal     float64 `json:"beyond,omitempty"`
-	// Judged is false if the target has only a goal, or if the rounds were too short to judge it.
-	Judged bool `json:"judged"`
-	Missed bool `json:"missed"`
+	// Enforced is false if the target has only a goal, or the rounds were too short.
+	Enforced bool `json:"judged"`
+	Missed   bool `json:"missed"`
 }
 
-func judge(targets []target, rounds map[measurement][]round, quick bool) []verdict {
+func evaluate(targets []target, rounds map[measurement][]round, quick bool) []verdict {
 	var verdicts []verdict
 	for i := range targets {
 		t := &targets[i]
@@ -128,9 +123,9 @@ func judge(targets []target, rounds map[measurement][]round, quick bool) []verdi
 		v := verdict{
 			Name: t.name, Connections: t.measurement.connections, Value: value,
 			AtLeast: t.atLeast, Required: t.required, Goal: t.goal,
-			Judged: t.required > 0 && (t.judgedWhenQuick || !quick),
+			Enforced: t.required > 0 && (t.enforcedWhenQuick || !quick),
 		}
-		v.Missed = v.Judged && !v.keeps(v.Required)
+		v.Missed = v.Enforced && !v.meets(v.Required)
 		verdicts = append(verdicts, v)
 	}
 	return verdicts
@@ -150,11 +145,11 @@ func (t *target) value(rounds map[measurement][]round) (value spread, ok bool) {
 		}
 		value = ratios(measured, other, t.figure)
 	}
-	isProvided := value.Median > 0 // a figure that this machine does not provide is 0
-	return value, isProvided
+	measurable := value.Median > 0 // zero if this machine cannot measure it
+	return value, measurable
 }
 
-func (v *verdict) keeps(bound float64) bool {
+func (v *verdict) meets(bound float64) bool {
 	if v.AtLeast {
 		return v.Value.Median >= bound
 	}
@@ -167,7 +162,7 @@ func (v *verdict) results() (required, goal string) {
 	}
 	if v.Goal > 0 {
 		result := "not yet"
-		if v.keeps(v.Goal) {
+		if v.meets(v.Goal) {
 			result = "reached"
 		}
 		goal = v.boundText(v.Goal) + " " + result
@@ -175,15 +170,15 @@ func (v *verdict) results() (required, goal string) {
 	return required, goal
 }
 
-// The figures of short rounds vary much, so a target that is not judged may be met, but is never missed.
+// Short rounds are noisy, so an unenforced target can be met but never missed.
 func (v *verdict) requiredResult() string {
 	switch {
 	case v.Missed:
 		return "MISSED"
-	case v.keeps(v.Required):
+	case v.meets(v.Required):
 		return "met"
 	}
-	return "not judged: the rounds are too short"
+	return "inconclusive: the rounds are too short"
 }
 
 func (v *verdict) boundText(bound float64) string {
@@ -196,7 +191,7 @@ func (v *verdict) boundText(bound float64) string {
 func printVerdicts(out io.Writer, verdicts []verdict) error {
 	var missed []error
 	w := newTable(out, 0)
-	_, _ = fmt.Fprintln(w, "\nfigure\tconnections\tmedian (range)\ttarget\tbeyond it\t")
+	_, _ = fmt.Fprintln(w, "\nfigure\tconnections\tmedian (range)\ttarget\tgoal\t")
 	for i := range verdicts {
 		v := &verdicts[i]
 		required, goal := v.results()

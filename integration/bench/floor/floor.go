@@ -1,7 +1,6 @@
-// Package floor is the server that the benchmark compares Signet with. It does the least
-// that a token service in Go can do: a bare net/http server signs tokens with a key in
-// its memory, authenticates no caller and stores nothing. It runs in a process of its
-// own, as Signet does.
+// Package floor implements the benchmark's baseline, the least that a token service in Go
+// can do: a net/http server that signs with an in-memory key, authenticates no one and
+// stores nothing. Like Signet, it runs in its own process.
 package floor
 
 import (
@@ -28,12 +27,11 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// tokenTTL is how long a token is valid. Signet's default is the same.
+// tokenTTL matches Signet's default.
 const tokenTTL = 5 * time.Minute
 
-// Run runs the server until stdin ends. The first line of stdin is the JWK set that the
-// server publishes, as a static document. The first line written to stdout is the
-// server's address.
+// Run serves until stdin is closed. It reads the JWKS to publish from the first line of
+// stdin, and writes its address to stdout.
 func Run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	debug.SetGCPercent(200) // as Signet does
 	input := bufio.NewReader(stdin)
@@ -58,10 +56,10 @@ func Run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	}
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	if _, err := fmt.Fprintln(stdout, listener.Addr()); err != nil {
-		return fmt.Errorf("telling the address: %w", err)
+		return fmt.Errorf("writing the address: %w", err)
 	}
 	go func() {
-		// Stdin ends when Stop closes it, or when the process that called Start ends.
+		// Stdin is closed by Stop, or when the parent exits.
 		_, _ = io.Copy(io.Discard, input)
 		_ = server.Close()
 	}()
@@ -71,23 +69,22 @@ func Run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return nil
 }
 
-// tokenIssuer signs each token with one go-jose signer, as go-jose's documentation
-// advises.
+// A tokenIssuer reuses one signer, as go-jose recommends.
 type tokenIssuer struct{ signer jose.Signer }
 
 func newTokenIssuer() (*tokenIssuer, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("making a key: %w", err)
+		return nil, fmt.Errorf("generating a key: %w", err)
 	}
 	signingKey := jose.SigningKey{
 		Algorithm: jose.ES256,
-		// The key ID is as long as Signet's, so that the tokens are too.
+		// Match the length of Signet's kid, and thus of its tokens.
 		Key: jose.JSONWebKey{Key: key, KeyID: "NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs"},
 	}
 	signer, err := jose.NewSigner(signingKey, (&jose.SignerOptions{}).WithType("at+jwt"))
 	if err != nil {
-		return nil, fmt.Errorf("making a signer: %w", err)
+		return nil, fmt.Errorf("creating a signer: %w", err)
 	}
 	return &tokenIssuer{signer: signer}, nil
 }
@@ -100,10 +97,10 @@ type claims struct {
 	Scope    string `json:"scope"`
 }
 
-// serveToken answers every request with a new token for the client "demo".
+// serveToken responds to every request with a new token for the client "demo".
 func (t *tokenIssuer) serveToken(w http.ResponseWriter, _ *http.Request) {
 	id := make([]byte, 16)
-	_, _ = rand.Read(id) // never fails: crypto/rand ends the process instead
+	_, _ = rand.Read(id) // never fails
 	now := time.Now()
 	token, err := jwt.Signed(t.signer).Claims(claims{
 		Claims: jwt.Claims{
@@ -132,21 +129,21 @@ func (t *tokenIssuer) serveToken(w http.ResponseWriter, _ *http.Request) {
 	}{AccessToken: token, TokenType: "Bearer", ExpiresIn: int(tokenTTL.Seconds()), Scope: "profile"})
 }
 
-// Argument is the command-line argument that Start gives to the program it starts. A
-// program that uses Start must call Run if it has been given this argument.
+// Argument is the command-line argument with which Start re-executes the program. A program
+// that calls Start must call Run when given Argument.
 const Argument = "floor"
 
-// Process is a server that Start has started.
+// A Process is a server started by Start.
 type Process struct {
 	// Addr is the server's address, host:port.
 	Addr string
 
 	cmd   *exec.Cmd
-	stdin io.Closer // the server ends when this is closed
+	stdin io.Closer // closing it stops the server
 }
 
-// Start starts the running program a second time, with Argument, as the server. document
-// is the JWK set to publish, on one line. The caller must call Stop.
+// Start re-executes the running program as the server. document is the JWKS to publish, on
+// one line. The caller must call Stop.
 func Start(document []byte) (*Process, error) {
 	if bytes.ContainsRune(document, '\n') {
 		return nil, errors.New("the JWK set is more than one line")
@@ -155,15 +152,15 @@ func Start(document []byte) (*Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("finding this program: %w", err)
 	}
-	cmd := exec.Command(self, Argument) //nolint:noctx // Stop ends it, and so does the end of this process
+	cmd := exec.Command(self, Argument) // terminated by Stop, or when this process exits
 	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
-		return nil, fmt.Errorf("making a pipe: %w", err)
+		return nil, fmt.Errorf("creating a pipe: %w", err)
 	}
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
-		return nil, fmt.Errorf("making a pipe: %w", err)
+		return nil, fmt.Errorf("creating a pipe: %w", err)
 	}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("starting the floor: %w", err)
@@ -177,8 +174,7 @@ func Start(document []byte) (*Process, error) {
 	return p, nil
 }
 
-// exchangeLines sends the document to the server that Run runs, and returns the address
-// that the server answers with.
+// exchangeLines sends document to Run and returns the server's address.
 func exchangeLines(stdin io.Writer, stdout io.Reader, document []byte) (addr string, err error) {
 	if _, err := fmt.Fprintf(stdin, "%s\n", document); err != nil {
 		return "", err
@@ -193,7 +189,7 @@ func exchangeLines(stdin io.Writer, stdout io.Reader, document []byte) (addr str
 // PID returns the server's process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Stop ends the server, and returns when its process has ended.
+// Stop terminates the server and waits for it to exit.
 func (p *Process) Stop() {
 	_ = p.stdin.Close()
 	_ = p.cmd.Wait()

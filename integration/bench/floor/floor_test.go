@@ -13,8 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// TestMain runs the server instead of the tests if the program has been given Argument:
-// Start starts the running program, here the test binary, a second time.
+// TestMain runs the server when Start re-executes the test binary.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == Argument {
 		if err := Run(context.Background(), os.Stdin, os.Stdout); err != nil {
@@ -26,8 +25,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// fetch sends a request without a body and returns the body of the answer. It fails the
-// test if the status is not 200.
+// fetch returns the body of a 200 response to a request without a body.
 func fetch(t *testing.T, method, addr, path string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, http.NoBody)
@@ -44,13 +42,11 @@ func fetch(t *testing.T, method, addr, path string) string {
 		t.Fatal(err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s %s was answered with %s: %s", method, path, resp.Status, body)
+		t.Fatalf("%s %s: got %s: %s", method, path, resp.Status, body)
 	}
 	return string(body)
 }
 
-// TestRun runs the server in this process. The server must publish the document it is
-// given, sign a token that is like Signet's, and end without an error when its stdin ends.
 func TestRun(t *testing.T) {
 	t.Parallel()
 	stdin, toStdin := io.Pipe()
@@ -72,23 +68,22 @@ func TestRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-ended; err != nil {
-		t.Errorf("Run returned %v when its stdin ended", err)
+		t.Errorf("Run returned %v after stdin was closed", err)
 	}
 }
 
-// checkToken reports an error if the answer has no ES256 token with the header and the
-// claims that make it about as long as a token of Signet's.
-func checkToken(t *testing.T, answer string) {
+// checkToken checks that body holds an ES256 token about as long as Signet's.
+func checkToken(t *testing.T, body string) {
 	t.Helper()
 	var got struct {
 		AccessToken string `json:"access_token"`
 	}
-	if err := json.Unmarshal([]byte(answer), &got); err != nil {
+	if err := json.Unmarshal([]byte(body), &got); err != nil {
 		t.Fatal(err)
 	}
 	token, err := jwt.ParseSigned(got.AccessToken, []jose.SignatureAlgorithm{jose.ES256})
 	if err != nil {
-		t.Fatalf("%v: %s", err, answer)
+		t.Fatalf("%v: %s", err, body)
 	}
 	const shortestSignetToken = 400 // characters
 	if len(got.AccessToken) < shortestSignetToken {
@@ -106,8 +101,6 @@ func checkToken(t *testing.T, answer string) {
 	}
 }
 
-// TestStart starts the server as a process of its own. It must publish the document until
-// Stop, and then exit with status 0.
 func TestStart(t *testing.T) {
 	t.Parallel()
 	const document = `{"keys":[1]}`
@@ -123,13 +116,12 @@ func TestStart(t *testing.T) {
 	}
 	p.Stop()
 	if !p.cmd.ProcessState.Success() {
-		t.Errorf("the server ended with %s", p.cmd.ProcessState)
+		t.Errorf("the server exited with %s", p.cmd.ProcessState)
 	}
 }
 
-// TestStartRefusesTwoLines passes a document of two lines to Start, which must refuse it:
-// the server would publish only the first line.
-func TestStartRefusesTwoLines(t *testing.T) {
+// The server would publish only the first line.
+func TestStartRejectsMultilineJWKS(t *testing.T) {
 	t.Parallel()
 	p, err := Start([]byte("{\n}"))
 	if err == nil {

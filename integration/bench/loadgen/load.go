@@ -1,10 +1,8 @@
-// Package loadgen sends requests to an HTTP/1.1 server over persistent connections and
-// measures the rate and the latency of the answers. Each connection sends its next
-// request when it has received the answer to the last one.
+// Package loadgen measures the throughput and latency of an HTTP/1.1 server with a closed
+// loop: each persistent connection sends its next request once it has a response.
 //
-// The load generator runs on the same machine as the server it measures. So it must cost
-// little CPU time, and the same for every server: it writes requests that the caller has
-// already encoded, and reads no more of an answer than its status and its body.
+// The generator shares a machine with the server, so it must use little CPU time, and the
+// same for every server. It writes pre-encoded requests and parses only the status and body.
 package loadgen
 
 import (
@@ -18,48 +16,44 @@ import (
 	"time"
 )
 
-// Config says which server a run loads, and how.
+// Config configures a run.
 type Config struct {
-	// Addr is the server's address, host:port. The server speaks HTTP without TLS.
+	// Addr is the server's host:port. TLS is not supported.
 	Addr string
-	// Connections is the number of connections that send requests at the same time.
+	// Connections is the number of concurrent connections.
 	Connections int
-	// NewCaller returns the Caller of one connection. It is called once for each.
+	// NewCaller is called once per connection.
 	NewCaller func() Caller
-	// A run first sends requests for Warm without counting the answers, then it counts
-	// the answers for Length.
+	// A run warms up for Warm, then counts responses for Length.
 	Warm, Length time.Duration
 	// Edge is called when Length begins and when it ends.
 	Edge func()
 }
 
-// Caller returns the next request of its connection, encoded as HTTP/1.1. Its argument is
-// the body of the last answer, or nil before the first request. The body is valid only
-// until the Caller returns.
-type Caller func(answer []byte) (request []byte, err error)
+// A Caller returns its connection's next encoded request. resp is the previous response
+// body, or nil at first, and is valid only during the call.
+type Caller func(resp []byte) (request []byte, err error)
 
-// Result describes the answers that arrived within Config.Length.
+// A Result describes the responses that arrived within Config.Length.
 type Result struct {
-	// Answers is the number of answers with status 200, and Rate is how many of them
-	// arrived in a second.
-	Answers int
-	Rate    float64
-	// Refused counts the answers with status 503 of the whole run, Warm included.
-	Refused int
-	// P50, P99 and P999 are percentiles of the latency: 50 %, 99 % and 99.9 % of the
-	// answers took no longer.
+	// Responses counts 200 responses, and Rate is their number per second.
+	Responses int
+	Rate      float64
+	// Rejected counts 503 responses, including those during the warm-up.
+	Rejected int
+	// P50, P99 and P999 are latency percentiles.
 	P50, P99, P999 time.Duration
 }
 
-// patience is how long Run waits for the last answers after Length has ended.
-const patience = 30 * time.Second
+// drainTimeout bounds the wait for the last responses after Length.
+const drainTimeout = 30 * time.Second
 
-// Run sends requests to a server and measures the answers. An answer counts if it arrives
-// within Length, even if its request was sent before.
+// Run loads a server. A response counts if it arrives within Length, even if its request
+// was sent earlier.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	conns := make([]*conn, cfg.Connections)
 	for i := range conns {
-		c, err := dial(ctx, cfg.Addr, cfg.Warm+cfg.Length+patience)
+		c, err := dial(ctx, cfg.Addr, cfg.Warm+cfg.Length+drainTimeout)
 		if err != nil {
 			return Result{}, err
 		}
@@ -86,52 +80,49 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	}
 	for _, err := range errs {
 		if err != nil {
-			return Result{}, err // one is enough: the others failed in the same way
+			return Result{}, err // the others usually fail the same way
 		}
 	}
 	return newResult(conns, cfg.Length)
 }
 
-// newResult sums up what the connections have measured.
 func newResult(conns []*conn, length time.Duration) (Result, error) {
 	var latencies []time.Duration
-	refused := 0
+	rejected := 0
 	for _, c := range conns {
 		latencies = append(latencies, c.latencies...)
-		refused += c.refused
+		rejected += c.rejected
 	}
 	if len(latencies) == 0 {
-		return Result{}, fmt.Errorf("nothing was answered within %s", length)
+		return Result{}, fmt.Errorf("no response within %s", length)
 	}
 	slices.Sort(latencies)
 	return Result{
-		Answers: len(latencies),
-		Rate:    float64(len(latencies)) / length.Seconds(),
-		Refused: refused,
-		P50:     percentile(latencies, 500),
-		P99:     percentile(latencies, 990),
-		P999:    percentile(latencies, 999),
+		Responses: len(latencies),
+		Rate:      float64(len(latencies)) / length.Seconds(),
+		Rejected:  rejected,
+		P50:       percentile(latencies, 500),
+		P99:       percentile(latencies, 990),
+		P999:      percentile(latencies, 999),
 	}, nil
 }
 
-// percentile returns a percentile of the sorted values. permille is the share of the values
-// that are at most as large as the result, in thousandths: 990 is the 99th percentile.
+// percentile returns a quantile of sorted, in thousandths: 990 is the 99th percentile.
 func percentile(sorted []time.Duration, permille int) time.Duration {
 	count := (len(sorted)*permille + 999) / 1000 // rounded up
 	return sorted[count-1]
 }
 
-// conn is a persistent connection and what has been measured on it.
+// A conn is a persistent connection and its measurements.
 type conn struct {
 	net.Conn
-	answers   reader
-	latencies []time.Duration // of the answers that count
-	refused   int             // answers with status 503
+	responses reader
+	latencies []time.Duration // of counted responses
+	rejected  int             // 503 responses
 	close     func()
 }
 
-// dial opens a connection. When the timeout has passed, or the context has ended, reading
-// and writing fail.
+// dial opens a connection whose I/O fails after timeout or once ctx is done.
 func dial(ctx context.Context, addr string, timeout time.Duration) (*conn, error) {
 	tcp, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -143,8 +134,8 @@ func dial(ctx context.Context, addr string, timeout time.Duration) (*conn, error
 	}
 	stopWatching := context.AfterFunc(ctx, func() { _ = tcp.Close() })
 	return &conn{
-		Conn:    tcp,
-		answers: reader{in: bufio.NewReaderSize(tcp, 8<<10)},
+		Conn:      tcp,
+		responses: reader{in: bufio.NewReaderSize(tcp, 8<<10)},
 		close: func() {
 			stopWatching()
 			_ = tcp.Close()
@@ -152,56 +143,55 @@ func dial(ctx context.Context, addr string, timeout time.Duration) (*conn, error
 	}, nil
 }
 
-// measure sends the caller's requests, and keeps the latencies of the answers that arrive
-// between from and to. It returns at the first answer after to.
+// measure records the latency of each response between from and to, and returns at the
+// first response after to.
 func (c *conn) measure(nextRequest Caller, from, to time.Time) error {
-	var answer []byte
+	var resp []byte
 	for {
-		request, err := nextRequest(answer)
+		request, err := nextRequest(resp)
 		if err != nil {
 			return err
 		}
 		sent := time.Now()
-		answer, err = c.exchange(request)
+		resp, err = c.exchange(request)
 		if err != nil {
 			return err
 		}
-		answered := time.Now()
-		if answered.After(to) {
+		received := time.Now()
+		if received.After(to) {
 			return nil
 		}
-		if answered.After(from) {
-			c.latencies = append(c.latencies, answered.Sub(sent))
+		if received.After(from) {
+			c.latencies = append(c.latencies, received.Sub(sent))
 		}
 	}
 }
 
-// exchange sends a request and returns the body of the answer. It sends the request again
-// at once for as long as the server answers with 503, which says that the server has too
-// much to do. So the latency includes the refused attempts. Any other status than 200 is
-// an error, because the rate of error answers says nothing about the server's speed.
+// exchange sends request and returns the response body. It retries a 503 immediately, so
+// latency includes rejected attempts. Any other status than 200 is an error, because the
+// rate of errors says nothing about the server's speed.
 func (c *conn) exchange(request []byte) ([]byte, error) {
 	for {
 		if _, err := c.Write(request); err != nil {
 			return nil, fmt.Errorf("sending a request: %w", err)
 		}
-		status, body, err := c.answers.next()
+		status, body, err := c.responses.next()
 		switch {
 		case err != nil:
 			return nil, err
 		case status == http.StatusServiceUnavailable:
-			c.refused++
+			c.rejected++
 		case status != http.StatusOK:
-			return nil, fmt.Errorf("answered with status %d: %.300s", status, body)
+			return nil, fmt.Errorf("got status %d: %.300s", status, body)
 		default:
 			return body, nil
 		}
 	}
 }
 
-// Once sends one request over a connection of its own, and returns the body of the answer.
+// Once sends one request on a new connection and returns the response body.
 func Once(ctx context.Context, addr string, request []byte) ([]byte, error) {
-	c, err := dial(ctx, addr, patience)
+	c, err := dial(ctx, addr, drainTimeout)
 	if err != nil {
 		return nil, err
 	}

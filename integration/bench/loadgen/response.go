@@ -12,27 +12,25 @@ import (
 	"strconv"
 )
 
-var errMalformed = errors.New("the answer is not the HTTP/1.1 that is understood here")
+var errMalformed = errors.New("malformed or unsupported HTTP/1.1 response")
 
-// reader reads the status and the body of each answer on a connection (RFC 9112).
-// net/http's client would take several times the CPU time, which the measured server
-// would lack. The reader supports only what Go's servers write: a body has a
-// Content-Length or is chunked.
+// A reader parses the status and body of HTTP responses (RFC 9112) at a fraction of the CPU
+// time of net/http. It supports only what Go's servers send: Content-Length or chunked bodies.
 type reader struct {
 	in   *bufio.Reader
-	body []byte // the body of the last answer; the next answer reuses its memory
+	body []byte // reused for each response
 }
 
-// framing says where the body of an answer ends.
+// framing describes how a response body is delimited.
 type framing struct {
 	chunked bool
 	length  int // Content-Length, or -1 if there is none
 }
 
-// maxLength is more than any answer of a measured server has, in bytes.
+// maxLength exceeds the size of any expected response body.
 const maxLength = 16 << 20
 
-// next reads one answer. The body is valid until the next call.
+// next reads one response. The body is valid until the next call.
 func (r *reader) next() (status int, body []byte, err error) {
 	status, err = r.readStatus()
 	if err != nil {
@@ -48,7 +46,7 @@ func (r *reader) next() (status int, body []byte, err error) {
 	return status, r.body, nil
 }
 
-// readStatus reads the status line. It refuses the statuses whose answers have no body.
+// readStatus reads the status line. It rejects statuses that have no body.
 func (r *reader) readStatus() (int, error) {
 	line, err := r.readLine()
 	if err != nil {
@@ -56,7 +54,7 @@ func (r *reader) readStatus() (int, error) {
 	}
 	status := 0
 	if rest, ok := bytes.CutPrefix(line, []byte("HTTP/1.1 ")); ok && len(rest) >= 3 {
-		status, _ = strconv.Atoi(string(rest[:3])) // 0 if it is no number
+		status, _ = strconv.Atoi(string(rest[:3])) // 0 if invalid
 	}
 	if status < 200 || status == http.StatusNoContent || status == http.StatusNotModified {
 		return 0, fmt.Errorf("%w: it begins with %q", errMalformed, line)
@@ -95,7 +93,7 @@ func (r *reader) readBody(f framing) error {
 		return r.readChunks()
 	}
 	if f.length < 0 {
-		return fmt.Errorf("%w: its body has no end", errMalformed)
+		return fmt.Errorf("%w: the body is not delimited", errMalformed)
 	}
 	r.body = slices.Grow(r.body[:0], f.length)[:f.length]
 	_, err := io.ReadFull(r.in, r.body)
@@ -119,11 +117,11 @@ func (r *reader) readChunks() error {
 	return nil
 }
 
-// readLine reads a line and returns it without the CR LF at its end.
+// readLine returns the next line without its CRLF.
 func (r *reader) readLine() ([]byte, error) {
 	line, err := r.in.ReadSlice('\n')
 	if err != nil {
-		return nil, fmt.Errorf("reading an answer: %w", err)
+		return nil, fmt.Errorf("reading a response: %w", err)
 	}
 	return bytes.TrimSuffix(line, []byte("\r\n")), nil
 }
