@@ -24,6 +24,7 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	flags.SetOutput(stderr)
 	flags.StringVar(&cfg.Data, "data", "", "directory to keep Vault's and Redis's state in, with the embedded Vault; empty keeps it in memory")
 	algorithms := flags.String("algorithms", "ES256", "a key ring for each, such as ES256,RS256,EdDSA,HS256; the first one's is the default")
+	flags.IntVar(&cfg.RSABits, "rsa-bits", 0, "size of the RSA keys: 2048 (default), 3072 or 4096")
 	flags.StringVar(&cfg.Signet, "signet", "bin/signet", "the signet binary")
 	if err := flags.Parse(args); err != nil {
 		return Config{}, err

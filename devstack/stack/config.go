@@ -25,7 +25,7 @@ const (
 type addresses struct{ public, ops, vault, redis string }
 
 // records is the file for issuance records.
-func signetYAML(a addresses, algorithms []string, records string) string {
+func signetYAML(a addresses, algorithms []string, rsaBits int, records string) string {
 	var b strings.Builder
 	b.WriteString("# Made by the devstack at every start; changes do not last.\n")
 	fmt.Fprintf(&b, "issuer: http://%s\n", a.public)
@@ -35,7 +35,11 @@ func signetYAML(a addresses, algorithms []string, records string) string {
 	b.WriteString("  auth: {method: approle, role_id: {file: credentials/role_id}, secret_id: {file: credentials/secret_id}}\n")
 	b.WriteString("rings:\n")
 	for _, algorithm := range algorithms {
-		fmt.Fprintf(&b, "  - {name: %q, algorithm: %q, %s}\n", ringName(algorithm), algorithm, ringTimes)
+		size := ""
+		if rsaBits != 0 && (strings.HasPrefix(algorithm, "RS") || strings.HasPrefix(algorithm, "PS")) {
+			size = fmt.Sprintf("rsa_bits: %d, ", rsaBits)
+		}
+		fmt.Fprintf(&b, "  - {name: %q, algorithm: %q, %s%s}\n", ringName(algorithm), algorithm, size, ringTimes)
 	}
 	b.WriteString(keyTimes + "\n")
 	b.WriteString("keeper: {trim_after: 24h, vault: {auth: {method: approle, role_id: {file: keeper/role_id}, secret_id: {file: keeper/secret_id}}}}\n")

@@ -23,6 +23,8 @@ type Config struct {
 	// Algorithms are the algorithms of the key rings. A key ring is a transit key in Vault, whose
 	// versions sign tokens. The first ring is the default. Required.
 	Algorithms []string
+	// RSABits is the size of the RSA keys. Zero selects Signet's default.
+	RSABits int
 	// RedisServer is the program to run as Redis; "" = redis-server.
 	RedisServer string
 	// PublicPort and OpsPort are the ports of Signet: for its API, and for operators.

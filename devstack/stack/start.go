@@ -128,7 +128,7 @@ func (s *stack) writeConfig(context.Context) (err error) {
 	}
 	return errors.Join(
 		replaceFile(filepath.Join(s.Dir, "clients.yaml"), clientsYAML(hashSecret(s.secret))),
-		replaceFile(s.configPath(), signetYAML(s.addr, s.Algorithms, s.records)),
+		replaceFile(s.configPath(), signetYAML(s.addr, s.Algorithms, s.RSABits, s.records)),
 	)
 }
 

@@ -50,19 +50,10 @@ func (p *platform) registerClients(ctx context.Context, s *stack) error {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	for {
-		_, err := loadgen.Once(ctx, s.host("SIGNET_URL"), s.assertionRequest(p.workloadToken(s)))
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for Signet to load the assertion clients: %w", err)
-		case <-time.After(100 * time.Millisecond):
-		}
+	if err := awaitOK(ctx, s.host("SIGNET_URL"), s.assertionRequest(p.workloadToken(s))); err != nil {
+		return fmt.Errorf("waiting for Signet to load the assertion clients: %w", err)
 	}
+	return nil
 }
 
 // workloadToken returns a token with the claims of a Kubernetes service account.

@@ -20,7 +20,7 @@ func TestArguments(t *testing.T) {
 		"-rounds 0":      "-rounds must be at least 1",
 		"-duration 9ms":  "-duration at least 100ms",
 		"-connections 0": "numbers from 1 to 2000",
-		"-only keys":     "-only is tokens, audit or sessions",
+		"-only keys":     "-only must be tokens, algorithms",
 		"-audit-mb 0":    "-audit-mb must be at least 1",
 		"-sessions 999":  "-sessions at least 1000",
 		"-what":          "not defined: -what",

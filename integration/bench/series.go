@@ -27,11 +27,6 @@ const (
 	batches          = "direct, batches of 128"
 	lists            = "list of 1,000"
 
-	directEdDSA  = "direct transit/sign, EdDSA"
-	issuingEdDSA = "POST /v1/tokens, EdDSA"
-	directRS256  = "direct transit/sign, RS256"
-	issuingRS256 = "POST /v1/tokens, RS256"
-
 	// Clients without a secret.
 	workload   = "client_credentials, workload token"
 	privateKey = "client_credentials, private_key_jwt"
@@ -64,7 +59,22 @@ type group struct {
 	unhashed bool // use an unhashed audit log
 }
 
-func plan(levels []int) []group {
+// plan returns the groups of the sections that o selects.
+func plan(o options) []group {
+	var groups []group
+	if o.has("tokens") {
+		groups = tokenGroups(o.tokens.levels)
+	}
+	if o.has("algorithms") {
+		groups = append(groups, comparisonGroup(false))
+	}
+	if o.has("simulated") {
+		groups = append(groups, comparisonGroup(true))
+	}
+	return groups
+}
+
+func tokenGroups(levels []int) []group {
 	var groups []group
 	for _, n := range levels {
 		g := group{members: []measurement{{direct, n}, {credentials, n}}}
@@ -79,9 +89,8 @@ func plan(levels []int) []group {
 		}
 		groups = append(groups, g)
 		if n == mainLevel {
-			otherAlgorithms := group{members: []measurement{{directEdDSA, n}, {issuingEdDSA, n}, {directRS256, n}, {issuingRS256, n}}}
 			unhashedLog := group{members: []measurement{{directClear, n}, {credentialsClear, n}}, unhashed: true}
-			groups = append(groups, otherAlgorithms, unhashedLog)
+			groups = append(groups, unhashedLog)
 		}
 	}
 	return groups
@@ -89,10 +98,15 @@ func plan(levels []int) []group {
 
 type series struct {
 	addr string // host:port of the server
+	ops  string // host:port of its metrics, if it is Signet
 	// perResponse is the number of signatures or documents in a response. Rates and CPU
 	// time are reported per signature or document.
 	perResponse int
 	newCaller   func() loadgen.Caller
+	// slow doubles the length of a round, because with so few responses each one would
+	// skew the rate.
+	slow      bool
+	simulated bool // uses the delaying proxy, so CPU time and memory are not reported
 }
 
 // These markers occur once per signature or token in a response.
@@ -106,19 +120,13 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	vault, signet := s.host("VAULT_ADDR"), s.host("SIGNET_URL")
 	all := map[string]series{}
 
-	for ring, c := range map[string]struct {
-		algorithm                 signer.Algorithm
-		directSeries, tokenSeries string
-	}{
-		"signet-es256": {algorithm: signer.ES256, directSeries: direct, tokenSeries: issuing},
-		"signet-eddsa": {algorithm: signer.EdDSA, directSeries: directEdDSA, tokenSeries: issuingEdDSA},
-		"signet-rs256": {algorithm: signer.RS256, directSeries: directRS256, tokenSeries: issuingRS256},
-	} {
-		sign := s.vaultRequest("transit/sign/"+ring, signBody(c.algorithm, 1))
-		issue := s.signetRequest("/v1/tokens", map[string]string{"subject": "user:alice", "ring": ring})
-		all[c.directSeries] = repeat(vault, sign, vaultSignature, 1)
-		all[c.tokenSeries] = repeat(signet, issue, accessToken, 1)
+	for _, key := range benchKeys {
+		sign := repeat(vault, s.vaultRequest("transit/sign/"+key.ring(), signBody(key.algorithm, 1)), vaultSignature, 1)
+		issue := repeat(signet, s.signetRequest("/v1/tokens", map[string]string{"subject": "user:alice", "ring": key.ring()}), accessToken, 1)
+		sign.slow, issue.slow = key.algorithm == signer.RS256, key.algorithm == signer.RS256
+		all[key.direct()], all[key.issuing()] = sign, issue
 	}
+	all[direct], all[issuing] = all[benchKeys[0].direct()], all[benchKeys[0].issuing()]
 
 	signBatch := s.vaultRequest("transit/sign/signet-es256", signBody(signer.ES256, batchSize))
 	all[batches] = repeat(vault, signBatch, vaultSignature, batchSize)
@@ -127,7 +135,9 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 		requests = append(requests, map[string]string{"subject": fmt.Sprintf("user:%04d", i)})
 	}
 	issueList := s.signetRequest("/v1/tokens", map[string]any{"tokens": requests})
-	all[lists] = repeat(signet, issueList, accessToken, listLength)
+	list := repeat(signet, issueList, accessToken, listLength)
+	list.slow = true
+	all[lists] = list
 
 	// Signet and the baseline server get identical requests.
 	all[credentials] = repeat(signet, s.tokenRequest(), accessToken, 1)
@@ -144,6 +154,12 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	login := s.signetRequest("/v1/tokens", map[string]any{"subject": "user:alice", "refresh": true})
 	refresh := s.signetRequest("/oauth2/token", url.Values{"grant_type": {"refresh_token"}, "refresh_token": {placeholder}})
 	all[refreshing] = series{addr: signet, perResponse: 1, newCaller: func() loadgen.Caller { return refreshSession(login, refresh) }}
+	for name, one := range all {
+		if one.addr == signet {
+			one.ops = s.host("SIGNET_OPS_URL")
+			all[name] = one
+		}
+	}
 	return all
 }
 
@@ -187,11 +203,11 @@ func signBody(algorithm signer.Algorithm, n int) map[string]any {
 			body[name] = value
 		}
 	}
-	const signingInput, sha256Hash = 460, 32 // bytes: the header and payload of a typical token, and their hash
+	const signingInput = 460 // bytes in the header and payload of a typical token
 	input := bytes.Repeat([]byte{7}, signingInput)
 	if p.Prehashed {
 		body["prehashed"] = "true"
-		input = input[:sha256Hash]
+		input = algorithm.Digest(input)
 	}
 	if n == 1 {
 		body["input"] = base64.StdEncoding.EncodeToString(input)

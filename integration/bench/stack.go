@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -41,7 +42,7 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 		return nil, fmt.Errorf("creating a temporary directory: %w", err)
 	}
 	s := &stack{dir: dir, done: make(chan struct{})}
-	s.cmd = exec.Command("bin/devstack", "run", "-algorithms", "ES256,RS256,EdDSA") //nolint:noctx // stop ends it, with SIGTERM first
+	s.cmd = exec.Command("bin/devstack", "run", "-algorithms", "ES256,EdDSA,ES384,RS256", "-rsa-bits", strconv.Itoa(rsaBits)) //nolint:noctx // stop ends it, with SIGTERM first
 	s.cmd.Env = append(os.Environ(), "SIGNET_DEVSTACK_DIR="+dir, "SIGNET_PORT="+publicPort, "SIGNET_OPS_PORT="+opsPort)
 	var output bytes.Buffer
 	s.cmd.Stdout, s.cmd.Stderr = &output, &output

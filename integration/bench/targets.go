@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // Accessors for the values that have targets.
@@ -34,7 +35,9 @@ type target struct {
 	enforcedWhenQuick bool
 }
 
-var targets = []target{
+var targets = slices.Concat(tokenTargets, comparisonTargets(false), comparisonTargets(true))
+
+var tokenTargets = []target{
 	{
 		name: "client_credentials over direct, rate", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},
 		figure: rateOf, atLeast: true, required: 2.0, goal: 2.5,

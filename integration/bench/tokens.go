@@ -28,6 +28,7 @@ type round struct {
 	p50, p99, p999 float64            // latency in ns
 	cpu            map[string]float64 // µs per signature or document, by process
 	peak           int64              // of Signet's memory, in bytes
+	batch          float64            // signatures per request from Signet to Vault
 	rejected       float64            // fraction of responses with status 503
 }
 
@@ -49,13 +50,15 @@ type tokenResult struct {
 type row struct {
 	Series      string `json:"series"`
 	Connections int    `json:"connections"`
-	level       int    // connections of the group's first measurement; separates groups in the table
+	group       int    // index of its group
 	Rate        spread `json:"per_second"`
 	P50         spread `json:"p50_ns"`
 	P99         spread `json:"p99_ns"`
 	P999        spread `json:"p999_ns"`
 	// CPU is each process's time per signature or document, in µs.
 	CPU map[string]spread `json:"cpu_us_each"`
+	// Batch is the mean number of signatures per request from Signet to Vault.
+	Batch float64 `json:"signatures_per_request,omitempty"`
 	// Rejected is the fraction of 503 responses in the worst round.
 	Rejected float64 `json:"refused"`
 	// Peak is Signet's peak memory in bytes.
@@ -72,7 +75,7 @@ type tokenBench struct {
 }
 
 // benchTokens starts the baseline server, registers the assertion clients and measures.
-func benchTokens(ctx context.Context, s *stack, cfg tokenConfig, progress io.Writer) (*tokenResult, error) {
+func benchTokens(ctx context.Context, s *stack, o options, progress io.Writer) (*tokenResult, error) {
 	document, err := loadgen.Once(ctx, s.host("SIGNET_URL"), s.jwkSetRequest())
 	if err != nil {
 		return nil, err
@@ -87,22 +90,30 @@ func benchTokens(ctx context.Context, s *stack, cfg tokenConfig, progress io.Wri
 		return nil, err
 	}
 	b := &tokenBench{
-		tokenConfig: cfg, stack: s, processes: findProcesses(s.cmd.Process.Pid, floorServer.PID()),
+		tokenConfig: o.tokens, stack: s, processes: findProcesses(s.cmd.Process.Pid, floorServer.PID()),
 		series: s.allSeries(floorServer.Addr, p), measured: map[measurement][]round{}, progress: progress,
 	}
-	return b.run(ctx)
+	if o.has("simulated") {
+		sim, err := startSimulation(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		defer sim.stop()
+		sim.addSeries(b.series)
+	}
+	return b.run(ctx, plan(o))
 }
 
 // run measures all groups and evaluates the targets.
-func (b *tokenBench) run(ctx context.Context) (*tokenResult, error) {
+func (b *tokenBench) run(ctx context.Context, groups []group) (*tokenResult, error) {
 	r := &tokenResult{CPUs: runtime.NumCPU(), Go: runtime.Version(), Quick: b.quick, Note: b.processes.note}
-	for _, g := range plan(b.levels) {
+	for i, g := range groups {
 		if err := b.measureGroup(ctx, g); err != nil {
 			return nil, err
 		}
 		for _, m := range g.members {
 			row := newRow(m, b.measured[m])
-			row.level = g.members[0].connections
+			row.group = i
 			r.Rows = append(r.Rows, row)
 		}
 	}
@@ -152,20 +163,36 @@ func (b *tokenBench) measure(ctx context.Context, m measurement) (round, error) 
 		}
 	}
 	length := b.length
-	if m.series == lists {
-		length *= 2 // with so few responses, each one would skew the rate
+	if s.slow {
+		length *= 2
+	}
+	warm := length / 5
+	if s.simulated && s.ops != "" && len(b.measured[m]) == 0 {
+		warm = adaptTime
 	}
 	var usages []map[string]usage // after the warm-up, and at the end of the round
 	readUsages := func() { usages = append(usages, b.processes.read()) }
+	before, err := readBatchTotals(ctx, s.ops)
+	if err != nil {
+		return round{}, err
+	}
 	b.processes.resetPeaks()
 	result, err := loadgen.Run(ctx, loadgen.Config{
 		Addr: s.addr, NewCaller: s.newCaller, Connections: m.connections,
-		Warm: length / 5, Length: length, Edge: readUsages,
+		Warm: warm, Length: length, Edge: readUsages,
 	})
 	if err != nil {
 		return round{}, err
 	}
+	after, err := readBatchTotals(ctx, s.ops)
+	if err != nil {
+		return round{}, err
+	}
 	r := newRound(result, s.perResponse, usages[0], usages[1])
+	r.batch = after.meanSince(before)
+	if s.simulated {
+		r.cpu, r.peak = nil, 0
+	}
 	if r.rejected > maxRejected {
 		return round{}, fmt.Errorf("%.0f%% of the responses had status 503", 100*r.rejected)
 	}
@@ -191,7 +218,8 @@ func newRound(result loadgen.Result, perResponse int, before, after map[string]u
 func newRow(m measurement, rounds []round) row {
 	r := row{
 		Series: m.series, Connections: m.connections, Rate: spreadBy(rounds, rateOf), CPU: map[string]spread{},
-		P50: spreadBy(rounds, p50Of), P99: spreadBy(rounds, p99Of), P999: spreadBy(rounds, func(r round) float64 { return r.p999 }),
+		Batch: spreadBy(rounds, func(r round) float64 { return r.batch }).Median,
+		P50:   spreadBy(rounds, p50Of), P99: spreadBy(rounds, p99Of), P999: spreadBy(rounds, func(r round) float64 { return r.p999 }),
 	}
 	for process := range rounds[0].cpu {
 		r.CPU[process] = spreadBy(rounds, func(r round) float64 { return r.cpu[process] })
@@ -206,21 +234,24 @@ func newRow(m measurement, rounds []round) row {
 // print writes the results and the targets, and returns an error for each missed target.
 func (r *tokenResult) print(out io.Writer) error {
 	w := newTable(out, tabwriter.AlignRight)
-	_, _ = fmt.Fprintf(w, "%d CPUs\tconnections\tper second\tp50\tp99\tp99.9\t503\tCPU µs each: %s\tSignet's peak\t\n", r.CPUs, strings.Join(processNames, "\t"))
+	_, _ = fmt.Fprintf(w, "%d CPUs\tconnections\tper second\tp50\tp99\tp99.9\t503\tbatch\tCPU µs each: %s\tSignet's peak\t\n", r.CPUs, strings.Join(processNames, "\t"))
 	for i := range r.Rows {
 		row := &r.Rows[i]
-		if i > 0 && row.level != r.Rows[i-1].level { // an empty line between the groups
-			_, _ = fmt.Fprintln(w, strings.Repeat("\t", 8+len(processNames)))
+		if i > 0 && row.group != r.Rows[i-1].group { // an empty line between the groups
+			_, _ = fmt.Fprintln(w, strings.Repeat("\t", 9+len(processNames)))
 		}
-		rejected, peak := "-", "-"
+		rejected, batch, peak := "-", "-", "-"
+		if row.Batch > 0 {
+			batch = fmt.Sprintf("%.1f", row.Batch)
+		}
 		if row.Rejected > 0 {
 			rejected = fmt.Sprintf("%.2g %%", 100*row.Rejected)
 		}
 		if row.Peak > 0 {
 			peak = fmt.Sprintf("%d MB", row.Peak>>20)
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t", row.Series, row.Connections, row.Rate.text("%.0f"),
-			short(row.P50.Median), short(row.P99.Median), short(row.P999.Median), rejected)
+		_, _ = fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t", row.Series, row.Connections, row.Rate.text("%.0f"),
+			short(row.P50.Median), short(row.P99.Median), short(row.P999.Median), rejected, batch)
 		for _, name := range processNames {
 			if cpu, ok := row.CPU[name]; ok {
 				_, _ = fmt.Fprintf(w, "%.0f", cpu.Median)

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+
+	"signet/integration/bench/loadgen"
+)
+
+// Two cores cannot show how well Signet uses a large Vault. The simulated section therefore
+// sends direct calls and a second replica through a proxy that delays each signing request
+// as a 16-core Vault would. All delays are stretched by slowdown, so that the real Vault
+// behind the proxy is never the bottleneck. Only the ratios are meaningful.
+const (
+	simulatedCores     = 16
+	simulatedRoundTrip = 2 * time.Millisecond
+	slowdown           = 25
+	// requestCost is Vault's CPU time per request, excluding its signatures.
+	requestCost = 640 * time.Microsecond
+	// adaptTime lets the replica's in-flight limit settle before the first round.
+	adaptTime = 12 * time.Second
+)
+
+// A delayingProxy forwards requests to Vault, and holds each signing request on one of its
+// simulated cores for the time that the batch would take there.
+type delayingProxy struct {
+	vault http.Handler
+	cores chan struct{} // a semaphore
+}
+
+func newDelayingProxy(vault http.Handler) *delayingProxy {
+	return &delayingProxy{vault: vault, cores: make(chan struct{}, simulatedCores)}
+}
+
+func (p *delayingProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	for _, key := range benchKeys {
+		if r.URL.Path != "/v1/transit/sign/"+key.ring() {
+			continue
+		}
+		items, err := countInputs(r)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		time.Sleep(slowdown * simulatedRoundTrip)
+		p.cores <- struct{}{}
+		busy := time.After(slowdown * (requestCost + time.Duration(items)*key.cost))
+		// The real signing overlaps with the delay instead of adding to it.
+		resp := httptest.NewRecorder()
+		p.vault.ServeHTTP(resp, r)
+		<-busy
+		<-p.cores
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(resp.Code)
+		_, _ = resp.Body.WriteTo(w) // fails only if the caller has disconnected
+		return
+	}
+	p.vault.ServeHTTP(w, r)
+}
+
+// countInputs returns the number of signatures that r requests. It leaves r.Body readable.
+func countInputs(r *http.Request) (int, error) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return 0, fmt.Errorf("reading the request: %w", err)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	var req struct {
+		BatchInput []json.RawMessage `json:"batch_input"`
+	}
+	if err := json.Unmarshal(body, &req); err != nil {
+		return 0, fmt.Errorf("decoding the request: %w", err)
+	}
+	return max(1, len(req.BatchInput)), nil
+}
+
+// A simulation is a delayingProxy and a replica that uses it as its Vault.
+type simulation struct {
+	proxy       *httptest.Server
+	replica     *exec.Cmd
+	public, ops string // the replica's host:port
+}
+
+// startSimulation starts the proxy and the replica. The caller must call stop.
+func startSimulation(ctx context.Context, s *stack) (*simulation, error) {
+	publicPort, opsPort, err := twoFreePorts()
+	if err != nil {
+		return nil, err
+	}
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.host("VAULT_ADDR")})
+	forward.Transport = &http.Transport{MaxIdleConnsPerHost: simulatedCores}
+	sim := &simulation{proxy: httptest.NewServer(newDelayingProxy(forward)), public: "127.0.0.1:" + publicPort, ops: "127.0.0.1:" + opsPort}
+	if err := sim.startReplica(s); err != nil {
+		sim.proxy.Close()
+		return nil, err
+	}
+	if err := awaitOK(ctx, sim.ops, rawRequest("GET /readyz/sign", sim.ops, "Accept: */*", "")); err != nil {
+		sim.stop()
+		return nil, fmt.Errorf("waiting for the replica behind the delaying proxy: %w", err)
+	}
+	return sim, nil
+}
+
+// replacedSettings matches the lines of the devstack's signet.yaml that the second replica
+// must not share with the first.
+var replacedSettings = regexp.MustCompile(`(?m)^(listen|ops|keeper|audit): .*\n`)
+
+func (sim *simulation) startReplica(s *stack) error {
+	original, err := os.ReadFile(s.env["SIGNET_CONFIG"])
+	if err != nil {
+		return fmt.Errorf("reading the devstack's configuration: %w", err)
+	}
+	config := strings.Replace(replacedSettings.ReplaceAllString(string(original), ""), s.env["VAULT_ADDR"], sim.proxy.URL, 1) +
+		fmt.Sprintf("listen: {address: %q, drain: 0s}\nops: {address: %q}\n", sim.public, sim.ops) +
+		"audit: {stdout: false, file: simulated.jsonl, replica: simulated}\n"
+	path := filepath.Join(s.dir, "simulated.yaml")
+	if err := os.WriteFile(path, []byte(config), 0o600); err != nil {
+		return fmt.Errorf("writing a configuration: %w", err)
+	}
+	sim.replica = exec.Command("bin/signet", "serve", "--config", path) //nolint:noctx // terminated by stop
+	sim.replica.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	if err := sim.replica.Start(); err != nil {
+		return fmt.Errorf("starting a replica: %w", err)
+	}
+	return nil
+}
+
+func (sim *simulation) stop() {
+	_ = sim.replica.Process.Signal(syscall.SIGTERM)
+	_ = sim.replica.Wait() // the results do not depend on its exit status
+	sim.proxy.Close()
+}
+
+// addSeries adds a direct and a Signet series for each key.
+func (sim *simulation) addSeries(all map[string]series) {
+	for _, key := range benchKeys {
+		direct, issue := all[key.direct()], all[key.issuing()]
+		direct.addr, direct.slow, direct.simulated = strings.TrimPrefix(sim.proxy.URL, "http://"), true, true
+		issue.addr, issue.ops, issue.slow, issue.simulated = sim.public, sim.ops, true, true
+		all[key.direct()+simulatedSuffix], all[key.issuing()+simulatedSuffix] = direct, issue
+	}
+}
+
+// awaitOK repeats request until it gets a 200 response, for up to 20 seconds.
+func awaitOK(ctx context.Context, addr string, request []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	for {
+		_, err := loadgen.Once(ctx, addr, request)
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
