@@ -289,6 +289,7 @@ func TestInterest(t *testing.T) {
 		{"sys/raw/x", all},
 		{"sys/config/auditing/request-headers/x", all},
 		{"sys/generate-root/update", all},
+		{"sys/generate-root-token/update", all},
 		{"sys/auth/approle/tune", all},
 		{"sys/plugins/catalog/secret/transit", all},
 		{"sys/storage/raft/bootstrap/answer", all},
