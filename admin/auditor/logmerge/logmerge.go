@@ -100,7 +100,8 @@ func (r *Reader) recordIsNext() bool {
 	if !r.hasRecord || !r.hasRequest {
 		return r.hasRecord
 	}
-	return !r.records.Record().Time.After(r.vault.At())
+	at := r.records.Record().Time
+	return !at.After(r.vault.At()) || !logscan.Plausible(at)
 }
 
 // Record returns the current fact if it is an issuance record, and else nil. It is valid until the next call of More.
@@ -116,7 +117,7 @@ func (r *Reader) Request() *vaultlog.Entry { return r.vault.Entry() }
 
 // At returns the time of the current fact. Both logs have been read up to this time.
 func (r *Reader) At() time.Time {
-	if r.isRecord {
+	if r.isRecord && logscan.Plausible(r.records.Record().Time) {
 		return r.records.Record().Time
 	}
 	return r.vault.At()

@@ -171,9 +171,20 @@ func (s *stream[T]) read(one *item[T], parse Parser[T]) {
 			continue
 		}
 		one.at, one.kept = parse(&l, &one.value)
+		if !Plausible(one.at) {
+			one.at = time.Time{}
+		}
 		one.span.Widen(one.at)
 		s.busy = widenLast(s.busy, Span{From: one.at, To: one.at})
 	}
+}
+
+// Plausible reports whether a log could have been written at the given time. A [Reader]
+// returns a line with any other timestamp in its file position, so that the line neither
+// holds back the rest of the file nor extends the period that the log covers.
+func Plausible(at time.Time) bool {
+	const year2200 = 7_258_118_400
+	return at.Unix() >= 0 && at.Unix() < year2200
 }
 
 // MaxSilent is longer than any time in which a running replica leaves no line in either log: it has a canary signed every 45

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/vaultlog"
@@ -179,7 +180,7 @@ func (fs *findings) allAccepted() []Finding {
 	all := []Finding{} // in JSON, not null
 	for _, f := range fs.accepted {
 		fs.replicas.dropBorrowedHost(&f.Who)
-		all = append(all, *f)
+		all = append(all, f.encodable())
 	}
 	slices.SortStableFunc(all, func(a, b Finding) int { return a.Time.Compare(b.Time) })
 	return all
@@ -197,8 +198,20 @@ func (fs *findings) all() []Finding {
 			fs.replicas.dropBorrowedHost(&f.Who)
 			f.Message = f.What + ": " + f.Kind.Advice()
 			f.Command = fs.cfg.commandToEnd(f)
-			all = append(all, *f)
+			all = append(all, f.encodable())
 		}
 	}
 	return all
+}
+
+// encodable returns a copy of f without the timestamps that RFC 3339 cannot express. One
+// such timestamp would make the whole result fail to encode.
+func (f *Finding) encodable() Finding {
+	out := *f
+	for _, at := range []*time.Time{&out.Time, &out.Last} {
+		if year := at.UTC().Year(); year < 0 || year > 9999 {
+			*at = time.Time{}
+		}
+	}
+	return out
 }

@@ -41,7 +41,9 @@ func (u *unmatched) keepLost(b *batch) {
 
 // expire moves what was made before a time out of the queues.
 func (u *unmatched) expire(before time.Time) {
-	for id, r := u.requests.Oldest(); r != nil && r.Time.Before(before); id, r = u.requests.Oldest() {
+	// An entry from the far future would block its queue.
+	expired := func(at time.Time) bool { return at.Before(before) || !logscan.Plausible(at) }
+	for id, r := u.requests.Oldest(); r != nil && expired(r.Time); id, r = u.requests.Oldest() {
 		if len(u.oldRequests) < u.cfg.MaxWaiting {
 			u.oldRequests = append(u.oldRequests, *r)
 		} else {
@@ -49,7 +51,7 @@ func (u *unmatched) expire(before time.Time) {
 		}
 		u.requests.Delete(id)
 	}
-	for id, b := u.batches.Oldest(); b != nil && b.at.Before(before); id, b = u.batches.Oldest() {
+	for id, b := u.batches.Oldest(); b != nil && expired(b.at); id, b = u.batches.Oldest() {
 		if u.oldBatches.Len() >= u.cfg.MaxWaiting {
 			u.dropOldestBatch() // most probably it is older than Vault's log
 		}

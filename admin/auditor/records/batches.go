@@ -29,8 +29,8 @@ type openBatch[B any] struct {
 	kept  B
 }
 
-// Forever is later than all records.
-var Forever = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+// Forever is later than any timestamp in a log, because RFC 3339 years have four digits.
+var Forever = time.Date(99_999, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const (
 	// maxWait is how long after a declaration its outcome may come.

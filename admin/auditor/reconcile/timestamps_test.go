@@ -1,0 +1,82 @@
+package reconcile_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/admin/auditor/reconcile"
+)
+
+var (
+	absurdTimes = []string{
+		"9999-06-01T00:00:00Z", "9999-12-31T23:59:59-12:00", "2300-01-01T00:00:00Z", "2100-01-01T00:00:00Z", "1970-01-01T00:00:00Z",
+		"0001-01-01T00:00:00Z", "0000-01-01T00:00:00+12:00", "10000-01-01T00:00:00Z", "",
+	}
+	timeMember = regexp.MustCompile(`"time":"[^"]*"`)
+)
+
+// redate replaces the timestamp of each line of log that contains marker.
+func redate(log, marker, at string) string {
+	lines := strings.SplitAfter(log, "\n")
+	for i, line := range lines {
+		if strings.Contains(line, marker) {
+			lines[i] = timeMember.ReplaceAllString(line, fmt.Sprintf(`"time":%q`, at))
+		}
+	}
+	return strings.Join(lines, "")
+}
+
+func TestAbsurdTimestampHidesNoSignature(t *testing.T) {
+	var undeclared []string
+	w := worldWith(clearLog, func(w *world) {
+		for range 3 {
+			e := w.signUndeclared(ring)
+			e.by = admin
+			undeclared = append(undeclared, e.requestID)
+		}
+	})
+	// Logs are sorted only if their first megabyte is out of order.
+	padding := strings.Repeat(strings.Repeat("#", 1023)+"\n", 1025)
+	for _, at := range absurdTimes {
+		for name, logs := range map[string][2]string{
+			"undeclared request": {redate(string(w.log()), undeclared[0], at), w.records()},
+			"declared request":   {redate(string(w.log()), w.entries[0].requestID, at), w.records()},
+			"record":             {string(w.log()), redate(w.records(), `"jti-2"`, at)},
+		} {
+			for _, prefix := range []string{"", padding} {
+				cfg := w.config()
+				cfg.Log.Stdin, cfg.Records.Stdin = strings.NewReader(prefix+logs[0]), strings.NewReader(prefix+logs[1])
+				got := compare(t, cfg, t.TempDir())
+				for _, id := range undeclared {
+					if !slices.ContainsFunc(got.findings, func(f reconcile.Finding) bool { return f.RequestID == id && f.Kind == reconcile.UndeclaredSignature }) {
+						t.Errorf("%s dated %q: got %+v, want an undeclared signature in request %s", name, at, got.findings, id)
+					}
+				}
+				if _, err := json.Marshal(reconcile.Result{Findings: got.findings, Summary: got.summary}); err != nil {
+					t.Errorf("%s dated %q: %v", name, at, err)
+				}
+			}
+		}
+	}
+}
+
+// A request near the end of the log may still be in flight, but one from the far future is
+// not.
+func TestAbsurdTimestampWithoutResponse(t *testing.T) {
+	var id string
+	w := worldWith(clearLog, func(w *world) {
+		e := w.request("read", "transit/export/signing-key/"+ring)
+		e.answered, e.by, id = false, admin, e.requestID
+	})
+	cfg := w.config()
+	cfg.Log.Stdin = strings.NewReader(redate(string(w.log()), id, absurdTimes[0]))
+	got := compare(t, cfg, t.TempDir())
+	got.wantKinds(t, "export", reconcile.Export)
+	if year := got.summary.LogTo.Year(); year != 2026 {
+		t.Errorf("got a log that covers the year %d, want 2026", year)
+	}
+}
