@@ -1,157 +1,93 @@
-// Package apilog finds tokens in the logs of APIs and gateways, which have no common form: whole tokens, values behind the
-// names jti and kid, the columns of a table with these names, and lines that are a jti alone.
+// Package apilog extracts tokens from the logs of APIs and gateways. It does not verify
+// or evaluate them.
 //
-// This package does not judge the tokens, and does not check their signatures.
+// These logs share no format, so the package parses only what they have in common: quoted
+// strings, brackets, name-value pairs and CSV columns. It finds complete tokens, fields
+// named jti, kid and iss, Signet's key IDs wherever they appear, and lines that consist
+// of a jti.
+//
+// Callers of an API control parts of its log. URLs and fields identifiable as User-Agent
+// or Referer are therefore skipped, and each quoted string is decoded and scanned on its
+// own, so that its contents cannot pose as fields of the surrounding entry.
 package apilog
 
 import (
+	"bufio"
 	"bytes"
 	"context"
-	"regexp"
-	"slices"
-	"strings"
 	"time"
 
 	"signet/admin/auditor/logscan"
 )
 
-// Token is a token that a log names. Its byte slices are valid during the call that passes it.
+// A Token is a token that appears in a log. It is valid only during the callback that
+// receives it.
 type Token struct {
 	logscan.Place
 
 	JTI []byte
-	KID []byte // empty = it was not logged
+	// KID is empty if it was not logged.
+	KID []byte
+	// Issuer is the iss from the same object as the jti, if any.
+	Issuer []byte
 
-	// Of a whole token; else empty. Input is that of its issuance record: what Signet would have sent to Vault.
+	// Input and IssuedAt are set only for a complete token. Input is what Signet would
+	// have sent to Vault for signing, as stored in the issuance record.
 	Input    []byte
-	Issuer   []byte
 	IssuedAt time.Time
 
-	entry []byte
+	record *record
 }
 
-// Read calls fn for each token in one file, in the order of the lines.
-func Read(ctx context.Context, source logscan.Source, path string, fn func(*Token)) error {
-	r := reader{fn: fn, headers: map[string]header{}}
-	isFirst := true
-	return logscan.EachEntry(ctx, source, path, func(at logscan.Place, entry []byte) {
-		if isFirst {
-			isFirst = false
-			entry = bytes.TrimPrefix(entry, []byte("\ufeff"))
-			if r.table = tableOf(entry); r.table != nil {
-				return
-			}
-		}
-		r.read(at, entry)
-	})
+// Stats summarizes a file.
+type Stats struct {
+	// Empty reports whether the file contains only whitespace.
+	Empty  bool
+	Tokens int
+	// Malformed counts the CSV rows that could not be parsed. FirstMalformed is the
+	// location of the first.
+	Malformed      int
+	FirstMalformed logscan.Place
+}
+
+// Read calls fn for each token in the file at path, in file order. ownKIDs is the set of
+// Signet's key IDs. Time is linear in the size of the file, and memory is bounded.
+func Read(ctx context.Context, source logscan.Source, path string, ownKIDs map[string]bool, fn func(*Token)) (Stats, error) {
+	r := reader{path: path, fn: fn, stats: Stats{Empty: true}, scanner: scanner{ownKIDs: ownKIDs, headers: map[string]header{}}}
+	err := logscan.Stream(ctx, source, path, r.read)
+	return r.stats, err
 }
 
 type reader struct {
+	path    string
 	fn      func(*Token)
-	table   *table            // nil = the file is none
-	headers map[string]header // by their text in tokens
-	found   []Token           // in the current entry
+	scanner scanner
+	stats   Stats
 }
 
-// betweenObjects matches where one JSON object ends and the next one begins.
-var betweenObjects = regexp.MustCompile(`\}\s*,?\s*\{`)
-
-// read reads an entry. One with several tokens may be a list of a log store, in which each object has a kid and a time of its own.
-func (r *reader) read(at logscan.Place, entry []byte) {
-	r.find(entry)
-	if len(r.found) <= 1 {
-		r.pass(at, entry)
-		return
+func (r *reader) read(in *bufio.Reader) error {
+	const byteOrderMark = "\ufeff"
+	if head, _ := in.Peek(len(byteOrderMark)); string(head) == byteOrderMark {
+		_, _ = in.Discard(len(byteOrderMark)) // already buffered
 	}
-	from := 0
-	for _, between := range append(betweenObjects.FindAllIndex(entry, -1), []int{len(entry)}) {
-		object := entry[from:between[0]]
-		r.find(object)
-		r.pass(at, object)
-		at.Line += bytes.Count(object, []byte{'\n'})
-		from = between[0]
+	head, _ := in.Peek(in.Size()) // a read error is returned again below
+	t := detectTable(head)
+	if t == nil {
+		return r.readEntries(in)
 	}
+	r.stats.Empty = false
+	if err := r.readEntries(bytes.NewReader(head[:t.offset])); err != nil {
+		return err
+	}
+	_, _ = in.Discard(t.offset) // already buffered
+	return r.readRows(in, t)
 }
 
-func (r *reader) pass(at logscan.Place, entry []byte) {
-	for i := range r.found {
-		r.found[i].Place = at
-		r.found[i].entry = entry
-		r.fn(&r.found[i])
+// emit reports the tokens of the scanned entry, which starts at the given line.
+func (r *reader) emit(line int) {
+	for token := range r.scanner.tokens() {
+		token.Place = logscan.Place{File: r.path, Line: line + token.record.line}
+		r.stats.Tokens++
+		r.fn(token)
 	}
-}
-
-// find sets found to the tokens in an entry.
-func (r *reader) find(entry []byte) {
-	r.found = r.found[:0]
-	r.findWhole(entry)
-	whole := r.found
-	jtis, kids := valuesOf(entry, jtiNames), valuesOf(entry, kidNames)
-	switch word := bytes.TrimSpace(entry); {
-	case r.table != nil:
-		jtis, kids = r.table.values(entry)
-	case wordLen(word) == len(word) && (len(word) == jtiLen || len(word) == uuidLen):
-		jtis = [][]byte{word}
-	}
-	for i, jti := range jtis {
-		var token Token
-		if !isNone(jti) {
-			token.JTI = jti
-		}
-		if len(kids) == len(jtis) && !isNone(kids[i]) {
-			token.KID = kids[i]
-		}
-		isWhole := slices.ContainsFunc(whole, func(t Token) bool { return bytes.Equal(t.JTI, token.JTI) })
-		if !isWhole && (token.JTI != nil || token.KID != nil) { // a forger may leave the jti out
-			r.found = append(r.found, token)
-		}
-	}
-}
-
-const (
-	jtiLen  = 22 // of the jti that Signet gives its tokens
-	uuidLen = 36 // of that of most other programs
-)
-
-// isNone reports whether a value is what loggers write for a request without a token.
-func isNone(value []byte) bool {
-	isIt := func(none string) bool { return strings.EqualFold(none, string(value)) }
-	return slices.ContainsFunc([]string{"", "-", "null", "nil", "<nil>", "none", "n/a", "undefined", "unknown"}, isIt)
-}
-
-var withoutSeparators = strings.NewReplacer("UTC", "Z", "T", "", " ", "", ":", "")
-
-// times are the forms of a time that say which moment they mean. A time without a zone does not.
-var times = []struct {
-	pattern *regexp.Regexp
-	parse   func(text string) (time.Time, error)
-}{
-	// RFC 3339, also with blanks, UTC, or a zone without its colon.
-	{regexp.MustCompile(`(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)? ?(?:Z|UTC|[+-]\d\d:?\d\d))`), func(text string) (time.Time, error) {
-		return time.Parse("2006-01-02150405Z0700", withoutSeparators.Replace(text))
-	}},
-	// The Common Log Format of Apache and nginx.
-	{regexp.MustCompile(`\[(\d\d/\w{3}/\d{4}:\d\d:\d\d:\d\d [+-]\d{4})\]`), func(text string) (time.Time, error) {
-		return time.Parse("02/Jan/2006:15:04:05 -0700", text)
-	}},
-	// Seconds since 1970, or the first ten digits of a finer unit.
-	{regexp.MustCompile(`"(?:t|ts|time|timestamp)":\s*(\d{10})`), func(text string) (time.Time, error) {
-		return time.Unix(int64(logscan.Text(text).Int()), 0), nil
-	}},
-}
-
-// LoggedAt returns the first time in the token's line, which is the logger's own; zero if the line has none. It is slow.
-func (t *Token) LoggedAt() (at time.Time) {
-	before := t.entry
-	for _, form := range times {
-		found := form.pattern.FindSubmatchIndex(before)
-		if found == nil {
-			continue
-		}
-		if parsed, err := form.parse(string(before[found[2]:found[3]])); err == nil {
-			at = parsed
-			before = before[:found[0]]
-		}
-	}
-	return at
 }

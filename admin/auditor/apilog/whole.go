@@ -16,22 +16,23 @@ type header struct {
 	KID       string           `json:"kid"`
 }
 
-// findWhole adds the tokens in compact form (RFC 7515 section 7.1) to found. Their signatures may be cut off or blacked out.
-// [jws.Find] also joins the lines of a mail, and takes many times as long.
-func (r *reader) findWhole(text []byte) {
-	for len(text) > 0 {
-		dot := wordLen(text)
-		isHeader := dot >= minHeaderLen && dot < len(text) && text[dot] == '.'
-		if isHeader {
-			// Other characters may stand before the header, as in Bearer%20eyJ. A forger may begin it with a blank.
-			from := max(0, bytes.Index(text[:dot], []byte("eyJ"))) // {" in base64
-			end := dot + 1 + wordLen(text[dot+1:])
-			if token, ok := r.parse(text[from:end], dot-from); ok {
-				r.found = append(r.found, token)
+// findTokens adds the tokens in compact serialization (RFC 7515 section 7.1) that word
+// contains. Their signatures may be truncated or redacted. [jws.Find] also rejoins wrapped
+// lines, but is many times slower.
+func (s *scanner) findTokens(word []byte, node int) {
+	for len(word) > minHeaderLen {
+		dot := spanLen(word, &base64URLChars)
+		if dot >= minHeaderLen && dot < len(word) && word[dot] == '.' {
+			// Other characters may precede the header, as in token_eyJ. A forger may start
+			// the JSON with a space, so the prefix is optional.
+			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // {" in base64
+			end := dot + 1 + spanLen(word[dot+1:], &base64URLChars)
+			if token, ok := s.parse(word[from:end], dot-from); ok {
+				s.fields = append(s.fields, field{name: name{kind: wholeToken}, token: &token, node: node})
 				dot = end
 			}
 		}
-		text = text[min(dot+1, len(text)):]
+		word = word[min(dot+1, len(word)):]
 	}
 }
 
@@ -39,8 +40,8 @@ func (r *reader) findWhole(text []byte) {
 const minHeaderLen = 20
 
 // parse reads the signing input of a token: its header, a dot, and its claims.
-func (r *reader) parse(signed []byte, dot int) (token Token, ok bool) {
-	head := r.headerOf(signed[:dot])
+func (s *scanner) parse(signed []byte, dot int) (token Token, ok bool) {
+	head := s.headerOf(signed[:dot])
 	var claims struct {
 		JTI      logscan.Text `json:"jti"`
 		Issuer   logscan.Text `json:"iss"`
@@ -60,17 +61,17 @@ func (r *reader) parse(signed []byte, dot int) (token Token, ok bool) {
 }
 
 // headerOf remembers some headers, because all tokens of a key version have the same.
-func (r *reader) headerOf(text []byte) header {
+func (s *scanner) headerOf(text []byte) header {
 	const maxHeaders = 1000
-	head, isKnown := r.headers[string(text)]
+	head, isKnown := s.headers[string(text)]
 	if isKnown {
 		return head
 	}
 	if !decode(text, &head) {
 		return header{}
 	}
-	if len(r.headers) < maxHeaders {
-		r.headers[string(text)] = head
+	if len(s.headers) < maxHeaders {
+		s.headers[string(text)] = head
 	}
 	return head
 }

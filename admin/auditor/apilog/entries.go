@@ -1,0 +1,71 @@
+package apilog
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+)
+
+// maxEntry is the size above which an entry is split. A log store may export a whole log
+// as one line.
+const maxEntry = 1 << 20
+
+var newline = []byte{'\n'}
+
+// readEntries reads a log that is not a table. An entry is a line together with the
+// indented lines that follow it, as in pretty-printed JSON.
+func (r *reader) readEntries(in io.Reader) error {
+	entries := bufio.NewScanner(in)
+	entries.Buffer(make([]byte, maxEntry/4), 2*maxEntry)
+	entries.Split(splitEntries)
+	for line := 1; entries.Scan(); line += bytes.Count(entries.Bytes(), newline) {
+		r.stats.Empty = r.stats.Empty && len(bytes.TrimSpace(entries.Bytes())) == 0
+		r.scanner.scanEntry(entries.Bytes())
+		r.emit(line)
+	}
+	return entries.Err()
+}
+
+// splitEntries is a [bufio.SplitFunc] that keeps newlines.
+func splitEntries(data []byte, atEOF bool) (advance int, entry []byte, err error) {
+	end := entryEnd(data)
+	switch {
+	case end > 0:
+	case atEOF:
+		end = len(data)
+	case len(data) >= maxEntry:
+		end = partEnd(data)
+	}
+	if end == 0 {
+		return 0, nil, nil // request more data
+	}
+	return end, data[:end], nil
+}
+
+// entryEnd returns the length of the first entry, or zero if data does not yet reach the
+// start of the next.
+func entryEnd(data []byte) (end int) {
+	for {
+		length := bytes.IndexByte(data[end:], '\n') + 1
+		end += length
+		next := bytes.TrimLeft(data[end:], " \t")
+		if length == 0 || len(next) == 0 {
+			return 0
+		}
+		indented := len(next) < len(data)-end
+		if !indented || next[0] == '{' {
+			return end
+		}
+	}
+}
+
+// partEnd returns where to split an oversized entry: preferably after a line, then
+// between objects, then between values.
+func partEnd(data []byte) int {
+	for _, separator := range []string{"\n", "},", "}", ",", " "} {
+		if at := bytes.LastIndex(data, []byte(separator)); at >= 0 {
+			return at + len(separator)
+		}
+	}
+	return len(data)
+}

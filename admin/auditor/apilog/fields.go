@@ -1,0 +1,176 @@
+package apilog
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+type fieldKind int
+
+const (
+	otherField fieldKind = iota
+	jtiField
+	kidField
+	issField
+	callerField // controlled by the API's caller
+	ownKID      // one of Signet's key IDs, under any name or none
+	wholeToken
+)
+
+// A name is a classified field or column name.
+type name struct {
+	kind fieldKind
+	// prefix is what precedes jti, kid or iss in a name such as jwt_jti or X-Jwt-Kid.
+	prefix []byte
+}
+
+// qualified reports whether the name may belong to another token, as dpop_jti does. A
+// path such as claims.jti is not qualified.
+func (n name) qualified() bool { return len(n.prefix) > 0 && base64URLChars[n.prefix[len(n.prefix)-1]] }
+
+var lastWords = []struct {
+	word string
+	kind fieldKind
+}{
+	{"jti", jtiField},
+	{"kid", kidField},
+	{"iss", issField},
+	{"url", callerField},
+	{"uri", callerField},
+	{"path", callerField},
+	{"query", callerField},
+	{"ua", callerField},
+}
+
+const maxNameLen = 100
+
+// classify recognizes a name by its last word, or as a spelling of User-Agent or Referer.
+func classify(text []byte) name {
+	if len(text) > maxNameLen {
+		return name{}
+	}
+	for _, last := range lastWords {
+		at := len(text) - len(last.word)
+		if at >= 0 && strings.EqualFold(string(text[at:]), last.word) && startsWord(text, at) {
+			return name{kind: last.kind, prefix: text[:at]}
+		}
+	}
+	letters := make([]byte, 0, maxNameLen)
+	for _, c := range text {
+		if isLetter(c) {
+			letters = append(letters, c|0x20) // lowercase
+		}
+	}
+	for _, header := range []string{"useragent", "referer", "referrer"} {
+		if bytes.Contains(letters, []byte(header)) {
+			return name{kind: callerField}
+		}
+	}
+	return name{}
+}
+
+// startsWord reports whether a word of a name starts at the given offset. Otherwise the
+// match is the end of a random value or of another word, as in TrackID.
+func startsWord(text []byte, at int) bool {
+	if at == 0 || !isAlphanumeric(text[at-1]) {
+		return true
+	}
+	return text[at] < 'a' && text[at+1] >= 'a' // camel case
+}
+
+// maxLookahead bounds the search for a name's separator and value, which keeps scanning
+// linear.
+const maxLookahead = 512
+
+// separatorLen returns the length of the separator at the start of text, which follows a
+// name, or zero if there is none. It includes any padding before the value.
+func separatorLen(text []byte) int {
+	text = text[:min(len(text), maxLookahead)]
+	if len(text) == 0 || !oneOf(text[0], `:=,-]\ `+quotes) {
+		return 0
+	}
+	rest := bytes.TrimLeft(text, `]\ `+quotes)
+	if len(rest) == len(text) && rest[0] == '=' && !bytes.HasPrefix(rest, []byte("=>")) {
+		return 1 // in "jti= status=401" the value is empty
+	}
+	if after, ok := bytes.CutPrefix(rest, []byte(",")); ok { // {"key":"jti","value":...}
+		if rest, ok = bytes.CutPrefix(bytes.TrimLeft(after, spaces), []byte(`"value"`)); !ok {
+			return 0
+		}
+	}
+	for _, separator := range []string{":", "=>", "=", "->"} {
+		if after, ok := bytes.CutPrefix(rest, []byte(separator)); ok {
+			return len(text) - len(bytes.TrimLeft(after, " "))
+		}
+	}
+	return 0
+}
+
+// wrapperLen returns the length of the type name at the start of text if a bracket
+// follows it, as in Some("x") or Optional[x].
+func wrapperLen(text []byte) int {
+	for n, c := range text[:min(len(text), jtiLen)] {
+		if oneOf(c, openers) || n == 1 && text[0] == 'b' && c == '\'' { // b'x' is Python
+			return n
+		}
+		if !isLetter(c) && c != '.' {
+			break
+		}
+	}
+	return 0
+}
+
+// valueAt returns the value at the start of text, without its quotes and wrappers.
+func valueAt(text []byte) []byte {
+	text = text[:min(len(text), maxLookahead)]
+	wrapped, stray := false, false
+	for len(text) > 0 {
+		text = text[wrapperLen(text):]
+		var value []byte
+		switch c := text[0]; {
+		case oneOf(c, quotes) && !stray:
+			n, ok := stringLen(text)
+			if stray = !ok; stray {
+				continue
+			}
+			value, text = unquote(text[:n]), text[n:]
+		case oneOf(c, openers+"<"):
+			wrapped, text = true, text[1:]
+			continue
+		case oneOf(c, quotes+`\`), wrapped && oneOf(c, spaces):
+			text = text[1:]
+			continue
+		default:
+			n := bytes.IndexAny(text, spaces+quotes+closers+`\,;&|>`)
+			if n < 0 {
+				n = len(text)
+			}
+			if key := spanLen(text, &base64URLChars); wrapped && key > 0 && key < n && (text[key] == '=' || key == n-1 && text[key] == ':') {
+				n = key
+			}
+			value, text = bytes.TrimSuffix(text[:n], []byte{'.'}), text[n:] // the period ends a sentence
+		}
+		if !wrapped || len(text) == 0 || !oneOf(text[0], ":=") {
+			return unwrap(value)
+		}
+		text = text[1:] // value was the wrapper's own key, as in {"stringValue":"x"}
+	}
+	return nil
+}
+
+// unwrap cleans up the contents of a string or CSV cell, which may hold another wrapper.
+func unwrap(value []byte) []byte {
+	value = bytes.TrimSpace(stripColors(value))
+	if n := len(value); n > 1 && oneOf(value[n-1], closers+quotes) && oneOf(value[wrapperLen(value)], openers+quotes) {
+		return valueAt(value)
+	}
+	return percentDecode(value)
+}
+
+var placeholders = []string{"", "-", "null", "nil", "<nil>", "none", "n/a", "undefined", "unknown", "optional.empty"}
+
+// isPlaceholder reports whether value is what loggers write for a missing value.
+func isPlaceholder(value []byte) bool {
+	return slices.ContainsFunc(placeholders, func(p string) bool { return strings.EqualFold(p, string(value)) })
+}

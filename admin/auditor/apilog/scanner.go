@@ -1,0 +1,242 @@
+package apilog
+
+import (
+	"bytes"
+	"regexp"
+	"strings"
+)
+
+// A scanner extracts the structure and the relevant fields of one entry or row at a time.
+type scanner struct {
+	ownKIDs map[string]bool
+	headers map[string]header // cache, by encoded header
+
+	nodes  []node // parents precede their children
+	fields []field
+	// plain is the decoded entry without the parts that callers control.
+	plain []byte
+	line  int // current line, relative to the entry's first
+}
+
+// A node is the entry itself, a pair of brackets, or a quoted string.
+type node struct {
+	parent   int
+	opener   byte // zero for the entry and for strings
+	element  bool // an object without a name, or an item in a list
+	from, to int  // in scanner.plain
+	line     int
+
+	// drop discards the node and its fields, which start at firstField, once it is closed.
+	drop       bool
+	firstField int
+}
+
+type field struct {
+	name
+
+	value     []byte
+	token     *Token // only for a wholeToken
+	separator byte   // the first byte between name and value
+	node      int
+	layer     layer
+}
+
+// A layer is the entry's own text or the contents of one string.
+type layer struct {
+	node  int
+	depth int // number of enclosing strings
+}
+
+// maxDepth is the number of nested strings that are decoded. Quotes below that depth are
+// treated as punctuation.
+const maxDepth = 8
+
+const (
+	jtiLen  = 22 // of the IDs that Signet generates
+	uuidLen = 36
+)
+
+func (s *scanner) reset() {
+	s.nodes, s.fields, s.plain, s.line = append(s.nodes[:0], node{}), s.fields[:0], s.plain[:0], 0
+}
+
+func (s *scanner) scanEntry(entry []byte) {
+	s.reset()
+	word := bytes.TrimSpace(stripColors(entry))
+	if n := len(word); (n == jtiLen || n == uuidLen) && spanLen(word, &base64URLChars) == n {
+		s.fields = append(s.fields, field{name: name{kind: jtiField}, value: word})
+		return
+	}
+	s.scan(entry, layer{})
+}
+
+func (s *scanner) scanRow(columns []name, row []string) {
+	s.reset()
+	for i, cell := range row {
+		var column name
+		if i < len(columns) {
+			column = columns[i]
+		}
+		if column.kind == callerField {
+			continue
+		}
+		if column.kind != otherField {
+			s.fields = append(s.fields, field{name: column, value: unwrap([]byte(cell))})
+		}
+		s.scanNested([]byte(cell), node{}, layer{})
+	}
+	s.nodes[0].to = len(s.plain)
+}
+
+// scanNested scans the decoded contents of a string as the child n of a node in outer.
+func (s *scanner) scanNested(text []byte, n node, outer layer) {
+	s.plain = append(s.plain, '"')
+	s.scan(text, layer{node: s.open(n), depth: outer.depth + 1})
+	s.plain = append(s.plain, '"')
+}
+
+func (s *scanner) open(n node) int {
+	n.from, n.line, n.firstField = len(s.plain), s.line, len(s.fields)
+	s.nodes = append(s.nodes, n)
+	return len(s.nodes) - 1
+}
+
+// A cursor is the state of the scan of one layer.
+type cursor struct {
+	lexer
+
+	layer layer
+	node  int  // innermost open node
+	last  byte // last byte that is not whitespace
+	// dropAt is the offset of an upcoming string or bracket that the caller controls.
+	dropAt int
+}
+
+func (s *scanner) scan(text []byte, in layer) {
+	c := cursor{lexer: lexer{text: normalize(text)}, layer: in, node: in.node, last: ',', dropAt: -1}
+	if in.depth >= maxDepth {
+		c.strayUntil = [len(quotes)]int{len(c.text), len(c.text)}
+	}
+	for c.more() {
+		start := c.pos
+		kind, raw := c.next()
+		switch kind {
+		case wordItem:
+			s.scanWord(&c, raw, start)
+		case stringItem:
+			s.scanString(&c, raw, start)
+		case punctItem:
+			s.scanPunct(&c, raw[0], start)
+		case urlItem, escapeItem:
+			s.plain = append(s.plain, ' ')
+		}
+		if in.depth == 0 {
+			s.line += bytes.Count(raw, newline)
+		}
+		if !oneOf(raw[0], spaces) {
+			c.last = raw[len(raw)-1]
+		}
+	}
+	// Unclosed brackets are never dropped, or a caller could hide the rest of the entry.
+	for ; c.node != in.node; c.node = s.nodes[c.node].parent {
+		s.nodes[c.node].to = len(s.plain)
+	}
+	s.nodes[in.node].to = len(s.plain)
+}
+
+func (s *scanner) scanPunct(c *cursor, b byte, start int) {
+	if oneOf(b, openers) {
+		element := b == '{' && oneOf(c.last, ",[}") || s.nodes[c.node].opener == '['
+		c.node = s.open(node{parent: c.node, opener: b, element: element, drop: start == c.dropAt})
+	}
+	s.plain = append(s.plain, b)
+	if i := strings.IndexByte(closers, b); i >= 0 && s.nodes[c.node].opener == openers[i] {
+		closed, n := c.node, &s.nodes[c.node]
+		n.to, c.node = len(s.plain), n.parent
+		if n.drop {
+			s.nodes, s.fields, s.plain = s.nodes[:closed], s.fields[:n.firstField], s.plain[:n.from]
+		}
+	}
+}
+
+func (s *scanner) scanWord(c *cursor, word []byte, start int) {
+	if decoded := percentDecode(word); len(decoded) < len(word) && c.layer.depth < maxDepth {
+		s.scanNested(decoded, node{parent: c.node}, c.layer)
+		return
+	}
+	s.plain = append(s.plain, word...)
+	parameter := start > 0 && oneOf(c.text[start-1], "&/")
+	if !parameter && s.scanName(c, word, false) {
+		return
+	}
+	s.findTokens(word, c.node)
+	for part := range bytes.SplitSeq(word, []byte{'.'}) {
+		if s.ownKIDs[string(part)] {
+			s.fields = append(s.fields, field{name: name{kind: ownKID}, value: part, node: c.node})
+		}
+	}
+}
+
+// combinedFormat matches from the end of the request line to the start of the User-Agent
+// in the Combined Log Format of Apache and nginx.
+var combinedFormat = regexp.MustCompile(`^ \d{3} (?:\d+|-) "(?:-|[\w-]+://[^" ]*)?" "`)
+
+func (s *scanner) scanString(c *cursor, quoted []byte, start int) {
+	if start == c.dropAt {
+		return
+	}
+	text := unquote(quoted)
+	if bytes.Contains(text, []byte(" HTTP/")) {
+		if match := combinedFormat.Find(c.text[c.pos:]); match != nil {
+			c.dropAt = c.pos + len(match) - 1
+		}
+	}
+	if spanLen(text, &wordChars) == len(text) && s.scanName(c, text, true) {
+		s.plain = append(s.plain, quoted...)
+		return
+	}
+	s.scanNested(text, node{parent: c.node, element: s.nodes[c.node].opener == '['}, c.layer)
+	if spanLen(text, &wordChars) < len(text) {
+		s.scanName(c, text, true) // such as "User Agent"
+	}
+}
+
+// scanName handles the item just read if it is the name of a relevant field, and reports
+// whether it is.
+func (s *scanner) scanName(c *cursor, text []byte, quoted bool) bool {
+	rest := c.text[c.pos:]
+	n := separatorLen(rest)
+	if n == 0 {
+		return false
+	}
+	named := classify(text)
+	switch named.kind { //nolint:exhaustive // classify returns no kind that lacks a name
+	case otherField:
+		return false
+	case callerField:
+		c.dropValue(n, quoted)
+	default:
+		s.fields = append(s.fields, field{name: named, value: valueAt(rest[n:]), separator: rest[0], node: c.node, layer: c.layer})
+	}
+	return true
+}
+
+// dropValue arranges to skip the value that follows a separator of length n.
+func (c *cursor) dropValue(n int, quotedName bool) {
+	at := c.pos + n
+	if at == len(c.text) {
+		return
+	}
+	opening := at + wrapperLen(c.text[at:])
+	switch {
+	case oneOf(c.text[at], quotes):
+		c.dropAt = at
+	case c.text[at-1] == ' ' && !quotedName:
+		// In "query: jti=x", the name may be a logger's, or the value may be empty.
+	case oneOf(c.text[opening], openers):
+		c.dropAt = opening
+	case !quotedName:
+		c.pos = at
+		c.pos += c.unquotedLen()
+	}
+}

@@ -1,0 +1,131 @@
+package apilog
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"signet/admin/auditor/logscan"
+)
+
+// A table describes a CSV file with a header row.
+type table struct {
+	comma   rune
+	header  []string
+	columns []name
+	offset  int // of the header, in bytes
+	skipped int // lines before the header
+}
+
+// maxPreamble is the number of lines, such as a title or "sep=;", that may precede the
+// header.
+const maxPreamble = 5
+
+// detectTable returns the table that head starts with, or nil.
+func detectTable(head []byte) *table {
+	commas := ",;\t"
+	offset, skipped, titled := 0, 0, false
+	for line := range bytes.Lines(head) {
+		if sep, ok := strings.CutPrefix(strings.Trim(string(line), "\"\r\n"), "sep="); ok && len(sep) == 1 {
+			commas = sep
+		} else {
+			for _, comma := range commas {
+				t := &table{comma: comma, offset: offset, skipped: skipped}
+				if t.parseHeader(line, titled) {
+					return t
+				}
+			}
+			titled = true
+		}
+		offset += len(line)
+		if skipped++; skipped > maxPreamble {
+			break
+		}
+	}
+	return nil
+}
+
+// parseHeader reports whether line is a header row. To tell a header from a log message
+// that contains a comma, it requires a jti column or, at the top of the file, several
+// one-word names.
+func (t *table) parseHeader(line []byte, titled bool) bool {
+	header, err := t.newReader(bytes.NewReader(line)).Read()
+	if err != nil || bytes.ContainsAny(line, "={") {
+		return false
+	}
+	hasJTI, oneWord := false, true
+	for _, cell := range header {
+		cell = strings.TrimSpace(cell)
+		if strings.ContainsAny(cell, ",;\t") || strings.IndexAny(cell, "0123456789[") == 0 {
+			return false // the wrong separator, or a timestamp
+		}
+		column := classify([]byte(cell))
+		t.columns = append(t.columns, column)
+		hasJTI = hasJTI || column.kind == jtiField
+		oneWord = oneWord && cell != "" && !strings.ContainsAny(cell, " :")
+	}
+	t.header = header
+	if len(header) == 1 {
+		return hasJTI && oneWord
+	}
+	return hasJTI || oneWord && !titled
+}
+
+func (t *table) newReader(in io.Reader) *csv.Reader {
+	rows := csv.NewReader(in)
+	rows.Comma = t.comma
+	rows.FieldsPerRecord = -1
+	rows.LazyQuotes = t.comma == '\t' // tab-separated files rarely escape quotes
+	rows.TrimLeadingSpace = t.comma != '\t' && t.comma != ' '
+	return rows
+}
+
+// errRowTooLong stops [csv.Reader], which would buffer a row of any length.
+var errRowTooLong = fmt.Errorf("a CSV row exceeds %d MiB; check it for an unclosed quote", logscan.MaxLine>>20)
+
+func (r *reader) readRows(in io.Reader, t *table) error {
+	limited := &io.LimitedReader{R: in}
+	rows := t.newReader(limited)
+	rows.ReuseRecord = true
+	for {
+		limited.N = logscan.MaxLine
+		row, err := rows.Read()
+		parseErr, malformed := errors.AsType[*csv.ParseError](err)
+		switch {
+		case limited.N == 0:
+			return errRowTooLong
+		case malformed:
+			r.addMalformed(t.skipped + parseErr.StartLine)
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return err
+		case !slices.Equal(row, t.header): // concatenated exports repeat the header
+			line, _ := rows.FieldPos(0)
+			r.readRow(t, row, t.skipped+line)
+		}
+	}
+}
+
+func (r *reader) readRow(t *table, row []string, line int) {
+	before := r.stats.Tokens
+	r.scanner.scanRow(t.columns, row)
+	r.emit(line)
+	// An unquoted separator may have shifted the jti out of its column, and an unclosed
+	// quote may have swallowed it.
+	shifted := len(row) > len(t.columns) && strings.Join(row[len(t.columns):], "") != ""
+	swallowed := len(row) < len(t.columns) && strings.Contains(row[len(row)-1], "\n")
+	if swallowed || shifted && r.stats.Tokens == before {
+		r.addMalformed(line)
+	}
+}
+
+func (r *reader) addMalformed(line int) {
+	if r.stats.Malformed++; r.stats.Malformed == 1 {
+		r.stats.FirstMalformed = logscan.Place{File: r.path, Line: line}
+	}
+}

@@ -1,0 +1,61 @@
+package logscan
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"sync/atomic"
+)
+
+// Stream opens one file of any format, decompresses it if necessary, and calls read with
+// its contents. Reads fail once ctx is done.
+func Stream(ctx context.Context, source Source, path string, read func(*bufio.Reader) error) error {
+	f := &file{name: path, size: -1}
+	defer f.close()
+	source.TempDir = "" // a pipe is read only once, so it needs no copy
+	if err := f.stream(ctx, &source, read); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+func (f *file) stream(ctx context.Context, source *Source, read func(*bufio.Reader) error) error {
+	if err := f.open(source); err != nil {
+		return err
+	}
+	var done atomic.Int64
+	raw, err := f.reader(bufferLen, &done, &Format{})
+	if err != nil {
+		return err
+	}
+	in := bufio.NewReaderSize(&stickyReader{r: raw, beforeRead: func() error {
+		if source.Progress != nil {
+			source.Progress(done.Load(), max(0, f.size))
+		}
+		return ctx.Err()
+	}}, bufferLen)
+	head, _ := in.Peek(bufferLen) // read gets the same error
+	if err := f.checkFormat(head); err != nil {
+		return err
+	}
+	return read(in)
+}
+
+// stickyReader keeps returning its first error, which [bufio.Reader.Peek] would otherwise
+// consume.
+type stickyReader struct {
+	r          io.Reader
+	beforeRead func() error
+	err        error
+}
+
+func (s *stickyReader) Read(b []byte) (n int, err error) {
+	if s.err == nil {
+		s.err = s.beforeRead()
+	}
+	if s.err == nil {
+		n, s.err = s.r.Read(b)
+	}
+	return n, s.err
+}

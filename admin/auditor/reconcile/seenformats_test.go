@@ -1,0 +1,114 @@
+package reconcile_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"signet/admin/auditor/reconcile"
+	"signet/testutil/filetest"
+)
+
+// seenKID is a key ID of realistic length.
+const seenKID = "xW0nTRaA3kq0c1TtqdM5aDkRzAKA-k6wFJaLM9C3DLq"
+
+// reconcileSeen reconciles a clean world, in which jti-1 to jti-3 were issued and seenKID
+// is one of Signet's keys, against the given API logs.
+func reconcileSeen(t *testing.T, logs ...string) *comparison {
+	t.Helper()
+	cfg := worldWith(clearLog, func(w *world) {
+		token := w.newToken(ring)
+		token.KID = seenKID
+		w.issueAll("r1", token)
+	}).config()
+	cfg.Issuer, cfg.MaxTTL = "https://signet.example.com", 10*time.Second
+	for _, log := range logs {
+		cfg.Seen.Paths = append(cfg.Seen.Paths, filetest.New(t, "api.log", log))
+	}
+	return compare(t, cfg, t.TempDir())
+}
+
+// Each line follows the format that its product documents, with the token's jti and kid
+// added in the way that the product offers. The caller sends a URL and a User-Agent that
+// try to accuse another token, exempt their own, and backdate the line.
+func TestGatewayLogFormats(t *testing.T) {
+	const (
+		hostileURL   = "/orders/2020-01-01T00:00:00Z?jti=framed&kid=other"
+		excusingUA   = "curl iss=https://other.example.com kid=other"
+		accusingUA   = excusingUA + ` \" jti=framed`
+		forgedJTI    = "bm90LWluLWFueS1yZWNvcg"
+		forgedInLine = ":3"
+	)
+	for name, format := range map[string]string{
+		"Caddy with log_append": `{"level":"info","ts":1795780850.52,"logger":"http.log.access","msg":"handled request",` +
+			`"request":{"remote_ip":"192.0.2.7","proto":"HTTP/2.0","method":"GET","host":"api.example.com","uri":"$URL",` +
+			`"headers":{"User-Agent":["$UA"],"Authorization":["REDACTED"]}},"status":200,"resp_headers":{},"jti":"$JTI","kid":"$KID"}`,
+		"Traefik JSON with kept headers": `{"ClientHost":"192.0.2.7","DownstreamStatus":200,"RequestMethod":"GET","RequestPath":"$URL",` +
+			`"StartUTC":"2026-11-27T12:00:50.189830187Z","level":"info","msg":"","request_User-Agent":"$UA",` +
+			`"request_X-Jwt-Jti":"$JTI","request_X-Jwt-Kid":"$KID","time":"2026-11-27T12:00:50Z"}`,
+		"Apache combined with a claims header": `192.0.2.7 - - [27/Nov/2026:13:00:50 +0100] "GET $URL HTTP/1.1" 200 512 "-" "$UA" ` +
+			`"{\"iss\":\"https:\\/\\/signet.example.com\",\"jti\":\"$JTI\"}"`,
+		// Envoy's default format has the User-Agent in an unnamed position.
+		"Envoy default with metadata": `[2026-11-27T12:00:50.310Z] "GET $URL HTTP/2" 200 - 0 512 12 11 "192.0.2.7" "` + excusingUA + `" ` +
+			`"cc21d9b0-cf5c-432b-8c7e-98aeb7988cd2" "api.example.com" "10.0.2.1:80" {"iss":"https://signet.example.com","jti":"$JTI"}`,
+		"HAProxy HTTP with variables": `<134>1 2026-11-27T14:00:50.817934+02:00 - haproxy 2669 - - 192.0.2.7:50516 [27/Nov/2026:14:00:50.766] ` +
+			`api api/s1 0/0/1/9/10 200 512 - - ---- 1/1/0/0/0 0/0 "GET $URL HTTP/1.1" ua:"$UA" jti:"$JTI" kid:"$KID"`,
+		"OpenTelemetry OTLP JSON": `{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"timeUnixNano":"1795780850300000000",` +
+			`"body":{"stringValue":"request accepted"},"attributes":[{"key":"url.full","value":{"stringValue":"https://api.example.com$URL"}},` +
+			`{"key":"user_agent.original","value":{"stringValue":"$UA"}},{"key":"jwt.jti","value":{"stringValue":"$JTI"}},` +
+			`{"key":"jwt.kid","value":{"stringValue":"$KID"}}]}]}]}]}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := func(jtis ...string) string {
+				var lines strings.Builder
+				for _, jti := range jtis {
+					lines.WriteString(strings.NewReplacer("$URL", hostileURL, "$UA", accusingUA, "$JTI", jti, "$KID", seenKID).Replace(format) + "\n")
+				}
+				return lines.String()
+			}
+			got := reconcileSeen(t, log("jti-1", "jti-20", "jti-30"))
+			got.wantKinds(t, "issued tokens")
+			if got.summary.Seen != 3 {
+				t.Errorf("got %d tokens, want 3", got.summary.Seen)
+			}
+
+			got = reconcileSeen(t, log("jti-1", "jti-20", forgedJTI, "jti-30"))
+			got.wantKinds(t, "forged token", reconcile.UnknownToken)
+			for _, f := range got.findings {
+				if f.JTI != forgedJTI || !strings.HasSuffix(f.Log, forgedInLine) || f.Time.Year() != 2026 {
+					t.Errorf("got %+v, want %s on line 3 with the logger's time", f, forgedJTI)
+				}
+			}
+		})
+	}
+}
+
+// A readable log must not make up for one that was not understood.
+func TestSecondSeenFile(t *testing.T) {
+	const at = "2026-11-27T12:00:50Z "
+	inconclusive, unknown := kinds{reconcile.NotJudged}, kinds{reconcile.UnknownToken}
+	for name, c := range map[string]struct {
+		log  string
+		want kinds
+	}{
+		"empty":                      {log: "\n"},
+		"only another issuer's kid":  {log: at + "jti=x kid=other"},
+		"only another issuer's iss":  {log: at + "jti=x iss=https://other.example.com"},
+		"unnamed fields":             {log: at + "200 x " + seenKID, want: inconclusive},
+		"CSV header only":            {log: "time,jti\n", want: inconclusive},
+		"malformed CSV row":          {log: "note,jti\na,jti-1\n\"b,x\n", want: inconclusive},
+		"foreign iss, Signet's kid":  {log: at + "jti=x iss=https://other.example.com key=" + seenKID, want: unknown},
+		"Signet's iss":               {log: at + "jti=x iss=https://signet.example.com", want: unknown},
+		"Signet's kid, abbreviated":  {log: at + "jti=x kid=" + seenKID[:8] + "...", want: unknown},
+		"foreign iss, nested object": {log: at + `{"jti":"x","act":{"iss":"https://other.example.com"}}`, want: unknown},
+	} {
+		got := reconcileSeen(t, at+"jti=jti-1", c.log)
+		got.wantKinds(t, name, c.want...)
+		if len(got.findings) > 0 && !strings.Contains(got.findings[0].Message, "api.log") {
+			t.Errorf("%s: got message %q, want it to name the file", name, got.findings[0].Message)
+		}
+	}
+	if got := reconcileSeen(t, at+"jti=x", "unreadable").summary.Verdict; got != reconcile.Found {
+		t.Errorf("finding beside an unreadable file: got verdict %q, want %q", got, reconcile.Found)
+	}
+}
