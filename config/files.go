@@ -34,8 +34,16 @@ func (c *Config) CheckFiles() error {
 // path reads a setting that is the path of a file; def is the default. A relative path begins at the
 // directory of the configuration file.
 func (l *loader) path(m *strictyaml.Map, key, def string) string {
-	return regularfile.Resolve(l.cfg.path, m.String(key, def))
+	path := regularfile.Resolve(l.cfg.path, m.String(key, def))
+	if path != "" {
+		l.cfg.files = append(l.cfg.files, path)
+	}
+	return path
 }
+
+// Files returns the paths that the configuration refers to, such as the clients file,
+// credentials and certificates. They need not exist.
+func (c *Config) Files() []string { return c.files }
 
 // secretPath reads a setting that is the path of a file with a secret; def is the default. If def is
 // empty, the setting is required.

@@ -1,30 +1,59 @@
 package records
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+
+	"signet/admin/auditor/logscan"
 )
 
-// Files returns the files with the records of one replica. path is that of audit.file in signet.yaml, and may itself be
-// missing. Beside it are its rotated files, and the file with the records of commands.
+// Files returns the record files of one replica: the audit.file at path, which may be
+// missing, its rotated files, and the file that commands write to.
 func Files(path string) (found []string) {
-	dir, name := filepath.Dir(path), filepath.Base(path)
+	dir := filepath.Dir(path)
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil
 	}
 	for _, entry := range entries {
-		suffix, ok := strings.CutPrefix(entry.Name(), name)
-		// A file of records has the name alone, or with a suffix such as .1, -20261127.gz or .commands.
-		isOfRecords := ok && (suffix == "" || suffix[0] == '.' || suffix[0] == '-')
-		if !isOfRecords {
-			continue
-		}
-		file := filepath.Join(dir, entry.Name())
-		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
+		if file := filepath.Join(dir, entry.Name()); matchesName(path, file) && isRegular(file) {
 			found = append(found, file)
 		}
 	}
 	return found
+}
+
+// IsFileOf reports whether [Files] of auditFile would include path if path existed.
+func IsFileOf(auditFile, path string) bool {
+	if auditFile == "" || !matchesName(auditFile, path) {
+		return false
+	}
+	a, errA := os.Stat(filepath.Dir(auditFile))
+	b, errB := os.Stat(filepath.Dir(path))
+	return errA == nil && errB == nil && os.SameFile(a, b)
+}
+
+// matchesName reports whether path has the base name of auditFile, optionally with a
+// suffix such as .1, -20261127.gz or .commands.
+func matchesName(auditFile, path string) bool {
+	suffix, ok := strings.CutPrefix(filepath.Base(path), filepath.Base(auditFile))
+	return ok && (suffix == "" || suffix[0] == '.' || suffix[0] == '-')
+}
+
+func isRegular(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// FoundIn reports whether path is a regular file that contains an issuance record.
+func FoundIn(ctx context.Context, path string) bool {
+	if path == logscan.Stdin || !isRegular(path) {
+		return false
+	}
+	errFound := errors.New("found a record")
+	_, err := Read(ctx, logscan.Source{Paths: []string{path}}, nil, func(*Record) error { return errFound })
+	return errors.Is(err, errFound)
 }

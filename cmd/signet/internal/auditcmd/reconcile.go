@@ -9,10 +9,8 @@ import (
 	"io"
 	"math"
 	"os"
-	"regexp"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -98,7 +96,9 @@ Signet logs in by a role of your own, name it with --role.
 No log of Vault shows what was signed outside it. With --seen, the command reads what
 your APIs and gateways logged, and finds the tokens that no record has. It takes whole
 tokens, jti=ID and kid=ID in text or JSON, columns of these names in CSV, and lists of
-one jti a line. Tokens with another issuer's kid are left out.
+one jti a line. It skips tokens with another issuer's kid, or without a kid and with
+another issuer's iss. A non-empty file in which no token is recognized makes the result
+inconclusive.
 
 Files may be plain or gzip, may have the newest line first, and may be as a
 container runtime, syslog or a terminal kept them. Give the logs of all nodes of a
@@ -120,7 +120,8 @@ but not everything could be judged, or nothing could be compared. The command th
 says what is missing.
 
 You can accept a finding that is in order: write its id into a file for --accept, one
-a line, with your reason after a comma or #. A line "# accepted by NAME" says who
+a line, with your reason after a comma, semicolon, tab or #. CSV saved by a spreadsheet
+works too. A line "# accepted by NAME" says who
 accepts the ids below it. The output repeats both. --all and -o json show the ids: those
 of Vault's requests, or such as import:signet-es256 for what every night would find.`,
 		Example: `  signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log
@@ -232,15 +233,12 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 	return c, nil
 }
 
-// acceptedBy matches the comment that names the auditor who accepts the ids below it.
-var acceptedBy = regexp.MustCompile(`(?i)^accepted by\b:?\s*(.*)$`)
-
-// readAccepted reads one id a line, and the reason after a comma or #.
+// readAccepted reads the file of --accept. An empty path accepts nothing.
 func readAccepted(path string) (accepted map[string]reconcile.Acceptance, file *logmerge.File, err error) {
 	if path == "" {
 		return nil, nil, nil
 	}
-	text, err := os.ReadFile(path) //nolint:gosec // G304: it is the operator's own file
+	text, err := readFlagFile("accept", path, maxAcceptSize)
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading what is accepted: %w", err)
 	}
@@ -248,23 +246,7 @@ func readAccepted(path string) (accepted map[string]reconcile.Acceptance, file *
 		return nil, nil, fmt.Errorf("reading what is accepted: %s is UTF-16, as PowerShell writes files: save it as UTF-8", path)
 	}
 	hash := sha256.Sum256(text)
-	accepted = map[string]reconcile.Acceptance{}
-	by := ""
-	const byteOrderMark = "\ufeff" // some editors write one
-	for line := range strings.Lines(strings.TrimPrefix(string(text), byteOrderMark)) {
-		id, reason := line, ""
-		if end := strings.IndexAny(line, ",#"); end >= 0 {
-			id, reason = line[:end], strings.TrimLeft(line[end:], ",# \t")
-		}
-		id = strings.TrimSpace(id)
-		reason = strings.TrimSpace(reason)
-		if id != "" {
-			accepted[id] = reconcile.Acceptance{By: by, Reason: reason}
-		} else if name := acceptedBy.FindStringSubmatch(reason); name != nil {
-			by = name[1]
-		}
-	}
-	return accepted, &logmerge.File{File: path, SHA256: hex.EncodeToString(hash[:])}, nil
+	return reconcile.ParseAccepted(string(text)), &logmerge.File{File: path, SHA256: hex.EncodeToString(hash[:])}, nil
 }
 
 // configFile returns the configuration's file, by which others can tell whether they have the same one; nil = there is

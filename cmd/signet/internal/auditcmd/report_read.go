@@ -35,11 +35,8 @@ func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	// After reconcileConfig, which replaces the patterns of --seen by files.
-	for _, path := range slices.Concat(o.records, o.vaultLogs, o.seen, []string{o.accept, cfg.Path()}) {
-		if cli.IsSameFile(path, o.out) {
-			return nil, cli.Usagef("--out %s is one of the files that are read: name another file", o.out)
-		}
+	if err := o.checkOut(cmd.Context(), cfg); err != nil { // after reconcileConfig, which expands --seen
+		return nil, err
 	}
 	collector := report.New(report.Config{
 		Since: o.asked.From,

@@ -112,6 +112,10 @@ func auditTrace(cmd *cobra.Command, o traceOptions) error {
 	o.findRecords(cfg.Audit)
 	login := cli.AsOperator(cmd, cfg)
 	status := &cli.Progress{Out: cmd.ErrOrStderr()}
+	keys, err := o.keySource(login)
+	if err != nil {
+		return err
+	}
 	c := trace.Config{
 		Log:     logSource(cmd, o.vaultLogs, "Vault's log", status),
 		Records: logSource(cmd, o.records, "issuance records", status),
@@ -121,7 +125,7 @@ func auditTrace(cmd *cobra.Command, o traceOptions) error {
 			Name:      cfg.Name,
 		},
 		Hasher: &traceHasher{login: login, device: o.device},
-		Keys:   o.keySource(login),
+		Keys:   keys,
 	}
 	c.Records.TempDir = os.TempDir() // for a copy of standard input: the records may be read twice
 	var worst error
@@ -207,20 +211,27 @@ func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error
 
 // keySource returns the source of the public keys by which the token's signature is checked: the file of --jwks or,
 // without that flag, Vault. nil = there is neither the flag nor a configuration with rings.
-func (o *traceOptions) keySource(login *cli.OperatorLogin) trace.KeySource {
-	if o.jwks != "" {
-		return func(context.Context) ([]jose.JSONWebKey, string, error) {
-			text, err := os.ReadFile(o.jwks)
-			if err != nil {
-				return nil, "", fmt.Errorf("reading the keys: %w", err)
-			}
-			keys, err := jws.ParseKeys(text)
-			if err != nil {
-				return nil, "", fmt.Errorf("%s %w", o.jwks, err)
-			}
-			return keys, o.jwks, nil
-		}
+func (o *traceOptions) keySource(login *cli.OperatorLogin) (trace.KeySource, error) {
+	if o.jwks == "" {
+		return vaultKeySource(login), nil
 	}
+	text, readErr := readFlagFile("jwks", o.jwks, maxJWKSSize)
+	if errors.Is(readErr, errTooLarge) {
+		return nil, readErr
+	}
+	return func(context.Context) ([]jose.JSONWebKey, string, error) {
+		if readErr != nil { // the token is still traced, with its signature unchecked
+			return nil, "", fmt.Errorf("reading the keys: %w", readErr)
+		}
+		keys, err := jws.ParseKeys(text)
+		if err != nil {
+			return nil, "", fmt.Errorf("%s %w", o.jwks, err)
+		}
+		return keys, o.jwks, nil
+	}, nil
+}
+
+func vaultKeySource(login *cli.OperatorLogin) trace.KeySource {
 	if len(login.Config.Rings) == 0 {
 		return nil
 	}

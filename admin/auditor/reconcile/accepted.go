@@ -1,0 +1,69 @@
+package reconcile
+
+import (
+	"encoding/csv"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// acceptedBy matches the comment that names who accepts the IDs below it.
+var acceptedBy = regexp.MustCompile(`(?i)^accepted by\b:?\s*(.*)$`)
+
+const cellSeparators = ",;\t"
+
+// ParseAccepted parses a list of accepted findings for [Config.Accepted]. Each row holds
+// an ID, optionally followed by a comma, semicolon, tab or "#" and a reason. Cells may be
+// quoted, as spreadsheets save them.
+func ParseAccepted(text string) map[string]Acceptance {
+	accepted, by := map[string]Acceptance{}, ""
+	for text = strings.TrimPrefix(text, "\ufeff"); text != ""; { // some editors write a byte order mark
+		var id, reason string
+		id, reason, text = cutAcceptedRow(text)
+		if id != "" {
+			accepted[id] = Acceptance{By: by, Reason: reason}
+		} else if name := acceptedBy.FindStringSubmatch(reason); name != nil {
+			by = name[1]
+		}
+	}
+	return accepted
+}
+
+// cutAcceptedRow parses the first row of text. The ID of a comment is empty.
+func cutAcceptedRow(text string) (id, reason, rest string) {
+	row, rest, _ := strings.Cut(text, "\n")
+	if cells, n := quotedRow(text, row); len(cells) > 0 {
+		if len(cells) > 1 && strings.HasPrefix(row, `"`) && !strings.HasPrefix(cells[0], "#") {
+			return cells[0], strings.Join(cells[1:], ", "), text[n:] // the ID may contain separators
+		}
+		row, rest = strings.Join(cells, ", "), text[n:]
+	}
+	row = strings.TrimSpace(row)
+	if end := strings.IndexAny(row, cellSeparators+"#"); end >= 0 {
+		row, reason = row[:end], strings.TrimRight(strings.TrimLeft(row[end:], cellSeparators+"# "), cellSeparators+" ")
+	}
+	return strings.TrimSpace(row), reason, rest
+}
+
+// quotedRow parses the start of text as a CSV row, which may span lines, and returns its
+// cells without trailing empty ones, and its length. It returns nothing if the first line
+// has no quotes or the row is free text rather than CSV.
+func quotedRow(text, firstLine string) (cells []string, n int) {
+	if !strings.Contains(firstLine, `"`) {
+		return nil, 0
+	}
+	for _, comma := range cellSeparators {
+		rows := csv.NewReader(strings.NewReader(text))
+		rows.Comma = comma
+		row, err := rows.Read()
+		if err != nil {
+			continue
+		}
+		for i, cell := range row {
+			row[i] = strings.Join(strings.Fields(cell), " ")
+		}
+		reasons := slices.DeleteFunc(row[1:], func(cell string) bool { return cell == "" })
+		return row[:1+len(reasons)], int(rows.InputOffset())
+	}
+	return nil, 0
+}

@@ -1,0 +1,74 @@
+package auditcmd
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+)
+
+func TestReportOutSparesConfigurationAndRecords(t *testing.T) {
+	f := newAuditFixture(t, clearLog)
+	f.writeLogs()
+	if err := os.Mkdir("clients", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	config := strings.Replace(string(filetest.Read(t, "signet.yaml")), "env: UNSET", "file: vault-token", 1)
+	f.writeFile("signet.yaml", config+"clients: {file: clients}\naudit: {file: live.jsonl}\n")
+	for _, name := range []string{"vault-token", "clients/shop.yaml", "live.jsonl"} {
+		f.writeFile(name, "")
+	}
+	f.writeFile("other-replica", f.records.Text())
+	if err := os.Symlink("live.jsonl", "link"); err != nil {
+		t.Fatal(err)
+	}
+	report := func(wantCode int, args ...string) (stderr string) {
+		_, stderr = signet.Run(t, wantCode, append([]string{"audit", "report", "--records", "records*"}, args...)...)
+		return stderr
+	}
+	for out, want := range map[string]string{
+		"vault-token":                      "part of the configuration",
+		"clients/shop.yaml":                "part of the configuration",
+		"clients/new.yaml":                 "part of the configuration",
+		"link":                             "part of the configuration",
+		filepath.Join(f.dir, "live.jsonl"): "issuance records",
+		"live.jsonl.commands":              "issuance records",
+		"other-replica":                    "issuance records",
+	} {
+		clitest.WantTexts(t, report(clitest.ExitUsage, "--out", out), want)
+	}
+	for _, format := range []string{formatHTML, formatJSON, formatCSV, formatHTML} { // each replaces the one before
+		report(0, "--format", format, "--out", "report")
+	}
+}
+
+func TestOversizedFlagFiles(t *testing.T) {
+	huge := filetest.New(t, "huge", "")
+	if err := os.Truncate(huge, 8<<30); err != nil { // sparse
+		t.Fatal(err)
+	}
+	_, stderr := newAuditFixture(t, clearLog).reconcile(1, "--accept", huge)
+	clitest.WantTexts(t, stderr, "--accept "+huge, "the limit is 64 MiB")
+
+	f := newTraceFixture(t, clearLog)
+	_, stderr = f.trace(1, f.token, "-", "--vault-log", f.logPath, "--jwks", huge)
+	clitest.WantTexts(t, stderr, "--jwks "+huge, "the limit is 1 MiB")
+}
+
+func TestFindingDatedYear9999IsPrinted(t *testing.T) {
+	f := newAuditFixture(t, clearLog)
+	now := f.now
+	f.now = time.Date(9999, 12, 31, 23, 0, 0, 0, time.UTC)
+	f.signUndeclared("first")
+	f.now = now
+	f.signUndeclared("second")
+	f.issue(5)
+	stdout, _ := f.reconcile(3)
+	clitest.WantTexts(t, stdout, "undeclared_signature: 2")
+	f.reconcile(3, "-o", "json")
+	signet.Run(t, 3, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "report.html")
+}

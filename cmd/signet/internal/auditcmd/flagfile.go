@@ -1,0 +1,34 @@
+package auditcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+)
+
+// Size limits for files that are read into memory.
+const (
+	maxJWKSSize   = 1 << 20
+	maxAcceptSize = 64 << 20 // several times the IDs of all findings that a run keeps of one kind
+)
+
+var errTooLarge = errors.New("file too large")
+
+// readFlagFile reads the file named by a flag, up to limit bytes. The file may be a pipe,
+// as with the shell's process substitution.
+func readFlagFile(flag, path string, limit int64) ([]byte, error) {
+	f, err := os.Open(path) //nolint:gosec // G304: the operator names the file
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w", flag, err)
+	}
+	defer f.Close() //nolint:errcheck // read-only
+	data, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w", flag, err)
+	}
+	if int64(len(data)) > limit {
+		return nil, fmt.Errorf("--%s %s: %w: the limit is %d MiB; check that this is the right file", flag, path, errTooLarge, limit>>20)
+	}
+	return data, nil
+}

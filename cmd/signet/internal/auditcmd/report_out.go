@@ -1,0 +1,38 @@
+package auditcmd
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+
+	"signet/admin/auditor/records"
+	"signet/cmd/signet/internal/cli"
+	"signet/config"
+)
+
+// checkOut rejects an --out that would replace an input, part of the configuration, or
+// issuance records. The patterns in the other flags must have been expanded.
+func (o *reportOptions) checkOut(ctx context.Context, cfg *config.Config) error {
+	if o.out == "" {
+		return nil
+	}
+	isOut := func(path string) bool { return path != "" && samePath(path, o.out) }
+	inClientsDir := cli.IsSameFile(cfg.Clients.File, filepath.Dir(o.out))
+	var what string
+	switch {
+	case slices.ContainsFunc(slices.Concat(o.records, o.vaultLogs, o.seen, []string{o.accept, cfg.Path()}), isOut):
+		what = "one of the files that are read"
+	case records.IsFileOf(cfg.Audit.File, o.out) || records.FoundIn(ctx, o.out):
+		what = "a file of issuance records"
+	case inClientsDir || slices.ContainsFunc(cfg.Files(), isOut):
+		what = "part of the configuration"
+	default:
+		return nil
+	}
+	return cli.Usagef("--out %s is %s; choose another file", o.out, what)
+}
+
+// samePath reports whether a and b name the same file, which need not exist.
+func samePath(a, b string) bool {
+	return cli.IsSameFile(a, b) || filepath.Base(a) == filepath.Base(b) && cli.IsSameFile(filepath.Dir(a), filepath.Dir(b))
+}
