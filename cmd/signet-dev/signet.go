@@ -84,7 +84,7 @@ type signetLog struct {
 	line []byte // the beginning of a line whose end has not come yet
 }
 
-var aboutFakes = regexp.MustCompile(`"msg":"(vault check: |redis: |nobody keeps the key rings)`)
+var aboutFakes = regexp.MustCompile(`"msg":"(vault check: |redis: |no keeper is running)`)
 
 func (l *signetLog) Write(text []byte) (int, error) {
 	for part := range bytes.Lines(text) {
