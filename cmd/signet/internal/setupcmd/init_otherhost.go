@@ -21,17 +21,16 @@ const (
 	roleKeeper  = "keeper"
 )
 
-// packOtherHost writes the directory of a replica or a keeper on another host to stdout, as a tar
-// archive. path is the signet.yaml of this host. The archive has the files that this signet.yaml
-// names, and a new secret id for the other host. With --ticket the archive has no secret id, and
-// packOtherHost prints to stderr how to request one.
+// packOtherHost writes a tar archive for another host to stdout. It contains the signet.yaml at
+// path, the files that it refers to, and a new SecretID. With --ticket, it prints how to request
+// the SecretID instead.
 func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	out := cmd.OutOrStdout()
 	if o.dryRun || cli.IsTerminal(cli.Stdout(cmd)) {
-		return cli.Usagef("--for makes a login and writes a tar archive: add `| ssh HOST sudo tar -xm -C /etc/signet`, or `> FILE`")
+		return cli.Usagef("--for creates a SecretID and writes a tar archive: omit --dry-run, and add `| ssh HOST sudo tar -xm -C /etc/signet` or `> FILE`")
 	}
 	if o.otherHost != "" && !vaultinit.HostName.MatchString(o.otherHost) {
-		return cli.Usagef("--host %q: write the host's name, of letters, digits, '.', '-' and '_'", o.otherHost)
+		return cli.Usagef("--host %q: use only letters, digits, '.', '-' and '_'", o.otherHost)
 	}
 	if err := o.prepareProcess(); err != nil {
 		return err
@@ -44,22 +43,22 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	// The new secret id belongs into the file that signet.yaml names. That file must be inside the
-	// directory. Otherwise the archive would overwrite the secret id of this host.
+	// The SecretID file must be inside the directory. Otherwise the archive would overwrite this
+	// host's SecretID.
 	secretFile, err := filepath.Rel(o.Dir, role.auth.SecretID.File)
 	if err != nil || !filepath.IsLocal(secretFile) {
-		return cli.Usagef("--for makes a secret_id for the other host, and %s names no file in its directory for one: write `secret_id: {file: credentials/secret_id}`", path)
+		return cli.Usagef("--for requires the secret_id file to be in the directory of %s: set `secret_id: {file: credentials/secret_id}`", path)
 	}
 	files, err := filesForOtherHost(role, text)
 	if err != nil {
 		return err
 	}
 	if o.ticket {
-		cmd.PrintErrf(`This directory has no secret id yet. Ask the team that runs Vault for the wrapping_token that this prints:
+		cmd.PrintErrf(`The archive has no SecretID. Ask the team that runs Vault to run this command and send you the wrapping_token:
 
   %s
 
-On the other host, `+"`signet vault secret-id unwrap --config DIRECTORY/signet.yaml`"+` takes it from standard input.
+On the other host, pass the token to `+"`signet vault secret-id unwrap --config DIRECTORY/signet.yaml`"+` on stdin.
 `, vaultinit.SecretIDRequest(role.path, role.owner(o.otherHost)))
 		return files.WriteArchive(out)
 	}
@@ -71,13 +70,12 @@ On the other host, `+"`signet vault secret-id unwrap --config DIRECTORY/signet.y
 	return files.WriteArchive(out)
 }
 
-// otherConfiguration reads the signet.yaml at path, and returns it as the other host needs it. A
-// replica gets it without the section keeper. A keeper needs that section, so otherConfiguration
-// returns an error if it is missing.
+// otherConfiguration adapts the signet.yaml at path for the other host. It removes the keeper
+// section for a replica, and requires that section for a keeper.
 func (o *initOptions) otherConfiguration(path string) (cfg *config.Config, text []byte, err error) {
-	text, err = os.ReadFile(path) //nolint:gosec // G304: it is in the operator's directory
+	text, err = os.ReadFile(path) //nolint:gosec // G304: the operator chooses the path
 	if err != nil {
-		return nil, nil, cli.Usagef("--for copies the directory of this host, which --dir names: %w", err)
+		return nil, nil, cli.Usagef("--for copies this host's directory, given by --dir: %w", err)
 	}
 	if o.otherRole != roleKeeper {
 		text = setup.WithoutKeeper(text)
@@ -88,15 +86,15 @@ func (o *initOptions) otherConfiguration(path string) (cfg *config.Config, text 
 	}
 	known := o.otherRole == roleReplica || o.otherRole == roleKeeper
 	wantsKeeper := o.otherRole == roleKeeper
-	hasKeeper := cfg.Keeper != nil // also for a replica, if the section is written in a way that WithoutKeeper does not find
+	hasKeeper := cfg.Keeper != nil // also true for a replica if WithoutKeeper did not recognize the section
 	if !known || wantsKeeper != hasKeeper {
-		return nil, nil, cli.Usagef("--for %s: write replica, or keeper where %s has a section of that name, as a block", o.otherRole, path)
+		return nil, nil, cli.Usagef("--for %s: use replica or keeper; keeper requires a keeper section in %s, and that section must be in block style", o.otherRole, path)
 	}
 	return cfg, text, nil
 }
 
-// filesForOtherHost returns signet.yaml and the files that it names. A replica also gets the
-// clients file, and the key files that the clients file names.
+// filesForOtherHost returns signet.yaml and the files it refers to. A replica also gets the clients
+// file and its key files.
 func filesForOtherHost(role *appRole, text []byte) (setup.Files, error) {
 	if role.cfg.Keeper != nil {
 		return setup.ForOtherHost(role.cfg, role.auth, text, nil)
@@ -108,8 +106,7 @@ func filesForOtherHost(role *appRole, text []byte) (setup.Files, error) {
 	return setup.ForOtherHost(role.cfg, role.auth, text, registry.KeyFiles())
 }
 
-// makeSecretID makes a secret id for the other host with the operator's token. It leaves an audit
-// record of this, also of a failure.
+// createSecretID creates a SecretID for the other host and records the attempt.
 func (o *initOptions) makeSecretID(cmd *cobra.Command, role *appRole) (string, error) {
 	login := cli.AsOperatorAt(cmd, role.cfg, role.cfg.Vault)
 	if err := login.Connect(cmd.Context(), 0); err != nil {
@@ -117,7 +114,7 @@ func (o *initOptions) makeSecretID(cmd *cobra.Command, role *appRole) (string, e
 	}
 	made, err := secretid.Create(cmd.Context(), login.Conn, role.path, role.owner(o.otherHost))
 	if err != nil {
-		err = login.Hint(fmt.Errorf("making a secret id: %w", err))
+		err = login.Hint(fmt.Errorf("creating a SecretID: %w", err))
 	}
 	login.Record(audit.Record{}, err)
 	return made.ID, err

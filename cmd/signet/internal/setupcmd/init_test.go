@@ -21,46 +21,45 @@ func clearInitEnvironment(t *testing.T) {
 	}
 }
 
-// TestInitWithoutTerminal runs `signet init` without flags and without a terminal for questions.
-// The error must name the missing flags.
+// Without a terminal, the error must name the missing flags.
 func TestInitWithoutTerminal(t *testing.T) {
 	clearInitEnvironment(t)
 	stdout, stderr := signet.Run(t, clitest.ExitUsage, "init", "--dir", t.TempDir())
-	if stdout != "" || !strings.Contains(stderr, "--issuer, --vault, --redis: give a value") {
-		t.Errorf("stdout: %s\nstderr: %s", stdout, stderr)
+	if stdout != "" || !strings.Contains(stderr, "missing --issuer, --vault, --redis") {
+		t.Errorf("got stdout %q and stderr %q, want only the missing flags", stdout, stderr)
 	}
 }
 
-// TestInitIgnoresRedisPassword sets REDIS_PASSWORD where there is a signet.yaml already. If signet.yaml leads
-// to no password or to another one, `signet init` must say that it ignores the variable.
+// With an existing signet.yaml, init must report an ignored REDIS_PASSWORD unless the configuration
+// resolves to the same password.
 func TestInitIgnoresRedisPassword(t *testing.T) {
 	for name, c := range map[string]struct {
-		redis       string // the section redis of signet.yaml
-		stored      string // what the file redis_password has
+		redis       string // redis section of signet.yaml
+		stored      string // contents of redis_password
 		wantIgnored bool
 	}{
-		"the file has the password":     {redis: "{tls: {}, password: {file: redis_password}}", stored: "new\n"},
-		"the file has another password": {redis: "{tls: {}, password: {file: redis_password}}", stored: "old\n", wantIgnored: true},
-		"signet.yaml reads it itself":   {redis: "{tls: {}, password: {env: REDIS_PASSWORD}}"},
-		"no password in signet.yaml":    {redis: "{tls: {}}", wantIgnored: true},
+		"same password in file":      {redis: "{tls: {}, password: {file: redis_password}}", stored: "new\n"},
+		"different password in file": {redis: "{tls: {}, password: {file: redis_password}}", stored: "old\n", wantIgnored: true},
+		"password from the variable": {redis: "{tls: {}, password: {env: REDIS_PASSWORD}}"},
+		"no password in signet.yaml": {redis: "{tls: {}}", wantIgnored: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clearInitEnvironment(t)
-			clitest.ClearVaultToken(t) // so the dry run asks no Vault
+			clitest.ClearVaultToken(t) // keep the dry run from contacting Vault
 			t.Setenv("REDIS_PASSWORD", "new")
 			text := strings.Replace(clitest.ValidConfig, "redis: {tls: {}}\n", "redis: "+c.redis+"\n", 1)
 			dir := clitest.NewDir(t, map[string]string{"signet.yaml": text, "redis_password": c.stored})
 
 			_, stderr := signet.Run(t, clitest.ExitOK, "init", "--dir", dir, "--dry-run")
 			if ignored := strings.Contains(stderr, "Ignored: REDIS_PASSWORD"); ignored != c.wantIgnored {
-				t.Errorf("ignored: %t, want %t\n%s", ignored, c.wantIgnored, stderr)
+				t.Errorf("got ignored = %t, want %t\n%s", ignored, c.wantIgnored, stderr)
 			}
 		})
 	}
 }
 
-// TestInitNamesRedisPassword runs `signet init` with a Redis that wants a password, without REDIS_PASSWORD and
-// with a wrong one. It must name the variable, and write nothing, so that the next run takes the password.
+// If Redis rejects the password, init must name REDIS_PASSWORD and write nothing, so that the next
+// run picks up the variable.
 func TestInitNamesRedisPassword(t *testing.T) {
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "operators")
@@ -68,25 +67,23 @@ func TestInitNamesRedisPassword(t *testing.T) {
 	redis.RequireAuth("right")
 	dir := t.TempDir()
 	for password, want := range map[string]string{
-		"":      "redis at " + redis.Addr() + " wants a password, and nothing was written: set REDIS_PASSWORD",
-		"wrong": "redis at " + redis.Addr() + " refuses the password in REDIS_PASSWORD, and nothing was written",
-		"right": clitest.Nowhere, // no Vault answers there
+		"":      "redis at " + redis.Addr() + " requires a password; nothing was written: set REDIS_PASSWORD",
+		"wrong": "redis at " + redis.Addr() + " rejected REDIS_PASSWORD; nothing was written",
+		"right": clitest.Nowhere, // fails later, at Vault
 	} {
 		t.Setenv("REDIS_PASSWORD", password)
 		_, stderr := signet.Run(t, clitest.ExitFailed, "init", "--dir", dir, "--issuer", "https://t", "--vault", clitest.Nowhere, "--redis", redis.Addr())
 		clitest.WantTexts(t, stderr, want)
 		if exists(filepath.Join(dir, "signet.yaml")) {
-			t.Errorf("with the password %q, signet.yaml was written", password)
+			t.Errorf("password %q: signet.yaml was written", password)
 		}
 	}
 }
 
-// TestInitPreviewAsksTheVaultOfTheConfiguration previews a run where signet.yaml names a Vault and a
-// namespace, and the environment names others. A run without --dry-run works in those of signet.yaml, so
-// the preview must ask there too.
+// Like a real run, a dry run must use the Vault and namespace in signet.yaml, not the environment's.
 func TestInitPreviewAsksTheVaultOfTheConfiguration(t *testing.T) {
 	clearInitEnvironment(t)
-	address, _ := clitest.FakeVault(t, 0) // its namespace is "team"
+	address, _ := clitest.FakeVault(t, 0) // namespace "team"
 	t.Setenv("VAULT_TOKEN", "operators")
 	t.Setenv("VAULT_ADDR", clitest.Nowhere)
 	t.Setenv("VAULT_NAMESPACE", "another")
@@ -96,9 +93,8 @@ func TestInitPreviewAsksTheVaultOfTheConfiguration(t *testing.T) {
 	clitest.WantTexts(t, stdout, "transit/keys/signet-es256")
 }
 
-// TestInitForReplicaKeepsThisHostsLogin runs `signet init --for` with a signet.yaml whose secret id
-// is in a file outside the directory. The command would write the other host's secret id into that
-// file, and so replace the secret id of this host. It must refuse that.
+// --for must fail if the SecretID file is outside the directory, because the archive would overwrite
+// this host's SecretID.
 func TestInitForReplicaKeepsThisHostsLogin(t *testing.T) {
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "x")
@@ -111,28 +107,28 @@ func TestInitForReplicaKeepsThisHostsLogin(t *testing.T) {
 	filetest.Write(t, filepath.Join(o.Dir, "signet.yaml"), text)
 
 	stdout, stderr := signet.Run(t, clitest.ExitUsage, "init", "--dir", o.Dir, "--for", "replica")
-	clitest.WantTexts(t, stderr, "names no file in its directory")
+	clitest.WantTexts(t, stderr, "requires the secret_id file to be in the directory")
 	if stdout != "" {
-		t.Errorf("it wrote an archive of %d bytes", len(stdout))
+		t.Errorf("unexpected archive of %d bytes", len(stdout))
 	}
 }
 
-// TestInitAsks answers all questions of `signet init`. Each answer must be in the new signet.yaml.
+// Every answer must end up in the new signet.yaml.
 func TestInitAsks(t *testing.T) {
 	t.Parallel()
 	conversation := []struct{ question, answer, written string }{
 		{
-			question: "The URL that tokens name as their issuer (http://127.0.0.1:8080 to try it here)",
+			question: "Issuer URL (http://127.0.0.1:8080 to try Signet locally)",
 			answer:   "https://tokens.example.com",
 			written:  `issuer: "https://tokens.example.com"`,
 		},
 		{
-			question: "Vault's URL",
+			question: "Vault URL",
 			answer:   "https://vault.example.com:8200",
 			written:  `address: "https://vault.example.com:8200"`,
 		},
 		{
-			question: "Redis's host:port",
+			question: "Redis host:port",
 			answer:   "redis.example.com:6379",
 			written:  `addresses: ["redis.example.com:6379"]`,
 		},
@@ -149,7 +145,7 @@ func TestInitAsks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if asked.String() != questions {
-		t.Errorf("asked %q, want %q", &asked, questions)
+		t.Errorf("got prompts %q, want %q", &asked, questions)
 	}
 	files, err := o.Configuration(t.Context())
 	if err != nil {
@@ -157,13 +153,12 @@ func TestInitAsks(t *testing.T) {
 	}
 	for _, c := range conversation {
 		if text := string(files["signet.yaml"]); !strings.Contains(text, c.written) {
-			t.Errorf("%s: %s: no %s in\n%s", c.question, c.answer, c.written, text)
+			t.Errorf("%s: %s: missing %s in\n%s", c.question, c.answer, c.written, text)
 		}
 	}
 }
 
-// TestInitAsksOnlyWhatIsMissing gives two of three values by flags, so that only one question must
-// be asked. The user answers it with an empty line, which must count as no answer.
+// An empty line does not count as an answer.
 func TestInitAsksOnlyWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	o := initOptions{Options: setup.Options{Issuer: "https://t", Redis: "r:1"}}
@@ -171,10 +166,10 @@ func TestInitAsksOnlyWhatIsMissing(t *testing.T) {
 	if err := o.ask(t.Context(), bufio.NewReader(strings.NewReader("\n")), &asked); err != nil {
 		t.Fatal(err)
 	}
-	if asked.String() != "Vault's URL: " {
-		t.Errorf("asked %q", &asked)
+	if asked.String() != "Vault URL: " {
+		t.Errorf("got prompts %q, want only the Vault URL", &asked)
 	}
 	if got := strings.Join(o.unanswered(), " "); got != "--vault" {
-		t.Errorf("unanswered: %s", got)
+		t.Errorf("unanswered() = %s, want --vault", got)
 	}
 }

@@ -20,19 +20,18 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// prepareVault does what `signet vault init` does, and writes Signet's credentials where the
-// configuration looks for them. It keeps credentials that are there already and still work. A user who
-// answered questions is asked to confirm the plan.
+// prepareVault runs the equivalent of `signet vault init` and saves Signet's credentials at the
+// configured paths, keeping existing ones that still work. Interactive users confirm the plan.
 func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	ctx := cmd.Context()
 	v := vaultinit.Config{
 		DryRun: o.dryRun,
-		Brief:  true,            // no advice on what to do next: printNextSteps gives it
-		Fresh:  newFiles != nil, // the configuration is new: its keys should not be in Vault yet
+		Brief:  true,            // printNextSteps gives the advice
+		Fresh:  newFiles != nil, // a new configuration's keys should not exist yet
 		Host:   hostName(),
 		Confirm: func() error {
 			plan := cli.PlanOptions{Yes: o.answers == nil}
-			return plan.Confirm(ctx, o.answers, cmd.ErrOrStderr(), "Do this in Vault?", "yes")
+			return plan.Confirm(ctx, o.answers, cmd.ErrOrStderr(), "Apply this plan to Vault?", "yes")
 		},
 	}
 	if needsCredentials(cmd, cfg.Vault, cfg.Vault.Auth, cfg.Name.Issuer()) {
@@ -46,14 +45,14 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 	}
 	vault := cfg.Vault
 	if o.dryRun {
-		// The new signet.yaml may name a copy of this file, and a preview writes no copy.
+		// The new signet.yaml may refer to a copy of the CA file, which a dry run does not write.
 		vault.CACert = cmp.Or(os.Getenv("VAULT_CACERT"), vault.CACert)
 	}
 	return vaultInit(cli.AsOperatorAt(cmd, cfg, vault), v, 0)
 }
 
-// needsCredentials logs in as the configuration says, to see whether the login needs a new role id and secret id.
-// policy is the policy in Vault that the login must have.
+// needsCredentials tries to log in with auth, and reports whether a new RoleID and SecretID are
+// needed to obtain policy.
 func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, policy string) bool {
 	var login vaultinit.Login
 	connect.SetLogin(&login, auth)
@@ -62,12 +61,10 @@ func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, poli
 	return login.NeedsCredentials(cmd.Context(), policy, func() (transit.ReadWriter, error) { return open(auth) })
 }
 
-// checkResult checks Vault as `signet vault check` does, and then Redis. It prints the findings,
-// and returns ErrFound if one of them keeps Signet from working.
+// checkResult checks Vault and Redis and prints the findings. It returns [cli.ErrFound] if any of
+// them prevents Signet from working.
 func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error {
 	cmd.Println()
-	// Vault was changed a moment ago, and a standby node may not have the changes yet. justPrepared makes
-	// the check ask again for things that are missing.
 	report, err := askVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), justPrepared(true))
 	if err != nil {
 		return err
@@ -82,11 +79,11 @@ func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error 
 	return nil
 }
 
-// redisFindings returns what endangers the sessions in Redis, or that Redis does not answer.
+// redisFindings reports an unreachable Redis, or settings that put sessions at risk.
 func redisFindings(ctx context.Context, cfg *config.Config) []finding.Finding {
 	client, err := connect.Redis(cfg.Redis, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return []finding.Finding{{Severity: finding.Unknown, Where: "redis", Problem: err.Error(), Remedy: "mend the section redis of " + cfg.Path()}}
+		return []finding.Finding{{Severity: finding.Unknown, Where: "redis", Problem: err.Error(), Remedy: "fix the redis section of " + cfg.Path()}}
 	}
 	defer client.Close() //nolint:errcheck // nothing was written
 	return redisstate.CheckServer(ctx, client, connect.RedisCheck(cfg))

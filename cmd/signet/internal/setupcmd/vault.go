@@ -19,11 +19,11 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// NewVault returns the command `signet vault`.
+// NewVault returns the `signet vault` command.
 func NewVault() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "vault",
-		Short:   "Prepare Vault for Signet, and check it",
+		Short:   "Configure and check Vault",
 		Example: "  signet vault init --config signet.yaml\n  signet vault check --config signet.yaml",
 	}
 	cmd.AddCommand(newVaultInitCommand(), newVaultCheckCommand(), newSecretIDCommand())
@@ -38,42 +38,38 @@ func newVaultInitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "init --config FILE",
 		Annotations: cli.Mutating,
-		Short:       "Make the transit keys, policies and roles that a configuration needs",
-		Long: `Make what Signet needs in Vault:
+		Short:       "Create the transit keys, policies and roles that Signet needs",
+		Long: `Create what Signet needs in Vault:
 
   - the transit engine
-  - a key for each ring and for each profile under jwts, and the key behind refresh tokens
+  - a key for each ring and each profile under jwts, and the refresh token MAC key
   - the policies signet-issuer, signet-keeper and signet-auditor
-  - the policy signet-key-operator for people who change keys, only where there is none
-  - the roles of issuer and keeper
+  - the policy signet-key-operator for key administrators, unless it already exists
+  - the issuer and keeper roles
 
-If the configuration has another name than signet, the policies, the roles and the
-key behind refresh tokens begin with that name. The command may be run at any time:
-what is right already stays as it is, no key version changes, and nothing is
-deleted.
+		If the deployment has a name other than signet, that name prefixes the policies, the
+		roles and the MAC key. The command is safe to run at any time: it leaves correct settings
+		and key versions unchanged, and deletes nothing.
 
-For each key under jwts, the public half is printed as PEM and JWK, for the server
-that verifies the JWTs. A key with imported: true must be imported by you, and the
-command for that is printed.
+		For each key under jwts, it prints the public key as PEM and JWK for the service that
+		verifies those JWTs. For a key with "imported: true", it prints the import command for
+		you to run.
 
-Before the command writes anything, it looks for problems that it cannot solve, and
-reports them all at once: another engine at a mount's path, a key of another type, a
-key that can leave Vault, or a key of another deployment.
+		Before writing, the command reports every problem that it cannot fix: another engine at
+		the mount path, a key of the wrong type, a key that can be extracted from Vault, or a key
+		that belongs to another deployment.
 
-If the configuration logs in by kubernetes, jwt or cert, the roles are for that auth
-method, which an operator must have enabled and configured. For a new role,
---bound-to and --keeper-bound-to say who may log in. Otherwise the roles are
-AppRoles.
+		The roles are AppRoles, unless the configuration uses the kubernetes, jwt or cert auth
+		method, which must already be enabled and configured. For a new role of those types,
+		--bound-to and --keeper-bound-to set who can log in.
 
-With --dry-run, the command prints what is missing, and the lines that would change
-in a policy. With --exit-code, too, it ends with exit code 3 if there is anything to
-do, which is useful in a pipeline. The policy signet-key-operator does not count.
-With --dry-run and without a Vault token, the command prints a script for people who
-may write in Vault.
+		--dry-run prints what is missing and which policy lines would change. Add --exit-code in
+		a pipeline to exit with code 3 if changes are needed, ignoring signet-key-operator.
+		Without a Vault token, --dry-run prints a script for a Vault administrator to run.
 
-The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs
-the policy deploy/vault/operator.hcl. VAULT_ADDR, VAULT_NAMESPACE and VAULT_CACERT
-take precedence over the address, namespace and CA in the configuration.`,
+		The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
+		policy in deploy/vault/operator.hcl. VAULT_ADDR, VAULT_NAMESPACE and VAULT_CACERT override
+		the configuration.`,
 		Example: `  signet vault init --config signet.yaml --dry-run
   signet vault init --config signet.yaml --dry-run --exit-code
   signet vault init --config signet.yaml --credentials-dir /etc/signet/credentials
@@ -82,10 +78,10 @@ take precedence over the address, namespace and CA in the configuration.`,
   signet vault init --config signet.yaml --wait 60s`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if wait < 0 {
-				return cli.Usagef("--wait %s: give a time to wait, such as 60s", wait)
+				return cli.Usagef("--wait %s: use a positive duration, such as 60s", wait)
 			}
 			if o.FailIfIncomplete && !o.DryRun {
-				return cli.Usagef("--exit-code is for --dry-run")
+				return cli.Usagef("--exit-code requires --dry-run")
 			}
 			cfg, err := config.Load(path)
 			if err != nil {
@@ -104,26 +100,26 @@ take precedence over the address, namespace and CA in the configuration.`,
 	}
 	flags := cmd.Flags()
 	cli.AddConfigFlag(flags, &path)
-	flags.BoolVar(&o.DryRun, "dry-run", false, "print what would be done, and what changes in the policies; change nothing")
-	flags.BoolVar(&o.FailIfIncomplete, "exit-code", false, "with --dry-run: end with exit code 3 if there is something to do")
-	flags.BoolVar(&o.NarrowPolicies, "narrow-policies", false, "let the policies lose paths that they have now, such as those of a removed ring")
-	flags.BoolVar(&o.NewKeys, "new-keys", false, "the configuration names another transit engine than before: make new keys there, which ends all sessions")
-	flags.BoolVar(&o.DedicatedMount, "dedicated-mount", false, "the transit engine is Signet's alone: let Vault's audit log show what is signed, its jti and the key version readably")
-	flags.DurationVar(&wait, "wait", 0, "wait so long, such as 60s, until Vault is up and unsealed")
-	flags.StringVar(&o.CredentialsDir, "credentials-dir", "", "write the issuer's role_id and a fresh secret_id here")
-	flags.StringVar(&o.KeeperCredentialsDir, "keeper-credentials-dir", "", "write the keeper's here, for a host that serves no tokens")
-	flags.StringVar(&workloads.issuer, "bound-to", "", "who may log in as the issuer: NAMESPACE/NAME of a service account (kubernetes), the subject (jwt), a PEM file (cert; default: the configuration's)")
-	flags.StringVar(&workloads.keeper, "keeper-bound-to", "", "who may log in as the keeper, another one")
-	flags.StringVar(&workloads.audience, "bound-audience", "", "the audience that their tokens must have (kubernetes, jwt)")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "print the plan and the policy changes without applying them")
+	flags.BoolVar(&o.FailIfIncomplete, "exit-code", false, "with --dry-run, exit with code 3 if changes are needed")
+	flags.BoolVar(&o.NarrowPolicies, "narrow-policies", false, "allow removing paths from the policies, such as those of a removed ring")
+	flags.BoolVar(&o.NewKeys, "new-keys", false, "create new keys after a switch to another transit engine; this invalidates all sessions")
+	flags.BoolVar(&o.DedicatedMount, "dedicated-mount", false, "the transit engine is used only by Signet: log the signing input, jti and key version unhashed in Vault's audit log")
+	flags.DurationVar(&wait, "wait", 0, "how long to wait for Vault to be up and unsealed, such as 60s")
+	flags.StringVar(&o.CredentialsDir, "credentials-dir", "", "write the issuer's role_id and a new secret_id to this directory")
+	flags.StringVar(&o.KeeperCredentialsDir, "keeper-credentials-dir", "", "write the keeper's role_id and a new secret_id to this directory, for a host that does not serve tokens")
+	flags.StringVar(&workloads.issuer, "bound-to", "", "identity that can log in as the issuer: a service account's NAMESPACE/NAME (kubernetes), a subject (jwt) or a PEM file (cert; default: the configured certificate)")
+	flags.StringVar(&workloads.keeper, "keeper-bound-to", "", "identity that can log in as the keeper; must differ from --bound-to")
+	flags.StringVar(&workloads.audience, "bound-audience", "", "audience required in the login tokens (kubernetes, jwt)")
 	return cmd
 }
 
-// workloadFlags are the flags that say which workloads may log in as issuer and as keeper. "" = not given.
+// workloadFlags holds the flags that bind the issuer and keeper roles to workloads.
 type workloadFlags struct{ issuer, keeper, audience string }
 
-// apply sets the workloads in o, the configuration of `signet vault init`.
+// apply copies the bindings into o.
 func (f workloadFlags) apply(o *vaultinit.Config, cfg *config.Config) error {
-	keeper := config.Auth{Method: cfg.Vault.Auth.Method} // without a section keeper, it logs in as the issuer does
+	keeper := config.Auth{Method: cfg.Vault.Auth.Method} // without a keeper section, assume the issuer's auth method
 	if cfg.Keeper != nil {
 		keeper = cfg.Keeper.Auth
 	}
@@ -135,12 +131,10 @@ func (f workloadFlags) apply(o *vaultinit.Config, cfg *config.Config) error {
 	return setWorkload(&o.Keeper, f.keeper, &keeper)
 }
 
-// setWorkload sets the workload that may log in with a role. flag is the value of --bound-to or
-// --keeper-bound-to, and a the login of the configuration.
+// setWorkload binds a role to flag, the value of --bound-to or --keeper-bound-to.
 //
-// For a login by certificate, flag is the path of a file, and the certificate in it is the workload.
-// Without the flag, the workload is the certificate that the configuration names, if this machine has that
-// file. Only a new role gets it then: an existing role keeps its own.
+// For cert auth, flag is the path of a certificate. It defaults to the configured certificate if
+// that file exists here. The default applies only to a new role; an existing role keeps its own.
 func setWorkload(l *vaultinit.Login, flag string, a *config.Auth) error {
 	if a.Method != config.AuthCert {
 		l.Bound = flag
@@ -152,23 +146,22 @@ func setWorkload(l *vaultinit.Login, flag string, a *config.Auth) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("reading the client's certificate: %w", err)
+		return fmt.Errorf("reading the client certificate: %w", err)
 	}
 	l.Bound = string(text)
 	return nil
 }
 
-// vaultInit does what `signet vault init` does. It leaves an audit record, also of a failure. A dry run prints
-// what it would change. If there is no token, or if Vault refuses it or does not answer, a dry run prints
-// commands for other people to run.
+// vaultInit implements `signet vault init` and records the attempt, unless it is a dry run. A dry
+// run prints a script instead of a plan if the token is missing or denied, or Vault is unavailable.
 func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration) error {
 	ctx := login.Cmd.Context()
 	o.Out = login.Cmd.OutOrStdout()
 	o = connect.VaultInitConfig(login.Config, o)
 	_, _, err := cli.OperatorToken()
-	needsAnswer := !o.DryRun || o.FailIfIncomplete // Complete is --exit-code
+	needsAnswer := !o.DryRun || o.FailIfIncomplete // FailIfIncomplete is --exit-code
 	if errors.Is(err, cli.ErrNoOperatorToken) && !needsAnswer {
-		return vaultinit.Run(ctx, o) // without a connection, Run prints commands
+		return vaultinit.Run(ctx, o) // without a connection, Run prints a script
 	}
 	login.NoteElsewhere()
 	err = login.Hint(login.Connect(ctx, wait))
@@ -182,7 +175,7 @@ func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration)
 	}
 	mayHelpOthers := errors.Is(err, vaultapi.ErrPermissionDenied) || errors.Is(err, vaultapi.ErrUnavailable)
 	if o.DryRun && mayHelpOthers {
-		return errors.Join(vaultinit.Run(ctx, o), fmt.Errorf("%w; the commands above are for people who may", err))
+		return errors.Join(vaultinit.Run(ctx, o), fmt.Errorf("%w; ask a Vault administrator to run the commands above", err))
 	}
 	return err
 }

@@ -23,36 +23,37 @@ func newVaultCheckCommand() *cobra.Command {
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:   "check --config FILE",
-		Short: "Prove that Vault is set up as Signet needs it, and name a remedy where it is not",
-		Long: `Prove that Vault is set up as Signet needs it: keys that fit and cannot leave Vault,
-an issuer that can sign with a pinned version and do nothing else, a keeper that can
-rotate and not sign, clocks that agree, and an audit log that is on and holds no
-secret.
+		Short: "Verify that Vault is configured correctly for Signet",
+		Long: `Verify that Vault is configured correctly for Signet:
 
-The command logs in as the issuer and as the keeper, in the way that the
-configuration says. If it does no harm to try a right, it tries it: it signs a text
-that is no token, for example. For all other rights it asks sys/capabilities-self.
-Nothing is changed.
+  - keys match the configuration and cannot be extracted from Vault
+  - the issuer can sign with a pinned version and do nothing else
+  - the keeper can rotate keys but cannot sign
+  - the clocks agree
+  - the audit log is enabled and contains no secrets
 
-It prints one line for each finding, with its remedy:
+		The command logs in with the configured issuer and keeper credentials. It exercises each
+		permission that is harmless to try, for example by signing a string that is not a token,
+		and queries sys/capabilities-self for the rest. It changes nothing.
 
-  fail     a promise of docs/vault.md does not hold
-  warn     the promises hold, but something else is wrong
+		Each finding is printed on one line, with a suggested fix:
+
+  fail     a guarantee in docs/vault.md does not hold
+  warn     the guarantees hold, but something else is wrong
   unknown  something could not be checked
 
-Exit code 3 if there is any finding, also one about the configuration. 0 if there is
-none: everything was checked and is right. 1 if Vault cannot be asked.
+		Exit codes: 0 all checks passed, 1 Vault could not be queried, 3 there are findings,
+		including findings about the configuration.
 
-Only an operator can list Vault's audit devices. For that the command uses your own
-Vault token (VAULT_TOKEN or ~/.vault-token), at VAULT_ADDR if that is set. Without a
-token, the audit devices are reported as "unknown". For a pipeline, a token with the
-policy signet-auditor is enough.`,
+		Listing the audit devices requires your own Vault token (VAULT_TOKEN or ~/.vault-token),
+		which is sent to VAULT_ADDR if that is set. Without a token, the devices are reported as
+		"unknown". In a pipeline, a token with the signet-auditor policy is enough.`,
 		Example: `  signet vault check --config signet.yaml
   signet vault check --config signet.yaml -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, checkErr := vaultCheck(cmd, path)
-			// A check that fails midway may have findings already. They are printed before the error.
-			// Without findings nothing is printed, because "0 checks passed" would look like a result.
+			// If the check failed midway, print any findings so far. Print nothing if there are
+			// none, because "0 checks passed" would look like a result.
 			if checkErr == nil || len(report.Findings) > 0 {
 				if err := printFindings(cmd, report, format); err != nil {
 					return err
@@ -72,15 +73,15 @@ policy signet-auditor is enough.`,
 	return cmd
 }
 
-// vaultCheck checks the configuration, then the files that it names, and then Vault. Each is
-// only checked if those before it are in order.
+// vaultCheck checks the configuration, the files it refers to, and Vault, stopping at the first
+// stage that fails.
 func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 	cfg, err := config.Load(path)
 	if err != nil {
-		return reportViolations(err, "with this configuration Vault was not asked", "mend it and check again")
+		return reportViolations(err, "not checked, because the configuration is invalid", "fix it and run the check again")
 	}
 	if err := cfg.CheckFiles(); err != nil {
-		return reportViolations(err, "without these files Vault was not asked", "provide them and check again")
+		return reportViolations(err, "not checked, because required files are unusable", "provide them and run the check again")
 	}
 	login := cli.AsOperator(cmd, cfg)
 	login.NoteElsewhere()
@@ -91,12 +92,9 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 	return report, err
 }
 
-// reportViolations returns a report with the violations in err as findings, because a mistake in the
-// configuration is a finding, and no failure of the command. It adds a finding which says that Vault
-// was not checked. problem and remedy are the texts of that finding.
-//
-// If err has no violations, such as the error for a file that cannot be read, reportViolations
-// returns err itself.
+// reportViolations turns the violations in err into findings, since a configuration error is not a
+// failure of the command. It adds a finding, with problem and remedy, that Vault was not checked.
+// Any other error is returned unchanged.
 func reportViolations(err error, problem, remedy string) (vaultcheck.Report, error) {
 	bad, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
@@ -106,14 +104,13 @@ func reportViolations(err error, problem, remedy string) (vaultcheck.Report, err
 	return vaultcheck.Report{Findings: append(bad.Findings(), vaultNotAsked)}, nil
 }
 
-// justPrepared says whether this process has prepared Vault for Signet a moment ago. A standby node of
-// Vault gets changes a little later than the active node, and may not have the new keys yet. So the
-// check then asks several times for a thing that is missing.
+// justPrepared reports whether this process has just configured Vault. Standby nodes may not have
+// the new keys yet, so the check then retries when something is missing.
 type justPrepared bool
 
-// askVault checks Vault with the logins of the configuration, and revokes their tokens afterwards. If
-// there is an operator's own token, it also checks what only an operator may read. The report has notes about
-// Vault's version, and about Vault's user lockout, which should be off for AppRoles.
+// checkVault checks Vault with Signet's credentials and then revokes the resulting tokens. With an
+// operator's token it also runs the checks that need one. The report's notes cover Vault's version
+// and user lockout, which should be disabled for AppRoles.
 func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
 	open, end := cli.OwnLogins(login.Cmd, cfg.Vault)
@@ -141,7 +138,7 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 	switch {
 	case err == nil:
 		check.Operator = conn
-	case errors.Is(err, cli.ErrNoOperatorToken): // check.Operator stays nil, and the report says what was not checked
+	case errors.Is(err, cli.ErrNoOperatorToken): // the report lists the skipped checks
 	default:
 		return report, err
 	}
@@ -151,7 +148,7 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 		return report, fmt.Errorf("interrupted: %w", ctx.Err())
 	}
 	if err != nil {
-		return report, fmt.Errorf("vault cannot be asked (vault.address is %s; your own token is used at VAULT_ADDR, if that is set): %w", cfg.Vault.Address, err)
+		return report, fmt.Errorf("cannot query Vault (vault.address is %s; your own token is sent to VAULT_ADDR if that is set): %w", cfg.Vault.Address, err)
 	}
 	now := time.Now()
 	report.Notes = append(report.Notes, endingSecretID("vault.auth", "signet vault secret-id new", issuer.SecretIDExpiry(), now)...)
@@ -159,7 +156,7 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 		report.Notes = append(report.Notes, endingSecretID("keeper.vault.auth", "signet vault secret-id new --keeper", keeper.SecretIDExpiry(), now)...)
 	}
 	if health, err := check.Issuer.Read(ctx, "sys/health", nil); err == nil {
-		report.Notes = append(report.Notes, "the server's version is "+health.Version+"; Signet was tested with Vault 1.21.2 and OpenBao 2.6.2")
+		report.Notes = append(report.Notes, "the server version is "+health.Version+"; Signet was tested with Vault 1.21.2 and OpenBao 2.6.2")
 	}
 	if check.Operator != nil {
 		if advice := check.Setup.Issuer.LockoutAdvice(ctx, check.Operator); advice != "" {
@@ -169,20 +166,20 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 	return report, nil
 }
 
-// endingSecretID returns a note if the secret id of a login ends soon. It is no finding, because some roles only make
-// secret ids for a few days. setting is where the configuration has the login, and command makes a new secret id. ends
-// is zero if the secret id does not end.
+// secretIDExpiryNotes returns a note if the SecretID configured at setting expires soon. This is not
+// a finding, because some roles issue SecretIDs that last only a few days. expiry is zero for a
+// SecretID that never expires.
 func endingSecretID(setting, command string, ends, now time.Time) (notes []string) {
 	if !vaultapi.SecretIDExpiresSoon(ends, now) {
 		return nil
 	}
-	return []string{"the secret id of " + setting + " ends at " + cli.UTC(ends) + " UTC: run `" + command + "` before"}
+	return []string{"the SecretID in " + setting + " expires at " + cli.UTC(ends) + " UTC: run `" + command + "` before then"}
 }
 
 func printFindings(cmd *cobra.Command, report vaultcheck.Report, format cli.Format) error {
 	if format == cli.FormatJSON {
 		if report.Findings == nil {
-			report.Findings = []finding.Finding{} // an empty list in JSON, and not null
+			report.Findings = []finding.Finding{} // encode as [], not null
 		}
 		return cli.EncodeJSON(cmd.OutOrStdout(), report)
 	}

@@ -24,12 +24,12 @@ import (
 func newSecretIDCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "secret-id",
-		Short: "Make, find and revoke the secret ids by which hosts log in to Vault",
-		Long: `Make, find and revoke the secret ids by which hosts log in to Vault's AppRoles.
+		Short: "Manage the AppRole SecretIDs that hosts use to log in to Vault",
+		Long: `Create, list and revoke the AppRole SecretIDs that hosts use to log in to Vault.
 
-Vault's address, namespace, CA and mounts come from the configuration. The commands
-use your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the rights of
-deploy/vault/operator.hcl. No secret id is ever printed.`,
+		Vault's address, namespace, CA and mounts come from the configuration. The commands use
+		your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the permissions in
+		deploy/vault/operator.hcl. They never print a SecretID.`,
 		Example: `  signet vault secret-id new --config signet.yaml
   signet vault secret-id new --config signet.yaml --for app2
   signet vault secret-id list --config signet.yaml
@@ -40,7 +40,7 @@ deploy/vault/operator.hcl. No secret id is ever printed.`,
 	return cmd
 }
 
-// secretIDFlags are the flags that say whose secret ids a command is about.
+// secretIDFlags holds the flags that select an AppRole.
 type secretIDFlags struct {
 	config string
 	keeper bool
@@ -48,16 +48,16 @@ type secretIDFlags struct {
 
 func (f *secretIDFlags) add(cmd *cobra.Command) {
 	cli.AddConfigFlag(cmd.Flags(), &f.config)
-	cmd.Flags().BoolVar(&f.keeper, "keeper", false, "the keeper's, at keeper.vault.auth, and not the issuer's")
+	cmd.Flags().BoolVar(&f.keeper, "keeper", false, "use the keeper's role (keeper.vault.auth) instead of the issuer's")
 }
 
-// appRole is a login of the configuration by an AppRole: the issuer's or the keeper's.
+// An appRole is the configured AppRole of the issuer or the keeper.
 type appRole struct {
 	cfg   *config.Config
 	auth  config.Auth
 	who   vaultinit.Identity
-	path  string             // of the role in Vault, such as auth/approle/role/signet-issuer
-	login *cli.OperatorLogin // nil unless connect has set it
+	path  string             // such as auth/approle/role/signet-issuer
+	login *cli.OperatorLogin // set by connect
 }
 
 func (f *secretIDFlags) load() (*appRole, error) {
@@ -68,20 +68,20 @@ func (f *secretIDFlags) load() (*appRole, error) {
 	return appRoleOf(cfg, f.keeper)
 }
 
-// appRoleOf returns the keeper's login if keeper is true, and otherwise the issuer's. It returns an
-// error if the configuration has no such login, or if the login is not by an AppRole.
+// appRoleOf returns the keeper's or the issuer's AppRole. It fails if that identity is not
+// configured or uses another auth method.
 func appRoleOf(cfg *config.Config, keeper bool) (*appRole, error) {
 	setup := connect.VaultInitConfig(cfg, vaultinit.Config{})
 	identities := setup.Identities()
 	r := &appRole{cfg: cfg, auth: cfg.Vault.Auth, who: identities[0]}
 	if keeper {
 		if cfg.Keeper == nil {
-			return nil, cli.Usagef("%s has no section keeper", cfg.Path())
+			return nil, cli.Usagef("%s has no keeper section", cfg.Path())
 		}
 		r.auth, r.who = cfg.Keeper.Auth, identities[1]
 	}
 	if r.auth.Method != config.AuthAppRole {
-		return nil, cli.Usagef("%s of %s logs in by %s, which has no secret ids", r.who.Setting, cfg.Path(), r.auth.Method)
+		return nil, cli.Usagef("%s in %s uses the %s auth method, which has no SecretIDs", r.who.Setting, cfg.Path(), r.auth.Method)
 	}
 	r.path = r.who.Login.Role(r.who.Policy)
 	return r, nil
@@ -97,8 +97,7 @@ func (f *secretIDFlags) connect(cmd *cobra.Command) (*appRole, error) {
 	return r, r.login.Connect(cmd.Context(), 0)
 }
 
-// command returns the command line `signet vault secret-id` with these words, for this
-// configuration and login.
+// command returns a `signet vault secret-id` command line for this configuration and role.
 func (r *appRole) command(words string) string {
 	keeper := ""
 	if r.who.Name == "keeper" {
@@ -107,12 +106,12 @@ func (r *appRole) command(words string) string {
 	return fmt.Sprintf("signet vault secret-id %s --config %s%s", words, shellword.Quote(r.cfg.Path()), keeper)
 }
 
-// file returns the file of this host's secret id. If the configuration names a symbolic link,
-// it returns the file that the link leads to, so that this is replaced and not the link.
+// file returns the path of this host's SecretID. It resolves symlinks, so that the target is
+// replaced rather than the link.
 func (r *appRole) file() (string, error) {
 	file := r.auth.SecretID.File
 	if file == "" {
-		return "", cli.Usagef("%s.secret_id of %s is an %s, which no command can write: with --for HOST you get a token that shows a secret id once",
+		return "", cli.Usagef("%s.secret_id in %s is an %s, which this command cannot write: use --for HOST to get a single-use wrapping token instead",
 			r.who.Setting, r.cfg.Path(), r.auth.SecretID)
 	}
 	target, err := filepath.EvalSymlinks(file)
@@ -127,26 +126,26 @@ func (r *appRole) file() (string, error) {
 		return "", err
 	}
 	if !info.Mode().IsRegular() {
-		return "", fmt.Errorf("%s, where %s.secret_id is looked for, is no regular file", file, r.who.Setting)
+		return "", fmt.Errorf("%s (%s.secret_id) is not a regular file", file, r.who.Setting)
 	}
 	return target, nil
 }
 
-// write gets a secret id by calling secretID, and writes it into file, which is that of [appRole.file].
-// If Vault refuses a login with the new secret id, the old file stays.
+// write replaces file with the value that secretID returns. It keeps the old file if Vault rejects
+// a login with the new SecretID.
 //
-// A wrapping token shows a secret id only once. So write calls secretID only after it has made sure
-// that there is room on the disk.
+// A wrapping token can be used only once, so write reserves disk space before calling secretID.
 func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string, error)) error {
 	older, statErr := os.Stat(file)
-	var secretIDErr error // the error of secretID, which is returned as it is
+	var secretIDErr error // returned unwrapped
 	err := regularfile.Replace(file, func(f *os.File) error {
 		if statErr == nil {
 			if err := regularfile.CopyOwnerAndMode(f, older); err != nil {
 				return err
 			}
 		}
-		// Only a write shows that a disk is full. Vault's own secret ids have 36 bytes, but an operator can choose others.
+		// Only a write detects a full disk. Generated SecretIDs have 36 bytes, but custom ones
+		// may be longer.
 		if err := overwrite(f, strings.Repeat(" ", 1<<10)); err != nil {
 			return err
 		}
@@ -164,10 +163,10 @@ func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string
 		return secretIDErr
 	}
 	if err != nil {
-		return fmt.Errorf("writing the secret id: %w", err)
+		return fmt.Errorf("writing the SecretID: %w", err)
 	}
 	if errors.Is(statErr, fs.ErrNotExist) {
-		regularfile.CopyOwner(file, filepath.Dir(file)) // the service's user owns the directory, and must be able to read the file
+		regularfile.CopyOwner(file, filepath.Dir(file)) // the service's user owns the directory and must read the file
 	}
 	return nil
 }
@@ -177,9 +176,8 @@ func overwrite(f *os.File, text string) error {
 	return errors.Join(err, f.Truncate(int64(len(text))), f.Sync())
 }
 
-// checkLogin logs in with the secret id in a file and the role id of this host. It returns an
-// error if Vault refuses them, and nil if it could not find out: if Vault does not answer, or
-// if this host has no role id yet.
+// checkLogin logs in with secretIDFile and this host's RoleID, and fails if Vault rejects them. It
+// returns nil if it cannot tell, because Vault is unavailable or there is no RoleID yet.
 func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	if _, err := r.auth.RoleID.Read(); err != nil {
 		return nil
@@ -196,25 +194,25 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	if !errors.Is(err, vaultapi.ErrLoginRejected) {
 		return nil
 	}
-	return fmt.Errorf("%s stays as it was, for Vault at %s refuses the new secret id together with the role id in %s: one of them is of another role than %s; if somebody has deleted that role, `signet vault init --config %s %s` makes it again and writes new credentials, to be named under %s: %w",
+	return fmt.Errorf("%s is unchanged because Vault at %s rejected the new SecretID with the RoleID in %s: one of them does not belong to %s; if that role was deleted, `signet vault init --config %s %s` recreates it and writes new credentials for %s: %w",
 		r.auth.SecretID, r.cfg.Vault.Address, r.auth.RoleID, r.path, shellword.Quote(r.cfg.Path()), r.who.Flag(), r.who.Setting, err)
 }
 
-// ownAccessor returns the accessor of this host's secret id. It returns "" if this host has no
-// secret id, or if Vault does not know it.
+// ownAccessor returns the accessor of this host's SecretID, or "" if there is no SecretID or Vault
+// does not know it.
 func (r *appRole) ownAccessor(ctx context.Context) (string, error) {
 	secret, err := r.auth.SecretID.Read()
 	if errors.Is(err, fs.ErrPermission) {
-		return "", fmt.Errorf("which secret id this host uses cannot be seen: run this as root, or as the service's user: %w", err)
+		return "", fmt.Errorf("cannot read this host's SecretID: run the command as root or as the service's user: %w", err)
 	}
 	if err != nil {
-		return "", nil //nolint:nilerr // this host has no secret id
+		return "", nil //nolint:nilerr // this host has no SecretID
 	}
 	return secretid.AccessorOf(ctx, r.login.Conn, r.path, secret)
 }
 
-// hostName returns the name of this host, which Vault keeps with the host's secret ids. It returns
-// "" if the name is not known: secret ids also work without one.
+// hostName returns the name to record with this host's SecretIDs. The name is optional, so errors
+// are ignored.
 func hostName() string {
 	name, _ := os.Hostname()
 	return name

@@ -16,7 +16,7 @@ type secretIDJSON struct {
 	Host     string    `json:"host,omitempty"`
 	Made     time.Time `json:"made"`
 	Ends     time.Time `json:"ends,omitzero"`
-	ThisHost bool      `json:"this_host"` // this host logs in with it
+	ThisHost bool      `json:"this_host"`
 }
 
 func newSecretIDListCommand() *cobra.Command {
@@ -24,9 +24,9 @@ func newSecretIDListCommand() *cobra.Command {
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the secret ids, with the hosts that they were made for",
-		Long: `List the secret ids of the issuer's or the keeper's role, the oldest first, with the hosts
-that they were made for. An accessor names a secret id, and nobody can log in with it.`,
+		Short: "List SecretIDs and their hosts",
+		Long: `List the SecretIDs of the issuer's or the keeper's role, oldest first, with the host
+		each one was created for. An accessor identifies a SecretID but cannot be used to log in.`,
 		Example: `  signet vault secret-id list --config signet.yaml
   signet vault secret-id list --config signet.yaml --keeper -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -36,11 +36,11 @@ that they were made for. An accessor names a secret id, and nobody can log in wi
 			}
 			ids, err := secretid.List(cmd.Context(), r.login.Conn, r.path)
 			if err != nil {
-				return r.login.Hint(fmt.Errorf("listing the secret ids: %w", err))
+				return r.login.Hint(fmt.Errorf("listing SecretIDs: %w", err))
 			}
 			own, err := r.ownAccessor(cmd.Context())
 			if err != nil {
-				cmd.PrintErrf("note: %v\n", err) // own is "" then, and no entry is marked as this host's
+				cmd.PrintErrf("note: %v\n", err) // no entry will be marked as this host's
 			}
 			all := []secretIDJSON{}
 			for _, id := range ids {
@@ -54,9 +54,9 @@ that they were made for. An accessor names a secret id, and nobody can log in wi
 	return cmd
 }
 
-// writeSecretIDs prints the secret ids, and marks the one that this host uses. own is its accessor; "" = no entry is marked.
+// writeSecretIDs prints ids and marks the one whose accessor is own, if any.
 func writeSecretIDs(t cli.Table, ids []secretid.Info, own string) {
-	t.Row("ACCESSOR", "HOST", "MADE", "ENDS")
+	t.Row("ACCESSOR", "HOST", "CREATED", "EXPIRES")
 	for _, id := range ids {
 		host := cli.OrNone(id.Host())
 		if id.Accessor == own {

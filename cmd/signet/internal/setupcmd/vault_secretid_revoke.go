@@ -15,13 +15,13 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// secretIDRevocation has the flags of `signet vault secret-id revoke`.
+// secretIDRevocation holds the flags of `signet vault secret-id revoke`.
 type secretIDRevocation struct {
 	secretIDFlags
 	cli.PlanOptions
 	accessors []string // --accessor
 	host      string   // --for
-	allLogins bool     // --logins: end all logins of the role, also those by secret ids that are not revoked
+	allLogins bool     // --logins: revoke all of the role's tokens, whichever SecretID they came from
 }
 
 func newSecretIDRevokeCommand() *cobra.Command {
@@ -29,29 +29,27 @@ func newSecretIDRevokeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "revoke",
 		Annotations: cli.Mutating,
-		Short:       "End secret ids, and the logins that came by them",
-		Long: `Revoke secret ids, and end the logins that were made with them. Otherwise those
-logins could sign for another day. Name the secret ids by the host that they were
-made for, or by their accessors, as signet vault secret-id list shows them. The
-command does not revoke the secret id that this host uses.
+		Short:       "Revoke SecretIDs and the Vault tokens obtained with them",
+		Long: `Revoke SecretIDs and the Vault tokens obtained with them, which could otherwise keep
+		signing for another day. Select SecretIDs by host or by accessor, as shown by "signet
+		vault secret-id list". The command does not revoke the SecretID that this host uses.
 
-If a secret id was made without a host, as by vault write, its logins cannot be told
-from those of other secret ids without a host. So all of these logins end. With
---logins, all logins of the role end, even if no secret id is named. Hosts whose
-secret id is valid log in again, and nobody notices.
+		Tokens from SecretIDs without a host name, such as those created with "vault write",
+		cannot be told apart, so they are all revoked together. --logins revokes all of the role's
+		tokens, even if no SecretID is selected. Hosts with a valid SecretID log in again
+		automatically.
 
-The command looks for the logins among all tokens of Vault, which takes a second for
-a thousand tokens.`,
+		Finding the tokens requires scanning all tokens in Vault, at about 1,000 per second.`,
 		Example: `  signet vault secret-id revoke --config signet.yaml --for app2
   signet vault secret-id revoke --config signet.yaml --accessor 84896a0c-1347-aa90-a4f6-aca8b7558780 --yes
   signet vault secret-id revoke --config signet.yaml --logins`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			emptyHost := cmd.Flags().Changed("for") && o.host == ""
 			if emptyHost || slices.Contains(o.accessors, "") {
-				return cli.Usagef("--for, --accessor: an empty one says nothing: give it a value, or leave it away")
+				return cli.Usagef("--for or --accessor is empty: give it a value or omit it")
 			}
 			if o.host == "" && len(o.accessors) == 0 && !o.allLogins {
-				return cli.Usagef("say what to end: --for HOST, --accessor ACCESSOR or --logins; `signet vault secret-id list` shows hosts and accessors")
+				return cli.Usagef("specify --for HOST, --accessor ACCESSOR or --logins; `signet vault secret-id list` shows hosts and accessors")
 			}
 			r, err := o.connect(cmd)
 			if err != nil {
@@ -62,13 +60,12 @@ a thousand tokens.`,
 	}
 	o.secretIDFlags.add(cmd)
 	o.PlanOptions.AddFlags(cmd)
-	cmd.Flags().StringSliceVar(&o.accessors, "accessor", nil, "the secret id with this accessor; may repeat")
-	cmd.Flags().StringVar(&o.host, "for", "", "all secret ids that were made for this host")
-	cmd.Flags().BoolVar(&o.allLogins, "logins", false, "end all logins of the role, also those by other secret ids")
+	cmd.Flags().StringSliceVar(&o.accessors, "accessor", nil, "revoke the SecretID with this accessor (repeatable)")
+	cmd.Flags().StringVar(&o.host, "for", "", "revoke all SecretIDs created for this host")
+	cmd.Flags().BoolVar(&o.allLogins, "logins", false, "revoke all of the role's Vault tokens, including those from other SecretIDs")
 	return cmd
 }
 
-// run prints what will end, asks the user, and ends it.
 func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	ctx := cmd.Context()
 	ids, others, err := o.choose(ctx, r)
@@ -78,9 +75,9 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	if len(ids) > 0 {
 		t := cli.NewTable(cmd.OutOrStdout())
 		writeSecretIDs(t, ids, "")
-		_ = t.Flush() // the next line returns the error
+		_ = t.Flush() // the next write reports the error
 	}
-	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "\n%s. Hosts whose secret id is good log in again, unnoticed.\n", o.planText(r.path, len(ids))); err != nil {
+	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "\n%s. Hosts with a valid SecretID log in again automatically.\n", o.planText(r.path, len(ids))); err != nil {
 		return err
 	}
 	if hosts := hostsWithout(ids, others); len(hosts) > 0 {
@@ -88,13 +85,13 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 		if o.keeper {
 			who = "keepers"
 		}
-		cmd.Printf("No secret id is left for %s: %s there cannot log in to Vault until they get a new one by `%s`.\n",
+		cmd.Printf("No SecretID is left for %s: %s there cannot log in to Vault until you run `%s`.\n",
 			cli.Sanitize(strings.Join(hosts, ", ")), who, r.command("new --for HOST"))
 	}
 	if o.DryRun {
 		return nil
 	}
-	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.ErrOrStderr(), "Do this in Vault?", "yes"); err != nil {
+	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.ErrOrStderr(), "Revoke?", "yes"); err != nil {
 		return err
 	}
 	err = o.end(cmd, r, ids)
@@ -102,21 +99,20 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	return err
 }
 
-// planText returns the sentence that says what will end. It follows the table of the chosen secret
-// ids, and ids is their number.
+// planText summarizes the revocation below the table of selected SecretIDs. ids is their number.
 func (o *secretIDRevocation) planText(role string, ids int) string {
 	switch {
 	case ids == 0:
-		return "All logins of " + role + " end"
+		return "This revokes all Vault tokens of " + role
 	case o.allLogins:
-		return "These secret ids end, and all logins of " + role
+		return "This revokes these SecretIDs and all Vault tokens of " + role
 	default:
-		return "These secret ids end, and the logins by them"
+		return "This revokes these SecretIDs and the Vault tokens obtained with them"
 	}
 }
 
-// hostsWithout returns the hosts that lose their last secret id if the ids end, and the others stay. It
-// leaves out secret ids without a host's name, because Vault does not know who uses them.
+// lockedOutHosts returns the hosts that lose their last SecretID when ids are revoked and others
+// remain. It skips SecretIDs without a host name, whose users are unknown.
 func hostsWithout(ids, others []secretid.Info) (hosts []string) {
 	for _, id := range ids {
 		host := id.Host()
@@ -128,22 +124,21 @@ func hostsWithout(ids, others []secretid.Info) (hosts []string) {
 	return hosts
 }
 
-// choose returns the secret ids that the flags name, and the others of the role. It returns an error if
-// this host uses one of the named ones, and if the role has no secret id with a given accessor, or none for
-// the given host.
+// selectIDs splits the role's SecretIDs into those that the flags select and the others. It fails if
+// this host's SecretID is selected, or if an accessor or the host matches nothing.
 func (o *secretIDRevocation) choose(ctx context.Context, r *appRole) (ids, others []secretid.Info, err error) {
 	if o.host == "" && len(o.accessors) == 0 {
 		return nil, nil, nil
 	}
 	all, err := secretid.List(ctx, r.login.Conn, r.path)
 	if err != nil {
-		return nil, nil, fmt.Errorf("listing the secret ids: %w", err)
+		return nil, nil, fmt.Errorf("listing SecretIDs: %w", err)
 	}
 	own, err := r.ownAccessor(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	missing := slices.Clone(o.accessors) // the given accessors that have not been found among the role's secret ids
+	missing := slices.Clone(o.accessors) // requested accessors not found yet
 	for _, id := range all {
 		byAccessor := slices.Contains(o.accessors, id.Accessor)
 		byHost := o.host != "" && id.Host() == o.host
@@ -152,45 +147,44 @@ func (o *secretIDRevocation) choose(ctx context.Context, r *appRole) (ids, other
 			continue
 		}
 		if id.Accessor == own {
-			return nil, nil, fmt.Errorf("this host uses the secret id %s, in %s: replace it first, by `%s`", own, r.auth.SecretID, r.command("new"))
+			return nil, nil, fmt.Errorf("this host uses SecretID %s, in %s: replace it first with `%s`", own, r.auth.SecretID, r.command("new"))
 		}
 		missing = slices.DeleteFunc(missing, func(accessor string) bool { return accessor == id.Accessor })
 		ids = append(ids, id)
 	}
 	if len(missing) > 0 {
-		return nil, nil, fmt.Errorf("%s has no secret id with the accessor %s: it has ended, or is another role's", r.path, strings.Join(missing, ", "))
+		return nil, nil, fmt.Errorf("%s has no SecretID with accessor %s: it expired, was revoked or belongs to another role", r.path, strings.Join(missing, ", "))
 	}
 	if len(ids) == 0 {
-		return nil, nil, fmt.Errorf("%s has no secret id that was made for %s; `%s` shows all", r.path, o.host, r.command("list"))
+		return nil, nil, fmt.Errorf("%s has no SecretID for host %s; see `%s`", r.path, o.host, r.command("list"))
 	}
 	return ids, others, nil
 }
 
-// end first revokes the secret ids, and then ends the logins. In the other order, a host could log
-// in again between the two steps.
+// revoke revokes the SecretIDs before the tokens, so that a host cannot log in again in between.
 func (o *secretIDRevocation) end(cmd *cobra.Command, r *appRole, ids []secretid.Info) error {
 	ctx := cmd.Context()
 	for _, id := range ids {
 		if err := secretid.Destroy(ctx, r.login.Conn, r.path, id.Accessor); err != nil {
-			return fmt.Errorf("revoking the secret id %s: %w", id.Accessor, err)
+			return fmt.Errorf("revoking SecretID %s: %w", id.Accessor, err)
 		}
-		cli.PrintDone(cmd, "revoked", "secret id", id.Accessor)
+		cli.PrintDone(cmd, "revoked", "SecretID", id.Accessor)
 	}
 	ended, err := o.endLogins(cmd, r, ids)
 	if err != nil {
-		return fmt.Errorf("the logins were not all ended, and may sign until %s; `%s` ends them all, and hosts whose secret id is good log in again: %w",
+		return fmt.Errorf("some Vault tokens were not revoked and can sign until %s; run `%s` to revoke them all (hosts with a valid SecretID log in again): %w",
 			r.lastLogin(ctx), r.command("revoke --logins"), err)
 	}
-	cli.PrintDone(cmd, "ended", "logins", strconv.Itoa(ended))
+	cli.PrintDone(cmd, "revoked", "Vault tokens", strconv.Itoa(ended))
 	return nil
 }
 
-// endLogins ends the logins that were made with these secret ids or, with --logins, all logins of
-// the role. It returns how many logins it has ended.
+// revokeTokens revokes the tokens obtained with ids, or all of the role's tokens with --logins, and
+// returns their number.
 func (o *secretIDRevocation) endLogins(cmd *cobra.Command, r *appRole, ids []secretid.Info) (ended int, err error) {
 	ctx := cmd.Context()
 	status := cli.Progress{Out: cmd.ErrOrStderr()}
-	logins, err := secretid.Logins(ctx, r.login.Conn, r.path, func(done, all int) { status.Printf("looking for the logins: %d of %d tokens", done, all) })
+	logins, err := secretid.Logins(ctx, r.login.Conn, r.path, func(done, all int) { status.Printf("scanning Vault tokens: %d of %d", done, all) })
 	if err != nil {
 		return 0, err
 	}
@@ -207,14 +201,13 @@ func (o *secretIDRevocation) endLogins(cmd *cobra.Command, r *appRole, ids []sec
 	return ended, nil
 }
 
-// lastLogin returns the time until which logins that exist now can last. It is the end of a
-// sentence that begins with "until".
+// latestTokenExpiry describes when the role's existing tokens expire at the latest.
 func (r *appRole) lastLogin(ctx context.Context) string {
 	var role struct {
 		MaxTTL int64 `json:"token_max_ttl"`
 	}
 	if _, err := r.login.Conn.Read(ctx, r.path, &role); err != nil || role.MaxTTL == 0 {
-		return "the longest lease of Vault is over"
+		return "Vault's maximum lease TTL has passed"
 	}
 	return cli.UTC(time.Now().Add(time.Duration(role.MaxTTL)*time.Second)) + " UTC"
 }

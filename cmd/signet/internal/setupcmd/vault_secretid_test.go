@@ -11,8 +11,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestRevokeNamesHostsLockedOut revokes secret ids in dry runs. Vault has one for app2, and two for app3. The
-// command must name the hosts that keep none, and a command for them that a shell can run.
+// The plan must name the hosts that lose their last SecretID, and print a shell-safe command to fix
+// that. app2 has one SecretID and app3 has two.
 func TestRevokeNamesHostsLockedOut(t *testing.T) {
 	hosts := map[string]string{"a2": "app2", "a3": "app3", "b3": "app3"} // by accessor
 	const role = "/v1/auth/approle/role/signet-issuer/"
@@ -50,13 +50,13 @@ redis: {tls: {}}
 		"--for app3":                             "for app3: ",
 		"--accessor a3":                          "", // app3 keeps b3
 		"--accessor a3 --accessor b3 --for app2": "for app2, app3: ",
-		"--logins":                               "", // no secret id ends
+		"--logins":                               "", // no SecretID is revoked
 	} {
 		args := append([]string{"vault", "secret-id", "revoke", "--dry-run", "--config", path}, strings.Fields(flags)...)
 		stdout, _ := signet.Run(t, clitest.ExitOK, args...)
-		const warning = "No secret id is left "
+		const warning = "No SecretID is left "
 		if want == "" && strings.Contains(stdout, warning) {
-			t.Errorf("%s: a warning, though each host keeps a secret id:\n%s", flags, stdout)
+			t.Errorf("%s: unexpected lockout warning:\n%s", flags, stdout)
 		}
 		if want != "" {
 			clitest.WantTexts(t, stdout, warning+want, `/bob'\''s.yaml'`)
@@ -64,8 +64,8 @@ redis: {tls: {}}
 	}
 }
 
-// TestNewSecretIDOfNewRole makes secret ids after both roles were deleted and made again. Vault refuses them
-// together with the old role ids. The error must name the command that writes new role ids, too.
+// After a role is recreated, Vault rejects new SecretIDs with the old RoleID. The error must name the
+// command that also writes a new RoleID.
 func TestNewSecretIDOfNewRole(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/auth/approle/login" {
@@ -88,11 +88,11 @@ redis: {tls: {}}
 	for flags, want := range map[string]string{"": "--credentials-dir", "--keeper": "--keeper-credentials-dir"} {
 		args := append([]string{"vault", "secret-id", "new", "--config", path}, strings.Fields(flags)...)
 		_, stderr := signet.Run(t, clitest.ExitFailed, args...)
-		clitest.WantTexts(t, stderr, "`signet vault init --config "+path+" "+want+" DIR` makes it again")
+		clitest.WantTexts(t, stderr, "`signet vault init --config "+path+" "+want+" DIR` recreates it")
 	}
 }
 
-// TestReadVaultToken: the token may come alone, or in the output of vault write -wrap-ttl.
+// The token may be on its own or in the output of `vault write -wrap-ttl`.
 func TestReadVaultToken(t *testing.T) {
 	const token = "hvs.CAESIJx-0a1b2c3d4e5f6g7h8i9j0k_lmnopqrstuvwx"
 	for text, want := range map[string]string{
@@ -105,7 +105,7 @@ func TestReadVaultToken(t *testing.T) {
 	} {
 		got, err := readVaultToken(t.Context(), strings.NewReader(text))
 		if err != nil || got != want {
-			t.Errorf("%q: %q, want %q, %v", text, got, want, err)
+			t.Errorf("readVaultToken(%q) = %q, %v, want %q", text, got, err, want)
 		}
 	}
 }

@@ -22,11 +22,12 @@ func newSecretIDUnwrapCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "unwrap",
 		Annotations: cli.Mutating,
-		Short:       "Take a secret id that another host or team has wrapped",
-		Long: `Read a token from standard input, exchange it for a secret id, and write the secret
-id into the file that the configuration names. The file keeps its owner and mode.
-Such a token is printed by signet vault secret-id new --for, and by vault write
--wrap-ttl. It can be exchanged once. The command needs no Vault token of your own.`,
+		Short:       "Install a SecretID from a wrapping token",
+		Long: `Read a wrapping token from stdin, unwrap its SecretID, and write that to the configured
+		file, preserving the file's owner and mode.
+
+		Wrapping tokens come from "signet vault secret-id new --for" or "vault write -wrap-ttl",
+		and can be used only once. The command does not need your own Vault token.`,
 		Example: `  signet vault secret-id unwrap --config /etc/signet/signet.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := f.load()
@@ -38,20 +39,20 @@ Such a token is printed by signet vault secret-id new --for, and by vault write
 				return err
 			}
 			if cli.IsTerminal(cmd.InOrStdin()) {
-				cmd.PrintErrln("Type or paste the token, then Enter:")
+				cmd.PrintErrln("Paste the wrapping token and press Enter:")
 			}
 			token, err := readVaultToken(cmd.Context(), cmd.InOrStdin())
 			if err != nil {
 				return err
 			}
-			tokenUsed := false // true = the token has shown the secret id, and cannot do so again
+			tokenUsed := false
 			err = r.write(cmd, file, func() (string, error) {
 				secret, err := unwrap(cmd, r.cfg.Vault, token)
 				tokenUsed = err == nil
 				return secret, err
 			})
 			if tokenUsed && err != nil {
-				return fmt.Errorf("%w; the token shows the secret id no second time: revoke it, and make another. Is it the keeper's? Then say --keeper", err)
+				return fmt.Errorf("%w; the wrapping token is now used up, so revoke the SecretID and create another. If it was the keeper's, add --keeper next time", err)
 			}
 			if err != nil {
 				return err
@@ -64,11 +65,11 @@ Such a token is printed by signet vault secret-id new --for, and by vault write
 	return cmd
 }
 
-// vaultToken matches a token of Vault. One of a namespace has the namespace's id at its end.
+// vaultToken matches a Vault token, with an optional namespace ID suffix.
 var vaultToken = regexp.MustCompile(`\b(?:hvs|s)\.[\w-]{20,}(?:\.\w+)?`)
 
-// readVaultToken reads lines until one has a token of Vault: the output of vault write -wrap-ttl has other lines before
-// it. Without any such token, it returns the first line. At a terminal it reads only one line.
+// readVaultToken returns the first Vault token in the input, skipping other lines such as those that
+// `vault write -wrap-ttl` prints. It falls back to the first line. From a terminal it reads one line.
 func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 	buffered := bufio.NewReader(io.LimitReader(in, 64<<10))
 	first := ""
@@ -87,7 +88,7 @@ func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 	}
 }
 
-// unwrap returns the secret id that a wrapping token shows.
+// unwrap returns the SecretID in a wrapping token.
 func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
 	ctx := cmd.Context()
 	login := vaultapi.Token(func() (string, error) { return token, nil })
@@ -100,14 +101,14 @@ func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
 	}
 	err = conn.Unwrap(ctx, token, &wrapped)
 	if err != nil && !errors.Is(err, vaultapi.ErrUnavailable) {
-		return "", fmt.Errorf("the token shows nothing: it is not a wrapping token of this Vault, is older than its time, or was used before. "+
-			"If none of yours used it, revoke the secret id, and make another: %w", err)
+		return "", fmt.Errorf("cannot unwrap the token: it is not a wrapping token from this Vault, has expired, or was already used. "+
+			"If your team did not use it, revoke the SecretID and create another: %w", err)
 	}
 	if err != nil {
-		return "", fmt.Errorf("asking Vault at %s: %w", v.Address, err)
+		return "", fmt.Errorf("contacting Vault at %s: %w", v.Address, err)
 	}
 	if wrapped.SecretID == "" {
-		return "", errors.New("the token wraps something else than a secret id")
+		return "", errors.New("the wrapping token does not contain a SecretID")
 	}
 	return wrapped.SecretID, nil
 }

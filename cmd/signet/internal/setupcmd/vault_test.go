@@ -16,9 +16,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestProfilesThatShareAKey configures profiles of JWTs that sign with the same key. The configuration
-// for `signet vault init` must have this key only once. For each key version it must have all kids of
-// the profiles, and each kid only once.
+// A key that several JWT profiles share must appear once, with the distinct kids of each version.
 func TestProfilesThatShareAKey(t *testing.T) {
 	t.Parallel()
 	cfg := &config.Config{JWTs: []signer.Profile{
@@ -29,17 +27,15 @@ func TestProfilesThatShareAKey(t *testing.T) {
 	}}
 	keys := connect.VaultInitConfig(cfg, vaultinit.Config{}).JWTs
 	if len(keys) != 1 {
-		t.Fatalf("%d keys, want 1: %+v", len(keys), keys)
+		t.Fatalf("got %d keys, want 1: %+v", len(keys), keys)
 	}
 	want := map[int][]string{1: {"kid-a", "kid-b"}, 2: {""}}
 	if got := keys[0].KIDs; !reflect.DeepEqual(got, want) {
-		t.Errorf("kids %v, want %v", got, want)
+		t.Errorf("got kids %v, want %v", got, want)
 	}
 }
 
-// TestVaultInitFromElsewhere runs `signet vault init` in the directory above that of
-// signet.yaml, which has relative paths. What the command prints must name the files beside
-// signet.yaml, and not files in the working directory.
+// Printed paths must be resolved relative to signet.yaml, not to the working directory.
 func TestVaultInitFromElsewhere(t *testing.T) {
 	const (
 		tokenLogin   = "auth: {method: token, token: {file: token}}"
@@ -47,7 +43,7 @@ func TestVaultInitFromElsewhere(t *testing.T) {
 	)
 	config := strings.Replace(clitest.ValidConfig, tokenLogin, appRoleLogin, 1)
 	configDir := clitest.NewDir(t, map[string]string{"signet.yaml": config})
-	clitest.ClearVaultToken(t) // so the command prints commands for Vault, with these files
+	clitest.ClearVaultToken(t) // so that the command prints a script
 	t.Chdir(filepath.Dir(configDir))
 	relative := filepath.Join(filepath.Base(configDir), "signet.yaml")
 	stdout, _ := signet.Run(t, clitest.ExitOK, "vault", "init", "--dry-run", "--config", relative)
@@ -56,23 +52,20 @@ func TestVaultInitFromElsewhere(t *testing.T) {
 	}
 }
 
-// stayingSealed is a value for sealedFor of FakeVault. It is more requests than any test sends, so
-// the fake Vault stays sealed.
+// alwaysSealed is more requests than any test sends to a FakeVault.
 const stayingSealed = 1 << 30
 
-// vaultInitEnv is what `signet vault init` finds in its configuration, environment and home
-// directory. "" = not there.
+// vaultInitEnv is the environment of `signet vault init`. Empty fields are unset.
 type vaultInitEnv struct {
 	configAddress string // vault.address in signet.yaml, whose namespace is "team"
 	addr          string // VAULT_ADDR
 	namespace     string // VAULT_NAMESPACE
 	caCert        string // VAULT_CACERT
 	token         string // VAULT_TOKEN
-	tokenFile     string // the text of ~/.vault-token
+	tokenFile     string // contents of ~/.vault-token
 }
 
-// vaultInitDryRun runs `signet vault init --dry-run` with more flags. The last flag wins, so with
-// --dry-run=false the run is not a dry run.
+// vaultInitDryRun runs `signet vault init --dry-run`. Pass --dry-run=false for a real run.
 func vaultInitDryRun(t *testing.T, wantCode int, env vaultInitEnv, flags ...string) (stdout, stderr string) {
 	t.Helper()
 	home := t.TempDir()
@@ -98,21 +91,16 @@ redis: {tls: {}}
 	return signet.Run(t, wantCode, append([]string{"vault", "init", "--config", path, "--dry-run"}, flags...)...)
 }
 
-// TestVaultInitFindsTheOperator gives the operator's token in VAULT_TOKEN and in the home
-// directory, and the address and the namespace in environment variables and in the configuration.
-// The environment variables must win each time. But the lines that the command prints for
-// signet.yaml must have the configuration's address.
-//
-// In the name of a case, "that file" is ~/.vault-token. The case VAULT_NAMESPACE has the same namespace
-// as signet.yaml, so it does not show which of the two wins. The case "another namespace" of
-// TestVaultInitSaysWhatIsWrong shows that the variable wins.
+// Environment variables override ~/.vault-token and the configuration, but the printed signet.yaml
+// snippet keeps the configured address. The "wrong namespace" case of TestVaultInitErrors shows that
+// VAULT_NAMESPACE takes precedence.
 func TestVaultInitFindsTheOperator(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, env := range map[string]vaultInitEnv{
-		"a token in the home directory":             {configAddress: address, tokenFile: "operators\n"},
-		"VAULT_TOKEN, and another one in that file": {configAddress: address, token: "operators", tokenFile: "another"},
-		"VAULT_ADDR, and another configuration":     {configAddress: clitest.Nowhere, addr: address, token: "operators"},
-		"VAULT_NAMESPACE":                           {configAddress: address, namespace: "team", token: "operators"},
+		"token file":                       {configAddress: address, tokenFile: "operators\n"},
+		"VAULT_TOKEN overrides the file":   {configAddress: address, token: "operators", tokenFile: "another"},
+		"VAULT_ADDR overrides signet.yaml": {configAddress: clitest.Nowhere, addr: address, token: "operators"},
+		"VAULT_NAMESPACE":                  {configAddress: address, namespace: "team", token: "operators"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)
@@ -121,8 +109,7 @@ func TestVaultInitFindsTheOperator(t *testing.T) {
 	}
 }
 
-// TestVaultInitSaysWhatIsWrong gives a token, an address or a CA that cannot be used. The error
-// must say which of them is wrong, and must not have the token.
+// Each error must identify the cause without revealing the token.
 func TestVaultInitSaysWhatIsWrong(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	sealed, _ := clitest.FakeVault(t, stayingSealed)
@@ -132,31 +119,31 @@ func TestVaultInitSaysWhatIsWrong(t *testing.T) {
 		env       vaultInitEnv
 		wantError []string
 	}{
-		"a wrong VAULT_TOKEN": {
+		"wrong VAULT_TOKEN": {
 			env:       vaultInitEnv{configAddress: address, token: "wrong"},
-			wantError: []string{"the token of VAULT_TOKEN is refused"},
+			wantError: []string{"the token from VAULT_TOKEN was rejected"},
 		},
-		"a wrong token in the home directory": {
+		"wrong token file": {
 			env:       vaultInitEnv{configAddress: address, tokenFile: "wrong"},
-			wantError: []string{".vault-token is refused"},
+			wantError: []string{".vault-token was rejected"},
 		},
-		"another namespace": {
+		"wrong namespace": {
 			env:       vaultInitEnv{configAddress: address, namespace: "other", token: "operators"},
-			wantError: []string{"is refused"},
+			wantError: []string{"was rejected"},
 		},
 		"no server": {
 			env:       vaultInitEnv{configAddress: clitest.Nowhere, token: "operators"},
-			wantError: []string{clitest.Nowhere, "it does not answer"},
+			wantError: []string{clitest.Nowhere, "no response"},
 		},
-		"a sealed Vault": {
+		"sealed": {
 			env:       vaultInitEnv{configAddress: sealed, token: "operators"},
-			wantError: []string{"it is sealed"},
+			wantError: []string{"sealed (run"},
 		},
-		"an untrusted certificate": {
+		"untrusted certificate": {
 			env:       vaultInitEnv{configAddress: address, addr: untrusted.URL, token: "operators"},
 			wantError: []string{"set VAULT_CACERT"},
 		},
-		"a missing CA file": {
+		"missing CA file": {
 			env:       vaultInitEnv{configAddress: address, token: "operators", caCert: "/nowhere.pem"},
 			wantError: []string{"/nowhere.pem"},
 		},
@@ -165,25 +152,22 @@ func TestVaultInitSaysWhatIsWrong(t *testing.T) {
 			_, stderr := vaultInitDryRun(t, clitest.ExitFailed, c.env)
 			clitest.WantTexts(t, stderr, c.wantError...)
 			if c.env.token != "" && strings.Contains(stderr, c.env.token) {
-				t.Errorf("the token is in the error: %s", stderr)
+				t.Errorf("the error contains the token: %s", stderr)
 			}
 		})
 	}
 }
 
-// TestVaultInitNeedsAToken runs the command without a Vault token. It must fail and say where to
-// put one. A dry run must succeed, and print commands for other people to run.
+// Without a token, a real run fails and a dry run prints a script.
 func TestVaultInitNeedsAToken(t *testing.T) {
 	env := vaultInitEnv{configAddress: clitest.Nowhere}
-	_, stderr := vaultInitDryRun(t, clitest.ExitFailed, env, "--dry-run=false") // not a dry run
+	_, stderr := vaultInitDryRun(t, clitest.ExitFailed, env, "--dry-run=false")
 	clitest.WantTexts(t, stderr, "set VAULT_TOKEN")
 	stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)
 	clitest.WantTexts(t, stdout, "vault write transit/keys/signet-es256 ")
 }
 
-// TestVaultInitExitCode runs dry runs with --exit-code. A pipeline uses that flag to learn whether
-// there is something to do in Vault, which is the case here. Without a token the command cannot
-// know that, so it must fail.
+// --exit-code tells a pipeline whether Vault needs changes, which cannot be known without a token.
 func TestVaultInitExitCode(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, c := range map[string]struct {
@@ -192,7 +176,7 @@ func TestVaultInitExitCode(t *testing.T) {
 		want      int
 		wantError string
 	}{
-		"something to do":   {token: "operators", flags: []string{"--exit-code"}, want: clitest.ExitFound},
+		"changes needed":    {token: "operators", flags: []string{"--exit-code"}, want: clitest.ExitFound},
 		"without the flag":  {token: "operators", want: clitest.ExitOK},
 		"without a token":   {flags: []string{"--exit-code"}, want: clitest.ExitFailed, wantError: cli.ErrNoOperatorToken.Error()},
 		"without --dry-run": {token: "operators", flags: []string{"--exit-code", "--dry-run=false"}, want: clitest.ExitUsage},
@@ -204,32 +188,29 @@ func TestVaultInitExitCode(t *testing.T) {
 	}
 }
 
-// TestVaultInitWaits uses a Vault that is sealed for the first two requests. With --wait the
-// command must try again until Vault is unsealed, and then do its work. It must say only once why
-// it waits.
+// With --wait, the command retries until Vault is unsealed and reports the reason only once.
 func TestVaultInitWaits(t *testing.T) {
 	address, requests := clitest.FakeVault(t, 2)
 	stdout, stderr := vaultInitDryRun(t, clitest.ExitOK, vaultInitEnv{configAddress: address, token: "operators"}, "--wait", "1m")
-	const fewest = 5 // two while Vault is sealed, the one that succeeds, and at least two for the work
+	const fewest = 5 // two sealed, one health check, and at least two for the plan
 	if n := requests.Load(); n < fewest {
-		t.Errorf("%d requests, want at least %d", n, fewest)
+		t.Errorf("got %d requests, want at least %d", n, fewest)
 	}
-	if n := strings.Count(stderr, "it is sealed"); n != 1 {
-		t.Errorf("it says %d times that Vault is sealed, want once: %s", n, stderr)
+	if n := strings.Count(stderr, "sealed (run"); n != 1 {
+		t.Errorf("reported the sealed Vault %d times, want once: %s", n, stderr)
 	}
 	clitest.WantTexts(t, stdout, "would make")
 }
 
-// TestWorkloadsByCertificate names the certificates of issuer and keeper, for logins by certificate. The
-// roles must get the certificates themselves, and not the paths of their files. That must also hold if the
-// configuration is that of a replica, which has no section keeper.
+// With cert auth, roles are bound to the certificates' contents rather than their paths, even for a
+// replica's configuration, which has no keeper section.
 func TestWorkloadsByCertificate(t *testing.T) {
 	t.Parallel()
-	dir := clitest.NewDir(t, map[string]string{"issuer.pem": "of the issuer", "keeper.pem": "of the keeper"})
+	dir := clitest.NewDir(t, map[string]string{"issuer.pem": "issuer cert", "keeper.pem": "keeper cert"})
 	byCert := config.Auth{Method: config.AuthCert}
 	for name, keeper := range map[string]*config.Keeper{
-		"a section keeper":  {Auth: byCert},
-		"no section keeper": nil,
+		"keeper section":    {Auth: byCert},
+		"no keeper section": nil,
 	} {
 		cfg := &config.Config{Vault: config.Vault{Auth: byCert}, Keeper: keeper}
 		var o vaultinit.Config
@@ -237,8 +218,8 @@ func TestWorkloadsByCertificate(t *testing.T) {
 		if err := flags.apply(&o, cfg); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if o.Issuer.Bound != "of the issuer" || o.Keeper.Bound != "of the keeper" {
-			t.Errorf("%s: the issuer's is %q, the keeper's %q", name, o.Issuer.Bound, o.Keeper.Bound)
+		if o.Issuer.Bound != "issuer cert" || o.Keeper.Bound != "keeper cert" {
+			t.Errorf("%s: got issuer %q and keeper %q, want the file contents", name, o.Issuer.Bound, o.Keeper.Bound)
 		}
 	}
 }
