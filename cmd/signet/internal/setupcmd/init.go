@@ -81,11 +81,11 @@ func NewInit() *cobra.Command {
   signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis redis.example.com:6379 --ticket > ticket.sh
   signet init --dir /etc/signet --for replica --host app2
   signet init --name shop --dir shop --issuer https://shop.example.com --vault https://vault.example.com:8200 --redis rediss://redis.example.com:6379`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return signetInit(cmd, &o) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runInit(cmd, &o) },
 	}
 	flags := cmd.Flags()
 	for _, s := range o.settings() {
-		flags.StringVar(s.value, s.flag, s.preset, s.help)
+		flags.StringVar(s.value, s.flag, s.defValue, s.help)
 	}
 	flags.StringVar(&o.client, "client", "app", "ID of the first client")
 	flags.StringVar(&o.audience, "audience", "api", "audience of the first client's tokens")
@@ -100,7 +100,7 @@ func NewInit() *cobra.Command {
 
 // runInit validates the flags and dispatches on --for, --dry-run and --ticket. Without those, it
 // installs Signet.
-func signetInit(cmd *cobra.Command, o *initOptions) error {
+func runInit(cmd *cobra.Command, o *initOptions) error {
 	if cmd.Flags().Changed("name") && o.Name == "" {
 		return cli.Usagef("--name is empty: omit it to use the default, %s", deployment.Default)
 	}
@@ -116,7 +116,7 @@ func signetInit(cmd *cobra.Command, o *initOptions) error {
 	if o.otherRole != "" {
 		return o.packOtherHost(cmd, path)
 	}
-	cfg, newFiles, err := o.loadOrMake(cmd, path)
+	cfg, newFiles, err := o.loadOrGenerate(cmd, path)
 	if err != nil {
 		return err
 	}
@@ -149,10 +149,10 @@ func signetInit(cmd *cobra.Command, o *initOptions) error {
 
 // loadOrGenerate loads the signet.yaml at path. If there is none, it generates a configuration and
 // returns the files to write. Here and below, newFiles is nil if signet.yaml already existed.
-func (o *initOptions) loadOrMake(cmd *cobra.Command, path string) (cfg *config.Config, newFiles setup.Files, err error) {
+func (o *initOptions) loadOrGenerate(cmd *cobra.Command, path string) (cfg *config.Config, newFiles setup.Files, err error) {
 	_, err = os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return o.makeConfiguration(cmd, path)
+		return o.generateConfig(cmd, path)
 	}
 	if err != nil {
 		return nil, nil, cli.Usagef("--dir %s: %w", o.Dir, err)
@@ -184,7 +184,7 @@ func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (i
 }
 
 // generateConfig builds a configuration from the flags, the environment and, on a terminal, prompts.
-func (o *initOptions) makeConfiguration(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
+func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
 	o.Vault = cmp.Or(o.Vault, os.Getenv("VAULT_ADDR"))
 	if stdin := cmd.InOrStdin(); cli.IsTerminal(stdin) {
 		if err := o.ask(cmd.Context(), bufio.NewReader(stdin), cmd.ErrOrStderr()); err != nil {
@@ -349,11 +349,11 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 
 // printListeners reports listen addresses that are in use or differ from the defaults.
 func printListeners(cmd *cobra.Command, cfg *config.Config) {
-	isTriedHere := strings.HasPrefix(cfg.Issuer, "http:") // the issuer URL fixes the port
-	if isTriedHere && !setup.IsFree(cmd.Context(), cfg.Listen.Address) {
+	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // the issuer URL fixes the port
+	if localTrial && !setup.IsFree(cmd.Context(), cfg.Listen.Address) {
 		cli.PrintDone(cmd, "IN USE", "listen.address", cfg.Listen.Address+": stop the process that listens there, or set another port in `issuer` and `listen`")
 	}
-	if !isTriedHere && cfg.Listen.Address != config.DefaultListenAddress {
+	if !localTrial && cfg.Listen.Address != config.DefaultListenAddress {
 		cli.PrintDone(cmd, "chosen", "listen.address", cfg.Listen.Address+", because "+config.DefaultListenAddress+" is in use")
 	}
 	if cfg.Ops.Address != config.DefaultOpsAddress {

@@ -62,7 +62,7 @@ On the other host, pass the token to `+"`signet vault secret-id unwrap --config 
 `, vaultinit.SecretIDRequest(role.path, role.owner(o.otherHost)))
 		return files.WriteArchive(out)
 	}
-	secret, err := o.makeSecretID(cmd, role)
+	secret, err := o.createSecretID(cmd, role)
 	if err != nil {
 		return err
 	}
@@ -107,15 +107,15 @@ func filesForOtherHost(role *appRole, text []byte) (setup.Files, error) {
 }
 
 // createSecretID creates a SecretID for the other host and records the attempt.
-func (o *initOptions) makeSecretID(cmd *cobra.Command, role *appRole) (string, error) {
+func (o *initOptions) createSecretID(cmd *cobra.Command, role *appRole) (string, error) {
 	login := cli.AsOperatorAt(cmd, role.cfg, role.cfg.Vault)
 	if err := login.Connect(cmd.Context(), 0); err != nil {
 		return "", err
 	}
-	made, err := secretid.Create(cmd.Context(), login.Conn, role.path, role.owner(o.otherHost))
+	created, err := secretid.Create(cmd.Context(), login.Conn, role.path, role.owner(o.otherHost))
 	if err != nil {
 		err = login.Hint(fmt.Errorf("creating a SecretID: %w", err))
 	}
 	login.Record(audit.Record{}, err)
-	return made.ID, err
+	return created.ID, err
 }

@@ -27,7 +27,7 @@ type initSetting struct {
 	value    *string // points into setup.Options
 	flag     string  // without dashes
 	help     string
-	preset   string // flag default
+	defValue string // flag default
 	question string // without the colon; empty for an optional setting
 }
 
@@ -35,10 +35,10 @@ type initSetting struct {
 func (o *initOptions) settings() []initSetting {
 	return []initSetting{
 		{
-			value:  (*string)(&o.Name),
-			flag:   "name",
-			help:   "deployment name, which separates deployments that share a Vault and Redis",
-			preset: string(deployment.Default),
+			value:    (*string)(&o.Name),
+			flag:     "name",
+			help:     "deployment name, which separates deployments that share a Vault and Redis",
+			defValue: string(deployment.Default),
 		},
 		{
 			value:    &o.Issuer,

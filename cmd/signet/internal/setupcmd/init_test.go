@@ -60,7 +60,7 @@ func TestInitIgnoresRedisPassword(t *testing.T) {
 
 // If Redis rejects the password, init must name REDIS_PASSWORD and write nothing, so that the next
 // run picks up the variable.
-func TestInitNamesRedisPassword(t *testing.T) {
+func TestInitRedisPasswordErrors(t *testing.T) {
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "operators")
 	redis := miniredis.RunT(t)
@@ -81,7 +81,7 @@ func TestInitNamesRedisPassword(t *testing.T) {
 }
 
 // Like a real run, a dry run must use the Vault and namespace in signet.yaml, not the environment's.
-func TestInitPreviewAsksTheVaultOfTheConfiguration(t *testing.T) {
+func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clearInitEnvironment(t)
 	address, _ := clitest.FakeVault(t, 0) // namespace "team"
 	t.Setenv("VAULT_TOKEN", "operators")
@@ -95,7 +95,7 @@ func TestInitPreviewAsksTheVaultOfTheConfiguration(t *testing.T) {
 
 // --for must fail if the SecretID file is outside the directory, because the archive would overwrite
 // this host's SecretID.
-func TestInitForReplicaKeepsThisHostsLogin(t *testing.T) {
+func TestInitForReplicaProtectsLocalSecretID(t *testing.T) {
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "x")
 	o := setup.Options{Issuer: "https://t", Vault: "https://v", Redis: "redis://r:1", Dir: t.TempDir()}
@@ -114,7 +114,7 @@ func TestInitForReplicaKeepsThisHostsLogin(t *testing.T) {
 }
 
 // Every answer must end up in the new signet.yaml.
-func TestInitAsks(t *testing.T) {
+func TestInitPrompts(t *testing.T) {
 	t.Parallel()
 	conversation := []struct{ question, answer, written string }{
 		{
@@ -159,7 +159,7 @@ func TestInitAsks(t *testing.T) {
 }
 
 // An empty line does not count as an answer.
-func TestInitAsksOnlyWhatIsMissing(t *testing.T) {
+func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
 	t.Parallel()
 	o := initOptions{Options: setup.Options{Issuer: "https://t", Redis: "r:1"}}
 	var asked strings.Builder

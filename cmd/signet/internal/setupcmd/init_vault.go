@@ -65,7 +65,7 @@ func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, poli
 // them prevents Signet from working.
 func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error {
 	cmd.Println()
-	report, err := askVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), justPrepared(true))
+	report, err := checkVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), justPrepared(true))
 	if err != nil {
 		return err
 	}

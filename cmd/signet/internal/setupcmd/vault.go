@@ -159,8 +159,8 @@ func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration)
 	o.Out = login.Cmd.OutOrStdout()
 	o = connect.VaultInitConfig(login.Config, o)
 	_, _, err := cli.OperatorToken()
-	needsAnswer := !o.DryRun || o.FailIfIncomplete // FailIfIncomplete is --exit-code
-	if errors.Is(err, cli.ErrNoOperatorToken) && !needsAnswer {
+	needsVault := !o.DryRun || o.FailIfIncomplete // FailIfIncomplete is --exit-code
+	if errors.Is(err, cli.ErrNoOperatorToken) && !needsVault {
 		return vaultinit.Run(ctx, o) // without a connection, Run prints a script
 	}
 	login.NoteElsewhere()
@@ -173,8 +173,8 @@ func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration)
 			login.Record(audit.Record{}, err)
 		}
 	}
-	mayHelpOthers := errors.Is(err, vaultapi.ErrPermissionDenied) || errors.Is(err, vaultapi.ErrUnavailable)
-	if o.DryRun && mayHelpOthers {
+	printScript := errors.Is(err, vaultapi.ErrPermissionDenied) || errors.Is(err, vaultapi.ErrUnavailable)
+	if o.DryRun && printScript {
 		return errors.Join(vaultinit.Run(ctx, o), fmt.Errorf("%w; ask a Vault administrator to run the commands above", err))
 	}
 	return err

@@ -85,7 +85,7 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 	}
 	login := cli.AsOperator(cmd, cfg)
 	login.NoteElsewhere()
-	report, err := askVault(login, justPrepared(false))
+	report, err := checkVault(login, justPrepared(false))
 	for _, note := range report.Notes {
 		cmd.PrintErrln("note: " + note)
 	}
@@ -96,12 +96,12 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 // failure of the command. It adds a finding, with problem and remedy, that Vault was not checked.
 // Any other error is returned unchanged.
 func reportViolations(err error, problem, remedy string) (vaultcheck.Report, error) {
-	bad, ok := errors.AsType[*strictyaml.Error](err)
+	invalid, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
 		return vaultcheck.Report{}, err
 	}
-	vaultNotAsked := finding.Finding{Severity: finding.Unknown, Where: "vault", Problem: problem, Remedy: remedy}
-	return vaultcheck.Report{Findings: append(bad.Findings(), vaultNotAsked)}, nil
+	vaultSkipped := finding.Finding{Severity: finding.Unknown, Where: "vault", Problem: problem, Remedy: remedy}
+	return vaultcheck.Report{Findings: append(invalid.Findings(), vaultSkipped)}, nil
 }
 
 // justPrepared reports whether this process has just configured Vault. Standby nodes may not have
@@ -111,7 +111,7 @@ type justPrepared bool
 // checkVault checks Vault with Signet's credentials and then revokes the resulting tokens. With an
 // operator's token it also runs the checks that need one. The report's notes cover Vault's version
 // and user lockout, which should be disabled for AppRoles.
-func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
+func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
 	open, end := cli.OwnLogins(login.Cmd, cfg.Vault)
 	defer end()
@@ -151,9 +151,9 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 		return report, fmt.Errorf("cannot query Vault (vault.address is %s; your own token is sent to VAULT_ADDR if that is set): %w", cfg.Vault.Address, err)
 	}
 	now := time.Now()
-	report.Notes = append(report.Notes, endingSecretID("vault.auth", "signet vault secret-id new", issuer.SecretIDExpiry(), now)...)
+	report.Notes = append(report.Notes, secretIDExpiryNotes("vault.auth", "signet vault secret-id new", issuer.SecretIDExpiry(), now)...)
 	if keeper != nil {
-		report.Notes = append(report.Notes, endingSecretID("keeper.vault.auth", "signet vault secret-id new --keeper", keeper.SecretIDExpiry(), now)...)
+		report.Notes = append(report.Notes, secretIDExpiryNotes("keeper.vault.auth", "signet vault secret-id new --keeper", keeper.SecretIDExpiry(), now)...)
 	}
 	if health, err := check.Issuer.Read(ctx, "sys/health", nil); err == nil {
 		report.Notes = append(report.Notes, "the server version is "+health.Version+"; Signet was tested with Vault 1.21.2 and OpenBao 2.6.2")
@@ -169,11 +169,11 @@ func askVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.
 // secretIDExpiryNotes returns a note if the SecretID configured at setting expires soon. This is not
 // a finding, because some roles issue SecretIDs that last only a few days. expiry is zero for a
 // SecretID that never expires.
-func endingSecretID(setting, command string, ends, now time.Time) (notes []string) {
-	if !vaultapi.SecretIDExpiresSoon(ends, now) {
+func secretIDExpiryNotes(setting, command string, expiry, now time.Time) (notes []string) {
+	if !vaultapi.SecretIDExpiresSoon(expiry, now) {
 		return nil
 	}
-	return []string{"the SecretID in " + setting + " expires at " + cli.UTC(ends) + " UTC: run `" + command + "` before then"}
+	return []string{"the SecretID in " + setting + " expires at " + cli.UTC(expiry) + " UTC: run `" + command + "` before then"}
 }
 
 func printFindings(cmd *cobra.Command, report vaultcheck.Report, format cli.Format) error {

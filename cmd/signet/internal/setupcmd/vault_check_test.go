@@ -23,7 +23,7 @@ var deadConfig = strings.Replace(clitest.ValidConfig, `"https://vault.example.co
 func TestVaultCheckWithoutVault(t *testing.T) {
 	clitest.ClearVaultToken(t)
 	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
-	refusing := strings.Replace(deadConfig, clitest.Nowhere, vault, 1)
+	rejecting := strings.Replace(deadConfig, clitest.Nowhere, vault, 1)
 	shortDelay := strings.Replace(deadConfig, "algorithm: ES256}", "algorithm: ES256, publish_delay: 10m}", 1)
 
 	for name, c := range map[string]struct {
@@ -47,7 +47,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 			wantFindings: []string{"vault.auth.token", "unknown  vault: not checked, because required files are unusable"},
 		},
 		"rejected token": {
-			files:        map[string]string{"signet.yaml": refusing, "token": "x"},
+			files:        map[string]string{"signet.yaml": rejecting, "token": "x"},
 			wantFindings: []string{"fail     issuer: Vault refuses the login of vault.auth"},
 		},
 	} {
@@ -96,17 +96,17 @@ func TestVaultCheckJSON(t *testing.T) {
 	}
 }
 
-func TestEndingSecretID(t *testing.T) {
+func TestSecretIDExpiryNotes(t *testing.T) {
 	const week = 7 * 24 * time.Hour
 	now := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
-	for ends, want := range map[time.Time]int{{}: 0, now.Add(week): 0, now.Add(week - time.Second): 1, now.Add(-time.Hour): 1} {
-		if got := endingSecretID("vault.auth", "signet vault secret-id new", ends, now); len(got) != want {
-			t.Errorf("expiry %v: got %v, want %d notes", ends, got, want)
+	for expiry, want := range map[time.Time]int{{}: 0, now.Add(week): 0, now.Add(week - time.Second): 1, now.Add(-time.Hour): 1} {
+		if got := secretIDExpiryNotes("vault.auth", "signet vault secret-id new", expiry, now); len(got) != want {
+			t.Errorf("expiry %v: got %v, want %d notes", expiry, got, want)
 		}
 	}
 }
 
-func TestNoFindingsIsAList(t *testing.T) {
+func TestEmptyFindingsEncodeAsList(t *testing.T) {
 	var out strings.Builder
 	var cmd cobra.Command
 	cmd.SetOut(&out)

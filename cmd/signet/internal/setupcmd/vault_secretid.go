@@ -36,7 +36,7 @@ func newSecretIDCommand() *cobra.Command {
   signet vault secret-id revoke --config signet.yaml --for app2`,
 		PersistentPreRunE: cli.CheckFlags,
 	}
-	cmd.AddCommand(newSecretIDNewCommand(), newSecretIDUnwrapCommand(), newSecretIDListCommand(), newSecretIDRevokeCommand())
+	cmd.AddCommand(newSecretIDCreateCommand(), newSecretIDUnwrapCommand(), newSecretIDListCommand(), newSecretIDRevokeCommand())
 	return cmd
 }
 
@@ -46,18 +46,18 @@ type secretIDFlags struct {
 	keeper bool
 }
 
-func (f *secretIDFlags) add(cmd *cobra.Command) {
+func (f *secretIDFlags) addFlags(cmd *cobra.Command) {
 	cli.AddConfigFlag(cmd.Flags(), &f.config)
 	cmd.Flags().BoolVar(&f.keeper, "keeper", false, "use the keeper's role (keeper.vault.auth) instead of the issuer's")
 }
 
 // An appRole is the configured AppRole of the issuer or the keeper.
 type appRole struct {
-	cfg   *config.Config
-	auth  config.Auth
-	who   vaultinit.Identity
-	path  string             // such as auth/approle/role/signet-issuer
-	login *cli.OperatorLogin // set by connect
+	cfg      *config.Config
+	auth     config.Auth
+	identity vaultinit.Identity
+	path     string             // such as auth/approle/role/signet-issuer
+	login    *cli.OperatorLogin // set by connect
 }
 
 func (f *secretIDFlags) load() (*appRole, error) {
@@ -73,17 +73,17 @@ func (f *secretIDFlags) load() (*appRole, error) {
 func appRoleOf(cfg *config.Config, keeper bool) (*appRole, error) {
 	setup := connect.VaultInitConfig(cfg, vaultinit.Config{})
 	identities := setup.Identities()
-	r := &appRole{cfg: cfg, auth: cfg.Vault.Auth, who: identities[0]}
+	r := &appRole{cfg: cfg, auth: cfg.Vault.Auth, identity: identities[0]}
 	if keeper {
 		if cfg.Keeper == nil {
 			return nil, cli.Usagef("%s has no keeper section", cfg.Path())
 		}
-		r.auth, r.who = cfg.Keeper.Auth, identities[1]
+		r.auth, r.identity = cfg.Keeper.Auth, identities[1]
 	}
 	if r.auth.Method != config.AuthAppRole {
-		return nil, cli.Usagef("%s in %s uses the %s auth method, which has no SecretIDs", r.who.Setting, cfg.Path(), r.auth.Method)
+		return nil, cli.Usagef("%s in %s uses the %s auth method, which has no SecretIDs", r.identity.Setting, cfg.Path(), r.auth.Method)
 	}
-	r.path = r.who.Login.Role(r.who.Policy)
+	r.path = r.identity.Login.Role(r.identity.Policy)
 	return r, nil
 }
 
@@ -100,7 +100,7 @@ func (f *secretIDFlags) connect(cmd *cobra.Command) (*appRole, error) {
 // command returns a `signet vault secret-id` command line for this configuration and role.
 func (r *appRole) command(words string) string {
 	keeper := ""
-	if r.who.Name == "keeper" {
+	if r.identity.Name == "keeper" {
 		keeper = " --keeper"
 	}
 	return fmt.Sprintf("signet vault secret-id %s --config %s%s", words, shellword.Quote(r.cfg.Path()), keeper)
@@ -112,7 +112,7 @@ func (r *appRole) file() (string, error) {
 	file := r.auth.SecretID.File
 	if file == "" {
 		return "", cli.Usagef("%s.secret_id in %s is an %s, which this command cannot write: use --for HOST to get a single-use wrapping token instead",
-			r.who.Setting, r.cfg.Path(), r.auth.SecretID)
+			r.identity.Setting, r.cfg.Path(), r.auth.SecretID)
 	}
 	target, err := filepath.EvalSymlinks(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -126,7 +126,7 @@ func (r *appRole) file() (string, error) {
 		return "", err
 	}
 	if !info.Mode().IsRegular() {
-		return "", fmt.Errorf("%s (%s.secret_id) is not a regular file", file, r.who.Setting)
+		return "", fmt.Errorf("%s (%s.secret_id) is not a regular file", file, r.identity.Setting)
 	}
 	return target, nil
 }
@@ -136,11 +136,11 @@ func (r *appRole) file() (string, error) {
 //
 // A wrapping token can be used only once, so write reserves disk space before calling secretID.
 func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string, error)) error {
-	older, statErr := os.Stat(file)
+	oldInfo, statErr := os.Stat(file)
 	var secretIDErr error // returned unwrapped
 	err := regularfile.Replace(file, func(f *os.File) error {
 		if statErr == nil {
-			if err := regularfile.CopyOwnerAndMode(f, older); err != nil {
+			if err := regularfile.CopyOwnerAndMode(f, oldInfo); err != nil {
 				return err
 			}
 		}
@@ -195,7 +195,7 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 		return nil
 	}
 	return fmt.Errorf("%s is unchanged because Vault at %s rejected the new SecretID with the RoleID in %s: one of them does not belong to %s; if that role was deleted, `signet vault init --config %s %s` recreates it and writes new credentials for %s: %w",
-		r.auth.SecretID, r.cfg.Vault.Address, r.auth.RoleID, r.path, shellword.Quote(r.cfg.Path()), r.who.Flag(), r.who.Setting, err)
+		r.auth.SecretID, r.cfg.Vault.Address, r.auth.RoleID, r.path, shellword.Quote(r.cfg.Path()), r.identity.Flag(), r.identity.Setting, err)
 }
 
 // ownAccessor returns the accessor of this host's SecretID, or "" if there is no SecretID or Vault

@@ -14,8 +14,8 @@ import (
 type secretIDJSON struct {
 	Accessor string    `json:"accessor"`
 	Host     string    `json:"host,omitempty"`
-	Made     time.Time `json:"made"`
-	Ends     time.Time `json:"ends,omitzero"`
+	Created  time.Time `json:"made"`
+	Expires  time.Time `json:"ends,omitzero"`
 	ThisHost bool      `json:"this_host"`
 }
 
@@ -44,12 +44,12 @@ func newSecretIDListCommand() *cobra.Command {
 			}
 			all := []secretIDJSON{}
 			for _, id := range ids {
-				all = append(all, secretIDJSON{Accessor: id.Accessor, Host: id.Host(), Made: id.Created, Ends: id.Expires, ThisHost: id.Accessor == own})
+				all = append(all, secretIDJSON{Accessor: id.Accessor, Host: id.Host(), Created: id.Created, Expires: id.Expires, ThisHost: id.Accessor == own})
 			}
 			return format.Show(cmd, all, func(t cli.Table) { writeSecretIDs(t, ids, own) })
 		},
 	}
-	f.add(cmd)
+	f.addFlags(cmd)
 	format.AddFlags(cmd)
 	return cmd
 }

@@ -15,7 +15,7 @@ import (
 // wrapTTL is the lifetime of the wrapping token for another host's SecretID.
 const wrapTTL = 72 * time.Hour
 
-func newSecretIDNewCommand() *cobra.Command {
+func newSecretIDCreateCommand() *cobra.Command {
 	var f secretIDFlags
 	var host string
 	cmd := &cobra.Command{
@@ -56,7 +56,7 @@ func newSecretIDNewCommand() *cobra.Command {
 			return err
 		},
 	}
-	f.add(cmd)
+	f.addFlags(cmd)
 	cmd.Flags().StringVar(&host, "for", "", "create the SecretID for this other host and print a wrapping token")
 	return cmd
 }
@@ -73,22 +73,22 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	before, err := r.ownAccessor(ctx)
+	previous, err := r.ownAccessor(ctx)
 	if err != nil {
 		return err
 	}
-	made, err := secretid.Create(ctx, r.login.Conn, r.path, r.owner(hostName()))
+	created, err := secretid.Create(ctx, r.login.Conn, r.path, r.owner(hostName()))
 	if err != nil {
 		return fmt.Errorf("creating a SecretID: %w", err)
 	}
-	err = r.write(cmd, file, func() (string, error) { return made.ID, nil })
+	err = r.write(cmd, file, func() (string, error) { return created.ID, nil })
 	if err != nil {
-		return r.destroyAfter(ctx, err, made.Accessor)
+		return r.destroyAfter(ctx, err, created.Accessor)
 	}
 	cli.PrintDone(cmd, "written", "credential", file)
 	cmd.Println("\nSignet starts using it within a day, or immediately if Vault rejects the old one.")
-	if before != "" {
-		cmd.Printf("The previous SecretID stays valid. Once no other host uses it, run:\n\n  %s --accessor %s\n", r.command("revoke"), before)
+	if previous != "" {
+		cmd.Printf("The previous SecretID stays valid. Once no other host uses it, run:\n\n  %s --accessor %s\n", r.command("revoke"), previous)
 	}
 	return nil
 }
@@ -96,17 +96,17 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 // wrap creates a SecretID for another host and prints its wrapping token.
 func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	ctx := cmd.Context()
-	made, err := secretid.Create(ctx, r.login.Conn, r.path, r.owner(host))
+	created, err := secretid.Create(ctx, r.login.Conn, r.path, r.owner(host))
 	if err != nil {
 		return fmt.Errorf("creating a SecretID: %w", err)
 	}
-	token, err := r.login.Conn.Wrap(ctx, map[string]string{"secret_id": made.ID, "secret_id_accessor": made.Accessor}, wrapTTL)
+	token, err := r.login.Conn.Wrap(ctx, map[string]string{"secret_id": created.ID, "secret_id_accessor": created.Accessor}, wrapTTL)
 	if err != nil {
-		return r.destroyAfter(ctx, fmt.Errorf("wrapping the SecretID: %w", err), made.Accessor)
+		return r.destroyAfter(ctx, fmt.Errorf("wrapping the SecretID: %w", err), created.Accessor)
 	}
 	cmd.PrintErrf("This single-use wrapping token holds the SecretID for %s and expires in three days. On that host, pass it to `signet vault secret-id unwrap --config FILE` on stdin.\n", host)
 	if _, err := fmt.Fprintln(cmd.OutOrStdout(), token); err != nil {
-		return r.destroyAfter(ctx, fmt.Errorf("printing the token: %w", err), made.Accessor)
+		return r.destroyAfter(ctx, fmt.Errorf("printing the token: %w", err), created.Accessor)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func newSecretIDRevokeCommand() *cobra.Command {
 			return r.login.Hint(o.run(cmd, r))
 		},
 	}
-	o.secretIDFlags.add(cmd)
+	o.secretIDFlags.addFlags(cmd)
 	o.PlanOptions.AddFlags(cmd)
 	cmd.Flags().StringSliceVar(&o.accessors, "accessor", nil, "revoke the SecretID with this accessor (repeatable)")
 	cmd.Flags().StringVar(&o.host, "for", "", "revoke all SecretIDs created for this host")
@@ -68,7 +68,7 @@ func newSecretIDRevokeCommand() *cobra.Command {
 
 func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	ctx := cmd.Context()
-	ids, others, err := o.choose(ctx, r)
+	ids, others, err := o.selectIDs(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -80,13 +80,13 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "\n%s. Hosts with a valid SecretID log in again automatically.\n", o.planText(r.path, len(ids))); err != nil {
 		return err
 	}
-	if hosts := hostsWithout(ids, others); len(hosts) > 0 {
-		who := "replicas"
+	if hosts := lockedOutHosts(ids, others); len(hosts) > 0 {
+		processes := "replicas"
 		if o.keeper {
-			who = "keepers"
+			processes = "keepers"
 		}
 		cmd.Printf("No SecretID is left for %s: %s there cannot log in to Vault until you run `%s`.\n",
-			cli.Sanitize(strings.Join(hosts, ", ")), who, r.command("new --for HOST"))
+			cli.Sanitize(strings.Join(hosts, ", ")), processes, r.command("new --for HOST"))
 	}
 	if o.DryRun {
 		return nil
@@ -94,7 +94,7 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.ErrOrStderr(), "Revoke?", "yes"); err != nil {
 		return err
 	}
-	err = o.end(cmd, r, ids)
+	err = o.revoke(cmd, r, ids)
 	r.login.Record(audit.Record{}, err)
 	return err
 }
@@ -113,7 +113,7 @@ func (o *secretIDRevocation) planText(role string, ids int) string {
 
 // lockedOutHosts returns the hosts that lose their last SecretID when ids are revoked and others
 // remain. It skips SecretIDs without a host name, whose users are unknown.
-func hostsWithout(ids, others []secretid.Info) (hosts []string) {
+func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	for _, id := range ids {
 		host := id.Host()
 		keepsAnother := slices.ContainsFunc(others, func(other secretid.Info) bool { return other.Host() == host })
@@ -126,7 +126,7 @@ func hostsWithout(ids, others []secretid.Info) (hosts []string) {
 
 // selectIDs splits the role's SecretIDs into those that the flags select and the others. It fails if
 // this host's SecretID is selected, or if an accessor or the host matches nothing.
-func (o *secretIDRevocation) choose(ctx context.Context, r *appRole) (ids, others []secretid.Info, err error) {
+func (o *secretIDRevocation) selectIDs(ctx context.Context, r *appRole) (ids, others []secretid.Info, err error) {
 	if o.host == "" && len(o.accessors) == 0 {
 		return nil, nil, nil
 	}
@@ -162,7 +162,7 @@ func (o *secretIDRevocation) choose(ctx context.Context, r *appRole) (ids, other
 }
 
 // revoke revokes the SecretIDs before the tokens, so that a host cannot log in again in between.
-func (o *secretIDRevocation) end(cmd *cobra.Command, r *appRole, ids []secretid.Info) error {
+func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secretid.Info) error {
 	ctx := cmd.Context()
 	for _, id := range ids {
 		if err := secretid.Destroy(ctx, r.login.Conn, r.path, id.Accessor); err != nil {
@@ -170,39 +170,39 @@ func (o *secretIDRevocation) end(cmd *cobra.Command, r *appRole, ids []secretid.
 		}
 		cli.PrintDone(cmd, "revoked", "SecretID", id.Accessor)
 	}
-	ended, err := o.endLogins(cmd, r, ids)
+	revoked, err := o.revokeTokens(cmd, r, ids)
 	if err != nil {
 		return fmt.Errorf("some Vault tokens were not revoked and can sign until %s; run `%s` to revoke them all (hosts with a valid SecretID log in again): %w",
-			r.lastLogin(ctx), r.command("revoke --logins"), err)
+			r.latestTokenExpiry(ctx), r.command("revoke --logins"), err)
 	}
-	cli.PrintDone(cmd, "revoked", "Vault tokens", strconv.Itoa(ended))
+	cli.PrintDone(cmd, "revoked", "Vault tokens", strconv.Itoa(revoked))
 	return nil
 }
 
 // revokeTokens revokes the tokens obtained with ids, or all of the role's tokens with --logins, and
 // returns their number.
-func (o *secretIDRevocation) endLogins(cmd *cobra.Command, r *appRole, ids []secretid.Info) (ended int, err error) {
+func (o *secretIDRevocation) revokeTokens(cmd *cobra.Command, r *appRole, ids []secretid.Info) (revoked int, err error) {
 	ctx := cmd.Context()
-	status := cli.Progress{Out: cmd.ErrOrStderr()}
-	logins, err := secretid.Logins(ctx, r.login.Conn, r.path, func(done, all int) { status.Printf("scanning Vault tokens: %d of %d", done, all) })
+	progress := cli.Progress{Out: cmd.ErrOrStderr()}
+	logins, err := secretid.Logins(ctx, r.login.Conn, r.path, func(done, all int) { progress.Printf("scanning Vault tokens: %d of %d", done, all) })
 	if err != nil {
 		return 0, err
 	}
 	for _, login := range logins {
-		isChosen := slices.ContainsFunc(ids, func(id secretid.Info) bool { return login.Used(&id) })
-		if !o.allLogins && !isChosen {
+		selected := slices.ContainsFunc(ids, func(id secretid.Info) bool { return login.Used(&id) })
+		if !o.allLogins && !selected {
 			continue
 		}
 		if err := login.Revoke(ctx, r.login.Conn); err != nil {
-			return ended, err
+			return revoked, err
 		}
-		ended++
+		revoked++
 	}
-	return ended, nil
+	return revoked, nil
 }
 
 // latestTokenExpiry describes when the role's existing tokens expire at the latest.
-func (r *appRole) lastLogin(ctx context.Context) string {
+func (r *appRole) latestTokenExpiry(ctx context.Context) string {
 	var role struct {
 		MaxTTL int64 `json:"token_max_ttl"`
 	}

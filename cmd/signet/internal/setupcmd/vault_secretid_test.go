@@ -13,7 +13,7 @@ import (
 
 // The plan must name the hosts that lose their last SecretID, and print a shell-safe command to fix
 // that. app2 has one SecretID and app3 has two.
-func TestRevokeNamesHostsLockedOut(t *testing.T) {
+func TestRevokeWarnsAboutLockedOutHosts(t *testing.T) {
 	hosts := map[string]string{"a2": "app2", "a3": "app3", "b3": "app3"} // by accessor
 	const role = "/v1/auth/approle/role/signet-issuer/"
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -21,13 +21,13 @@ func TestRevokeNamesHostsLockedOut(t *testing.T) {
 		case role + "secret-id":
 			clitest.Answers(http.StatusOK, `{"data":{"keys":["a2","a3","b3"]}}`)(w, r)
 		case role + "secret-id-accessor/lookup":
-			var asked struct {
+			var req struct {
 				Accessor string `json:"secret_id_accessor"`
 			}
-			if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
+			if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 				t.Error(err)
 			}
-			clitest.Answers(http.StatusOK, `{"data":{"secret_id_accessor":"`+asked.Accessor+`","metadata":{"host":"`+hosts[asked.Accessor]+`"}}}`)(w, r)
+			clitest.Answers(http.StatusOK, `{"data":{"secret_id_accessor":"`+req.Accessor+`","metadata":{"host":"`+hosts[req.Accessor]+`"}}}`)(w, r)
 		default:
 			clitest.Answers(http.StatusOK, `{"data":{}}`)(w, r)
 		}
@@ -66,7 +66,7 @@ redis: {tls: {}}
 
 // After a role is recreated, Vault rejects new SecretIDs with the old RoleID. The error must name the
 // command that also writes a new RoleID.
-func TestNewSecretIDOfNewRole(t *testing.T) {
+func TestNewSecretIDForRecreatedRole(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/auth/approle/login" {
 			clitest.Answers(http.StatusBadRequest, `{"errors":["invalid role or secret ID"]}`)(w, r)

@@ -61,7 +61,7 @@ func newSecretIDUnwrapCommand() *cobra.Command {
 			return nil
 		},
 	}
-	f.add(cmd)
+	f.addFlags(cmd)
 	return cmd
 }
 

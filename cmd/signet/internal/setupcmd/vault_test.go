@@ -36,7 +36,7 @@ func TestProfilesThatShareAKey(t *testing.T) {
 }
 
 // Printed paths must be resolved relative to signet.yaml, not to the working directory.
-func TestVaultInitFromElsewhere(t *testing.T) {
+func TestVaultInitResolvesRelativePaths(t *testing.T) {
 	const (
 		tokenLogin   = "auth: {method: token, token: {file: token}}"
 		appRoleLogin = "auth: {method: approle, role_id: {file: credentials/role_id}, secret_id: {file: credentials/secret_id}}"
@@ -53,7 +53,7 @@ func TestVaultInitFromElsewhere(t *testing.T) {
 }
 
 // alwaysSealed is more requests than any test sends to a FakeVault.
-const stayingSealed = 1 << 30
+const alwaysSealed = 1 << 30
 
 // vaultInitEnv is the environment of `signet vault init`. Empty fields are unset.
 type vaultInitEnv struct {
@@ -94,7 +94,7 @@ redis: {tls: {}}
 // Environment variables override ~/.vault-token and the configuration, but the printed signet.yaml
 // snippet keeps the configured address. The "wrong namespace" case of TestVaultInitErrors shows that
 // VAULT_NAMESPACE takes precedence.
-func TestVaultInitFindsTheOperator(t *testing.T) {
+func TestVaultInitEnvironmentPrecedence(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, env := range map[string]vaultInitEnv{
 		"token file":                       {configAddress: address, tokenFile: "operators\n"},
@@ -110,9 +110,9 @@ func TestVaultInitFindsTheOperator(t *testing.T) {
 }
 
 // Each error must identify the cause without revealing the token.
-func TestVaultInitSaysWhatIsWrong(t *testing.T) {
+func TestVaultInitErrors(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
-	sealed, _ := clitest.FakeVault(t, stayingSealed)
+	sealed, _ := clitest.FakeVault(t, alwaysSealed)
 	untrusted := httptest.NewTLSServer(nil)
 	t.Cleanup(untrusted.Close)
 	for name, c := range map[string]struct {
@@ -192,9 +192,9 @@ func TestVaultInitExitCode(t *testing.T) {
 func TestVaultInitWaits(t *testing.T) {
 	address, requests := clitest.FakeVault(t, 2)
 	stdout, stderr := vaultInitDryRun(t, clitest.ExitOK, vaultInitEnv{configAddress: address, token: "operators"}, "--wait", "1m")
-	const fewest = 5 // two sealed, one health check, and at least two for the plan
-	if n := requests.Load(); n < fewest {
-		t.Errorf("got %d requests, want at least %d", n, fewest)
+	const minRequests = 5 // two sealed, one health check, and at least two for the plan
+	if n := requests.Load(); n < minRequests {
+		t.Errorf("got %d requests, want at least %d", n, minRequests)
 	}
 	if n := strings.Count(stderr, "sealed (run"); n != 1 {
 		t.Errorf("reported the sealed Vault %d times, want once: %s", n, stderr)
@@ -204,7 +204,7 @@ func TestVaultInitWaits(t *testing.T) {
 
 // With cert auth, roles are bound to the certificates' contents rather than their paths, even for a
 // replica's configuration, which has no keeper section.
-func TestWorkloadsByCertificate(t *testing.T) {
+func TestCertificateBindings(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"issuer.pem": "issuer cert", "keeper.pem": "keeper cert"})
 	byCert := config.Auth{Method: config.AuthCert}
