@@ -33,48 +33,48 @@ type jwksMirror struct {
 }
 
 func newMirrorMonitor(r *Rings) *mirrorMonitor {
-	w := &mirrorMonitor{rings: r}
+	mon := &mirrorMonitor{rings: r}
 	for _, url := range r.cfg.JWKSMirrors {
-		w.mirrors = append(w.mirrors, &jwksMirror{url: url, readAt: r.cfg.Now(), outage: waiting.Outage{
+		mon.mirrors = append(mon.mirrors, &jwksMirror{url: url, readAt: r.cfg.Now(), outage: waiting.Outage{
 			Begins: "failed to read JWKS mirror",
 			Ends:   "JWKS mirror is readable again",
 		}})
 	}
-	return w
+	return mon
 }
 
 // run polls the mirrors every ten minutes, and at least four times per publish_delay.
-func (w *mirrorMonitor) run(ctx context.Context) {
-	if len(w.mirrors) == 0 {
+func (mon *mirrorMonitor) run(ctx context.Context) {
+	if len(mon.mirrors) == 0 {
 		return
 	}
 	interval := 10 * time.Minute
-	for _, ring := range w.rings.cfg.Rings {
+	for _, ring := range mon.rings.cfg.Rings {
 		if !ring.Algorithm.Symmetric() {
 			interval = min(interval, ring.Policy.PublishDelay/4)
 		}
 	}
 	for ctx.Err() == nil {
-		w.poll(ctx)
+		mon.poll(ctx)
 		waiting.Pause(ctx, waiting.Jitter(interval))
 	}
 }
 
 // poll reads and evaluates each mirror. Evaluating only after a read avoids a false
 // alarm when a key is revoked and the mirror republished between reads.
-func (w *mirrorMonitor) poll(ctx context.Context) {
-	for _, c := range w.mirrors {
-		c.readErr = c.read(ctx, w.rings.cfg.Now)
-		c.outage.LogChange(ctx, w.rings.cfg.Logger.With("copy", c.url), c.readErr)
+func (mon *mirrorMonitor) poll(ctx context.Context) {
+	for _, m := range mon.mirrors {
+		m.readErr = m.read(ctx, mon.rings.cfg.Now)
+		m.outage.LogChange(ctx, mon.rings.cfg.Logger.With("copy", m.url), m.readErr)
 	}
-	for _, reader := range w.rings.readers {
+	for _, reader := range mon.rings.readers {
 		var found []fault
-		for _, c := range w.mirrors {
-			logArgs := []any{"copy", c.url}
-			if c.readErr != nil {
-				logArgs = append(logArgs, "error", c.readErr)
+		for _, m := range mon.mirrors {
+			logArgs := []any{"copy", m.url}
+			if m.readErr != nil {
+				logArgs = append(logArgs, "error", m.readErr)
 			}
-			for _, alarm := range w.alarms(c, reader) {
+			for _, alarm := range mon.evaluate(m, reader) {
 				found = append(found, fault{RingEvent: alarm, logArgs: logArgs})
 			}
 		}
@@ -83,10 +83,10 @@ func (w *mirrorMonitor) poll(ctx context.Context) {
 }
 
 // read fetches the mirror. On error, it keeps the previous keys.
-func (c *jwksMirror) read(ctx context.Context, now func() time.Time) error {
+func (m *jwksMirror) read(ctx context.Context, now func() time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, transit.ReadTimeout)
 	defer cancel()
-	body, err := tlsutil.Get(ctx, c.url, "", "")
+	body, err := tlsutil.Get(ctx, m.url, "", "")
 	if err != nil {
 		return err
 	}
@@ -94,42 +94,42 @@ func (c *jwksMirror) read(ctx context.Context, now func() time.Time) error {
 	if err := json.Unmarshal(body, &set); err != nil {
 		return fmt.Errorf("invalid JWKS: %w", err)
 	}
-	c.readAt = now()
-	c.keys = map[string]signer.Algorithm{}
+	m.readAt = now()
+	m.keys = map[string]signer.Algorithm{}
 	for _, k := range set.Keys {
-		c.keys[k.KeyID] = signer.Algorithm(k.Algorithm)
+		m.keys[k.KeyID] = signer.Algorithm(k.Algorithm)
 	}
 	return nil
 }
 
 // covers reports whether the mirror should contain ring's keys. A non-empty mirror with
 // no key for the ring's algorithm omits it deliberately (`signet keys publish --ring`).
-func (c *jwksMirror) covers(ring *RingConfig) bool {
-	algorithms := slices.Collect(maps.Values(c.keys))
+func (m *jwksMirror) covers(ring *RingConfig) bool {
+	algorithms := slices.Collect(maps.Values(m.keys))
 	return len(algorithms) == 0 || slices.Contains(algorithms, ring.Algorithm)
 }
 
-func (w *mirrorMonitor) alarms(c *jwksMirror, reader *ringReader) (alarms []RingEvent) {
+func (mon *mirrorMonitor) evaluate(m *jwksMirror, reader *ringReader) (alarms []RingEvent) {
 	ring, s := reader.cfg, reader.snapshot()
-	if s == nil || ring.Algorithm.Symmetric() || !c.covers(ring) {
+	if s == nil || ring.Algorithm.Symmetric() || !m.covers(ring) {
 		return nil
 	}
-	now := w.rings.cfg.Now()
+	now := mon.rings.cfg.Now()
 	// Beyond this limit, verifiers such as cloud providers soon reject all tokens.
 	maxUnreadable := min(time.Hour, s.Policy.PublishDelay/2)
-	if now.Sub(c.readAt) >= maxUnreadable {
+	if now.Sub(m.readAt) >= maxUnreadable {
 		alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmMirrorUnreadable})
 	}
-	for kid, alg := range c.keys {
-		if alg == ring.Algorithm && w.rings.revoked.Has(kid) {
+	for kid, alg := range m.keys {
+		if alg == ring.Algorithm && mon.rings.revoked.Has(kid) {
 			alarms = append(alarms, RingEvent{Ring: ring.Name, Kind: alarmMirrorRevoked, KID: kid})
 		}
 	}
-	return append(alarms, c.missingKeys(s, now)...)
+	return append(alarms, m.missingKeys(s, now)...)
 }
 
-func (c *jwksMirror) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent) {
-	if c.keys == nil {
+func (m *jwksMirror) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent) {
+	if m.keys == nil {
 		return nil
 	}
 	ring := s.at(now)
@@ -140,7 +140,7 @@ func (c *jwksMirror) missingKeys(s *snapshot, now time.Time) (alarms []RingEvent
 		if !signs && !willSign {
 			continue
 		}
-		_, mirrored := c.keys[v.KID]
+		_, mirrored := m.keys[v.KID]
 		deadline := v.CreatedAt.Add(ring.Policy.PublishDelay / 2)
 		if !mirrored && !now.Before(deadline) {
 			alarms = append(alarms, v.event(alarmMirrorLagging))

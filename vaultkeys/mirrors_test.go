@@ -18,18 +18,18 @@ import (
 // A fakeMirror serves a JWKS mirror. It responds with 502 while its body is empty.
 type fakeMirror struct{ body atomic.Value }
 
-func (c *fakeMirror) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	body, _ := c.body.Load().(string)
+func (m *fakeMirror) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	body, _ := m.body.Load().(string)
 	if body == "" {
 		w.WriteHeader(http.StatusBadGateway)
 	}
 	_, _ = io.WriteString(w, body)
 }
 
-func (c *fakeMirror) set(body string) { c.body.Store(body) }
+func (m *fakeMirror) set(body string) { m.body.Store(body) }
 
 // publish copies the replica's JWKS to the mirror.
-func (c *fakeMirror) publish(f *fixture) { c.set(string(f.rings.JWKS().Body)) }
+func (m *fakeMirror) publish(f *fixture) { m.set(string(f.rings.JWKS().Body)) }
 
 // newMirrorFixture returns an empty mirror and a replica that monitors it. The replica has
 // three rings with a publish_delay of delay, and its configuration revokes the kid
@@ -37,10 +37,10 @@ func (c *fakeMirror) publish(f *fixture) { c.set(string(f.rings.JWKS().Body)) }
 //
 // check polls the mirror, reloads the rings and returns the active alarms as "ring kind
 // version", such as "es copy_lags 2". Version 0 stands for the whole ring.
-func newMirrorFixture(t *testing.T, delay time.Duration, revoked string) (f *fixture, c *fakeMirror, check func() string) {
+func newMirrorFixture(t *testing.T, delay time.Duration, revoked string) (f *fixture, m *fakeMirror, check func() string) {
 	t.Helper()
-	c = &fakeMirror{}
-	server := httptest.NewServer(c)
+	m = &fakeMirror{}
+	server := httptest.NewServer(m)
 	t.Cleanup(server.Close)
 	f = newFixture(t, func(cfg *vaultkeys.RingsConfig) {
 		cfg.JWKSMirrors = []string{server.URL}
@@ -51,7 +51,7 @@ func newMirrorFixture(t *testing.T, delay time.Duration, revoked string) (f *fix
 	}, ring("es", signer.ES256), ring("ed", signer.EdDSA), ring("hs", signer.HS256))
 	f.load(t)
 	pollMirrors := vaultkeys.MirrorPoller(f.rings)
-	return f, c, func() string {
+	return f, m, func() string {
 		pollMirrors(t.Context())
 		f.load(t)
 		var alarms []string
@@ -66,10 +66,10 @@ func newMirrorFixture(t *testing.T, delay time.Duration, revoked string) (f *fix
 // The steps are cumulative.
 func TestMirrorLagging(t *testing.T) {
 	t.Parallel()
-	f, c, check := newMirrorFixture(t, publishDelay, "")
+	f, m, check := newMirrorFixture(t, publishDelay, "")
 
 	// The mirror has version 1 of es and ed, but not the new version 2 of es.
-	c.publish(f)
+	m.publish(f)
 	f.Advance(publishDelay)
 	f.vault.Rotate("es")
 	f.load(t)
@@ -87,14 +87,14 @@ func TestMirrorLagging(t *testing.T) {
 		{name: "before half of publish_delay", do: func() { f.Advance(publishDelay/2 - time.Second) }},
 		{name: "after half of publish_delay", do: func() { f.Advance(time.Second) }, alarms: "es copy_lags 2"},
 		// After a failed read, the previous keys still apply.
-		{name: "mirror unreadable", do: func() { c.set("") }, alarms: "es copy_lags 2"},
-		{name: "mirror serves an invalid JWKS", do: func() { c.set("<html>") }, alarms: "es copy_lags 2"},
-		{name: "mirror republished", do: func() { c.publish(f) }},
+		{name: "mirror unreadable", do: func() { m.set("") }, alarms: "es copy_lags 2"},
+		{name: "mirror serves an invalid JWKS", do: func() { m.set("<html>") }, alarms: "es copy_lags 2"},
+		{name: "mirror republished", do: func() { m.publish(f) }},
 		// Operators may publish a subset of the rings, so omitting ed is not a fault.
-		{name: "mirror republished without ring ed", do: func() { c.set(string(onlyES)) }},
+		{name: "mirror republished without ring ed", do: func() { m.set(string(onlyES)) }},
 		{name: "a day later", do: func() { f.Advance(publishDelay) }},
 		// Version 1 of es has stopped signing, so it raises no alarm.
-		{name: "mirror has no keys", do: func() { c.set(`{"keys":[]}`) }, alarms: "es copy_lags 2, ed copy_lags 1"},
+		{name: "mirror has no keys", do: func() { m.set(`{"keys":[]}`) }, alarms: "es copy_lags 2, ed copy_lags 1"},
 	} {
 		step.do()
 		if got := check(); got != step.alarms {
@@ -125,7 +125,7 @@ func TestMirrorUnreadable(t *testing.T) {
 		t.Run("publish_delay "+tc.delay.String(), func(t *testing.T) {
 			t.Parallel()
 			const unread = "es copy_unread 0, ed copy_unread 0"
-			f, c, check := newMirrorFixture(t, tc.delay, "")
+			f, m, check := newMirrorFixture(t, tc.delay, "")
 			wantAlarms := func(when, want string) {
 				t.Helper()
 				if got := check(); got != want {
@@ -136,16 +136,16 @@ func TestMirrorUnreadable(t *testing.T) {
 			wantAlarms("never read, before the limit", "")
 			f.Advance(time.Second)
 			wantAlarms("never read", unread)
-			c.publish(f)
+			m.publish(f)
 			wantAlarms("published", "")
 
-			c.set("")
+			m.set("")
 			f.Advance(tc.limit - time.Second)
 			wantAlarms("unreadable, before the limit", "")
 			f.Advance(time.Second)
 			wantAlarms("unreadable", unread)
 			wantAlarms("still unreadable", unread)
-			c.publish(f)
+			m.publish(f)
 			wantAlarms("published again", "")
 
 			if n := strings.Count(f.log.String(), `error="it is answered with 502 Bad Gateway" alarm=copy_unread`); n != 4 {
@@ -163,17 +163,17 @@ func TestMirrorHasRevokedKey(t *testing.T) {
 	}
 	// Kids are 43 characters long.
 	revoked := signer.Key{Algorithm: signer.EdDSA, KID: strings.Repeat("r", 43), Public: public}
-	f, c, check := newMirrorFixture(t, publishDelay, revoked.KID)
+	f, m, check := newMirrorFixture(t, publishDelay, revoked.KID)
 	withRevoked, _, err := vaultkeys.MarshalJWKS(append(f.rings.JWKS().Keys, revoked))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.set(string(withRevoked))
+	m.set(string(withRevoked))
 	// A JWKS does not name rings, so the alarm is attributed by algorithm.
 	if got := check(); got != "ed copy_revoked 0" {
 		t.Errorf("alarms = %q, want copy_revoked for ring ed", got)
 	}
-	c.publish(f)
+	m.publish(f)
 	if got := check(); got != "" {
 		t.Errorf("alarms after republishing = %q, want none", got)
 	}
