@@ -15,7 +15,7 @@ type retirement struct {
 	kid     string
 }
 
-// Remember replaces the version stored for ring.
+// Save replaces the version stored for ring.
 func (r *Retirements) Save(_ context.Context, ring string, version int, kid string) error {
 	if r.Err != nil {
 		return r.Err
@@ -27,7 +27,7 @@ func (r *Retirements) Save(_ context.Context, ring string, version int, kid stri
 	return nil
 }
 
-// Recall returns the version and kid stored for ring, or zero values if there are none.
+// Load returns the version and kid stored for ring, or zero values if there are none.
 func (r *Retirements) Load(_ context.Context, ring string) (version int, kid string, err error) {
 	return r.rings[ring].version, r.rings[ring].kid, r.Err
 }
