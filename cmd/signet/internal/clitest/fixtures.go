@@ -1,11 +1,13 @@
 package clitest
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"signet/testutil/filetest"
@@ -70,5 +72,22 @@ func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.
 	return server.URL, requests
 }
 
-// Nowhere is an address that refuses connections.
-const Nowhere = "http://127.0.0.1:1" // nothing listens on port 1
+// ClosedAddr returns a loopback host:port that refuses connections. The port is bound but not
+// listening, so no other process can take it during the test.
+func ClosedAddr(t *testing.T) string {
+	t.Helper()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Close(fd) })
+	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		t.Fatal(err)
+	}
+	addr, err := syscall.Getsockname(fd)
+	bound, ok := addr.(*syscall.SockaddrInet4)
+	if !ok {
+		t.Fatalf("Getsockname() = %v, %v", addr, err)
+	}
+	return fmt.Sprintf("127.0.0.1:%d", bound.Port)
+}

@@ -194,7 +194,7 @@ func TestKeysPublishErrors(t *testing.T) {
 			wantError: "--from must point to Signet",
 		},
 		"plain HTTP": {
-			change:    func(p *publisher) { p.url = "http://signet.internal" },
+			change:    func(p *publisher) { p.url = strings.Replace(p.url, "127.0.0.1", "[::ffff:127.0.0.1]", 1) }, // the same server, but not an exempt name
 			code:      clitest.ExitUsage,
 			wantError: "--from must be an https URL",
 		},

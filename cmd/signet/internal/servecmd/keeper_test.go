@@ -47,7 +47,7 @@ const keeperSection = "keeper: {vault: {auth: {method: token_file, token_file: k
 func TestKeeperWithoutSection(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
-	files, _ := replicaFiles(t, vault, "127.0.0.1:1", "drain: 0s")
+	files, _ := replicaFiles(t, vault, clitest.ClosedAddr(t), "drain: 0s")
 	r := startCommand(t, "", "keeper", "--config", clitest.WriteConfig(t, files))
 	if code := r.exitCode(); code != clitest.ExitFailed {
 		t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)

@@ -33,7 +33,6 @@ import (
 	"signet/testutil/logtest"
 	"signet/testutil/pemtest"
 	"signet/testutil/polltest"
-	"signet/testutil/redistest"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -303,7 +302,7 @@ func TestServeWaitsForVault(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
 	fake.Seal(true)
-	files, secret := replicaFiles(t, vault, "127.0.0.1:"+redistest.FreePort(t), "drain: 0s")
+	files, secret := replicaFiles(t, vault, clitest.ClosedAddr(t), "drain: 0s")
 	// A 10m publish_delay triggers a warning. It is valid only with a short stale_if_error,
 	// because it must exceed the time for which verifiers may cache the JWKS.
 	shortDelay := strings.Replace(files["signet.yaml"], "algorithm: ES256}", "publish_delay: 10m}", 1)
@@ -422,7 +421,7 @@ func TestServeTLS(t *testing.T) {
 func TestSecondSignal(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
-	files, _ := replicaFiles(t, vault, "127.0.0.1:1", "drain: 5m") // Redis is not needed
+	files, _ := replicaFiles(t, vault, clitest.ClosedAddr(t), "drain: 5m") // Redis is not needed
 	log := &logBuffer{}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "--config", clitest.WriteConfig(t, files))
 	cmd.Env = append(os.Environ(), clitest.AsMain+"=1")

@@ -43,7 +43,7 @@ func newSessionsFixture(t *testing.T) *sessionsFixture {
 `)
 	f.config = filetest.New(t, "signet.yaml", `issuer: https://tokens.example.com
 vault:
-  address: https://127.0.0.1:1
+  address: https://`+clitest.ClosedAddr(t)+`
   auth: {method: token, token: {env: UNSET}}
 rings:
   - {name: es}

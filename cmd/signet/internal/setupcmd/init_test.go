@@ -61,6 +61,7 @@ func TestInitIgnoresRedisPassword(t *testing.T) {
 // If Redis rejects the password, init must name REDIS_PASSWORD and write nothing, so that the next
 // run picks up the variable.
 func TestInitRedisPasswordErrors(t *testing.T) {
+	unreachable := "http://" + clitest.ClosedAddr(t)
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "operators")
 	redis := miniredis.RunT(t)
@@ -69,10 +70,10 @@ func TestInitRedisPasswordErrors(t *testing.T) {
 	for password, want := range map[string]string{
 		"":      "redis at " + redis.Addr() + " requires a password; nothing was written: set REDIS_PASSWORD",
 		"wrong": "redis at " + redis.Addr() + " rejected REDIS_PASSWORD; nothing was written",
-		"right": clitest.Nowhere, // fails later, at Vault
+		"right": unreachable, // fails later, at Vault
 	} {
 		t.Setenv("REDIS_PASSWORD", password)
-		_, stderr := signet.Run(t, clitest.ExitFailed, "init", "--dir", dir, "--issuer", "https://t", "--vault", clitest.Nowhere, "--redis", redis.Addr())
+		_, stderr := signet.Run(t, clitest.ExitFailed, "init", "--dir", dir, "--issuer", "https://t", "--vault", unreachable, "--redis", redis.Addr())
 		clitest.WantTexts(t, stderr, want)
 		if exists(filepath.Join(dir, "signet.yaml")) {
 			t.Errorf("password %q: signet.yaml was written", password)
@@ -85,7 +86,7 @@ func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clearInitEnvironment(t)
 	address, _ := clitest.FakeVault(t, 0) // namespace "team"
 	t.Setenv("VAULT_TOKEN", "operators")
-	t.Setenv("VAULT_ADDR", clitest.Nowhere)
+	t.Setenv("VAULT_ADDR", "http://"+clitest.ClosedAddr(t))
 	t.Setenv("VAULT_NAMESPACE", "another")
 	dir := clitest.NewDir(t, map[string]string{"signet.yaml": strings.Replace(clitest.ValidConfig,
 		`address: "https://vault.example.com:8200"`, `address: "`+address+`", insecure: true, namespace: team`, 1)})
@@ -98,7 +99,7 @@ func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 func TestInitForReplicaProtectsLocalSecretID(t *testing.T) {
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "x")
-	o := setup.Options{Issuer: "https://t", Vault: "https://v", Redis: "redis://r:1", Dir: t.TempDir()}
+	o := setup.Options{Issuer: "https://t", Vault: "https://" + clitest.ClosedAddr(t), Redis: "redis://" + clitest.ClosedAddr(t), Dir: t.TempDir()}
 	files, err := o.Configuration(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -15,15 +15,18 @@ import (
 	"signet/internal/finding"
 )
 
-// deadConfig is a valid configuration, with the address of a Vault that does not run.
-var deadConfig = strings.Replace(clitest.ValidConfig, `"https://vault.example.com:8200"`, clitest.Nowhere+", insecure: true", 1)
+// configWithVault returns a valid configuration for the Vault at address.
+func configWithVault(address string) string {
+	return strings.Replace(clitest.ValidConfig, `"https://vault.example.com:8200"`, address+", insecure: true", 1)
+}
 
 // Invalid files and rejected credentials are findings (exit code 3). An unreachable Vault is a
 // failure (exit code 1) with nothing on stdout.
 func TestVaultCheckWithoutVault(t *testing.T) {
+	unreachable := "http://" + clitest.ClosedAddr(t)
 	clitest.ClearVaultToken(t)
 	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
-	rejecting := strings.Replace(deadConfig, clitest.Nowhere, vault, 1)
+	rejecting, deadConfig := configWithVault(vault), configWithVault(unreachable)
 	shortDelay := strings.Replace(deadConfig, "algorithm: ES256}", "algorithm: ES256, publish_delay: 10m}", 1)
 
 	for name, c := range map[string]struct {
@@ -63,7 +66,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	}{
 		"unreachable Vault": {
 			files:     map[string]string{"signet.yaml": deadConfig, "token": "x"},
-			wantError: "cannot query Vault (vault.address is " + clitest.Nowhere,
+			wantError: "cannot query Vault (vault.address is " + unreachable,
 		},
 		"no configuration": {files: nil, wantError: "signet.yaml"},
 	} {
@@ -79,7 +82,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 
 // A missing secret yields two findings: the secret itself, and that Vault was not checked.
 func TestVaultCheckJSON(t *testing.T) {
-	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": deadConfig})
+	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": configWithVault("http://" + clitest.ClosedAddr(t))})
 	stdout, _ := signet.Run(t, clitest.ExitFound, "vault", "check", "--config", path, "-o", "json")
 	var report vaultcheck.Report
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil {

@@ -99,7 +99,7 @@ func TestVaultInitEnvironmentPrecedence(t *testing.T) {
 	for name, env := range map[string]vaultInitEnv{
 		"token file":                       {configAddress: address, tokenFile: "operators\n"},
 		"VAULT_TOKEN overrides the file":   {configAddress: address, token: "operators", tokenFile: "another"},
-		"VAULT_ADDR overrides signet.yaml": {configAddress: clitest.Nowhere, addr: address, token: "operators"},
+		"VAULT_ADDR overrides signet.yaml": {configAddress: "http://" + clitest.ClosedAddr(t), addr: address, token: "operators"},
 		"VAULT_NAMESPACE":                  {configAddress: address, namespace: "team", token: "operators"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -111,6 +111,7 @@ func TestVaultInitEnvironmentPrecedence(t *testing.T) {
 
 // Each error must identify the cause without revealing the token.
 func TestVaultInitErrors(t *testing.T) {
+	unreachable := "http://" + clitest.ClosedAddr(t)
 	address, _ := clitest.FakeVault(t, 0)
 	sealed, _ := clitest.FakeVault(t, alwaysSealed)
 	untrusted := httptest.NewTLSServer(nil)
@@ -132,8 +133,8 @@ func TestVaultInitErrors(t *testing.T) {
 			wantError: []string{"was rejected"},
 		},
 		"no server": {
-			env:       vaultInitEnv{configAddress: clitest.Nowhere, token: "operators"},
-			wantError: []string{clitest.Nowhere, "no response"},
+			env:       vaultInitEnv{configAddress: unreachable, token: "operators"},
+			wantError: []string{unreachable, "no response"},
 		},
 		"sealed": {
 			env:       vaultInitEnv{configAddress: sealed, token: "operators"},
@@ -160,7 +161,7 @@ func TestVaultInitErrors(t *testing.T) {
 
 // Without a token, a real run fails and a dry run prints a script.
 func TestVaultInitNeedsAToken(t *testing.T) {
-	env := vaultInitEnv{configAddress: clitest.Nowhere}
+	env := vaultInitEnv{configAddress: "http://" + clitest.ClosedAddr(t)}
 	_, stderr := vaultInitDryRun(t, clitest.ExitFailed, env, "--dry-run=false")
 	clitest.WantTexts(t, stderr, "set VAULT_TOKEN")
 	stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)

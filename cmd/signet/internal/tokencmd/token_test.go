@@ -135,8 +135,7 @@ func TestTokenErrors(t *testing.T) {
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "no JWT"})
 	bySecret := "--client orders --client-secret-file " + dir + "/secret"
 	byAssertion := "--assertion-file " + dir + "/jwt"
-	closed := httptest.NewServer(http.NotFoundHandler())
-	closed.Close()
+	closed := "http://" + clitest.ClosedAddr(t)
 	untrusted := httptest.NewTLSServer(clitest.Answers(200, "{}"))
 	t.Cleanup(untrusted.Close)
 	serving := func(status int, body string) (issuer string) {
@@ -150,17 +149,17 @@ func TestTokenErrors(t *testing.T) {
 		wantError     string
 	}{
 		"no issuer":             {"", bySecret, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
-		"issuer with a query":   {"https://x/?a=b", bySecret, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
-		"secret without client": {closed.URL, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
-		"secret and assertion":  {closed.URL, bySecret + " " + byAssertion, clitest.ExitUsage, "cannot be combined with --assertion-file"},
-		"--out is the secret":   {closed.URL, bySecret + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
-		"empty profile":         {closed.URL, bySecret + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
+		"issuer with a query":   {closed + "/?a=b", bySecret, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"secret without client": {closed, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
+		"secret and assertion":  {closed, bySecret + " " + byAssertion, clitest.ExitUsage, "cannot be combined with --assertion-file"},
+		"--out is the secret":   {closed, bySecret + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
+		"empty profile":         {closed, bySecret + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
 
-		"no assertion":    {closed.URL, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
-		"empty secret":    {closed.URL, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
+		"no assertion":    {closed, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
+		"empty secret":    {closed, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
 		"invalid CA file": {untrusted.URL, bySecret + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
 
-		"no server":             {closed.URL, bySecret, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
+		"no server":             {closed, bySecret, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
 		"untrusted certificate": {untrusted.URL, bySecret, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; pass the PEM file of its CA with --ca-cert"},
 		"not Signet":            {serving(404, "<html>"), bySecret, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL"},
 		"wrong path":            {serving(404, `{"error":"not_found","detail":"there is nothing at this path"}`), bySecret, clitest.ExitFailed, "--issuer must be Signet's own URL"},
