@@ -1,38 +1,33 @@
-package cli
 
-import (
-	"fmt"
-	"strconv"
-	"time"
-)
-
-// KeyVersion formats a key version, or returns [None] for 0.
-func KeyVersion(n int) string {
-	if n == 0 {
-		return None
+// Plural returns a number and its noun, such as "1 finding" or "2 findings".
+func Plural[N int | uint64](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
 	}
-	return strconv.Itoa(n)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// FormatDuration formats d in its two largest adjacent units, such as 12d3h or 1h30m. It
-// rounds down and omits the second unit if that is zero.
-func DurationText(d time.Duration) string {
-	const day = 24 * time.Hour
-	parts := []string{
-		fmt.Sprintf("%dd", d/day),
-		fmt.Sprintf("%dh", d%day/time.Hour),
-		fmt.Sprintf("%dm", d%time.Hour/time.Minute),
-		fmt.Sprintf("%ds", d%time.Minute/time.Second),
+// None marks a value that is unknown or not applicable.
+const None = "-"
+
+// OrNone returns text, or [None] if it is empty.
+func OrNone(text string) string { return cmp.Or(text, None) }
+
+// UTC formats t in UTC, or returns [None] for the zero time.
+func UTC(t time.Time) string {
+	if t.IsZero() {
+		return None
 	}
-	isZero := func(part string) bool { return part[0] == '0' }
-	for i, part := range parts {
-		if isZero(part) {
-			continue
+	return t.UTC().Format("2006-01-02 15:04:05")
+}
+
+// Sanitize replaces non-printable characters with question marks, so that untrusted strings
+// from Redis or a log cannot control the terminal.
+func Sanitize(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
 		}
-		if i+1 < len(parts) && !isZero(parts[i+1]) {
-			return part + parts[i+1]
-		}
-		return part
-	}
-	return "0s"
+		return r
+	}, text)
 }

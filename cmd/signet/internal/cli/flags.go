@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"signet/internal/shellword"
+)
+
+// emptyValues maps each selector flag to the value it gets from an unset shell variable, as in
+// --ring="$RING". Treating that as an omitted flag would select every ring, version or session.
+var emptyValues = map[string]string{
+	"ring": "", "kid": "[]", "version": "0", "above": "0", // keys
+	"subject": "", "client": "", "sid": "[]", // sessions
+	"file": "", "id": "", // client secret
+}
+
+// CheckFlags rejects empty selector flags (see emptyValues). It also fails if the command
+// would prompt for confirmation and stdin is not a terminal.
+func CheckFlags(cmd *cobra.Command, _ []string) error {
+	flags := cmd.Flags()
+	for name, empty := range emptyValues {
+		if f := flags.Lookup(name); f != nil && f.Changed && f.Value.String() == empty {
+			return Usagef("--%s is empty: give it a value or omit it", name)
+		}
+	}
+	if flags.Lookup("yes") == nil { // the command never prompts
+		return nil
+	}
+	// GetBool cannot fail: PlanOptions.AddFlags defines both flags.
+	yes, _ := flags.GetBool("yes")
+	dryRun, _ := flags.GetBool("dry-run")
+	if !yes && !dryRun && !IsTerminal(cmd.InOrStdin()) {
+		return Usagef("cannot prompt because stdin is not a terminal: use --yes, or --dry-run to see the plan")
+	}
+	return nil
+}
+
+// RequireFlags marks flags as required. It panics if cmd does not define one of them.
+func RequireFlags(cmd *cobra.Command, flags ...string) {
+	for _, name := range flags {
+		if err := cmd.MarkFlagRequired(name); err != nil {
+			panic(err)
+		}
+	}
+}
+
+// A givenFlag is one value of a flag that was set on the command line.
+type givenFlag struct{ name, value string }
+
+func givenFlags(cmd *cobra.Command) (all []givenFlag) {
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			all = append(all, givenFlag{f.Name, value})
+		}
+	})
+	return all
+}
+
+// CommandLine reconstructs the command line, quoted for a shell.
+func CommandLine(cmd *cobra.Command) string {
+	words := []string{cmd.CommandPath()}
+	for _, f := range givenFlags(cmd) {
+		words = append(words, "--"+f.name+"="+shellword.Quote(f.value))
+	}
+	return strings.Join(words, " ")
+}

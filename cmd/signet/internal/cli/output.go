@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+// checkedOutput wraps stdout and remembers the first write error, which [Run] reports.
+// Commands can therefore use cmd.Printf without checking each write.
+type checkedOutput struct {
+	io.Writer
+
+	err error
+}
+
+func (o *checkedOutput) Write(text []byte) (int, error) {
+	n, err := o.Writer.Write(text)
+	o.err = cmp.Or(o.err, err)
+	return n, err
+}
+
+// OutputError returns the first error from writing to out. Commands check it before making
+// changes, because a full disk could otherwise swallow the plan or a one-time secret.
+func OutputError(out io.Writer) error {
+	if checked, ok := out.(*checkedOutput); ok {
+		return checked.err
+	}
+	return nil
+}
+
+// Stdout returns the command's underlying stdout, which may be a terminal.
+func Stdout(cmd *cobra.Command) io.Writer {
+	if checked, ok := cmd.OutOrStdout().(*checkedOutput); ok {
+		return checked.Writer
+	}
+	return cmd.OutOrStdout()
+}
+
+// Progress reports on a long task. Tasks shorter than two seconds print nothing.
+type Progress struct {
+	Out  io.Writer
+	last time.Time // when the last line was printed, or when Printf was first called
+}
+
+// Printf prints a progress line, at most once every two seconds.
+func (p *Progress) Printf(format string, args ...any) {
+	now := time.Now()
+	if p.last.IsZero() {
+		p.last = now
+	}
+	if now.Sub(p.last) < 2*time.Second {
+		return
+	}
+	p.last = now
+	_, _ = fmt.Fprintf(p.Out, format+" ...\n", args...) // best effort
+}
+
+// PrintStatus prints one line in the column layout of `signet vault init`, such as
+// "written      clients        /etc/signet/clients.yaml".
+func PrintDone(cmd *cobra.Command, status, kind, name string) {
+	cmd.Printf("%-12s %-14s %s\n", status, kind, name)
+}
+
+// Format is the value of --output.
+type Format string
+
+// The values of --output.
+const (
+	FormatTable Format = "table"
+	FormatJSON  Format = "json"
+)
+
+// AddFlags adds --output.
+func (o *Format) AddFlags(cmd *cobra.Command) {
+	*o = FormatTable
+	cmd.Flags().VarP(o, "output", "o", "output format: table or json")
+	Complete(cmd, "output", string(FormatTable), string(FormatJSON))
+}
+
+// String implements [pflag.Value].
+func (o *Format) String() string { return string(*o) }
+
+// Set implements [pflag.Value].
+func (o *Format) Set(text string) error {
+	*o = Format(text)
+	if *o != FormatTable && *o != FormatJSON {
+		return errors.New("use table or json")
+	}
+	return nil
+}
+
+// Type implements [pflag.Value].
+func (o *Format) Type() string { return "string" }
+
+// Show prints result as JSON, or prints the table that fill produces.
+func (o *Format) Show(cmd *cobra.Command, result any, fill func(Table)) error {
+	if *o == FormatJSON {
+		return EncodeJSON(cmd.OutOrStdout(), result)
+	}
+	t := NewTable(cmd.OutOrStdout())
+	fill(t)
+	return t.Flush()
+}
+
+// EncodeJSON writes v as indented JSON without HTML escaping.
+func EncodeJSON(out io.Writer, v any) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(v)
+}

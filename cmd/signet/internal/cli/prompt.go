@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"signet/internal/waiting"
+)
+
+// PlanOptions holds the flags of commands that print a plan and ask for confirmation.
+type PlanOptions struct{ DryRun, Yes bool }
+
+// AddFlags adds --dry-run and --yes.
+func (o *PlanOptions) AddFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print the plan without applying it")
+	cmd.Flags().BoolVarP(&o.Yes, "yes", "y", false, "do not prompt for confirmation")
+}
+
+// IsTerminal reports whether stream is a character device other than /dev/null.
+func IsTerminal(stream any) bool {
+	file, ok := stream.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
+		return false
+	}
+	null, err := os.Stat(os.DevNull)
+	return err != nil || !os.SameFile(info, null)
+}
+
+var errNotConfirmed = errors.New("not confirmed; no changes were made")
+
+// IgnoreBrokenPipe lets a command finish after its reader has gone, as with `| head -1`.
+// SIGPIPE could otherwise kill it between two steps, such as revoking all keys and creating
+// a new one.
+func IgnoreBrokenPipe() { signal.Ignore(syscall.SIGPIPE) }
+
+// Confirm prompts the user to type want and fails on any other input. It does not prompt with
+// --yes. It also calls [IgnoreBrokenPipe] to protect the work that follows.
+func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, question, want string) error {
+	IgnoreBrokenPipe()
+	if err := OutputError(out); err != nil { // the plan never reached the user
+		return err
+	}
+	if o.Yes {
+		return nil
+	}
+	if _, err := fmt.Fprintf(out, "\n%s Type %s to continue: ", question, want); err != nil {
+		return fmt.Errorf("writing the prompt: %w", err)
+	}
+	input, err := ReadLine(ctx, bufio.NewReader(io.LimitReader(in, 1<<10)))
+	if err != nil {
+		return err
+	}
+	if input != want {
+		return errNotConfirmed
+	}
+	return nil
+}
+
+// ReadLine reads a line and trims the surrounding whitespace. It returns errNotConfirmed as soon
+// as ctx is done. Terminal reads cannot be interrupted, so the read runs in a goroutine that
+// may outlive the call.
+func ReadLine(ctx context.Context, in *bufio.Reader) (string, error) {
+	text, err := waiting.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
+	if ctx.Err() != nil { // nothing may start after Ctrl-C, even if a line was read
+		return "", errNotConfirmed
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return "", fmt.Errorf("reading input: %w", err)
+	}
+	return strings.TrimSpace(text), nil
+}

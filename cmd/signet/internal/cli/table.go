@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/sys/unix"
+)
+
+// A Table prints aligned columns. Write errors are returned by Flush.
+type Table struct{ *tabwriter.Writer }
+
+// NewTable returns a table that writes to out.
+func NewTable(out io.Writer) Table { return Table{tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)} }
+
+// Row formats and sanitizes the values, and adds them as a row.
+func (t Table) Row(values ...any) { t.Cells(CellsOf(values...)) }
+
+// Cells adds a row of cells that are already formatted.
+func (t Table) Cells(texts []string) {
+	_, _ = fmt.Fprintln(t, strings.Join(texts, "\t"))
+}
+
+// FormatCells formats values for a table, with times in UTC and [None] for empty values. It
+// sanitizes them because they may be untrusted.
+func CellsOf(values ...any) (texts []string) {
+	for _, value := range values {
+		if at, ok := value.(time.Time); ok {
+			value = UTC(at)
+		}
+		texts = append(texts, OrNone(Sanitize(fmt.Sprint(value))))
+	}
+	return texts
+}
+
+// TerminalWidth returns the width of out in columns, or 0 if that is unknown.
+func TerminalWidth(out io.Writer) int {
+	file, ok := out.(*os.File)
+	if !ok {
+		return 0
+	}
+	size, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ)
+	if err != nil {
+		return 0
+	}
+	return int(size.Col)
+}
+
+// FitTable drops columns from the right until the table fits width, and returns the headers of
+// the dropped columns. rows[0] is the header. The first column is always kept, and a width of
+// zero keeps all columns.
+func FitTable(rows [][]string, width int) (kept [][]string, dropped []string) {
+	const gap = 2 // padding used by NewTable
+	names := rows[0]
+	remaining := width
+	fitting := 0
+	for column := range names {
+		widest := 0
+		for _, cells := range rows {
+			widest = max(widest, utf8.RuneCountInString(cells[column]))
+		}
+		if width > 0 && column > 0 && widest > remaining {
+			break
+		}
+		remaining -= widest + gap
+		fitting++
+	}
+	for _, cells := range rows {
+		kept = append(kept, cells[:fitting])
+	}
+	return kept, names[fitting:]
+}
