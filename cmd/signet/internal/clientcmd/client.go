@@ -182,18 +182,22 @@ func warnIfRejected(cmd *cobra.Command, file, id string) {
 		return
 	}
 	registry, err := cli.ReadClients(cfg)
+	errs := []error{err}
 	if err == nil {
 		if _, ok := registry.Lookup(id); !ok {
 			cmd.PrintErrf("warning: replicas will not find the client in %s: they only read .yaml and .yml files\n", file)
 		}
-		err = errors.Join(registry.Errors()...)
+		errs = registry.Errors()
 	}
-	if err == nil {
-		return
-	}
-	for line := range strings.SplitSeq(err.Error(), "\n") {
-		if strings.Contains(line, ": clients["+id+"].") {
-			cmd.PrintErrln("warning: replicas will reject the client: " + line)
+	for _, err := range errs {
+		invalid, ok := errors.AsType[*clients.Error](err)
+		if !ok {
+			continue
+		}
+		for _, v := range invalid.Violations {
+			if strings.HasPrefix(v.Where, "clients["+id+"].") {
+				cmd.PrintErrln("warning: replicas will reject the client: " + v.In(filepath.Base(invalid.Path)).Text())
+			}
 		}
 	}
 }
