@@ -135,10 +135,10 @@ func TestReader(t *testing.T) {
 		status int
 		body   string
 	}{
-		"Content-Length":           {stream: "HTTP/1.1 200 OK\r\ncontent-length:  2\t\r\nX: y\r\n\r\nab", status: 200, body: "ab"},
-		"a status without a text":  {stream: "HTTP/1.1 404\r\nContent-Length: 1\r\n\r\na", status: 404, body: "a"},
-		"chunks":                   {stream: chunked + "2\r\nab\r\nA\r\n0123456789\r\n0\r\n\r\n", status: 200, body: "ab0123456789"},
-		"an answer after a longer": {stream: chunked + "response after a longer one", status: 503, body: "x"},
+		"Content-Length":              {stream: "HTTP/1.1 200 OK\r\ncontent-length:  2\t\r\nX: y\r\n\r\nab", status: 200, body: "ab"},
+		"a status without a text":     {stream: "HTTP/1.1 404\r\nContent-Length: 1\r\n\r\na", status: 404, body: "a"},
+		"chunks":                      {stream: chunked + "2\r\nab\r\nA\r\n0123456789\r\n0\r\n\r\n", status: 200, body: "ab0123456789"},
+		"response after a longer one": {stream: chunked + "3\r\nabc\r\n0\r\n\r\nHTTP/1.1 503 No\r\nContent-Length: 1\r\n\r\nx", status: 503, body: "x"},
 	} {
 		status, body, err := readLast(test.stream)
 		if err != nil {
