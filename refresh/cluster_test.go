@@ -14,27 +14,26 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestSilentNode: one node of a cluster stops answering. Sessions whose keys are all on other nodes
-// can still be used, listed and revoked.
-func TestSilentNode(t *testing.T) {
+// When a cluster node hangs, sessions with no keys on it can still be used, listed and revoked.
+func TestUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 3})
-	cluster.Isolate(t) // so that the other nodes still answer when one is halted
+	cluster.Isolate(t) // keeps the other nodes serving while one is halted
 	client := dialCluster(t, cluster)
 	store := refreshtest.New(refresh.Config{Redis: client, Keys: refreshtest.NewKeys(), Timeout: 10 * time.Second})
 
-	// The node to halt must not store the keys of the client "login".
-	clientsNode, _ := cluster.Owner(t, "signet:nc:"+hashTag("login"))
-	silent := (clientsNode + 1) % len(cluster.Masters)
-	session := createAwayFrom(t, cluster, store, silent)
+	// Halt a node that does not hold the keys of client "login".
+	clientNode, _ := cluster.Owner(t, "signet:nc:"+hashTag("login"))
+	silent := (clientNode + 1) % len(cluster.Masters)
+	session := createOffNode(t, cluster, store, silent)
 	cluster.Masters[silent].Halt(t)
 
-	// go-redis sends a command without a key to a random node. The store must not use such commands,
-	// and the repeats make it likely that one of them would go to the silent node.
+	// The store must avoid keyless commands, which go-redis sends to a random node. Repeat so
+	// that any such command is likely to hit the halted one.
 	for range 2 * len(cluster.Masters) {
 		denied, err := store.Denied(t.Context(), refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: session.ClientID})
 		if err != nil || denied {
-			t.Fatalf("denied %v, %v, want false", denied, err)
+			t.Fatalf("Denied = %v, %v, want false", denied, err)
 		}
 		page, _, err := store.List(t.Context(), refresh.ListRequest{Owner: refresh.Owner{Subject: session.Subject}})
 		if err != nil || len(page) != 1 {
@@ -42,7 +41,7 @@ func TestSilentNode(t *testing.T) {
 		}
 	}
 	if ended, err := store.Revoke(t.Context(), session.SID, refresh.Owner{ClientID: session.ClientID}); err != nil || !ended {
-		t.Fatalf("ended %v, %v, want true", ended, err)
+		t.Fatalf("Revoke = %v, %v, want true", ended, err)
 	}
 }
 
@@ -61,11 +60,11 @@ func dialCluster(t *testing.T, cluster *redistest.Cluster) *redis.ClusterClient 
 	return client
 }
 
-// createAwayFrom creates a session that has no keys on the given node. It tries random subjects until
-// it finds one. The keys of the client "login" must be on other nodes.
-func createAwayFrom(t *testing.T, cluster *redistest.Cluster, store *refresh.Store, node int) refresh.Session {
+// createOffNode tries random subjects until it creates a session with no keys on node. The keys
+// of client "login" must be elsewhere already.
+func createOffNode(t *testing.T, cluster *redistest.Cluster, store *refresh.Store, node int) refresh.Session {
 	t.Helper()
-	isAway := func(key string) bool {
+	offNode := func(key string) bool {
 		owner, _ := cluster.Owner(t, key)
 		return owner != node
 	}
@@ -74,13 +73,13 @@ func createAwayFrom(t *testing.T, cluster *redistest.Cluster, store *refresh.Sto
 		if err != nil {
 			t.Fatal(err)
 		}
-		if isAway("signet:s:"+session.SID) && isAway("signet:u:"+hashTag(session.Subject)) {
+		if offNode("signet:s:"+session.SID) && offNode("signet:u:"+hashTag(session.Subject)) {
 			return session
 		}
 	}
 }
 
-// hashTag returns the part of a key that stands for a subject or a client.
+// hashTag returns the part of a key that identifies a subject or client.
 func hashTag(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return "{" + base64.RawURLEncoding.EncodeToString(sum[:])[:22] + "}"

@@ -12,13 +12,13 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestMiniredis runs the conformance suite with miniredis, which needs no Redis on this machine.
+// TestMiniredis runs the conformance suite without needing a Redis server.
 func TestMiniredis(t *testing.T) {
 	t.Parallel()
 	refreshtest.Run(t, startMiniredis)
 }
 
-// startMiniredis starts a miniredis server, whose clock only moves when the test calls Advance.
+// startMiniredis starts a miniredis server whose clock moves only on Advance.
 func startMiniredis(t *testing.T) refreshtest.Harness {
 	t.Helper()
 	server := miniredis.RunT(t)
@@ -37,14 +37,14 @@ func startMiniredis(t *testing.T) refreshtest.Harness {
 			mu.Lock()
 			defer mu.Unlock()
 			now = now.Add(d)
-			server.SetTime(now)   // the answer to TIME
+			server.SetTime(now)   // for TIME
 			server.FastForward(d) // deletes expired keys
 		},
 	}
 }
 
-// dial returns a client with the settings that refresh.Config.Redis needs: it does not retry by itself,
-// and it obeys the deadlines of contexts. Its timeouts are long enough for a server on a busy machine.
+// dial returns a client configured as refresh.Config.Redis requires, with timeouts that tolerate
+// a busy machine.
 func dial(t *testing.T, addr string) *redis.Client {
 	t.Helper()
 	const timeout = 10 * time.Second
@@ -60,16 +60,15 @@ func dial(t *testing.T, addr string) *redis.Client {
 	return client
 }
 
-// TestRedis runs the conformance suite with a real Redis. On a machine without redis-server the test
-// is skipped, or fails if SIGNET_TEST_STRICT is set.
+// TestRedis runs the conformance suite against a real Redis. Without redis-server it is skipped,
+// or fails if SIGNET_TEST_STRICT is set.
 func TestRedis(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Server(t)
 	refreshtest.Run(t, func(t *testing.T) refreshtest.Harness { return openReal(t, addr) })
 }
 
-// openReal connects to a real server. Its clock cannot be set, so Advance waits. Grace is short, because
-// the tests wait for a few times this duration.
+// openReal connects to a real server. Advance has to wait in real time, so Grace is short.
 func openReal(t *testing.T, addr string) refreshtest.Harness {
 	t.Helper()
 	client := dial(t, addr)

@@ -12,125 +12,121 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// An index is a sorted set in Redis with the sids of all sessions of a subject, or of a client.
-// The score of an entry is the time at which the session began. A login writes the index entries
-// before the session's record, so no session is missing in its indexes. But an index may contain
-// other entries: of sessions that have ended, of logins that failed before they stored a record,
-// and whatever another program writes into Redis.
+// An index is a Redis sorted set of a subject's or client's session IDs, scored by creation
+// time. Entries are written before the record, so an index contains every session. It may
+// also contain ended sessions, failed logins and whatever other programs have written.
 
-// entry is an entry of an index. Lists read an index from the highest score down, and entries with the same
-// score from the highest sid down.
+// An entry is a member of an index. Indexes are read in descending order of score, then sid.
 type entry struct {
-	begins int64 // the score, in ms
-	sid    string
+	start int64 // the score, in ms
+	sid   string
 }
 
-// entryOf limits the score to the range of times. Only another program can have written one outside it.
+// entryOf clamps score to the valid time range, which only a foreign write can exceed.
 func entryOf(sid string, score float64) entry {
-	return entry{begins: int64(min(max(0, score), maxTime)), sid: sid}
+	return entry{start: int64(min(max(0, score), maxTime)), sid: sid}
 }
 
-// storingTime is the longest time that a login takes between writing its index entry and its
-// record. If an entry is older and has no record, it belongs to no session.
-const storingTime = time.Minute
+// maxCreateDelay is the longest a login takes between writing its index entry and its record.
+// An older entry without a record is an orphan.
+const maxCreateDelay = time.Minute
 
-// errEndsBeforeBegin means that the end that the caller wants is in the past by Redis' clock, or comes before
-// a not-before. Signet wants ends in the far future. So a clock must be wrong, and the error counts as an
-// outage.
-var errEndsBeforeBegin = errors.New("the session would be over before it begins")
+// errEmptyLifetime indicates that the requested expiry is already past on the Redis clock, or
+// precedes a revoked-before time. Signet only requests distant expiries, so this implies
+// clock skew and is treated as an outage.
+var errEmptyLifetime = errors.New("the session would expire before it starts")
 
-// In a cluster the two indexes may be on two nodes, whose clocks differ. But both entries must contain the same
-// time, at which the session begins. So the time is taken from the clock of the client's index, and used for the
-// subject's index as well. For the node of the subject's index this time may be in the future. RevokeAll still ends
-// the session, because it never sets a not-before that is earlier than the newest entry of the index.
-func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) (begins, ends int64, err error) {
-	latestEnd := int64(maxTime)
+// addToIndexes adds a session to its client's and subject's indexes, and returns its creation
+// and expiry times. In a cluster the indexes may be on nodes with different clocks, so both
+// entries use the time of the client's node. That may be in the future for the subject's
+// node, but RevokeAll still covers the session because it never sets a revoked-before time
+// earlier than the newest entry.
+func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) (start, expiry int64, err error) {
+	maxExpiry := int64(maxTime)
 	if !session.ExpiresAt.IsZero() {
-		latestEnd = min(latestEnd, session.ExpiresAt.UnixMilli())
+		maxExpiry = min(maxExpiry, session.ExpiresAt.UnixMilli())
 	}
 	client := Owner{ClientID: session.ClientID}
 	subject := Owner{Subject: session.Subject}
-	clientNotBefores := []string{s.keyspace.notBefore(client)}
-	subjectNotBefores := []string{s.keyspace.notBefore(subject), s.keyspace.notBefore(session.owner())}
-	const now = 0 // for addToIndex, 0 means the present time
-	inClients, err := s.addToIndex(ctx, client, clientNotBefores, sid, now, latestEnd)
+	clientRevokedBefores := []string{s.keyspace.revokedBefore(client)}
+	subjectRevokedBefores := []string{s.keyspace.revokedBefore(subject), s.keyspace.revokedBefore(session.owner())}
+	const now = 0 // addToIndex substitutes the current time
+	clientResult, err := s.addToIndex(ctx, client, clientRevokedBefores, sid, now, maxExpiry)
 	if err != nil {
 		return 0, 0, err
 	}
-	inSubjects, err := s.addToIndex(ctx, subject, subjectNotBefores, sid, inClients.begins, latestEnd)
+	subjectResult, err := s.addToIndex(ctx, subject, subjectRevokedBefores, sid, clientResult.start, maxExpiry)
 	if err != nil {
 		return 0, 0, err
 	}
-	if inSubjects.begins > inClients.begins {
-		// A not-before of the subject made the session begin later.
-		_, err := s.addToIndex(ctx, client, clientNotBefores, sid, inSubjects.begins, latestEnd)
+	if subjectResult.start > clientResult.start {
+		// The subject's revoked-before time delayed the start.
+		_, err := s.addToIndex(ctx, client, clientRevokedBefores, sid, subjectResult.start, maxExpiry)
 		if err != nil {
 			return 0, 0, err
 		}
 	}
-	s.prune(ctx, client, inClients)
-	s.prune(ctx, subject, inSubjects)
-	return inSubjects.begins, inSubjects.ends, nil
+	s.prune(ctx, client, clientResult)
+	s.prune(ctx, subject, subjectResult)
+	return subjectResult.start, subjectResult.expiry, nil
 }
 
-type indexAnswer struct {
-	begins, ends int64   // of the new session, in ms
-	sample       []entry // other entries of the index, picked at random for prune
+type indexResult struct {
+	start, expiry int64   // of the new session, in ms
+	sample        []entry // random other entries, for prune
 }
 
-// The session begins at the time begin, in ms, or at Redis' present time if begin is 0. It lasts for
-// Config.Absolute, or until latestEnd, in ms, if that is earlier.
+// addToIndex adds a session that starts at begin, or at the current Redis time if begin is 0,
+// and expires after Config.Absolute or at maxExpiry, whichever is sooner. Times are in ms.
 //
-// A not-before can be in the future if Redis' clock was set back. It must not end the new session, because the user
-// has logged in after the revocation. So the session begins after all not-befores that apply to it, if these are
-// later than begin.
-func (s *Store) addToIndex(ctx context.Context, o Owner, notBefores []string, sid string, begin, latestEnd int64) (indexAnswer, error) {
-	keys := append([]string{s.keyspace.index(o)}, notBefores...)
-	answer := s.run(ctx, indexScript, keys, sid, s.cfg.Absolute.Milliseconds(), latestEnd, begin)
-	added, err := parseIndexAnswer(answer)
+// If the Redis clock was set back, a revoked-before time can be in the future. It must not
+// affect a login that happened after the revocation, so the start is moved past it.
+func (s *Store) addToIndex(ctx context.Context, o Owner, revokedBefores []string, sid string, begin, maxExpiry int64) (indexResult, error) {
+	keys := append([]string{s.keyspace.index(o)}, revokedBefores...)
+	reply := s.run(ctx, indexScript, keys, sid, s.cfg.Absolute.Milliseconds(), maxExpiry, begin)
+	added, err := parseIndexResult(reply)
 	return added, unavailable("indexing a session", err)
 }
 
-// parseIndexAnswer parses the answer of the index script: when the session begins, when it ends, and then pairs of
-// a sid and its score.
-func parseIndexAnswer(cmd *redis.Cmd) (parsed indexAnswer, err error) {
-	answer, err := cmd.StringSlice()
+// parseIndexResult parses index.lua's result: start, expiry, then (sid, score) pairs.
+func parseIndexResult(cmd *redis.Cmd) (parsed indexResult, err error) {
+	reply, err := cmd.StringSlice()
 	if err != nil {
-		return indexAnswer{}, err
+		return indexResult{}, err
 	}
-	if len(answer) < 2 || len(answer)%2 != 0 {
-		return indexAnswer{}, errMalformedAnswer
+	if len(reply) < 2 || len(reply)%2 != 0 {
+		return indexResult{}, errMalformedResult
 	}
-	parsed.begins, err = strconv.ParseInt(answer[0], 10, 64)
+	parsed.start, err = strconv.ParseInt(reply[0], 10, 64)
 	if err != nil {
-		return indexAnswer{}, err
+		return indexResult{}, err
 	}
-	parsed.ends, err = strconv.ParseInt(answer[1], 10, 64)
+	parsed.expiry, err = strconv.ParseInt(reply[1], 10, 64)
 	if err != nil {
-		return indexAnswer{}, err
+		return indexResult{}, err
 	}
-	if parsed.ends <= parsed.begins {
-		return indexAnswer{}, errEndsBeforeBegin
+	if parsed.expiry <= parsed.start {
+		return indexResult{}, errEmptyLifetime
 	}
-	for pair := range slices.Chunk(answer[2:], 2) {
+	for pair := range slices.Chunk(reply[2:], 2) {
 		score, err := strconv.ParseFloat(pair[1], 64)
 		if err != nil {
-			return indexAnswer{}, err
+			return indexResult{}, err
 		}
 		parsed.sample = append(parsed.sample, entryOf(pair[0], score))
 	}
 	return parsed, nil
 }
 
-// prune checks only the few random entries that the index script returned with a login. That is enough to keep the
-// size of the index in proportion to the number of active sessions. Errors are ignored: a later login tries again.
-func (s *Store) prune(ctx context.Context, o Owner, added indexAnswer) {
-	// Sessions that began within the idle time are probably still active, so their entries are not
-	// worth a look-up. The new session has usually begun just now. If it begins later, after a
-	// not-before in the future, prune only looks up some entries in vain.
+// prune removes orphans among the few entries sampled at each login, which is enough to keep
+// the index proportional to the number of active sessions. Errors are left to a later login.
+func (s *Store) prune(ctx context.Context, o Owner, added indexResult) {
+	// Skip sessions created within the idle timeout, which are probably still active. The new
+	// session's start stands in for the current time; if a future revoked-before time moved
+	// it, the only cost is a few extra lookups.
 	idle := s.cfg.Idle.Milliseconds()
-	isYoung := func(e entry) bool { return e.begins >= added.begins-idle }
-	old := slices.DeleteFunc(added.sample, isYoung)
+	recent := func(e entry) bool { return e.start >= added.start-idle }
+	old := slices.DeleteFunc(added.sample, recent)
 	if len(old) == 0 {
 		return
 	}
@@ -141,7 +137,8 @@ func (s *Store) prune(ctx context.Context, o Owner, added indexAnswer) {
 	s.removeFromIndex(ctx, o, orphansOf(old, records, now))
 }
 
-// records[i] is the record of entries[i], or "" if there is none.
+// orphansOf returns the sids of orphaned entries. records[i] is the record for entries[i], or
+// "" if there is none.
 func orphansOf(entries []entry, records []string, now int64) (sids []string) {
 	for i, e := range entries {
 		if isOrphan(e, records[i], now) {
@@ -151,9 +148,9 @@ func orphansOf(entries []entry, records []string, now int64) (sids []string) {
 	return sids
 }
 
-// now is Redis' time, in ms.
+// isOrphan reports whether e is too old to still lack a record. now is the Redis time in ms.
 func isOrphan(e entry, record string, now int64) bool {
-	return record == "" && e.begins < now-storingTime.Milliseconds()
+	return record == "" && e.start < now-maxCreateDelay.Milliseconds()
 }
 
 func sidsOf(entries []entry) []string {
@@ -164,7 +161,7 @@ func sidsOf(entries []entry) []string {
 	return sids
 }
 
-// A failure does no harm: entries that stay in the index are removed another time.
+// removeFromIndex is best effort. Leftover entries are pruned later.
 func (s *Store) removeFromIndex(ctx context.Context, o Owner, sids []string) {
 	if len(sids) == 0 {
 		return
@@ -172,24 +169,24 @@ func (s *Store) removeFromIndex(ctx context.Context, o Owner, sids []string) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	if err := s.cfg.Redis.ZRem(ctx, s.keyspace.index(o), sids).Err(); err != nil {
-		s.cfg.Logger.DebugContext(ctx, "pruning an index of sessions", "error", err)
+		s.cfg.Logger.DebugContext(ctx, "cannot prune a session index", "error", err)
 	}
 }
 
-// Owner selects sessions and access tokens by their subject, by their client, or by both. An empty
-// field selects all: an Owner with only a Subject has the subject's sessions at every client.
+// An Owner selects sessions and access tokens by subject, client or both. An empty field
+// matches anything.
 type Owner struct{ Subject, ClientID string }
 
-// keyspace is the prefix of all keys of a deployment in Redis. The keys of an owner contain hashes of the subject
-// and the client, and not their names.
+// A keyspace is a deployment's Redis key prefix. Subjects and client IDs appear in keys only
+// as hashes.
 //
-// A script can only use keys that are in the same slot of a Redis Cluster. So the keys of an owner's index and
-// not-before have the same hash tag, which is the part in braces.
+// In a cluster, a script's keys must all be in one slot, so an owner's index and
+// revoked-before keys share a hash tag (the part in braces).
 type keyspace string
 
 func (k keyspace) session(sid string) string { return string(k) + "s:" + sid }
 
-// 22 characters of base64url are 132 bits.
+// hashed returns a 132-bit hash of name, as 22 base64url characters.
 func hashed(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return base64.RawURLEncoding.EncodeToString(sum[:])[:22]
@@ -197,8 +194,8 @@ func hashed(name string) string {
 
 func hashTag(name string) string { return "{" + hashed(name) + "}" }
 
-// There is no index for a subject at one client: for such an owner, index returns the key of the subject's index,
-// which also contains the sessions at other clients.
+// index returns the key of o's index. There are no per-subject-and-client indexes, so such an
+// owner gets the subject's index, which spans all clients.
 func (k keyspace) index(o Owner) string {
 	if o.Subject == "" {
 		return string(k) + "c:" + hashTag(o.ClientID)
@@ -206,7 +203,7 @@ func (k keyspace) index(o Owner) string {
 	return string(k) + "u:" + hashTag(o.Subject)
 }
 
-func (k keyspace) notBefore(o Owner) string {
+func (k keyspace) revokedBefore(o Owner) string {
 	switch {
 	case o.Subject == "":
 		return string(k) + "nc:" + hashTag(o.ClientID)
@@ -217,20 +214,20 @@ func (k keyspace) notBefore(o Owner) string {
 	}
 }
 
-// notBefores returns the keys of the three not-befores that apply to a session: those of its subject, of its client, and
-// of the subject at the client. The owner must have both.
-func (k keyspace) notBefores(o Owner) []string {
-	return append(k.clientNotBefores(o), k.notBefore(Owner{Subject: o.Subject}))
+// revokedBefores returns the three revoked-before keys that apply to a session: the
+// subject's, the client's and the pair's. Both fields of o must be set.
+func (k keyspace) revokedBefores(o Owner) []string {
+	return append(k.clientRevokedBefores(o), k.revokedBefore(Owner{Subject: o.Subject}))
 }
 
-func (k keyspace) clientNotBefores(o Owner) []string {
-	return []string{k.notBefore(o), k.notBefore(Owner{ClientID: o.ClientID})}
+func (k keyspace) clientRevokedBefores(o Owner) []string {
+	return []string{k.revokedBefore(o), k.revokedBefore(Owner{ClientID: o.ClientID})}
 }
 
-func (o Owner) has(s *Session) bool {
-	isSubjects := o.Subject == "" || o.Subject == s.Subject
-	isClients := o.ClientID == "" || o.ClientID == s.ClientID
-	return isSubjects && isClients
+func (o Owner) owns(s *Session) bool {
+	subjectMatches := o.Subject == "" || o.Subject == s.Subject
+	clientMatches := o.ClientID == "" || o.ClientID == s.ClientID
+	return subjectMatches && clientMatches
 }
 
 func (s *Session) owner() Owner { return Owner{Subject: s.Subject, ClientID: s.ClientID} }

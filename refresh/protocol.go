@@ -9,71 +9,66 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// This file calls protocol.lua, the script that judges refresh tokens.
-
-// outcome is what the protocol script decided about a token.
+// An outcome is protocol.lua's decision about a token.
 type outcome string
 
-// The outcomes after which the session is still active. After the first five a commit returns a
-// new token.
+// Outcomes that leave the session active. For the first five, a commit returns a new token.
 const (
-	outcomeCurrent   outcome = "current"   // the token is the newest one
-	outcomeAgain     outcome = "again"     // Redis received the same commit twice
-	outcomeGrace     outcome = "grace"     // a repeat within the grace, which gets the same new token
-	outcomeReplaced  outcome = "replaced"  // a late repeat, whose new token replaces the lost one
-	outcomeForward   outcome = "forward"   // the token is newer than the record: Redis lost a write
-	outcomeOvertaken outcome = "overtaken" // newer refreshes of the session came just before
-	outcomeLate      outcome = "late"      // the commit arrived after its caller had given up
+	outcomeCurrent    outcome = "current"   // the newest token
+	outcomeDuplicate  outcome = "again"     // the same commit was delivered twice
+	outcomeGrace      outcome = "grace"     // a retry within the grace period; gets the same new token
+	outcomeReplaced   outcome = "replaced"  // a late retry; its new token replaces the lost one
+	outcomeForward    outcome = "forward"   // newer than the record, because Redis lost a write
+	outcomeSuperseded outcome = "overtaken" // more recent refreshes just consumed the token
+	outcomeLate       outcome = "late"      // the commit arrived after its caller gave up
 )
 
-// The outcomes for which the session is revoked, and those that find no active session.
+// Outcomes that revoke the session or find no active one.
 const (
-	outcomeReuse      outcome = "reuse"       // the token was used before
-	outcomeRolledBack outcome = "rolled_back" // the token is much newer than the record
+	outcomeReuse      outcome = "reuse"       // already used
+	outcomeRolledBack outcome = "rolled_back" // far newer than the record
 	outcomeRevoked    outcome = "revoked"
-	outcomeUnreported outcome = "unreported" // revoked, but no request has reported a reuse
+	outcomeUnreported outcome = "unreported" // revoked, but no reuse has been reported
 	outcomeExpired    outcome = "expired"
-	outcomeAbsent     outcome = "absent" // there is no record
+	outcomeAbsent     outcome = "absent" // no record
 	outcomeBad        outcome = "bad"    // the record is not what Signet wrote
 )
 
-// verdict is an answer of the protocol script about a token.
+// A verdict is a result from protocol.lua.
 type verdict struct {
 	outcome outcome
-	now     int64   // Redis' time, in ms
-	record  *record // the session's record; nil = there is none, or it cannot be parsed
+	now     int64   // Redis time in ms
+	record  *record // nil if missing or unparsable
 }
 
-var errMalformedAnswer = errors.New("redis answered a script in an unknown form")
+var errMalformedResult = errors.New("unexpected script result from Redis")
 
-// judge runs the protocol script, which returns the verdict on the token of an attempt. The mode
-// says what the script does then: "check" writes nothing, "commit" rotates the token, and "end"
-// revokes the session for a reuse or a rollback. protocol.lua lists the further arguments of each
-// mode.
-func (s *Store) judge(ctx context.Context, a *Attempt, mode string, more ...any) (verdict, error) {
-	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // the zero time is before 1970
+// evaluate runs protocol.lua on a's token. Mode "check" is read-only, "commit" rotates the
+// token, and "end" revokes the session for reuse or rollback. The script documents each
+// mode's extra arguments.
+func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, more ...any) (verdict, error) {
+	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // the zero Time is negative
 	args := append([]any{
-		mode, a.token.generation, a.terms.Grace.Milliseconds(), a.terms.LostAfter.Milliseconds(), rollbackUntil,
+		mode, a.token.generation, a.policy.Grace.Milliseconds(), a.policy.LostAfter.Milliseconds(), rollbackUntil,
 	}, more...)
-	answer, err := s.run(ctx, protocolScript, []string{s.keyspace.session(a.sid)}, args...).StringSlice()
+	reply, err := s.run(ctx, protocolScript, []string{s.keyspace.session(a.sid)}, args...).StringSlice()
 	if err != nil {
 		return verdict{}, err
 	}
-	if len(answer) != 3 {
-		return verdict{}, errMalformedAnswer
+	if len(reply) != 3 {
+		return verdict{}, errMalformedResult
 	}
-	now, err := strconv.ParseInt(answer[1], 10, 64)
+	now, err := strconv.ParseInt(reply[1], 10, 64)
 	if err != nil {
-		return verdict{}, fmt.Errorf("%w: %w", errMalformedAnswer, err)
+		return verdict{}, fmt.Errorf("%w: %w", errMalformedResult, err)
 	}
-	v := verdict{outcome: outcome(answer[0]), now: now}
-	if answer[2] == "" {
+	v := verdict{outcome: outcome(reply[0]), now: now}
+	if reply[2] == "" {
 		return v, nil
 	}
-	r, ok := parseRecord(answer[2])
+	r, ok := parseRecord(reply[2])
 	if !ok || r.revoked {
-		// The script returns a record only if it is that of an active session. If parseRecord does
-		// not agree, the record is not trusted.
+		// The script only returns active records. Distrust one that parseRecord disagrees with.
 		v.outcome = outcomeBad
 		return v, nil
 	}
@@ -81,14 +76,13 @@ func (s *Store) judge(ctx context.Context, a *Attempt, mode string, more ...any)
 	return v, nil
 }
 
-// retryIfAnswerLost makes a call, and repeats the call once if there was no answer, because without the
-// new token the client would lose its session. The call must be safe to repeat. If Redis answered with
-// an error, such as OOM, READONLY or NOREPLICAS, the call is not repeated: Redis would answer the same
-// again.
-func retryIfAnswerLost(call func() (verdict, error)) (v verdict, isRepeated bool, err error) {
+// retryOnLostResponse runs call, which must be idempotent, and retries once if there is no
+// response, because a client that misses its new token loses its session. It does not retry
+// Redis errors such as OOM, READONLY or NOREPLICAS, which would only recur.
+func retryOnLostResponse(call func() (verdict, error)) (v verdict, retried bool, err error) {
 	v, err = call()
-	_, isAnswer := errors.AsType[redis.Error](err)
-	if err == nil || isAnswer || errors.Is(err, errMalformedAnswer) {
+	_, fromServer := errors.AsType[redis.Error](err)
+	if err == nil || fromServer || errors.Is(err, errMalformedResult) {
 		return v, false, err
 	}
 	v, err = call()

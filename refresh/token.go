@@ -12,65 +12,64 @@ import (
 	"strings"
 )
 
-// The package's documentation has the format of a token. Its numbers are big-endian.
+// See the package documentation for the token format. Numbers are big-endian.
 const (
-	tokenPrefix  = "sgr_" // public, for secret scanners to find
+	tokenPrefix  = "sgr_" // lets secret scanners recognize tokens
 	tokenVersion = 1
-	signedLen    = 1 + 2 + 16 + 4 // the part that the MAC protects
+	signedLen    = 1 + 2 + 16 + 4 // the part covered by the MAC
 	rawLen       = signedLen + sha256.Size
-	// TokenLength is the length of every refresh token, in characters: 4 for the prefix, and 74 for
-	// rawLen bytes in base64url.
+	// TokenLength is the length of every refresh token: 4 characters of prefix and 74 of
+	// base64url.
 	TokenLength = 78
 
 	maxMACVersion = math.MaxUint16
 	firstToken    = 1 // the generation of a session's first token
 )
 
-// IsToken reports whether a text begins like a refresh token. Access tokens begin differently. A text
-// that begins like a refresh token may still be forged.
+// IsToken reports whether text has the refresh token prefix, which distinguishes it from an
+// access token. It does not validate the token.
 func IsToken(text string) bool { return strings.HasPrefix(text, tokenPrefix) }
 
-// Family is the secret name of a session: 128 random bits, which only its refresh tokens
-// contain. Nobody can make a token from the family alone.
+// A Family is a session's secret identifier: 128 random bits that appear only in its refresh
+// tokens. The family alone is not enough to forge a token.
 type Family [16]byte
 
-// NewFamily draws a new family. Its SID is known before the session is
-// stored, because the first access token is signed first.
+// NewFamily returns a random family. It is separate from Create because the first access token
+// needs the SID and is signed before the session is stored.
 func NewFamily() (f Family) {
-	_, _ = rand.Read(f[:]) // it never fails
+	_, _ = rand.Read(f[:]) // never fails
 	return f
 }
 
-// SID returns the public id of the session, as in the `sid` claim and the sessions API. It is a
-// hash, from which nobody can compute the family.
+// SID returns the public session ID used in the sid claim and the sessions API. It is a one-way
+// hash of the family.
 func (f Family) SID() string {
 	sum := sha256.Sum256(f[:])
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
 }
 
-// IsSID reports whether a text has the form of a sid. Other texts are never looked up in Redis.
+// IsSID reports whether text is a well-formed sid. Nothing else is looked up in Redis.
 func IsSID(text string) bool {
 	sum, err := base64.RawURLEncoding.DecodeString(text)
-	return err == nil && len(sum) == 16 && len(text) == 22 // 22, because the decoder ignores line breaks
+	return err == nil && len(sum) == 16 && len(text) == 22 // check both, since the decoder ignores newlines
 }
 
-// String returns the sid, so that a family never gets into a log.
+// String prints the sid, which keeps the family out of logs.
 func (f Family) String() string { return "session " + f.SID() }
 
-// presented is a token taken apart. Until its MAC is checked, it may be forged.
-type presented struct {
+// A parsedToken is a decoded token. It is untrusted until its MAC is verified.
+type parsedToken struct {
 	macVersion int
 	family     Family
 	generation uint32
-	signed     []byte // the bytes that the MAC protects
+	signed     []byte // the bytes covered by the MAC
 	mac        []byte
 }
 
-// parse takes a token apart, without a check of its MAC. It accepts only one text for each
-// token. base64 decoders ignore newlines and the spare bits of the last character, so the
-// decoded bytes are encoded again and compared.
-func parse(token string) (presented, bool) {
-	var p presented
+// parse decodes a token without verifying its MAC. It re-encodes the bytes to accept only the
+// canonical form, because base64 decoders ignore newlines and trailing bits.
+func parse(token string) (parsedToken, bool) {
+	var p parsedToken
 	if len(token) != TokenLength || token[:len(tokenPrefix)] != tokenPrefix {
 		return p, false
 	}
@@ -78,13 +77,13 @@ func parse(token string) (presented, bool) {
 	if err != nil || len(raw) != rawLen || raw[0] != tokenVersion || encode(raw) != token {
 		return p, false
 	}
-	return presented{
+	return parsedToken{
 		macVersion: int(binary.BigEndian.Uint16(raw[1:3])), family: Family(raw[3:19]), generation: binary.BigEndian.Uint32(raw[19:23]),
 		signed: raw[:signedLen], mac: raw[signedLen:],
 	}, true
 }
 
-// mint returns the token of a generation. The same arguments always give the same token.
+// mint returns the token for a generation. It is deterministic.
 func mint(key []byte, macVersion int, f Family, generation uint32) string {
 	raw := make([]byte, 0, rawLen)
 	raw = append(raw, tokenVersion)
@@ -104,43 +103,42 @@ func mac(key, message []byte) []byte {
 	return h.Sum(nil)
 }
 
-// MACKeys returns the secrets behind refresh tokens, one for each version of a key in Vault. *mackeys.Keys
-// implements it.
+// MACKeys provides the secrets for refresh token MACs, one per version of a Vault key. It is
+// implemented by *mackeys.Keys.
 type MACKeys interface {
-	// Current returns the version that makes new tokens, and its secret.
+	// Current returns the version to use for new tokens, and its secret.
 	Current() (version int, secret []byte, err error)
-	// Secret returns the secret of a version. ok is false if the version never existed, or if an operator
-	// has retired it by raising the key's minimum version in Vault. err means that the answer is unknown.
+	// Secret returns a version's secret. ok is false if the version never existed or has been
+	// retired in Vault. An error means that its status is unknown.
 	Secret(ctx context.Context, version int) (secret []byte, ok bool, err error)
 }
 
-// keyPair contains the two MAC keys that are derived from the secret of a version. The keys are derived
-// again for each request, which costs little. Cached keys would still be used after an operator has
-// raised the minimum version.
+// A keyPair holds the two MAC keys derived from one version's secret. Deriving them on every
+// request is cheap, whereas cached keys would outlive the version's retirement.
 type keyPair struct {
 	version int
-	token   []byte // for the MAC in a token
-	seal    []byte // for the seal of a record
+	token   []byte // for token MACs
+	record  []byte // for record MACs
 }
 
-// The two labels give two different keys, so a seal can never be the MAC of a token.
+// Separate labels ensure that a record MAC is never valid as a token MAC.
 const (
-	labelToken = "refresh token"
-	labelSeal  = "session seal"
+	labelToken  = "refresh token"
+	labelRecord = "session seal"
 )
 
 var (
-	errUnusableKey = errors.New("the MAC key's version or secret is unusable")
-	errNoKeys      = errors.New("this store holds none") // Config.Keys is nil
+	errUnusableKey = errors.New("invalid MAC key version or secret")
+	errNoKeys      = errors.New("this store has no MAC keys") // Config.Keys is nil
 )
 
-// derive returns the MAC keys of a version from its secret. It returns ErrUnavailable if the version does
-// not fit into a token, or if the secret is shorter than 128 bits.
+// derive derives the MAC keys from a version's secret. It returns ErrUnavailable if the version
+// does not fit in a token or the secret is shorter than 128 bits.
 func derive(version int, secret []byte) (keyPair, error) {
 	if version < 1 || version > maxMACVersion || len(secret) < 16 {
 		return keyPair{}, unavailable("reading the MAC key", errUnusableKey)
 	}
-	return keyPair{version: version, token: mac(secret, []byte(labelToken)), seal: mac(secret, []byte(labelSeal))}, nil
+	return keyPair{version: version, token: mac(secret, []byte(labelToken)), record: mac(secret, []byte(labelRecord))}, nil
 }
 
 func (s *Store) currentKeys() (keyPair, error) {
@@ -154,8 +152,8 @@ func (s *Store) currentKeys() (keyPair, error) {
 	return derive(version, secret)
 }
 
-// keysOf returns the keys of the version that a token or a record names. It returns ErrInvalid if
-// the version is below the minimum or never existed.
+// keysOf returns the keys for a version named in a token or record, or ErrInvalid if the version
+// is retired or never existed.
 func (s *Store) keysOf(ctx context.Context, version int) (keyPair, error) {
 	if version < 1 || version > maxMACVersion {
 		return keyPair{}, invalid(CauseRetiredKey)
@@ -173,9 +171,9 @@ func (s *Store) keysOf(ctx context.Context, version int) (keyPair, error) {
 	return derive(version, secret)
 }
 
-// authenticate parses a token and checks its MAC. So a malformed or forged token is refused
-// before anything is sent to Redis.
-func (s *Store) authenticate(ctx context.Context, token string) (presented, error) {
+// authenticate parses a token and verifies its MAC, so that malformed and forged tokens never
+// reach Redis.
+func (s *Store) authenticate(ctx context.Context, token string) (parsedToken, error) {
 	p, ok := parse(token)
 	if !ok {
 		return p, invalid(CauseMalformed)

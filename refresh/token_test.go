@@ -19,15 +19,15 @@ import (
 	"signet/refresh/refreshtest"
 )
 
-// hmacOf returns HMAC-SHA256. The tests do not use the function of the package, which they test.
+// hmacOf computes HMAC-SHA256 independently of the package under test.
 func hmacOf(key []byte, message string) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(message))
 	return h.Sum(nil)
 }
 
-// TestFormats creates a session and compares its token, sid and record with ones that are built
-// here according to the comments in store.go and session.go.
+// TestFormats checks the token, sid and record against the formats documented in store.go and
+// session.go.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	h := startMiniredis(t)
@@ -50,55 +50,53 @@ func TestFormats(t *testing.T) {
 	mac := hmacOf(hmacOf(secret, "refresh token"), signed)
 	wantToken := "sgr_" + base64.RawURLEncoding.EncodeToString([]byte(signed+string(mac)))
 	if token != wantToken || len(token) != 78 {
-		t.Errorf("token %s of %d characters, want %s of 78", token, len(token), wantToken)
+		t.Errorf("got token %s (length %d), want %s (length 78)", token, len(token), wantToken)
 	}
 
 	// The sid: the first half of the family's SHA-256.
 	sum := sha256.Sum256(family[:])
 	sid := base64.RawURLEncoding.EncodeToString(sum[:16])
 	if session.SID != sid || family.SID() != sid {
-		t.Errorf("sid %s of the session and %s of the family, want %s", session.SID, family.SID(), sid)
+		t.Errorf("got session sid %s and family sid %s, want %s", session.SID, family.SID(), sid)
 	}
 	if text := fmt.Sprint(family); strings.Contains(text, hex.EncodeToString(family[:])) {
-		t.Errorf("a family is printed as %s, which reveals it", text)
+		t.Errorf("printing a family reveals it: %s", text)
 	}
 
-	// The record: head, seal and body.
+	// The record: header, MAC and body.
 	record, err := h.Redis.Get(t.Context(), "signet:s:"+sid).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
 	body := bigEndian(createdAt, 6) + bigEndian(1700000000, 6) + `["login","user:alice","","","","https://api.example.com"]`
-	seal := hmacOf(hmacOf(secret, "session seal"), fmt.Sprintf("1 %s %d %s", sid, absoluteEnd, body))
-	wantRecord := head('a', 1) + string(seal) + body
+	tag := hmacOf(hmacOf(secret, "session seal"), fmt.Sprintf("1 %s %d %s", sid, absoluteExpiry, body))
+	wantRecord := header('a', 1) + string(tag) + body
 	if record != wantRecord {
-		t.Errorf("record\n%q, want\n%q", record, wantRecord)
+		t.Errorf("got record\n%q, want\n%q", record, wantRecord)
 	}
-	// A server that does not know PEXPIRETIME answers an error. Then this is not tested.
-	if at, err := h.Redis.PExpireTime(t.Context(), "signet:s:"+sid).Result(); err == nil && at.Milliseconds() != idleEnd {
-		t.Errorf("the key ends at %d, want %d", at.Milliseconds(), idleEnd)
+	// Skip this check if the server lacks PEXPIRETIME.
+	if at, err := h.Redis.PExpireTime(t.Context(), "signet:s:"+sid).Result(); err == nil && at.Milliseconds() != idleExpiry {
+		t.Errorf("key expires at %d, want %d", at.Milliseconds(), idleExpiry)
 	}
 }
 
-// The times of the session in TestFormats, in ms. Its idle time is one hour, and its longest life
-// three hours.
+// Times of the session in TestFormats, in ms.
 const (
-	hour        = 3_600_000
-	createdAt   = 1_800_000_000_123 // the time of the clock in startMiniredis
-	idleEnd     = createdAt + hour
-	absoluteEnd = createdAt + 3*hour
+	hour           = 3_600_000
+	createdAt      = 1_800_000_000_123 // startMiniredis's initial time
+	idleExpiry     = createdAt + hour
+	absoluteExpiry = createdAt + 3*hour
 )
 
-// head returns the head of a record, which is the part before the seal. The record is that of the session
-// in TestFormats, but with the given status and generation.
-func head(status byte, generation uint64) string {
-	const macVersion, sealVersion, repeats = 1, 1, 0
+// header returns the record header for the TestFormats session, with the given status and
+// generation.
+func header(status byte, generation uint64) string {
+	const macVersion, recordKeyVersion, repeats = 1, 1, 0
 	attempt := strings.Repeat("\x00", 16)
 	return "1" + string(status) + bigEndian(generation, 4) + bigEndian(macVersion, 2) + attempt +
-		bigEndian(createdAt, 6) + bigEndian(idleEnd, 6) + bigEndian(absoluteEnd, 6) + bigEndian(repeats, 1) + bigEndian(sealVersion, 2)
+		bigEndian(createdAt, 6) + bigEndian(idleExpiry, 6) + bigEndian(absoluteExpiry, 6) + bigEndian(repeats, 1) + bigEndian(recordKeyVersion, 2)
 }
 
-// bigEndian returns a number as big-endian bytes.
 func bigEndian(n uint64, width int) string {
 	return string(binary.BigEndian.AppendUint64(nil, n)[8-width:])
 }
@@ -108,26 +106,25 @@ func TestNewFamily(t *testing.T) {
 	first, second := refresh.NewFamily(), refresh.NewFamily()
 	const half = len(first) / 2
 	if bytes.Equal(first[:half], second[:half]) || bytes.Equal(first[half:], second[half:]) {
-		t.Errorf("the families %x and %x have a half in common", first, second)
+		t.Errorf("families %x and %x share a half", first, second)
 	}
 }
 
-// TestOneTextOneToken: only one text is accepted for each token. This is not obvious, because several
-// texts decode to the same bytes: base64 decoders ignore the spare bits of the last character.
-func TestOneTextOneToken(t *testing.T) {
+// Each token has exactly one accepted encoding, even though base64 decoders ignore the trailing
+// bits of the last character.
+func TestTokenEncodingIsCanonical(t *testing.T) {
 	t.Parallel()
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	rapid.Check(t, func(t *rapid.T) {
-		const version, restLen = 1, 54 // the first byte of a token, and the number of bytes after it
+		const version, restLen = 1, 54 // the first byte, and the length of the rest
 		raw := append([]byte{version}, rapid.SliceOfN(rapid.Byte(), restLen, restLen).Draw(t, "raw")...)
 		token := "sgr_" + base64.RawURLEncoding.EncodeToString(raw)
-		if again, ok := refresh.Reparse(token); !ok || again != token {
+		if encoded, ok := refresh.Reparse(token); !ok || encoded != token {
 			t.Fatalf("%q was not accepted", token)
 		}
 
-		// Try all 64 last characters. A token has 55 bytes, which are 440 bits: 73 characters with 6
-		// bits each, and the last character with 2 bits. So there are 4 tokens that differ only in the
-		// last character, and only 4 of the 64 texts may be accepted.
+		// A token's 440 bits fill 73 characters and 2 bits of the last, so only 4 of the 64
+		// possible last characters are canonical.
 		accepted := 0
 		for _, c := range alphabet {
 			if _, ok := refresh.Reparse(token[:refresh.TokenLength-1] + string(c)); ok {
@@ -135,47 +132,45 @@ func TestOneTextOneToken(t *testing.T) {
 			}
 		}
 		if accepted != 4 {
-			t.Fatalf("%d last characters accepted, want 4", accepted)
+			t.Fatalf("accepted %d last characters, want 4", accepted)
 		}
 	})
 }
 
-// FuzzParseToken: there is only one text for each token. So if a text is accepted as a token, parsing the
-// text and encoding the result gives the same text.
+// Any accepted token must round-trip exactly.
 func FuzzParseToken(f *testing.F) {
-	// After the prefix, "AQ" begins a token of version 1, and "AA" one of version 0, which does not exist.
+	// "AQ" encodes version 1, and "AA" the nonexistent version 0.
 	f.Add("sgr_" + strings.Repeat("A", 74))
 	f.Add("sgr_AQ" + strings.Repeat("A", 72))
 	f.Add("sgr_AQ" + strings.Repeat("A", 71) + "B")
 	f.Add("sgr_AQ" + strings.Repeat("A", 60) + "\n\n" + strings.Repeat("A", 10))
 	f.Add("")
 	f.Fuzz(func(t *testing.T, token string) {
-		if again, ok := refresh.Reparse(token); ok && (again != token || len(token) != refresh.TokenLength) {
-			t.Errorf("%q was accepted as %q", token, again)
+		if encoded, ok := refresh.Reparse(token); ok && (encoded != token || len(token) != refresh.TokenLength) {
+			t.Errorf("%q was accepted as %q", token, encoded)
 		}
 	})
 }
 
-// FuzzParseRecord: if a text is accepted as the record of an active session, parsing it and encoding
-// the result gives the same text. The only exception is the byte "repeats", which parseRecord
+// Any accepted active record must round-trip, except for the repeats byte, which parseRecord
 // ignores.
 func FuzzParseRecord(f *testing.F) {
-	const repeats = 42 // the index of that byte
-	// The head is followed by the seal, which has 32 bytes, and the body, which must not be empty.
-	f.Add(head('a', 1))
-	f.Add(head('a', 1) + strings.Repeat("s", 32) + "{}")
-	f.Add(head('r', 0))
-	f.Add(head('a', math.MaxUint32) + strings.Repeat("s", 33))
+	const repeats = 42 // offset of that byte
+	// The header is followed by a 32-byte MAC and a non-empty body.
+	f.Add(header('a', 1))
+	f.Add(header('a', 1) + strings.Repeat("s", 32) + "{}")
+	f.Add(header('r', 0))
+	f.Add(header('a', math.MaxUint32) + strings.Repeat("s", 33))
 	f.Add("1a" + strings.Repeat("\xff", 80))
-	f.Add(head('a', 1)[:repeats] + "\x01" + head('a', 1)[repeats+1:] + strings.Repeat("s", 33))
+	f.Add(header('a', 1)[:repeats] + "\x01" + header('a', 1)[repeats+1:] + strings.Repeat("s", 33))
 	f.Fuzz(func(t *testing.T, text string) {
-		again, revoked, ok := refresh.ReparseRecord(text)
+		encoded, revoked, ok := refresh.ReparseRecord(text)
 		if !ok || revoked {
 			return
 		}
 		want := text[:repeats] + "\x00" + text[repeats+1:]
-		if again != want {
-			t.Errorf("%q was encoded again as %q, want %q", text, again, want)
+		if encoded != want {
+			t.Errorf("%q was re-encoded as %q, want %q", text, encoded, want)
 		}
 	})
 }

@@ -1,10 +1,11 @@
-// Package refreshtest is the conformance suite of refresh.Store. It tests the store on whichever
-// Redis a Harness provides:
+// Package refreshtest is the conformance suite for refresh.Store. It runs against any Redis that a
+// Harness provides:
 //
 //	refreshtest.Run(t, func(t *testing.T) refreshtest.Harness { ... })
 //
-// Each test is a function that gets a fixture. Each file contains a map with the names of its tests, under
-// which they are subtests: `go test -run TestMiniredis/GraceEndsWithTime ./refresh` runs one of them.
+// Each file registers its tests in a map keyed by subtest name. To run one:
 //
-// Faults of a real network are tested in package refresh and in integration/failover.
+//	go test -run TestMiniredis/GraceExpires ./refresh
+//
+// Real network faults are tested in package refresh and in integration/failover.
 package refreshtest

@@ -15,36 +15,32 @@ import (
 	"signet/refresh"
 )
 
-// indexTests test the indexes of sessions. Each subject and each client has an index: a sorted set in
-// Redis with the sids of its sessions. The score of a sid is the time at which the session began.
+// indexTests cover the per-subject and per-client session indexes.
 var indexTests = map[string]func(*fixture){
-	"ListsBySubject":                 listsBySubject,
-	"RevokesBySubject":               revokesBySubject,
-	"RevokesBySubjectWithoutKeys":    revokesWithoutKeys,
-	"RevokesWhatIsBeingCreated":      revokesWhatIsBeingCreated,
-	"IndexIsWrittenBeforeTheSession": indexIsWrittenFirst,
-	"IndexIsPrunedAndEnds":           indexIsPruned,
-	"IndexForgetsEndedSessions":      indexForgetsEnded,
-	"IndexForgedEntriesAreHarmless":  forgedEntries,
+	"ListsBySubject":                listsBySubject,
+	"RevokesBySubject":              revokesBySubject,
+	"RevokesBySubjectWithoutKeys":   revokesWithoutKeys,
+	"RevokesSessionBeingCreated":    revokesSessionBeingCreated,
+	"IndexIsWrittenBeforeRecord":    indexIsWrittenFirst,
+	"IndexIsPrunedAndExpires":       indexIsPruned,
+	"IndexDropsOrphans":             indexDropsOrphans,
+	"IndexForgedEntriesAreHarmless": forgedEntries,
 }
 
-// uniqueName returns a name for a subject or a client that no other test on the same server uses.
+// uniqueName returns a subject or client name that no other test on the server uses.
 func (f *fixture) uniqueName(name string) string { return "user:" + name + ":" + rand.Text() }
 
-// hashTag returns the part of a key that stands for a subject or a client. The tests compute it
-// without the code of the store.
+// hashTag computes a subject's or client's hash tag independently of the store.
 func hashTag(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return "{" + base64.RawURLEncoding.EncodeToString(sum[:])[:22] + "}"
 }
 
-// subjectIndex returns the key of a subject's index.
 func subjectIndex(subject string) string { return "signet:u:" + hashTag(subject) }
 
-// clientIndex returns the key of a client's index.
 func clientIndex(client string) string { return "signet:c:" + hashTag(client) }
 
-// login creates n sessions of one subject.
+// login creates n sessions for subject.
 func (f *fixture) login(subject string, n int) (tokens, sids []string) {
 	f.t.Helper()
 	for range n {
@@ -57,7 +53,7 @@ func (f *fixture) login(subject string, n int) (tokens, sids []string) {
 	return tokens, sids
 }
 
-// wantListed fails the test unless the list of a subject has exactly these sessions, in any order.
+// wantListed checks that List returns exactly these sessions, in any order.
 func (f *fixture) wantListed(subject string, want []string) {
 	f.t.Helper()
 	owner := refresh.Owner{Subject: subject}
@@ -68,7 +64,7 @@ func (f *fixture) wantListed(subject string, want []string) {
 	got := make([]string, len(sessions))
 	for i, s := range sessions {
 		if s.Subject != subject || s.ClientID != client || s.Label == "" || s.ExpiresAt.IsZero() {
-			f.t.Fatalf("listed %+v, want a session of %s at %s with a label and an end", s, subject, client)
+			f.t.Fatalf("listed %+v, want a session for %s at %s with a label and an expiry", s, subject, client)
 		}
 		got[i] = s.SID
 	}
@@ -78,8 +74,7 @@ func (f *fixture) wantListed(subject string, want []string) {
 	}
 }
 
-// listsBySubject: a list contains the sessions of one subject, before and after a refresh. A revoked
-// session is not listed.
+// List returns one subject's sessions, refreshed or not, and omits revoked ones.
 func listsBySubject(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	tokens, sids := f.login(alice, 3)
@@ -95,44 +90,43 @@ func listsBySubject(f *fixture) {
 	f.wantListed(alice, []string{sids[0], sids[2]})
 }
 
-// revokesBySubject: RevokeAll ends all sessions of a subject, and counts those that were active until
-// then. Sessions of other subjects stay active, and the subject can log in again at once.
+// RevokeAll revokes and counts a subject's active sessions. Other subjects are unaffected, and the
+// subject can log in again immediately.
 func revokesBySubject(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
-	const sessions = 510 // more than RevokeAll reads at once
+	const sessions = 510 // more than one batch
 	tokens, sids := f.login(alice, sessions)
-	bobs, _ := f.login(bob, 1)
+	bobTokens, _ := f.login(bob, 1)
 	if _, err := f.store.Revoke(f.ctx(), sids[0], refresh.Owner{}); err != nil {
 		f.t.Fatalf("revoking: %v", err)
 	}
 	f.revokeAll(refresh.Owner{Subject: alice}, sessions-1)
 	f.revokeAll(refresh.Owner{Subject: alice}, 0)
 	for _, token := range tokens {
-		f.wantRefused(token, refresh.CauseRevoked)
+		f.wantRejected(token, refresh.CauseRevoked)
 	}
 	f.wantListed(alice, nil)
-	f.mustRefresh(bobs[0])
+	f.mustRefresh(bobTokens[0])
 
 	newTokens, newSIDs := f.login(alice, 1)
 	f.mustRefresh(newTokens[0])
 	f.wantListed(alice, newSIDs)
 }
 
-// revokesWithoutKeys: RevokeAll works while the MAC keys cannot be asked.
+// RevokeAll works while the MAC keys are unavailable.
 func revokesWithoutKeys(f *fixture) {
 	alice := f.uniqueName("alice")
 	tokens, _ := f.login(alice, 2)
 	f.keys.Down(true)
 	f.revokeAll(refresh.Owner{Subject: alice}, 2)
 	f.keys.Down(false)
-	f.wantRefused(tokens[0], refresh.CauseRevoked)
-	f.wantRefused(tokens[1], refresh.CauseRevoked)
+	f.wantRejected(tokens[0], refresh.CauseRevoked)
+	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
-// beforeStoring calls do during the next login: after the store has written the index entries of
-// the session, and before it writes the record.
+// beforeStoring calls do during the next login, between writing the index entries and the record.
 func (f *fixture) beforeStoring(do func()) {
-	const keyArg = 3 // the first key of a script: EVALSHA digest number key ...
+	const keyArg = 3 // in "EVALSHA digest numkeys key ..."
 	f.hooks.intercept("", func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
 		key, _ := cmd.Args()[keyArg].(string)
 		if strings.HasPrefix(key, recordKey("")) {
@@ -143,10 +137,10 @@ func (f *fixture) beforeStoring(do func()) {
 	})
 }
 
-// revokesWhatIsBeingCreated: all sessions of an owner are revoked during a login, between the index
-// entries and the record. The login succeeds, but the new session has ended from the start.
-func revokesWhatIsBeingCreated(f *fixture) {
-	for i := range ownerKinds { // revoke by subject, by client, and by both
+// If RevokeAll runs between a login's index entries and its record, the login succeeds but the
+// session is revoked from the start.
+func revokesSessionBeingCreated(f *fixture) {
+	for i := range ownerKinds { // by subject, by client, and by both
 		session := newSession()
 		session.Subject, session.ClientID = f.uniqueName("alice"), f.uniqueName("client")
 		f.beforeStoring(func() {
@@ -161,7 +155,7 @@ func revokesWhatIsBeingCreated(f *fixture) {
 	}
 }
 
-// indexIsWrittenFirst: when the record of a session is stored, both indexes have an entry for it.
+// Both indexes list a session before its record is stored.
 func indexIsWrittenFirst(f *fixture) {
 	session := newSession()
 	session.Subject, session.ClientID = f.uniqueName("alice"), f.uniqueName("client")
@@ -173,80 +167,75 @@ func indexIsWrittenFirst(f *fixture) {
 	})
 	f.createAs(f.t, session)
 	if !slices.Equal(entries, []int64{1, 1}) {
-		f.t.Fatalf("%v index entries when the record was stored, want one in each index", entries)
+		f.t.Fatalf("got %v index entries when the record was stored, want one in each index", entries)
 	}
 }
 
-// indexIsPruned: a subject has three sessions that end after Harness.Grace, and a fourth one that
-// lives twice as long. When the first three have ended, a list contains only the fourth. Redis
-// deletes the index when its last session has ended.
+// Expired sessions drop out of the list, and the index itself expires with its last session.
 func indexIsPruned(f *fixture) {
-	setLife := func(d time.Duration) { f.configure(func(c *refresh.Config) { c.Idle, c.Absolute = d, d }) }
+	setLifetime := func(d time.Duration) { f.configure(func(c *refresh.Config) { c.Idle, c.Absolute = d, d }) }
 	alice := f.uniqueName("alice")
 	key := subjectIndex(alice)
-	setLife(f.harness.Grace)
+	setLifetime(f.harness.Grace)
 	f.login(alice, 3)
-	setLife(2 * f.harness.Grace)
+	setLifetime(2 * f.harness.Grace)
 	_, later := f.login(alice, 1)
 
 	f.harness.Advance(f.harness.Grace)
 	f.wantListed(alice, later)
 	if ttl := f.harness.Redis.PTTL(f.ctx(), key).Val(); ttl <= 0 || ttl > 2*f.harness.Grace {
-		f.t.Fatalf("the index ends in %v, want %v at most", ttl, 2*f.harness.Grace)
+		f.t.Fatalf("got index TTL %v, want at most %v", ttl, 2*f.harness.Grace)
 	}
 
 	_, last := f.login(alice, 1)
 	f.wantListed(alice, append(later, last...))
-	const margin = 5 * time.Millisecond // Redis deletes a key shortly after its end
+	const margin = 5 * time.Millisecond // Redis deletes a key shortly after it expires
 	f.harness.Advance(2*f.harness.Grace + margin)
 	if n := f.harness.Redis.Exists(f.ctx(), key).Val(); n != 0 {
-		f.t.Fatalf("the index is still there after its last session has ended")
+		f.t.Fatalf("the index outlived its last session")
 	}
 }
 
-// indexForgetsEnded: five sessions have an index entry and no record. A list removes the entries of
-// the three older sessions. The entries of the two young sessions stay, because a login may be about
-// to store the records. When these entries are old as well, the next login removes them.
-func indexForgetsEnded(f *fixture) {
+// List removes old entries that have no record. It keeps recent ones, whose logins may still be in
+// progress, and a later login removes those once they have aged.
+func indexDropsOrphans(f *fixture) {
 	const idle = 5 * time.Minute
 	f.configure(func(c *refresh.Config) { c.Idle = idle })
 	alice := f.uniqueName("alice")
 	key := subjectIndex(alice)
 	countEntries := func() int64 { return f.harness.Redis.ZCard(f.ctx(), key).Val() }
-	makeOlder := func(sids []string, by time.Duration) { // changes the scores, which are times
+	backdate := func(sids []string, by time.Duration) {
 		for _, sid := range sids {
 			if err := f.harness.Redis.ZIncrBy(f.ctx(), key, -float64(by.Milliseconds()), sid).Err(); err != nil {
-				f.t.Fatalf("changing when a session began: %v", err)
+				f.t.Fatalf("backdating an index entry: %v", err)
 			}
 		}
 	}
 
-	_, young := f.login(alice, 2)
+	_, recent := f.login(alice, 2)
 	_, old := f.login(alice, 3)
-	makeOlder(old, 2*time.Minute) // a login has a minute to store the record
-	for _, sid := range slices.Concat(young, old) {
+	backdate(old, 2*time.Minute) // beyond the minute allowed for storing a record
+	for _, sid := range slices.Concat(recent, old) {
 		f.harness.Redis.Del(f.ctx(), recordKey(sid))
 	}
 	f.wantListed(alice, nil)
 	if n := countEntries(); n != 2 {
-		f.t.Fatalf("%d entries after a list, want the 2 young ones", n)
+		f.t.Fatalf("got %d entries after List, want the 2 recent ones", n)
 	}
 
-	makeOlder(young, idle+time.Minute) // a login only checks entries that are older than the idle time
+	backdate(recent, idle+time.Minute) // a login only prunes entries older than the idle timeout
 	_, kept := f.login(alice, 1)
 	if n := countEntries(); n != 1 {
-		f.t.Fatalf("%d entries after a login, want that of the new session", n)
+		f.t.Fatalf("got %d entries after a login, want only the new session", n)
 	}
 	f.wantListed(alice, kept)
 }
 
-// forgedEntries: another program that can write to Redis adds entries to Bob's index: the sid of
-// Alice's session, texts that are no sids, and a sid without a record. Their scores are times at
-// which no session can have begun. Bob's list, logins and logout must work as without these entries,
-// and Alice's session must stay active.
+// An attacker with write access to Redis adds Alice's sid, malformed sids and a sid with no record
+// to Bob's index, all with impossible scores. Neither Bob nor Alice may be affected.
 func forgedEntries(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
-	alices, aliceSIDs := f.login(alice, 1)
+	aliceTokens, aliceSIDs := f.login(alice, 1)
 	_, bobSIDs := f.login(bob, 1)
 	forge := func(member string, score float64) {
 		if err := f.harness.Redis.ZAdd(f.ctx(), subjectIndex(bob), redis.Z{Score: score, Member: member}).Err(); err != nil {
@@ -255,7 +244,7 @@ func forgedEntries(f *fixture) {
 	}
 	for _, member := range []string{aliceSIDs[0], "nonsense", "*", refresh.Family{7}.SID()} {
 		forge(member, 9e15) // far in the future
-		// A member of a sorted set has only one score, so each further score needs another member.
+		// Each additional score needs its own member.
 		forge(member+"!", 1)
 		forge(member+"?", math.Inf(-1))
 		forge(member+"#", math.Inf(1))
@@ -263,5 +252,5 @@ func forgedEntries(f *fixture) {
 	f.wantListed(bob, bobSIDs)
 	f.login(bob, 1)
 	f.revokeAll(refresh.Owner{Subject: bob}, 2)
-	f.mustRefresh(alices[0])
+	f.mustRefresh(aliceTokens[0])
 }

@@ -4,18 +4,16 @@ import (
 	"signet/refresh"
 )
 
-// keyTests test new and retired versions of the MAC key. The key makes the MAC in each refresh token. It
-// also makes the seal of each session's record in Redis, which is another MAC. A token and a record
-// contain the version of the key that made their MAC.
+// keyTests cover rotating and retiring the MAC key, which authenticates both tokens and records.
 var keyTests = map[string]func(*fixture){
-	"KeyRotationEndsNoSession":        keyRotation,
-	"KeyMinimumEndsIdleSessions":      keyMinimum,
-	"KeyRetiredVersionNeverAsksRedis": keyRetired,
-	"KeysDownIsUnavailable":           keysDown,
-	"KeyReplicaWithOlderKeyKeepsSeal": replicaWithOlderKey,
+	"KeyRotationKeepsSessions":             keyRotation,
+	"KeyRetirementInvalidatesIdleSessions": keyRetirement,
+	"KeyRetiredVersionNeverReachesRedis":   keyRetired,
+	"KeysDownIsUnavailable":                keysDown,
+	"KeyLaggingReplicaKeepsRecordMAC":      replicaWithOlderKey,
 }
 
-// keyRotation: the MAC key is rotated five times. After each rotation the session can be refreshed.
+// A session survives repeated key rotations.
 func keyRotation(f *fixture) {
 	token, _ := f.create()
 	for range 5 {
@@ -25,39 +23,37 @@ func keyRotation(f *fixture) {
 	f.wantNoEvents()
 }
 
-// keyMinimum: two sessions begin with version 1 of the MAC key. The key is rotated, one of the
-// sessions is refreshed, and then version 1 is retired. The refreshed session stays active, because
-// the refresh has sealed its record with version 2. The other session ends, and all tokens of
-// version 1 are refused.
-func keyMinimum(f *fixture) {
+// Retiring version 1 invalidates its tokens and any session not refreshed since the rotation. A
+// refreshed session survives because its record MAC was upgraded to version 2.
+func keyRetirement(f *fixture) {
 	usedToken, refreshed := f.create()
 	idleToken, idle := f.create()
 	f.keys.Rotate()
 	newToken, _ := f.mustRefresh(usedToken)
-	f.keys.Retire(2) // makes 2 the minimum version
+	f.keys.Retire(2)
 
-	f.wantRefused(idleToken, refresh.CauseRetiredKey)
-	f.wantRefused(usedToken, refresh.CauseRetiredKey)
+	f.wantRejected(idleToken, refresh.CauseRetiredKey)
+	f.wantRejected(usedToken, refresh.CauseRetiredKey)
 	f.wantEnded(idle.SID)
 	f.wantActive(refreshed.SID)
 	f.mustRefresh(newToken)
 	f.wantNoEvents()
 }
 
-// keyRetired: a token whose key version is retired is refused without a command to Redis.
+// A token with a retired key version is rejected without contacting Redis.
 func keyRetired(f *fixture) {
 	f.keys.Rotate()
 	token, _ := f.create() // with version 2
-	f.keys.Retire(3)       // makes 3 the minimum version
+	f.keys.Retire(3)
 	before := f.hooks.count()
-	f.wantRefused(token, refresh.CauseRetiredKey)
+	f.wantRejected(token, refresh.CauseRetiredKey)
 	if sent := f.hooks.count() - before; sent != 0 {
-		f.t.Fatalf("%d commands went to Redis, want none", sent)
+		f.t.Fatalf("sent %d commands to Redis, want none", sent)
 	}
 }
 
-// keysDown: while the MAC keys cannot be asked, every operation that needs them returns
-// ErrUnavailable, and the token can be used afterwards.
+// While the MAC keys are unavailable, operations that need them return ErrUnavailable, and the
+// token works again afterwards.
 func keysDown(f *fixture) {
 	token, session := f.create()
 	a := f.mustCheck(token)
@@ -70,30 +66,28 @@ func keysDown(f *fixture) {
 	f.wantUnavailable(err)
 	_, _, err = f.store.List(f.ctx(), refresh.ListRequest{Owner: refresh.Owner{Subject: subject}})
 	f.wantUnavailable(err)
-	_, _, err = f.store.Create(f.ctx(), refresh.Family{1}, newSession()) // any family will do
+	_, _, err = f.store.Create(f.ctx(), refresh.Family{1}, newSession())
 	f.wantUnavailable(err)
 	f.keys.Down(false)
 	f.mustRefresh(token)
 	f.wantNoEvents()
 }
 
-// replicaWithOlderKey: the MAC key was rotated, but one replica of Signet has not noticed it and
-// still makes tokens with version 1. This replica refreshes a session that another replica has
-// sealed with version 2. The seal must keep version 2. So when version 1 is retired, the token is
-// refused, but the session stays active.
+// A replica that has not seen a rotation must not downgrade a record's MAC from version 2. When
+// version 1 is retired, the token it minted is rejected but the session stays active.
 func replicaWithOlderKey(f *fixture) {
 	version1 := NewKeys()
 	f.keys.Rotate()
 	token, session := f.create() // with version 2
 	f.configure(func(c *refresh.Config) { c.Keys = laggingKeys{Keys: f.keys, current: version1} })
-	token, _ = f.mustRefresh(token) // the new token has version 1
-	f.keys.Retire(2)                // makes 2 the minimum version
+	token, _ = f.mustRefresh(token) // minted with version 1
+	f.keys.Retire(2)
 	f.wantActive(session.SID)
-	f.wantRefused(token, refresh.CauseRetiredKey)
+	f.wantRejected(token, refresh.CauseRetiredKey)
 }
 
-// laggingKeys are the keys of a replica that has not noticed a rotation. They contain the secrets of
-// all versions, but new tokens are made with an older version.
+// laggingKeys simulates a replica that has not seen a rotation. It can verify every version, but
+// mints with an older one.
 type laggingKeys struct {
 	*Keys
 	current *Keys

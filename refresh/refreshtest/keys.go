@@ -8,43 +8,41 @@ import (
 	"sync"
 )
 
-// ErrKeysDown is the error of all methods of Keys while they are down.
-var ErrKeysDown = errors.New("the keys are down")
+// ErrKeysDown is returned by Keys during a simulated outage.
+var ErrKeysDown = errors.New("MAC keys are unavailable")
 
-// Keys are refresh.MACKeys in memory, for tests. There are the versions 1 to newest, and those below
-// min are retired. Use NewKeys to create them.
+// Keys is an in-memory refresh.MACKeys. Create one with NewKeys.
 type Keys struct {
 	mu          sync.Mutex
 	min, newest int
 	down        bool
 }
 
-// NewKeys returns keys that only have version 1.
+// NewKeys returns keys with only version 1.
 func NewKeys() *Keys { return &Keys{min: 1, newest: 1} }
 
-// Rotate adds a version. New tokens are made with it.
+// Rotate adds a version and makes it current.
 func (k *Keys) Rotate() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.newest++
 }
 
-// Retire sets the minimum version, so that all versions below it are retired.
+// Retire retires all versions below minimum.
 func (k *Keys) Retire(minimum int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.min = minimum
 }
 
-// Down lets Current and Secret fail with ErrKeysDown if down is true, and succeed again if it is
-// false.
+// Down starts or ends an outage, during which Current and Secret return ErrKeysDown.
 func (k *Keys) Down(down bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.down = down
 }
 
-// Current returns the newest version and its secret, see refresh.MACKeys.
+// Current implements refresh.MACKeys.
 func (k *Keys) Current() (int, []byte, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -54,7 +52,7 @@ func (k *Keys) Current() (int, []byte, error) {
 	return k.newest, secret(k.newest), nil
 }
 
-// Secret returns the secret of a version, see refresh.MACKeys.
+// Secret implements refresh.MACKeys.
 func (k *Keys) Secret(_ context.Context, version int) ([]byte, bool, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -67,7 +65,7 @@ func (k *Keys) Secret(_ context.Context, version int) ([]byte, bool, error) {
 	return secret(version), true, nil
 }
 
-// secret returns the secret of a version: always the same one, and another one for each version.
+// secret derives a distinct, deterministic secret for each version.
 func secret(version int) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "D_%d", version))
 	return sum[:]

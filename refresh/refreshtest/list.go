@@ -13,17 +13,17 @@ import (
 )
 
 var listTests = map[string]func(*fixture){
-	"ListIsPagedNewestFirst":       listIsPaged,
-	"ListPagesWithinAMillisecond":  listWithinAMillisecond,
-	"ListByOwner":                  listByOwner,
-	"ListWithoutKeys":              listWithoutKeys,
-	"ListRefusesForeignCursors":    listRefusesCursors,
-	"ListSaysWhenSessionsWereUsed": listSaysWhen,
-	"ListSkipsEndedSessions":       listSkipsEnded,
-	"ListSkipsForgedScores":        listSkipsForgedScores,
+	"ListIsPagedNewestFirst":        listIsPaged,
+	"ListPagesWithinOneMillisecond": listWithinOneMillisecond,
+	"ListByOwner":                   listByOwner,
+	"ListWithoutKeys":               listWithoutKeys,
+	"ListRejectsInvalidCursors":     listRejectsCursors,
+	"ListReturnsAllFields":          listReturnsAllFields,
+	"ListSkipsEndedSessions":        listSkipsEnded,
+	"ListSkipsForgedScores":         listSkipsForgedScores,
 }
 
-// pages returns all pages of an owner's list.
+// pages returns every page of o's sessions.
 func (f *fixture) pages(o refresh.Owner, limit int) [][]refresh.Session {
 	f.t.Helper()
 	const maxPages = 1000
@@ -40,11 +40,11 @@ func (f *fixture) pages(o refresh.Owner, limit int) [][]refresh.Session {
 		}
 		cursor = next
 	}
-	f.t.Fatalf("the list has not ended after %d pages", maxPages)
+	f.t.Fatalf("listing did not finish after %d pages", maxPages)
 	return nil
 }
 
-// sidsOf returns the sids on all pages, in their order.
+// sidsOf returns the sids from all pages, in order.
 func sidsOf(pages [][]refresh.Session) []string {
 	var sids []string
 	for _, page := range pages {
@@ -55,8 +55,7 @@ func sidsOf(pages [][]refresh.Session) []string {
 	return sids
 }
 
-// listIsPaged: seven sessions are listed with every limit from 1 to 8. Each time the pages together
-// contain each session once, the newest first, and the first page is full.
+// With any limit, each session is listed once, newest first, and the first page is full.
 func listIsPaged(f *fixture) {
 	const sessions = 7
 	alice := f.uniqueName("alice")
@@ -64,7 +63,7 @@ func listIsPaged(f *fixture) {
 	for range sessions {
 		_, sid := f.login(alice, 1)
 		want = append(want, sid...)
-		f.harness.Advance(2 * time.Millisecond) // so that all sessions begin at different times
+		f.harness.Advance(2 * time.Millisecond) // distinct creation times
 	}
 	slices.Reverse(want)
 	for limit := 1; limit <= sessions+1; limit++ {
@@ -78,14 +77,13 @@ func listIsPaged(f *fixture) {
 	}
 }
 
-// listWithinAMillisecond: 25 sessions began in the same millisecond. They are listed in the order of
-// their sids, the highest first, so that each session is on exactly one page.
-func listWithinAMillisecond(f *fixture) {
+// Sessions created in the same millisecond are ordered by descending sid, so each appears once.
+func listWithinOneMillisecond(f *fixture) {
 	const sameTime = 1_700_000_000_000
 	alice := f.uniqueName("alice")
 	_, want := f.login(alice, 25)
 	for _, sid := range want {
-		f.setBegin(alice, sid, sameTime)
+		f.setScore(alice, sid, sameTime)
 	}
 	slices.Sort(want)
 	slices.Reverse(want)
@@ -96,18 +94,15 @@ func listWithinAMillisecond(f *fixture) {
 	}
 }
 
-// setBegin changes the score of a session in the index of its subject, which is the time at which the
-// session began, in ms.
-func (f *fixture) setBegin(subject, sid string, score float64) {
+// setScore sets a session's creation time, in ms, in its subject's index.
+func (f *fixture) setScore(subject, sid string, score float64) {
 	f.t.Helper()
 	if err := f.harness.Redis.ZAdd(f.ctx(), subjectIndex(subject), redis.Z{Score: score, Member: sid}).Err(); err != nil {
 		f.t.Fatalf("changing an index entry: %v", err)
 	}
 }
 
-// listByOwner: two subjects each have a session at each of two clients. A list can select them by
-// subject, by client or by both, and contains exactly the selected sessions. A list without a subject
-// and a client is an error.
+// List filters by subject, client or both, and requires at least one of them.
 func listByOwner(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	web, app := f.uniqueName("web"), f.uniqueName("app")
@@ -129,12 +124,12 @@ func listByOwner(f *fixture) {
 		}
 	}
 	if _, _, err := f.store.List(f.ctx(), refresh.ListRequest{}); err == nil {
-		f.t.Fatalf("a list without an owner is no error")
+		f.t.Fatalf("List succeeded without an owner")
 	}
 }
 
-// listWithoutKeys: an operator's tool uses a store without MAC keys. This store can list and revoke
-// sessions, but neither refresh nor create them.
+// A store without MAC keys, as used by operator tools, can list and revoke sessions but cannot
+// create or refresh them.
 func listWithoutKeys(f *fixture) {
 	alice := f.uniqueName("alice")
 	tokens, sids := f.login(alice, 1)
@@ -142,16 +137,16 @@ func listWithoutKeys(f *fixture) {
 	f.wantListed(alice, sids)
 	_, _, err := f.refresh(tokens[0])
 	f.wantUnavailable(err)
-	_, _, err = f.store.Create(f.ctx(), refresh.Family{3}, newSession()) // any family will do
+	_, _, err = f.store.Create(f.ctx(), refresh.Family{3}, newSession())
 	f.wantUnavailable(err)
 	f.revokeAll(refresh.Owner{Subject: alice}, 1)
 
-	f.configure(func(*refresh.Config) {}) // a store with the keys again
-	f.wantRefused(tokens[0], refresh.CauseRevoked)
+	f.configure(func(*refresh.Config) {}) // restore the keys
+	f.wantRejected(tokens[0], refresh.CauseRevoked)
 }
 
-// listRefusesCursors: every cursor that List has not returned is an error.
-func listRefusesCursors(f *fixture) {
+// Any cursor that did not come from List is an error.
+func listRejectsCursors(f *fixture) {
 	alice := f.uniqueName("alice")
 	f.login(alice, 3)
 	_, good, err := f.store.List(f.ctx(), refresh.ListRequest{Owner: refresh.Owner{Subject: alice}, Limit: 1})
@@ -160,23 +155,22 @@ func listRefusesCursors(f *fixture) {
 	}
 	encode := base64.RawURLEncoding.EncodeToString
 	for _, cursor := range []string{
-		// No base64url, or a changed cursor.
+		// Invalid base64url, or a modified cursor.
 		"x", "=", good + "A", good[:len(good)-1], "!" + good[1:],
-		// A cursor is the base64url of "1", a time and a sid. These are of another form.
+		// Valid base64url, but not of the form "1 TIME SID".
 		encode([]byte("1 5")), encode([]byte("1 x y")), encode([]byte("2 5 y")),
 		encode([]byte("1 05 y")), encode([]byte("1 +5 y")), encode([]byte("1 99999999999999999999 y")),
 		encode(make([]byte, 100)),
 	} {
 		request := refresh.ListRequest{Owner: refresh.Owner{Subject: alice}, Cursor: cursor}
 		if _, _, err := f.store.List(f.ctx(), request); !errors.Is(err, refresh.ErrInvalidCursor) {
-			f.t.Fatalf("%q: %v, want ErrCursor", cursor, err)
+			f.t.Fatalf("%q: got %v, want ErrInvalidCursor", cursor, err)
 		}
 	}
 }
 
-// listSaysWhen: a list contains all fields of a session: the times of its last refresh, and the
-// fields that the caller of Create has set.
-func listSaysWhen(f *fixture) {
+// List returns both the fields passed to Create and the times of the last refresh.
+func listReturnsAllFields(f *fixture) {
 	alice := f.uniqueName("alice")
 	tokens, _ := f.login(alice, 1)
 	f.harness.Advance(20 * time.Millisecond)
@@ -187,7 +181,7 @@ func listSaysWhen(f *fixture) {
 		f.t.Fatalf("listed %+v, want the times of %+v", got, refreshed)
 	}
 	if !got.LastUsedAt.After(got.CreatedAt) {
-		f.t.Fatalf("listed %+v, want a last use after the beginning", got)
+		f.t.Fatalf("listed %+v, want LastUsedAt after CreatedAt", got)
 	}
 	set := newSession()
 	if got.Label != set.Label || got.Scope != set.Scope || !slices.Equal(got.Audience, set.Audience) {
@@ -195,9 +189,8 @@ func listSaysWhen(f *fixture) {
 	}
 }
 
-// listSkipsEnded: a subject has one active session, and 30 newer ones that were revoked. With a limit of
-// 2, one call of List checks only 20 sessions, so the first page is empty. The active session must be on
-// a later page.
+// With a limit of 2, one call examines only 20 entries, so 30 revoked sessions leave the first page
+// empty. The older, active session must appear on a later page.
 func listSkipsEnded(f *fixture) {
 	alice := f.uniqueName("alice")
 	_, first := f.login(alice, 1)
@@ -213,14 +206,14 @@ func listSkipsEnded(f *fixture) {
 	}
 }
 
-// listSkipsForgedScores: another program has changed the score of an index entry to a time at which
-// no session can have begun. The list must still end, and contain each of the other sessions once.
+// An entry with an impossible score must not keep List from terminating or from listing the other
+// sessions exactly once.
 func listSkipsForgedScores(f *fixture) {
 	for _, score := range []float64{math.Inf(-1), -1e300, -1.5, 1.5, 1e300, math.Inf(1)} {
 		alice := f.uniqueName("alice")
 		_, forged := f.login(alice, 1)
 		_, others := f.login(alice, 2)
-		f.setBegin(alice, forged[0], score)
+		f.setScore(alice, forged[0], score)
 		for _, limit := range []int{1, 100} {
 			times := map[string]int{}
 			for _, sid := range sidsOf(f.pages(refresh.Owner{Subject: alice}, limit)) {
@@ -228,7 +221,7 @@ func listSkipsForgedScores(f *fixture) {
 			}
 			for _, sid := range others {
 				if times[sid] != 1 {
-					f.t.Fatalf("score %g, limit %d: a session is listed %d times, want once", score, limit, times[sid])
+					f.t.Fatalf("score %g, limit %d: session listed %d times, want once", score, limit, times[sid])
 				}
 			}
 		}

@@ -8,27 +8,27 @@ import (
 )
 
 var loginTests = map[string]func(*fixture){
-	"LoginEndsItsSessions":       loginEndsItsSessions,
-	"LoginEndComesBeforeSession": loginEndComesBeforeSession,
-	"LoginEndsWithItsSubject":    loginEndsWithItsSubject,
-	"LoginWithManySessions":      loginWithManySessions,
+	"LogoutRevokesSessions": logoutRevokesSessions,
+	"LogoutPrecedesSession": logoutPrecedesSession,
+	"RevokeAllEndsLogin":    revokeAllEndsLogin,
+	"LoginWithManySessions": loginWithManySessions,
 }
 
-func (f *fixture) openByLogin(signedAt time.Time, names ...string) (token string, over bool) {
+func (f *fixture) createFromLogin(signedAt time.Time, names ...string) (token string, loggedOut bool) {
 	f.t.Helper()
 	token, session := f.createAs(f.t, newSession())
-	over, err := f.store.AddLogin(f.ctx(), &session, refresh.Login{Names: names, SignedAt: signedAt})
+	loggedOut, err := f.store.AddLogin(f.ctx(), &session, refresh.Login{Names: names, SignedAt: signedAt})
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	return token, over
+	return token, loggedOut
 }
 
 func (f *fixture) endLogin(name string, until time.Time, want int) {
 	f.t.Helper()
 	ended, err := f.store.EndLogin(f.ctx(), name, until)
 	if err != nil || len(ended) != want {
-		f.t.Errorf("%d sessions ended, want %d: %v", len(ended), want, err)
+		f.t.Errorf("revoked %d sessions, want %d: %v", len(ended), want, err)
 	}
 }
 
@@ -38,82 +38,82 @@ func (f *fixture) isActive(token string) bool {
 	return err == nil
 }
 
-// The end of one login spares the other, and the end of all logins spares a later one, also when it comes again.
-func loginEndsItsSessions(f *fixture) {
+// Ending one login leaves others alone. Ending all of a user's logins, even repeatedly, does not
+// affect a later one.
+func logoutRevokesSessions(f *fixture) {
 	first, second, user := f.uniqueName("first"), f.uniqueName("second"), f.uniqueName("user")
 	signedAt := f.serverNow().Truncate(time.Second)
-	laptop, _ := f.openByLogin(signedAt, first, user)
-	phone, _ := f.openByLogin(signedAt, second, user)
+	laptop, _ := f.createFromLogin(signedAt, first, user)
+	phone, _ := f.createFromLogin(signedAt, second, user)
 	f.endLogin(first, signedAt, 1)
 	if f.isActive(laptop) || !f.isActive(phone) {
-		f.t.Error("not exactly the session of the login has ended")
+		f.t.Error("want only the logged-out session to be revoked")
 	}
 	f.endLogin(user, signedAt, 1)
 	if f.isActive(phone) {
-		f.t.Error("a session goes on after the end of all logins")
+		f.t.Error("a session survived the end of all logins")
 	}
-	later, over := f.openByLogin(signedAt.Add(time.Second), second, user)
+	later, loggedOut := f.createFromLogin(signedAt.Add(time.Second), second, user)
 	f.endLogin(user, signedAt, 0)
-	f.endLogin(second, signedAt.Add(-time.Minute), 0) // must not set the end back
-	if over || !f.isActive(later) {
-		f.t.Error("a later login has ended")
+	f.endLogin(second, signedAt.Add(-time.Minute), 0) // must not move the logout time back
+	if loggedOut || !f.isActive(later) {
+		f.t.Error("a later login was ended")
 	}
-	if _, over := f.openByLogin(signedAt, second, user); !over {
-		f.t.Error("a login that has ended opens a session")
+	if _, loggedOut := f.createFromLogin(signedAt, second, user); !loggedOut {
+		f.t.Error("an ended login created a session")
 	}
 }
 
-// loginEndComesBeforeSession: the login ends while its session is being stored.
-func loginEndComesBeforeSession(f *fixture) {
+// The logout arrives while the session is still being stored.
+func logoutPrecedesSession(f *fixture) {
 	name := f.uniqueName("login")
 	signedAt := f.serverNow()
 	f.endLogin(name, signedAt, 0)
-	if _, over := f.openByLogin(signedAt, name); !over {
-		f.t.Error("the session does not learn that its login is over")
+	if _, loggedOut := f.createFromLogin(signedAt, name); !loggedOut {
+		f.t.Error("AddLogin did not report the logout")
 	}
 }
 
-// loginEndsWithItsSubject: after all sessions of a subject were revoked here, a token that its issuer has signed before
-// counts no more, for as long as such a token may be presented.
-func loginEndsWithItsSubject(f *fixture) {
+// RevokeAll invalidates the subject's earlier IdP tokens for as long as they could be presented.
+func revokeAllEndsLogin(f *fixture) {
 	if !f.harness.HasFakeClock {
 		return
 	}
 	f.configure(func(c *refresh.Config) { c.Absolute, c.TombstoneTTL = time.Hour, time.Hour })
 	o := refresh.Owner{Subject: f.uniqueName("alice"), ClientID: "portal"}
 	login := refresh.Login{Names: []string{f.uniqueName("login")}, SignedAt: f.serverNow()}
-	isOver := func(l refresh.Login) bool {
+	isLoggedOut := func(l refresh.Login) bool {
 		f.t.Helper()
-		over, err := f.store.IsLoggedOut(context.WithoutCancel(f.ctx()), l, o)
+		loggedOut, err := f.store.IsLoggedOut(context.WithoutCancel(f.ctx()), l, o)
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		return over
+		return loggedOut
 	}
-	if isOver(login) {
-		f.t.Error("a new login is over")
+	if isLoggedOut(login) {
+		f.t.Error("a new login is reported as logged out")
 	}
 	f.harness.Advance(time.Minute)
 	if _, _, err := f.store.RevokeAll(f.ctx(), refresh.Owner{Subject: o.Subject}); err != nil {
 		f.t.Fatal(err)
 	}
 	f.harness.Advance(refresh.MaxLoginAge - time.Minute)
-	if !isOver(login) {
-		f.t.Error("the login is not over after the revocation of its subject")
+	if !isLoggedOut(login) {
+		f.t.Error("the login survived the revocation of its subject")
 	}
 	login.SignedAt = f.serverNow()
-	if isOver(login) {
-		f.t.Error("a login after the revocation is over")
+	if isLoggedOut(login) {
+		f.t.Error("a login after the revocation is reported as logged out")
 	}
 }
 
-// loginWithManySessions: a login can have more sessions than EndLogin reads at once.
+// EndLogin handles more sessions than fit in one batch.
 func loginWithManySessions(f *fixture) {
 	name := f.uniqueName("login")
 	signedAt := f.serverNow()
 	const n = 150
 	for range n {
-		f.openByLogin(signedAt, name)
+		f.createFromLogin(signedAt, name)
 	}
 	f.endLogin(name, signedAt, n)
 	f.endLogin(name, signedAt, 0)

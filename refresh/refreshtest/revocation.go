@@ -5,13 +5,13 @@ import (
 )
 
 var revokeTests = map[string]func(*fixture){
-	"RevokeByAnyGeneration":    revokeByAnyGeneration,
-	"RevokeByForeignClient":    revokeByForeignClient,
-	"RevokeSeveralTimes":       revokeSeveralTimes,
-	"RevokeTextsThatAreNoSIDs": revokeInvalidSIDs,
+	"RevokeByAnyGeneration": revokeByAnyGeneration,
+	"RevokeByForeignClient": revokeByForeignClient,
+	"RevokeIsIdempotent":    revokeIsIdempotent,
+	"RevokeInvalidSIDs":     revokeInvalidSIDs,
 }
 
-// revokeByAnyGeneration: any token of a session revokes it, also one that was used before.
+// Any of a session's tokens can revoke it, even a used one.
 func revokeByAnyGeneration(f *fixture) {
 	for g := range 5 {
 		tokens, session := f.generations(5)
@@ -19,13 +19,12 @@ func revokeByAnyGeneration(f *fixture) {
 			f.t.Fatalf("revoking by generation %d: %v", g+1, err)
 		}
 		f.wantEnded(session.SID)
-		f.wantRefused(tokens[4], refresh.CauseRevoked)
+		f.wantRejected(tokens[4], refresh.CauseRevoked)
 	}
 	f.wantNoEvents()
 }
 
-// revokeByForeignClient: a client cannot revoke the token of another client. The attempt is
-// reported, and the session stays active.
+// A client cannot revoke another client's token, and the attempt is reported.
 func revokeByForeignClient(f *fixture) {
 	token, session := f.create()
 	_, err := f.store.RevokeToken(f.ctx(), token, "other")
@@ -35,9 +34,8 @@ func revokeByForeignClient(f *fixture) {
 	f.mustRefresh(token)
 }
 
-// revokeSeveralTimes: a session can be revoked repeatedly without an error. Its record is replaced by
-// a tombstone, which is shorter, and which a refresh does not change.
-func revokeSeveralTimes(f *fixture) {
+// Revocation is idempotent. The tombstone is smaller than the record, and a refresh leaves it alone.
+func revokeIsIdempotent(f *fixture) {
 	token, session := f.create()
 	record := f.readRecord(f.t, session.SID)
 	for range 3 {
@@ -50,28 +48,27 @@ func revokeSeveralTimes(f *fixture) {
 	}
 	tombstone := f.readRecord(f.t, session.SID)
 	if len(tombstone) >= len(record) {
-		f.t.Fatalf("a tombstone of %d bytes, want fewer than the %d of the record", len(tombstone), len(record))
+		f.t.Fatalf("tombstone has %d bytes, want fewer than the record's %d", len(tombstone), len(record))
 	}
-	f.wantRefused(token, refresh.CauseRevoked)
+	f.wantRejected(token, refresh.CauseRevoked)
 	if f.readRecord(f.t, session.SID) != tombstone {
 		f.t.Fatalf("a refresh changed the tombstone")
 	}
 }
 
-// revokeInvalidSIDs: revoking a text that is not a sid succeeds, but sends nothing to Redis. Revoking
-// a sid that no session ever had succeeds, too.
+// Revoking a malformed sid succeeds without contacting Redis. Revoking an unknown one succeeds too.
 func revokeInvalidSIDs(f *fixture) {
 	before := f.hooks.count()
 	for _, sid := range []string{"", "x", "../../../../../../..", "0123456789012345678901234567890", "012345678901234567890*", "0123456789\r\n9012345678"} {
 		if _, err := f.store.Revoke(f.ctx(), sid, refresh.Owner{}); err != nil {
 			f.t.Fatalf("revoking %q: %v", sid, err)
 		}
-		if sid != "" { // an access token with the sid "" has no session, and is not denied
+		if sid != "" { // an empty sid means a sessionless token, which is not denied
 			f.wantEnded(sid)
 		}
 	}
 	if sent := f.hooks.count() - before; sent != 0 {
-		f.t.Fatalf("%d commands went to Redis, want none", sent)
+		f.t.Fatalf("sent %d commands to Redis, want none", sent)
 	}
 	if _, err := f.store.Revoke(f.ctx(), refresh.Family{9, 9}.SID(), refresh.Owner{}); err != nil {
 		f.t.Fatalf("revoking a session that never existed: %v", err)

@@ -10,29 +10,29 @@ import (
 )
 
 var secrecyTests = map[string]func(*fixture){
-	"ChangedTokensNeverReachRedis": changedTokens,
-	"RedisContainsNoToken":         redisContainsNoToken,
-	"MemoryDoesNotGrow":            memoryDoesNotGrow,
+	"ModifiedTokensNeverReachRedis": modifiedTokens,
+	"RedisContainsNoToken":          redisContainsNoToken,
+	"MemoryDoesNotGrow":             memoryDoesNotGrow,
 }
 
-// wantInvalid fails the test unless err refuses a text that is no token of Signet's.
+// wantInvalid checks that err rejects a token as not genuine.
 func (f *fixture) wantInvalid(err error) {
 	f.t.Helper()
 	switch cause := causeOf(err); cause { //nolint:exhaustive // the other causes are for genuine tokens
 	case refresh.CauseMalformed, refresh.CauseForged, refresh.CauseRetiredKey:
 	default:
-		f.t.Fatalf("cause %q, want that the text is malformed, forged or of an unknown key", cause)
+		f.t.Fatalf("got cause %q, want malformed, forged or retired_key", cause)
 	}
 }
 
-// changedTokens: characters of a token are replaced, inserted and removed at every position. Each
-// changed token is refused, without a command to Redis.
-func changedTokens(f *fixture) {
+// Replacing, inserting or removing a character anywhere in a token gets it rejected without
+// contacting Redis.
+func modifiedTokens(f *fixture) {
 	token, session := f.create()
 	before := f.hooks.count()
 	wantInvalid := func(text string) {
 		f.t.Helper()
-		if text == token { // the new character was the same as the old one
+		if text == token { // the edit changed nothing
 			return
 		}
 		_, _, err := f.refresh(text)
@@ -47,9 +47,9 @@ func changedTokens(f *fixture) {
 			wantInvalid(token[:i] + c + token[i+1:]) // replaced
 			wantInvalid(token[:i] + c + token[i:])   // inserted
 		}
-		wantInvalid(token[:i])               // the end is missing
-		wantInvalid(token[i:])               // the beginning is missing
-		wantInvalid(token[:i] + token[i+1:]) // one character is missing
+		wantInvalid(token[:i])               // prefix
+		wantInvalid(token[i:])               // suffix
+		wantInvalid(token[:i] + token[i+1:]) // removed
 		otherCase := string(token[i] ^ 0x20)
 		wantInvalid(token[:i] + otherCase + token[i+1:])
 	}
@@ -57,14 +57,13 @@ func changedTokens(f *fixture) {
 		wantInvalid(text)
 	}
 	if sent := f.hooks.count() - before; sent != 0 {
-		f.t.Fatalf("%d commands went to Redis, want none", sent)
+		f.t.Fatalf("sent %d commands to Redis, want none", sent)
 	}
 	f.mustRefresh(token)
 }
 
-// textsInRedis returns what Redis stores about a session: its record, the entries of its subject's
-// index, and the keys of both.
-func (f *fixture) textsInRedis(session refresh.Session) []string {
+// storedStrings returns a session's record, its subject's index entries, and the keys of both.
+func (f *fixture) storedStrings(session refresh.Session) []string {
 	f.t.Helper()
 	index := subjectIndex(session.Subject)
 	members, err := f.harness.Redis.ZRange(f.ctx(), index, 0, -1).Result()
@@ -74,17 +73,15 @@ func (f *fixture) textsInRedis(session refresh.Session) []string {
 	return append(members, index, recordKey(session.SID), f.readRecord(f.t, session.SID))
 }
 
-// redisContainsNoToken: somebody who can read Redis must not get a token. The texts in Redis contain
-// no secret part of a token. Also, no piece of these texts is a token. The test tries every piece of
-// the right length: as a whole token, as a token without its prefix, and as the bytes of a token
-// before base64.
+// Read access to Redis must not yield a token. Stored data contains no secret part of one, and no
+// substring works as a token, whether used as is, prefixed or base64-encoded.
 func redisContainsNoToken(f *fixture) {
 	session := newSession()
 	session.Subject = f.uniqueName("alice")
 	token, stored := f.createAs(f.t, session)
 	for range 3 {
 		token, _ = f.mustRefresh(token)
-		f.mustRefresh(token) // the next round repeats this refresh
+		f.mustRefresh(token) // the next iteration retries this refresh
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(token[4:])
 	if err != nil {
@@ -94,7 +91,7 @@ func redisContainsNoToken(f *fixture) {
 	secrets := []string{
 		string(family), string(mac), token[4:],
 		base64.RawURLEncoding.EncodeToString(family),
-		base64.StdEncoding.EncodeToString(family)[:21], // the characters that do not depend on what follows
+		base64.StdEncoding.EncodeToString(family)[:21], // the characters unaffected by the following bytes
 	}
 	wantInvalid := func(text string) {
 		f.t.Helper()
@@ -106,10 +103,10 @@ func redisContainsNoToken(f *fixture) {
 		encodedLen = refresh.TokenLength - len(prefix)
 		rawLen     = 55 // bytes before base64
 	)
-	for _, text := range f.textsInRedis(stored) {
+	for _, text := range f.storedStrings(stored) {
 		for _, secret := range secrets {
 			if strings.Contains(text, secret) {
-				f.t.Fatalf("Redis contains a part of a token")
+				f.t.Fatalf("Redis contains part of a token")
 			}
 		}
 		for i := range len(text) {
@@ -127,8 +124,7 @@ func redisContainsNoToken(f *fixture) {
 	}
 }
 
-// typicalSession returns a session of ordinary size. docs/performance.md says how much memory such a
-// session takes.
+// typicalSession returns a session of the size that docs/performance.md assumes.
 func (f *fixture) typicalSession() refresh.Session {
 	return refresh.Session{
 		ClientID: "webshop1", Subject: "user:" + rand.Text()[:16], Scope: "openid profile mail orders:rea",
@@ -136,18 +132,16 @@ func (f *fixture) typicalSession() refresh.Session {
 	}
 }
 
-// memoryDoesNotGrow: a session takes as much memory in Redis after many refreshes as before, and
-// no more than docs/performance.md promises.
+// A session's memory use does not grow with refreshes, and stays within the documented figure.
 func memoryDoesNotGrow(f *fixture) {
-	// Redis stores a large sorted set in another way than a small one. So that the client's index
-	// is large, the client gets many sessions.
+	// Make the client's index large, since Redis encodes small sorted sets differently.
 	for range 300 {
 		f.createAs(f.t, f.typicalSession())
 	}
 	token, stored := f.createAs(f.t, f.typicalSession())
 	refreshes := 100
 	if f.harness.Memory {
-		refreshes = 1000 // MEMORY USAGE only shows growth by a whole block of the allocator
+		refreshes = 1000 // MEMORY USAGE only shows growth in whole allocator blocks
 	}
 	before := f.bytesOf(stored)
 	for range refreshes {
@@ -158,32 +152,31 @@ func memoryDoesNotGrow(f *fixture) {
 		token = next
 	}
 	after := f.bytesOf(stored)
-	f.t.Logf("bytes of a session with its share of both indexes: %d, after %d refreshes %d", before, refreshes, after)
+	f.t.Logf("bytes per session, including its share of both indexes: %d, and after %d refreshes: %d", before, refreshes, after)
 	const (
 		tolerance = 16  // bytes
 		limit     = 600 // bytes, from docs/performance.md
 	)
 	if after > before+tolerance || after < before-tolerance {
-		f.t.Fatalf("%d bytes before, %d after %d refreshes, want the same", before, after, refreshes)
+		f.t.Fatalf("got %d bytes before and %d after %d refreshes, want no change", before, after, refreshes)
 	}
 	if after > limit {
-		f.t.Fatalf("%d bytes a session, want at most %d", after, limit)
+		f.t.Fatalf("got %d bytes per session, want at most %d", after, limit)
 	}
 }
 
-// bytesOf returns the memory that a session takes in Redis: that of its record, and its share of the
-// indexes of its subject and its client. If the server does not support MEMORY USAGE, bytesOf returns
-// the length of the keys and values instead.
+// bytesOf returns the memory used by a session's record and its share of both indexes. Without MEMORY
+// USAGE, it falls back to the length of the keys and values.
 func (f *fixture) bytesOf(session refresh.Session) int64 {
 	f.t.Helper()
 	if !f.harness.Memory {
-		texts := append(f.textsInRedis(session), clientIndex(session.ClientID), session.SID)
+		texts := append(f.storedStrings(session), clientIndex(session.ClientID), session.SID)
 		return int64(len(strings.Join(texts, "")))
 	}
 	return f.memoryOf(recordKey(session.SID)) + f.memoryOfEntry(subjectIndex(session.Subject)) + f.memoryOfEntry(clientIndex(session.ClientID))
 }
 
-// memoryOfEntry returns the average memory of an index's entries, rounded up.
+// memoryOfEntry returns the average memory per index entry, rounded up.
 func (f *fixture) memoryOfEntry(index string) int64 {
 	f.t.Helper()
 	n, err := f.harness.Redis.ZCard(f.ctx(), index).Result()
@@ -193,13 +186,12 @@ func (f *fixture) memoryOfEntry(index string) int64 {
 	return (f.memoryOf(index) + n - 1) / n
 }
 
-// memoryOf returns the memory of a key.
 func (f *fixture) memoryOf(key string) int64 {
 	f.t.Helper()
-	const samples = 0 // 0 = measure all elements, not just a few
+	const samples = 0 // measure every element
 	n, err := f.harness.Redis.MemoryUsage(f.ctx(), key, samples).Result()
 	if err != nil {
-		f.t.Fatalf("asking for the memory of %s: %v", key, err)
+		f.t.Fatalf("reading the memory usage of %s: %v", key, err)
 	}
 	return n
 }

@@ -11,7 +11,7 @@ import (
 	"signet/refresh"
 )
 
-// tamperTests change records and indexes, as another program could that can write to Redis.
+// tamperTests modify records and indexes, as anyone with write access to Redis could.
 var tamperTests = map[string]func(*fixture){
 	"TamperedBytes":             tamperedBytes,
 	"TamperedRecordValue":       tamperedRecordValue,
@@ -21,39 +21,36 @@ var tamperTests = map[string]func(*fixture){
 	"ChangedBeforeEachStep":     changedBeforeEachStep,
 }
 
-// tamperedBytes: each byte of a record is changed, one at a time, and then the client refreshes. A part
-// of the bytes is protected by the seal, which is a MAC in the record. If one of these bytes is changed,
-// the token must be refused. After a change of any other byte the refresh may succeed or fail, but a
-// successful refresh must return the same session.
+// Flipping any byte covered by the record MAC must get the token rejected. After flipping any other
+// byte the refresh may go either way, but if it succeeds it must return the same session.
 func tamperedBytes(f *fixture) {
-	// Offsets of the fields in a record. The seal protects the absolute end, and everything from the
-	// version of the seal's key on.
+	// Field offsets. The MAC protects the absolute expiry and everything from its key version on.
 	const (
-		absoluteEnd      = 36
-		afterAbsoluteEnd = 42
-		sealVersion      = 43
-		seal             = 45
+		absoluteExpiry      = 36
+		afterAbsoluteExpiry = 42
+		macVersion          = 43
+		mac                 = 45
 	)
 	tokens, session := f.generations(3)
 	record := f.readRecord(f.t, session.SID)
 	for i := range len(record) {
-		isSealed := i >= sealVersion || (i >= absoluteEnd && i < afterAbsoluteEnd)
-		for _, mask := range []byte{0x01, 0x10} { // the bit to change
+		protected := i >= macVersion || (i >= absoluteExpiry && i < afterAbsoluteExpiry)
+		for _, mask := range []byte{0x01, 0x10} { // the bit to flip
 			changed := []byte(record)
 			changed[i] ^= mask
 			f.writeRecord(f.t, session.SID, string(changed))
-			f.takeEvents() // the events of the previous change do not count
+			f.takeEvents() // discard events from the previous iteration
 			_, got, err := f.refresh(tokens[2])
 			switch {
-			case err == nil && isSealed:
-				f.t.Fatalf("byte %d changed: the refresh succeeded, although the byte is sealed", i)
+			case err == nil && protected:
+				f.t.Fatalf("byte %d changed: the refresh succeeded although the MAC covers the byte", i)
 			case err == nil:
 				wantSame(f.t, got, session)
 			case !errors.Is(err, refresh.ErrInvalid):
-				f.t.Fatalf("byte %d changed: %v, want ErrInvalid", i, err)
-			case i >= seal:
-				// The cause is only certain for the seal and the body. A changed version of the seal's
-				// key, for example, may count as a retired version.
+				f.t.Fatalf("byte %d changed: got %v, want ErrInvalid", i, err)
+			case i >= mac:
+				// The cause is only predictable for the MAC and body. A changed key version, for example, may
+				// look retired.
 				f.wantCause(err, refresh.CauseTampered)
 				f.wantEvents(refresh.EventTampered)
 				f.wantEnded(session.SID)
@@ -64,8 +61,8 @@ func tamperedBytes(f *fixture) {
 	f.mustRefresh(tokens[2])
 }
 
-// changedBeforeEachStep: the record gets another body, or is deleted, just before a call of the protocol script. Each
-// step must refuse the token for the same cause. The event tells nothing from a record that cannot be trusted.
+// Each step must reject, with the same cause, a record that was modified or deleted just before it.
+// The event must not include data from the untrusted record.
 func changedBeforeEachStep(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.Grace = 0 })
 	for mode, presented := range map[string]uint32{"check": 2, "commit": 2, "end": 1} {
@@ -80,7 +77,7 @@ func changedBeforeEachStep(f *fixture) {
 				}
 				return next(ctx, cmd)
 			})
-			f.wantRefused(tokens[presented-1], cause)
+			f.wantRejected(tokens[presented-1], cause)
 			f.hooks.stopIntercepting()
 
 			var want []refresh.Event
@@ -88,54 +85,52 @@ func changedBeforeEachStep(f *fixture) {
 				want = []refresh.Event{{Kind: refresh.EventTampered, SID: session.SID, ClientID: client, Presented: presented}}
 			}
 			if !slices.Equal(f.events, want) {
-				f.t.Fatalf("%s before %s: events %+v, want %+v", cause, mode, f.events, want)
+				f.t.Fatalf("%s before %s: got events %+v, want %+v", cause, mode, f.events, want)
 			}
 			f.takeEvents()
 		}
 	}
 }
 
-// recordHead returns the head of a record, which is the part before the seal. The session in the record
-// ends far in the future. firstBytes are the record's format and status. idleEnd is the first byte of the
-// idle end; the first byte of the absolute end is 2.
-func recordHead(firstBytes, idleEnd string) string {
+// recordHeader returns a record header that expires far in the future. firstBytes holds the format
+// and status. idleExpiry is the first byte of the idle expiry; that of the absolute expiry is 2.
+func recordHeader(firstBytes, idleExpiry string) string {
 	const (
-		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is that of a MAC key
-		rest                = "\x00\x00\x00\x00\x00"         // the other five bytes of a time
+		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is the MAC key's
+		rest                = "\x00\x00\x00\x00\x00"         // the remaining five bytes of a time
 		rotatedAt           = "\x01" + rest
-		absoluteEnd         = "\x02" + rest
+		absoluteExpiry      = "\x02" + rest
 		repeats             = "\x00"
 	)
 	attempt := string(make([]byte, 16))
-	return firstBytes + generation + version + attempt + rotatedAt + idleEnd + rest + absoluteEnd + repeats + version
+	return firstBytes + generation + version + attempt + rotatedAt + idleExpiry + rest + absoluteExpiry + repeats + version
 }
 
-// invalidValues returns functions by the name of what they write. Each function writes a value under the
-// given key. The value is neither a valid record nor a valid index.
+// invalidValues returns named functions that each store, under a given key, something that is neither
+// a valid record nor a valid index.
 func (f *fixture) invalidValues() map[string]func(key string) error {
 	ctx := f.ctx()
 	r := f.harness.Redis
 	text := func(value string) func(string) error {
 		return func(key string) error { return r.Set(ctx, key, value, forever).Err() }
 	}
-	const sealAndBody = "0123456789abcdef0123456789abcdef{}"
+	const macAndBody = "0123456789abcdef0123456789abcdef{}"
 	return map[string]func(key string) error{
-		"list":                        func(key string) error { return r.RPush(ctx, key, "x").Err() },
-		"set":                         func(key string) error { return r.SAdd(ctx, key, "x").Err() },
-		"hash":                        func(key string) error { return r.HSet(ctx, key, "status", "a").Err() },
-		"empty text":                  text(""),
-		"short text":                  text("garbage"),
-		"long text":                   text(string(make([]byte, 4096))),
-		"record without seal":         text(recordHead("1a", "\x02")),
-		"record of an unknown format": text(recordHead("2a", "\x02") + sealAndBody),
-		"idle end after absolute end": text(recordHead("1a", "\x03") + sealAndBody),
-		"record with decimal digits":  text(strings.Repeat("1 a 0000000001 00001 ", 10)),
+		"list":                              func(key string) error { return r.RPush(ctx, key, "x").Err() },
+		"set":                               func(key string) error { return r.SAdd(ctx, key, "x").Err() },
+		"hash":                              func(key string) error { return r.HSet(ctx, key, "status", "a").Err() },
+		"empty string":                      text(""),
+		"short string":                      text("garbage"),
+		"long string":                       text(string(make([]byte, 4096))),
+		"record without MAC":                text(recordHeader("1a", "\x02")),
+		"record in an unknown format":       text(recordHeader("2a", "\x02") + macAndBody),
+		"idle expiry after absolute expiry": text(recordHeader("1a", "\x03") + macAndBody),
+		"record with decimal digits":        text(strings.Repeat("1 a 0000000001 00001 ", 10)),
 	}
 }
 
-// tamperedRecordValue: the record of a session is replaced by a value that is no record. The tokens
-// of the session are refused, and each refusal is reported. The subject's sessions can still be listed,
-// and the damaged session can be revoked.
+// If a record is replaced by garbage, each use of its tokens is rejected and reported. Listing still
+// works, and the session can be revoked.
 func tamperedRecordValue(f *fixture) {
 	for name, write := range f.invalidValues() {
 		tokens, session := f.generations(2)
@@ -145,7 +140,7 @@ func tamperedRecordValue(f *fixture) {
 			f.t.Fatalf("writing %s: %v", name, err)
 		}
 		for _, token := range tokens {
-			f.wantRefused(token, refresh.CauseTampered)
+			f.wantRejected(token, refresh.CauseTampered)
 			f.wantEvents(refresh.EventTampered)
 		}
 		_, err := f.store.Inspect(f.ctx(), tokens[1], client)
@@ -157,14 +152,12 @@ func tamperedRecordValue(f *fixture) {
 		if _, err := f.store.Revoke(f.ctx(), session.SID, refresh.Owner{}); err != nil {
 			f.t.Fatalf("%s: revoking: %v", name, err)
 		}
-		f.wantRefused(tokens[1], refresh.CauseRevoked)
+		f.wantRejected(tokens[1], refresh.CauseRevoked)
 	}
 }
 
-// tamperedIndexValue: each subject and each client has an index, which lists its sessions. Here an index
-// is replaced by a value that is no index. Until somebody deletes the key, new logins of the subject or
-// client fail with ErrUnavailable, and so do lists of its sessions. Existing sessions stay active, and
-// RevokeAll can still end them.
+// If an index is replaced by garbage, its owner's logins and listings fail with ErrUnavailable until
+// the key is deleted. Existing sessions stay active, and RevokeAll can still revoke them.
 func tamperedIndexValue(f *fixture) {
 	for name, write := range f.invalidValues() {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -186,12 +179,11 @@ func tamperedIndexValue(f *fixture) {
 				f.t.Fatalf("%s: refreshing: %v", name, err)
 			}
 			f.harness.Redis.Del(f.ctx(), key)
-			f.loginAt(session.Subject, session.ClientID) // succeeds again
+			f.loginAt(session.Subject, session.ClientID) // works again
 		}
 
-		// Replace the subject's index once more, and revoke. Some of the functions fail if the key
-		// exists, so they write under another key, which is then renamed. RevokeAll ends the session,
-		// but reports 0 ended sessions, because the index that it counts by cannot be read.
+		// Corrupt the subject's index again, by renaming because some writers fail on an existing key.
+		// RevokeAll revokes the session but counts 0, since it cannot read the index.
 		index := subjectIndex(session.Subject)
 		if err := write(index + "x"); err != nil {
 			f.t.Fatalf("writing %s: %v", name, err)
@@ -202,8 +194,7 @@ func tamperedIndexValue(f *fixture) {
 	}
 }
 
-// tamperedIsRevocable: the last byte of a record is missing. So the record's JSON cannot be parsed, and
-// the session's client is unknown. The session can still be revoked with its token.
+// A session with a truncated record, whose client is therefore unknown, can still be revoked by token.
 func tamperedIsRevocable(f *fixture) {
 	token, session := f.create()
 	record := f.readRecord(f.t, session.SID)
@@ -212,16 +203,15 @@ func tamperedIsRevocable(f *fixture) {
 		f.t.Fatalf("revoking: %v", err)
 	}
 	f.wantEvents(refresh.EventTampered)
-	f.wantRefused(token, refresh.CauseRevoked)
+	f.wantRejected(token, refresh.CauseRevoked)
 }
 
-// movedRecord: an attacker has a session, and can write to Redis. The attacker replaces the record of
-// this session by the record of an administrator's session. The attacker's token must be refused.
-// Otherwise the token would give the rights of the administrator.
+// An attacker who copies an administrator's record over their own must not gain the administrator's
+// permissions.
 func movedRecord(f *fixture) {
 	token, session := f.create()
-	_, admins := f.loginAt("user:admin", client)
-	f.writeRecord(f.t, session.SID, f.readRecord(f.t, admins.SID))
-	f.wantRefused(token, refresh.CauseTampered)
+	_, adminSession := f.loginAt("user:admin", client)
+	f.writeRecord(f.t, session.SID, f.readRecord(f.t, adminSession.SID))
+	f.wantRejected(token, refresh.CauseTampered)
 	f.wantEvents(refresh.EventTampered)
 }

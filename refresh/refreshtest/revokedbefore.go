@@ -10,25 +10,25 @@ import (
 	"signet/refresh"
 )
 
-// notBeforeTests test RevokeAll, which sets a not-before.
-var notBeforeTests = map[string]func(*fixture){
-	"NotBeforeEndsWhatTheIndexLacks":     endsWhatIndexLacks,
-	"NotBeforeSurvivesARollback":         survivesRollback,
-	"NotBeforeDeniesAccessTokens":        deniesAccessTokens,
-	"NotBeforeOfAnExchangingClient":      ofExchangingClient,
-	"NotBeforeOfAnExchangedSubject":      ofExchangedSubject,
-	"NotBeforeEndsNoOthers":              endsNoOthers,
-	"NotBeforeLastsAsLongAsItsSessions":  lastsAsLongAsSessions,
-	"NotBeforeForged":                    notBeforeForged,
-	"NotBeforeUnread":                    notBeforeUnread,
-	"RevokeAllWithinADeadline":           revokeAllWithinDeadline,
-	"RevokeAllWithoutReadingTheRecords":  revokeAllWithoutRecords,
-	"RevokeAllDuringRefreshes":           revokeAllDuringRefreshes,
-	"RevokeAllAfterAFailedRead":          revokeAllAfterFailedRead,
-	"RevokeAllWhileEntriesAreRemoved":    revokeAllWhileEntriesAreRemoved,
-	"RevokeOnlyTheClientsOwn":            revokeOnlyOwn,
-	"RevokeAllEndsSessionsFromTheFuture": endsSessionsFromFuture,
-	"RevokeAllSeveralTimesAMillisecond":  revokeAllRepeatedly,
+// revokedBeforeTests cover RevokeAll and the revoked-before times it sets.
+var revokedBeforeTests = map[string]func(*fixture){
+	"RevokedBeforeCoversUnindexedSessions": coversUnindexedSessions,
+	"RevokedBeforeSurvivesRollback":        survivesRollback,
+	"RevokedBeforeDeniesAccessTokens":      deniesAccessTokens,
+	"RevokedBeforeOfExchangingClient":      revokesExchangingClient,
+	"RevokedBeforeOfExchangedSubject":      revokesExchangedSubject,
+	"RevokedBeforeSparesOtherOwners":       sparesOtherOwners,
+	"RevokedBeforeOutlivesItsSessions":     outlivesSessions,
+	"RevokedBeforeForged":                  revokedBeforeForged,
+	"RevokedBeforeUnreadable":              revokedBeforeUnreadable,
+	"RevokeAllNearDeadline":                revokeAllNearDeadline,
+	"RevokeAllWithUnreadableRecords":       revokeAllWithoutRecords,
+	"RevokeAllDuringRefreshes":             revokeAllDuringRefreshes,
+	"RevokeAllAfterFailedRead":             revokeAllAfterFailedRead,
+	"RevokeAllWhileEntriesAreRemoved":      revokeAllWhileEntriesAreRemoved,
+	"RevokeChecksOwner":                    revokeChecksOwner,
+	"RevokeAllCoversFutureSessions":        coversFutureSessions,
+	"RevokeAllWithinOneMillisecond":        revokeAllRepeatedly,
 }
 
 func (f *fixture) loginAt(subject, clientID string) (token string, stored refresh.Session) {
@@ -42,7 +42,7 @@ func accessToken(s refresh.Session) refresh.AccessToken {
 	return refresh.AccessToken{SID: s.SID, Subject: s.Subject, ClientID: s.ClientID}
 }
 
-func notBeforeKey(o refresh.Owner) string {
+func revokedBeforeKey(o refresh.Owner) string {
 	switch {
 	case o.Subject == "":
 		return "signet:nc:" + hashTag(o.ClientID)
@@ -55,7 +55,7 @@ func notBeforeKey(o refresh.Owner) string {
 
 const ownerKinds = 3
 
-// ownersOf returns an owner of each kind that selects the session.
+// ownersOf returns one owner of each kind that matches s.
 func ownersOf(s refresh.Session) [ownerKinds]refresh.Owner {
 	return [ownerKinds]refresh.Owner{
 		{Subject: s.Subject},
@@ -71,11 +71,9 @@ func (f *fixture) revokeAll(o refresh.Owner, want int) {
 	}
 }
 
-// endsWhatIndexLacks: a session is missing in its indexes. That can happen in a cluster, where a
-// failover may lose entries of an index on one node, but not the record on another node. A not-before
-// must end the session all the same. RevokeAll cannot find the record, so the next refresh replaces
-// it by a tombstone.
-func endsWhatIndexLacks(f *fixture) {
+// In a cluster, a failover can lose a session's index entries but not its record. The revoked-before
+// time must still apply. RevokeAll cannot find the record, so the next refresh writes the tombstone.
+func coversUnindexedSessions(f *fixture) {
 	for i := range ownerKinds {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
 		f.harness.Redis.Del(f.ctx(), subjectIndex(session.Subject), clientIndex(session.ClientID))
@@ -86,7 +84,7 @@ func endsWhatIndexLacks(f *fixture) {
 		_, _, err = f.refreshAs(f.ctx(), token, session.ClientID)
 		f.wantCause(err, refresh.CauseRevoked)
 		if !f.hasTombstone(session.SID) {
-			f.t.Fatalf("the refresh has left the record")
+			f.t.Fatalf("the refresh did not write a tombstone")
 		}
 	}
 }
@@ -96,8 +94,8 @@ func (f *fixture) hasTombstone(sid string) bool {
 	return strings.HasPrefix(f.readRecord(f.t, sid), "1r")
 }
 
-// survivesRollback: all sessions of an owner are revoked, and then a failover brings the old record
-// of a session back. The session must stay ended. The subject can log in again at once.
+// A session stays revoked even if a failover restores its old record, and the subject can log in
+// again immediately.
 func survivesRollback(f *fixture) {
 	for i := range ownerKinds {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -107,7 +105,7 @@ func survivesRollback(f *fixture) {
 		_, _, err := f.refreshAs(f.ctx(), token, session.ClientID)
 		f.wantCause(err, refresh.CauseRevoked)
 
-		f.writeRecord(f.t, session.SID, before) // again, because the refresh has written a tombstone
+		f.writeRecord(f.t, session.SID, before) // again, since the refresh wrote a tombstone
 		f.wantDenied(accessToken(session))
 		if listed := sidsOf(f.pages(refresh.Owner{Subject: session.Subject}, 0)); len(listed) != 0 {
 			f.t.Fatalf("listed %v, want no session", listed)
@@ -121,7 +119,8 @@ func survivesRollback(f *fixture) {
 	}
 }
 
-// deniesAccessTokens: the clock of the machine that issued a token may be ahead by Config.ClockSkew.
+// Sessionless access tokens are denied up to Config.ClockSkew past the revoked-before time, since
+// the issuing host's clock may be ahead.
 func deniesAccessTokens(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
@@ -144,10 +143,9 @@ func exchangedAt(iat time.Time, session refresh.Session, clientID string) refres
 	return refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: clientID, IssuedAt: iat.Truncate(time.Second)}
 }
 
-// ofExchangingClient: the client "shop" exchanges tokens of users who are logged in at the client "web". Then
-// everything of shop is revoked, for all users or for one. The tokens that shop has got until then are denied. The
-// users stay logged in, and later tokens of shop for the same sessions are accepted.
-func ofExchangingClient(f *fixture) {
+// Revoking client "shop", for one user or all, denies the tokens it obtained by exchange. The users
+// stay logged in at "web", and shop's later tokens for the same sessions are accepted.
+func revokesExchangingClient(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
 	for _, onlyForSubject := range []bool{false, true} {
@@ -166,9 +164,9 @@ func ofExchangingClient(f *fixture) {
 	}
 }
 
-// ofExchangedSubject: a user logs out everywhere, and logs in again at once. The tokens that another client exchanges
-// for the new session are accepted at once, and those for the old session are denied for ever.
-func ofExchangedSubject(f *fixture) {
+// After a user logs out everywhere and back in, exchanged tokens are accepted immediately for the new
+// session and never for the old one.
+func revokesExchangedSubject(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.ClockSkew = 5 * time.Second })
 	alice, web, shop := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("shop")
 	_, before := f.loginAt(alice, web)
@@ -178,7 +176,7 @@ func ofExchangedSubject(f *fixture) {
 	f.wantDenied(exchangedAt(f.serverNow().Add(time.Minute), before, shop))
 }
 
-func endsNoOthers(f *fixture) {
+func sparesOtherOwners(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	web, app := f.uniqueName("web"), f.uniqueName("app")
 	token, aliceAtWeb := f.loginAt(alice, web)
@@ -200,28 +198,26 @@ func endsNoOthers(f *fixture) {
 	f.wantDenied(accessToken(aliceAtApp))
 
 	if _, _, err := f.store.RevokeAll(f.ctx(), refresh.Owner{}); err == nil {
-		f.t.Fatalf("revoking without an owner is no error")
+		f.t.Fatalf("RevokeAll succeeded without an owner")
 	}
 }
 
-// lastsAsLongAsSessions: a session began with a life of 72 hours, and then the configuration was
-// changed to one hour. Redis must keep the not-before that ends the session for the 72 hours.
-// Otherwise a failover that brings the record back could make the session active again.
-func lastsAsLongAsSessions(f *fixture) {
+// The revoked-before key must outlive a 72-hour session even after the configured lifetime drops to
+// one hour. Otherwise a failover that restores the record could reactivate the session.
+func outlivesSessions(f *fixture) {
 	owner := refresh.Owner{Subject: f.uniqueName("alice")}
 	_, long := f.loginAt(owner.Subject, client)
 	f.configure(func(c *refresh.Config) { c.Absolute, c.Idle = time.Hour, time.Hour })
 	f.revokeAll(owner, 1)
-	left := f.harness.Redis.PTTL(f.ctx(), notBeforeKey(owner)).Val()
+	left := f.harness.Redis.PTTL(f.ctx(), revokedBeforeKey(owner)).Val()
 	if ends := f.serverNow().Add(left); ends.Before(long.ExpiresAt) || ends.After(long.ExpiresAt.Add(time.Minute)) {
-		f.t.Fatalf("the not-before ends at %v, want the end of its session, %v", ends, long.ExpiresAt)
+		f.t.Fatalf("the revoked-before key expires at %v, want the session's expiry, %v", ends, long.ExpiresAt)
 	}
 }
 
-// notBeforeForged: another program has overwritten a not-before with an invalid value. It is unknown
-// which sessions the not-before had ended, so no token of the owner is accepted, and no login works.
-// When all sessions of the owner are revoked again, that replaces the value, and logins work.
-func notBeforeForged(f *fixture) {
+// With a corrupt revoked-before value, it is unknown which sessions are revoked, so all of the
+// owner's tokens and logins fail. Calling RevokeAll again repairs it.
+func revokedBeforeForged(f *fixture) {
 	set := func(value string) func(key string) error {
 		return func(key string) error { return f.harness.Redis.Set(f.ctx(), key, value, 0).Err() }
 	}
@@ -229,14 +225,14 @@ func notBeforeForged(f *fixture) {
 		"nan":        set("nan"),
 		"hex":        set("0x10"),
 		"negative":   set("-5"),
-		"a word":     set("x"),
-		"the future": set("9999999999999"),
-		"a hash":     func(key string) error { return f.harness.Redis.HSet(f.ctx(), key, "a", "b").Err() },
+		"word":       set("x"),
+		"far future": set("9999999999999"),
+		"hash":       func(key string) error { return f.harness.Redis.HSet(f.ctx(), key, "a", "b").Err() },
 	} {
 		for i := range ownerKinds {
 			token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
 			owner := ownersOf(session)[i]
-			if err := forge(notBeforeKey(owner)); err != nil {
+			if err := forge(revokedBeforeKey(owner)); err != nil {
 				f.t.Fatalf("forging: %v", err)
 			}
 			if _, _, err := f.refreshAs(f.ctx(), token, session.ClientID); err == nil {
@@ -245,7 +241,7 @@ func notBeforeForged(f *fixture) {
 			if denied, err := f.store.Denied(f.ctx(), accessToken(session)); err == nil && !denied {
 				f.t.Fatalf("%s: an access token was accepted", name)
 			}
-			_, _, err := f.store.Create(f.ctx(), refresh.Family{4}, session) // any family will do
+			_, _, err := f.store.Create(f.ctx(), refresh.Family{4}, session)
 			f.wantUnavailable(err)
 			if _, _, err := f.store.RevokeAll(f.ctx(), owner); err != nil {
 				f.t.Fatalf("%s: revoking: %v", name, err)
@@ -258,32 +254,32 @@ func notBeforeForged(f *fixture) {
 	}
 }
 
-// revokeAllWithinDeadline: RevokeAll has time to set the not-before, but not to count the sessions. All sessions
-// have ended, and the result says that they are not all counted.
-func revokeAllWithinDeadline(f *fixture) {
+// With too little time left to count, RevokeAll still revokes everything and reports an incomplete
+// count.
+func revokeAllNearDeadline(f *fixture) {
 	alice := f.uniqueName("alice")
 	owner := refresh.Owner{Subject: alice}
 	tokens, _ := f.login(alice, 3)
-	// RevokeAll stops counting when less than two timeouts are left until the deadline.
+	// RevokeAll stops counting within two timeouts of the deadline.
 	f.configure(func(c *refresh.Config) { c.Timeout = time.Minute })
 	ctx, cancel := context.WithTimeout(f.ctx(), time.Minute)
 	defer cancel()
 	n, more, err := f.store.RevokeAll(ctx, owner)
 	if err != nil || n != 0 || !more {
-		f.t.Fatalf("first call: counted %d, more: %v, %v; want 0 and more", n, more, err)
+		f.t.Fatalf("first call: RevokeAll = %d, %v, %v; want 0, true", n, more, err)
 	}
-	f.wantRefused(tokens[0], refresh.CauseRevoked)
+	f.wantRejected(tokens[0], refresh.CauseRevoked)
 
 	f.login(alice, 1)
 	n, more, err = f.store.RevokeAll(f.ctx(), owner)
 	if err != nil || n != 1 || more {
-		f.t.Fatalf("second call: counted %d, more: %v, %v; want 1 and no more", n, more, err)
+		f.t.Fatalf("second call: RevokeAll = %d, %v, %v; want 1, false", n, more, err)
 	}
-	f.wantRefused(tokens[1], refresh.CauseRevoked)
+	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
-// revokeAllWithoutRecords: RevokeAll sets the not-before, and then it cannot read the records. The
-// sessions have ended, so this is no error, but the result says that they are not all counted.
+// Failing to read the records is not an error, since the sessions are already revoked, but the count
+// is incomplete.
 func revokeAllWithoutRecords(f *fixture) {
 	alice := f.uniqueName("alice")
 	owner := refresh.Owner{Subject: alice}
@@ -292,24 +288,22 @@ func revokeAllWithoutRecords(f *fixture) {
 	n, more, err := f.store.RevokeAll(f.ctx(), owner)
 	f.hooks.failPipelines(nil)
 	if err != nil || n != 0 || !more {
-		f.t.Fatalf("counted %d, more: %v, %v; want 0 and more", n, more, err)
+		f.t.Fatalf("RevokeAll = %d, %v, %v; want 0, true", n, more, err)
 	}
 	for i, token := range tokens {
 		if f.hasTombstone(sids[i]) {
-			f.t.Fatalf("session %s has a tombstone, so the pipelines have not failed", sids[i])
+			f.t.Fatalf("session %s has a tombstone, so the fault was not injected", sids[i])
 		}
-		f.wantRefused(token, refresh.CauseRevoked)
+		f.wantRejected(token, refresh.CauseRevoked)
 	}
 	f.revokeAll(owner, 0)
 }
 
-// isEval reports whether a command is an EVAL. With failPipelines it makes all pipelines fail that
-// read or replace records, because these contain an EVAL.
+// isEval matches every pipeline that reads or replaces records, since each contains an EVAL.
 func isEval(cmd redis.Cmder) bool { return cmd.Name() == "eval" }
 
-// revokeAllDuringRefreshes: while RevokeAll ends five sessions, their clients refresh two of them,
-// after the not-before was set and before the sessions are counted. These refreshes are refused, and
-// replace the records by tombstones. RevokeAll must still count all five sessions, and only once.
+// Two refreshes write tombstones after RevokeAll sets the revoked-before time but before it counts.
+// It must still count all five sessions exactly once.
 func revokeAllDuringRefreshes(f *fixture) {
 	alice := f.uniqueName("alice")
 	tokens, _ := f.login(alice, 5)
@@ -318,66 +312,62 @@ func revokeAllDuringRefreshes(f *fixture) {
 		if err != nil {
 			return err
 		}
-		// The first script of RevokeAll has just set the not-before.
+		// RevokeAll's first script has just set the revoked-before time.
 		f.hooks.stopIntercepting()
-		f.wantRefused(tokens[0], refresh.CauseRevoked) //nolint:contextcheck // other callers' requests
-		f.wantRefused(tokens[3], refresh.CauseRevoked) //nolint:contextcheck // likewise
+		f.wantRejected(tokens[0], refresh.CauseRevoked) //nolint:contextcheck // other callers' requests
+		f.wantRejected(tokens[3], refresh.CauseRevoked) //nolint:contextcheck // likewise
 		return nil
 	})
 	f.revokeAll(refresh.Owner{Subject: alice}, 5)
 	f.revokeAll(refresh.Owner{Subject: alice}, 0)
 }
 
-// notBeforeUnread: the not-befores cannot be read during a refresh. The refresh fails, and the token is not
-// used up.
-func notBeforeUnread(f *fixture) {
+// If the revoked-before times cannot be read, the refresh fails without consuming the token.
+func revokedBeforeUnreadable(f *fixture) {
 	token, _ := f.create()
 	f.hooks.failPipelines(func(cmd redis.Cmder) bool { return cmd.Name() == "get" })
 	_, _, err := f.refresh(token)
 	f.wantUnavailable(err)
 	f.hooks.failPipelines(nil)
 	if _, session := f.mustRefresh(token); session.Generation != 2 {
-		f.t.Errorf("the next refresh gives generation %d, want 2", session.Generation)
+		f.t.Errorf("the next refresh got generation %d, want 2", session.Generation)
 	}
 	f.wantEvents()
 }
 
-// revokeAllAfterFailedRead: RevokeAll cannot read the records at first, and tries again. It counts
-// the three sessions, and not a fourth index entry, whose session ended long ago and has no record.
+// RevokeAll retries a failed read, and does not count an old index entry with no record.
 func revokeAllAfterFailedRead(f *fixture) {
 	alice := f.uniqueName("alice")
 	f.login(alice, 3)
-	const longAgo = 1 // ms since 1970
-	f.setBegin(alice, refresh.Family{7}.SID(), longAgo)
-	hasFailed := false
+	const longAgo = 1 // Unix milliseconds
+	f.setScore(alice, refresh.Family{7}.SID(), longAgo)
+	failed := false
 	f.hooks.failPipelines(func(redis.Cmder) bool {
-		fails := !hasFailed
-		hasFailed = true
+		fails := !failed
+		failed = true
 		return fails
 	})
 	f.revokeAll(refresh.Owner{Subject: alice}, 3)
 }
 
-// revokeAllWhileEntriesAreRemoved: a subject has so many sessions at the client "app" that RevokeAll reads
-// the index in several parts, and then three sessions at the client "web". While the sessions at web are
-// revoked, three entries of the others are removed from the index, as a login or a list does after their
-// end. RevokeAll must still find all sessions at web.
+// RevokeAll must find every session at "web" even if other entries are pruned while it pages through
+// an index dominated by sessions at "app".
 func revokeAllWhileEntriesAreRemoved(f *fixture) {
-	const partSize, atWeb = 500, 3
+	const batchSize, atWeb = 500, 3
 	alice, web, app := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("app")
 	var others []any // sids
-	for range partSize {
+	for range batchSize {
 		_, session := f.loginAt(alice, app)
 		others = append(others, session.SID)
 	}
-	f.harness.Advance(2 * time.Millisecond) // so that the sessions at web are the newest
+	f.harness.Advance(2 * time.Millisecond) // makes the sessions at web the newest
 	for range atWeb {
 		f.loginAt(alice, web)
 	}
-	areRemoved := false
-	f.hooks.failPipelines(func(redis.Cmder) bool { // lets all pass, and removes the entries before the first
-		if !areRemoved {
-			areRemoved = true
+	removed := false
+	f.hooks.failPipelines(func(redis.Cmder) bool { // fails nothing; removes the entries before the first pipeline
+		if !removed {
+			removed = true
 			f.harness.Redis.ZRem(f.ctx(), subjectIndex(alice), others[:atWeb]...)
 		}
 		return false
@@ -385,29 +375,27 @@ func revokeAllWhileEntriesAreRemoved(f *fixture) {
 	f.revokeAll(refresh.Owner{Subject: alice, ClientID: web}, atWeb)
 }
 
-func revokeOnlyOwn(f *fixture) {
+func revokeChecksOwner(f *fixture) {
 	token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
 	revoke := func(clientID string, want bool) {
 		f.t.Helper()
 		if ended, err := f.store.Revoke(f.ctx(), session.SID, refresh.Owner{ClientID: clientID}); err != nil || ended != want {
-			f.t.Fatalf("by %s: ended %v, %v; want %v", clientID, ended, err, want)
+			f.t.Fatalf("as %s: Revoke = %v, %v; want %v", clientID, ended, err, want)
 		}
 	}
-	revoke("somebody", false)
+	revoke("other", false)
 	revoke(session.ClientID, true)
 	revoke(session.ClientID, false)
 	_, _, err := f.refreshAs(f.ctx(), token, session.ClientID)
 	f.wantCause(err, refresh.CauseRevoked)
 }
 
-// endsSessionsFromFuture: all sessions of an owner are revoked, and one of them has a beginning that
-// is a minute in the future. That can happen if nodes of a cluster have different clocks, or if a
-// clock was set back. The not-before must end this session, too.
+// Clock skew between cluster nodes, or a clock set back, can put a session's start in the future.
+// RevokeAll must cover that session too.
 //
-// To create such a session, the test sets a not-before that is a minute in the future: a new session
-// always begins after the not-befores. The test also prevents RevokeAll from writing a tombstone, so
-// that only the new not-before can end the session.
-func endsSessionsFromFuture(f *fixture) {
+// The test creates one by setting a future revoked-before time, which new sessions start after. It
+// blocks tombstones so that only the new revoked-before time can take effect.
+func coversFutureSessions(f *fixture) {
 	for i := range ownerKinds {
 		for _, bySubject := range []bool{true, false} {
 			alice, web := f.uniqueName("alice"), f.uniqueName("web")
@@ -416,12 +404,12 @@ func endsSessionsFromFuture(f *fixture) {
 				ahead = refresh.Owner{Subject: alice}
 			}
 			inAMinute := f.serverNow().Add(time.Minute).UnixMilli()
-			if err := f.harness.Redis.Set(f.ctx(), notBeforeKey(ahead), inAMinute, time.Hour).Err(); err != nil {
-				f.t.Fatalf("setting a not-before: %v", err)
+			if err := f.harness.Redis.Set(f.ctx(), revokedBeforeKey(ahead), inAMinute, time.Hour).Err(); err != nil {
+				f.t.Fatalf("setting a revoked-before time: %v", err)
 			}
 			token, session := f.loginAt(alice, web)
-			if err := f.harness.Redis.Del(f.ctx(), notBeforeKey(ahead)).Err(); err != nil {
-				f.t.Fatalf("deleting the not-before: %v", err)
+			if err := f.harness.Redis.Del(f.ctx(), revokedBeforeKey(ahead)).Err(); err != nil {
+				f.t.Fatalf("deleting the revoked-before time: %v", err)
 			}
 
 			f.hooks.failPipelines(isEval)
@@ -434,9 +422,8 @@ func endsSessionsFromFuture(f *fixture) {
 	}
 }
 
-// revokeAllRepeatedly: a subject logs in, and all its sessions are revoked. This happens 20 times
-// within a few milliseconds, so several times in the same millisecond. Each revocation must end the
-// session that has just begun.
+// Each revocation must cover the session just created, even when several logins and revocations fall
+// in the same millisecond.
 func revokeAllRepeatedly(f *fixture) {
 	owner := refresh.Owner{Subject: f.uniqueName("alice")}
 	for range 20 {
