@@ -16,14 +16,14 @@ const maxSettleRounds = 5
 // reloaded. Otherwise, requests queued during the pause could authenticate with a
 // credential that was removed in the meantime.
 type pauseGuard struct {
-	detector *clocks.Standstill
+	detector *clocks.PauseDetector
 	reload   atomic.Pointer[func()] // runs once per pause; concurrent callers wait for it
 }
 
 // guardPauses enables the pause guard until ctx is done.
 func (r *Registry) guardPauses(ctx context.Context) {
-	g := &pauseGuard{detector: clocks.NewStandstill(r.cfg.Now)}
-	g.detector.OnWake = func() { g.reload.Store(new(sync.OnceFunc(r.reloadSettled))) }
+	g := &pauseGuard{detector: clocks.NewPauseDetector(r.cfg.Now)}
+	g.detector.OnResume = func() { g.reload.Store(new(sync.OnceFunc(r.reloadSettled))) }
 	r.pauses.Store(g)
 	defer r.pauses.Store(nil)
 	_ = g.detector.Run(ctx) // always nil
@@ -40,7 +40,7 @@ func (r *Registry) reloadSettled() {
 // resumed from a pause. r.mu must not be held.
 func (r *Registry) fresh() *current {
 	if g := r.pauses.Load(); g != nil {
-		g.detector.JustWoken() // a request may run before the detector's own goroutine
+		g.detector.RecentlyResumed() // a request may run before the detector's own goroutine
 		if reload := g.reload.Load(); reload != nil {
 			(*reload)()
 		}

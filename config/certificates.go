@@ -52,28 +52,28 @@ func validity(c *x509.Certificate, now time.Time) string {
 	return ""
 }
 
-// CertificateWatch tells the operator when a certificate of this service was not renewed in time: by the
+// CertificateMonitor tells the operator when a certificate of this service was not renewed in time: by the
 // log and by a metric, which the page /status shows too.
-type CertificateWatch struct {
+type CertificateMonitor struct {
 	cfg    *Config
 	logger *slog.Logger
 	due    prometheus.Gauge
 }
 
-// NewCertificateWatch returns a watch for the certificates of a configuration. It looks at none before Run.
-func NewCertificateWatch(c *Config, logger *slog.Logger, metrics prometheus.Registerer) *CertificateWatch {
-	return &CertificateWatch{cfg: c, logger: logger, due: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
+// NewCertificateMonitor returns a watch for the certificates of a configuration. It looks at none before Run.
+func NewCertificateMonitor(c *Config, logger *slog.Logger, metrics prometheus.Registerer) *CertificateMonitor {
+	return &CertificateMonitor{cfg: c, logger: logger, due: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
 		Name: "signet_certificate_renewal_due",
 		Help: "1 while a certificate of this process has ended or soon ends: less than a tenth of its life is left, or a week. The log says which.",
 	})}
 }
 
 // Run checks the certificates every minute until ctx ends.
-func (w *CertificateWatch) Run(ctx context.Context) error {
+func (w *CertificateMonitor) Run(ctx context.Context) error {
 	notice := waiting.Outage{
-		Begins: "a certificate was not renewed in time",
-		Ends:   "all certificates are renewed",
-		Severe: true,
+		FailureMessage:  "a certificate was not renewed in time",
+		RecoveryMessage: "all certificates are renewed",
+		Severe:          true,
 	}
 	for {
 		err := strictyaml.NewError(w.cfg.path, w.cfg.CertificatesToRenew(time.Now()))
@@ -83,7 +83,7 @@ func (w *CertificateWatch) Run(ctx context.Context) error {
 		}
 		w.due.Set(due)
 		notice.LogCause(w.logger, err, fmt.Sprint(err)) // the text changes, and is logged again, once the certificate has ended
-		if !waiting.Pause(ctx, time.Minute) {
+		if !waiting.Sleep(ctx, time.Minute) {
 			return nil
 		}
 	}

@@ -90,7 +90,7 @@ redis: {tls: {}}
 		}
 		var log logtest.Buffer
 		metrics := prometheus.NewRegistry()
-		watch := config.NewCertificateWatch(cfg, slog.New(slog.NewTextHandler(&log, nil)), metrics)
+		watch := config.NewCertificateMonitor(cfg, slog.New(slog.NewTextHandler(&log, nil)), metrics)
 		if before, err := metrics.Gather(); err != nil || len(before) != 1 {
 			t.Errorf("before Run: %d metrics, %v; the first scrape must have the gauge", len(before), err)
 		}

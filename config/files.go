@@ -83,7 +83,7 @@ func (l *loader) authority(m *strictyaml.Map) string {
 		return ""
 	}
 	check := func() error {
-		if _, err := tlsutil.Load(path); err != nil {
+		if _, err := tlsutil.LoadCAs(path); err != nil {
 			return fmt.Errorf("loading the authorities: %w", err)
 		}
 		return nil

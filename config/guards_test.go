@@ -181,7 +181,7 @@ func TestPlainHTTP(t *testing.T) {
 		"an http issuer":    {issuer: "http://localhost:8080", listen: config.Listen{Address: ":8080"}},
 	} {
 		cfg := config.Config{Issuer: c.issuer, Listen: c.listen}
-		if got := cfg.PlainHTTP(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := cfg.PlainHTTPWarning(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: the note is %q, want %q", name, got, c.want)
 		}
 	}

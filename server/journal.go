@@ -44,12 +44,12 @@ func (s *service) openJournal(stdout io.Writer) error {
 	}
 	if a.File != "" {
 		if err := os.MkdirAll(filepath.Dir(a.File), 0o700); err != nil {
-			return RecordsError(a.File, err)
+			return AuditFileError(a.File, err)
 		}
 	}
 	opened, err := journal.Open(c)
 	if err != nil {
-		return RecordsError(a.File, err)
+		return AuditFileError(a.File, err)
 	}
 	s.journal = opened
 	if a.File != "" {
@@ -60,8 +60,8 @@ func (s *service) openJournal(stdout io.Writer) error {
 	return nil
 }
 
-// RecordsError adds to an error about the file of the issuance records its setting and, if there is one, the remedy.
-func RecordsError(path string, err error) error {
+// AuditFileError adds to an error about the file of the issuance records its setting and, if there is one, the remedy.
+func AuditFileError(path string, err error) error {
 	switch {
 	case errors.Is(err, journal.ErrNotRegular):
 		return fmt.Errorf("audit.file: %w; name a file, or write `audit.stdout: true` for standard output", err)
@@ -125,7 +125,7 @@ func (s *service) notePublished(ctx context.Context) error {
 			noted = now
 			s.journal.Emit(publishedRecord(set.Keys, s.rings.FormerKeys()))
 		}
-		if !waiting.Pause(ctx, s.cfg.Keys.RefreshInterval) {
+		if !waiting.Sleep(ctx, s.cfg.Keys.RefreshInterval) {
 			return nil
 		}
 	}

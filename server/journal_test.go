@@ -54,7 +54,7 @@ func TestRecordsError(t *testing.T) {
 		"this user must be able":     fs.ErrPermission,
 		"ReadWritePaths=/srv/signet": syscall.EROFS, // from ProtectSystem in the packages' systemd units
 	} {
-		got := RecordsError("/srv/signet/issuance.jsonl", fmt.Errorf("open: %w", err)).Error()
+		got := AuditFileError("/srv/signet/issuance.jsonl", fmt.Errorf("open: %w", err)).Error()
 		if !strings.HasPrefix(got, "audit.file: open: "+err.Error()) || !strings.Contains(got, remedy) {
 			t.Errorf("%v: %s, want the remedy %q", err, got, remedy)
 		}

@@ -15,8 +15,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Keep runs a keeper that serves no tokens, until ctx ends. cfg must have the section keeper.
-func Keep(ctx context.Context, cfg *config.Config, version string, logger *slog.Logger) error {
+// RunKeeper runs a keeper that serves no tokens, until ctx ends. cfg must have the section keeper.
+func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *slog.Logger) error {
 	logger.InfoContext(ctx, "starting a keeper", "build", version, "rings", cfg.RingNames(), "pid", os.Getpid())
 	p := newProcess(cfg, version, logger)
 	if err := p.connectRedis(); err != nil {
@@ -70,7 +70,7 @@ func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, e
 	cfg := p.cfg
 	interval := cfg.Keys.RefreshInterval
 	vault, err := connect.Vault(cfg.Vault, p.version, vaultapi.Config{
-		Credentials: connect.Login(cfg.Keeper.Auth),
+		Credentials: connect.Credentials(cfg.Keeper.Auth),
 		Logger:      p.logger.With("login", "keeper"),
 		Registerer:  p.loginMetrics("keeper"),
 	})
@@ -101,7 +101,7 @@ func (k *ringKeeper) awaitedServer() string {
 	return "Vault"
 }
 
-func (k *ringKeeper) spawn(ctx context.Context, work *background.Work) {
+func (k *ringKeeper) spawn(ctx context.Context, work *background.Group) {
 	work.Spawn(ctx, "keeper's vault login", k.vault.Run)
 	work.Spawn(ctx, "keeper", k.keeper.Run)
 }

@@ -40,15 +40,15 @@ func (s *service) runRings(ctx context.Context) error {
 // not wait for a Redis that does not answer.
 func (s *service) reportMaxTTLs(ctx context.Context) {
 	outage := waiting.Outage{
-		Begins: "keepers cannot be told this replica's max_ttl; what was told before counts for 12h",
-		Ends:   "keepers are told this replica's max_ttl again",
+		FailureMessage:  "keepers cannot be told this replica's max_ttl; what was told before counts for 12h",
+		RecoveryMessage: "keepers are told this replica's max_ttl again",
 	}
 	report := func(ctx context.Context) {
 		outage.LogChange(ctx, s.logger, s.shared.MaxTTLs.ReportAll(ctx, s.cfg.MaxTTLs()))
 	}
 	report(ctx)
 	s.work.Spawn(ctx, "max_ttl reports", func(ctx context.Context) error {
-		for waiting.Pause(ctx, waiting.Jitter(s.cfg.Keys.RefreshInterval)) {
+		for waiting.Sleep(ctx, waiting.Jitter(s.cfg.Keys.RefreshInterval)) {
 			report(ctx)
 		}
 		return nil
@@ -69,7 +69,7 @@ func (s *service) runMACKeys(ctx context.Context) error {
 func (s *service) load(ctx context.Context, what string, read func(context.Context) error) error {
 	const longestPause = 2 * time.Second
 	pause := 100 * time.Millisecond
-	outage := waiting.Outage{Begins: "not read yet, trying again"} // the caller logs or shows the end
+	outage := waiting.Outage{FailureMessage: "not read yet, trying again"} // the caller logs or shows the end
 	for {
 		err := read(ctx)
 		if err == nil || errors.Is(err, transit.ErrMisconfigured) || ctx.Err() != nil {
@@ -78,7 +78,7 @@ func (s *service) load(ctx context.Context, what string, read func(context.Conte
 		s.notRead.Store(&err)
 		remedy := s.loadRemedy(err)
 		outage.LogCause(s.logger.With("what", what, "remedy", remedy), err, remedy)
-		if !waiting.Pause(ctx, pause) {
+		if !waiting.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 		pause = min(2*pause, longestPause)
@@ -131,7 +131,7 @@ func (s *service) awaitKeys(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	for s.awaitedServer() != "" {
-		if !waiting.Pause(ctx, 5*time.Millisecond) {
+		if !waiting.Sleep(ctx, 5*time.Millisecond) {
 			return
 		}
 	}

@@ -24,7 +24,7 @@ type process struct {
 	version string // of Signet
 	logger  *slog.Logger
 	metrics *prometheus.Registry
-	work    *background.Work
+	work    *background.Group
 
 	// Made by connectRedis.
 	redis  redisstate.Client
@@ -66,7 +66,7 @@ func (p *process) connectRedis() error {
 
 // spawnWarnings starts the parts that tell the operator when a certificate was not renewed, or Redis is set up wrongly.
 func (p *process) spawnWarnings(ctx context.Context) {
-	p.work.Spawn(ctx, "look at certificates", config.NewCertificateWatch(p.cfg, p.logger, p.metrics).Run)
+	p.work.Spawn(ctx, "look at certificates", config.NewCertificateMonitor(p.cfg, p.logger, p.metrics).Run)
 	p.work.Spawn(ctx, "look at redis", func(ctx context.Context) error {
 		return redisstate.LogFindings(ctx, p.redis, connect.RedisCheck(p.cfg), p.logger)
 	})

@@ -98,7 +98,7 @@ func newEvictor(public *server, limit int, logger *slog.Logger, metrics promethe
 // Run makes room whenever all connections are taken, until ctx ends. It returns nil.
 func (e *evictor) Run(ctx context.Context) error {
 	var lastFull time.Time // zero = not within the last minute
-	for waiting.Pause(ctx, 100*time.Millisecond) {
+	for waiting.Sleep(ctx, 100*time.Millisecond) {
 		switch {
 		case e.server.open.Load() >= int64(e.limit):
 			if lastFull.IsZero() {

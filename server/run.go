@@ -40,7 +40,7 @@ func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Wr
 		module = fips140.Version()
 	}
 	logger.InfoContext(ctx, "starting", "build", version, "fips140", module, "issuer", cfg.Issuer, "pid", os.Getpid())
-	if note := cfg.PlainHTTP(); note != "" {
+	if note := cfg.PlainHTTPWarning(); note != "" {
 		logger.InfoContext(ctx, note)
 	}
 	for _, w := range cfg.Warnings() {

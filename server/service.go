@@ -53,7 +53,7 @@ type service struct {
 	usage       *redisstate.UseCounter // counts how often each kid is used
 	canary      *signer.Canary         // makes trial signatures, to see whether each ring can sign
 	redisCanary *redisstate.Canary     // makes trial writes, to see whether users could log in
-	standstill  *clocks.Standstill
+	standstill  *clocks.PauseDetector
 	status      *status.Page
 	api         *httpapi.Server
 
@@ -92,8 +92,8 @@ func (s *service) assemble() error {
 		Registerer:  s.metrics,
 	})
 	s.redisCanary = s.shared.Canary(s.metrics)
-	s.standstill = clocks.NewStandstill(time.Now)
-	s.standstill.OnWake = func() {
+	s.standstill = clocks.NewPauseDetector(time.Now)
+	s.standstill.OnResume = func() {
 		s.logger.Warn("this process has stood still: for some seconds it answers 503 where an old request could log a user out",
 			"remedy", "see whether its machine was paused, moved or overloaded")
 	}
@@ -180,7 +180,7 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 	sessions := connect.SessionsConfig(cfg, s.redis, s.logger)
 	sessions.Keys = s.macKeys
 	sessions.PolicyFor = issuer.SessionTerms(refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}, s.registry)
-	sessions.RecentlyResumed = s.standstill.JustWoken
+	sessions.RecentlyResumed = s.standstill.RecentlyResumed
 	sessions.Events = s.noteRefresh
 	sessions.Registerer = s.metrics
 	return issuer.New(issuer.Config{
@@ -216,7 +216,7 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 func (s *service) connectVault() error {
 	cfg := s.cfg
 	vault, err := connect.Vault(cfg.Vault, s.version, vaultapi.Config{
-		Credentials: connect.Login(cfg.Vault.Auth),
+		Credentials: connect.Credentials(cfg.Vault.Auth),
 		MaxConns:    signqueue.Connections(len(cfg.Rings)+len(cfg.JWTs), cfg.Signing.InFlight),
 		Logger:      s.logger,
 		Registerer:  s.loginMetrics("issuer"),
@@ -242,7 +242,7 @@ func (s *service) connectVault() error {
 		RequireRevoked:  cfg.Keys.RequireRevokedList,
 		Revoked:         s.shared.Revoked,
 		KIDs:            s.shared.KIDs,
-		JWKSMirrors:     cfg.Keys.Copies,
+		JWKSMirrors:     cfg.Keys.Mirrors,
 		Former:          vaultkeys.FormerIssuer{Keys: formerKeys, Until: cfg.Keys.Former.Until},
 		Events:          s.noteRing,
 		Emit:            s.journal.Emit,

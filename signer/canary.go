@@ -107,9 +107,9 @@ func NewCanary(cfg CanaryConfig) *Canary {
 	}
 	for _, ring := range cfg.Rings {
 		c.rings[ring] = &ringHealth{wake: make(chan struct{}, 1), outage: waiting.Outage{
-			Begins: "canary failed; rejecting signing requests until one succeeds",
-			Ends:   "canary succeeded; signing resumed",
-			Severe: true,
+			FailureMessage:  "canary failed; rejecting signing requests until one succeeds",
+			RecoveryMessage: "canary succeeded; signing resumed",
+			Severe:          true,
 		}}
 	}
 	return c

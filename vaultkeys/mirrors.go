@@ -36,8 +36,8 @@ func newMirrorMonitor(r *Rings) *mirrorMonitor {
 	mon := &mirrorMonitor{rings: r}
 	for _, url := range r.cfg.JWKSMirrors {
 		mon.mirrors = append(mon.mirrors, &jwksMirror{url: url, readAt: r.cfg.Now(), outage: waiting.Outage{
-			Begins: "failed to read JWKS mirror",
-			Ends:   "JWKS mirror is readable again",
+			FailureMessage:  "failed to read JWKS mirror",
+			RecoveryMessage: "JWKS mirror is readable again",
 		}})
 	}
 	return mon
@@ -56,7 +56,7 @@ func (mon *mirrorMonitor) run(ctx context.Context) {
 	}
 	for ctx.Err() == nil {
 		mon.poll(ctx)
-		waiting.Pause(ctx, waiting.Jitter(interval))
+		waiting.Sleep(ctx, waiting.Jitter(interval))
 	}
 }
 

@@ -47,7 +47,7 @@ func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 	p := &ProfileKeys{rings: rings, readers: map[string]*profileReader{}}
 	for _, profile := range profiles {
 		r := &profileReader{Profile: profile, outage: waiting.Outage{
-			Begins: profileKeyFinding.Problem, Ends: "JWT profile can sign again", Severe: true,
+			FailureMessage: profileKeyFinding.Problem, RecoveryMessage: "JWT profile can sign again", Severe: true,
 		}}
 		r.last.Store(&profileState{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
 		r.reads = transit.NewSharedReader(time.Now, func(ctx context.Context) error { return p.read(ctx, r) })
@@ -66,7 +66,7 @@ func (p *ProfileKeys) Run(ctx context.Context, interval time.Duration) error {
 				_ = r.reads.Join(ctx) // read logs its error
 			}
 		}
-		if !waiting.Pause(ctx, waiting.Jitter(interval)) {
+		if !waiting.Sleep(ctx, waiting.Jitter(interval)) {
 			return nil
 		}
 	}

@@ -51,7 +51,7 @@ type Config struct {
 	// Timeout limits the revocation of one ring. For the other commands it limits the wait after
 	// each write until Vault shows the effect. 0 = 1m.
 	Timeout time.Duration
-	// Pause waits between two readings, and reports false if ctx ended; nil = waiting.Pause.
+	// Pause waits between two readings, and reports false if ctx ended; nil = waiting.Sleep.
 	Pause   func(ctx context.Context, d time.Duration) bool
 	Now     func() time.Time   // the clock, used only where Vault's answer has no Date; nil = time.Now
 	OnWrite func(Step)         // is called after each write; required
@@ -86,7 +86,7 @@ type Operator struct {
 func New(cfg Config) *Operator {
 	cfg.Timeout = cmp.Or(cfg.Timeout, time.Minute)
 	if cfg.Pause == nil {
-		cfg.Pause = waiting.Pause
+		cfg.Pause = waiting.Sleep
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

@@ -27,10 +27,10 @@ type ringRevoker struct {
 	revokedKIDs []string // the revoked list at the time of the plan, and the suspect kids
 
 	rotation    Step
-	latest      int                // the latest version that Vault showed before the rotation
-	adding      *waiting.Work[int] // the answer to it, which is the version's number; nil = none is awaited
-	added       int                // the version that this run has added; 0 = none
-	hasMadeRoom bool               // this run has trimmed the retired versions, because Vault had no room for a new one
+	latest      int                  // the latest version that Vault showed before the rotation
+	adding      *waiting.Future[int] // the answer to it, which is the version's number; nil = none is awaited
+	added       int                  // the version that this run has added; 0 = none
+	hasMadeRoom bool                 // this run has trimmed the retired versions, because Vault had no room for a new one
 
 	lastSeen string                 // what the last reading of the ring showed, for the error
 	dying    []vaultkeys.KeyVersion // the versions that the steps of this run delete

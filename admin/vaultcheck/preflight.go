@@ -58,7 +58,7 @@ func (p *Preflight) Run(ctx context.Context) error {
 			return nil
 		}
 		p.logger.DebugContext(ctx, "vault check: not possible yet", "error", err, "in", pause.String())
-		if !waiting.Pause(ctx, pause) {
+		if !waiting.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 		pause = min(2*pause, time.Minute)

@@ -42,7 +42,7 @@ func (s *ReadAfterWriteClient) Read(ctx context.Context, path string, out any) (
 		if !mayLag {
 			return answer, err
 		}
-		if !waiting.Pause(ctx, retryPause) { // ctx has ended
+		if !waiting.Sleep(ctx, retryPause) { // ctx has ended
 			return answer, err
 		}
 	}

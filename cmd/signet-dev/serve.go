@@ -109,7 +109,7 @@ func newVault(rings []ring) *vaulttest.Fake {
 // expireKeys has the keys of a miniredis expire as time passes, until ctx ends. By itself miniredis keeps them.
 func expireKeys(ctx context.Context, redis *miniredis.Miniredis) {
 	last := time.Now()
-	for waiting.Pause(ctx, 100*time.Millisecond) {
+	for waiting.Sleep(ctx, 100*time.Millisecond) {
 		now := time.Now()
 		redis.FastForward(now.Sub(last))
 		last = now
@@ -163,7 +163,7 @@ func checkReady(ctx context.Context, address string) error {
 }
 
 func waitUntilOK(ctx context.Context, url string) {
-	for getOK(ctx, url) != nil && waiting.Pause(ctx, 10*time.Millisecond) {
+	for getOK(ctx, url) != nil && waiting.Sleep(ctx, 10*time.Millisecond) {
 	}
 }
 

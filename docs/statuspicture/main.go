@@ -72,7 +72,7 @@ var shown = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is publishe
 func awaitNewKey(ctx context.Context, status string) (version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	for waiting.Pause(ctx, 100*time.Millisecond) {
+	for waiting.Sleep(ctx, 100*time.Millisecond) {
 		page, err := ask(ctx, http.MethodGet, status, nil)
 		if err != nil {
 			return "", err

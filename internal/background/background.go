@@ -12,8 +12,8 @@ import (
 // endTimeout is how long the end of the process waits for the parts.
 const endTimeout = 5 * time.Second
 
-// Work runs the parts of a process, and knows the names of those that are running.
-type Work struct {
+// Group runs the parts of a process, and knows the names of those that are running.
+type Group struct {
 	failed chan error
 	group  sync.WaitGroup
 
@@ -22,11 +22,11 @@ type Work struct {
 }
 
 // New returns a Work without parts.
-func New() *Work { return &Work{failed: make(chan error, 1)} }
+func New() *Group { return &Group{failed: make(chan error, 1)} }
 
 // Spawn starts a part in the background. If the part returns an error before ctx ends, the process
 // ends with that error: see Failed.
-func (w *Work) Spawn(ctx context.Context, name string, part func(context.Context) error) {
+func (w *Group) Spawn(ctx context.Context, name string, part func(context.Context) error) {
 	w.mu.Lock()
 	w.running = append(w.running, name)
 	w.mu.Unlock()
@@ -45,12 +45,12 @@ func (w *Work) Spawn(ctx context.Context, name string, part func(context.Context
 }
 
 // Failed gets the first error with which a part ended before its context did.
-func (w *Work) Failed() <-chan error { return w.failed }
+func (w *Group) Failed() <-chan error { return w.failed }
 
 // Wait waits until all parts have ended, but no longer than endTimeout, because a part may hang,
 // for example on a network file system. After that time it logs the names of the parts that are
 // still running.
-func (w *Work) Wait(ctx context.Context, logger *slog.Logger) {
+func (w *Group) Wait(ctx context.Context, logger *slog.Logger) {
 	ended := make(chan struct{})
 	go func() {
 		w.group.Wait()

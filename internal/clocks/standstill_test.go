@@ -13,14 +13,14 @@ func TestStandstill(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var stoodStill atomic.Int64 // a Duration; Run's timers stand still too
-		s := clocks.NewStandstill(func() time.Time { return time.Now().Add(time.Duration(stoodStill.Load())) })
+		s := clocks.NewPauseDetector(func() time.Time { return time.Now().Add(time.Duration(stoodStill.Load())) })
 		wakes := 0
-		s.OnWake = func() { wakes++ }
+		s.OnResume = func() { wakes++ }
 		go func() { _ = s.Run(t.Context()) }()
 		check := func(when string, want bool) {
 			t.Helper()
 			synctest.Wait()
-			if got := s.JustWoken(); got != want {
+			if got := s.RecentlyResumed(); got != want {
 				t.Errorf("%s: %v, want %v", when, got, want)
 			}
 		}

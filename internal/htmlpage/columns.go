@@ -17,8 +17,8 @@ type Columns struct {
 	ShortLayout, LongLayout string
 }
 
-// ColumnsMax is how many columns fit on a narrow screen.
-const ColumnsMax = 96
+// MaxColumns is how many columns fit on a narrow screen.
+const MaxColumns = 96
 
 // Name returns the start of a column as text, in the long layout.
 func (c *Columns) Name(i int) string { return c.Starts[i].Format(c.LongLayout) }
@@ -128,7 +128,7 @@ func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plo
 	p := &Plot{ID: id, Title: title, Height: bottom + datesHeight}
 	var words []string
 	for _, s := range all {
-		words = append(words, s.Name+": "+Counted(s.Total(), unit, units)+s.activeRange(c))
+		words = append(words, s.Name+": "+Plural(s.Total(), unit, units)+s.activeRange(c))
 	}
 	p.Desc = sentence(words)
 	axisEnd := nextRound(max(1, slices.Max(c.sum("all", all).Sums)))
@@ -143,7 +143,7 @@ func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plo
 			x, width := c.bar(i)
 			p.Rects = append(p.Rects, Rect{
 				X: x, W: width, Y: pixels(bottom - drawn[i]), H: pixels(height), Class: "mark " + s.Class,
-				Tip: c.Name(i) + ", " + s.Name + ": " + Counted(n, unit, units),
+				Tip: c.Name(i) + ", " + s.Name + ": " + Plural(n, unit, units),
 			})
 		}
 	}
@@ -205,9 +205,9 @@ func (c *Columns) Table(caption string, all []Series, sum bool) Table {
 	if sum {
 		shown = append(shown, c.sum("all", all))
 	}
-	t := Table{Caption: caption, Head: Columned("From (UTC)")}
+	t := Table{Caption: caption, Head: TextColumns("From (UTC)")}
 	for _, s := range shown {
-		t.Head = append(t.Head, Numbered(s.Name)...)
+		t.Head = append(t.Head, NumberColumns(s.Name)...)
 	}
 	for i := range c.Starts {
 		row := []Field{{Text: c.Name(i), Class: "whole"}}
@@ -219,9 +219,9 @@ func (c *Columns) Table(caption string, all []Series, sum bool) Table {
 	return t
 }
 
-// Colour returns the class of a key version. Versions that follow each other have different
+// Color returns the class of a key version. Versions that follow each other have different
 // colours.
-func Colour(version int) string {
+func Color(version int) string {
 	const colours = 5 // c0 to c4 in plot.css
 	return "c" + strconv.Itoa(version%colours)
 }

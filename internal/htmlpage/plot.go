@@ -147,10 +147,10 @@ func Bars(id, title string, values []Value) *Plot {
 	return p
 }
 
-// Aged is something with an age, such as a key version, and the limit for its age.
-type Aged struct {
+// AgeItem is something with an age, such as a key version, and the limit for its age.
+type AgeItem struct {
 	Name       string // may be text that other people chose: Ages passes it through [Display], and shortens it
-	What       string // stands behind the name, and is never shortened
+	Suffix     string // stands behind the name, and is never shortened
 	Age, Limit time.Duration
 	Class      string
 	Verdict    string // how the age compares with the limit, for the description
@@ -159,7 +159,7 @@ type Aged struct {
 // Ages draws a horizontal bar for the age of each item, with a mark at its own limit. Only the first
 // twelve items are drawn. A vertical line through all rows shows commonLimit, and is labelled with
 // limitName. Ages returns nil if there are no items.
-func Ages(id, title string, items []Aged, commonLimit time.Duration, limitName string) *Plot {
+func Ages(id, title string, items []AgeItem, commonLimit time.Duration, limitName string) *Plot {
 	const (
 		rowsMax   = 12
 		rowHeight = 36
@@ -183,7 +183,7 @@ func Ages(id, title string, items []Aged, commonLimit time.Duration, limitName s
 	var words []string
 	for i, a := range shown {
 		top := firstTop + i*rowHeight
-		name := fitWidth(a.Name, nameWidth) + " " + a.What
+		name := fitWidth(a.Name, nameWidth) + " " + a.Suffix
 		age := Age(a.Age)
 		p.Texts = append(p.Texts,
 			Text{X: "0", Y: top + 10, Anchor: "start", Class: "name", Text: name},

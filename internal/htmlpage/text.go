@@ -74,16 +74,16 @@ func widthOf(r rune) float64 {
 	return 0.8 * fontSize
 }
 
-// Counted returns a number with its noun, such as "1 token" or "2 tokens".
-func Counted[N int | uint64](n N, one, many string) string {
+// Plural returns a number with its noun, such as "1 token" or "2 tokens".
+func Plural[N int | uint64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}
 	return grouped.Thousands(n) + " " + many
 }
 
-// Moment returns a time in UTC, to the second; "unknown" for the zero time.
-func Moment(t time.Time) string {
+// Timestamp returns a time in UTC, to the second; "unknown" for the zero time.
+func Timestamp(t time.Time) string {
 	if t.IsZero() {
 		return "unknown"
 	}
@@ -127,8 +127,8 @@ type Field struct {
 	Class  string
 }
 
-// Columned returns the headings of columns with text.
-func Columned(names ...string) []Column {
+// TextColumns returns the headings of columns with text.
+func TextColumns(names ...string) []Column {
 	out := make([]Column, len(names))
 	for i, n := range names {
 		out[i].Name = n
@@ -136,9 +136,9 @@ func Columned(names ...string) []Column {
 	return out
 }
 
-// Numbered returns the headings of columns with numbers.
-func Numbered(names ...string) []Column {
-	out := Columned(names...)
+// NumberColumns returns the headings of columns with numbers.
+func NumberColumns(names ...string) []Column {
+	out := TextColumns(names...)
 	for i := range out {
 		out[i].Number = true
 	}
@@ -152,7 +152,7 @@ func Plain(s string) Field { return Field{Text: s} }
 func Number[N int | uint64](n N) Field { return Field{Text: grouped.Thousands(n), Number: true} }
 
 // At returns a field with a time.
-func At(t time.Time) Field { return Field{Text: Moment(t), Class: "whole"} }
+func At(t time.Time) Field { return Field{Text: Timestamp(t), Class: "whole"} }
 
 // Classes returns the classes of the field for the style sheet.
 func (f Field) Classes() string {

@@ -77,8 +77,8 @@ func (u *ClientUses) Record(client, credential, from string) {
 // Run flushes uses until ctx is done, and once more on exit. It always returns nil.
 func (u *ClientUses) Run(ctx context.Context) error {
 	outage := waiting.Outage{
-		Begins: "cannot store client last-use times; will retry",
-		Ends:   "storing client last-use times again",
+		FailureMessage:  "cannot store client last-use times; will retry",
+		RecoveryMessage: "storing client last-use times again",
 	}
 	const secondsPerMinute = 60
 	var stored map[ClientCredential]bool // during the current minute
@@ -95,7 +95,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 			err = u.store(ctx, stored)
 		}
 		outage.LogChange(ctx, u.logger, err)
-		waiting.Pause(ctx, time.Second)
+		waiting.Sleep(ctx, time.Second)
 	}
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()

@@ -38,7 +38,7 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 			logger.InfoContext(ctx, "Redis check done", "findings", len(findings)+sentinelFindings)
 			return nil
 		}
-		if !waiting.Pause(ctx, pause) {
+		if !waiting.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -211,10 +211,10 @@ func (c *UseCounter) countOf(key *signer.Key) *keyCount {
 // continues while Redis is unavailable. Run always returns nil.
 func (c *UseCounter) Run(ctx context.Context) error {
 	outage := waiting.Outage{
-		Begins: "cannot store kid usage counts; will retry",
-		Ends:   "storing kid usage counts again",
+		FailureMessage:  "cannot store kid usage counts; will retry",
+		RecoveryMessage: "storing kid usage counts again",
 	}
-	for waiting.Pause(ctx, c.cfg.Interval) {
+	for waiting.Sleep(ctx, c.cfg.Interval) {
 		outage.LogChange(ctx, c.cfg.Logger, c.flush(ctx))
 		c.forget()
 	}

@@ -30,9 +30,9 @@ func ReadPEM(path string) ([]byte, error) {
 	return bytes.TrimPrefix(pem, []byte("\ufeff")), err
 }
 
-// Load reads the certificate authorities in a PEM file. A file without any certificate is an
+// LoadCAs reads the certificate authorities in a PEM file. A file without any certificate is an
 // error, because with an empty list no connection would work.
-func Load(path string) (*x509.CertPool, error) {
+func LoadCAs(path string) (*x509.CertPool, error) {
 	pem, err := ReadPEM(path)
 	if err != nil {
 		return nil, err
@@ -52,14 +52,14 @@ func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx con
 	if caFile == "" {
 		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext, nil
 	}
-	pool, err := Load(caFile)
+	pool, err := LoadCAs(caFile)
 	if err != nil {
 		return nil, err
 	}
 	var lastGood atomic.Pointer[x509.CertPool]
 	lastGood.Store(pool)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		if pool, err := Load(caFile); err == nil {
+		if pool, err := LoadCAs(caFile); err == nil {
 			lastGood.Store(pool)
 		}
 		trusting := config.Clone()
@@ -74,7 +74,7 @@ func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx con
 func NewClient(caFile string) (*http.Client, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if caFile != "" {
-		pool, err := Load(caFile)
+		pool, err := LoadCAs(caFile)
 		if err != nil {
 			return nil, err
 		}
@@ -103,16 +103,16 @@ func Remedy(err error, trust string) string {
 
 const maxDocument = 1 << 20
 
-// BadAnswer is the error for an answer that is not the requested document. Clients may see the text of
+// ResponseError is the error for an answer that is not the requested document. Clients may see the text of
 // this error, because the text only says what is wrong with the answer. Other errors may say how the
 // server is reached.
-type BadAnswer struct {
+type ResponseError struct {
 	// Reason says what is wrong, such as "is answered with 502 Bad Gateway".
 	Reason string
 }
 
 // Error calls the document "it": callers name the document beside the error.
-func (b *BadAnswer) Error() string { return "it " + b.Reason }
+func (b *ResponseError) Error() string { return "it " + b.Reason }
 
 // Get requests a small document from another server, such as its public keys. caFile is as for [NewClient].
 // bearer is a token to send; "" = none.
@@ -136,14 +136,14 @@ func Get(ctx context.Context, url, caFile, bearer string) ([]byte, error) {
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		return nil, &BadAnswer{"is answered with " + response.Status}
+		return nil, &ResponseError{"is answered with " + response.Status}
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxDocument+1))
 	if err != nil {
 		return nil, err
 	}
 	if len(text) > maxDocument {
-		return nil, &BadAnswer{fmt.Sprintf("is larger than %d bytes", maxDocument)}
+		return nil, &ResponseError{fmt.Sprintf("is larger than %d bytes", maxDocument)}
 	}
 	return text, nil
 }

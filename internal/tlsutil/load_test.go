@@ -24,16 +24,16 @@ func TestLoad(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
 	path := filepath.Join(t.TempDir(), "ca.pem")
-	if _, err := tlsutil.Load(path); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := tlsutil.LoadCAs(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("no file: %v, want %v", err, fs.ErrNotExist)
 	}
 	filetest.Write(t, path, "no PEM\n")
-	if _, err := tlsutil.Load(path); err == nil || !strings.Contains(err.Error(), "no certificate in "+path) {
+	if _, err := tlsutil.LoadCAs(path); err == nil || !strings.Contains(err.Error(), "no certificate in "+path) {
 		t.Errorf("a file without certificates: %v", err)
 	}
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	filetest.Write(t, path, "\ufeff"+string(certificate))
-	pool, err := tlsutil.Load(path)
+	pool, err := tlsutil.LoadCAs(path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,9 +36,9 @@ type certificate struct {
 
 func newCertificate(certFile, keyFile string, logger *slog.Logger) (*certificate, error) {
 	c := &certificate{certFile: certFile, keyFile: keyFile, logger: logger, outage: waiting.Outage{
-		Begins: "the certificate's files cannot be used, the last good pair stays",
-		Ends:   "the certificate's files can be used again",
-		Severe: true,
+		FailureMessage:  "the certificate's files cannot be used, the last good pair stays",
+		RecoveryMessage: "the certificate's files can be used again",
+		Severe:          true,
 	}}
 	c.due.Store(time.Now().Add(certificateAge).UnixNano())
 	return c, c.load()

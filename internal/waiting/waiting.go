@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// Pause waits for d. If ctx ends earlier, Pause returns false at once.
+// Sleep waits for d. If ctx ends earlier, Pause returns false at once.
 //
 // Timers stand still while the machine sleeps. So Pause looks at the clock every second: if d has passed
 // during the sleep, Pause returns within a second after it.
-func Pause(ctx context.Context, d time.Duration) bool { return pause(ctx, d, time.Now) }
+func Sleep(ctx context.Context, d time.Duration) bool { return pause(ctx, d, time.Now) }
 
 func pause(ctx context.Context, d time.Duration, now func() time.Time) bool {
 	began := now()
@@ -50,8 +50,8 @@ func Jitter(interval time.Duration) time.Duration {
 // Outage logs when something begins to fail, and when it works again. It does not log each failed
 // attempt, so an outage that lasts a night gives two lines. Its methods may be called concurrently.
 type Outage struct {
-	// Begins and Ends are the log's messages.
-	Begins, Ends string
+	// FailureMessage and Ends are the log's messages.
+	FailureMessage, RecoveryMessage string
 	// Severe logs the beginning as an error; otherwise it is a warning.
 	Severe bool
 
@@ -82,16 +82,16 @@ func (o *Outage) LogCause(log *slog.Logger, err error, cause string) {
 	switch {
 	case !isNew:
 	case !isFailing:
-		log.Info(o.Ends)
+		log.Info(o.RecoveryMessage)
 	case o.Severe:
-		log.Error(o.Begins, "error", err)
+		log.Error(o.FailureMessage, "error", err)
 	default:
-		log.Warn(o.Begins, "error", err)
+		log.Warn(o.FailureMessage, "error", err)
 	}
 }
 
-// Work is a function that runs in the background, and its result.
-type Work[T any] struct {
+// Future is a function that runs in the background, and its result.
+type Future[T any] struct {
 	done   chan struct{} // closed when the fields below are set
 	result T
 	err    error
@@ -99,8 +99,8 @@ type Work[T any] struct {
 
 // Start runs a function in the background. It does not stop when a caller of Wait gives up,
 // because others may wait for the same result.
-func Start[T any](do func() (T, error)) *Work[T] {
-	w := &Work[T]{done: make(chan struct{})}
+func Start[T any](do func() (T, error)) *Future[T] {
+	w := &Future[T]{done: make(chan struct{})}
 	go func() {
 		defer close(w.done)
 		w.result, w.err = do()
@@ -109,7 +109,7 @@ func Start[T any](do func() (T, error)) *Work[T] {
 }
 
 // IsDone reports whether the work has its result.
-func (w *Work[T]) IsDone() bool {
+func (w *Future[T]) IsDone() bool {
 	select {
 	case <-w.done:
 		return true
@@ -119,7 +119,7 @@ func (w *Work[T]) IsDone() bool {
 }
 
 // Wait waits for the work and returns its result. If ctx ends earlier, the error is the cause of that.
-func (w *Work[T]) Wait(ctx context.Context) (result T, err error) {
+func (w *Future[T]) Wait(ctx context.Context) (result T, err error) {
 	select {
 	case <-w.done:
 	case <-ctx.Done():

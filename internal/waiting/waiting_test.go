@@ -29,7 +29,7 @@ func TestPause(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 			defer cancel()
 			began := time.Now()
-			full := waiting.Pause(ctx, time.Second)
+			full := waiting.Sleep(ctx, time.Second)
 			if took := time.Since(began); full != c.wantFull || took != c.wantTook {
 				t.Errorf("%s: %t after %v, want %t after %v", name, full, took, c.wantFull, c.wantTook)
 			}
@@ -97,7 +97,7 @@ func TestOutage(t *testing.T) {
 	} {
 		var text bytes.Buffer
 		log := slog.New(slog.NewTextHandler(&text, nil))
-		outage := waiting.Outage{Begins: "it begins", Ends: "it ends", Severe: test.severe}
+		outage := waiting.Outage{FailureMessage: "it begins", RecoveryMessage: "it ends", Severe: test.severe}
 		for _, cause := range test.causes {
 			var err error
 			if cause != "" {

@@ -24,9 +24,9 @@ func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, e
 	return conn, nil
 }
 
-// Login returns the login to Vault that the configuration describes. It reads the secrets
+// Credentials returns the login to Vault that the configuration describes. It reads the secrets
 // from their files each time, so that they can be replaced while the process runs.
-func Login(a config.Auth) vaultapi.Credentials {
+func Credentials(a config.Auth) vaultapi.Credentials {
 	jwt := vaultapi.JWTConfig{Mount: a.Mount, Role: a.Role, File: a.JWTFile}
 	switch a.Method {
 	case config.AuthToken:
@@ -44,10 +44,10 @@ func Login(a config.Auth) vaultapi.Credentials {
 	}
 }
 
-// SetLogin sets the login for which `signet vault init` makes a role. If the configuration only has
+// SetAuth sets the login for which `signet vault init` makes a role. If the configuration only has
 // a Vault token, another program has logged in, by a method that Signet does not know. Then
-// SetLogin leaves l as it is, and `signet vault init` makes an AppRole.
-func SetLogin(l *vaultinit.Login, a config.Auth) {
+// SetAuth leaves l as it is, and `signet vault init` makes an AppRole.
+func SetAuth(l *vaultinit.Login, a config.Auth) {
 	if a.Method == config.AuthToken || a.Method == config.AuthTokenFile {
 		return
 	}
@@ -83,9 +83,9 @@ func VaultInitConfig(cfg *config.Config, o vaultinit.Config) vaultinit.Config {
 	o.Rings = cfg.Rings
 	o.MACKey = cfg.Refresh.MACKey
 	o.JWTs = vaultinit.KeysOf(cfg.JWTs)
-	SetLogin(&o.Issuer, cfg.Vault.Auth)
+	SetAuth(&o.Issuer, cfg.Vault.Auth)
 	if cfg.Keeper != nil {
-		SetLogin(&o.Keeper, cfg.Keeper.Auth)
+		SetAuth(&o.Keeper, cfg.Keeper.Auth)
 	}
 	return o
 }

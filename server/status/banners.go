@@ -32,7 +32,7 @@ func tableOf(places []finding.Finding) *htmlpage.Table {
 	if len(places) == 0 {
 		return nil
 	}
-	t := &htmlpage.Table{Caption: "What to mend", Head: htmlpage.Columned("Where", "What", "Do")}
+	t := &htmlpage.Table{Caption: "What to mend", Head: htmlpage.TextColumns("Where", "What", "Do")}
 	for _, f := range places {
 		var row []htmlpage.Field
 		for _, text := range []string{f.Where, f.Problem, f.Remedy} {
@@ -136,7 +136,7 @@ func (c *content) alarmBanners() (out []banner) {
 		problem := strings.ToUpper(found.Problem[:1]) + found.Problem[1:]
 		out = append(out, banner{
 			title:  subject + ": " + a.Kind,
-			text:   fmt.Sprintf("%s. Since %s. %s", problem, htmlpage.Moment(a.Since), found.Remedy),
+			text:   fmt.Sprintf("%s. Since %s. %s", problem, htmlpage.Timestamp(a.Since), found.Remedy),
 			manual: "docs/operations.md#alarms",
 		})
 	}

@@ -175,7 +175,7 @@ func (h *hour) section() htmlpage.Section {
 // reasonTable returns a table of the refusals by reason, the most frequent first.
 func (h *hour) reasonTable() htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Refused in the last hour", Head: append(htmlpage.Columned("Request", "Answer"), htmlpage.Numbered("Times")...),
+		Caption: "Refused in the last hour", Head: append(htmlpage.TextColumns("Request", "Answer"), htmlpage.NumberColumns("Times")...),
 		Note: "The log names the client and the reason of each.",
 	}
 	byCount := func(a, b refusal) int {

@@ -16,7 +16,7 @@ import (
 func WarnIfAbsent(ctx context.Context, leaseHeld func(context.Context) (bool, error), logger *slog.Logger) error {
 	const attempts = 12
 	for range attempts {
-		if !waiting.Pause(ctx, 5*time.Second) {
+		if !waiting.Sleep(ctx, 5*time.Second) {
 			return ctx.Err()
 		}
 		running, err := leaseHeld(ctx)

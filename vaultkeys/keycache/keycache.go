@@ -173,8 +173,8 @@ func (c *Cache) Run(ctx context.Context) error {
 	}
 	var written vaultkeys.KeySet
 	outage := waiting.Outage{
-		Begins: "failed to write keys.cache_file; a replica that starts while Vault is unavailable will publish outdated keys or none",
-		Ends:   "keys.cache_file is writable again",
+		FailureMessage:  "failed to write keys.cache_file; a replica that starts while Vault is unavailable will publish outdated keys or none",
+		RecoveryMessage: "keys.cache_file is writable again",
 	}
 	for {
 		set := c.cfg.Rings.JWKS()
@@ -187,7 +187,7 @@ func (c *Cache) Run(ctx context.Context) error {
 			}
 			outage.LogChange(ctx, c.cfg.Logger.With("file", c.cfg.Path), regularfile.WithReadOnlyHint(c.cfg.Path, err))
 		}
-		if !waiting.Pause(ctx, c.cfg.Interval) {
+		if !waiting.Sleep(ctx, c.cfg.Interval) {
 			return nil
 		}
 	}

@@ -40,8 +40,8 @@ type SharedReader struct {
 	read func(ctx context.Context) error
 
 	mu        sync.Mutex
-	current   *waiting.Work[int] // the read in flight, if any; yields its sequence number
-	started   int                // sequence number of the latest read
+	current   *waiting.Future[int] // the read in flight, if any; yields its sequence number
+	started   int                  // sequence number of the latest read
 	lastStart time.Time
 	succeeded bool
 }
@@ -61,7 +61,7 @@ func (s *SharedReader) Poll(ctx context.Context, interval time.Duration) {
 			next = min(next, time.Second)
 		}
 		s.mu.Unlock()
-		if !waiting.Pause(ctx, waiting.Jitter(next)) {
+		if !waiting.Sleep(ctx, waiting.Jitter(next)) {
 			return
 		}
 		_ = s.Join(ctx) // read logs its own errors

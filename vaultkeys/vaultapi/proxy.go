@@ -40,7 +40,7 @@ func newProxy(address *url.URL, c Config) (*proxy, error) {
 	}
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CACert != "" {
-		roots, err := tlsutil.Load(c.CACert)
+		roots, err := tlsutil.LoadCAs(c.CACert)
 		if err != nil {
 			return nil, fmt.Errorf("reading vault's CA certificate: %w", err)
 		}

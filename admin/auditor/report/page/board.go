@@ -72,7 +72,7 @@ func periodCard(r *report.Report) htmlpage.Card {
 	if from.IsZero() || to.IsZero() {
 		return htmlpage.Card{Name: "Period", Value: "nothing", Class: "warn", Details: []string{"nothing was counted"}}
 	}
-	return htmlpage.Card{Name: "Period", Value: htmlpage.Age(max(0, to.Sub(from))), Details: []string{"from " + htmlpage.Moment(from), "to " + htmlpage.Moment(to)}}
+	return htmlpage.Card{Name: "Period", Value: htmlpage.Age(max(0, to.Sub(from))), Details: []string{"from " + htmlpage.Timestamp(from), "to " + htmlpage.Timestamp(to)}}
 }
 
 func signatureCard(c *report.Comparison) htmlpage.Card {
@@ -81,10 +81,10 @@ func signatureCard(c *report.Comparison) htmlpage.Card {
 		return card
 	}
 	card.Value, card.Class = grouped.Thousands(c.Signatures), ""
-	card.Details = []string{htmlpage.Counted(c.Declarations, "issuance record", "issuance records") + ", of tokens and trial signatures"}
+	card.Details = []string{htmlpage.Plural(c.Declarations, "issuance record", "issuance records") + ", of tokens and trial signatures"}
 	if c.Undeclared > 0 {
 		card.Class = "bad"
-		card.Details = append(card.Details, htmlpage.Counted(c.Undeclared, "signature", "signatures")+" that no record declares")
+		card.Details = append(card.Details, htmlpage.Plural(c.Undeclared, "signature", "signatures")+" that no record declares")
 	} else if c.Declarations > c.Signatures {
 		card.Details = append(card.Details, "there are more, for an attempt that failed has one too")
 	}
@@ -110,7 +110,7 @@ func outsideCard(r *report.Report) htmlpage.Card {
 	}
 	requests := r.Dimension(report.KeyRequests)
 	if taken := requests.Of(string(keychange.Exported)) + requests.Of(string(keychange.BackedUp)); taken > 0 {
-		exposed = append(exposed, htmlpage.Counted(taken, "export or backup", "exports and backups")+" in Vault's log")
+		exposed = append(exposed, htmlpage.Plural(taken, "export or backup", "exports and backups")+" in Vault's log")
 	}
 	switch {
 	case len(exposed) > 0:
@@ -128,7 +128,7 @@ func outsideCard(r *report.Report) htmlpage.Card {
 }
 
 func seenCard(c *report.Comparison) htmlpage.Card {
-	card := htmlpage.Card{Name: "Tokens in the logs of APIs", Value: htmlpage.Counted(c.Seen, "use", "uses")}
+	card := htmlpage.Card{Name: "Tokens in the logs of APIs", Value: htmlpage.Plural(c.Seen, "use", "uses")}
 	switch unknown := c.Findings[reconcile.UnknownToken]; {
 	case unknown > 0:
 		card.Class, card.Details = "bad", []string{grouped.Thousands(unknown) + " that Signet did not issue"}
@@ -150,7 +150,7 @@ func exceptionCard(c *report.Comparison) htmlpage.Card {
 func exceptionTable(accepted []reconcile.Row) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Exceptions",
-		Head:    slices.Concat(htmlpage.Columned("First (UTC)"), htmlpage.Numbered("Count"), htmlpage.Columned("Found", "Done by", "Accepted by", "Reason")),
+		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Found", "Done by", "Accepted by", "Reason")),
 		Note:    `Names and reasons are as the file of --accept has them. A line "# accepted by NAME" in it gives the name.`,
 	}
 	for i := range accepted {
@@ -171,10 +171,10 @@ var origins = map[string]string{
 }
 
 func originTable(all []report.Origin) htmlpage.Table {
-	t := htmlpage.Table{Caption: "Where each key came from", Head: htmlpage.Columned("Key", "Came from", "Outside Vault", "Told by")}
+	t := htmlpage.Table{Caption: "Where each key came from", Head: htmlpage.TextColumns("Key", "Came from", "Outside Vault", "Told by")}
 	for i := range all {
 		origin := &all[i]
-		outside, source := htmlpage.Plain("never"), sources[origin.Source]+", "+htmlpage.Moment(origin.AsOf)
+		outside, source := htmlpage.Plain("never"), sources[origin.Source]+", "+htmlpage.Timestamp(origin.AsOf)
 		switch {
 		case len(origin.Exposures) > 0:
 			outside = htmlpage.Field{Text: strings.Join(origin.Exposures, ", and "), Class: "bad"}

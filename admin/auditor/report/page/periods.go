@@ -36,7 +36,7 @@ func columnsOf(r *report.Report) columns {
 		periods-- // the time of the report ends before To, so a period that starts at To is empty
 	}
 	n := periods
-	perColumn := (periods + htmlpage.ColumnsMax - 1) / htmlpage.ColumnsMax // rounded up
+	perColumn := (periods + htmlpage.MaxColumns - 1) / htmlpage.MaxColumns // rounded up
 	if perColumn > 1 {
 		c.per = fmt.Sprintf("%d %ss", perColumn, r.Period)
 		c.Length = time.Duration(perColumn) * c.Length
@@ -78,7 +78,7 @@ func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
 		if rings[name] == nil {
 			rings[name] = map[int]htmlpage.Series{}
 		}
-		rings[name][number] = htmlpage.Series{Name: fmt.Sprint("v", number), Class: htmlpage.Colour(number), Sums: c.sum(v.Periods)}
+		rings[name][number] = htmlpage.Series{Name: fmt.Sprint("v", number), Class: htmlpage.Color(number), Sums: c.sum(v.Periods)}
 	}
 	for _, name := range slices.Sorted(maps.Keys(rings)) {
 		var all []htmlpage.Series
@@ -88,7 +88,7 @@ func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
 		out = append(out, ringSection(len(out), htmlpage.Display(name, 60), all, c))
 	}
 	if versions.Others != nil && len(out) > 0 {
-		out[0].Lead += fmt.Sprintf(" Not drawn: %s of other key versions.", htmlpage.Counted(versions.Others.Total, "token", "tokens"))
+		out[0].Lead += fmt.Sprintf(" Not drawn: %s of other key versions.", htmlpage.Plural(versions.Others.Total, "token", "tokens"))
 	}
 	return out
 }
@@ -140,7 +140,7 @@ func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Sect
 		shown = shown[:barsShown]
 	}
 	s := htmlpage.Section{ID: id, Title: title, Lead: lead}
-	t := htmlpage.Table{Caption: title, Head: append(htmlpage.Columned(what), htmlpage.Numbered("Tokens", "Share")...)}
+	t := htmlpage.Table{Caption: title, Head: append(htmlpage.TextColumns(what), htmlpage.NumberColumns("Tokens", "Share")...)}
 	share := func(n uint64) htmlpage.Field {
 		return htmlpage.Field{Text: fmt.Sprintf("%.1f %%", 100*float64(n)/float64(max(1, d.Total))), Number: true}
 	}
@@ -150,9 +150,9 @@ func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Sect
 		values = append(values, htmlpage.Value{Name: v.Value, N: v.Total})
 	}
 	if others.Total > 0 {
-		name := htmlpage.Counted(others.Values, "other", "others")
+		name := htmlpage.Plural(others.Values, "other", "others")
 		if others.Untracked > 0 {
-			name = fmt.Sprintf("others: %s, and more that were too many to tell apart (%s)", grouped.Thousands(others.Values), htmlpage.Counted(others.Untracked, "token", "tokens"))
+			name = fmt.Sprintf("others: %s, and more that were too many to tell apart (%s)", grouped.Thousands(others.Values), htmlpage.Plural(others.Untracked, "token", "tokens"))
 		}
 		t.Rows = append(t.Rows, row(name, others.Total, share(others.Total)))
 	}

@@ -52,7 +52,7 @@ func leftOut(n int) string {
 
 // what and counted are the headings of the columns. Values are cut to limit characters.
 func countTable(d *report.Dimension, limit int, caption, what, counted string) htmlpage.Table {
-	t := htmlpage.Table{Caption: caption, Head: append(htmlpage.Columned(what), htmlpage.Numbered(counted)...)}
+	t := htmlpage.Table{Caption: caption, Head: append(htmlpage.TextColumns(what), htmlpage.NumberColumns(counted)...)}
 	for _, v := range d.Values {
 		t.Rows = append(t.Rows, row(foreign(v.Value, limit), v.Total))
 	}
@@ -78,9 +78,9 @@ func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }
 func ageSection(k *report.Keys) htmlpage.Section {
 	t := htmlpage.Table{
 		Caption: "Key versions",
-		Head:    htmlpage.Columned("Key version", "State", "Created (UTC)", "Age", "Rotation period", "Last token", "Age by then", "Verdict", "Told by"),
+		Head:    htmlpage.TextColumns("Key version", "State", "Created (UTC)", "Age", "Rotation period", "Last token", "Age by then", "Verdict", "Told by"),
 	}
-	var bars []htmlpage.Aged
+	var bars []htmlpage.AgeItem
 	for i := range k.Versions {
 		v := &k.Versions[i]
 		t.Rows = append(t.Rows, ageRow(v))
@@ -110,7 +110,7 @@ func ageRow(v *report.VersionAge) []htmlpage.Field {
 	}
 	source := sources[v.Source]
 	if !v.AsOf.IsZero() {
-		source += ", " + htmlpage.Moment(v.AsOf)
+		source += ", " + htmlpage.Timestamp(v.AsOf)
 	}
 	verdict := verdicts[v.Verdict]
 	return row(
@@ -120,15 +120,15 @@ func ageRow(v *report.VersionAge) []htmlpage.Field {
 }
 
 // ageBar needs a version whose age is known.
-func ageBar(v *report.VersionAge) htmlpage.Aged {
+func ageBar(v *report.VersionAge) htmlpage.AgeItem {
 	verdict := verdicts[v.Verdict]
 	class := verdict.class
 	mayStillSign := v.State == lifecycle.Active || v.State == lifecycle.Published
 	if v.Verdict == report.WithinLimits && !mayStillSign {
 		class = "idle" // the limits do not apply to a version that only verifies
 	}
-	return htmlpage.Aged{
-		Name: v.Ring, What: strings.TrimSpace(fmt.Sprintf("v%d %s", v.Version, v.State)), Age: seconds(*v.AgeSeconds),
+	return htmlpage.AgeItem{
+		Name: v.Ring, Suffix: strings.TrimSpace(fmt.Sprintf("v%d %s", v.Version, v.State)), Age: seconds(*v.AgeSeconds),
 		Limit: seconds(v.RotationPeriodSeconds), Class: class, Verdict: verdict.text,
 	}
 }
@@ -136,9 +136,9 @@ func ageBar(v *report.VersionAge) htmlpage.Aged {
 func findingSection(c *report.Comparison) htmlpage.Section {
 	timeline := htmlpage.Table{
 		Caption: "Findings by login, address and act",
-		Head:    slices.Concat(htmlpage.Columned("First (UTC)", "Last (UTC)"), htmlpage.Numbered("Count"), htmlpage.Columned("Finding", "What", "Login", "Address", "Request or records")),
+		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)", "Last (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "What", "Login", "Address", "Request or records")),
 	}
-	advice := htmlpage.Table{Caption: "What to do", Head: htmlpage.Columned("Finding", "Do")}
+	advice := htmlpage.Table{Caption: "What to do", Head: htmlpage.TextColumns("Finding", "Do")}
 	for i := range c.Timeline {
 		r := &c.Timeline[i]
 		timeline.Rows = append(timeline.Rows, row(
@@ -162,7 +162,7 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 func spaced(kind reconcile.Kind) string { return strings.ReplaceAll(string(kind), "_", " ") }
 
 func takenTable(k *report.Keys) htmlpage.Table {
-	t := htmlpage.Table{Caption: "Keys taken out of Vault", Head: htmlpage.Columned("Time (UTC)", "Key", "How", "By", "Vault request")}
+	t := htmlpage.Table{Caption: "Keys taken out of Vault", Head: htmlpage.TextColumns("Time (UTC)", "Key", "How", "By", "Vault request")}
 	for i := range k.Changes.Listed {
 		c := &k.Changes.Listed[i]
 		if c.Kind == keychange.Exported || c.Kind == keychange.BackedUp {
@@ -183,7 +183,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 	}
 	all := htmlpage.Table{
 		Caption: "Changes of keys", Note: leftOut(r.Keys.Changes.LeftOut),
-		Head: htmlpage.Columned("Time (UTC)", "Key", "Change", "Detail", "By", "Entity", "Address", "Vault request"),
+		Head: htmlpage.TextColumns("Time (UTC)", "Key", "Change", "Detail", "By", "Entity", "Address", "Vault request"),
 	}
 	for _, c := range r.Keys.Changes.Listed {
 		kind := htmlpage.Field{Text: strings.ReplaceAll(string(c.Kind), "_", " ")}
@@ -217,7 +217,7 @@ func identity(text string) htmlpage.Field {
 func eventTable(e *report.Events) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Security events and revocations, one by one", Note: leftOut(e.LeftOut),
-		Head: htmlpage.Columned("Time (UTC)", "Event", "By", "Subject", "Session or token", "Reason", "Record"),
+		Head: htmlpage.TextColumns("Time (UTC)", "Event", "By", "Subject", "Session or token", "Reason", "Record"),
 	}
 	for _, event := range e.Listed {
 		if event.Logout() {
@@ -234,7 +234,7 @@ func eventTable(e *report.Events) htmlpage.Table {
 func coverageTable(c *report.Coverage) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Records by replica",
-		Head:    append(htmlpage.Columned("Replica", "From (UTC)", "To (UTC)"), htmlpage.Numbered("Records", "First seq", "Starts", "Stops", "Torn ends", "Chain breaks")...),
+		Head:    append(htmlpage.TextColumns("Replica", "From (UTC)", "To (UTC)"), htmlpage.NumberColumns("Records", "First seq", "Starts", "Stops", "Torn ends", "Chain breaks")...),
 		Note:    "First seq above 1: the records begin in the middle of a chain, older files were not given. Torn ends: a process died while it wrote.",
 	}
 	for _, r := range c.Replicas {
@@ -245,7 +245,7 @@ func coverageTable(c *report.Coverage) htmlpage.Table {
 		t.Rows = append(t.Rows, row(foreign(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, broken))
 	}
 	if v := c.VaultLog; v != nil {
-		t.Note += fmt.Sprintf(" Vault's audit log was read from %s to %s.", htmlpage.Moment(v.From), htmlpage.Moment(v.To))
+		t.Note += fmt.Sprintf(" Vault's audit log was read from %s to %s.", htmlpage.Timestamp(v.From), htmlpage.Timestamp(v.To))
 	}
 	return t
 }
@@ -253,7 +253,7 @@ func coverageTable(c *report.Coverage) htmlpage.Table {
 func breakTable(b *report.Breaks) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Where the chain is broken",
-		Head:    slices.Concat(htmlpage.Columned("File"), htmlpage.Numbered("Line"), htmlpage.Columned("Replica", "What")),
+		Head:    slices.Concat(htmlpage.TextColumns("File"), htmlpage.NumberColumns("Line"), htmlpage.TextColumns("Replica", "What")),
 	}
 	for _, listed := range b.Listed {
 		line := htmlpage.Field{Text: fmt.Sprint(listed.Line), Number: true}
@@ -268,7 +268,7 @@ func breakTable(b *report.Breaks) htmlpage.Table {
 func outcomeTable(r *report.Report) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Issuance records by what became of them",
-		Head:    append(htmlpage.Columned("Outcome"), htmlpage.Numbered("Tokens", "Test signatures")...),
+		Head:    append(htmlpage.TextColumns("Outcome"), htmlpage.NumberColumns("Tokens", "Test signatures")...),
 	}
 	for _, o := range []struct{ name, text string }{
 		{string(audit.OutcomeIssued), "issued"},
@@ -282,7 +282,7 @@ func outcomeTable(r *report.Report) htmlpage.Table {
 }
 
 func rulesTable(rules *logmerge.Rules) htmlpage.Table {
-	t := htmlpage.Table{Caption: "Rules by which the logs were judged", Head: htmlpage.Columned("Rules", "Version or SHA-256")}
+	t := htmlpage.Table{Caption: "Rules by which the logs were judged", Head: htmlpage.TextColumns("Rules", "Version or SHA-256")}
 	t.Rows = append(t.Rows, row("Signet", rules.Signet))
 	for _, f := range []*logmerge.File{rules.Config, rules.Accepted} {
 		if f != nil {
@@ -295,7 +295,7 @@ func rulesTable(rules *logmerge.Rules) htmlpage.Table {
 func sourceTable(s *report.Sources) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Files, as far as they reached when they were read",
-		Head:    slices.Concat(htmlpage.Columned("File", "Log"), htmlpage.Numbered("Bytes"), htmlpage.Columned("SHA-256")),
+		Head:    slices.Concat(htmlpage.TextColumns("File", "Log"), htmlpage.NumberColumns("Bytes"), htmlpage.TextColumns("SHA-256")),
 	}
 	for _, f := range s.Files {
 		t.Rows = append(t.Rows, row(foreign(f.File, 160), f.Log, f.Bytes, f.SHA256))

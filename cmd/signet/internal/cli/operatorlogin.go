@@ -103,7 +103,7 @@ func (l *OperatorLogin) Connect(ctx context.Context, wait time.Duration) error {
 			lastShown = reason
 			l.Cmd.PrintErrf("waiting for Vault at %s: %s\n", l.Vault.Address, reason)
 		}
-		if !waiting.Pause(ctx, time.Second) {
+		if !waiting.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}

@@ -25,7 +25,7 @@ func OwnLogins(cmd *cobra.Command, v config.Vault) (open func(config.Auth) (*vau
 	work := background.New()
 	logger := slog.New(slog.DiscardHandler)
 	open = func(auth config.Auth) (*vaultapi.Conn, error) {
-		conn, err := connect.Vault(v, Version(cmd), vaultapi.Config{Credentials: connect.Login(auth), Timeout: CheckTimeout, Logger: logger})
+		conn, err := connect.Vault(v, Version(cmd), vaultapi.Config{Credentials: connect.Credentials(auth), Timeout: CheckTimeout, Logger: logger})
 		if err == nil {
 			work.Spawn(workCtx, "login", conn.Run)
 		}

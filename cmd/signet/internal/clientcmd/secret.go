@@ -137,7 +137,7 @@ func printLastUses(cmd *cobra.Command, file, id string, hashes []string) {
 	list := clientList{Clients: []listedClient{client}}
 	err := errors.New("no signet.yaml refers to this file; use `signet client list --config FILE`")
 	if cfg := findConfigFor(file); cfg != nil {
-		waiting.Pause(cmd.Context(), redisstate.UseDelay) // otherwise a secret that was just used could look unused
+		waiting.Sleep(cmd.Context(), redisstate.UseDelay) // otherwise a secret that was just used could look unused
 		err = list.readUses(cmd.Context(), cfg)
 	}
 	for n, secret := range list.Clients[0].Credentials {

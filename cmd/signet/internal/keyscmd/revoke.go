@@ -264,7 +264,7 @@ Remaining exposure:
 		duration(c.RefreshInterval),
 		duration(c.RefreshInterval+c.JWKSMaxAge+c.StaleIfError),
 		duration(c.RefreshInterval), duration(c.JWKSMaxAge), duration(c.StaleIfError))
-	if len(c.Copies) > 0 {
+	if len(c.Mirrors) > 0 {
 		k.cmd.Println("  verifiers of a mirror (keys.copies)   until you run signet keys publish and upload the result")
 	}
 	for _, r := range p.Rings {

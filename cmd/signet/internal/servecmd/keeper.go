@@ -47,7 +47,7 @@ func NewKeeper() *cobra.Command {
 			if ops != "" {
 				cfg.Ops.Address = ops
 			}
-			return server.Keep(cmd.Context(), cfg, cli.Version(cmd), logger)
+			return server.RunKeeper(cmd.Context(), cfg, cli.Version(cmd), logger)
 		},
 	}
 	flags := cmd.Flags()

@@ -105,7 +105,7 @@ func checkConfig(cmd *cobra.Command, path string, withoutSecrets bool) error {
 	for _, w := range registry.Warnings() {
 		cmd.PrintErrf("warning: %s\n", w)
 	}
-	if note := cfg.PlainHTTP(); note != "" {
+	if note := cfg.PlainHTTPWarning(); note != "" {
 		cmd.PrintErrf("note: %s\n", note)
 	}
 	if registry.Len() == 0 {
@@ -175,7 +175,7 @@ func validate(path string, withoutSecrets bool) (*config.Config, *clients.Regist
 	// Catch an audit.file that points at another file, such as the clients file or signet.yaml.
 	err = journal.CheckFile(cfg.Audit.File)
 	if errors.Is(err, journal.ErrNotJournal) || errors.Is(err, journal.ErrNotRegular) {
-		problems = append(problems, fmt.Errorf("%w: %w", cli.ErrFound, server.RecordsError(cfg.Audit.File, err)))
+		problems = append(problems, fmt.Errorf("%w: %w", cli.ErrFound, server.AuditFileError(cfg.Audit.File, err)))
 	}
 	return cfg, registry, errors.Join(problems...)
 }

@@ -127,7 +127,7 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 	if _, err := setup.FirstClient(o.client, o.audience).YAML(); err != nil { // validate before writing anything
 		return cli.Usagef("--client, --audience: %w", cli.WithoutLineNumbers(err))
 	}
-	if note := cfg.PlainHTTP(); note != "" {
+	if note := cfg.PlainHTTPWarning(); note != "" {
 		cmd.PrintErrf("note: %s\n", note)
 	}
 	if o.dryRun {

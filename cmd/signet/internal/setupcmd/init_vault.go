@@ -55,7 +55,7 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 // needed to obtain policy.
 func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, policy string) bool {
 	var login vaultinit.Login
-	connect.SetLogin(&login, auth)
+	connect.SetAuth(&login, auth)
 	open, end := cli.OwnLogins(cmd, v)
 	defer end()
 	return login.NeedsCredentials(cmd.Context(), policy, func() (transit.ReadWriter, error) { return open(auth) })

@@ -130,7 +130,7 @@ func keepFresh(cmd *cobra.Command, o *tokenRequest, out string) error {
 			written = true
 			failures = 0
 		}
-		if !waiting.Pause(ctx, pause) {
+		if !waiting.Sleep(ctx, pause) {
 			return nil
 		}
 	}
