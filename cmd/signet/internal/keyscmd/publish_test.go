@@ -181,7 +181,7 @@ func TestKeysPublishErrors(t *testing.T) {
 		"private key": {
 			change:    func(p *publisher) { p.set.Keys[0].Key = private },
 			code:      clitest.ExitFailed,
-			wantError: "no public key that can be published",
+			wantError: "not a publishable public key",
 		},
 		"different issuer": {
 			change:    func(p *publisher) { p.issuer = "https://staging.example.com/eu" },

@@ -73,7 +73,7 @@ func TestFormerIssuer(t *testing.T) {
 	}
 	fake.Seal(false)
 	r.waitUntil("the replica warns about its own key", func() bool {
-		return strings.Contains(r.log.String(), "keys.former.file has a key of Signet itself")
+		return strings.Contains(r.log.String(), "keys.former.file contains one of Signet's own keys")
 	})
 	if again, _ := mirrorJWKS(t, r); !slices.Equal(again, kids) {
 		t.Errorf("got kids %q, want %q", again, kids)

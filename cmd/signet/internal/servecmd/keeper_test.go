@@ -22,7 +22,7 @@ func TestKeeper(t *testing.T) {
 	delete(files, "clients.yaml") // or clients
 	r := startCommand(t, "", "keeper", "--config", clitest.WriteConfig(t, files), "--ops-address", "127.0.0.1:0")
 	r.waitListening()
-	r.waitUntil("the keeper reports a failure", func() bool { return strings.Contains(r.log.String(), "keeper: failing") })
+	r.waitUntil("the keeper reports a failure", func() bool { return strings.Contains(r.log.String(), "keeper: operation failed") })
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/readyz/sign": 404, "/status": 404, "/metrics": 200} {
 		if code := r.probe(path); code != want {
 			t.Errorf("%s: got %d, want %d", path, code, want)

@@ -358,7 +358,7 @@ func TestServeFatalErrors(t *testing.T) {
 		files     map[string]string
 		wantError string
 	}{
-		"wrong key type":            {good, "does not fit the configuration"},
+		"wrong key type":            {good, "does not match the configuration"},
 		"port in use":               {replace(`listen: {address: "127.0.0.1:0"`, `listen: {address: `+takenAddress), "listen.address"},
 		"ops port in use":           {replace(`ops: {address: "127.0.0.1:0"`, `ops: {address: `+takenAddress), "ops.address"},
 		"invalid client":            {replace("clients: [{id: orders", "clients: [{id: 'a:b'"), "client id"},
