@@ -26,9 +26,19 @@ import (
 // ReadPEM reads a PEM file. It removes the byte order mark that some editors write at the beginning,
 // because Go would not find the first certificate after such a mark.
 func ReadPEM(path string) ([]byte, error) {
-	pem, err := os.ReadFile(path) //nolint:gosec // G304: the operator names the file
+	f, err := os.Open(path) //nolint:gosec // G304: the operator names the file
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // read-only
+	pem, err := io.ReadAll(io.LimitReader(f, maxPEMSize+1))
+	if len(pem) > maxPEMSize {
+		return nil, fmt.Errorf("%s is larger than %d MiB; check that it is a PEM file", path, maxPEMSize>>20)
+	}
 	return bytes.TrimPrefix(pem, []byte("\ufeff")), err
 }
+
+const maxPEMSize = 16 << 20
 
 // LoadCAs reads the certificate authorities in a PEM file. A file without any certificate is an
 // error, because with an empty list no connection would work.

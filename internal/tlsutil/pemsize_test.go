@@ -1,0 +1,20 @@
+package tlsutil_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"signet/internal/tlsutil"
+	"signet/testutil/filetest"
+)
+
+func TestLoadCAsRejectsOversizedFile(t *testing.T) {
+	path := filetest.New(t, "ca.pem", "")
+	if err := os.Truncate(path, 8<<30); err != nil { // sparse
+		t.Fatal(err)
+	}
+	if _, err := tlsutil.LoadCAs(path); err == nil || !strings.Contains(err.Error(), "larger than 16 MiB") {
+		t.Errorf("got error %v, want one that names the size limit", err)
+	}
+}
