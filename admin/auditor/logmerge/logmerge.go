@@ -159,7 +159,12 @@ func Covered(log logscan.Span, replicas []records.Replica) Coverage {
 // String returns the sentence by which every command says which time it read. It calls the replicas chains, because each
 // writes one.
 func (c *Coverage) String() string {
-	text := "Vault's log: " + fromTo(c.Log) + "; issuance records: " + fromTo(c.Records)
+	return "Vault's log: " + fromTo(c.Log) + "; " + c.RecordsString()
+}
+
+// RecordsString is like String, but describes only the issuance records.
+func (c *Coverage) RecordsString() string {
+	text := "issuance records: " + fromTo(c.Records)
 	if c.Replicas > 0 {
 		text += fmt.Sprintf(", chains: %d", c.Replicas)
 	}

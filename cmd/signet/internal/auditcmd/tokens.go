@@ -134,11 +134,8 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	}
 	showWithoutOutcome(records.Forever)
 	end()
-	// This command does not read Vault's log. The text of covered is "Vault's log: ...; issuance records: ...", and only
-	// its second part is printed.
-	covered := logmerge.Covered(logscan.Span{}, read.Replicas)
-	_, recordsCovered, _ := strings.Cut(covered.String(), "; ")
-	cmd.PrintErrf("%s; %s\n", cli.Plural(printed, "token"), recordsCovered)
+	covered := logmerge.Covered(logscan.Span{}, read.Replicas) // this command does not read Vault's log
+	cmd.PrintErrf("%s; %s\n", cli.Plural(printed, "token"), covered.RecordsString())
 	if breaks > 0 {
 		return fmt.Errorf("%w: the chain of records is broken in %s, so tokens may be missing: signet audit reconcile says more", cli.ErrFound, cli.Plural(breaks, "place"))
 	}
