@@ -126,8 +126,8 @@ func (r *Reader) At() time.Time {
 // Err returns the error that stopped the reading; nil at the end of both logs.
 func (r *Reader) Err() error { return errors.Join(r.vault.Err(), r.records.Err()) }
 
-// Log says what was read of Vault's log so far; zero if no log was given.
-func (r *Reader) Log() vaultlog.Stats { return r.vault.Stats() }
+// LogStats says what was read of Vault's log so far; zero if no log was given.
+func (r *Reader) LogStats() vaultlog.Stats { return r.vault.Stats() }
 
 // Finish checks the hash chains of the records, and returns their summary. It may be called once, after More has returned
 // false.
@@ -141,8 +141,8 @@ type Coverage struct {
 	Replicas int
 }
 
-// Covered returns the coverage of both logs. log is the time of Vault's log.
-func Covered(log logscan.Span, replicas []records.Replica) Coverage {
+// NewCoverage returns the coverage of both logs. log is the time of Vault's log.
+func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 	c := Coverage{Log: log}
 	for i := range replicas {
 		r := &replicas[i]
@@ -175,11 +175,11 @@ func fromTo(s logscan.Span) string {
 	if s.From.IsZero() {
 		return "none were given"
 	}
-	return "from " + Stamp(s.From) + " to " + Stamp(s.To)
+	return "from " + FormatTime(s.From) + " to " + FormatTime(s.To)
 }
 
-// Stamp returns a time in UTC, to the second, for a message to people.
-func Stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") }
+// FormatTime returns a time in UTC, to the second, for a message to people.
+func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") }
 
 // Missing returns a sentence for each end of the asked time that a log does not reach, by more than slack. A log that was
 // not given is not checked.
@@ -198,9 +198,9 @@ func (c *Coverage) Missing(asked logscan.Span, slack time.Duration) (all []strin
 			switch {
 			case end.IsZero():
 			case end.Before(log.covered.From.Add(-slack)):
-				all = append(all, fmt.Sprintf("%s begins at %s, after %s: give the older files too", log.name, Stamp(log.covered.From), Stamp(end)))
+				all = append(all, fmt.Sprintf("%s begins at %s, after %s: give the older files too", log.name, FormatTime(log.covered.From), FormatTime(end)))
 			case end.After(log.covered.To.Add(slack)):
-				all = append(all, fmt.Sprintf("%s ends at %s, before %s: give the newer files too", log.name, Stamp(log.covered.To), Stamp(end)))
+				all = append(all, fmt.Sprintf("%s ends at %s, before %s: give the newer files too", log.name, FormatTime(log.covered.To), FormatTime(end)))
 			}
 		}
 	}

@@ -15,8 +15,8 @@ type File struct {
 	SHA256 string `json:"sha256"`
 }
 
-// Texts returns a text for each rule.
-func (r *Rules) Texts() []string {
+// Strings returns a text for each rule.
+func (r *Rules) Strings() []string {
 	all := []string{"signet " + r.Signet}
 	for _, f := range []*File{r.Config, r.Accepted} {
 		if f != nil {
@@ -27,4 +27,4 @@ func (r *Rules) Texts() []string {
 }
 
 // String returns the sentence by which the commands name the rules.
-func (r *Rules) String() string { return "judged by " + strings.Join(r.Texts(), ", ") }
+func (r *Rules) String() string { return "judged by " + strings.Join(r.Strings(), ", ") }

@@ -36,7 +36,7 @@ func (a *anchors) check(r *signRequest, b *batch) {
 		for _, one := range b.anchors {
 			a.compare(r, b.by, &one, texts.references, one.hash)
 		}
-	case !a.cfg.ClearOnly:
+	case !a.cfg.RequireUnhashed:
 		*a.hashed.Add(r.id) = anchoredRequest{signRequest: *r, anchors: b.anchors, by: b.by}
 	}
 }

@@ -71,9 +71,9 @@ func TestLateRecords(t *testing.T) {
 		by    vaultlogtest.Login
 		want  kinds
 	}{
-		"by its login":             {after: 30 * time.Second, by: login("r2"), want: kinds{reconcile.NotJudged}},
+		"by its login":             {after: 30 * time.Second, by: login("r2"), want: kinds{reconcile.NotEvaluated}},
 		"after a restart, at once": {after: 5 * time.Second, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"after a restart":          {after: 2 * time.Minute, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotJudged}},
+		"after a restart":          {after: 2 * time.Minute, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
 		"an hour later":            {after: 61 * time.Minute, by: login("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"by another login":         {after: 30 * time.Second, by: thief, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"by the login of r1":       {after: 30 * time.Second, by: login("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},

@@ -30,7 +30,7 @@ func (r *run) checkCoverage() error {
 	}
 	asked := logscan.Span{From: r.cfg.Since, To: r.cfg.Until}
 	for _, missing := range r.summary.Coverage.Missing(asked, max(logscan.MaxSilent, r.cfg.Margin)) {
-		r.findings.add(&Finding{Kind: NotJudged, What: missing})
+		r.findings.add(&Finding{Kind: NotEvaluated, Description: missing})
 	}
 	r.addDamage(log.Gaps.In(asked))
 	return nil
@@ -41,14 +41,14 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 	var found []*Finding
 	for _, d := range log.FirstDamaged {
 		if gaps.Contains(d.At, 0) {
-			found = append(found, &Finding{Kind: DamagedLog, Log: fmt.Sprintf("%s:%d", d.File, d.Line), What: d.What})
+			found = append(found, &Finding{Kind: DamagedLog, Log: fmt.Sprintf("%s:%d", d.File, d.Line), Description: d.What})
 		}
 	}
 	if more := log.Damaged - len(log.FirstDamaged); more > 0 && len(gaps) > 0 {
 		if len(found) == 0 {
-			found = append(found, &Finding{Kind: DamagedLog, What: "lines are damaged"})
+			found = append(found, &Finding{Kind: DamagedLog, Description: "lines are damaged"})
 		}
-		found[0].What += fmt.Sprintf(" (and %d more places, which are not listed)", more)
+		found[0].Description += fmt.Sprintf(" (and %d more places, which are not listed)", more)
 	}
 	for _, f := range found {
 		r.findings.add(f)

@@ -24,7 +24,7 @@ func (rs *replicas) judgeChains() {
 			}
 			rs.findings.add(&Finding{
 				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.declarations, Record: c.place.String(), Replica: by.name, Seq: c.seq,
-				What: "a second chain of records " + says + " in the name of " + by.name + ", which went on with its own chain: it is forged, or two replicas have one name",
+				Description: "a second chain of records " + says + " in the name of " + by.name + ", which went on with its own chain: it is forged, or two replicas have one name",
 			})
 		}
 	}
@@ -40,15 +40,15 @@ func (rs *replicas) judgeNames() {
 	}
 	for _, name := range rs.notGiven() {
 		rs.findings.add(&Finding{
-			Kind: NotJudged, Replica: name,
-			What: "--replicas names " + name + ", and no given record is of it in this time: give its records or, if it did not run, leave it out",
+			Kind: NotEvaluated, Replica: name,
+			Description: "--replicas names " + name + ", and no given record is of it in this time: give its records or, if it did not run, leave it out",
 		})
 	}
 	for _, name := range seen {
 		if !slices.Contains(rs.cfg.Replicas, name) {
 			rs.findings.add(&Finding{
-				Kind: NotJudged, Replica: name,
-				What: "there are records of " + name + ", which --replicas does not name: name it if it is yours; if not, somebody made them up",
+				Kind: NotEvaluated, Replica: name,
+				Description: "there are records of " + name + ", which --replicas does not name: name it if it is yours; if not, somebody made them up",
 			})
 		}
 	}
@@ -81,8 +81,8 @@ func (rs *replicas) judgeOtherRings() {
 			ofOthers += by.otherRings
 		default:
 			rs.findings.add(&Finding{
-				Kind: NotJudged, Count: by.otherRings, Replica: by.name,
-				What: "so many signatures are of rings that signet.yaml does not have, such as " + by.otherRing + ": compare this time once more with the signet.yaml of that day",
+				Kind: NotEvaluated, Count: by.otherRings, Replica: by.name,
+				Description: "so many signatures are of rings that signet.yaml does not have, such as " + by.otherRing + ": compare this time once more with the signet.yaml of that day",
 			})
 		}
 	}

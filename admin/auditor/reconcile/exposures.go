@@ -12,8 +12,8 @@ import (
 
 // Exposure is a way by which a key was or can be outside Vault, where it signs without a line in Vault's log.
 type Exposure struct {
-	Kind Kind
-	What string // a clause without its subject
+	Kind        Kind
+	Description string // a clause without its subject
 }
 
 // Exposures returns those that a state of the key shows. Vault shows them for ever, so it does not matter when the key was
@@ -52,7 +52,7 @@ func exposureID(kind Kind, key string) string { return string(kind) + ":" + key 
 // addState adds the state of one of Signet's keys, as an answer shows it.
 func (x *exposures) addState(e *vaultlog.Entry, key *Key, state *transit.KeyData) {
 	for _, exposure := range key.Exposures(state) {
-		x.add(e, Finding{Kind: exposure.Kind, RequestID: exposureID(exposure.Kind, key.Name), Key: key.Name, What: "the key " + key.Name + " " + exposure.What})
+		x.add(e, Finding{Kind: exposure.Kind, RequestID: exposureID(exposure.Kind, key.Name), Key: key.Name, Description: "the key " + key.Name + " " + exposure.Description})
 	}
 }
 
@@ -65,7 +65,7 @@ func (x *exposures) addCause(f *Finding) {
 
 func (x *exposures) judgeLine(e *vaultlog.Entry) {
 	if e.HasClearToken {
-		x.add(e, Finding{Kind: AuditDeviceChanged, RequestID: logRawID, What: "the audit device of " + e.File + " " + logsSecrets})
+		x.add(e, Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "the audit device of " + e.File + " " + logsSecrets})
 	}
 }
 
@@ -91,7 +91,7 @@ func (x *exposures) askVault(ctx context.Context) error {
 	}
 	for _, path := range slices.Sorted(maps.Keys(devices)) {
 		if logsRaw, _ := strconv.ParseBool(devices[path].Options["log_raw"]); logsRaw { // false if the option is not set
-			x.byID[logRawID] = &Finding{Kind: AuditDeviceChanged, RequestID: logRawID, What: "Vault says that its audit device " + path + " " + logsSecrets}
+			x.byID[logRawID] = &Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "Vault says that its audit device " + path + " " + logsSecrets}
 		}
 	}
 	return nil

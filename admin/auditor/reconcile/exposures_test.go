@@ -29,7 +29,7 @@ func TestExposedKey(t *testing.T) {
 		})
 		got := w.compare(t)
 		got.wantKinds(t, state, want)
-		if f := got.findings[0]; f.Who.Name() != "" || f.Command != "" {
+		if f := got.findings[0]; f.Principal.Name() != "" || f.Command != "" {
 			t.Errorf("%s: a replica is accused, which only read the key: %+v", state, f)
 		}
 		cfg := w.config()

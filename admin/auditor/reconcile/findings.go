@@ -37,9 +37,9 @@ func (fs *findings) add(f *Finding) {
 	case fs.cfg.isJudged(f.Time):
 		fs.keep(f)
 	case fs.whole.isMisdated(f.place, f.Time):
-		f.What += "; the line has another date than those around it"
+		f.Description += "; the line has another date than those around it"
 		fs.keep(f)
-	case f.Kind.Proven() && len(fs.ofOtherTimes) < maxFindings:
+	case f.Kind.IndicatesMisuse() && len(fs.ofOtherTimes) < maxFindings:
 		fs.ofOtherTimes = append(fs.ofOtherTimes, *f)
 	}
 }
@@ -60,16 +60,16 @@ func (fs *findings) judgeOutside() {
 // old theft must not fail them all.
 func (fs *findings) noteOutside() {
 	for i := range fs.ofOtherTimes {
-		fs.replicas.dropBorrowedHost(&fs.ofOtherTimes[i].Who)
+		fs.replicas.dropBorrowedHost(&fs.ofOtherTimes[i].Principal)
 	}
 	rows := Timeline(fs.ofOtherTimes)
 	for i := range rows[:min(len(rows), maxNamed)] {
 		r := &rows[i]
 		by := ""
 		if r.Address != "" {
-			by = " by " + cmp.Or(r.Login, "an unknown login") + " from " + r.Address
+			by = " by " + cmp.Or(r.Identity, "an unknown login") + " from " + r.Address
 		}
-		fs.notes.add(fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", logmerge.Stamp(r.First), r.Count, r.Kind, by, r.What))
+		fs.notes.add(fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", logmerge.FormatTime(r.First), r.Count, r.Kind, by, r.Description))
 	}
 	fs.notes.addCount("outside the judged time are %d more such acts: compare without --since and --until", len(rows)-maxNamed)
 }
@@ -79,7 +79,7 @@ func (fs *findings) noteOutside() {
 func (fs *findings) keep(f *Finding) {
 	f.Time = f.Time.UTC()
 	if f.isUnanswered && !fs.whole.hasAnswers { // requests without an answer are read last, so hasAnswers is final
-		f.Kind = NotJudged // Vault may have refused it
+		f.Kind = NotEvaluated // Vault may have refused it
 	}
 	isOnlyRecorded := f.Record != "" && f.Log == ""
 	if !isOnlyRecorded && fs.cfg.isAccepted(f.RequestID) {
@@ -98,7 +98,7 @@ func (fs *findings) keep(f *Finding) {
 func (fs *findings) accept(f *Finding) {
 	fs.summary.Accepted++
 	if len(fs.accepted) < maxFindings {
-		f.Message = f.What
+		f.Message = f.Description
 		f.Reason = fs.cfg.Accepted[f.RequestID].Reason
 		f.AcceptedBy = fs.cfg.Accepted[f.RequestID].By
 		fs.accepted = append(fs.accepted, f)
@@ -112,12 +112,12 @@ var declaredKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
 // commandToEnd returns the command that revokes the secret id of the finding's login; "" if the login need not end, or if
 // Vault's log does not have the host of the secret id.
 func (c *Config) commandToEnd(f *Finding) string {
-	needsEnd := f.Kind.Proven() && !slices.Contains(declaredKinds, f.Kind)
-	if !needsEnd || f.Who.Host == "" || !c.isOwn(&f.Who) {
+	needsEnd := f.Kind.IndicatesMisuse() && !slices.Contains(declaredKinds, f.Kind)
+	if !needsEnd || f.Principal.Host == "" || !c.isOwn(&f.Principal) {
 		return ""
 	}
-	command := "signet vault secret-id revoke --for " + shellword.Quote(f.Who.Host)
-	if strings.EqualFold(f.Who.Role, c.Interest.Name.Keeper()) {
+	command := "signet vault secret-id revoke --for " + shellword.Quote(f.Principal.Host)
+	if strings.EqualFold(f.Principal.Role, c.Interest.Name.Keeper()) {
 		command += " --keeper"
 	}
 	if c.Rules.Config != nil {
@@ -171,7 +171,7 @@ func (fs *findings) addUnsigned(b *batch, n int) {
 		fs.add(&Finding{
 			Kind: UnsignedRecord, Time: b.at, Key: b.key, KeyVersion: b.version, RequestID: b.requestID,
 			Record: d.place.String(), Replica: b.by.name, Seq: d.seq, JTI: d.jti, ClientID: d.clientID,
-			What: "the records say that this token was issued, and Vault's log has no such signature",
+			Description: "the records say that this token was issued, and Vault's log has no such signature",
 		})
 	}
 }
@@ -179,7 +179,7 @@ func (fs *findings) addUnsigned(b *batch, n int) {
 func (fs *findings) allAccepted() []Finding {
 	all := []Finding{} // in JSON, not null
 	for _, f := range fs.accepted {
-		fs.replicas.dropBorrowedHost(&f.Who)
+		fs.replicas.dropBorrowedHost(&f.Principal)
 		all = append(all, f.encodable())
 	}
 	slices.SortStableFunc(all, func(a, b Finding) int { return a.Time.Compare(b.Time) })
@@ -195,8 +195,8 @@ func (fs *findings) all() []Finding {
 			return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.Log, b.Log), strings.Compare(a.Record, b.Record))
 		})
 		for _, f := range kept {
-			fs.replicas.dropBorrowedHost(&f.Who)
-			f.Message = f.What + ": " + f.Kind.Advice()
+			fs.replicas.dropBorrowedHost(&f.Principal)
+			f.Message = f.Description + ": " + f.Kind.Advice()
 			f.Command = fs.cfg.commandToEnd(f)
 			all = append(all, f.encodable())
 		}

@@ -68,7 +68,7 @@ func (r *run) noteHindsight() {
 	if len(h.formerRoles) > 0 {
 		until := "the end of the log"
 		if !h.switched.IsZero() {
-			until = logmerge.Stamp(h.switched)
+			until = logmerge.FormatTime(h.switched)
 		}
 		r.notes.add(fmt.Sprintf("until %s Signet logged in only by auth/%s, which signet.yaml does not name: delete its roles when no replica needs them", until, methodOf(h.formerRoles[0])))
 	}

@@ -67,6 +67,6 @@ func (o *operatorActs) finish() {
 		if one.count > 1 {
 			times = fmt.Sprintf(" %d times, first", one.count)
 		}
-		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, one.what, times, logmerge.Stamp(one.at), address, one.requestID))
+		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, one.what, times, logmerge.FormatTime(one.at), address, one.requestID))
 	}
 }

@@ -86,7 +86,7 @@ func TestGatewayLogFormats(t *testing.T) {
 // A readable log must not make up for one that was not understood.
 func TestSecondSeenFile(t *testing.T) {
 	const at = "2026-11-27T12:00:50Z "
-	inconclusive, unknown := kinds{reconcile.NotJudged}, kinds{reconcile.UnknownToken}
+	inconclusive, unknown := kinds{reconcile.NotEvaluated}, kinds{reconcile.UnknownToken}
 	for name, c := range map[string]struct {
 		log  string
 		want kinds

@@ -34,7 +34,7 @@ func (u *unmatched) keepBatch(id uint64, b *batch) {
 }
 
 func (u *unmatched) keepLost(b *batch) {
-	if len(u.lost) < u.cfg.MaxWaiting {
+	if len(u.lost) < u.cfg.MaxUnmatched {
 		u.lost = append(u.lost, *b)
 	}
 }
@@ -44,7 +44,7 @@ func (u *unmatched) expire(before time.Time) {
 	// An entry from the far future would block its queue.
 	expired := func(at time.Time) bool { return at.Before(before) || !logscan.Plausible(at) }
 	for id, r := u.requests.Oldest(); r != nil && expired(r.Time); id, r = u.requests.Oldest() {
-		if len(u.oldRequests) < u.cfg.MaxWaiting {
+		if len(u.oldRequests) < u.cfg.MaxUnmatched {
 			u.oldRequests = append(u.oldRequests, *r)
 		} else {
 			u.notKept += u.cfg.ifJudged(r.Time, r.signed)
@@ -52,7 +52,7 @@ func (u *unmatched) expire(before time.Time) {
 		u.requests.Delete(id)
 	}
 	for id, b := u.batches.Oldest(); b != nil && expired(b.at); id, b = u.batches.Oldest() {
-		if u.oldBatches.Len() >= u.cfg.MaxWaiting {
+		if u.oldBatches.Len() >= u.cfg.MaxUnmatched {
 			u.dropOldestBatch() // most probably it is older than Vault's log
 		}
 		u.oldBatches.Set(id, *b)

@@ -80,13 +80,13 @@ func New(cfg Config) *Collector {
 // Reset forgets all that was added.
 func (c *Collector) Reset() { *c = *New(c.cfg) }
 
-// Fact adds an issuance record, or a request to Vault that changes a key under Signet's mount.
-func (c *Collector) Fact(f *logmerge.Reader) {
+// Observe adds an issuance record, or a request to Vault that changes a key under Signet's mount.
+func (c *Collector) Observe(f *logmerge.Reader) {
 	r := f.Record()
 	if r == nil {
 		request := f.Request()
 		// Two audit devices log a request twice. Mount is empty for Signet's own.
-		change, isKeyChange := keychange.Of(request)
+		change, isKeyChange := keychange.FromEntry(request)
 		if isKeyChange && !request.Duplicate && request.Mount == "" {
 			c.KeyRequest(&change)
 		}

@@ -76,12 +76,12 @@ func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, i
 	in := logs.Read(t.Context(), c.Problem)
 	defer in.Close()
 	for in.More() {
-		c.Fact(in)
+		c.Observe(in)
 	}
 	if in.Err() != nil {
 		t.Fatal(in.Err())
 	}
-	log := in.Log()
+	log := in.LogStats()
 	c.Finish(&log, in.Finish())
 }
 

@@ -352,7 +352,7 @@ func (r *Report) summary() Summary {
 		}
 	}
 	for _, v := range r.Dimension(KeyRequests).Values {
-		if keychange.Kind(v.Value).Alarm() {
+		if keychange.Kind(v.Value).Suspicious() {
 			s.Alarms += v.Total
 		}
 	}
@@ -376,7 +376,7 @@ func (r *Report) CSV(out io.Writer) error {
 			rows = append(rows, []string{c.Start.Format(time.RFC3339), dimension, value, strconv.FormatUint(c.Count, 10)})
 		}
 	}
-	for _, rule := range r.Rules.Texts() {
+	for _, rule := range r.Rules.Strings() {
 		add("rules", Plain(rule), []Count{{Start: r.Made, Count: 1}})
 	}
 	for _, d := range r.Dimensions {

@@ -35,7 +35,7 @@ func mayBeBypass(line []byte) bool {
 			return false
 		}
 		path, after, _ := bytes.Cut(bytes.TrimLeft(rest, ` "`), []byte{'"'})
-		if reconcile.MayBeUnlogged(string(path)) {
+		if reconcile.MayBypassLog(string(path)) {
 			return true
 		}
 		line = after
@@ -44,7 +44,7 @@ func mayBeBypass(line []byte) bool {
 
 // keepBypass keeps a request if it is a Bypass.
 func (s *logSearch) keepBypass(e *vaultlog.Entry) {
-	what, isBypass := reconcile.Unlogged(e)
+	what, isBypass := reconcile.LogBypass(e)
 	if !isBypass || e.Duplicate || len(s.bypasses) >= maxBypasses {
 		return
 	}

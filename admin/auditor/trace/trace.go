@@ -47,7 +47,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 		return nil, err
 	}
 	r.Log = LogSummary{First: stats.From, Last: stats.To, Lines: stats.Lines, Hashed: search.hashed, Problems: stats.Problems, FirstProblems: stats.FirstProblems}
-	r.Covered = logmerge.Covered(stats.Span, r.replicas)
+	r.Covered = logmerge.NewCoverage(stats.Span, r.replicas)
 	r.addSignatures(search)
 	r.Verdict = r.verdictOfLog()
 	r.Found = r.Verdict == Signed || r.Verdict == PerhapsSigned

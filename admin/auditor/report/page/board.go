@@ -48,7 +48,7 @@ func verdictCard(c *report.Comparison) htmlpage.Card {
 			}
 		}
 		card.Details = append(card.Details, "listed under Findings")
-	case reconcile.NotProven:
+	case reconcile.Inconclusive:
 		card.Value, card.Class = "not proven", "warn"
 	default:
 		card.Value, card.Class = "not compared", "warn"
@@ -155,12 +155,12 @@ func exceptionTable(accepted []reconcile.Row) htmlpage.Table {
 	}
 	for i := range accepted {
 		r := &accepted[i]
-		by := r.Login
+		by := r.Identity
 		if r.Address != "" {
 			by += " from " + r.Address + ": " + r.Request
 		}
 		t.Rows = append(t.Rows, row(
-			r.First, r.Count, foreign(r.What, 300), foreign(by, 260), foreign(cmp.Or(r.AcceptedBy, "not named"), 80), foreign(cmp.Or(r.Reason, "no reason was given"), 300),
+			r.First, r.Count, foreign(r.Description, 300), foreign(by, 260), foreign(cmp.Or(r.AcceptedBy, "not named"), 80), foreign(cmp.Or(r.Reason, "no reason was given"), 300),
 		))
 	}
 	return t

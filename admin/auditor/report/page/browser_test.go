@@ -42,8 +42,8 @@ func withFindings(t *testing.T) *report.Report {
 	r := small(t)
 	r.Keys.Changes.Listed = append(r.Keys.Changes.Listed, report.Change{Time: begin, Key: key, Kind: keychange.BackedUp, Who: mallory, RequestID: requestID})
 	found := []reconcile.Finding{
-		{Kind: reconcile.Backup, Time: begin, Key: key, Who: mallory, RequestID: requestID, What: "a key was taken out of Vault, with all its versions"},
-		{Kind: reconcile.UndeclaredSignature, Time: begin.Add(hour), Key: key, Who: vaultlog.Who{Role: "signet-issuer"}, Count: 9, What: hostile[0]},
+		{Kind: reconcile.Backup, Time: begin, Key: key, Principal: mallory, RequestID: requestID, Description: "a key was taken out of Vault, with all its versions"},
+		{Kind: reconcile.UndeclaredSignature, Time: begin.Add(hour), Key: key, Principal: vaultlog.Who{Role: "signet-issuer"}, Count: 9, Description: hostile[0]},
 	}
 	r.Comparison = report.Comparison{
 		Verdict: string(reconcile.Found), Undeclared: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: begin, To: begin.Add(hour),
@@ -72,7 +72,7 @@ func TestColumnWhat(t *testing.T) {
 func TestRules(t *testing.T) {
 	r := withFindings(t)
 	r.Rules = logmerge.Rules{Signet: "0.6.0", Config: &logmerge.File{File: "signet.yaml", SHA256: "00fe"}, Accepted: &logmerge.File{File: "accepted.txt", SHA256: "00fd"}}
-	r.Comparison.Accepted = []reconcile.Row{{Kind: reconcile.Restore, First: begin, Last: begin, Count: 1, Login: "root", What: "a key was restored", Reason: "<the move>", AcceptedBy: "Ada"}}
+	r.Comparison.Accepted = []reconcile.Row{{Kind: reconcile.Restore, First: begin, Last: begin, Count: 1, Identity: "root", Description: "a key was restored", Reason: "<the move>", AcceptedBy: "Ada"}}
 	r.Sources.Command = "signet audit report --since=yesterday"
 	r.Comparison.Notes = []string{"the records are those of app1"}
 	page := string(render(t, r))

@@ -142,14 +142,14 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	for i := range c.Timeline {
 		r := &c.Timeline[i]
 		timeline.Rows = append(timeline.Rows, row(
-			r.First, r.Last, r.Count, spaced(r.Kind), foreign(r.What, 300), foreign(r.Login, 80), foreign(r.Address, 60), foreign(cmp.Or(r.Request, r.Replica), 120),
+			r.First, r.Last, r.Count, spaced(r.Kind), foreign(r.Description, 300), foreign(r.Identity, 80), foreign(r.Address, 60), foreign(cmp.Or(r.Request, r.Replica), 120),
 		))
 	}
 	for _, kind := range reconcile.Kinds {
 		if c.Findings[kind] > 0 {
 			advice.Rows = append(advice.Rows, row(spaced(kind), kind.Advice()))
 		}
-		for _, command := range reconcile.Commands(c.Timeline, kind) {
+		for _, command := range reconcile.RevokeCommands(c.Timeline, kind) {
 			advice.Rows = append(advice.Rows, row(spaced(kind), foreign(command, 300)))
 		}
 	}
@@ -188,7 +188,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 	for _, c := range r.Keys.Changes.Listed {
 		kind := htmlpage.Field{Text: strings.ReplaceAll(string(c.Kind), "_", " ")}
 		switch {
-		case c.Kind.Alarm():
+		case c.Kind.Suspicious():
 			kind.Class, kind.Text = "bad", "ALARM: "+kind.Text
 		case c.Emergency:
 			kind.Class, kind.Text = "warn", "emergency: "+kind.Text

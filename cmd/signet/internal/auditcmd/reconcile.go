@@ -315,7 +315,7 @@ func verdictError(verdict reconcile.Verdict) error {
 	switch verdict {
 	case reconcile.Found:
 		return cli.ErrFound
-	case reconcile.NotProven:
+	case reconcile.Inconclusive:
 		return errNotProven
 	case reconcile.Clean:
 	}

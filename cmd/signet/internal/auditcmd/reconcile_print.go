@@ -39,7 +39,7 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted boo
 		if source == "" && r.Replica != "" {
 			source = "records of " + r.Replica
 		}
-		cells := []any{r.First, r.Last, r.Count, shortHash(r.Login), r.Address, source}
+		cells := []any{r.First, r.Last, r.Count, shortHash(r.Identity), r.Address, source}
 		if areAccepted {
 			reason := cmp.Or(r.Reason, "no reason was given")
 			if r.AcceptedBy != "" {
@@ -47,7 +47,7 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted boo
 			}
 			cells = append(cells, reason)
 		}
-		t.Row(append(cells, r.What)...)
+		t.Row(append(cells, r.Description)...)
 	}
 	if lacking := len(rows) - limit; lacking > 0 {
 		t.Row(fmt.Sprintf("and %d more rows; --all shows them", lacking))
@@ -70,7 +70,7 @@ func writeAdvice(t cli.Table, s *reconcile.Summary, rows []reconcile.Row) {
 			t.Row(fmt.Sprintf("%s: %d", kind, n))
 			t.Row("  " + kind.Advice())
 		}
-		for _, command := range reconcile.Commands(rows, kind) {
+		for _, command := range reconcile.RevokeCommands(rows, kind) {
 			t.Row("  " + command)
 		}
 	}
@@ -112,10 +112,10 @@ func findingDetails(f *reconcile.Finding) (details []string) {
 		{"version ", numberOrEmpty(f.KeyVersion)},
 		{"jti ", f.JTI},
 		{"client ", f.ClientID},
-		{"by ", f.Who.Name()},
-		{"from ", f.Who.RemoteAddress},
-		{"entity ", f.Who.EntityID},
-		{"accessor ", f.Who.Accessor},
+		{"by ", f.Principal.Name()},
+		{"from ", f.Principal.RemoteAddress},
+		{"entity ", f.Principal.EntityID},
+		{"accessor ", f.Principal.Accessor},
 		{"sessions: ", numberOrEmpty(f.Sessions)},
 	} {
 		if part.value != "" {
@@ -132,7 +132,7 @@ func numberOrEmpty(n int) string {
 	return fmt.Sprint(n)
 }
 
-// writeSummary calls the signatures of [reconcile.Key.Constants] those of checks and labels.
+// writeSummary calls the signatures of [reconcile.Key.FixedInputs] those of checks and labels.
 func writeSummary(t cli.Table, r *reconcile.Result) {
 	s := &r.Summary
 	t.Row(&s.Coverage)
@@ -156,7 +156,7 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 	switch s.Verdict {
 	case reconcile.Found:
 		t.Row(cli.Plural(s.Total(), "finding") + " " + period)
-	case reconcile.NotProven:
+	case reconcile.Inconclusive:
 		var kinds []string // they say what could not be judged
 		for _, kind := range reconcile.Kinds {
 			if s.Findings[kind] > 0 {

@@ -46,7 +46,7 @@ func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 		Keys:  toCompare.Keys,
 		Now:   time.Now(),
 	})
-	toCompare.ClearOnly = !o.reconcile && len(o.seen) == 0
+	toCompare.RequireUnhashed = !o.reconcile && len(o.seen) == 0
 	toCompare.Listener = collector // gets the lines of both logs
 	compared, err := o.compare(cmd, toCompare)
 	if err != nil {
@@ -103,7 +103,7 @@ func comparisonForReport(result *reconcile.Result) report.Comparison {
 		From:         s.From,
 		To:           s.To,
 	}
-	if s.Verdict == reconcile.NotProven {
+	if s.Verdict == reconcile.Inconclusive {
 		c.Why = result.Findings[0].Message // all findings then are about what could not be judged
 	}
 	return c

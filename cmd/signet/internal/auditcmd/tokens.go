@@ -134,7 +134,7 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	}
 	showWithoutOutcome(records.Forever)
 	end()
-	covered := logmerge.Covered(logscan.Span{}, read.Replicas) // this command does not read Vault's log
+	covered := logmerge.NewCoverage(logscan.Span{}, read.Replicas) // this command does not read Vault's log
 	cmd.PrintErrf("%s; %s\n", cli.Plural(printed, "token"), covered.RecordsString())
 	if breaks > 0 {
 		return fmt.Errorf("%w: the chain of records is broken in %s, so tokens may be missing: signet audit reconcile says more", cli.ErrFound, cli.Plural(breaks, "place"))
