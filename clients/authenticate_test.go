@@ -12,9 +12,8 @@ import (
 	"signet/clients"
 )
 
-// TestAuthenticate checks which pairs of id and secret are accepted. The client "two" has two secrets,
-// and the clients "none" and "Two" have none. All refusals must be the same error, so that a caller
-// cannot tell whether the id or the secret was wrong.
+// All failures must return the same error, so that a caller cannot tell whether the ID or
+// the secret was wrong.
 func TestAuthenticate(t *testing.T) {
 	t.Parallel()
 	first, firstHash := clients.NewSecret()
@@ -43,20 +42,19 @@ func TestAuthenticate(t *testing.T) {
 	for name, refused := range map[string]login{
 		"another client's secret":              {"two", otherSecret},
 		"wrong secret":                         {"other", first},
-		"secret without its end":               {"two", first[:len(first)-1]},
-		"secret and a letter more":             {"two", first + "A"},
+		"truncated secret":                     {"two", first[:len(first)-1]},
+		"secret with an extra character":       {"two", first + "A"},
 		"secret without prefix":                {"two", strings.TrimPrefix(first, "sgc_")},
-		"secret in another case":               {"two", strings.ToUpper(first)},
-		"hash for a secret":                    {"two", firstHash},
+		"secret in different case":             {"two", strings.ToUpper(first)},
+		"hash used as the secret":              {"two", firstHash},
 		"empty secret":                         {"two", ""},
 		"unknown id":                           {"three", first},
-		"id in another case":                   {"TWO", first},
+		"id in different case":                 {"TWO", first},
 		"empty id":                             {"", first},
 		"empty id and secret":                  {"", ""},
 		"client without secrets":               {"none", first},
 		"client without secrets, empty secret": {"none", ""},
-		// The registry stores up to eight hashes for a client. Those that a client does not have are zero
-		// bytes, and no secret may match them.
+		// Unused hash slots are zero, and no secret may match them.
 		"client without secrets, zero bytes":  {"none", strings.Repeat("\x00", 32)},
 		"client without secrets, zero base64": {"none", strings.Repeat("A", 43)},
 	} {
@@ -67,14 +65,12 @@ func TestAuthenticate(t *testing.T) {
 				t.Fatalf("got %v, %v, want ErrAuthentication", client, err)
 			}
 			if err.Error() != clients.ErrAuthentication.Error() {
-				t.Errorf("got the message %q, want %q as for all refusals", err, clients.ErrAuthentication)
+				t.Errorf("got message %q, want %q", err, clients.ErrAuthentication)
 			}
 		})
 	}
 }
 
-// TestEverySecretAuthenticates checks that each secret authenticates a client that has eight secrets,
-// which is the most that a client can have.
 func TestEverySecretAuthenticates(t *testing.T) {
 	t.Parallel()
 	const maxSecrets = 8
@@ -93,10 +89,9 @@ func TestEverySecretAuthenticates(t *testing.T) {
 	}
 }
 
-// TestAuthenticateCostsTheSame checks that a refusal takes as long for an unknown id, or for a client
-// without secrets, as for a client with a secret. Otherwise a caller could find out by the time which
-// ids exist. Authenticate must hash the secret in all cases. The test uses a wrong secret of 8 MiB, so
-// that hashing it takes nearly all of the time.
+// A rejection must take as long for an unknown ID or a client without secrets as for a real
+// client, or timing would reveal which IDs exist. The wrong secret is 8 MiB, so that hashing
+// it dominates.
 func TestAuthenticateCostsTheSame(t *testing.T) {
 	secret, hash := clients.NewSecret()
 	r := mustOpen(t, fileOf(t, clients.Entry{ID: "x", Secrets: []string{hash}}, clients.Entry{ID: "none"}))
@@ -104,7 +99,7 @@ func TestAuthenticateCostsTheSame(t *testing.T) {
 	cost := func(id string) time.Duration {
 		start := time.Now()
 		if _, err := r.Authenticate(id, secret); err == nil {
-			t.Fatal("authenticated")
+			t.Fatal("wrong secret was accepted")
 		}
 		return time.Since(start)
 	}
@@ -121,13 +116,11 @@ func TestAuthenticateCostsTheSame(t *testing.T) {
 			isMuchShorter = other < known/4
 		}
 		if isMuchShorter {
-			t.Errorf("a refusal of %s takes %s, of a client with a secret %s", id, other, known)
+			t.Errorf("rejecting %s took %s, want about %s as for a client with a secret", id, other, known)
 		}
 	}
 }
 
-// TestLookup checks that Lookup returns the clients of the file with their settings, and nothing for
-// other ids.
 func TestLookup(t *testing.T) {
 	t.Parallel()
 	r := mustOpen(t, "clients:\n  - id: a\n    ttl: 2m\n    ring: long\n    introspect: true\n    audiences: [b, c]\n  - id: z\n")
@@ -142,7 +135,7 @@ func TestLookup(t *testing.T) {
 	} {
 		c, ok := r.Lookup(want.id)
 		if !ok {
-			t.Errorf("%s is not there", want.id)
+			t.Errorf("%s not found", want.id)
 			continue
 		}
 		got := settings{id: c.ID, ring: c.Ring, audiences: fmt.Sprint(c.Audiences), ttl: c.TTL, introspect: c.Introspect}
@@ -157,14 +150,13 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-// TestNewSecret draws a thousand secrets. They must be well-formed and different, and each of their
-// 256 bits must be set in about half of them.
+// Secrets must be well-formed and unique, and each bit must be set in about half of them.
 func TestNewSecret(t *testing.T) {
 	t.Parallel()
 	secretForm := regexp.MustCompile(`^sgc_[A-Za-z0-9_-]{43}$`)
 	hashForm := regexp.MustCompile(`^sha256:[A-Za-z0-9_-]{43}$`)
 	seen := map[string]bool{}
-	ones := make([]int, 256) // how many secrets have the bit set
+	ones := make([]int, 256) // per bit
 	const n = 1000
 	for range n {
 		secret, hash := clients.NewSecret()
@@ -176,24 +168,23 @@ func TestNewSecret(t *testing.T) {
 			t.Fatalf("the hash %q contains the secret %q", hash, secret)
 		}
 		if seen[secret] || seen[hash] {
-			t.Fatal("a secret or a hash came twice")
+			t.Fatal("duplicate secret or hash")
 		}
 		seen[secret] = true
 		seen[hash] = true
 		random, err := base64.RawURLEncoding.Strict().DecodeString(encoded)
 		if err != nil || len(random) != 32 {
-			t.Fatalf("%d bytes, %v", len(random), err)
+			t.Fatalf("got %d bytes, %v; want 32", len(random), err)
 		}
 		for bit := range ones {
 			ones[bit] += int(random[bit/8]>>(bit%8)) & 1
 		}
 	}
-	// How many of n random bits are set has a standard deviation of sqrt(n)/2, which is about 16. A
-	// difference of ten standard deviations never happens by chance.
+	// Ten standard deviations; one is sqrt(n)/2, about 16.
 	const tolerance = 160
 	for bit, count := range ones {
 		if count < n/2-tolerance || count > n/2+tolerance {
-			t.Errorf("bit %d is set %d times of %d", bit, count, n)
+			t.Errorf("bit %d is set in %d of %d secrets", bit, count, n)
 		}
 	}
 }
@@ -202,6 +193,6 @@ func TestNameOfSecret(t *testing.T) {
 	t.Parallel()
 	secret, hash := clients.NewSecret()
 	if name := clients.PlaintextSecretName(secret); name != clients.SecretName(hash) || name != hash[:len("sha256:abc")] {
-		t.Errorf("%s is named %s", hash, name)
+		t.Errorf("hash %s: got name %s, want its prefix", hash, name)
 	}
 }

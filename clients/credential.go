@@ -12,45 +12,45 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// Credential is a secret, a key or an issuer of workloads by which a client can prove its identity.
+// A Credential is a secret, key or workload issuer with which a client can authenticate.
 type Credential struct {
-	// Name identifies the credential among the client's, in the log and in Redis.
+	// Name is unique within the client, and appears in logs and in Redis.
 	Name string `json:"name"`
-	// KID is the kid of a key; "" = it has none.
+	// KID is the key's kid, if any.
 	KID string `json:"kid,omitempty"`
 }
 
-// SecretName returns the name of the secret with this hash: the hash's beginning. It has only 18 bits, so that a guess
-// cannot be confirmed by it: a secret from a former issuer may be weak.
+// SecretName returns a secret's name, a prefix of its hash. It has only 18 bits, too few to
+// confirm a guess, because secrets migrated from another issuer may be weak.
 func SecretName(hash string) string { return hash[:len(hashPrefix)+nameLength] }
 
-const nameLength = 3 // in characters of base64
+const nameLength = 3 // base64 characters
 
-// PlaintextSecretName returns SecretName(Hash(secret)) with a single allocation, because each request needs it.
+// PlaintextSecretName is SecretName(Hash(secret)) with one allocation, for the hot path.
 func PlaintextSecretName(secret string) string {
 	sum := sumOf(secret)
-	var encoded [4]byte // base64 has 4 characters for 3 bytes
+	var encoded [4]byte // 3 bytes in base64
 	base64.RawURLEncoding.Encode(encoded[:], sum[:3])
 	return hashPrefix + string(encoded[:nameLength])
 }
 
-// WorkloadName returns the name of a client's assertions for the issuer with this name.
+// WorkloadName returns the credential name for a client's assertions from issuer.
 func WorkloadName(issuer string) string { return "workload of " + issuer }
 
-// keysAtURL is the one name of all keys at a URL, which change without the clients file.
+// keysAtURL names all keys at a URL, because they change independently of the clients file.
 const keysAtURL = "keys at url"
 
-// KeyName returns the name of a key of the source: the beginning of its thumbprint (RFC 7638). A kid may be missing, and
-// may pass to the next key.
+// KeyName returns a key's credential name. It uses the thumbprint (RFC 7638) because a kid
+// may be missing or reused.
 func (s KeySource) KeyName(key jose.JSONWebKey) string {
 	if s.URL != "" {
 		return keysAtURL
 	}
-	thumbprint, _ := key.Thumbprint(crypto.SHA256) // it fails for no kind of key that jws.ParseKeys returns
+	thumbprint, _ := key.Thumbprint(crypto.SHA256) // cannot fail for keys from jws.ParseKeys
 	return "key " + base64.RawURLEncoding.EncodeToString(thumbprint[:6])
 }
 
-// read returns the keys of a source that has a Set or a File.
+// read returns the keys of an inline or file source.
 func (s KeySource) read() ([]jose.JSONWebKey, error) {
 	if s.File == "" {
 		return jws.ParseKeys([]byte(s.Set))
@@ -62,7 +62,7 @@ func (s KeySource) read() ([]jose.JSONWebKey, error) {
 	return jws.ParseKeys(text)
 }
 
-// credentials leaves out keys that cannot be read: their entry has a violation.
+// credentials omits unreadable keys, which the parser reports as a violation.
 func (s KeySource) credentials() (all []Credential) {
 	if s.URL != "" {
 		return []Credential{{Name: keysAtURL}}
@@ -74,7 +74,7 @@ func (s KeySource) credentials() (all []Credential) {
 	return all
 }
 
-// Credentials returns the client's credentials, each kind in the order of the file.
+// Credentials returns the client's secrets, keys and workload issuers, each in file order.
 func (c *Client) Credentials() (all []Credential) {
 	for _, sum := range c.secrets.all() {
 		all = append(all, Credential{Name: SecretName(hashOf(sum))})

@@ -7,8 +7,8 @@ import (
 	"signet/clients"
 )
 
-// TestFingerprintOfRelease compares the fingerprint of a clients file with the one that release 0.4.0
-// computes for it. If they differed, the alert SignetClientsDiffer would fire during each upgrade.
+// The expected fingerprint comes from release 0.4.0. If it changed, SignetClientsDiffer would
+// fire during every upgrade.
 func TestFingerprintOfRelease(t *testing.T) {
 	t.Parallel()
 	const text = `issuers:
@@ -33,7 +33,7 @@ clients:
   - {id: orders, secrets: ["` + hashB + `"], grants: [client_credentials], audiences: [https://api.example.com]}
 `
 	if got, want := fingerprint(t, text), uint32(0xf13abbe8); got != want {
-		t.Errorf("the fingerprint is %#x, want %#x", got, want)
+		t.Errorf("got fingerprint %#x, want %#x", got, want)
 	}
 	withDPoP := strings.Replace(text, "{id: orders,", "{id: orders, dpop: true,", 1)
 	if fingerprint(t, withDPoP) == fingerprint(t, text) {
@@ -41,19 +41,17 @@ clients:
 	}
 }
 
-// TestDPoPURLsAlone: URLs without dpop: true get a warning. They are no violation, because then the entry
-// would not apply, and dpop could not be switched off by a change of one line.
+// dpop_urls without dpop is only a warning, so that a one-line edit can disable DPoP.
 func TestDPoPURLsAlone(t *testing.T) {
 	t.Parallel()
 	const urls = `dpop_urls: ["https://login.example.com/refresh"]`
 	for settings, want := range map[string]int{urls: 1, "dpop: false, " + urls: 1, "dpop: true, " + urls: 0} {
 		if got := mustOpen(t, "clients:\n  - {id: x, "+settings+"}\n").Warnings(); len(got) != want {
-			t.Errorf("%s: warnings %v, want %d", settings, got, want)
+			t.Errorf("%s: got warnings %v, want %d", settings, got, want)
 		}
 	}
 }
 
-// fingerprint returns the fingerprint of a clients file.
 func fingerprint(t *testing.T, text string) uint32 {
 	t.Helper()
 	cfg := config(t, text)

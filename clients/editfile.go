@@ -14,26 +14,25 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// EditFile changes the text of the clients file at path, or makes the file. It replaces the file as a whole, so
-// that no replica reads a half-written file. If edit returns an error, the file stays.
+// EditFile applies edit to the clients file at path, creating the file if necessary. It
+// replaces the file atomically, and leaves it unchanged if edit fails.
 func EditFile(path string, edit func(path, text string) (string, error)) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
-		return fmt.Errorf("writing the clients: %w", err)
+		return fmt.Errorf("writing the clients file: %w", err)
 	}
 	defer func() { _ = dir.Close() }() // releases the lock
-	// The lock keeps other processes from editing files in the directory. A lock on the clients file itself would not
-	// help: this process replaces the file, and another one could lock the new file at once.
+	// Lock the directory: a lock on the file would be lost when the file is replaced.
 	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
-		return fmt.Errorf("writing the clients: %w", err)
+		return fmt.Errorf("writing the clients file: %w", err)
 	}
-	before, err := regularfile.Read(path, strictyaml.MaxSize) // empty if there is no file yet
+	before, err := regularfile.Read(path, strictyaml.MaxSize) // empty if the file does not exist
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("reading the clients: %w", err)
+		return fmt.Errorf("reading the clients file: %w", err)
 	}
 	text, err := edit(path, string(before))
 	if err != nil {
-		return fmt.Errorf("%s stays as it is: %w", path, err)
+		return fmt.Errorf("%s was not changed: %w", path, err)
 	}
 	if text == string(before) {
 		return nil
@@ -43,22 +42,19 @@ func EditFile(path string, edit func(path, text string) (string, error)) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("writing the clients: %w", err)
+		return fmt.Errorf("writing the clients file: %w", err)
 	}
 	return nil
 }
 
-// FindDuplicate returns the path of another clients file, in the same directory as path, that has a client
-// with this id; "" if there is none. A caller that adds the client to the file at path can then warn its
-// user, because two different entries for one client conflict.
-//
-// If the directory has other YAML files than clients files, such as signet.yaml, Namesake returns "".
-// The service does not read such a directory as a whole, so its files cannot conflict.
+// FindDuplicate returns the path of another clients file in path's directory that defines
+// the client id, or "" if there is none. A directory that holds other YAML files, such as
+// signet.yaml, is never loaded as a whole, so it has no duplicates.
 func FindDuplicate(path, id string) (string, error) {
 	dir := filepath.Dir(path)
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return "", fmt.Errorf("looking at the files beside %s: %w", path, err)
+		return "", fmt.Errorf("listing the directory of %s: %w", path, err)
 	}
 	found := ""
 	for _, e := range entries {
@@ -77,7 +73,7 @@ func FindDuplicate(path, id string) (string, error) {
 		root := doc.Root()
 		hasClientList := root.Has("clients") && !root.IsMap("clients") // in signet.yaml, clients is a mapping
 		if !hasClientList && !root.Has("issuers") {
-			return "", nil // other is not a clients file
+			return "", nil
 		}
 		hasID := func(client *strictyaml.Map) bool { return client.String("id", "") == id }
 		if slices.ContainsFunc(root.Maps("clients"), hasID) {

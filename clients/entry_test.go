@@ -15,14 +15,14 @@ import (
 	"signet/clients"
 )
 
-// No text may add a setting or another client.
+// No string may inject a setting or another client.
 func TestEntryRoundTrips(t *testing.T) {
 	t.Parallel()
 	name := rapid.OneOf(
 		rapid.String(),
-		// Characters that mean something in YAML, and invisible ones.
+		// YAML syntax and invisible characters.
 		rapid.StringOfN(rapid.SampledFrom([]rune("ab01._~@/-:*#'\"\\ {}[],&!|>%?\n\t\r\x00\x85\u2028\ufeff\u00a0é\U0001f511")), 0, 12, -1),
-		// Words that YAML does not read as texts.
+		// Words that YAML does not read as strings.
 		rapid.SampledFrom([]string{"null", "~", "true", "no", "y", "0x10", "1e3", ".inf", "<<", "---", "=", "2026-01-31", "a: b", "a #b"}),
 	)
 	names := rapid.SliceOfN(name, 0, 3)
@@ -33,9 +33,8 @@ func TestEntryRoundTrips(t *testing.T) {
 	accepted := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		e := clients.Entry{ID: "x"}
-		var secrets []string // the entry has their hashes
-		// Only one field has a random text. With random texts in two fields, nearly all entries would be
-		// refused, and the test would check little.
+		var secrets []string
+		// Randomize one field only. With two, nearly every entry would be invalid.
 		switch rapid.IntRange(0, 6).Draw(rt, "field") {
 		case 0:
 			e.ID = name.Draw(rt, "id")
@@ -69,14 +68,14 @@ func TestEntryRoundTrips(t *testing.T) {
 		}
 		accepted++
 		cfg := config(t, "# before\nclients:\n"+item+"  - id: other-client\n")
-		cfg.MaxTTLs = nil // any ring and ttl will do
+		cfg.MaxTTLs = nil // allow any ring and ttl
 		r, err := openWith(cfg)
 		if err != nil {
 			rt.Fatalf("%+v: %v\n%s", e, err, item)
 		}
 		c, ok := r.Lookup(e.ID)
 		if !ok {
-			rt.Fatalf("%+v is not there\n%s", e, item)
+			rt.Fatalf("%+v not found\n%s", e, item)
 		}
 		requireEqual(rt, c, e)
 		for _, s := range secrets {
@@ -85,7 +84,7 @@ func TestEntryRoundTrips(t *testing.T) {
 			}
 		}
 	})
-	if accepted < drawn/5 { // then the drawn texts are unsuitable for this test
+	if accepted < drawn/5 { // the generators are too hostile
 		t.Errorf("only %d of %d entries were accepted", accepted, drawn)
 	}
 }
@@ -95,7 +94,7 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 		id, ring, tokenType string
 		ttl                 time.Duration
 		introspect          bool
-		audiences           string // the list as text, because structs with slices cannot be compared by !=
+		audiences           string // formatted, to keep the struct comparable
 	}
 	got := settings{
 		id: c.ID, ring: c.Ring, tokenType: c.Type,
@@ -108,13 +107,13 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 	if got != want {
 		t.Fatalf("got %+v, want %+v", got, want)
 	}
-	// Subjects with a star are patterns. A pattern matches other subjects, but not its own text.
+	// A pattern does not match its own text.
 	for _, s := range e.Subjects {
 		if !strings.Contains(s, "*") && !c.AllowsSubject(s) {
 			t.Fatalf("subject %q was lost", s)
 		}
 	}
-	// A client that requests no scope gets all scopes in its policy without a star.
+	// An empty request is granted every scope without a star.
 	var plain []string
 	for _, s := range e.Scopes {
 		if !strings.Contains(s, "*") {
@@ -160,14 +159,14 @@ func TestEntryWithEverything(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !c.Allows(clients.GrantIssue) || c.Allows(clients.GrantClientCredentials) {
-		t.Errorf("the client's grants are not those of the entry: %+v", c)
+		t.Errorf("grants differ from the entry's: %+v", c)
 	}
 	if !c.AllowsSubject("user:a") {
-		t.Error("the client may not issue for user:a")
+		t.Error("AllowsSubject(user:a) = false, want true")
 	}
 }
 
-// TestEntryWithMappings checks that mappings stand in the file as the user has typed them, and nothing else beside them.
+// Mappings must keep their values and must not inject other settings.
 func TestEntryWithMappings(t *testing.T) {
 	t.Parallel()
 	e := clients.Entry{
@@ -190,7 +189,7 @@ func TestEntryWithMappings(t *testing.T) {
 	for _, text := range []string{"okta", "{issuer: okta}, {issuer: b}", "{issuer: okta}]\n    grants: [issue", "{issuer: okta} # "} {
 		e.Users = []string{text}
 		if item, err := e.YAML(); err == nil && !strings.Contains(item, "users: [{issuer: okta}]\n") {
-			t.Errorf("%q becomes %s", text, item)
+			t.Errorf("%q was rendered as %s", text, item)
 		}
 	}
 }
@@ -199,16 +198,16 @@ func TestEntryErrors(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct {
 		entry clients.Entry
-		want  string // a part of the error
+		want  string // a substring of the error
 	}{
 		"no id":                {clients.Entry{}, "clients[0].id: is missing"},
 		"id with a colon":      {clients.Entry{ID: "a:b"}, "no colon"},
-		"second client in id":  {clients.Entry{ID: "a\n  - id: b"}, "cannot be a client id"},
+		"second client in id":  {clients.Entry{ID: "a\n  - id: b"}, "is not a valid client ID"},
 		"registered claim":     {clients.Entry{ID: "a", Claims: []string{"exp"}}, "registered claim"},
-		"unknown grant":        {clients.Entry{ID: "a", Grants: []string{"password"}}, "is not a grant"},
+		"unknown grant":        {clients.Entry{ID: "a", Grants: []string{"password"}}, "is not a supported grant"},
 		"secret, not its hash": {clients.Entry{ID: "a", Secrets: []string{"hunter2"}}, "is not sha256:"},
 		"short ttl":            {clients.Entry{ID: "a", TTL: time.Millisecond}, "1ms is out of range"},
-		"no audience":          {clients.Entry{ID: "a", Grants: []string{"issue"}}, "audiences: there is none"},
+		"no audience":          {clients.Entry{ID: "a", Grants: []string{"issue"}}, "audiences: is missing"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -225,7 +224,7 @@ func TestEntryAddsNoSetting(t *testing.T) {
 	t.Parallel()
 	e := clients.Entry{ID: "a", Ring: "r\n    introspect: true"}
 	cfg := config(t, fileOf(t, e))
-	cfg.MaxTTLs = nil // any ring will do
+	cfg.MaxTTLs = nil // allow any ring
 	r, err := openWith(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -235,7 +234,7 @@ func TestEntryAddsNoSetting(t *testing.T) {
 	}
 }
 
-// `signet client new` checks entries without MaxTTLs, because it does not read the configuration with the rings.
+// `signet client new` does not read signet.yaml, so it validates without MaxTTLs.
 func TestUncheckedRings(t *testing.T) {
 	t.Parallel()
 	c := config(t, "clients:\n  - id: a\n    ring: whatever\n    ttl: 9000h\n")
@@ -272,12 +271,12 @@ func TestAddTo(t *testing.T) {
 			"issuers:\n    - {name: ci, issuer: \"https://ci\"}\nclients:\n  - {id: old, assertions: [{issuer: ci, subject: s}]}\n",
 			"issuers:\n    - {name: ci, issuer: \"https://ci\"}\nclients:\n  - {id: old, assertions: [{issuer: ci, subject: s}]}\n" + added,
 		},
-		"lines of Windows": {
+		"CRLF": {
 			"clients:\r\n  - id: old\r\n    audiences: [a]\r\n",
 			"clients:\r\n  - id: old\r\n    audiences: [a]\r\n" + addedOnWindows,
 		},
-		"lines of Windows, without clients":            {"# ours\r\n", "# ours\r\nclients:\r\n" + addedOnWindows},
-		"lines of Windows, without newline at the end": {"clients:\r\n  - id: old", "clients:\r\n  - id: old\r\n" + addedOnWindows},
+		"CRLF, without clients":            {"# ours\r\n", "# ours\r\nclients:\r\n" + addedOnWindows},
+		"CRLF, without newline at the end": {"clients:\r\n  - id: old", "clients:\r\n  - id: old\r\n" + addedOnWindows},
 	} {
 		got, err := entry.AddTo("clients.yaml", c.file)
 		if err != nil || got != c.want {
@@ -291,10 +290,10 @@ func TestAddTo(t *testing.T) {
 		}
 		wantClients := strings.Count(got, "id: ")
 		if registry.Len() != wantClients {
-			t.Errorf("%s: %d clients apply, want %d\n%s", name, registry.Len(), wantClients, got)
+			t.Errorf("%s: got %d active clients, want %d\n%s", name, registry.Len(), wantClients, got)
 		}
 		if client, ok := registry.Lookup("new"); !ok || !client.Introspect {
-			t.Errorf("%s: the new client is %+v", name, client)
+			t.Errorf("%s: got new client %+v, want it with introspect", name, client)
 		}
 	}
 }
@@ -303,22 +302,22 @@ func TestAddToRefuses(t *testing.T) {
 	t.Parallel()
 	entry := clients.Entry{ID: "new"}
 	for name, file := range map[string]string{
-		"the id is taken":             "clients:\n  - id: new\n",
-		"the clients are in brackets": "clients: [{id: old}]\n",
-		"the file has a violation":    "clients:\n  - id: old\n    grant: x\n",
+		"duplicate ID":        "clients:\n  - id: new\n",
+		"clients in brackets": "clients: [{id: old}]\n",
+		"invalid file":        "clients:\n  - id: old\n    grant: x\n",
 	} {
 		if got, err := entry.AddTo("clients.yaml", file); err == nil {
-			t.Errorf("%s: no error\n%s", name, got)
+			t.Errorf("%s: got no error:\n%s", name, got)
 		}
 	}
 }
 
-// Somebody may append the whole output of `signet client new` to the file, and not only the entry.
+// An operator may append the whole output of `signet client new` to the file.
 func TestPrintedSecret(t *testing.T) {
 	t.Parallel()
 	secret, _ := clients.NewSecret()
 	for name, c := range map[string]struct {
-		before, after string // the text around the secret
+		before, after string
 		line          int
 	}{
 		"the whole output":           {before: "clients:\n  - id: a\nClient secret, shown only now:\n\n  ", after: "\n\n  - id: b\n", line: 5},
@@ -329,12 +328,12 @@ func TestPrintedSecret(t *testing.T) {
 		"at the end of the file":     {before: "clients: []\n", after: "", line: 2},
 	} {
 		_, err := openWith(config(t, c.before+secret+c.after))
-		want := fmt.Sprintf(":%d: a client's secret stands here", c.line)
+		want := fmt.Sprintf(":%d: found a plaintext client secret", c.line)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", name, err, want)
 		}
 		if strings.Contains(fmt.Sprint(err), secret) {
-			t.Errorf("%s: the error repeats the secret: %v", name, err)
+			t.Errorf("%s: the error leaks the secret: %v", name, err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func FuzzOpen(f *testing.F) {
 			t.Errorf("ttl %s is longer than %s", c.TTL, longestMaxTTL)
 		}
 		if !slices.Contains([]string{"", "main", "long"}, c.Ring) {
-			t.Errorf("there is no ring %q", c.Ring)
+			t.Errorf("unknown ring %q", c.Ring)
 		}
 		if c.AllowsClaim("exp") || c.AllowsSubject("") || c.AllowsSubject("*") {
 			t.Errorf("a registered claim or an impossible subject is allowed: %+v", c)
@@ -79,7 +79,7 @@ func FuzzAddSecret(f *testing.F) {
 			}
 		}
 		if rest != "" {
-			t.Errorf("%q is lost of\n%s\nin\n%s", rest, text, changed)
+			t.Errorf("lost %q from\n%s\nin\n%s", rest, text, changed)
 		}
 		cfg := config(t, changed)
 		cfg.MaxTTLs = nil // any ring and ttl will do
@@ -95,7 +95,7 @@ func checkRefusal(t *testing.T, text string, err error) {
 	t.Helper()
 	list := violations(t, err)
 	if len(list) == 0 {
-		t.Fatal("refused without a violation")
+		t.Fatal("rejected without a violation")
 	}
 	lines := strings.Count(text, "\n") + 1
 	lastLine := lines + 1 // a violation at the end of the text may have the number of the next line
@@ -104,7 +104,7 @@ func checkRefusal(t *testing.T, text string, err error) {
 			t.Errorf("incomplete: %+v", v)
 		}
 		if v.Line < 0 || v.Line > lastLine {
-			t.Errorf("the file has no such line: %+v", v)
+			t.Errorf("line out of range: %+v", v)
 		}
 	}
 	if anySecret.MatchString(err.Error()) {

@@ -13,8 +13,7 @@ import (
 	"signet/clients"
 )
 
-// matches reports whether a pattern matches a text. It is the reference for the tests: it follows the
-// rules in the package comment in the simplest way, and tries every length for each star.
+// matches is a naive reference implementation of the pattern rules in the package comment.
 func matches(pattern, s string) bool {
 	if pattern == "" {
 		return s == ""
@@ -30,8 +29,7 @@ func matches(pattern, s string) bool {
 	return false
 }
 
-// matchesAny reports whether a policy with these patterns must allow the value. It must never allow a
-// value with a star.
+// matchesAny reports whether a policy should allow value. A value with a star is never allowed.
 func matchesAny(patterns []string, value string) bool {
 	if strings.Contains(value, "*") {
 		return false
@@ -39,17 +37,15 @@ func matchesAny(patterns []string, value string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, value) })
 }
 
-// patterns draws short patterns of few characters, so that drawn values often match. a and * are drawn
-// most often, because they stand twice in the list of characters. No pattern is x: that is the id of the
-// client in the test, and a client's id cannot be a subject.
+// patterns generates short patterns over a small alphabet weighted toward a and *, so that
+// values often match. It excludes "x", the test client's ID, which cannot be a subject.
 func patterns() *rapid.Generator[[]string] {
 	pattern := rapid.StringOfN(rapid.SampledFrom([]rune("aab:/**")), 1, 10, -1).
 		Filter(func(s string) bool { return !strings.Contains(s, "**") && s != "x" })
 	return rapid.SliceOfNDistinct(pattern, 1, 3, rapid.ID)
 }
 
-// value draws a value to match with the patterns. It is either a random text, or one of the patterns with
-// a random text in place of each star.
+// value draws a random string, or one of the patterns with its stars filled in.
 func value(t *rapid.T, patterns []string) string {
 	if rapid.Bool().Draw(t, "anything") {
 		return rapid.StringOfN(rapid.SampledFrom([]rune("aab:/*")), 0, 12, -1).Draw(t, "value")
@@ -65,7 +61,6 @@ func value(t *rapid.T, patterns []string) string {
 	return b.String()
 }
 
-// TestGlobsMatchTheReference compares the patterns of subjects and scopes with matchesAny.
 func TestGlobsMatchTheReference(t *testing.T) {
 	t.Parallel()
 	results := map[bool]int{}
@@ -80,21 +75,20 @@ func TestGlobsMatchTheReference(t *testing.T) {
 				rt.Fatalf("subject %q of %q: got %v, want %v", s, list, got, want)
 			}
 			if s == "" {
-				continue // a client may always request no scope
+				continue // an empty scope is always allowed
 			}
 			if _, err := c.Scope(s); (err == nil) != want {
 				rt.Fatalf("scope %q of %q: got %v, want %v", s, list, err, want)
 			}
 		}
 	})
-	const enough = 20 // of the thousands of values that the test draws
+	const enough = 20 // out of thousands
 	if results[true] < enough || results[false] < enough {
 		t.Errorf("too few values match, or too few do not: %v", results)
 	}
 }
 
-// FuzzSubject compares the result of AllowsSubject with that of regular expressions for the same
-// patterns.
+// FuzzSubject compares AllowsSubject with equivalent regular expressions.
 func FuzzSubject(f *testing.F) {
 	list := []string{"user:*", "*/a*b*c", "zoë*", "exact"}
 	expressions := make([]string, 0, len(list))
@@ -110,26 +104,24 @@ func FuzzSubject(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		got := c.AllowsSubject(s)
 		if got && !want.MatchString(s) {
-			t.Errorf("%q is allowed", s)
+			t.Errorf("%q was allowed", s)
 		}
 		canBeSubject := len(s) <= clients.MaxSubjectLength && utf8.ValidString(s) && !control.MatchString(s)
 		if !got && canBeSubject && want.MatchString(s) {
-			t.Errorf("%q is refused", s)
+			t.Errorf("%q was rejected", s)
 		}
 	})
 }
 
-// TestGlobsTakeBoundedTime matches a pattern of a hundred stars with a value that lacks only the b at the
-// pattern's end. An algorithm that tries every length for each star, as matches does, would practically
-// never end.
+// A naive matcher would take exponential time on 100 stars and a near miss.
 func TestGlobsTakeBoundedTime(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clients.Entry{Subjects: []string{strings.Repeat("a*", 100) + "b"}})
 	start := time.Now()
 	if c.AllowsSubject(strings.Repeat("a", 255)) {
-		t.Error("matched")
+		t.Error("got a match, want none")
 	}
 	if took := time.Since(start); took > time.Second {
-		t.Errorf("took %s", took)
+		t.Errorf("took %s, want under 1s", took)
 	}
 }

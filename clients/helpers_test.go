@@ -18,7 +18,7 @@ func open(t testing.TB, text string) (*clients.Registry, error) {
 	return openWith(config(t, text))
 }
 
-// Unlike clients.Open, openWith also returns an error if only a part of a file does not apply.
+// openWith is like clients.Open but also fails if any entry is rejected.
 func openWith(c clients.Config) (*clients.Registry, error) {
 	r, err := clients.Open(c)
 	if err == nil {
@@ -68,7 +68,7 @@ func newClient(t testing.TB, e clients.Entry) *clients.Client {
 	e.ID = "x"
 	c, ok := mustOpen(t, fileOf(t, e)).Lookup("x")
 	if !ok {
-		t.Fatal("x is not there")
+		t.Fatal("x not found")
 	}
 	return c
 }
@@ -77,7 +77,7 @@ func violations(t testing.TB, err error) []finding.Finding {
 	t.Helper()
 	all, ok := errors.AsType[*clients.Error](err)
 	if !ok {
-		t.Fatalf("%v is no *clients.Error", err)
+		t.Fatalf("%v is not a *clients.Error", err)
 	}
 	return all.Violations
 }

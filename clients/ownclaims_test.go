@@ -8,15 +8,15 @@ import (
 func TestOwnClaims(t *testing.T) {
 	t.Parallel()
 	const services = "grants: [client_credentials], "
-	for name, test := range map[string]struct{ settings, refusal string }{ // refusal "" = accepted
-		"texts, numbers and lists": {settings: services + "own_claims: {tenant: acme, roles: [reader], level: 3, nested: {a: true}}"},
-		"for nothing":              {settings: "grants: [issue], own_claims: {tenant: acme}", refusal: "own_claims: are for tokens of the client itself"},
-		"Signet's own":             {settings: services + "own_claims: {sub: admin}", refusal: "own_claims.sub: is a registered claim"},
-		"without a value":          {settings: services + "own_claims: {tenant: null}", refusal: "own_claims.tenant: has no value"},
-		"an octal number":          {settings: services + "own_claims: {branch: 0123}", refusal: "own_claims: 0123 would be 83 in the token"},
-		"too large":                {settings: services + "own_claims: {a: " + strings.Repeat("x", 5000) + "}", refusal: "own_claims: are larger than 4096 bytes"},
-		"too deep":                 {settings: services + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), refusal: "own_claims: are nested too deeply"},
-		"not a mapping":            {settings: services + "own_claims: acme", refusal: "own_claims: has a text where settings are needed"},
+	for name, test := range map[string]struct{ settings, refusal string }{
+		"strings, numbers and lists": {settings: services + "own_claims: {tenant: acme, roles: [reader], level: 3, nested: {a: true}}"},
+		"without client_credentials": {settings: "grants: [issue], own_claims: {tenant: acme}", refusal: "own_claims: applies only to the client's own tokens"},
+		"registered claim":           {settings: services + "own_claims: {sub: admin}", refusal: "own_claims.sub: is a registered claim"},
+		"without a value":            {settings: services + "own_claims: {tenant: null}", refusal: "own_claims.tenant: has no value"},
+		"an octal number":            {settings: services + "own_claims: {branch: 0123}", refusal: "own_claims: 0123 would become 83 in the token"},
+		"too large":                  {settings: services + "own_claims: {a: " + strings.Repeat("x", 5000) + "}", refusal: "own_claims: is larger than 4096 bytes"},
+		"too deep":                   {settings: services + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), refusal: "own_claims: is nested too deeply"},
+		"not a mapping":              {settings: services + "own_claims: acme", refusal: "own_claims: expected a mapping, got a string"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

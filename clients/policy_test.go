@@ -9,10 +9,9 @@ import (
 	"signet/clients"
 )
 
-// TestAllows checks that a client may use exactly the grants that its entry lists.
 func TestAllows(t *testing.T) {
 	t.Parallel()
-	// token_exchange is left out, because a client with this grant needs the setting exchanges too.
+	// token_exchange is omitted because it also requires the exchanges setting.
 	all := []clients.Grant{clients.GrantClientCredentials, clients.GrantRefreshToken, clients.GrantIssue}
 	for _, listed := range [][]clients.Grant{nil, all[:1], all[1:2], all[2:], all[:2], all} {
 		e := clients.Entry{Audiences: []string{"api"}}
@@ -22,14 +21,12 @@ func TestAllows(t *testing.T) {
 		c := newClient(t, e)
 		for _, g := range append(slices.Clone(all), "", "password", "Issue") {
 			if want := slices.Contains(listed, g); c.Allows(g) != want {
-				t.Errorf("entry with grants %q: %q is allowed: %t, want %t", listed, g, !want, want)
+				t.Errorf("grants %q: Allows(%q) = %t, want %t", listed, g, !want, want)
 			}
 		}
 	}
 }
 
-// TestAllowsSubject matches subjects with the patterns of a client. A star stands for one or more
-// characters other than : and /.
 func TestAllowsSubject(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct {
@@ -37,44 +34,44 @@ func TestAllowsSubject(t *testing.T) {
 		subject  string
 		want     bool
 	}{
-		"equal":                                  {[]string{"alice"}, "alice", true},
-		"another subject":                        {[]string{"alice"}, "bob", false},
-		"another case":                           {[]string{"alice"}, "Alice", false},
-		"prefix only":                            {[]string{"alice"}, "alice2", false},
-		"suffix only":                            {[]string{"alice"}, "malice", false},
-		"star":                                   {[]string{"user:*"}, "user:alice", true},
-		"star for nothing":                       {[]string{"user:*"}, "user:", false},
-		"star across a colon":                    {[]string{"user:*"}, "user:a:b", false},
-		"star across a slash":                    {[]string{"user:*"}, "user:a/b", false},
-		"star at a final slash":                  {[]string{"user:*"}, "user:a/", false},
-		"star for non-ASCII":                     {[]string{"user:*"}, "user:zoë", true},
-		"text before the pattern":                {[]string{"user:*"}, "super-user:a", false},
-		"text after the pattern":                 {[]string{"*:user"}, "a:user2", false},
-		"star alone":                             {[]string{"*"}, "anybody", true},
-		"star alone, and a colon":                {[]string{"*"}, "user:a", false},
-		"star alone, and a slash":                {[]string{"*"}, "/", false},
-		"two stars":                              {[]string{"*:*"}, "user:a", true},
-		"two stars, three parts":                 {[]string{"*:*"}, "user:a:b", false},
-		"three stars":                            {[]string{"*:*/*"}, "a:b/c", true},
-		"stars between letters":                  {[]string{"a*b*c"}, "axbxbxc", true},
-		"stars between letters, one for nothing": {[]string{"a*b*c"}, "axbc", false},
-		"star must cover more than first tried":  {[]string{"*ab"}, "aabab", true},
-		"dot is not special":                     {[]string{"user.*"}, "user:a", false},
-		"question mark is not special":           {[]string{"user:?"}, "user:a", false},
-		"brackets are not special":               {[]string{"user:[ab]"}, "user:a", false},
-		"second pattern":                         {[]string{"a", "b:*"}, "b:c", true},
-		"no pattern":                             {nil, "alice", false},
-		"value with a star":                      {[]string{"user:*"}, "user:*", false},
-		"value with a star within":               {[]string{"user:*"}, "user:a*", false},
-		"empty":                                  {[]string{"*"}, "", false},
-		"newline":                                {[]string{"user:*"}, "user:a\n", false},
-		"NUL":                                    {[]string{"user:*"}, "user:\x00", false},
-		"DEL":                                    {[]string{"user:*"}, "user:\x7f", false},
-		"C1 control":                             {[]string{"user:*"}, "user:\u0085", false},
-		"invalid UTF-8":                          {[]string{"user:*"}, "user:\xff", false},
-		"255 bytes":                              {[]string{"*"}, strings.Repeat("a", 255), true},
-		"256 bytes":                              {[]string{"*"}, strings.Repeat("a", 256), false},
-		"256 bytes of longer runes":              {[]string{"*"}, strings.Repeat("é", 128), false},
+		"equal":                     {[]string{"alice"}, "alice", true},
+		"another subject":           {[]string{"alice"}, "bob", false},
+		"different case":            {[]string{"alice"}, "Alice", false},
+		"prefix only":               {[]string{"alice"}, "alice2", false},
+		"suffix only":               {[]string{"alice"}, "malice", false},
+		"star":                      {[]string{"user:*"}, "user:alice", true},
+		"star matching nothing":     {[]string{"user:*"}, "user:", false},
+		"star across a colon":       {[]string{"user:*"}, "user:a:b", false},
+		"star across a slash":       {[]string{"user:*"}, "user:a/b", false},
+		"star at a final slash":     {[]string{"user:*"}, "user:a/", false},
+		"star matching non-ASCII":   {[]string{"user:*"}, "user:zoë", true},
+		"text before the pattern":   {[]string{"user:*"}, "super-user:a", false},
+		"text after the pattern":    {[]string{"*:user"}, "a:user2", false},
+		"star alone":                {[]string{"*"}, "anybody", true},
+		"lone star against a colon": {[]string{"*"}, "user:a", false},
+		"lone star against a slash": {[]string{"*"}, "/", false},
+		"two stars":                 {[]string{"*:*"}, "user:a", true},
+		"two stars, three parts":    {[]string{"*:*"}, "user:a:b", false},
+		"three stars":               {[]string{"*:*/*"}, "a:b/c", true},
+		"stars between letters":     {[]string{"a*b*c"}, "axbxbxc", true},
+		"stars between letters, one matching nothing": {[]string{"a*b*c"}, "axbc", false},
+		"backtracking":                 {[]string{"*ab"}, "aabab", true},
+		"dot is not special":           {[]string{"user.*"}, "user:a", false},
+		"question mark is not special": {[]string{"user:?"}, "user:a", false},
+		"brackets are not special":     {[]string{"user:[ab]"}, "user:a", false},
+		"second pattern":               {[]string{"a", "b:*"}, "b:c", true},
+		"no pattern":                   {nil, "alice", false},
+		"value with a star":            {[]string{"user:*"}, "user:*", false},
+		"value containing a star":      {[]string{"user:*"}, "user:a*", false},
+		"empty":                        {[]string{"*"}, "", false},
+		"newline":                      {[]string{"user:*"}, "user:a\n", false},
+		"NUL":                          {[]string{"user:*"}, "user:\x00", false},
+		"DEL":                          {[]string{"user:*"}, "user:\x7f", false},
+		"C1 control":                   {[]string{"user:*"}, "user:\u0085", false},
+		"invalid UTF-8":                {[]string{"user:*"}, "user:\xff", false},
+		"255 bytes":                    {[]string{"*"}, strings.Repeat("a", 255), true},
+		"256 bytes":                    {[]string{"*"}, strings.Repeat("a", 256), false},
+		"256 bytes of multibyte runes": {[]string{"*"}, strings.Repeat("é", 128), false},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -87,52 +84,50 @@ func TestAllowsSubject(t *testing.T) {
 	}
 }
 
-// TestAllowsClaim checks that a client may set exactly the custom claims that its entry lists.
 func TestAllowsClaim(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clients.Entry{Claims: []string{"tenant", "https://example.com/role"}})
 	for _, name := range []string{"tenant", "https://example.com/role"} {
 		if !c.AllowsClaim(name) {
-			t.Errorf("%s is refused", name)
+			t.Errorf("%s was rejected", name)
 		}
 	}
 	for _, name := range []string{"", "Tenant", "tenan", "tenants", "tenant ", "role", "exp", "EXP", "iss", "sub", "aud", "jti", "scope", "client_id", "active", "kid"} {
 		if c.AllowsClaim(name) {
-			t.Errorf("%q is allowed", name)
+			t.Errorf("%q was allowed", name)
 		}
 	}
 	if newClient(t, clients.Entry{}).AllowsClaim("tenant") {
-		t.Error("a client without claims may set one")
+		t.Error("a client without claims was allowed to set one")
 	}
 }
 
-// TestRegisteredClaims checks that no file can list a registered claim, in lower or upper case.
+// No entry may list a registered claim, in any letter case.
 func TestRegisteredClaims(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "scope", "client_id", "typ", "alg", "kid", "active", "token_type"} {
 		for _, spelled := range []string{name, strings.ToUpper(name), strings.ToUpper(name[:1]) + name[1:]} {
 			_, err := clients.Entry{ID: "x", Claims: []string{spelled}}.YAML()
 			if err == nil || !strings.Contains(err.Error(), "is a registered claim") {
-				t.Errorf("%s: got %v", spelled, err)
+				t.Errorf("%s: got %v, want a registered claim error", spelled, err)
 			}
 		}
 	}
 }
 
-// TestAudience requests audiences of a client that has three. The first is the default.
 func TestAudience(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clients.Entry{Audiences: []string{"https://a", "https://b", "https://c", "https://d/", "https://e", "https://e/", "https://f/api"}})
 	for name, audiences := range map[string]struct{ requested, want []string }{
-		"none, so the first":   {nil, []string{"https://a"}},
-		"empty list":           {[]string{}, []string{"https://a"}},
-		"one":                  {[]string{"https://b"}, []string{"https://b"}},
-		"order of the request": {[]string{"https://c", "https://a"}, []string{"https://c", "https://a"}},
-		"repeated":             {[]string{"https://b", "https://b"}, []string{"https://b"}},
-		"a slash more":         {[]string{"https://a/"}, []string{"https://a"}},
-		"a slash less":         {[]string{"https://d"}, []string{"https://d/"}},
-		"with and without":     {[]string{"https://b/", "https://b"}, []string{"https://b"}},
-		"the policy has both":  {[]string{"https://e/", "https://e"}, []string{"https://e/", "https://e"}},
+		"none defaults to the first": {nil, []string{"https://a"}},
+		"empty list":                 {[]string{}, []string{"https://a"}},
+		"one":                        {[]string{"https://b"}, []string{"https://b"}},
+		"request order":              {[]string{"https://c", "https://a"}, []string{"https://c", "https://a"}},
+		"repeated":                   {[]string{"https://b", "https://b"}, []string{"https://b"}},
+		"extra slash":                {[]string{"https://a/"}, []string{"https://a"}},
+		"missing slash":              {[]string{"https://d"}, []string{"https://d/"}},
+		"with and without a slash":   {[]string{"https://b/", "https://b"}, []string{"https://b"}},
+		"the policy has both":        {[]string{"https://e/", "https://e"}, []string{"https://e/", "https://e"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -145,13 +140,13 @@ func TestAudience(t *testing.T) {
 	for name, requested := range map[string][]string{
 		"unknown":               {"https://x"},
 		"one of two is unknown": {"https://a", "https://x"},
-		"another case":          {"https://A"},
-		"two slashes more":      {"https://a//"},
+		"different case":        {"https://A"},
+		"two extra slashes":     {"https://a//"},
 		"a slash after a path":  {"https://f/api/"},
 		"a slash after a query": {"https://a?b=/"},
 		"empty":                 {""},
 		"star":                  {"*"},
-		"two in one text":       {"https://a https://b"},
+		"two in one string":     {"https://a https://b"},
 		"quote and backslash":   {`"x\`},
 		"control character":     {"a\nb"},
 		"too long":              {strings.Repeat("x", 5000)},
@@ -170,8 +165,6 @@ func TestAudience(t *testing.T) {
 	}
 }
 
-// TestAudienceIsTheCallers changes the slice that Audience returns, as a caller may do. The client's
-// policy must not change with it.
 func TestAudienceIsTheCallers(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clients.Entry{Audiences: []string{"a", "b"}})
@@ -187,12 +180,12 @@ func TestAudienceIsTheCallers(t *testing.T) {
 	}
 }
 
-// checkDescription checks that an error can be the error_description of an answer: it must be short,
-// and of the characters that RFC 6749 section 5.2 allows.
+// checkDescription checks that err is short and valid as an error_description (RFC 6749
+// section 5.2).
 func checkDescription(t *testing.T, err error) {
 	t.Helper()
 	isForbidden := func(r rune) bool { return r < 0x20 || r > 0x7e || r == '"' || r == '\\' }
 	if strings.ContainsFunc(err.Error(), isForbidden) || len(err.Error()) > 200 {
-		t.Errorf("unfit for an error_description: %q", err.Error())
+		t.Errorf("invalid error_description: %q", err.Error())
 	}
 }

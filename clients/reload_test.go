@@ -11,7 +11,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// There are three rounds: a registry that watched the wrong file would notice the first change and miss the next.
+// checkReloads runs three rounds, because watching the wrong file would catch only the first.
 func (w *watched) requireReloads(write func(text string)) {
 	w.t.Helper()
 	for range 3 {
@@ -44,15 +44,15 @@ func TestReloadHow(t *testing.T) {
 	}
 }
 
-// configMap changes a clients file as Kubernetes does in the volume of a ConfigMap:
+// A configMap updates a clients file as Kubernetes updates a ConfigMap volume:
 //
 //	clients.yaml -> ..data/clients.yaml   never changes
-//	..data -> ..2026_01_31_2              is replaced when there is a new version
-//	..2026_01_31_2/clients.yaml           each version has a directory of its own
+//	..data -> ..2026_01_31_2              replaced for each version
+//	..2026_01_31_2/clients.yaml           one directory per version
 type configMap struct {
 	t       *testing.T
-	dir     string // the volume
-	version int    // the number of the newest version
+	dir     string
+	version int
 }
 
 func (m *configMap) versionDir(version int) string { return fmt.Sprintf("..2026_01_31_%d", version) }
@@ -88,9 +88,9 @@ func TestReloadOfSymlink(t *testing.T) {
 		w := watch(t, path)
 		w.requireReloads(m.write)
 		m.write(bad)
-		w.untilRefused(1, "cannot be a client id") // 1 reload has failed so far
+		w.untilRefused(1, "is not a valid client ID")
 		m.write(goodB)
-		w.until("b is there", w.has("b"))
+		w.until("b is active", w.has("b"))
 	})
 }
 
@@ -102,13 +102,13 @@ func TestBadFileKeepsTheOldOne(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		spoil func(t *testing.T, path string)
-		want  string // a part of the error
+		want  string // a substring of the error
 	}{
-		"violation": {replaceBy(bad), "cannot be a client id"},
-		"not YAML":  {replaceBy("clients: ["), "not YAML"},
-		"empty":     {replaceBy(""), "the file is empty"},
-		"truncated": {replaceBy("clients:"), "has nothing where a list is needed"},
-		"removed":   {remove, "no such file"},
+		"violation":    {replaceBy(bad), "is not a valid client ID"},
+		"invalid YAML": {replaceBy("clients: ["), "invalid YAML"},
+		"empty":        {replaceBy(""), "the file is empty"},
+		"truncated":    {replaceBy("clients:"), "expected a list, got no value"},
+		"removed":      {remove, "no such file"},
 	} {
 		for next, good := range map[string]string{"the old one again": goodA, "a new one": withNewClient} {
 			t.Run(name+", then "+next, func(t *testing.T) {
@@ -116,18 +116,18 @@ func TestBadFileKeepsTheOldOne(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					w := watch(t, startFile(t))
 					if w.isStale() || !w.counts("error", 0)() || !w.counts("ok", 0)() {
-						t.Error("the metrics at the start are not 0")
+						t.Error("initial metrics are not zero")
 					}
 
 					c.spoil(t, w.path)
 					w.untilRefused(1, c.want)
 
 					replace(t, w.path, good)
-					w.until("the good file is counted", w.counts("ok", 1))
-					w.until("it is not stale any more", func() bool { return !w.isStale() })
+					w.until("the valid file is counted", w.counts("ok", 1))
+					w.until("the registry is no longer stale", func() bool { return !w.isStale() })
 					wantNew := good == withNewClient
 					if !w.has("a")() || w.has("new")() != wantNew {
-						t.Errorf("clients %q, want a, and client new: %t", w.IDs(), wantNew)
+						t.Errorf("got clients %q, want a, and new = %t", w.IDs(), wantNew)
 					}
 				})
 			})
@@ -146,15 +146,15 @@ func TestReloadWithKeys(t *testing.T) {
 		replace(t, keys, `{"kty": "OKP", `)
 		w.untilRefused(2, "neither a JWK set")
 		replace(t, keys, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
-		w.until("k is there", w.has("k"))
+		w.until("k is active", w.has("k"))
 
 		remove(t, keys)
 		w.untilRefused(3, "no such file")
 		if !w.has("k")() {
-			t.Error("client k is gone with its key file")
+			t.Error("client k was dropped when its key file was removed")
 		}
 
-		// A restarted registry does not know the earlier clients.
+		// A restart forgets the last valid entries.
 		restarted := prepare(t, w.path)
 		if restarted.has("k")() || !restarted.has("a")() || !restarted.isStale() {
 			t.Errorf("after a restart: clients %q, stale: %t", restarted.IDs(), restarted.isStale())
@@ -180,7 +180,7 @@ func TestIsUnchanged(t *testing.T) {
 	for _, id := range r.IDs() {
 		before[id], _ = r.Lookup(id)
 		if !r.IsUnchanged(before[id]) {
-			t.Errorf("%s has changed before the edit", id)
+			t.Errorf("IsUnchanged(%s) = false before the edit", id)
 		}
 	}
 	wantAfterReload := func(isUnchanged map[string]bool) {
@@ -190,7 +190,7 @@ func TestIsUnchanged(t *testing.T) {
 		}
 		for id, want := range isUnchanged {
 			if got := r.IsUnchanged(before[id]); got != want {
-				t.Errorf("%s is unchanged: %t, want %t", id, got, want)
+				t.Errorf("IsUnchanged(%s) = %t, want %t", id, got, want)
 			}
 		}
 	}

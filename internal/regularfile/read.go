@@ -1,6 +1,6 @@
-// Package regularfile reads and replaces small files that an operator names in a configuration. It
-// refuses to read a named pipe, a device or a directory. os.ReadFile would wait until somebody writes
-// into the pipe, perhaps for ever, and would never reach the end of a device such as /dev/zero.
+// Package regularfile reads and atomically replaces small, operator-supplied files. It reads
+// only regular files, because os.ReadFile can block forever on a named pipe and never
+// reaches the end of a device such as /dev/zero.
 package regularfile
 
 import (
@@ -13,11 +13,10 @@ import (
 	"syscall"
 )
 
-// Read returns the content of a file, but at most limit+1 bytes. A caller that gets more than
-// limit bytes knows that the file is too long, and can report that in its own words. Symbolic
-// links are followed.
+// Read returns up to limit+1 bytes of the file at path, following symlinks. The extra byte
+// lets the caller detect and report an oversized file.
 func Read(path string, limit int64) ([]byte, error) {
-	// With O_NONBLOCK opening a named pipe does not wait for a writer.
+	// O_NONBLOCK keeps the open of a named pipe from waiting for a writer.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) //nolint:gosec // G304: the operator names the file
 	if err != nil {
 		return nil, err
@@ -32,12 +31,12 @@ func read(f *os.File, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is %s, and a regular file is needed", f.Name(), kind(info.Mode()))
+		return nil, fmt.Errorf("%s is %s, not a regular file", f.Name(), kind(info.Mode()))
 	}
 	return io.ReadAll(io.LimitReader(f, limit+1))
 }
 
-// kind says in an error what sort of file was found in place of a regular one.
+// kind describes a non-regular file for an error message.
 func kind(mode fs.FileMode) string {
 	switch {
 	case mode.IsDir():
@@ -47,13 +46,12 @@ func kind(mode fs.FileMode) string {
 	case mode&fs.ModeDevice != 0:
 		return "a device"
 	default:
-		return "something else"
+		return "a special file"
 	}
 }
 
-// Replace replaces a file, or creates it, with what write writes. At no time does a reader find
-// half of the new content: it is written to a temporary file beside the old one, which is then
-// renamed. The new file has mode 0600, unless write changes that.
+// Replace atomically creates or replaces path by renaming a temporary file that write fills.
+// The new file has mode 0600 unless write changes it.
 func Replace(path string, write func(*os.File) error) error {
 	f, err := createBeside(path)
 	if err != nil {
@@ -68,18 +66,18 @@ func Replace(path string, write func(*os.File) error) error {
 	return nil
 }
 
-// createBeside creates a temporary file in the directory of path.
+// createTemp creates a temporary file in path's directory.
 func createBeside(path string) (*os.File, error) {
 	dir := filepath.Dir(path)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*")
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		// pathErr names the temporary file, which the operator does not know.
-		return nil, &fs.PathError{Op: "making a file in", Path: dir, Err: pathErr.Err}
+		// The temporary file's name would mean nothing to the operator.
+		return nil, &fs.PathError{Op: "creating a file in", Path: dir, Err: pathErr.Err}
 	}
 	return f, err
 }
 
-// writeAndClose returns when the content is on the disk.
+// writeAndClose calls write, then syncs and closes f.
 func writeAndClose(f *os.File, write func(*os.File) error) error {
 	if err := write(f); err != nil {
 		return errors.Join(err, f.Close())
@@ -93,8 +91,8 @@ func writeAndClose(f *os.File, write func(*os.File) error) error {
 func rename(from, to string) error {
 	err := os.Rename(from, to)
 	if errors.Is(err, syscall.EBUSY) {
-		// The file is a mount point (rename(2)), as when a container was given this file alone.
-		return fmt.Errorf("%s is mounted by itself and cannot be replaced: mount its directory", to)
+		// The target is a mount point (rename(2)), such as a file bind-mounted into a container.
+		return fmt.Errorf("%s is a mount point and cannot be replaced: mount its directory instead", to)
 	}
 	return err
 }

@@ -15,8 +15,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// TestRead: a file of five bytes is read up to one byte more than the limit, also through a
-// symbolic link.
+// Read returns at most limit+1 bytes and follows symlinks.
 func TestRead(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -35,8 +34,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestReadRefuses: a directory, a named pipe without a writer and a device without an end are
-// refused. Read must not wait for them.
+// Read must fail without blocking on a directory, a pipe with no writer and an endless device.
 func TestReadRefuses(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -56,11 +54,8 @@ func TestReadRefuses(t *testing.T) {
 	}
 }
 
-// TestReplaceMounted: a file is a mount point, as when a container was given this file alone. It
-// cannot be replaced. The error says what to mount instead, and no temporary file is left.
-//
-// The test runs itself again in a mount namespace, where the file is mounted. The environment then
-// has the file's path.
+// Replacing a mount point must fail with advice and leave no temporary file. The test reruns
+// itself in a mount namespace, passing the mounted file's path in the environment.
 func TestReplaceMounted(t *testing.T) {
 	t.Parallel()
 	const mountedFile = "SIGNET_TEST_MOUNTED"
@@ -81,7 +76,7 @@ func TestReplaceMounted(t *testing.T) {
 func testReplaceMounted(t *testing.T, path string) {
 	t.Helper()
 	err := regularfile.Replace(path, func(*os.File) error { return nil })
-	if want := path + " is mounted by itself and cannot be replaced: mount its directory"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := path + " is a mount point and cannot be replaced: mount its directory"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("error %v, want %q", err, want)
 	}
 	if left, err := filepath.Glob(filepath.Join(filepath.Dir(path), ".*")); err != nil || len(left) > 0 {

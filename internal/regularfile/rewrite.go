@@ -11,11 +11,8 @@ import (
 	"syscall"
 )
 
-// Rewrite writes a new file, and puts it in place of the older one only after everything was
-// written. So a failure never leaves a half-written file. The new file gets the owner and the mode
-// of the older one. If there was none, only the owner can read the new file.
-//
-// If path is a pipe, a device or another file that is not regular, Rewrite writes into it.
+// Rewrite is like [Replace] but preserves an existing file's owner and mode. If path is a
+// pipe, device or other special file, Rewrite writes to it directly.
 func Rewrite(path string, write func(io.Writer) error) error {
 	older, err := os.Stat(path)
 	isThere := err == nil
@@ -39,8 +36,7 @@ func Rewrite(path string, write func(io.Writer) error) error {
 	})
 }
 
-// CopyOwnerAndMode gives f the owner, group and mode of an older file, so that the same users can
-// read f.
+// CopyOwnerAndMode gives f the owner, group and mode of an existing file.
 func CopyOwnerAndMode(f *os.File, older fs.FileInfo) error {
 	owner, ok := older.Sys().(*syscall.Stat_t)
 	if ok && (int(owner.Uid) != os.Getuid() || int(owner.Gid) != os.Getgid()) {
@@ -59,21 +55,20 @@ func writeBuffered(f io.Writer, write func(io.Writer) error) error {
 	return out.Flush()
 }
 
-// WithReadOnlyHint adds the remedy to the error of a write to path, if the file system is read-only. The systemd
-// units of the packages make it so everywhere but below /var/lib/signet and /var/log/signet.
+// WithReadOnlyHint adds advice to err if writing path failed on a read-only file system. The
+// packaged systemd units can write only under /var/lib/signet and /var/log/signet.
 func WithReadOnlyHint(path string, err error) error {
 	if !errors.Is(err, syscall.EROFS) {
 		return err
 	}
-	return fmt.Errorf("%w; under systemd, make %[2]s for the service's user, and let the service write there: `systemctl edit signet`, with the lines [Service] and ReadWritePaths=%[2]s",
+	return fmt.Errorf("%w; under systemd, create %[2]s for the service's user, then run `systemctl edit signet` and add ReadWritePaths=%[2]s under [Service]",
 		err, filepath.Dir(path))
 }
 
-// FollowLinks returns the path to which a symbolic link leads, and any other path as it is. With it, [Rewrite]
-// replaces the file and not the link. Unlike filepath.EvalSymlinks, FollowLinks accepts a link to a file that does
-// not exist yet.
+// FollowLinks resolves path if it is a symlink, so that [Rewrite] replaces the target and not
+// the link. Unlike filepath.EvalSymlinks, it allows a target that does not exist yet.
 func FollowLinks(path string) string {
-	const mostLinks = 40 // Linux gives up after 40 links, too
+	const mostLinks = 40 // the Linux limit
 	for range mostLinks {
 		target, err := os.Readlink(path)
 		if err != nil {
@@ -84,7 +79,7 @@ func FollowLinks(path string) string {
 	return path
 }
 
-// Resolve returns what a path means that stands in a file: a relative one begins at the file's directory. "" stays "".
+// Resolve resolves path relative to the directory of file. An empty path stays empty.
 func Resolve(file, path string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
@@ -92,8 +87,7 @@ func Resolve(file, path string) string {
 	return filepath.Join(filepath.Dir(file), path)
 }
 
-// CopyOwner gives the file at path the owner and the group of another file. Only root can do
-// that; for other users, CopyOwner does nothing.
+// CopyOwner gives path the owner and group of from. It does nothing unless run as root.
 func CopyOwner(path, from string) {
 	if os.Geteuid() != 0 {
 		return
@@ -103,6 +97,6 @@ func CopyOwner(path, from string) {
 		return
 	}
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok {
-		_ = os.Lchown(path, int(owner.Uid), int(owner.Gid)) // the file is of use all the same
+		_ = os.Lchown(path, int(owner.Uid), int(owner.Gid)) // best effort
 	}
 }

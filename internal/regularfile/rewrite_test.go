@@ -19,7 +19,7 @@ func TestRewrite(t *testing.T) {
 		_, err := out.Write([]byte("new"))
 		return err
 	}
-	errBrokenOff := errors.New("broken off")
+	errBrokenOff := errors.New("interrupted")
 	writeHalf := func(out io.Writer) error {
 		_, _ = out.Write([]byte("half"))
 		return errBrokenOff
@@ -28,17 +28,17 @@ func TestRewrite(t *testing.T) {
 		t.Errorf("%v, want %v", err, errBrokenOff)
 	}
 	if got := string(filetest.Read(t, path)); got != "old" {
-		t.Errorf("after a failure the file has %q", got)
+		t.Errorf("after a failure, got contents %q, want old", got)
 	}
 	if err := regularfile.Rewrite(path, writeNew); err != nil {
 		t.Error(err)
 	}
 	if got := string(filetest.Read(t, path)); got != "new" {
-		t.Errorf("the file has %q", got)
+		t.Errorf("got contents %q, want new", got)
 	}
 	left, err := os.ReadDir(dir)
 	if err != nil || len(left) != 1 {
-		t.Errorf("the directory has %v, %v", left, err)
+		t.Errorf("got directory entries %v, %v; want only the file", left, err)
 	}
 
 	if err := regularfile.Rewrite(os.DevNull, writeNew); err != nil {
@@ -46,6 +46,6 @@ func TestRewrite(t *testing.T) {
 	}
 	info, err := os.Stat(os.DevNull)
 	if err != nil || info.Mode().IsRegular() {
-		t.Errorf("%s is a regular file now: %v, %v", os.DevNull, info, err)
+		t.Errorf("%s was replaced with a regular file: %v, %v", os.DevNull, info, err)
 	}
 }

@@ -14,8 +14,7 @@ import (
 
 const maxDepth = 4
 
-// TestParseObject: each value is returned exactly as it is written, without the whitespace around
-// it.
+// Values are returned verbatim, without surrounding whitespace.
 func TestParseObject(t *testing.T) {
 	members, err := strictjson.ParseObject([]byte(" {\"a\" : 1 ,\t\"b\":[ true,null],\"\\u0063\":{\"a\":{\"a\":-0.5e+3}}\r\n,\"d\":\"\"} "), maxDepth)
 	if err != nil {
@@ -33,10 +32,9 @@ func TestParseObject(t *testing.T) {
 	}
 }
 
-// TestParseObjectRefuses: an object is refused if two parsers could understand it differently.
 func TestParseObjectRefuses(t *testing.T) {
-	// manyNames returns an object with the names n0 to n99, and at the end n followed by last. Beyond 64 names,
-	// jsontext finds repeated ones in another way.
+	// manyNames returns an object with the names n0 to n99, then n<last>. jsontext detects
+	// duplicates differently beyond 64 names.
 	manyNames := func(last int) string {
 		var members strings.Builder
 		for i := range 100 {
@@ -48,33 +46,33 @@ func TestParseObjectRefuses(t *testing.T) {
 		t.Errorf("101 different names: %v", err)
 	}
 	for name, text := range map[string]string{
-		"nothing":               "",
-		"a list":                `[{"a":1}]`,
-		"null":                  "null",
-		"cut off":               `{"a":1`,
-		"no value":              `{"a"}`,
-		"no colon":              `{"a" 1}`,
-		"name is no string":     `{1:2}`,
-		"comma at the end":      `{"a":1,}`,
-		"no comma":              `{"a":1 "b":2}`,
-		"text after it":         `{} {}`,
-		"byte order mark":       "\ufeff{}",
-		"NUL after it":          "{}\x00",
-		"invalid UTF-8":         "{\"a\":\"\xff\"}",
-		"name twice":            `{"a":1,"a":1}`,
-		"name twice, escaped":   `{"a":1,"\u0061":1}`,
-		"name twice, inside":    `{"a":{"b":1,"b":2}}`,
-		"name twice, in a list": `{"a":[{"b":1,"b":2}]}`,
-		"n0 again after n99":    manyNames(0),
-		"n99 twice":             manyNames(99),
-		"lone high surrogate":   `{"a":"\ud800"}`,
-		"lone low surrogate":    `{"a":"\udc00"}`,
-		"two high surrogates":   `{"a":"\ud800\ud800"}`,
-		"surrogate in a name":   `{"\ud800":1}`,
-		"too deep":              `{"a":[[[[]]]]}`,
+		"nothing":                   "",
+		"a list":                    `[{"a":1}]`,
+		"null":                      "null",
+		"truncated":                 `{"a":1`,
+		"no value":                  `{"a"}`,
+		"no colon":                  `{"a" 1}`,
+		"non-string name":           `{1:2}`,
+		"trailing comma":            `{"a":1,}`,
+		"no comma":                  `{"a":1 "b":2}`,
+		"trailing data":             `{} {}`,
+		"byte order mark":           "\ufeff{}",
+		"trailing NUL":              "{}\x00",
+		"invalid UTF-8":             "{\"a\":\"\xff\"}",
+		"duplicate name":            `{"a":1,"a":1}`,
+		"duplicate name, escaped":   `{"a":1,"\u0061":1}`,
+		"duplicate name, inside":    `{"a":{"b":1,"b":2}}`,
+		"duplicate name, in a list": `{"a":[{"b":1,"b":2}]}`,
+		"n0 again after n99":        manyNames(0),
+		"n99 twice":                 manyNames(99),
+		"lone high surrogate":       `{"a":"\ud800"}`,
+		"lone low surrogate":        `{"a":"\udc00"}`,
+		"two high surrogates":       `{"a":"\ud800\ud800"}`,
+		"surrogate in a name":       `{"\ud800":1}`,
+		"too deep":                  `{"a":[[[[]]]]}`,
 	} {
 		if members, err := strictjson.ParseObject([]byte(text), maxDepth); !errors.Is(err, strictjson.ErrInvalid) || members != nil {
-			t.Errorf("%s: %q is read as %v, %v; want Err", name, text, members, err)
+			t.Errorf("%s: %q: got %v, %v; want ErrInvalid", name, text, members, err)
 		}
 	}
 }
@@ -99,11 +97,11 @@ func TestCheck(t *testing.T) {
 		"[1", "[1,]", "[,]", "[1 2]", "[[[[[]]]]]", `[[[[{}]]]]`,
 	} {
 		if err := strictjson.Check([]byte(text), maxDepth); !errors.Is(err, strictjson.ErrInvalid) {
-			t.Errorf("%q: %v, want Err", text, err)
+			t.Errorf("%q: got %v, want ErrInvalid", text, err)
 		}
 	}
 	if err := strictjson.Check([]byte("1"), 0); err != nil {
-		t.Errorf("a scalar needs no depth: %v", err)
+		t.Errorf("scalar at depth 0: %v", err)
 	}
 }
 
@@ -121,7 +119,7 @@ func TestSplit(t *testing.T) {
 	}
 	for _, text := range []string{"", "[]", "{", `{"a"}`, `{"a":1`, `{"a":1,}`, "{} {}", "{}x"} {
 		if members, err := strictjson.Split([]byte(text)); !errors.Is(err, strictjson.ErrInvalid) || members != nil {
-			t.Errorf("%q is split into %v, %v; want Err", text, members, err)
+			t.Errorf("Split(%q) = %v, %v; want ErrInvalid", text, members, err)
 		}
 	}
 }
@@ -155,7 +153,6 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// TestWithoutNulls: only members that are null are left out, and the given slice stays as it is.
 func TestWithoutNulls(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"a":null,"b":"null","c":[null],"d": null ,"e":0}`: "b c e",
@@ -175,13 +172,12 @@ func TestWithoutNulls(t *testing.T) {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 		if !slices.EqualFunc(members, before, func(a, b strictjson.Member) bool { return a.Name == b.Name }) {
-			t.Errorf("%s: the members became %v", text, members)
+			t.Errorf("%s: input was modified: %v", text, members)
 		}
 	}
 }
 
-// FuzzParseObject: ParseObject accepts exactly the objects that Check accepts, and encoding/json
-// reads the same members from them.
+// ParseObject must accept exactly the objects that Check accepts, and agree with encoding/json.
 func FuzzParseObject(f *testing.F) {
 	for _, seed := range []string{
 		`{}`, `{"a":1,"a":2}`, `{"a":"\ud83d\ude00","b":["x",1e9,null,{"c":[]}]}`, `{"a":"\ud800"}`, "{\"a\":\"\xff\"}", ` { "\u0061" : -0.0 } `,
@@ -200,10 +196,10 @@ func FuzzParseObject(f *testing.F) {
 		}
 		var want map[string]json.RawMessage
 		if err := json.Unmarshal(data, &want); err != nil {
-			t.Fatalf("encoding/json refuses it: %v", err)
+			t.Fatalf("rejected by encoding/json: %v", err)
 		}
 		if len(want) != len(members) {
-			t.Fatalf("%d members, encoding/json reads %d", len(members), len(want))
+			t.Fatalf("got %d members, but encoding/json reads %d", len(members), len(want))
 		}
 		for _, m := range members {
 			if !bytes.Equal(m.Value, want[m.Name]) {
@@ -213,8 +209,7 @@ func FuzzParseObject(f *testing.F) {
 	})
 }
 
-// FuzzAppendStrings: encoding/json reads the texts back, and each stays on one line, as the
-// records of the audit log need.
+// Strings must round-trip through encoding/json and stay on one line, as audit records require.
 func FuzzAppendStrings(f *testing.F) {
 	for _, s := range []string{"", "plain", `a"b\c`, "\x00\x1f\x7f\r\n", "é𝄞", "\xff\xfebad", "<&>\u2028"} {
 		f.Add(s)
@@ -225,7 +220,7 @@ func FuzzAppendStrings(f *testing.F) {
 		if err := json.Unmarshal(array, &got); err != nil {
 			t.Fatalf("%q: %v", array, err)
 		}
-		want := []string{string([]rune(s)), ""} // the conversion makes U+FFFD of each bad byte
+		want := []string{string([]rune(s)), ""} // the conversion turns each invalid byte into U+FFFD
 		if !slices.Equal(got, want) {
 			t.Errorf("%q became %q", want, got)
 		}

@@ -2,19 +2,14 @@ package strictyaml
 
 import "github.com/goccy/go-yaml/ast"
 
-// Programs such as PyYAML write a list once with an anchor (&id001), and as an alias (*id001) wherever it
-// occurs again (YAML 1.2.2 section 3.2.2.2). followAliases puts lists and texts in place of their aliases, so that
-// the rest of this package never sees either.
-
-// valueOverhead is how many bytes a value in a list takes beside its text: "  - " and a line break.
+// valueOverhead is the size of the "  - " and newline around a list item.
 const valueOverhead = 5
 
-// followAliases removes the anchors from a file's syntax tree, and replaces each alias by the list or the text
-// for which it stands. An alias stays in the tree if it stands for anything else, or for nothing: then it is a
-// violation of the one field that has it.
+// followAliases strips anchors and replaces each alias with the list or string it refers to
+// (YAML 1.2.2 section 3.2.2.2). Tools such as PyYAML emit aliases for repeated lists. Any
+// other alias is left in place and becomes a violation of its field.
 //
-// ok is false if the aliases stand for more than [MaxSize] bytes. A few lines of aliases for lists of aliases
-// could otherwise fill the memory.
+// ok is false if aliases expand to more than [MaxSize] bytes, as nested aliases quickly can.
 func followAliases(root ast.Node) (resolved ast.Node, ok bool) {
 	f := follower{anchors: map[string]anchored{}}
 	resolved, _ = f.follow(root)
@@ -22,14 +17,14 @@ func followAliases(root ast.Node) (resolved ast.Node, ok bool) {
 }
 
 type follower struct {
-	anchors map[string]anchored // by name; the last anchor of a name counts
-	copied  int                 // the size of everything for which aliases stand
+	anchors map[string]anchored // by name; the latest definition wins
+	copied  int                 // total size of all expansions
 }
 
-// anchored is a list or a text with an anchor.
+// anchored is an anchored list or string.
 type anchored struct {
 	node ast.Node
-	size int // in bytes, if it were written without aliases
+	size int // expanded size in bytes
 }
 
 func (f *follower) follow(n ast.Node) (resolved ast.Node, size int) {
@@ -65,7 +60,7 @@ func (f *follower) follow(n ast.Node) (resolved ast.Node, size int) {
 
 func (f *follower) followAnchor(n *ast.AnchorNode) (value ast.Node, size int) {
 	name := n.Name.GetToken().Value
-	delete(f.anchors, name) // an alias within its own anchor would have no end
+	delete(f.anchors, name) // prevents recursive aliases
 	value, size = f.follow(n.Value)
 	switch value.(type) {
 	case *ast.SequenceNode, *ast.StringNode, *ast.LiteralNode:

@@ -50,17 +50,17 @@ func violations(t testing.TB, err error) []finding.Finding {
 	}
 	all, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
-		t.Fatalf("%v is no *strictyaml.Error", err)
+		t.Fatalf("%v is not a *strictyaml.Error", err)
 	}
 	return all.Violations
 }
 
-// The tables write a want without names, in this order.
+// A want is an expected violation. Tables rely on the field order.
 type want struct {
 	line    int
 	field   string
-	problem string // a part of it
-	remedy  string // a part of it
+	problem string // a substring
+	remedy  string // a substring
 }
 
 func checkViolations(t *testing.T, err error, wants ...want) {

@@ -8,47 +8,45 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// The parser reads a whole file before anything can be judged. For some files of [MaxSize] it would need
-// gigabytes or hours. These limits refuse such a file first. Ordinary settings stay below all of them.
+// Some files within [MaxSize] would cost the parser gigabytes or hours. These limits reject
+// them before parsing. Realistic files stay below all of them.
 const (
-	// maxValues bounds the memory: a value takes up to half a kilobyte until the file has been read. A file of
-	// MaxSize has at most half a million values if it lists ordinary clients.
+	// maxValues bounds memory, at up to 512 bytes per value. A MaxSize file of typical
+	// clients has at most 500,000 values.
 	maxValues = 650_000
-	// maxRepeated is how many bytes the parser may read again, or copy.
+	// maxRepeated bounds the bytes that the lexer rescans or copies.
 	maxRepeated = 2_000_000_000
-	// maxNesting is the greatest number of mappings and lists within each other. The parser is recursive.
+	// maxNesting bounds the parser's recursion.
 	maxNesting = 64
-	// maxKeys is the greatest number of keys in one mapping, and of documents. The parser's time grows with
-	// the square of either.
+	// maxKeys bounds keys per mapping and documents per file. Parsing is quadratic in both.
 	maxKeys = 1000
-	// maxMissing is the greatest number of keys and list items without a value. For each of them the parser
-	// moves all tokens that follow.
+	// maxMissing bounds keys and items without a value. Each one shifts all later tokens.
 	maxMissing = 10_000
-	// maxPaths is the greatest length of all values' paths together, such as $.clients[7].id. The parser
-	// keeps a path for each value, so one long key above many values would fill the memory.
+	// maxPaths bounds the total length of the paths, such as $.clients[7].id, that the
+	// parser stores for every value. One long key above many values would exhaust memory.
 	maxPaths = 100_000_000
 )
 
-// textLimits follows the lines of a file, and adds up what the parser's lexer will need for them.
+// textLimits estimates the lexer's cost line by line.
 type textLimits struct {
 	values     int
 	repeated   int
-	emptyLines int // one after another
-	blockText  int // the bytes from the first line with | or >, which begin a text of several lines
+	emptyLines int // consecutive
+	blockText  int // bytes since the first | or >, which may start a block scalar
 }
 
-// add adds a line. If the file is beyond a limit, it returns the problem and the remedy; else "".
+// add accounts for line and returns a problem if a limit is exceeded.
 func (l *textLimits) add(line []byte) (problem, remedy string) {
 	l.values += valuesIn(line)
 	if l.values > maxValues {
-		return "too many values for a file of settings", "point to the right file"
+		return "too many values for a configuration file", "check the file path"
 	}
-	// For each tab in a text, and for each <, the lexer may read the rest of the line.
+	// The lexer may rescan the rest of the line for each tab or <.
 	l.repeated += (bytes.Count(line, []byte("\t")) + bytes.Count(line, []byte("<"))) * len(line)
 	if l.repeated > maxRepeated {
-		return "too many tabs or < in long lines", "point to the right file"
+		return "too many tabs or < in long lines", "check the file path"
 	}
-	// For each empty line at the end of such a text, the lexer copies the text.
+	// The lexer copies a block scalar once for each trailing empty line.
 	if l.blockText > 0 || bytes.ContainsAny(line, "|>") {
 		l.blockText += len(line)
 	}
@@ -57,13 +55,13 @@ func (l *textLimits) add(line []byte) (problem, remedy string) {
 		l.emptyLines = 0
 	}
 	if l.emptyLines*l.blockText > maxRepeated {
-		return "too many empty lines one after another", "remove them"
+		return "too many consecutive empty lines", "remove them"
 	}
 	return "", ""
 }
 
-// valuesIn counts the bytes in a line that begin a value: the first one, and each after an indicator, such
-// as a comma (YAML 1.2.2 section 5.3). Indicators count too, if they follow another one.
+// valuesIn counts the bytes in line that may start a value: the first, and each one that
+// follows an indicator (YAML 1.2.2 section 5.3), even if it is itself an indicator.
 func valuesIn(line []byte) (n int) {
 	begins := true
 	for i, b := range line {
@@ -81,7 +79,7 @@ func valuesIn(line []byte) (n int) {
 
 func isSpace(b byte) bool { return b == ' ' || b == '\t' || b == '\r' || b == '\n' }
 
-// checkShape returns an error if the tokens of a file are beyond a limit.
+// checkShape returns an error if the file's structure exceeds a limit.
 func checkShape(tokens token.Tokens) error {
 	s := shape{levels: []level{{}}}
 	for _, t := range tokens {
@@ -95,32 +93,32 @@ func checkShape(tokens token.Tokens) error {
 	return nil
 }
 
-// shape follows the tokens of a file.
+// A shape tracks the structure of a token stream.
 type shape struct {
-	levels  []level      // the file, and the mappings and lists that are open
-	before  *token.Token // the token before the next one
+	levels  []level // the file, then each open mapping or list
+	before  *token.Token
 	missing int
 	paths   int
 }
 
-// level is a mapping or a list. A mapping and the list of its last key are one level if both begin in the
-// same column.
+// A level is an open mapping or list. A list in the same column as its key shares the level
+// of that key's mapping.
 type level struct {
-	column int        // in which its keys, or the marks - of its items, begin; 0 = it is in brackets, or the file
-	begin  token.Type // the opening bracket; 0 = it is in none
+	column int        // of its keys or dashes; zero in flow style and for the file
+	begin  token.Type // the opening bracket; zero in block style
 	keys   int
-	path   int // the length of its path
-	key    int // the length of its last key; 0 = no colon has followed the key yet
+	path   int // path length
+	key    int // length of the current key; zero until its colon
 }
 
 func (s *shape) last() *level { return &s.levels[len(s.levels)-1] }
 
-// add adds a token, and returns the problem if the file is beyond a limit; "" if it is not.
+// add accounts for t and returns a problem if a limit is exceeded.
 func (s *shape) add(t *token.Token) (problem string) {
 	if s.before != nil && s.lacksValue(t) {
 		s.missing++
 	}
-	switch t.Type { //nolint:exhaustive // the others neither begin nor end a level, a key or an item
+	switch t.Type { //nolint:exhaustive // other tokens do not affect the structure
 	case token.MappingStartType, token.SequenceStartType:
 		s.open(level{begin: t.Type})
 	case token.MappingEndType, token.SequenceEndType:
@@ -132,9 +130,9 @@ func (s *shape) add(t *token.Token) (problem string) {
 			s.last().keys++
 		}
 		s.last().key = 0
-	case token.SequenceEntryType: // the mark -
+	case token.SequenceEntryType: // a dash
 		s.enter(t.Position.Column)
-	case token.MappingValueType: // the colon after a key
+	case token.MappingValueType: // a colon
 		key := t
 		if t.Prev != nil {
 			key = t.Prev
@@ -157,19 +155,18 @@ func (s *shape) add(t *token.Token) (problem string) {
 	case s.missing > maxMissing:
 		return "too many keys or items without a value"
 	case s.paths > maxPaths:
-		return "keys too long for the number of values below them"
+		return "keys are too long for the number of values under them"
 	}
 	return ""
 }
 
-// open adds a level within the last one.
+// open pushes a nested level.
 func (s *shape) open(l level) {
 	l.path = s.last().path + s.last().key
 	s.levels = append(s.levels, l)
 }
 
-// enter makes the level with this column the last one. It ends those that are indented further. Within
-// brackets columns mean nothing.
+// enter closes or opens block levels until column is current. Flow style ignores columns.
 func (s *shape) enter(column int) {
 	if s.last().begin != 0 {
 		return
@@ -182,7 +179,7 @@ func (s *shape) enter(column int) {
 	}
 }
 
-// lacksValue reports whether the token next shows that the key or the item before it has no value.
+// lacksValue reports whether the key or item before next has no value.
 func (s *shape) lacksValue(next *token.Token) bool {
 	last := s.last()
 	isAfterColon := s.before.Type == token.MappingValueType

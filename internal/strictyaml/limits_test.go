@@ -10,7 +10,7 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// The limits allow fewer keys than many in one mapping, and fewer values than 6*many to be missing.
+// many exceeds the limit on keys per mapping, and 6*many the limit on missing values.
 const many = 2000
 
 func fill(begin, s, end string) string {
@@ -23,7 +23,7 @@ const (
 	jsonClient = `{"id": "orders", "secrets": ["` + hash + `"], "grants": ["client_credentials"], "audiences": ["api"], "scopes": ["read", "write"]}, `
 )
 
-// Each list has eight times as many texts as the one before.
+// nestedAliases returns n lists, each eight times as large as the previous one.
 func aliasesForAliases(n int) string {
 	var text strings.Builder
 	for i := range n {
@@ -34,33 +34,33 @@ func aliasesForAliases(n int) string {
 	return text.String()
 }
 
-// TestLimits reads files of up to MaxSize that would take the parser gigabytes, or hours. Two files have
-// ordinary clients, and at their end a control character, which is looked for after the limits: so these
-// files are below the limits, and the test need not wait for the parser.
+// These files would cost the parser gigabytes or hours, except for the two ordinary ones.
+// Those end in a control character, which shows that they pass the limits without waiting for
+// the parser.
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("k", strictyaml.MaxSize/2)
 	for name, c := range map[string]struct{ text, problem string }{
-		"ordinary YAML":             {fill("clients:\n", yamlClient, "\x00"), "control characters"},
-		"ordinary JSON":             {fill(`{"clients": [`, jsonClient, "{}]}\n\x00"), "control characters"},
-		"list of letters":           {fill("clients:\n", "- a\n", ""), "too many values"},
-		"letters in brackets":       {fill("clients: [", "a,", "a]"), "too many values"},
-		"letters in braces":         {fill("clients: {", "a, ", "}"), "too many values"},
-		"small mappings":            {fill("clients:\n", "- {a: b}\n", ""), "too many values"},
-		"empty lists":               {fill("clients: [", "[],", "a]"), "too many values"},
-		"keys without values":       {strings.Repeat("a:\n", many), "too many keys in one mapping"},
-		"keys after question marks": {strings.Repeat("? a\n: 1\n", many), "too many keys in one mapping"},
-		"keys of an item":           {"list:\n- a: 1\n" + strings.Repeat("  b: 2\n", many), "too many keys in one mapping"},
-		"keys in braces":            {"{" + strings.Repeat("a, ", many), "too many keys in one mapping"},
-		"documents":                 {strings.Repeat("--- a\n", many), "too many keys in one mapping"},
-		"items without values":      {"list:\n" + strings.Repeat("-\n", 6*many), "without a value"},
-		"braces without values":     {"list: [" + strings.Repeat("{a},", 6*many) + "]", "without a value"},
-		"a long key above a list":   {long + ": [" + strings.Repeat("a,", 1000) + "]", "keys too long"},
-		"tabs in a text":            {fill(`name: "`, "\ta", `"`), "too many tabs"},
-		"a line of <":               {fill("name: ", "<", ""), "too many tabs or <"},
-		"aliases for aliases":       {"a: &a [x, x, x, x]\n" + aliasesForAliases(12), "its aliases stand for more than 4 MiB"},
-		"aliases for a long text":   {"a: &a " + long[:1<<20] + "\nb: [*a, *a, *a, *a, *a]\n", "its aliases stand for more than 4 MiB"},
-		"empty lines after a text":  {fill("name: |\n  "+long+"\n", "\n", "mode: fast\n"), "too many empty lines"},
+		"ordinary YAML":                    {fill("clients:\n", yamlClient, "\x00"), "control characters"},
+		"ordinary JSON":                    {fill(`{"clients": [`, jsonClient, "{}]}\n\x00"), "control characters"},
+		"list of letters":                  {fill("clients:\n", "- a\n", ""), "too many values"},
+		"letters in brackets":              {fill("clients: [", "a,", "a]"), "too many values"},
+		"letters in braces":                {fill("clients: {", "a, ", "}"), "too many values"},
+		"small mappings":                   {fill("clients:\n", "- {a: b}\n", ""), "too many values"},
+		"empty lists":                      {fill("clients: [", "[],", "a]"), "too many values"},
+		"keys without values":              {strings.Repeat("a:\n", many), "too many keys in one mapping"},
+		"keys after question marks":        {strings.Repeat("? a\n: 1\n", many), "too many keys in one mapping"},
+		"keys of an item":                  {"list:\n- a: 1\n" + strings.Repeat("  b: 2\n", many), "too many keys in one mapping"},
+		"keys in braces":                   {"{" + strings.Repeat("a, ", many), "too many keys in one mapping"},
+		"documents":                        {strings.Repeat("--- a\n", many), "too many keys in one mapping"},
+		"items without values":             {"list:\n" + strings.Repeat("-\n", 6*many), "without a value"},
+		"braces without values":            {"list: [" + strings.Repeat("{a},", 6*many) + "]", "without a value"},
+		"a long key above a list":          {long + ": [" + strings.Repeat("a,", 1000) + "]", "keys are too long"},
+		"tabs in a string":                 {fill(`name: "`, "\ta", `"`), "too many tabs"},
+		"a line of <":                      {fill("name: ", "<", ""), "too many tabs or <"},
+		"nested aliases":                   {"a: &a [x, x, x, x]\n" + aliasesForAliases(12), "aliases expand to more than 4 MiB"},
+		"aliases of a long string":         {"a: &a " + long[:1<<20] + "\nb: [*a, *a, *a, *a, *a]\n", "aliases expand to more than 4 MiB"},
+		"empty lines after a block scalar": {fill("name: |\n  "+long+"\n", "\n", "mode: fast\n"), "too many consecutive empty lines"},
 	} {
 		began := time.Now()
 		doc := strictyaml.Parse([]byte(c.text))
@@ -68,13 +68,13 @@ func TestLimits(t *testing.T) {
 			t.Errorf("%s: took %s", name, took)
 		}
 		if err := fmt.Sprint(doc.Err("x")); doc.Parsed() || !strings.Contains(err, c.problem) {
-			t.Errorf("%s: parsed: %t, with %.200s, want %q", name, doc.Parsed(), err, c.problem)
+			t.Errorf("%s: got parsed = %t and error %.200s, want %q", name, doc.Parsed(), err, c.problem)
 		}
 	}
 }
 
-// TestLongLargeFiles: files that are just below the limits may take at most twice the memory of ordinary
-// clients. The test is not parallel, because the memory is that of the whole process.
+// Files just under the limits may use at most twice the memory of an ordinary file. This test
+// is not parallel, because it measures the whole heap.
 func TestLongLargeFiles(t *testing.T) {
 	memoryOf := func(text string) uint64 {
 		var before, after runtime.MemStats
@@ -96,7 +96,7 @@ func TestLongLargeFiles(t *testing.T) {
 		"small mappings": "clients: [" + strings.Repeat("a: b,", values/2) + "a]",
 	} {
 		if memory := memoryOf(text); memory > 2*ordinary {
-			t.Errorf("%s: %d MB, and an ordinary file %d", name, memory>>20, ordinary>>20)
+			t.Errorf("%s: used %d MB, want at most twice the ordinary %d MB", name, memory>>20, ordinary>>20)
 		}
 	}
 }
@@ -105,8 +105,8 @@ func TestManySmallThings(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"comments":                   "a: 1\n" + strings.Repeat("# b: 2\n", many),
-		"lines of a text":            "a: |\n" + strings.Repeat("  b: 2\n", many),
-		"list of texts":              "a:\n" + strings.Repeat("  - https://api.example.com\n", many),
+		"long block scalar":          "a: |\n" + strings.Repeat("  b: 2\n", many),
+		"list of strings":            "a:\n" + strings.Repeat("  - https://api.example.com\n", many),
 		"list in brackets":           "a: [\n" + strings.Repeat("  https://api.example.com,\n", many) + "  x]\n",
 		"list of small mappings":     "list:\n" + strings.Repeat("  - id: a\n    grants: [b]\n", many),
 		"lists at the key's column":  "list:\n" + strings.Repeat("- id: a\n  grants:\n  - b\n", 6*many),

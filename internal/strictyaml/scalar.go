@@ -13,13 +13,13 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// StringItem is a text in a list, with its place.
+// A StringItem is a string in a list, with its position.
 type StringItem struct {
 	Value string
 	At    Position
 }
 
-// String returns the text of a key; def if there is none.
+// String returns the string under key, or def if key is unset.
 func (m *Map) String(key, def string) string {
 	value, ok := m.value(key)
 	if !ok {
@@ -32,29 +32,28 @@ func (m *Map) String(key, def string) string {
 	return s
 }
 
-// Required returns the text of a key. It is a violation if the key is missing or the text is empty.
-// The remedy has the example.
+// Required returns the string under key. If it is unset or empty, Required records a
+// violation that suggests example.
 func (m *Map) Required(key, example string) string {
 	isRight := m.doc.Checkpoint()
 	s := m.String(key, "")
 	if s == "" && isRight() {
-		m.Reject(key, "is missing", "write `"+key+": "+example+"`")
+		m.Reject(key, "is missing", "set `"+key+": "+example+"`")
 	}
 	return s
 }
 
-// Choice returns the text of a key, which must be one of the options; the first option if the file does
-// not have the key.
+// Choice returns the string under key, which must be one of options. The first is the default.
 func (m *Map) Choice(key string, options ...string) string {
 	s := m.String(key, options[0])
 	if !slices.Contains(options, s) {
-		m.Reject(key, Quote(s)+" is not possible here", suggest(s, options))
+		m.Reject(key, Quote(s)+" is not a valid value", suggest(s, options))
 		return options[0]
 	}
 	return s
 }
 
-// Strings returns the texts in the list of a key.
+// Strings returns the strings in the list under key.
 func (m *Map) Strings(key string) []StringItem {
 	var texts []StringItem
 	for _, e := range m.list(key) {
@@ -65,8 +64,8 @@ func (m *Map) Strings(key string) []StringItem {
 	return texts
 }
 
-// text refuses numbers and truth values instead of converting them: `id: 010` might be converted to 8.
-// Messages never repeat the value, because it may be a secret in the wrong place.
+// stringValue rejects numbers and booleans instead of converting them, because `id: 010`
+// could become "8". Its messages never quote the value, which may be a misplaced secret.
 func (d *Document) text(at Position, n ast.Node) (string, bool) {
 	switch node := n.(type) {
 	case *ast.StringNode:
@@ -74,21 +73,21 @@ func (d *Document) text(at Position, n ast.Node) (string, bool) {
 	case *ast.LiteralNode:
 		return node.Value.Value, true
 	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
-		d.Reject(at, "has "+kind(n)+" where a text is needed", "put it in quotes")
+		d.Reject(at, "expected a string, got "+kind(n), "put it in quotes")
 	case *ast.MappingNode:
-		// In a list within braces, the parser takes host:6379 as a mapping, unless it is in quotes.
+		// In a flow collection, the parser reads an unquoted host:6379 as a mapping.
 		if first := firstToken(n); first != nil && CheckQuotes(first.Value) != "" {
-			d.Reject(at, CheckQuotes(first.Value), "write straight quotes, as in \"text\"")
+			d.Reject(at, CheckQuotes(first.Value), "use straight quotes, as in \"text\"")
 			return "", false
 		}
-		d.Reject(at, "has a mapping where a text is needed", "write a text, in quotes if it has a colon")
+		d.Reject(at, "expected a string, got a mapping", "use a string, and quote it if it contains a colon")
 	default:
-		d.Reject(at, "has "+kind(n)+" where a text is needed", "write a text, or remove the key")
+		d.Reject(at, "expected a string, got "+kind(n), "use a string, or remove the key")
 	}
 	return "", false
 }
 
-// Bool returns the truth value of a key; false if the file does not have the key.
+// Bool returns the boolean under key, or false if key is unset.
 func (m *Map) Bool(key string) bool {
 	value, ok := m.value(key)
 	if !ok {
@@ -96,29 +95,28 @@ func (m *Map) Bool(key string) bool {
 	}
 	node, ok := value.(*ast.BoolNode)
 	if !ok {
-		m.Reject(key, "has "+kind(value)+" where true or false is needed", "write true or false, without quotes")
+		m.Reject(key, "expected true or false, got "+kind(value), "use true or false, without quotes")
 		return false
 	}
 	return node.Value
 }
 
-// IntRange says which values an Int may have. Default is the result if the file does not have the key.
+// An IntRange holds the default and the bounds for [Map.Int].
 type IntRange struct{ Default, Min, Max int }
 
-// Int returns the whole number of a key.
+// Int returns the integer under key.
 func (m *Map) Int(key string, r IntRange) int {
 	value, ok := m.value(key)
 	if !ok {
 		return r.Default
 	}
-	remedy := fmt.Sprintf("write a number from %d to %d", r.Min, r.Max)
+	remedy := fmt.Sprintf("use a number from %d to %d", r.Min, r.Max)
 	node, ok := value.(*ast.IntegerNode)
 	if !ok {
-		m.Reject(key, "has "+kind(value)+" where a whole number is needed", remedy+", without quotes")
+		m.Reject(key, "expected an integer, got "+kind(value), remedy+", without quotes")
 		return r.Default
 	}
-	// The text in the file counts, and not the parsed value: some YAML parsers read 010 as eight,
-	// others as ten.
+	// Use the source text, because YAML parsers disagree on whether 010 is 8 or 10.
 	text := node.GetToken().Value
 	n, err := strconv.Atoi(text)
 	if err != nil || strconv.Itoa(n) != text {
@@ -131,12 +129,11 @@ func (m *Map) Int(key string, r IntRange) int {
 	return n
 }
 
-// DurationRange says which values a Duration may have. Default is the result if the file does not have
-// the key. If Max is 0, there is no upper limit.
+// A DurationRange holds the default and the bounds for [Map.Duration]. A zero Max means no
+// upper bound.
 type DurationRange struct{ Default, Min, Max time.Duration }
 
-// Duration returns the duration of a key, which the file has in Go's form, such as 1h30m. A number
-// without a unit is a violation.
+// Duration returns the Go duration, such as 1h30m, under key. A unit is required.
 func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	value, ok := m.value(key)
 	if !ok {
@@ -144,7 +141,7 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	}
 	if node, ok := value.(*ast.IntegerNode); ok {
 		number := node.GetToken().Value
-		m.Reject(key, number+" has no unit", "write "+number+"s if seconds are meant (units: ms, s, m, h)")
+		m.Reject(key, number+" has no unit", "use "+number+"s for seconds (units: ms, s, m, h)")
 		return r.Default
 	}
 	s, ok := m.doc.text(m.At(key), value)
@@ -153,7 +150,7 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 	}
 	d, err := time.ParseDuration(s)
 	if err != nil {
-		m.Reject(key, Quote(s)+" is not a duration", "write a number and a unit, such as 30s, 5m or 24h"+dayHint(s))
+		m.Reject(key, Quote(s)+" is not a duration", "use a number and a unit, such as 30s, 5m or 24h"+dayHint(s))
 		return r.Default
 	}
 	if d < r.Min || (r.Max > 0 && d > r.Max) {
@@ -161,13 +158,12 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 		if r.Max > 0 {
 			allowed = "a duration from " + FormatDuration(r.Min) + " to " + FormatDuration(r.Max)
 		}
-		m.Reject(key, FormatDuration(d)+" is out of range", "write "+allowed)
+		m.Reject(key, FormatDuration(d)+" is out of range", "use "+allowed)
 	}
 	return d
 }
 
-// dayHint returns a number of days in hours, such as " (90d is 2160h)", because Go has no unit for
-// days; "" for other texts.
+// dayHint returns a hint such as " (90d is 2160h)" if s is in days, a unit that Go lacks.
 func dayHint(s string) string {
 	days, err := strconv.Atoi(strings.TrimSuffix(s, "d"))
 	if err != nil || !strings.HasSuffix(s, "d") || days < 0 || days > 100000 {
@@ -176,8 +172,8 @@ func dayHint(s string) string {
 	return fmt.Sprintf(" (%s is %dh)", s, days*24)
 }
 
-// Time returns the time of a key; zero if the file does not have the key. The file may have it in any form of
-// YAML's timestamps that includes a time of day and a zone.
+// Time returns the YAML timestamp under key, or the zero time if key is unset. The timestamp
+// must include a time of day and a zone.
 func (m *Map) Time(key string) time.Time {
 	s := m.String(key, "")
 	if s == "" {
@@ -185,15 +181,15 @@ func (m *Map) Time(key string) time.Time {
 	}
 	t, err := parseTime(s)
 	if err != nil {
-		m.Reject(key, Quote(s)+" is not a time with its zone", "write it as in RFC 3339: 2026-01-31T15:04:05Z")
+		m.Reject(key, Quote(s)+" is not a timestamp with a time zone", "use RFC 3339, such as 2026-01-31T15:04:05Z")
 		return time.Time{}
 	}
 	return t
 }
 
-// timestamp matches a timestamp of YAML (https://yaml.org/type/timestamp.html) with a zone: the date, the time of
-// day, and the sign, the hours and the minutes of the zone. RFC 3339 is one of its forms. Ruby and others write the
-// zone without a colon.
+// timestamp matches a YAML timestamp (https://yaml.org/type/timestamp.html) with a zone,
+// which includes RFC 3339. It captures the date, the time, and the zone's sign, hours and
+// minutes. Ruby and others omit the zone's colon.
 var timestamp = regexp.MustCompile(`^(\d{4}-\d\d?-\d\d?)(?:[Tt]|[ \t]+)(\d\d?:\d\d:\d\d(?:\.\d+)?)[ \t]*(?:[Zz]|([-+])(\d\d?):?(\d\d)?)$`)
 
 func parseTime(text string) (time.Time, error) {
@@ -202,13 +198,13 @@ func parseTime(text string) (time.Time, error) {
 		return time.Time{}, errors.New("not a timestamp with a zone")
 	}
 	date, clock, sign := parts[1], parts[2], cmp.Or(parts[3], "+")
-	hours, _ := strconv.Atoi(parts[4]) // 0 for the zone Z
+	hours, _ := strconv.Atoi(parts[4]) // zero for Z
 	minutes, _ := strconv.Atoi(parts[5])
 	t, err := time.Parse("2006-1-2 15:04:05 -07:00", fmt.Sprintf("%s %s %s%02d:%02d", date, clock, sign, hours, minutes))
 	return t.UTC(), err
 }
 
-// FormatDuration returns a duration as people write it: 24h, not 24h0m0s.
+// FormatDuration formats d without trailing zero units: 24h, not 24h0m0s.
 func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
