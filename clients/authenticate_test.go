@@ -104,8 +104,8 @@ func TestAuthenticateCostsTheSame(t *testing.T) {
 		return time.Since(start)
 	}
 	for _, id := range []string{"unknown", "none"} {
-		// The machine may be busy with other work. So the two cases are measured in turn, and the shortest
-		// of 15 times counts for each. If they differ, more measurements show whether that was by chance.
+		// The machine may be busy, so interleave the cases, take the fastest of 15 runs, and
+		// retry if they differ.
 		known, other := time.Hour, time.Hour
 		isMuchShorter := true
 		for attempt := 0; isMuchShorter && attempt < 10; attempt++ {

@@ -55,8 +55,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// If AddSecret does not refuse a file, it may only insert text: all of the file must still be there, in the same
-// order.
+// A successful AddSecret may only insert text: the input must be a subsequence of the output.
 func FuzzAddSecret(f *testing.F) {
 	_, hash := clients.NewSecret()
 	old := clients.Hash("old")
@@ -82,7 +81,7 @@ func FuzzAddSecret(f *testing.F) {
 			t.Errorf("lost %q from\n%s\nin\n%s", rest, text, changed)
 		}
 		cfg := config(t, changed)
-		cfg.MaxTTLs = nil // any ring and ttl will do
+		cfg.MaxTTLs = nil // allow any ring and ttl
 		if _, err := openWith(cfg); err != nil {
 			t.Errorf("%v\n%s", err, changed)
 		}
@@ -98,7 +97,7 @@ func checkRefusal(t *testing.T, text string, err error) {
 		t.Fatal("rejected without a violation")
 	}
 	lines := strings.Count(text, "\n") + 1
-	lastLine := lines + 1 // a violation at the end of the text may have the number of the next line
+	lastLine := lines + 1 // a violation at EOF may be on the next line
 	for _, v := range list {
 		if v.Problem == "" || v.Remedy == "" {
 			t.Errorf("incomplete: %+v", v)

@@ -144,7 +144,7 @@ func TestReloadWithKeys(t *testing.T) {
 		replace(t, w.path, "clients: [{id: a}, {id: k, keys: {file: keys.json}}]")
 		w.untilRefused(1, "no such file")
 		replace(t, keys, `{"kty": "OKP", `)
-		w.untilRefused(2, "neither a JWK set")
+		w.untilRefused(2, "neither a JWKS")
 		replace(t, keys, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
 		w.until("k is active", w.has("k"))
 
