@@ -19,7 +19,7 @@ var noon = time.Date(2026, 11, 27, 12, 0, 0, 123456789, time.UTC)
 
 const hash = "ncHHZb4u-dU2fm0oi4ITH2oU5057bLqP4yvIsOiXdag"
 
-// records has a record of each event, with all members that it can have.
+// records has an example of each event, with all its fields set.
 var records = []audit.Record{
 	{Event: audit.EventStart, Build: "v1", Torn: 3},
 	{Event: audit.EventStop},
@@ -68,7 +68,7 @@ func TestAppend(t *testing.T) {
 			isNull := bytes.HasSuffix(line, []byte(`,"prev":null}`))
 			wantNull := prev == ""
 			if isNull != wantNull {
-				t.Errorf("the record before has the hash %q, and this one is %s", prev, line)
+				t.Errorf("with Prev %q, got line %s", prev, line)
 			}
 		}
 		seen[r.Event] = true
@@ -80,7 +80,7 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-func TestAppendAnything(t *testing.T) {
+func TestAppendRoundTrips(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := audit.Record{
 			V: 1, Seq: rapid.Uint64Range(1, math.MaxInt64).Draw(t, "seq"),
@@ -102,18 +102,18 @@ func TestAppendAnything(t *testing.T) {
 	})
 }
 
-// If the schema accepted these lines, the other tests would prove nothing.
-func TestSchemaRefuses(t *testing.T) {
+// The other tests would prove nothing if the schema accepted these lines.
+func TestSchemaRejectsInvalidRecords(t *testing.T) {
 	for name, line := range map[string]string{
-		"empty":             `{}`,
-		"a later version":   `{"v":2,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r","event":"stop","prev":null}`,
-		"an unknown member": `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r","event":"stop","token":"x","prev":null}`,
-		"missing members":   `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r","event":"token","prev":null}`,
+		"empty":           `{}`,
+		"later version":   `{"v":2,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r","event":"stop","prev":null}`,
+		"unknown member":  `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r","event":"stop","token":"x","prev":null}`,
+		"missing members": `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r","event":"token","prev":null}`,
 	} {
 		counter := &errorCounter{TB: t}
 		schematest.Check(counter, []byte(line))
 		if counter.n == 0 {
-			t.Errorf("%s: the schema takes it for a record: %s", name, line)
+			t.Errorf("%s: the schema accepted %s", name, line)
 		}
 	}
 }

@@ -2,8 +2,7 @@ package journal
 
 import "io"
 
-// OpenFile returns the writer of a file of records. Tests write parts of records to it, as happens when a
-// disk becomes full.
+// OpenFile exposes the file writer so that tests can simulate partial writes.
 func OpenFile(cfg Config) (io.Writer, error) {
 	cfg.defaults()
 	f, _, err := openFile(cfg)

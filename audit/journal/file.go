@@ -18,49 +18,48 @@ import (
 	"signet/audit"
 )
 
-// Fsync says when records must be on disk. The values are those of Redis's appendfsync.
+// Fsync selects when records are synced to disk. The values match Redis's appendfsync.
 type Fsync string
 
-// The values. With each of them, no record is lost if only the process dies. If the machine dies,
-// the records that are not on disk are lost. Then `signet audit reconcile` reports the signatures
-// of these records as undeclared.
+// No policy loses records if only the process crashes. If the host crashes, unsynced records are
+// lost, and `signet audit reconcile` reports their signatures as undeclared_signature.
 const (
-	Always      Fsync = "always"   // before Vault is asked. Batches share one fsync
-	EverySecond Fsync = "everysec" // at most a second later
-	Never       Fsync = "no"       // when the operating system decides
+	Always      Fsync = "always"   // before signing; concurrent batches share an fsync
+	EverySecond Fsync = "everysec" // within a second
+	Never       Fsync = "no"       // left to the operating system
 )
 
-// file appends records to the file at a path. If somebody renames that file, it creates a new file
-// at the path, at most a second later. Only one goroutine may call Write.
+// A file appends records to path. If the file is renamed, it switches to a new one at path within a
+// second. Write must be called from a single goroutine.
 type file struct {
 	path string
 	now  func() time.Time
 	log  func(msg string, args ...any)
 
-	inRecord bool        // the last write ended within a record, whose rest comes next
-	checked  time.Time   // when Write last checked that the path still names this file
-	checkNow atomic.Bool // makes the next Write check that, even if the last check was just now
+	inRecord bool        // the last write stopped mid-record
+	checked  time.Time   // when Write last checked for a rename
+	checkNow atomic.Bool // forces that check on the next Write
 
-	f       *os.File     // Write replaces it after a rename, and holds syncing meanwhile
-	written atomic.Int64 // how many bytes were written since the start, to all files
+	f       *os.File     // replaced after a rename, under syncing
+	written atomic.Int64 // total bytes written, across all files
 
-	// syncing is held during an fsync, and guards the two fields below.
+	// syncing is held during an fsync and guards the fields below.
 	syncing sync.Mutex
-	// synced is the value that written had at the last fsync that succeeded. The bytes from doubtful to
-	// synced are on disk.
+	// synced is the value of written at the last successful fsync. Bytes between suspect and synced
+	// are on disk.
 	synced int64
-	// doubtful is the value that written had at the last fsync that failed. The bytes up to doubtful may not
-	// be on disk, even if a later fsync succeeded.
-	doubtful int64
+	// suspect is the value of written at the last failed fsync. Bytes up to it may not be on disk,
+	// even if a later fsync succeeds.
+	suspect int64
 }
 
-var errLocked = errors.New("another process writes to it: give each replica a file of its own")
+var errLocked = errors.New("locked by another process; give each replica its own file")
 
-// openFile opens or creates the file, and finds its last record.
+// openFile opens or creates the file and finds its last record.
 func openFile(cfg Config) (*file, tail, error) {
 	f, err := openLocked(cfg.File)
-	// A process that was just killed may still hold the lock when its supervisor starts the next
-	// process. So openFile tries again, by default for 3 seconds.
+	// A killed process may still hold the lock when its supervisor starts the next one, so retry, for
+	// 3 seconds by default.
 	deadline := time.Now().Add(3 * cfg.WriteTimeout)
 	for errors.Is(err, errLocked) && time.Now().Before(deadline) {
 		time.Sleep(min(50*time.Millisecond, cfg.WriteTimeout))
@@ -76,20 +75,20 @@ func openFile(cfg Config) (*file, tail, error) {
 	return &file{path: cfg.File, now: cfg.Now, log: cfg.Logger.Warn, checked: cfg.Now(), f: f}, last, nil
 }
 
-// ErrNotRegular means that the path leads to a device, a pipe, a socket or a directory. The end of the records
-// could not be read there.
-var ErrNotRegular = errors.New("it is not a regular file")
+// ErrNotRegular indicates that the path is a device, pipe, socket or directory, from which the last
+// record cannot be read back.
+var ErrNotRegular = errors.New("not a regular file")
 
-// openRegular opens a file. It returns an ErrNotRegular if something else than a regular file is at the path.
+// openRegular opens path, or returns ErrNotRegular if it exists but is not a regular file.
 func openRegular(path string, flags int) (*os.File, error) {
-	info, err := os.Stat(path) // if there is nothing, the file may be made; opening it shows every other error
+	info, err := os.Stat(path) // a missing file may be created; OpenFile reports any other error
 	if err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s: %w", path, ErrNotRegular)
 	}
-	return os.OpenFile(path, flags|syscall.O_NONBLOCK, 0o600) //nolint:gosec // G304: the operator names it. Non-blocking, not to hang on a FIFO
+	return os.OpenFile(path, flags|syscall.O_NONBLOCK, 0o600) //nolint:gosec // G304: the path is configured. O_NONBLOCK avoids hanging on a FIFO
 }
 
-// openLocked opens or creates a file, and locks it for this process.
+// openLocked opens or creates a file and takes an exclusive lock on it.
 func openLocked(path string) (*os.File, error) {
 	f, err := openRegular(path, os.O_RDWR|os.O_APPEND|os.O_CREATE)
 	if err != nil {
@@ -101,8 +100,8 @@ func openLocked(path string) (*os.File, error) {
 	return f, nil
 }
 
-// Write appends b to the file. At most once a second, it first checks whether the file was renamed. After a
-// write that ended within a record, as on a full disk, it does not: the rest belongs into the same file.
+// Write appends b, first checking for a rename. It skips the check after a partial write, as on a full
+// disk, so that a record is never split across files.
 func (f *file) Write(b []byte) (int, error) {
 	if !f.inRecord {
 		if err := f.checkPath(); err != nil {
@@ -117,45 +116,43 @@ func (f *file) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// checkPath calls followPath, unless it has done so within the last second.
+// checkPath calls followPath at most once a second, unless checkNow is set.
 func (f *file) checkPath() error {
 	now := f.now()
-	wasSetBack := now.Before(f.checked) // the clock
-	isDue := now.Sub(f.checked) >= time.Second || wasSetBack
-	if f.checkNow.Swap(false) || isDue {
+	clockSetBack := now.Before(f.checked)
+	due := now.Sub(f.checked) >= time.Second || clockSetBack
+	if f.checkNow.Swap(false) || due {
 		f.checked = now
 		return f.followPath()
 	}
 	return nil
 }
 
-// followPath opens the path again if another file is there, or none. If that fails, Write continues
-// with the old file. But if the old file was deleted, its records would be lost, so followPath
-// returns an error.
+// followPath reopens the path if it no longer names the open file. If that fails, writing continues to
+// the old file, unless it was deleted, in which case records would be lost and followPath fails.
 func (f *file) followPath() error {
-	own, err := f.f.Stat()
+	current, err := f.f.Stat()
 	if err != nil {
 		return err
 	}
 	named, err := os.Stat(f.path)
-	if err == nil && os.SameFile(own, named) {
+	if err == nil && os.SameFile(current, named) {
 		return nil
 	}
 	err = f.reopen()
 	if err == nil {
 		return nil
 	}
-	stat, ok := own.Sys().(*syscall.Stat_t)
-	isDeleted := ok && stat.Nlink == 0 // no path leads to the file any more
-	if isDeleted {
+	stat, ok := current.Sys().(*syscall.Stat_t)
+	deleted := ok && stat.Nlink == 0
+	if deleted {
 		return fmt.Errorf("the file was deleted: %w", err)
 	}
-	f.log("the file of the issuance records was renamed, and no new one can be opened: the old one is written on", "error", err)
+	f.log("cannot open a new issuance record file after a rename; still writing to the old file", "error", err)
 	return nil
 }
 
-// reopen opens or creates the file that is now at the path, and writes to it from then on. It calls
-// fsync for the old file, and closes it.
+// reopen switches to the file now at the path, then syncs and closes the old one.
 func (f *file) reopen() error {
 	next, err := openLocked(f.path)
 	if err != nil {
@@ -165,101 +162,99 @@ func (f *file) reopen() error {
 	defer f.syncing.Unlock()
 	written := f.written.Load()
 	if err := errors.Join(f.f.Sync(), f.f.Close()); err != nil {
-		f.doubtful = written
-		f.log("the last records of the renamed file may not be on disk", "error", err)
+		f.suspect = written
+		f.log("the last records in the renamed file may not be on disk", "error", err)
 	}
 	f.f = next
-	f.synced = written // the next fsync is for the new file, which has no bytes yet
+	f.synced = written // the new file has nothing to sync yet
 	return nil
 }
 
-// sync returns nil when the first upTo written bytes are on disk. Callers that wait at the same
-// time share one fsync. If that fails, sync must return an error to all of them. It cannot try
-// again: the kernel reports an error only once, and the next fsync would succeed although the bytes
-// are not on disk.
+// sync ensures that the first upTo bytes are on disk. Concurrent callers share an fsync, and must all
+// see its failure. Retrying would not be safe: the kernel reports an error only once, so the next fsync
+// would succeed even though the data was lost.
 func (f *file) sync(upTo int64) error {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()
-	if upTo <= f.doubtful {
-		return notOnDisk(errors.New("an fsync that others waited for as well has failed"))
+	if upTo <= f.suspect {
+		return notOnDisk(errors.New("a shared fsync failed"))
 	}
-	written := f.written.Load()         // read before the fsync, which may miss bytes that are written meanwhile
-	if f.synced >= min(upTo, written) { // upTo may stand for everything, which is more than was written
+	written := f.written.Load()         // before the fsync, which may miss concurrent writes
+	if f.synced >= min(upTo, written) { // upTo may be syncAll
 		return nil
 	}
 	if err := f.f.Sync(); err != nil {
-		f.doubtful = written
+		f.suspect = written
 		return notOnDisk(err)
 	}
 	f.synced = written
 	return nil
 }
 
-// everything is the argument of [file.sync] for all bytes that were written. After a failure, it makes sync
-// try again: only the bytes that are written from then on can be known to be on disk.
-const everything = math.MaxInt64
+// syncAll tells [file.sync] to sync everything written so far. It also retries after a failure, though
+// only later writes are then known to be on disk.
+const syncAll = math.MaxInt64
 
 func notOnDisk(err error) error { return fmt.Errorf("%w: not on disk: %w", ErrNotWritten, err) }
 
 func (f *file) close() error {
-	err := f.sync(everything)
+	err := f.sync(syncAll)
 	f.syncing.Lock()
 	defer f.syncing.Unlock()
 	return errors.Join(err, f.f.Close())
 }
 
-// tail describes the end of a file of records.
+// A tail describes the end of a record file.
 type tail struct {
-	seq          uint64     // the number of the last record; 0 = the file has none
+	seq          uint64     // of the last record, or 0 if there is none
 	hash         audit.Hash // of the last record
-	torn         int        // the length of the half record at the end, whose writer died; 0 = there is none
-	unterminated bool       // the last line has no newline; it may be half a record or a whole one
+	torn         int        // length of a trailing partial record, if any
+	unterminated bool       // the last line, complete or not, has no newline
 }
 
-// maxLine is more than the length of any record. The longest inputs have about 8 KiB: the custom claims
-// of a token have at most 4 KiB, and are encoded in base64 twice.
+// maxLine exceeds the length of any record. The largest inputs are about 8 KiB: up to 4 KiB of custom
+// claims, base64-encoded twice.
 const maxLine = 1 << 20
 
-// ErrNotJournal means that the file belongs to another program, so no records are written to it.
-var ErrNotJournal = errors.New("it does not end in an issuance record: move it away, or name another file")
+// ErrNotJournal indicates that the file belongs to another program and must not be written to.
+var ErrNotJournal = errors.New("the file does not end in an issuance record; move it or configure a different file")
 
-// CheckFile returns an [ErrNotRegular] or an [ErrNotJournal] if [Open] would refuse the file at path because of what
-// it is, or of its text. Other errors mean that the file could not be read. CheckFile changes nothing, and a
-// replica may be writing to the file.
+// CheckFile returns [ErrNotRegular] or [ErrNotJournal] if [Open] would reject path for its type or
+// contents. Any other error means that it could not be read. CheckFile is read-only and safe to call
+// while a replica is writing.
 func CheckFile(path string) error {
 	f, err := openRegular(path, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // read-only
 	if _, err := readTail(f); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
 }
 
-// readTail finds the last record of a file. Half a record may follow it, if a process or the
-// machine died during a write. If the file ends in anything else, it belongs to another program,
-// and readTail returns ErrNotJournal.
+// readTail finds the last record in f. A partial record left by a crash may follow it. If f ends in
+// anything else, readTail returns ErrNotJournal.
 func readTail(f *os.File) (tail, error) {
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {
 		return tail{}, err
 	}
-	from := max(0, info.Size()-2*maxLine) // enough for a whole record, and half a record behind it
+	from := max(0, info.Size()-2*maxLine) // enough for a complete record and a partial one
 	b := make([]byte, info.Size()-from)
 	if _, err := f.ReadAt(b, from); err != nil && !errors.Is(err, io.EOF) {
-		return tail{}, fmt.Errorf("reading its end: %w", err)
+		return tail{}, fmt.Errorf("reading the end of the file: %w", err)
 	}
 	lastNewline := bytes.LastIndexByte(b, '\n') + 1
 	whole, rest := b[:lastNewline], b[lastNewline:]
-	if t, err := tailOf(rest); err == nil { // a whole record that only lacks its newline
+	if t, err := tailOf(rest); err == nil { // complete except for its newline
 		t.unterminated = true
 		return t, nil
 	}
-	if len(whole) == 0 { // there is only one line, or the last line is longer than any record
-		isTooLong := from > 0
-		if isTooLong || !halfWritten(rest) {
+	if len(whole) == 0 { // a single line, or a last line longer than any record
+		tooLong := from > 0
+		if tooLong || !isPartial(rest) {
 			return tail{}, ErrNotJournal
 		}
 	}
@@ -269,16 +264,15 @@ func readTail(f *os.File) (tail, error) {
 	return t, err
 }
 
-// lastRecord finds the last record in a text of whole lines. It skips half records. There may be
-// several of them, because a process can die while it writes its start record behind another half
-// record.
+// lastRecord finds the last complete record in b, which holds whole lines. It may have to skip several
+// partial records, since a restarted process can crash again while writing its start record.
 func lastRecord(b []byte) (tail, error) {
 	for _, line := range slices.Backward(bytes.Split(b, []byte{'\n'})) {
 		if len(line) == 0 {
 			continue
 		}
 		t, err := tailOf(line)
-		if err != nil && halfWritten(line) {
+		if err != nil && isPartial(line) {
 			continue
 		}
 		return t, err
@@ -286,15 +280,13 @@ func lastRecord(b []byte) (tail, error) {
 	return tail{}, nil
 }
 
-// halfWritten reports whether a line may be half a record, or a record that was lost with the
-// power: then the file has NUL bytes, because the file system had reserved the space but not yet
-// written to it.
-func halfWritten(line []byte) bool {
+// isPartial reports whether line could be a truncated record. After a power loss that includes a run of
+// NUL bytes, in space the file system had allocated but not yet written.
+func isPartial(line []byte) bool {
 	return bytes.HasPrefix(line, []byte(`{"v":`)) || len(bytes.Trim(line, "\x00")) == 0
 }
 
-// tailOf returns the tail of a file whose last line is this record, or ErrNotJournal if the line is no
-// record.
+// tailOf returns the tail of a file that ends with line, or ErrNotJournal if line is not a record.
 func tailOf(line []byte) (tail, error) {
 	var r audit.Record
 	if err := json.Unmarshal(line, &r); err != nil || r.V != audit.Version || r.Seq == 0 {

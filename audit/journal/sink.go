@@ -7,43 +7,39 @@ import (
 	"time"
 )
 
-// errBlocked says that a write has not returned in time. The reader of a pipe may have stopped
-// reading, or a file server may not answer. The journal puts the name of the sink before the text.
-var errBlocked = errors.New("it takes nothing: a write has not come back")
+// errBlocked indicates a write timeout, as when a pipe's reader stalls or a file server hangs. The journal
+// prefixes it with the sink's name.
+var errBlocked = errors.New("write timed out")
 
-// sink writes to the file or to standard output. Each sink gets every record. A write can block for
-// ever, so a goroutine does the writing, one write at a time, and the caller waits for it no longer
-// than patience.
+// A sink delivers every record to the file or to standard output. Writes can block forever, so a goroutine
+// performs them one at a time while the caller waits for at most timeout.
 type sink struct {
-	name     string
-	patience time.Duration
+	name    string
+	timeout time.Duration
 
 	writes  chan []byte      // to the goroutine
 	results chan writeResult // from the goroutine
-	blocked bool             // the last write has not returned yet, so its bytes must not be changed
+	blocked bool             // the last write is still running, so its buffer must not be modified
 
-	// owed has the bytes of records that are in the hash chain, but could not be written. They must
-	// be written before anything else. While a write to this sink is blocked, owed is empty: only
-	// the result of that write will say which bytes are left, and the journal adds no records until
-	// then.
-	owed []byte
+	// backlog holds bytes that are in the hash chain but not yet written. They must be written before
+	// anything else. It is empty while a write is blocked, because the remainder is unknown until that write
+	// returns; the journal adds no records in the meantime.
+	backlog []byte
 }
 
-// writeResult is the result of a write. rest has the bytes that were not written, and err is the
-// reason. If all bytes were written, both are empty.
+// A writeResult holds the unwritten remainder of a write, if any, and the reason for it.
 type writeResult struct {
 	rest []byte
 	err  error
 }
 
-// newSink returns a sink for a writer. To end its goroutine, the caller must close the channel
-// writes.
-func newSink(name string, w io.Writer, patience time.Duration) *sink {
-	s := &sink{name: name, patience: patience, writes: make(chan []byte), results: make(chan writeResult, 1)}
+// newSink starts a sink for w. Close its writes channel to stop it.
+func newSink(name string, w io.Writer, timeout time.Duration) *sink {
+	s := &sink{name: name, timeout: timeout, writes: make(chan []byte), results: make(chan writeResult, 1)}
 	go func() {
 		for b := range s.writes {
 			n, err := w.Write(b)
-			written := max(0, min(n, len(b))) // in case the writer returns an impossible number
+			written := max(0, min(n, len(b))) // guards against an out-of-range count
 			rest := bytes.Clone(b[written:])
 			if len(rest) == 0 {
 				err = nil
@@ -56,36 +52,34 @@ func newSink(name string, w io.Writer, patience time.Duration) *sink {
 	return s
 }
 
-// writeOwed writes the bytes that the sink is owed. If an earlier write is still blocked, it
-// returns errBlocked at once.
-func (s *sink) writeOwed() error {
+// writeBacklog writes the backlog, or returns errBlocked immediately if an earlier write is still blocked.
+func (s *sink) writeBacklog() error {
 	if s.blocked {
 		select {
-		case result := <-s.results: // its error does not matter, because the bytes that are left are written again
+		case result := <-s.results: // ignore its error, since the remainder is retried
 			s.blocked = false
-			s.owed = result.rest
+			s.backlog = result.rest
 		default:
 			return errBlocked
 		}
 	}
-	if len(s.owed) == 0 {
+	if len(s.backlog) == 0 {
 		return nil
 	}
-	owed := s.owed
-	s.owed = nil
-	return s.write(owed)
+	backlog := s.backlog
+	s.backlog = nil
+	return s.write(backlog)
 }
 
-// write writes b, and keeps in owed the bytes that cannot be written. It must not be called while
-// the sink is owed anything. If write returns errBlocked, the caller must not change the memory of
-// b any more, because the goroutine may still be writing it.
+// write writes b and saves any remainder as the backlog, which must be empty on entry. After errBlocked the
+// caller must not modify b, which the goroutine may still be using.
 func (s *sink) write(b []byte) error {
 	s.writes <- b
-	timer := time.NewTimer(s.patience)
+	timer := time.NewTimer(s.timeout)
 	defer timer.Stop()
 	select {
 	case result := <-s.results:
-		s.owed = result.rest
+		s.backlog = result.rest
 		return result.err
 	case <-timer.C:
 		s.blocked = true
@@ -93,6 +87,5 @@ func (s *sink) write(b []byte) error {
 	}
 }
 
-// isBehind reports whether the sink lacks bytes of the chain, or may lack them because its last write
-// has not returned yet.
-func (s *sink) isBehind() bool { return s.blocked || len(s.owed) > 0 }
+// isBehind reports whether the sink has a backlog or a blocked write.
+func (s *sink) isBehind() bool { return s.blocked || len(s.backlog) > 0 }

@@ -1,4 +1,4 @@
-// Package recordstest writes issuance records for tests.
+// Package recordstest builds issuance records for tests.
 package recordstest
 
 import (
@@ -10,19 +10,16 @@ import (
 	"signet/audit"
 )
 
-// Chain has the records of one replica. Each record has the hash of the record before it. To begin a
-// chain, set only Replica.
+// A Chain is one replica's hash chain of records. To start one, set only Replica.
 type Chain struct {
 	Replica string
-	Seq     uint64 // the number of the last record
+	Seq     uint64 // of the last record
 	Lines   []string
 
-	lastHash string // of the last record
+	lastHash string
 }
 
-// Add adds a record to the chain. Like a journal, it sets the record's number, the hash of the
-// record before it, and the other members that every record has. It returns the record with these
-// members.
+// Add fills in r's common fields as a journal would, appends it to the chain and returns it.
 func (c *Chain) Add(at time.Time, r audit.Record) audit.Record {
 	c.Seq++
 	r.V, r.Seq, r.Time, r.Replica, r.Prev = audit.Version, c.Seq, at, c.Replica, c.lastHash
@@ -32,9 +29,8 @@ func (c *Chain) Add(at time.Time, r audit.Record) audit.Record {
 	return r
 }
 
-// Restart makes the next record the first one of another chain. A replica begins another chain if it
-// starts without a file of earlier records.
+// Restart starts a new chain, as a replica does when it has no existing record file.
 func (c *Chain) Restart() { c.Seq, c.lastHash = 0, "" }
 
-// Text returns all lines, each with its newline.
+// Text returns all lines, each terminated by a newline.
 func (c *Chain) Text() string { return strings.Join(append(slices.Clone(c.Lines), ""), "\n") }

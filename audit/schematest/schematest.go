@@ -1,5 +1,4 @@
-// Package schematest checks issuance records against their schema in docs/, for the tests of
-// all packages that write records.
+// Package schematest lets tests validate issuance records against the published schema.
 package schematest
 
 import (
@@ -14,7 +13,7 @@ import (
 	"signet/docs"
 )
 
-// schema returns docs/audit-record.v1.schema.json, compiled.
+// schema returns the compiled docs/audit-record.v1.schema.json.
 var schema = sync.OnceValues(func() (*jsonschema.Schema, error) {
 	text, err := jsonschema.UnmarshalJSON(bytes.NewReader(docs.AuditRecord))
 	if err != nil {
@@ -27,7 +26,7 @@ var schema = sync.OnceValues(func() (*jsonschema.Schema, error) {
 	return c.Compile("audit-record.v1.schema.json")
 })
 
-// Check fails the test for every line that does not fit the schema.
+// Check reports an error for each line that violates the schema.
 func Check(t testing.TB, lines []byte) {
 	t.Helper()
 	s, err := schema()
@@ -37,30 +36,30 @@ func Check(t testing.TB, lines []byte) {
 	for line := range bytes.Lines(lines) {
 		record, err := jsonschema.UnmarshalJSON(bytes.NewReader(line))
 		if err != nil {
-			t.Errorf("no JSON: %s%v", line, err)
+			t.Errorf("invalid JSON: %s%v", line, err)
 			continue
 		}
 		if err := s.Validate(record); err != nil {
-			t.Errorf("it does not fit the schema: %s%v", line, err)
+			t.Errorf("record violates the schema: %s%v", line, err)
 		}
 	}
 }
 
-// Recorder takes the place of a journal in tests. It keeps the noted records in memory.
+// A Recorder is an in-memory fake for a journal.
 type Recorder struct {
 	mu  sync.Mutex
 	all []audit.Record
 }
 
-// Emit keeps a record.
+// Emit stores r.
 func (n *Recorder) Emit(r audit.Record) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.all = append(n.all, r)
 }
 
-// Take returns the records that were noted since the last Take. It fails the test if one of them
-// does not fit the schema. For that check, it adds the members that a journal would add.
+// Take returns the records emitted since the last call. It validates each against the schema, after adding
+// the fields that a journal would.
 func (n *Recorder) Take(t testing.TB) []audit.Record {
 	t.Helper()
 	n.mu.Lock()

@@ -1,0 +1,98 @@
+package journal
+
+import (
+	"encoding/base64"
+	"slices"
+	"strings"
+	"time"
+
+	"signet/audit"
+	"signet/signer"
+)
+
+// RecordIntent writes an intent record for each signature in a batch. It returns the batch ID and
+// the reference to send to Vault with each signature. If it fails, the batch must not be sent.
+//
+// Vault copies the references to its audit log. A token's reference is its jti. A canary's is the
+// hash of the preceding record, which anchors the chain in Vault's log: earlier records cannot be
+// altered without breaking the match.
+func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references []string, err error) {
+	id, references, upTo, err := j.writeIntents(batch)
+	// Only Always requires the records to be on disk before signing.
+	if err != nil || j.file == nil || j.cfg.Fsync != Always {
+		return id, references, err
+	}
+	if err := j.file.sync(upTo); err != nil {
+		// The intent records are in the chain but will not be signed, so they need an outcome.
+		j.RecordOutcome(id, "", discarded(len(batch)))
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.report(err) // after RecordOutcome, whose write may have reported success
+		return 0, nil, err
+	}
+	return id, references, nil
+}
+
+// writeIntents writes a batch's intent records. upTo is the byte count that must be synced before
+// signing. It is read under j.mu because, if it included a later batch, [file.sync] could miss a
+// failed fsync of this one.
+func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references []string, upTo int64, err error) {
+	now := j.cfg.Now()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.gather()
+	first := j.seq + uint64(len(j.queue)) + 1 // the queued records come first
+	records := make([]audit.Record, len(batch))
+	for i, request := range batch {
+		records[i] = request.Record
+		records[i].Time = now
+		records[i].Batch = first
+		records[i].Input = base64.StdEncoding.EncodeToString(request.Sent) // exactly as sent to Vault
+	}
+	if err := j.write(records); err != nil {
+		// After a partial write, the whole batch stays in the chain and needs an outcome.
+		inChain := j.seq >= first
+		if inChain {
+			j.queue = append(j.queue, outcomeRecord(first, "", discarded(len(batch)), now))
+		}
+		return 0, nil, 0, err
+	}
+	references = make([]string, len(batch))
+	for i, request := range batch {
+		references[i] = request.Record.JTI
+		if request.Record.Event == audit.EventCanary {
+			references[i] = records[i].Prev
+		}
+	}
+	if j.file != nil {
+		upTo = j.file.written.Load()
+	}
+	return first, references, upTo, nil
+}
+
+// RecordOutcome records one outcome per intent record in a batch, in order. requestID is Vault's
+// request ID, or empty if Vault did not respond.
+func (j *Journal) RecordOutcome(batch uint64, requestID string, outcomes []audit.Outcome) {
+	r := outcomeRecord(batch, requestID, outcomes, j.cfg.Now())
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.queue = append(j.queue, r) // stays queued until it can be written
+	_ = j.write(nil)             // already logged and counted
+}
+
+// outcomeRecord builds a batch's outcome record. It sets Outcome if all outcomes are equal, and
+// Outcomes otherwise.
+func outcomeRecord(batch uint64, requestID string, outcomes []audit.Outcome, now time.Time) audit.Record {
+	r := audit.Record{Time: now, Event: audit.EventBatch, Batch: batch, Items: len(outcomes), RequestID: strings.ToValidUTF8(requestID, "?")}
+	if slices.ContainsFunc(outcomes, func(o audit.Outcome) bool { return o != outcomes[0] }) {
+		r.Outcomes = slices.Clone(outcomes)
+	} else {
+		r.Outcome = outcomes[0]
+	}
+	return r
+}
+
+// discarded returns the outcomes for n intent records that were never sent to Vault.
+func discarded(n int) []audit.Outcome {
+	return slices.Repeat([]audit.Outcome{audit.OutcomeDiscarded}, n)
+}
