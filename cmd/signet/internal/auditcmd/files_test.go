@@ -39,7 +39,7 @@ func TestReportOutSparesConfigurationAndRecords(t *testing.T) {
 		"live.jsonl.commands":              "issuance records",
 		"other-replica":                    "issuance records",
 	} {
-		clitest.WantTexts(t, report(clitest.ExitUsage, "--out", out), want)
+		clitest.WantContains(t, report(clitest.ExitUsage, "--out", out), want)
 	}
 	for _, format := range []string{formatHTML, formatJSON, formatCSV, formatHTML} { // each replaces the one before
 		report(0, "--format", format, "--out", "report")
@@ -52,11 +52,11 @@ func TestOversizedFlagFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, stderr := newAuditFixture(t, clearLog).reconcile(1, "--accept", huge)
-	clitest.WantTexts(t, stderr, "--accept "+huge, "the limit is 64 MiB")
+	clitest.WantContains(t, stderr, "--accept "+huge, "the limit is 64 MiB")
 
 	f := newTraceFixture(t, clearLog)
 	_, stderr = f.trace(1, f.token, "-", "--vault-log", f.logPath, "--jwks", huge)
-	clitest.WantTexts(t, stderr, "--jwks "+huge, "the limit is 1 MiB")
+	clitest.WantContains(t, stderr, "--jwks "+huge, "the limit is 1 MiB")
 }
 
 func TestFindingDatedYear9999IsPrinted(t *testing.T) {
@@ -68,7 +68,7 @@ func TestFindingDatedYear9999IsPrinted(t *testing.T) {
 	f.signUndeclared("second")
 	f.issue(5)
 	stdout, _ := f.reconcile(3)
-	clitest.WantTexts(t, stdout, "undeclared_signature: 2")
+	clitest.WantContains(t, stdout, "undeclared_signature: 2")
 	f.reconcile(3, "-o", "json")
 	signet.Run(t, 3, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "report.html")
 }

@@ -47,10 +47,10 @@ func TestJournalWithoutLongLines(t *testing.T) {
 	f.vaultLog.Reset()
 	f.vaultLog.WriteString(withTheft)
 	stdout, _ := f.reconcile(clitest.ExitFailed)
-	clitest.WantTexts(t, stdout, "damaged_log: 2\n", "journalctl --all")
+	clitest.WantContains(t, stdout, "damaged_log: 2\n", "journalctl --all")
 
 	f.vaultLog.Reset()
 	f.vaultLog.WriteString(honest)
 	stdout, _ = f.reconcile(clitest.ExitOK)
-	clitest.WantTexts(t, stdout, "no findings")
+	clitest.WantContains(t, stdout, "no findings")
 }

@@ -155,7 +155,7 @@ func (f *auditFixture) reconcile(wantCode int, args ...string) (stdout, stderr s
 func TestAuditReconcile(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	stdout, stderr := f.reconcile(clitest.ExitOK)
-	clitest.WantTexts(t, stdout,
+	clitest.WantContains(t, stdout,
 		"Vault's log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, chains: 1\n",
 		"signet-1: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, 11 records, chain whole", // the start, and two for each token
 		"5 signatures, 5 declarations: 0 honest retries",
@@ -168,7 +168,7 @@ func TestAuditReconcile(t *testing.T) {
 	const red = "\x1b[31m" // a terminal would print in red from here on
 	f.signUndeclared(red + "red")
 	stdout, _ = f.reconcile(clitest.ExitFound)
-	clitest.WantTexts(t, stdout, "undeclared_signature: 1\n", "the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  signed by Vault, and no record declares it", "\n1 finding from ")
+	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  signed by Vault, and no record declares it", "\n1 finding from ")
 	if strings.Contains(stdout, "\x1b") {
 		t.Errorf("%q has control characters", stdout)
 	}
@@ -190,13 +190,13 @@ func TestAuditReconcile(t *testing.T) {
 	for _, reason := range []string{" # ours", ",ours", " , # ours"} {
 		f.writeFile("accepted", byteOrderMark+result.Findings[0].RequestID+reason+"\n# looked at\n\n")
 		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted")
-		clitest.WantTexts(t, stdout,
+		clitest.WantContains(t, stdout,
 			"REASON  FOUND\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault, and no record declares it\n",
 			"1 accepted\njudged by signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\nno findings",
 		)
 	}
 	stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted", "-o", "json")
-	clitest.WantTexts(t, stdout, `"reason": "ours"`, `"sha256": "`+f.hashOf("accepted"))
+	clitest.WantContains(t, stdout, `"reason": "ours"`, `"sha256": "`+f.hashOf("accepted"))
 
 	// At this time, the undeclared signature was not made yet.
 	f.reconcile(clitest.ExitOK, "--until", "2026-03-01T12:00:49Z")
@@ -207,15 +207,15 @@ func TestAuditReconcile(t *testing.T) {
 func TestReplicasFlag(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
-	clitest.WantTexts(t, stdout, "the records are those of signet-1: whether others ran is not known, unless --replicas names all")
+	clitest.WantContains(t, stdout, "the records are those of signet-1: whether others ran is not known, unless --replicas names all")
 	f.reconcile(clitest.ExitOK, "--replicas", "signet-1")
 	stdout, _ = f.reconcile(clitest.ExitFailed, "--replicas", "signet-1,signet-2")
-	clitest.WantTexts(t, stdout, "--replicas names signet-2, and no given record is of it in this time")
+	clitest.WantContains(t, stdout, "--replicas names signet-2, and no given record is of it in this time")
 	stdout, _ = f.reconcile(clitest.ExitFailed, "--replicas", "signet-2")
-	clitest.WantTexts(t, stdout, "there are records of signet-1, which --replicas does not name")
+	clitest.WantContains(t, stdout, "there are records of signet-1, which --replicas does not name")
 	for _, empty := range []string{"", "signet-1,"} {
 		_, stderr := f.reconcile(clitest.ExitUsage, "--replicas", empty)
-		clitest.WantTexts(t, stderr, "--replicas has an empty name")
+		clitest.WantContains(t, stderr, "--replicas has an empty name")
 	}
 }
 
@@ -228,7 +228,7 @@ func TestCommandsToEndLogins(t *testing.T) {
 		f.sign("dGhpZWY=", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)
-	clitest.WantTexts(t, stdout,
+	clitest.WantContains(t, stdout,
 		"the issuer (signet-issuer) of app1 ",
 		"\n  signet vault secret-id revoke --for app1 --config signet.yaml\n",
 		`--for 'a'\''; reboot #' --config`,
@@ -248,7 +248,7 @@ func TestAcceptFile(t *testing.T) {
 	}
 	f.writeFile("accepted", "undeclared_signature\n")
 	_, stderr := f.reconcile(clitest.ExitFound, "--accept", "accepted")
-	clitest.WantTexts(t, stderr, "note: --accept: no line of the file is the id of a finding")
+	clitest.WantContains(t, stderr, "note: --accept: no line of the file is the id of a finding")
 }
 
 // TestAuditFindsRecords: without --records, the commands read audit.file and its rotated files, but not the file
@@ -260,9 +260,9 @@ func TestAuditFindsRecords(t *testing.T) {
 	f.writeFile("records2", "another file")
 
 	stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "reconcile", "--vault-log", "audit.log")
-	clitest.WantTexts(t, stdout, "5 declarations")
+	clitest.WantContains(t, stdout, "5 declarations")
 	stdout, _ = signet.Run(t, clitest.ExitOK, "audit", "trace", "jti-3", "--vault-log", "audit.log")
-	clitest.WantTexts(t, stdout, "shop")
+	clitest.WantContains(t, stdout, "shop")
 	if got := f.reportComparison(clitest.ExitOK); got.Verdict != string(reconcile.Clean) {
 		t.Errorf("%+v, want the verdict %s", got, reconcile.Clean)
 	}
@@ -308,9 +308,9 @@ func TestReportOfHashedLog(t *testing.T) {
 	f.writeLogs()
 	args := []string{"audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "json"}
 	stdout, _ := signet.Run(t, clitest.ExitOK, args...)
-	clitest.WantTexts(t, stdout, `"verdict": "not_compared"`, "--reconcile compares it")
+	clitest.WantContains(t, stdout, `"verdict": "not_compared"`, "--reconcile compares it")
 	stdout, _ = signet.Run(t, clitest.ExitOK, append(args, "--reconcile")...)
-	clitest.WantTexts(t, stdout, `"verdict": "clean"`)
+	clitest.WantContains(t, stdout, `"verdict": "clean"`)
 }
 
 // TestTimeline adds 103 undeclared signatures by one login, and one by each of 103 others. The first must be one row with
@@ -325,7 +325,7 @@ func TestTimeline(t *testing.T) {
 		f.sign("dGhpZWY=", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)
-	clitest.WantTexts(t, stdout, "2026-03-01 12:00:50  2026-03-01 12:00:50  103    the issuer (signet-issuer)  10.0.0.66", "and 4 more rows; --all shows them", "undeclared_signature: 206\n")
+	clitest.WantContains(t, stdout, "2026-03-01 12:00:50  2026-03-01 12:00:50  103    the issuer (signet-issuer)  10.0.0.66", "and 4 more rows; --all shows them", "undeclared_signature: 206\n")
 	if n := strings.Count(stdout, "transit/sign/es"); n != 100 {
 		t.Errorf("%d rows are shown, want 100:\n%s", n, stdout)
 	}
@@ -345,19 +345,19 @@ func TestTimeline(t *testing.T) {
 func TestAuditReconcileOfHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
-	clitest.WantTexts(t, stdout, "5 signatures, 5 declarations")
+	clitest.WantContains(t, stdout, "5 signatures, 5 declarations")
 
 	f.signUndeclared("x")
 	stdout, stderr := f.reconcile(clitest.ExitFailed)
-	clitest.WantTexts(t, stdout, "not_judged: 1", "VAULT_TOKEN and --audit-device are missing or wrong", ", but not proven: see not_judged above")
-	clitest.WantTexts(t, stderr, "not proven")
+	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN and --audit-device are missing or wrong", ", but not proven: see not_judged above")
+	clitest.WantContains(t, stderr, "not proven")
 
 	hashingVault(t, "second")
 	t.Setenv("VAULT_TOKEN", "auditors")
 	f.reconcile(clitest.ExitFound, "--audit-device", "second")
 	f.reconcile(clitest.ExitFailed, "--audit-device", "third")
 	stdout, _ = f.reconcile(clitest.ExitFailed, "--audit-device", "forbidden")
-	clitest.WantTexts(t, stdout, "policy signet-auditor")
+	clitest.WantContains(t, stdout, "policy signet-auditor")
 }
 
 // hashingVault starts a Vault that can only hash values, and sets VAULT_ADDR to its address. For the device deviceOfLog
@@ -414,14 +414,14 @@ func TestEveryNight(t *testing.T) {
 		f.now = yesterday.Add(23 * time.Hour)
 		f.issue(5)
 		_, stderr := f.reconcile(clitest.ExitFailed, strings.Fields(flags)...)
-		clitest.WantTexts(t, stderr, "not proven")
+		clitest.WantContains(t, stderr, "not proven")
 
 		// Today somebody else has used the key. That is for the next night.
 		f.now = yesterday.Add((24 + 1) * time.Hour)
 		f.issue(6)
 		f.signUndeclared("x")
 		stdout, _ := f.reconcile(clitest.ExitOK, strings.Fields(flags)...)
-		clitest.WantTexts(t, stdout, "no findings from 2026-03-02 00:00:00 to 2026-03-03 00:00:00")
+		clitest.WantContains(t, stdout, "no findings from 2026-03-02 00:00:00 to 2026-03-03 00:00:00")
 	})
 }
 
@@ -438,7 +438,7 @@ func TestAuditOfJWTs(t *testing.T) {
 	f.requests++
 	declared := f.signJWT("app-1", withRecord)
 	stdout, _ := f.reconcile(clitest.ExitOK)
-	clitest.WantTexts(t, stdout, "imported the key github-app at", "6 signatures, 6 declarations")
+	clitest.WantContains(t, stdout, "imported the key github-app at", "6 signatures, 6 declarations")
 
 	f.now = f.now.Add(time.Second)
 	undeclared := f.signJWT("app-2", withoutRecord)
@@ -446,15 +446,15 @@ func TestAuditOfJWTs(t *testing.T) {
 	f.now = f.now.Add(time.Second)
 	f.addRecord(audit.Record{Event: audit.EventStop})
 	stdout, _ = f.reconcile(clitest.ExitFound)
-	clitest.WantTexts(t, stdout, "undeclared_signature: 1\n", "transit/sign/github-app")
+	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "transit/sign/github-app")
 
 	logs := []string{"--vault-log", "audit.log", "--records", "records*"}
 	signet.Run(t, clitest.ExitOK, append([]string{"audit", "trace", declared}, logs...)...)
 	signet.Run(t, clitest.ExitFound, append([]string{"audit", "trace", undeclared}, logs...)...)
 	stdout, _ = signet.Run(t, clitest.ExitOK, "audit", "tokens", "--ring", "github-app", "--records", "records*")
-	clitest.WantTexts(t, stdout, "app-1")
+	clitest.WantContains(t, stdout, "app-1")
 	stdout, _ = signet.Run(t, clitest.ExitFound, append([]string{"audit", "report", "--format", "csv"}, logs...)...)
-	clitest.WantTexts(t, stdout, ",tokens_by_key_version,github-app v1,1", ",key_requests,planned_import,1")
+	clitest.WantContains(t, stdout, ",tokens_by_key_version,github-app v1,1", ",key_requests,planned_import,1")
 }
 
 type declaration bool
@@ -502,7 +502,7 @@ func TestAuditReconcileOfNoLog(t *testing.T) {
 		f.vaultLog.Reset()
 		f.vaultLog.WriteString(content)
 		stdout, stderr := f.reconcile(clitest.ExitFailed)
-		clitest.WantTexts(t, stderr, wantError)
+		clitest.WantContains(t, stderr, wantError)
 		if strings.Contains(stdout, "no findings") {
 			t.Errorf("%q: %s", content, stdout)
 		}
@@ -531,10 +531,10 @@ func TestAuditReconcileUsage(t *testing.T) {
 		"surplus":                                                   {clitest.ExitUsage, "unknown argument"},
 	} {
 		_, stderr := f.reconcile(c.code, strings.Fields(args)...)
-		clitest.WantTexts(t, stderr, c.wantError)
+		clitest.WantContains(t, stderr, c.wantError)
 	}
 	_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "reconcile", "--vault-log", "x")
-	clitest.WantTexts(t, stderr, "records")
+	clitest.WantContains(t, stderr, "records")
 }
 
 func TestAuditSeenTokens(t *testing.T) {
@@ -548,16 +548,16 @@ func TestAuditSeenTokens(t *testing.T) {
 		return signet.Run(t, exitCode, slices.Concat([]string{"audit"}, args, logs)...)
 	}
 	stdout, _ := run(clitest.ExitFound, "reconcile", "--seen", "api*")
-	clitest.WantTexts(t, stdout, "no record has the token forged in api.log:2", "unknown_token: 1")
+	clitest.WantContains(t, stdout, "no record has the token forged in api.log:2", "unknown_token: 1")
 
 	f.writeFile("accepted.txt", "# Accepted by: Ada\r\njti:forged, a drill\r\n")
 	stdout, _ = run(clitest.ExitOK, "reconcile", "--seen", "api.log", "--accept", "accepted.txt")
-	clitest.WantTexts(t, stdout, "a drill (Ada)")
+	clitest.WantContains(t, stdout, "a drill (Ada)")
 	stdout, _ = run(clitest.ExitOK, "report", "--seen", "api.log", "--accept", "accepted.txt", "--format", "json")
-	clitest.WantTexts(t, stdout, `"accepted_by": "Ada"`, `"log": "seen"`, "--seen=api.log")
+	clitest.WantContains(t, stdout, `"accepted_by": "Ada"`, `"log": "seen"`, "--seen=api.log")
 
 	_, stderr := run(clitest.ExitUsage, "reconcile", "--seen", "missing.log")
-	clitest.WantTexts(t, stderr, "--seen missing.log: no such file")
+	clitest.WantContains(t, stderr, "--seen missing.log: no such file")
 }
 
 // TestFindingsThatWereOnlyCounted: a comparison keeps only the first findings of each kind, so --all must say that there
@@ -572,7 +572,7 @@ func TestFindingsThatWereOnlyCounted(t *testing.T) {
 	printed := cli.NewTable(&out)
 	writeComparison(printed, &result, 100, true)
 	_ = printed.Flush()
-	clitest.WantTexts(t, out.String(), "and 3 more of export, which were only counted")
+	clitest.WantContains(t, out.String(), "and 3 more of export, which were only counted")
 }
 
 // TestReconcileProgress: the speed of each stage must be computed from its own start. The last report of the hashing
@@ -590,7 +590,7 @@ func TestReconcileProgress(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second) // lines come at most every 2 seconds
 		report(reconcile.ReadingLog, 1<<20, 10<<20)
-		clitest.WantTexts(t, printed.String(), ": 2100 (175 a second)", ": 10 % of 10 MB ...")
+		clitest.WantContains(t, printed.String(), ": 2100 (175 a second)", ": 10 % of 10 MB ...")
 		// A speed of 0 would mean that the start of the stage was set anew at the last report.
 		if strings.Contains(printed.String(), "(0 a second)") {
 			t.Errorf("printed %s", &printed)

@@ -149,7 +149,7 @@ func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.
 		collector.Note("Key ages are not from Vault itself: %v.", err)
 		return
 	}
-	if login.IsElsewhere() {
+	if login.AddressOverridden() {
 		collector.Note("The keys were read from the Vault at %s (VAULT_ADDR), not from that of the configuration, %s.", login.Vault.Address, cfg.Vault.Address)
 	}
 	paths := transit.Paths{Mount: cfg.Vault.TransitMount}

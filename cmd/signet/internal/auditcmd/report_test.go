@@ -52,9 +52,9 @@ func TestAuditReport(t *testing.T) {
 
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
-	clitest.WantTexts(t, stdout, out+": 1 token of 1 declaration, chain intact, 0 events to look at, key ages ok")
+	clitest.WantContains(t, stdout, out+": 1 token of 1 declaration, chain intact, 0 events to look at, key ages ok")
 	// The client's name must be escaped. The age of the key must come from Vault, and have a date.
-	clitest.WantTexts(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
+	clitest.WantContains(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
 	info, err := os.Stat(out)
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestAuditReport(t *testing.T) {
 		t.Errorf("the report names clients and subjects, and has mode %v", info.Mode())
 	}
 
-	clitest.WantTexts(t, makeReport(path, "--format", "csv"), "tokens_by_client,<b>orders,1\n")
+	clitest.WantContains(t, makeReport(path, "--format", "csv"), "tokens_by_client,<b>orders,1\n")
 
 	pattern := filepath.Join(filepath.Dir(path), "rec*.jsonl")
 	stdout = makeReport(pattern, "--format", "json", "--period", "week")
@@ -114,9 +114,9 @@ func TestAuditReportOfBrokenChain(t *testing.T) {
 	filetest.Write(t, path, records.Text())
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout, stderr := signet.Run(t, clitest.ExitFound, "audit", "report", "--config", f.Config, "--records", path, "--out", out)
-	clitest.WantTexts(t, stdout, "chain broken")
-	clitest.WantTexts(t, stderr, "broken in 1 place: signet audit reconcile")
-	clitest.WantTexts(t, string(filetest.Read(t, out)), `role="alert"`)
+	clitest.WantContains(t, stdout, "chain broken")
+	clitest.WantContains(t, stderr, "broken in 1 place: signet audit reconcile")
+	clitest.WantContains(t, string(filetest.Read(t, out)), `role="alert"`)
 }
 
 // TestAuditReportOfHashedLog: without --reconcile, the report must have the command that compares the logs at its top.
@@ -124,17 +124,17 @@ func TestAuditReportOfHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
 	stdout, stderr := signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "the report.html")
-	clitest.WantTexts(t, stdout, "compared with Vault's log: not compared\n")
+	clitest.WantContains(t, stdout, "compared with Vault's log: not compared\n")
 	const command = "signet audit report --out='the report.html' --records='records*' --vault-log=audit.log --reconcile"
-	clitest.WantTexts(t, stderr, "note: the logs were not compared, for Vault's is hashed. This does it:\n  "+command+"\n")
+	clitest.WantContains(t, stderr, "note: the logs were not compared, for Vault's is hashed. This does it:\n  "+command+"\n")
 	page := string(filetest.Read(t, "the report.html"))
-	clitest.WantTexts(t, page, "The logs were not compared", html.EscapeString(command))
+	clitest.WantContains(t, page, "The logs were not compared", html.EscapeString(command))
 	if strings.Index(page, "The logs were not compared") > strings.Index(page, ">Verdict<") {
 		t.Error("the report says it only after its verdict")
 	}
 
 	_, stderr = signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "csv")
-	clitest.WantTexts(t, stderr, "--format=csv --records='records*' --vault-log=audit.log --reconcile\n")
+	clitest.WantContains(t, stderr, "--format=csv --records='records*' --vault-log=audit.log --reconcile\n")
 }
 
 // TestAuditReportOfAnotherTime: without records of its time, the report must not say that the chain is intact.
@@ -148,8 +148,8 @@ func TestAuditReportOfAnotherTime(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "report.html")
 		args := []string{"audit", "report", "--config", f.Config, "--records", path, "--out", out}
 		stdout, stderr := signet.Run(t, clitest.ExitFailed, append(args, span...)...)
-		clitest.WantTexts(t, stdout, "chain no records")
-		clitest.WantTexts(t, stderr, "give the files that do")
+		clitest.WantContains(t, stdout, "chain no records")
+		clitest.WantContains(t, stderr, "give the files that do")
 	}
 }
 
@@ -183,7 +183,7 @@ func TestAuditReportRefuses(t *testing.T) {
 	} {
 		flags := strings.Fields(strings.NewReplacer("RECORDS", recordsFile, "LOG", vaultLog, "EMPTY", empty).Replace(line))
 		stdout, stderr := signet.Run(t, c.code, append([]string{"audit", "report", "--config", f.Config}, flags...)...)
-		clitest.WantTexts(t, stderr, c.wantError)
+		clitest.WantContains(t, stderr, c.wantError)
 		if stdout != "" {
 			t.Errorf("%q: stdout: %s", line, stdout)
 		}
@@ -209,7 +209,7 @@ func TestAuditReportSparesItsInputs(t *testing.T) {
 		before := string(filetest.Read(t, c.out))
 		_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "report", "--config", f.Config,
 			"--records", recordsFile, "--vault-log", vaultLog, c.flag, c.value, "--out", c.out)
-		clitest.WantTexts(t, stderr, "is one of the files that are read")
+		clitest.WantContains(t, stderr, "is one of the files that are read")
 		if after := string(filetest.Read(t, c.out)); after != before {
 			t.Fatalf("%s %s: the file now has %.40q", c.flag, c.value, after)
 		}
@@ -256,12 +256,12 @@ func TestAuditTokens(t *testing.T) {
 		}
 	}
 	csv := list(clitest.ExitOK, "--key-version", "2", "-o", "csv")
-	clitest.WantTexts(t, csv, ",'-x,'=cmd,'@a,b https://ledger,es,2,")
+	clitest.WantContains(t, csv, ",'-x,'=cmd,'@a,b https://ledger,es,2,")
 	if !strings.HasPrefix(csv, "time,jti,") {
 		t.Errorf("the CSV does not begin with the names of its columns:\n%s", csv)
 	}
 	table := list(clitest.ExitOK, "--key-version", "1")
-	clitest.WantTexts(t, table, "jti-4")
+	clitest.WantContains(t, table, "jti-4")
 	if lines := strings.Count(table, "\n"); lines != 1+5 {
 		t.Errorf("%d lines, want the header and 5 tokens:\n%s", lines, table)
 	}

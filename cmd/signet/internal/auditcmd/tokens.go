@@ -180,7 +180,7 @@ func tokenList(format string, out io.Writer) (add func(r *audit.Record, outcome 
 			if rows == 0 {
 				t.Cells(strings.Fields(strings.ToUpper(strings.Join(columns, " "))))
 			}
-			t.Cells(cli.CellsOf(tokenValues(r, outcome)...))
+			t.Cells(cli.FormatCells(tokenValues(r, outcome)...))
 			rows++
 			if rows%1000 == 0 { // so that the first rows appear soon, and memory does not grow
 				_ = t.Flush()

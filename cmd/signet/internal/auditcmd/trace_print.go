@@ -216,7 +216,7 @@ func writeClaims(t cli.Table, all []trace.Claim) {
 		if c.Differs() {
 			mark = "DIFFERENT"
 		}
-		t.Cells(append(cli.CellsOf("  "+c.Name, c.Token, c.Record), mark))
+		t.Cells(append(cli.FormatCells("  "+c.Name, c.Token, c.Record), mark))
 	}
 	t.Row()
 }

@@ -115,13 +115,13 @@ func TestAuditTrace(t *testing.T) {
 	if !strings.HasPrefix(stdout, "SIGNED: Vault signed the token\nIts signature was not checked: ") {
 		t.Errorf("it does not begin with the verdict:\n%s", stdout)
 	}
-	clitest.WantTexts(t, stdout,
+	clitest.WantContains(t, stdout,
 		// From Vault's log, whose second line is the answer.
 		"request-1", "signet-eddsa", "approle", "127.0.0.1", "1 of 1 in the request", f.logPath+":2",
 		// From the record.
 		"shop", "user:?[31malice", "SESSION", f.recordPath+":1",
 	)
-	clitest.WantTexts(t, stderr, "there is no signet.yaml")
+	clitest.WantContains(t, stderr, "there is no signet.yaml")
 	if strings.Contains(stderr, "arguments") {
 		t.Errorf("it warns of an argument: %s", stderr)
 	}
@@ -129,7 +129,7 @@ func TestAuditTrace(t *testing.T) {
 	// A mail with the token, in two lines, and another one, which Vault did not sign.
 	other := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"EdDSA"}`)) + "." + base64.RawURLEncoding.EncodeToString([]byte(`{"jti":"other"}`)) + ".c2ln"
 	stdout, _ = f.trace(clitest.ExitFailed, "The first:\r\n"+f.token[:20]+"=\r\n"+f.token[20:]+"\r\n\r\nBearer "+other+".\r\n", "-", "--vault-log", f.logPath)
-	clitest.WantTexts(t, stdout, "TOKEN 1 OF 2, jti -jti\nSIGNED: ", "\n\nTOKEN 2 OF 2, jti other\nNOT FOUND")
+	clitest.WantContains(t, stdout, "TOKEN 1 OF 2, jti -jti\nSIGNED: ", "\n\nTOKEN 2 OF 2, jti other\nNOT FOUND")
 
 	// The token as an argument.
 	stdout, stderr = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "-o", "json", f.token)
@@ -146,16 +146,16 @@ func TestAuditTrace(t *testing.T) {
 	if !report.Found || len(report.Signatures) != 1 || report.Signatures[0].KeyVersion != 7 {
 		t.Errorf("%+v, want one signature with version 7", report)
 	}
-	clitest.WantTexts(t, stderr, "others on this host can see arguments")
+	clitest.WantContains(t, stderr, "others on this host can see arguments")
 
 	// The jti, which begins with a dash; then with the log from standard input.
 	stdout, _ = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--", "-jti")
-	clitest.WantTexts(t, stdout, "found by")
+	clitest.WantContains(t, stdout, "found by")
 	f.trace(clitest.ExitOK, string(filetest.Read(t, f.logPath)), "--vault-log", "-", "--", "-jti")
 
 	// A jti that is not in the log.
 	stdout, stderr = f.trace(clitest.ExitFailed, "", "another-jti", "--vault-log", f.logPath)
-	clitest.WantTexts(t, stderr, "no signature of it was found")
+	clitest.WantContains(t, stderr, "no signature of it was found")
 	if strings.Contains(stdout, "VAULT'S LOG") {
 		t.Errorf("it shows a signature:\n%s", stdout)
 	}
@@ -179,7 +179,7 @@ func TestTraceWithoutItsReplica(t *testing.T) {
 	if want := "SIGNED, PERHAPS OUTSIDE SIGNET: no given record declares the token"; verdict != want {
 		t.Errorf("%s, want %s", verdict, want)
 	}
-	clitest.WantTexts(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records of that time were given of signet-2: give those of all other replicas")
+	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records of that time were given of signet-2: give those of all other replicas")
 
 	// They issue no tokens, so nothing can be compared. They may have revoked the token.
 	ofCommands := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
@@ -207,15 +207,15 @@ func TestTraceChangedSignature(t *testing.T) {
 	args := []string{"-", "--vault-log", f.logPath, "--records", f.recordPath, "--jwks", filetest.New(t, "keys.json", keys)}
 
 	stdout, _ := f.trace(clitest.ExitOK, genuine, args...)
-	clitest.WantTexts(t, stdout, "SIGNED: Vault signed the token\nIts signature is valid, ")
+	clitest.WantContains(t, stdout, "SIGNED: Vault signed the token\nIts signature is valid, ")
 
 	changed := signed + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte("another text")))
 	stdout, stderr := f.trace(clitest.ExitFound, changed, args...)
-	clitest.WantTexts(t, stdout, "NOT GENUINE: the token's signature is not valid, although Vault signed its header and claims\n")
-	clitest.WantTexts(t, stderr, "the token's signature is not valid")
+	clitest.WantContains(t, stdout, "NOT GENUINE: the token's signature is not valid, although Vault signed its header and claims\n")
+	clitest.WantContains(t, stderr, "the token's signature is not valid")
 
 	stdout, _ = f.trace(clitest.ExitOK, genuine[:len(genuine)-5], args...)
-	clitest.WantTexts(t, stdout, "Its signature was not checked: its signature has not the length of EdDSA: copy the whole token")
+	clitest.WantContains(t, stdout, "Its signature was not checked: its signature has not the length of EdDSA: copy the whole token")
 }
 
 // TestTraceBackToLogin: a session began with a login at another issuer. The output must name it, and who ended it.
@@ -232,9 +232,9 @@ func TestTraceBackToLogin(t *testing.T) {
 	})
 	chain.Add(at.Add(time.Minute), audit.Record{Event: audit.EventRevoked, Kind: "session", SID: "s", ClientID: "portal", FromIssuer: "okta", FromSubject: "alice"})
 	stdout, _ := f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--records", filetest.New(t, "records", chain.Text()), "--", "-jti")
-	clitest.WantTexts(t, stdout, "token_exchange, login ID.7 at okta", "session  okta")
+	clitest.WantContains(t, stdout, "token_exchange, login ID.7 at okta", "session  okta")
 	stdout, _ = f.trace(clitest.ExitFailed, "", "--vault-log", f.logPath, "--records", filetest.New(t, "records", chain.Text()), "--", "first")
-	clitest.WantTexts(t, stdout, "okta as alice?[31m")
+	clitest.WantContains(t, stdout, "okta as alice?[31m")
 }
 
 func TestAuditTraceWrongUsage(t *testing.T) {
@@ -257,7 +257,7 @@ func TestAuditTraceWrongUsage(t *testing.T) {
 		{"there is no such file", []string{"jti", "--vault-log", f.dir + "/missing*"}},
 	} {
 		_, stderr := f.trace(clitest.ExitUsage, "", c.args...)
-		clitest.WantTexts(t, stderr, c.wantError)
+		clitest.WantContains(t, stderr, c.wantError)
 	}
 	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", filepath.Join(f.dir, "missing"))
 	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--config", filepath.Join(f.dir, "missing.yaml"))
@@ -285,7 +285,7 @@ func TestTraceInstalledConfig(t *testing.T) {
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	clitest.WantTexts(t, string(out), "note: there is no signet.yaml; using /etc/signet/signet.yaml, and issuance records only if --records names them\n")
+	clitest.WantContains(t, string(out), "note: there is no signet.yaml; using /etc/signet/signet.yaml, and issuance records only if --records names them\n")
 }
 
 // TestTraceSignedForAnother prints the report about a token that root had signed, and whose jti is that of an honest
@@ -303,7 +303,7 @@ func TestTraceSignedForAnother(t *testing.T) {
 	printed := cli.NewTable(&out)
 	writeTrace(printed, &report)
 	_ = printed.Flush()
-	clitest.WantTexts(t, out.String(),
+	clitest.WantContains(t, out.String(),
 		"SIGNED, PERHAPS OUTSIDE SIGNET: no record explains the signature of the token\n",
 		"Vault signed it for root from 10.0.0.9, and not for Signet: its login has none of Signet's policies\n",
 	)

@@ -23,7 +23,7 @@ import (
 //
 // Command records go to a separate file next to audit.file. If it cannot be written, the
 // record is printed to stderr instead: in an emergency, the work matters more than its record.
-func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr error) {
+func WriteAuditRecord(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr error) {
 	_, name, _ := strings.Cut(cmd.CommandPath(), " ") // drop "signet"
 	r.Event = audit.EventCommand
 	r.Kind = name
@@ -46,7 +46,7 @@ func AuditCommand(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr err
 // WriteDerivedRecords records the key derivations that Vault performed for a command, in the
 // same file as [WriteAuditRecord]. It is best effort, because a user who may read keys does
 // not necessarily have write access to the file.
-func AuditDerived(cmd *cobra.Command, a config.Audit, derived []audit.Record) {
+func WriteDerivedRecords(cmd *cobra.Command, a config.Audit, derived []audit.Record) {
 	if a.File != "" && len(derived) > 0 {
 		_ = saveRecords(cmd, a, derived...)
 	}

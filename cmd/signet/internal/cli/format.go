@@ -19,7 +19,7 @@ func KeyVersion(n int) string {
 
 // FormatDuration formats d in its two largest adjacent units, such as 12d3h or 1h30m. It
 // rounds down and omits the second unit if that is zero.
-func DurationText(d time.Duration) string {
+func FormatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	parts := []string{
 		fmt.Sprintf("%dd", d/day),

@@ -18,7 +18,7 @@ func TestFormatDuration(t *testing.T) {
 		12*day + 3*time.Hour + time.Minute: "12d3h",
 		90 * day:                           "90d",
 	} {
-		if got := DurationText(d); got != want {
+		if got := FormatDuration(d); got != want {
 			t.Errorf("FormatDuration(%v) = %s, want %s", d, got, want)
 		}
 	}

@@ -48,13 +48,13 @@ func AsOperatorAt(cmd *cobra.Command, cfg *config.Config, vault config.Vault) *O
 
 // AddressOverridden reports whether the Vault address differs from the configured one, as
 // happens when VAULT_ADDR is left over from other work.
-func (l *OperatorLogin) IsElsewhere() bool {
+func (l *OperatorLogin) AddressOverridden() bool {
 	return strings.TrimRight(l.Vault.Address, "/") != strings.TrimRight(l.Config.Vault.Address, "/")
 }
 
 // WarnIfOverridden prints a note if the Vault address differs from the configured one.
-func (l *OperatorLogin) NoteElsewhere() {
-	if l.IsElsewhere() {
+func (l *OperatorLogin) WarnIfOverridden() {
+	if l.AddressOverridden() {
 		l.Cmd.PrintErrf("note: using your Vault token at %s (VAULT_ADDR) instead of the configured %s\n", l.Vault.Address, l.Config.Vault.Address)
 	}
 }
@@ -132,7 +132,7 @@ func (l *OperatorLogin) Record(r audit.Record, cmdErr error) {
 		_, _ = l.Conn.Read(ctx, "auth/token/lookup-self", &self) // best effort
 		r.DisplayName = self.DisplayName
 	}
-	AuditCommand(l.Cmd, l.Config.Audit, r, cmdErr)
+	WriteAuditRecord(l.Cmd, l.Config.Audit, r, cmdErr)
 }
 
 // diagnose explains a connection error and suggests a fix.

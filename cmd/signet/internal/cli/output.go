@@ -63,7 +63,7 @@ func (p *Progress) Printf(format string, args ...any) {
 
 // PrintStatus prints one line in the column layout of `signet vault init`, such as
 // "written      clients        /etc/signet/clients.yaml".
-func PrintDone(cmd *cobra.Command, status, kind, name string) {
+func PrintStatus(cmd *cobra.Command, status, kind, name string) {
 	cmd.Printf("%-12s %-14s %s\n", status, kind, name)
 }
 

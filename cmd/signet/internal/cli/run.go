@@ -49,7 +49,7 @@ func Run(ctx context.Context, root *cobra.Command, args []string, stdout, stderr
 		return exitOK
 	}
 	if errors.Is(err, ErrFound) {
-		if err != ErrFound { // a bare ErrFound has nothing to print
+		if err != ErrFound { //nolint:errorlint // a bare ErrFound has nothing to print
 			_, _ = fmt.Fprintln(stderr, err)
 		}
 		return exitFound

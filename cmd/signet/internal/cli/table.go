@@ -19,7 +19,7 @@ type Table struct{ *tabwriter.Writer }
 func NewTable(out io.Writer) Table { return Table{tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)} }
 
 // Row formats and sanitizes the values, and adds them as a row.
-func (t Table) Row(values ...any) { t.Cells(CellsOf(values...)) }
+func (t Table) Row(values ...any) { t.Cells(FormatCells(values...)) }
 
 // Cells adds a row of cells that are already formatted.
 func (t Table) Cells(texts []string) {
@@ -28,7 +28,7 @@ func (t Table) Cells(texts []string) {
 
 // FormatCells formats values for a table, with times in UTC and [None] for empty values. It
 // sanitizes them because they may be untrusted.
-func CellsOf(values ...any) (texts []string) {
+func FormatCells(values ...any) (texts []string) {
 	for _, value := range values {
 		if at, ok := value.(time.Time); ok {
 			value = UTC(at)

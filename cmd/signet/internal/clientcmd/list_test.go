@@ -66,12 +66,12 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 	})
 	list := []string{"client", "list", "--config", filepath.Join(f.dir, "signet.yaml")}
 	stdout, stderr := signet.Run(t, clitest.ExitOK, list...)
-	clitest.WantTexts(t, stdout+stderr, "unknown", "no replica of 0.7.0 or later has used")
+	clitest.WantContains(t, stdout+stderr, "unknown", "no replica of 0.7.0 or later has used")
 
 	f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
 	f.recordUse(t, "cards", "key kPrK_qmx", "\x1b[2J")
 	stdout, stderr = signet.Run(t, clitest.ExitOK, list...)
-	clitest.WantTexts(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage is tracked since 20")
+	clitest.WantContains(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage is tracked since 20")
 	got := regexp.MustCompile(`  +`).ReplaceAllString(regexp.MustCompile(`20\S+ \d\S+`).ReplaceAllString(stdout, "TIME"), "|")
 	want := `CLIENT|FILE|CREDENTIAL|LAST USED|FROM
 pay|bank.yaml:2 (rejected)|-|-|-
@@ -91,7 +91,7 @@ dead|shop.yaml:4|-|-|-
 	if err := json.Unmarshal([]byte(stdout), &listed); err != nil || len(listed.Clients) != 4 || strings.Contains(stdout, "uses_since") {
 		t.Errorf("without Redis: %v\n%s", err, stdout)
 	}
-	clitest.WantTexts(t, stderr, "usage data is unavailable: ")
+	clitest.WantContains(t, stderr, "usage data is unavailable: ")
 }
 
 func TestDropOldSecretInUse(t *testing.T) {
@@ -106,12 +106,12 @@ func TestDropOldSecretInUse(t *testing.T) {
 
 	signet.Run(t, clitest.ExitUsage, append(secret, "--dry-run")...)
 	_, stderr := signet.Run(t, clitest.ExitOK, append(secret, "--drop-old", "--dry-run")...)
-	clitest.WantTexts(t, stderr, uses...)
+	clitest.WantContains(t, stderr, uses...)
 	if got := string(filetest.Read(t, f.file("shop.yaml"))); got != before {
 		t.Errorf("--dry-run changed the file:\n%s", got)
 	}
 	_, stderr = signet.Run(t, clitest.ExitOK, append(secret, "--drop-old")...)
-	clitest.WantTexts(t, stderr, append(uses, line)...)
+	clitest.WantContains(t, stderr, append(uses, line)...)
 	if got := string(filetest.Read(t, f.file("shop.yaml"))); strings.Contains(got, old) {
 		t.Errorf("the file still contains the old secret:\n%s", got)
 	}
@@ -134,8 +134,8 @@ func TestClientNewWarns(t *testing.T) {
 		if !strings.Contains(stderr, c.want) || strings.Contains(stderr, "replicas will reject the client") != (c.want != "") {
 			t.Errorf("%s: got %q, want %q", c.id, stderr, c.want)
 		}
-		clitest.WantTexts(t, string(filetest.Read(t, c.file)), "id: "+c.id)
+		clitest.WantContains(t, string(filetest.Read(t, c.file)), "id: "+c.id)
 	}
 	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
-	clitest.WantTexts(t, stderr, "replicas will not find the client")
+	clitest.WantContains(t, stderr, "replicas will not find the client")
 }

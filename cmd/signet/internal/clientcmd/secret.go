@@ -146,7 +146,7 @@ func printLastUses(cmd *cobra.Command, file, id string, hashes []string) {
 			age = "new"
 		}
 		if at := secret.LastUsedAt; !at.IsZero() {
-			cmd.PrintErrf("The %s secret %s was last used %s ago, at %s UTC, from %s.\n", age, secret.Name, cli.DurationText(time.Since(at)), cli.UTC(at), cli.Sanitize(secret.From))
+			cmd.PrintErrf("The %s secret %s was last used %s ago, at %s UTC, from %s.\n", age, secret.Name, cli.FormatDuration(time.Since(at)), cli.UTC(at), cli.Sanitize(secret.From))
 		} else if !list.UsesSince.IsZero() {
 			cmd.PrintErrf("The %s secret %s has no recorded use.\n", age, secret.Name)
 		}

@@ -47,12 +47,12 @@ func TestClientSecret(t *testing.T) {
 
 	added := run()
 	secret := strings.Fields(added)[5] // follows "Client secret (shown only once):"
-	clitest.WantTexts(t, added, "Client secret (shown only once):\n\n  sgc_", "signet client secret --file "+link+" --id orders --drop-old\n")
+	clitest.WantContains(t, added, "Client secret (shown only once):\n\n  sgc_", "signet client secret --file "+link+" --id orders --drop-old\n")
 	wantSecrets(old, clients.Hash(secret))
 
-	clitest.WantTexts(t, run("--drop-old"), "Removed:\n\n  "+old+"\n")
+	clitest.WantContains(t, run("--drop-old"), "Removed:\n\n  "+old+"\n")
 	wantSecrets(clients.Hash(secret))
-	clitest.WantTexts(t, run("--drop-old"), "Nothing to do")
+	clitest.WantContains(t, run("--drop-old"), "Nothing to do")
 	wantSecrets(clients.Hash(secret))
 
 	var created struct{ ID, Secret, Hash string }
@@ -95,7 +95,7 @@ func TestClientSecretErrors(t *testing.T) {
 	} {
 		args := strings.Fields("client secret " + strings.ReplaceAll(line, "DIR", dir))
 		stdout, stderr := signet.Run(t, c.code, args...)
-		clitest.WantTexts(t, stderr, c.want)
+		clitest.WantContains(t, stderr, c.want)
 		if stdout != "" {
 			t.Errorf("%s: unexpected stdout: %s", line, stdout)
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // WantContains reports an error for each part that text does not contain.
-func WantTexts(t *testing.T, text string, parts ...string) {
+func WantContains(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
@@ -34,7 +34,7 @@ func NewDir(t *testing.T, files map[string]string) string {
 }
 
 // Respond returns a handler that always sends the given response.
-func Answers(status int, body string) http.HandlerFunc {
+func Respond(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(status)
 		_, _ = w.Write([]byte(body))
@@ -56,16 +56,16 @@ func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.
 		sealed := requests.Add(1) <= sealedFor
 		switch {
 		case sealed:
-			Answers(http.StatusServiceUnavailable, `{"errors":["Vault is sealed"]}`)(w, r)
+			Respond(http.StatusServiceUnavailable, `{"errors":["Vault is sealed"]}`)(w, r)
 		case !allowed:
-			Answers(http.StatusForbidden, `{"errors":["2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n"]}`)(w, r)
+			Respond(http.StatusForbidden, `{"errors":["2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n"]}`)(w, r)
 		case missing:
-			Answers(http.StatusNotFound, `{"errors":[]}`)(w, r)
+			Respond(http.StatusNotFound, `{"errors":[]}`)(w, r)
 		default:
 			if r.Method != http.MethodGet {
 				t.Errorf("unexpected write in a dry run: %s %s", r.Method, r.URL.Path)
 			}
-			Answers(http.StatusOK, `{"data":{}}`)(w, r)
+			Respond(http.StatusOK, `{"data":{}}`)(w, r)
 		}
 	}))
 	t.Cleanup(server.Close)

@@ -71,7 +71,7 @@ func (o *keysOptions) addCommonFlags(cmd *cobra.Command) {
 // addChangeFlags adds the flags of a command that changes a ring.
 func (o *keysOptions) addChangeFlags(cmd *cobra.Command, forceHelp string) {
 	o.addCommonFlags(cmd)
-	o.PlanOptions.AddFlags(cmd)
+	o.AddFlags(cmd)
 	cmd.Flags().BoolVar(&o.force, "force", false, forceHelp)
 }
 
@@ -93,7 +93,7 @@ func (k *keys) command(words string) string {
 
 // close records the kid derivations and disconnects from Redis.
 func (k *keys) close() {
-	cli.AuditDerived(k.cmd, k.cfg.Audit, k.derived)
+	cli.WriteDerivedRecords(k.cmd, k.cfg.Audit, k.derived)
 	_ = k.redis.Close()
 }
 
@@ -113,7 +113,7 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 	if k.login.Conn == nil {                    // no token
 		vault = noVault{fmt.Errorf("%w: %w", keyadmin.ErrNoToken, k.vaultErr)}
 	}
-	if k.login.IsElsewhere() {
+	if k.login.AddressOverridden() {
 		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s: its state is not recorded in Redis, and the times in Redis are ignored; "+
 			"if both are the same Vault, use the configured address", k.login.Vault.Address, cfg.Vault.Address)
 	}
@@ -133,7 +133,7 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 		Shared:      connect.KeyRingState(shared),
 		Revoked:     shared.Revoked,
 		Uses:        shared.Uses,
-		OtherVault:  k.login.IsElsewhere(),
+		OtherVault:  k.login.AddressOverridden(),
 		RevokeAtOtherSites: func(ctx context.Context, kids []string) error {
 			return k.revokeAtOtherSites(ctx, kids, otherSites)
 		},

@@ -32,7 +32,7 @@ func (f *keysFixture) keys(t *testing.T, wantCode int, args []string, texts ...s
 	t.Helper()
 	args = append([]string{"keys"}, args...)
 	stdout, stderr = signet.Run(t, wantCode, append(args, "--config", f.Config)...)
-	clitest.WantTexts(t, stdout+stderr, texts...)
+	clitest.WantContains(t, stdout+stderr, texts...)
 	return stdout, stderr
 }
 
@@ -108,13 +108,13 @@ func TestKeysListRevoked(t *testing.T) {
 	f.Redis.HSet("signet:revoked", kids[2], `{"ring":"es","version":2,"at":"2020-01-02T00:00:00Z"}`)
 
 	stdout, _ := f.keys(t, clitest.ExitOK, []string{"list"})
-	clitest.WantTexts(t, strings.Join(strings.Fields(stdout), " "),
+	clitest.WantContains(t, strings.Join(strings.Fields(stdout), " "),
 		kids[3]+" - - - config STILL LISTED by es: signet keys revoke --kid "+kids[3],
 		kids[1]+" es 1 2020-01-01 00:00:00 redis gone",
 		kids[2]+" es 2 2020-01-02 00:00:00 config,redis NOT DELETED: signet keys revoke --ring es --version 2")
 
 	stdout, _ = f.keys(t, clitest.ExitOK, []string{"list", "-o", "json"})
-	clitest.WantTexts(t, strings.Join(strings.Fields(stdout), ""), `],"revoked":[`+
+	clitest.WantContains(t, strings.Join(strings.Fields(stdout), ""), `],"revoked":[`+
 		`{"kid":"`+kids[3]+`","at":null,"lists":["config"],"still_listed_by":"es"},`+
 		`{"kid":"`+kids[1]+`","ring":"es","version":1,"at":"2020-01-01T00:00:00Z","lists":["redis"]},`+
 		`{"kid":"`+kids[2]+`","ring":"es","version":2,"at":"2020-01-02T00:00:00Z","lists":["config","redis"]}`+
@@ -159,7 +159,7 @@ func TestKeysList(t *testing.T) {
 		}
 	}
 	withoutIndent := strings.Join(strings.Fields(stdout), " ")
-	clitest.WantTexts(t, withoutIndent, `"reason": "no newer version may sign"`) // the reason for retires_at
+	clitest.WantContains(t, withoutIndent, `"reason": "no newer version may sign"`) // the reason for retires_at
 }
 
 // Each kid that Vault derives for a command is recorded if audit.file is set, and silently
@@ -396,7 +396,7 @@ func TestKeysRevokeRetry(t *testing.T) {
 					if f.Redis.HGet("signet:revoked", kid) == "" {
 						t.Errorf("ring %s: version %d is not on the revoked list after running%s", ring, version, commands)
 					}
-					clitest.WantTexts(t, stdout, "      - "+kid+"\n")
+					clitest.WantContains(t, stdout, "      - "+kid+"\n")
 				}
 			}
 			for ring, want := range c.latest {
@@ -469,7 +469,7 @@ func TestKeysRevokeForgedKID(t *testing.T) {
 	f.deny("transit/keys/hs/trim")
 	stdout, stderr := f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "hs", "--version", "1"})
 	_, commands, _ := strings.Cut(stderr, "to finish the revocation")
-	clitest.WantTexts(t, commands, "--ring hs --version 1")
+	clitest.WantContains(t, commands, "--ring hs --version 1")
 	if strings.Contains(stdout+stderr, forged) {
 		t.Errorf("the forged kid was printed:\n%s%s", stdout, stderr)
 	}

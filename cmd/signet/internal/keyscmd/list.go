@@ -85,7 +85,7 @@ func (k *keys) printTable(l *keyadmin.Listing) {
 	versions := [][]string{{"RING", "VERSION", "KID", "STATE", "CREATED", "SIGNS FROM", "SIGNS UNTIL", "RETIRES AT", "AGE", "ISSUED", "INTROSPECTED", "JWKS FETCHES", "LAST ISSUED"}}
 	for _, r := range l.Rings {
 		for _, v := range r.Versions {
-			cells := cli.CellsOf(r.Name, v.Version, v.KID, v.State, v.CreatedAt.Time, formatTime(v.SignsFrom), formatTime(v.SignsUntil), formatTime(v.RetiresAt), formatAge(&v, r.RotationPeriod))
+			cells := cli.FormatCells(r.Name, v.Version, v.KID, v.State, v.CreatedAt.Time, formatTime(v.SignsFrom), formatTime(v.SignsUntil), formatTime(v.RetiresAt), formatAge(&v, r.RotationPeriod))
 			versions = append(versions, append(cells, usageCells(v.Usage)...))
 		}
 	}
@@ -137,7 +137,7 @@ func formatAge(v *keyadmin.VersionListing, period keyadmin.Seconds) string {
 	if v.Age == nil {
 		return cli.None
 	}
-	text := cli.DurationText(time.Duration(*v.Age)) + " of " + cli.DurationText(time.Duration(period))
+	text := cli.FormatDuration(time.Duration(*v.Age)) + " of " + cli.FormatDuration(time.Duration(period))
 	switch v.ExceededLimit {
 	case lifecycle.RotationPeriodLimit:
 		text += " !"
@@ -153,5 +153,5 @@ func usageCells(u *keyadmin.Usage) []string {
 	if u == nil {
 		return []string{cli.None, cli.None, cli.None, cli.None}
 	}
-	return cli.CellsOf(u.Issued, u.Introspected, u.Fetched, u.LastIssued.Time)
+	return cli.FormatCells(u.Issued, u.Introspected, u.Fetched, u.LastIssued.Time)
 }

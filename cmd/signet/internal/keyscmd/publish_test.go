@@ -61,7 +61,7 @@ func (p *publisher) publish(t *testing.T, wantCode int, flags []string, texts ..
 	t.Helper()
 	args := []string{"keys", "publish", "--from", p.url + "/eu/", "--out", p.out}
 	stdout, stderr := signet.Run(t, wantCode, append(args, flags...)...)
-	clitest.WantTexts(t, stdout+stderr, texts...)
+	clitest.WantContains(t, stdout+stderr, texts...)
 	return stdout
 }
 
@@ -218,7 +218,7 @@ func TestPublishUntrustedCertificate(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	t.Cleanup(server.Close)
 	_, stderr := signet.Run(t, clitest.ExitFailed, "keys", "publish", "--from", server.URL, "--out", t.TempDir())
-	clitest.WantTexts(t, stderr, "pass the PEM file of its CA with --ca-cert")
+	clitest.WantContains(t, stderr, "pass the PEM file of its CA with --ca-cert")
 }
 
 // Even under a hardened umask, a web server running as another user must be able to read the files.

@@ -178,7 +178,7 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keya
 // kid may be the signing key in the configured Vault, where no replacement was created.
 func (k *keys) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted
-	if len(kids) == 0 || !k.login.IsElsewhere() {
+	if len(kids) == 0 || !k.login.AddressOverridden() {
 		return nil
 	}
 	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revoked list. If the configured Vault has it, its ring may be unable to issue tokens until you run:%s",

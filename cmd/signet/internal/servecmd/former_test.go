@@ -47,9 +47,9 @@ func TestFormerIssuer(t *testing.T) {
 	if len(kids) != 2 || kids[1] != former.KeyID {
 		t.Fatalf("got kids %q, want Signet's own and %q", kids, former.KeyID)
 	}
-	clitest.WantTexts(t, copied, `"x5t":"MjAgYnl0ZXMgb2YgYSBTSEEtMS4"`, `"x5t#S256":"YW5kIHRoZXNlIGFyZSAzMiBvZiBhIFNIQS0yNTYuLi4"`)
+	clitest.WantContains(t, copied, `"x5t":"MjAgYnl0ZXMgb2YgYSBTSEEtMS4"`, `"x5t#S256":"YW5kIHRoZXNlIGFyZSAzMiBvZiBhIFNIQS0yNTYuLi4"`)
 	metadata := r.get("http://" + r.public + "/.well-known/openid-configuration")
-	clitest.WantTexts(t, metadata, `"id_token_signing_alg_values_supported":["ES256","RS256"]`)
+	clitest.WantContains(t, metadata, `"id_token_signing_alg_values_supported":["ES256","RS256"]`)
 	r.waitUntil("the keys are in keys.cache_file", func() bool {
 		text, err := os.ReadFile(filepath.Join(dir, "cache.json"))
 		return err == nil && strings.Contains(string(text), kids[0]) && !strings.Contains(string(text), former.KeyID)

@@ -52,7 +52,7 @@ func TestKeeperWithoutSection(t *testing.T) {
 	if code := r.exitCode(); code != clitest.ExitFailed {
 		t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
 	}
-	clitest.WantTexts(t, r.log.String(), "has no keeper section: add `keeper:")
+	clitest.WantContains(t, r.log.String(), "has no keeper section: add `keeper:")
 }
 
 // With a keeper section, `signet serve` also runs a keeper, which uses its own credentials.

@@ -59,7 +59,7 @@ func TestCheckAsRoot(t *testing.T) {
 			if err != nil || !strings.HasSuffix(string(output), " is valid\n") {
 				t.Errorf("%v\n%s", err, output)
 			}
-			clitest.WantTexts(t, string(output), c.wantNote...)
+			clitest.WantContains(t, string(output), c.wantNote...)
 			if c.wantNote == nil && strings.Contains(string(output), "note: ") {
 				t.Errorf("unexpected note:\n%s", output)
 			}
@@ -166,7 +166,7 @@ func TestServeCheck(t *testing.T) {
 			}
 			if len(c.wantErrors) > 0 {
 				stdout, stderr := signet.Run(t, clitest.ExitFound, args...)
-				clitest.WantTexts(t, stderr, c.wantErrors...)
+				clitest.WantContains(t, stderr, c.wantErrors...)
 				if stdout != "" {
 					t.Errorf("unexpected stdout: %s", stdout)
 				}

@@ -203,7 +203,7 @@ func TestServe(t *testing.T) {
 	if code := r.probe("/metrics"); code != 200 {
 		t.Errorf("metrics: got %d, want 200", code)
 	}
-	clitest.WantTexts(t, r.page("/status"), `<dd><span class="value">signs</span>`, "1 token in the last hour")
+	clitest.WantContains(t, r.page("/status"), `<dd><span class="value">signs</span>`, "1 token in the last hour")
 	if code, err := r.jwks(); code != 200 || err != nil {
 		t.Errorf("JWKS: got %d, %v, want 200", code, err)
 	}
@@ -309,7 +309,7 @@ func TestServeWaitsForVault(t *testing.T) {
 	files["signet.yaml"] = shortDelay + "keys: {stale_if_error: 1m}\n"
 	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
-	clitest.WantTexts(t, r.log.String(), `"level":"WARN","msg":"rings[0].publish_delay: 10m is shorter`) // same warning as `serve --check`
+	clitest.WantContains(t, r.log.String(), `"level":"WARN","msg":"rings[0].publish_delay: 10m is shorter`) // same warning as `serve --check`
 	r.waitUntil("the replica reports a failure", func() bool { return strings.Contains(r.log.String(), "not read yet") })
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/readyz/sign": 503} {
 		if code := r.probe(path); code != want {
@@ -373,10 +373,10 @@ func TestServeFatalErrors(t *testing.T) {
 			if code := r.exitCode(); code != clitest.ExitFailed {
 				t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
 			}
-			clitest.WantTexts(t, r.log.String(), c.wantError)
+			clitest.WantContains(t, r.log.String(), c.wantError)
 			records := filetest.Read(t, filepath.Join(filepath.Dir(config), "records.jsonl"))
 			lines := strings.Split(strings.TrimSpace(string(records)), "\n")
-			clitest.WantTexts(t, lines[len(lines)-1], `"event":"stop"`)
+			clitest.WantContains(t, lines[len(lines)-1], `"event":"stop"`)
 		})
 	}
 }

@@ -81,7 +81,7 @@ func TestSessionPolicy(t *testing.T) {
 		// `serve --check` prints the same warning as the log.
 		_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--config", path)
 		for _, text := range []string{stderr, log.String()} {
-			clitest.WantTexts(t, text, c.wantWarning)
+			clitest.WantContains(t, text, c.wantWarning)
 			// Every warning about a capped value names the client.
 			if c.wantWarning == "" && strings.Contains(text, "clients[app]") {
 				t.Errorf("%s: unexpected warning: %s", name, text)

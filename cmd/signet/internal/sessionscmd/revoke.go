@@ -109,10 +109,10 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 	n, more, err := s.revoke(ctx, o)
 	// Failed revocations are recorded too.
 	if len(o.sids) == 0 {
-		cli.AuditCommand(cmd, s.cfg.Audit, audit.Record{Subject: o.owner.Subject, Owner: o.owner.ClientID, Count: n}, err)
+		cli.WriteAuditRecord(cmd, s.cfg.Audit, audit.Record{Subject: o.owner.Subject, Owner: o.owner.ClientID, Count: n}, err)
 	}
 	for _, sid := range o.sids { // one record each, so that `signet audit trace` can find it by sid
-		cli.AuditCommand(cmd, s.cfg.Audit, audit.Record{SID: sid}, err)
+		cli.WriteAuditRecord(cmd, s.cfg.Audit, audit.Record{SID: sid}, err)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; it is safe to run the command again", s.explain(err))

@@ -98,7 +98,7 @@ func TestSessionsToleratesSlowRedis(t *testing.T) {
 			return false // let miniredis handle the command
 		})
 		stdout, _ := f.sessions(clitest.ExitOK, args...)
-		clitest.WantTexts(t, stdout, "1") // the number of sessions
+		clitest.WantContains(t, stdout, "1") // the number of sessions
 	}
 }
 
@@ -121,13 +121,13 @@ func TestSessionsList(t *testing.T) {
 	}
 
 	stdout, _ = f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
-	clitest.WantTexts(t, stdout, "Firefox on Linux")
+	clitest.WantContains(t, stdout, "Firefox on Linux")
 	if strings.Count(stdout, "user:alice") != 2 || strings.Contains(stdout, "bob") {
 		t.Errorf("want only alice's two sessions:\n%s", stdout)
 	}
 
 	stdout, _ = f.sessions(clitest.ExitOK, "list", "--client", "login")
-	clitest.WantTexts(t, stdout, bobSID)
+	clitest.WantContains(t, stdout, bobSID)
 	if strings.Contains(stdout, "\x1b") {
 		t.Errorf("%q contains control characters", stdout)
 	}
@@ -146,7 +146,7 @@ func TestSessionsList(t *testing.T) {
 	if len(list.Sessions) != 1 || list.Sessions[0].Scope != "profile" {
 		t.Errorf("got %+v, want one session with scope profile", list.Sessions)
 	}
-	clitest.WantTexts(t, stderr, "more than 1")
+	clitest.WantContains(t, stderr, "more than 1")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "list", "-o", "json")
 	var counts struct {
@@ -196,8 +196,8 @@ func TestRevokeWritesAuditRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	stdout, stderr := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:carol", "--yes")
-	clitest.WantTexts(t, stdout, "Sessions revoked: 1.")
-	clitest.WantTexts(t, stderr, "could not be saved")
+	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
+	clitest.WantContains(t, stderr, "could not be saved")
 	_, record, _ := strings.Cut(stderr, ": {") // the record is the JSON object at the end
 	schematest.Check(t, []byte("{"+record))
 }
@@ -216,7 +216,7 @@ func TestSessionsRevoke(t *testing.T) {
 	}
 
 	stdout, _ := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--dry-run")
-	clitest.WantTexts(t, stdout, "for user:alice (2 active)")
+	clitest.WantContains(t, stdout, "for user:alice (2 active)")
 	wantActive(aliceAtLogin, true, "alice at login")
 
 	f.sessions(clitest.ExitOK, "revoke", "--sid", sid, "--yes")
@@ -225,12 +225,12 @@ func TestSessionsRevoke(t *testing.T) {
 	wantActive(aliceAtOther, true, "alice at other")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--yes")
-	clitest.WantTexts(t, stdout, "Sessions revoked: 1.")
+	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
 	wantActive(aliceAtOther, false, "alice at other")
 	wantActive(bobAtLogin, true, "bob at login")
 
 	stdout, _ = f.sessions(clitest.ExitOK, "revoke", "--client", "login", "--yes")
-	clitest.WantTexts(t, stdout, "Sessions revoked: 1.")
+	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
 	wantActive(bobAtLogin, false, "bob at login")
 
 	// Revoking all sessions does not affect later logins.
@@ -257,7 +257,7 @@ func TestSessionsUsageErrors(t *testing.T) {
 		"list -o yaml":                                "use table or json",
 	} {
 		_, stderr := f.sessions(clitest.ExitUsage, strings.Fields(line)...)
-		clitest.WantTexts(t, stderr, wantError)
+		clitest.WantContains(t, stderr, wantError)
 	}
 	if !f.isActive(token) {
 		t.Error("a failed command revoked a session")
@@ -271,6 +271,6 @@ func TestSessionsWithoutRedis(t *testing.T) {
 	f.redis.Close()
 	for _, line := range []string{"list", "list --subject x", "revoke --yes --subject x"} {
 		_, stderr := f.sessions(clitest.ExitFailed, strings.Fields(line)...)
-		clitest.WantTexts(t, stderr, address)
+		clitest.WantContains(t, stderr, address)
 	}
 }

@@ -272,7 +272,7 @@ func (o *initOptions) preview(cmd *cobra.Command, cfg *config.Config, newFiles s
 		cmd.Printf("# ---- %s ----\n%s\n", cfg.Path(), newFiles["signet.yaml"])
 	}
 	if !exists(cfg.Clients.File) {
-		cli.PrintDone(cmd, "would write", "clients", cfg.Clients.File+", with client "+o.client)
+		cli.PrintStatus(cmd, "would write", "clients", cfg.Clients.File+", with client "+o.client)
 	}
 	return o.prepareVault(cmd, cfg, newFiles)
 }
@@ -330,7 +330,7 @@ func (o *initOptions) install(cmd *cobra.Command, cfg *config.Config, newFiles s
 // writeConfiguration writes newFiles, if any, and creates the directory for issuance records.
 func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	if newFiles == nil {
-		cli.PrintDone(cmd, "present", "configuration", cfg.Path())
+		cli.PrintStatus(cmd, "present", "configuration", cfg.Path())
 		return cli.OutputError(cmd.OutOrStdout())
 	}
 	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
@@ -342,7 +342,7 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 	if err := newFiles.Write(o.Dir); err != nil {
 		return fmt.Errorf("writing the configuration: %w", err)
 	}
-	cli.PrintDone(cmd, "written", "configuration", cfg.Path())
+	cli.PrintStatus(cmd, "written", "configuration", cfg.Path())
 	printListeners(cmd, cfg)
 	return cli.OutputError(cmd.OutOrStdout())
 }
@@ -351,13 +351,13 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 func printListeners(cmd *cobra.Command, cfg *config.Config) {
 	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // the issuer URL fixes the port
 	if localTrial && !setup.IsFree(cmd.Context(), cfg.Listen.Address) {
-		cli.PrintDone(cmd, "IN USE", "listen.address", cfg.Listen.Address+": stop the process that listens there, or set another port in `issuer` and `listen`")
+		cli.PrintStatus(cmd, "IN USE", "listen.address", cfg.Listen.Address+": stop the process that listens there, or set another port in `issuer` and `listen`")
 	}
 	if !localTrial && cfg.Listen.Address != config.DefaultListenAddress {
-		cli.PrintDone(cmd, "chosen", "listen.address", cfg.Listen.Address+", because "+config.DefaultListenAddress+" is in use")
+		cli.PrintStatus(cmd, "chosen", "listen.address", cfg.Listen.Address+", because "+config.DefaultListenAddress+" is in use")
 	}
 	if cfg.Ops.Address != config.DefaultOpsAddress {
-		cli.PrintDone(cmd, "chosen", "ops.address", cfg.Ops.Address+", because "+config.DefaultOpsAddress+" is in use")
+		cli.PrintStatus(cmd, "chosen", "ops.address", cfg.Ops.Address+", because "+config.DefaultOpsAddress+" is in use")
 	}
 }
 
@@ -372,7 +372,7 @@ func (o *initOptions) removeConfiguration(cmd *cobra.Command, path string, newFi
 			return err
 		}
 	}
-	cli.PrintDone(cmd, "removed", "configuration", path+", because setup did not finish")
+	cli.PrintStatus(cmd, "removed", "configuration", path+", because setup did not finish")
 	return nil
 }
 
@@ -392,14 +392,14 @@ func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (
 		if cmd.Flags().Changed("client") || cmd.Flags().Changed("audience") {
 			cmd.PrintErrf("note: %s already exists, so --client and --audience are ignored. To add a client, run `signet client new --file %s`\n", file, shellword.Quote(file))
 		}
-		cli.PrintDone(cmd, "present", "clients", file)
+		cli.PrintStatus(cmd, "present", "clients", file)
 		return "", nil
 	}
 	secret, err = setup.WriteClients(file, setup.FirstClient(o.client, o.audience))
 	if err != nil {
 		return "", err
 	}
-	cli.PrintDone(cmd, "written", "clients", file)
+	cli.PrintStatus(cmd, "written", "clients", file)
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nSecret for client %s (shown only once):\n\n  %s\n", o.client, secret)
 	return secret, err
 }

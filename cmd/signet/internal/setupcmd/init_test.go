@@ -74,7 +74,7 @@ func TestInitRedisPasswordErrors(t *testing.T) {
 	} {
 		t.Setenv("REDIS_PASSWORD", password)
 		_, stderr := signet.Run(t, clitest.ExitFailed, "init", "--dir", dir, "--issuer", "https://t", "--vault", unreachable, "--redis", redis.Addr())
-		clitest.WantTexts(t, stderr, want)
+		clitest.WantContains(t, stderr, want)
 		if exists(filepath.Join(dir, "signet.yaml")) {
 			t.Errorf("password %q: signet.yaml was written", password)
 		}
@@ -91,7 +91,7 @@ func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	dir := clitest.NewDir(t, map[string]string{"signet.yaml": strings.Replace(clitest.ValidConfig,
 		`address: "https://vault.example.com:8200"`, `address: "`+address+`", insecure: true, namespace: team`, 1)})
 	stdout, _ := signet.Run(t, clitest.ExitOK, "init", "--dir", dir, "--dry-run")
-	clitest.WantTexts(t, stdout, "transit/keys/signet-es256")
+	clitest.WantContains(t, stdout, "transit/keys/signet-es256")
 }
 
 // --for must fail if the SecretID file is outside the directory, because the archive would overwrite
@@ -108,7 +108,7 @@ func TestInitForReplicaProtectsLocalSecretID(t *testing.T) {
 	filetest.Write(t, filepath.Join(o.Dir, "signet.yaml"), text)
 
 	stdout, stderr := signet.Run(t, clitest.ExitUsage, "init", "--dir", o.Dir, "--for", "replica")
-	clitest.WantTexts(t, stderr, "requires the secret_id file to be in the directory")
+	clitest.WantContains(t, stderr, "requires the secret_id file to be in the directory")
 	if stdout != "" {
 		t.Errorf("unexpected archive of %d bytes", len(stdout))
 	}

@@ -163,7 +163,7 @@ func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration)
 	if errors.Is(err, cli.ErrNoOperatorToken) && !needsVault {
 		return vaultinit.Run(ctx, o) // without a connection, Run prints a script
 	}
-	login.NoteElsewhere()
+	login.WarnIfOverridden()
 	err = login.Hint(login.Connect(ctx, wait))
 	if err == nil {
 		withVault := o

@@ -84,7 +84,7 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 		return reportViolations(err, "not checked, because required files are unusable", "provide them and run the check again")
 	}
 	login := cli.AsOperator(cmd, cfg)
-	login.NoteElsewhere()
+	login.WarnIfOverridden()
 	report, err := checkVault(login, justPrepared(false))
 	for _, note := range report.Notes {
 		cmd.PrintErrln("note: " + note)
@@ -113,7 +113,7 @@ type justPrepared bool
 // and user lockout, which should be disabled for AppRoles.
 func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
-	open, end := cli.OwnLogins(login.Cmd, cfg.Vault)
+	open, end := cli.ServiceLogins(login.Cmd, cfg.Vault)
 	defer end()
 	check := connect.VaultCheck(cfg)
 	check.ConnectIssuer = func() (transit.ReadWriter, error) { return open(cfg.Vault.Auth) }

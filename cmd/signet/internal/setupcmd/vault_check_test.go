@@ -56,7 +56,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, _ := signet.Run(t, clitest.ExitFound, "vault", "check", "--config", clitest.WriteConfig(t, c.files))
-			clitest.WantTexts(t, stdout, c.wantFindings...)
+			clitest.WantContains(t, stdout, c.wantFindings...)
 		})
 	}
 
@@ -72,7 +72,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, stderr := signet.Run(t, clitest.ExitFailed, "vault", "check", "--config", clitest.WriteConfig(t, c.files))
-			clitest.WantTexts(t, stderr, c.wantError)
+			clitest.WantContains(t, stderr, c.wantError)
 			if stdout != "" {
 				t.Errorf("unexpected stdout: %s", stdout)
 			}
@@ -92,8 +92,8 @@ func TestVaultCheckJSON(t *testing.T) {
 		t.Fatalf("got %d findings, want 2: %s", len(report.Findings), stdout)
 	}
 	f := report.Findings[0]
-	clitest.WantTexts(t, f.Where, path+":3: vault.auth.token")
-	clitest.WantTexts(t, f.Problem, filepath.Join(filepath.Dir(path), "token"))
+	clitest.WantContains(t, f.Where, path+":3: vault.auth.token")
+	clitest.WantContains(t, f.Problem, filepath.Join(filepath.Dir(path), "token"))
 	if f.Severity != finding.Fail || f.Remedy == "" {
 		t.Errorf("got %+v, want severity %s and a remedy", f, finding.Fail)
 	}
@@ -116,5 +116,5 @@ func TestEmptyFindingsEncodeAsList(t *testing.T) {
 	if err := printFindings(&cmd, vaultcheck.Report{Passed: 2}, cli.FormatJSON); err != nil {
 		t.Error(err)
 	}
-	clitest.WantTexts(t, out.String(), `"findings": []`)
+	clitest.WantContains(t, out.String(), `"findings": []`)
 }

@@ -93,7 +93,7 @@ func (f *secretIDFlags) connect(cmd *cobra.Command) (*appRole, error) {
 		return nil, err
 	}
 	r.login = cli.AsOperator(cmd, r.cfg)
-	r.login.NoteElsewhere()
+	r.login.WarnIfOverridden()
 	return r, r.login.Connect(cmd.Context(), 0)
 }
 
@@ -184,7 +184,7 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	}
 	auth := r.auth
 	auth.SecretID = config.Secret{File: secretIDFile}
-	open, end := cli.OwnLogins(cmd, r.cfg.Vault)
+	open, end := cli.ServiceLogins(cmd, r.cfg.Vault)
 	defer end()
 	conn, err := open(auth)
 	if err != nil {

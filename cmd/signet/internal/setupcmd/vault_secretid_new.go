@@ -85,7 +85,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	if err != nil {
 		return r.destroyAfter(ctx, err, created.Accessor)
 	}
-	cli.PrintDone(cmd, "written", "credential", file)
+	cli.PrintStatus(cmd, "written", "credential", file)
 	cmd.Println("\nSignet starts using it within a day, or immediately if Vault rejects the old one.")
 	if previous != "" {
 		cmd.Printf("The previous SecretID stays valid. Once no other host uses it, run:\n\n  %s --accessor %s\n", r.command("revoke"), previous)

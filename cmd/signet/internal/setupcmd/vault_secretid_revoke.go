@@ -58,8 +58,8 @@ func newSecretIDRevokeCommand() *cobra.Command {
 			return r.login.Hint(o.run(cmd, r))
 		},
 	}
-	o.secretIDFlags.addFlags(cmd)
-	o.PlanOptions.AddFlags(cmd)
+	o.addFlags(cmd)
+	o.AddFlags(cmd)
 	cmd.Flags().StringSliceVar(&o.accessors, "accessor", nil, "revoke the SecretID with this accessor (repeatable)")
 	cmd.Flags().StringVar(&o.host, "for", "", "revoke all SecretIDs created for this host")
 	cmd.Flags().BoolVar(&o.allLogins, "logins", false, "revoke all of the role's Vault tokens, including those from other SecretIDs")
@@ -168,14 +168,14 @@ func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secret
 		if err := secretid.Destroy(ctx, r.login.Conn, r.path, id.Accessor); err != nil {
 			return fmt.Errorf("revoking SecretID %s: %w", id.Accessor, err)
 		}
-		cli.PrintDone(cmd, "revoked", "SecretID", id.Accessor)
+		cli.PrintStatus(cmd, "revoked", "SecretID", id.Accessor)
 	}
 	revoked, err := o.revokeTokens(cmd, r, ids)
 	if err != nil {
 		return fmt.Errorf("some Vault tokens were not revoked and can sign until %s; run `%s` to revoke them all (hosts with a valid SecretID log in again): %w",
 			r.latestTokenExpiry(ctx), r.command("revoke --logins"), err)
 	}
-	cli.PrintDone(cmd, "revoked", "Vault tokens", strconv.Itoa(revoked))
+	cli.PrintStatus(cmd, "revoked", "Vault tokens", strconv.Itoa(revoked))
 	return nil
 }
 

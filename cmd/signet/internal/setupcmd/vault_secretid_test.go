@@ -19,7 +19,7 @@ func TestRevokeWarnsAboutLockedOutHosts(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case role + "secret-id":
-			clitest.Answers(http.StatusOK, `{"data":{"keys":["a2","a3","b3"]}}`)(w, r)
+			clitest.Respond(http.StatusOK, `{"data":{"keys":["a2","a3","b3"]}}`)(w, r)
 		case role + "secret-id-accessor/lookup":
 			var req struct {
 				Accessor string `json:"secret_id_accessor"`
@@ -27,9 +27,9 @@ func TestRevokeWarnsAboutLockedOutHosts(t *testing.T) {
 			if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 				t.Error(err)
 			}
-			clitest.Answers(http.StatusOK, `{"data":{"secret_id_accessor":"`+req.Accessor+`","metadata":{"host":"`+hosts[req.Accessor]+`"}}}`)(w, r)
+			clitest.Respond(http.StatusOK, `{"data":{"secret_id_accessor":"`+req.Accessor+`","metadata":{"host":"`+hosts[req.Accessor]+`"}}}`)(w, r)
 		default:
-			clitest.Answers(http.StatusOK, `{"data":{}}`)(w, r)
+			clitest.Respond(http.StatusOK, `{"data":{}}`)(w, r)
 		}
 	}))
 	t.Cleanup(server.Close)
@@ -59,7 +59,7 @@ redis: {tls: {}}
 			t.Errorf("%s: unexpected lockout warning:\n%s", flags, stdout)
 		}
 		if want != "" {
-			clitest.WantTexts(t, stdout, warning+want, `/bob'\''s.yaml'`)
+			clitest.WantContains(t, stdout, warning+want, `/bob'\''s.yaml'`)
 		}
 	}
 }
@@ -69,10 +69,10 @@ redis: {tls: {}}
 func TestNewSecretIDForRecreatedRole(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/auth/approle/login" {
-			clitest.Answers(http.StatusBadRequest, `{"errors":["invalid role or secret ID"]}`)(w, r)
+			clitest.Respond(http.StatusBadRequest, `{"errors":["invalid role or secret ID"]}`)(w, r)
 			return
 		}
-		clitest.Answers(http.StatusOK, `{"data":{"secret_id":"new","secret_id_accessor":"a"}}`)(w, r)
+		clitest.Respond(http.StatusOK, `{"data":{"secret_id":"new","secret_id_accessor":"a"}}`)(w, r)
 	}))
 	t.Cleanup(server.Close)
 	clitest.ClearVaultToken(t)
@@ -88,7 +88,7 @@ redis: {tls: {}}
 	for flags, want := range map[string]string{"": "--credentials-dir", "--keeper": "--keeper-credentials-dir"} {
 		args := append([]string{"vault", "secret-id", "new", "--config", path}, strings.Fields(flags)...)
 		_, stderr := signet.Run(t, clitest.ExitFailed, args...)
-		clitest.WantTexts(t, stderr, "`signet vault init --config "+path+" "+want+" DIR` recreates it")
+		clitest.WantContains(t, stderr, "`signet vault init --config "+path+" "+want+" DIR` recreates it")
 	}
 }
 

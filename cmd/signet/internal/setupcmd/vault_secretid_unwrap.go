@@ -57,7 +57,7 @@ func newSecretIDUnwrapCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			cli.PrintDone(cmd, "written", "credential", file)
+			cli.PrintStatus(cmd, "written", "credential", file)
 			return nil
 		},
 	}

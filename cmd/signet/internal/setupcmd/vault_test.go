@@ -48,7 +48,7 @@ func TestVaultInitResolvesRelativePaths(t *testing.T) {
 	relative := filepath.Join(filepath.Base(configDir), "signet.yaml")
 	stdout, _ := signet.Run(t, clitest.ExitOK, "vault", "init", "--dry-run", "--config", relative)
 	for _, file := range []string{"role_id", "secret_id"} {
-		clitest.WantTexts(t, stdout, `"`+filepath.Join(configDir, "credentials", file)+`"`)
+		clitest.WantContains(t, stdout, `"`+filepath.Join(configDir, "credentials", file)+`"`)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestVaultInitEnvironmentPrecedence(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)
-			clitest.WantTexts(t, stdout, "would make   key            transit/keys/signet-es256", "address: "+env.configAddress)
+			clitest.WantContains(t, stdout, "would make   key            transit/keys/signet-es256", "address: "+env.configAddress)
 		})
 	}
 }
@@ -151,7 +151,7 @@ func TestVaultInitErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, stderr := vaultInitDryRun(t, clitest.ExitFailed, c.env)
-			clitest.WantTexts(t, stderr, c.wantError...)
+			clitest.WantContains(t, stderr, c.wantError...)
 			if c.env.token != "" && strings.Contains(stderr, c.env.token) {
 				t.Errorf("the error contains the token: %s", stderr)
 			}
@@ -163,9 +163,9 @@ func TestVaultInitErrors(t *testing.T) {
 func TestVaultInitNeedsAToken(t *testing.T) {
 	env := vaultInitEnv{configAddress: "http://" + clitest.ClosedAddr(t)}
 	_, stderr := vaultInitDryRun(t, clitest.ExitFailed, env, "--dry-run=false")
-	clitest.WantTexts(t, stderr, "set VAULT_TOKEN")
+	clitest.WantContains(t, stderr, "set VAULT_TOKEN")
 	stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)
-	clitest.WantTexts(t, stdout, "vault write transit/keys/signet-es256 ")
+	clitest.WantContains(t, stdout, "vault write transit/keys/signet-es256 ")
 }
 
 // --exit-code tells a pipeline whether Vault needs changes, which cannot be known without a token.
@@ -184,7 +184,7 @@ func TestVaultInitExitCode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, stderr := vaultInitDryRun(t, c.want, vaultInitEnv{configAddress: address, token: c.token}, c.flags...)
-			clitest.WantTexts(t, stderr, c.wantError)
+			clitest.WantContains(t, stderr, c.wantError)
 		})
 	}
 }
@@ -200,7 +200,7 @@ func TestVaultInitWaits(t *testing.T) {
 	if n := strings.Count(stderr, "sealed (run"); n != 1 {
 		t.Errorf("reported the sealed Vault %d times, want once: %s", n, stderr)
 	}
-	clitest.WantTexts(t, stdout, "would make")
+	clitest.WantContains(t, stdout, "would make")
 }
 
 // With cert auth, roles are bound to the certificates' contents rather than their paths, even for a

@@ -46,7 +46,7 @@ func TestTokenClientAuthentication(t *testing.T) {
 			t.Error(err)
 		}
 		received <- fmt.Sprintf("%s:%s %s", user, password, r.PostForm.Encode())
-		clitest.Answers(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
+		clitest.Respond(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
 	})
 	const assertion = "client_assertion=" + podToken + "&client_assertion_type=urn%3Aietf%3Aparams%3Aoauth%3Aclient-assertion-type%3Ajwt-bearer"
 	for _, c := range []struct {
@@ -85,14 +85,14 @@ func TestTokenAssertionInPlatformResponse(t *testing.T) {
 	received := make(chan string, 1)
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 		received <- r.PostFormValue("client_assertion")
-		clitest.Answers(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
+		clitest.Respond(200, `{"access_token":"eyJ.a.b","token_type":"Bearer","expires_in":300}`)(w, r)
 	})
 	signet.Run(t, clitest.ExitOK, "token", "--issuer", issuer, "--assertion-file", dir+"/one")
 	if got := <-received; got != jwt {
 		t.Errorf("the endpoint received %q, want %q", got, jwt)
 	}
 	_, stderr := signet.Run(t, clitest.ExitFailed, "token", "--issuer", issuer, "--assertion-file", dir+"/two")
-	clitest.WantTexts(t, stderr, "2 JWTs, so none was sent")
+	clitest.WantContains(t, stderr, "2 JWTs, so none was sent")
 }
 
 // The fake Signet accepts only podToken and the client "release".
@@ -106,10 +106,10 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 		hasBody := r.ContentLength != 0 // this endpoint takes no parameters
 		allowed := fromPod || client == "release"
 		if hasBody || !allowed {
-			clitest.Answers(403, `{"status":403,"detail":"not yours","error":"access_denied"}`)(w, r)
+			clitest.Respond(403, `{"status":403,"detail":"not yours","error":"access_denied"}`)(w, r)
 			return
 		}
-		clitest.Answers(200, `{"jwt":"eyJ.j.w","expires_in":540}`)(w, r)
+		clitest.Respond(200, `{"jwt":"eyJ.j.w","expires_in":540}`)(w, r)
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
@@ -125,7 +125,7 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 	} {
 		args := []string{"token", "--issuer", server.URL, "--jwt", "bot"}
 		stdout, stderr := signet.Run(t, want.code, append(args, strings.Fields(flags)...)...)
-		clitest.WantTexts(t, stdout+stderr, want.text)
+		clitest.WantContains(t, stdout+stderr, want.text)
 	}
 }
 
@@ -136,10 +136,10 @@ func TestTokenErrors(t *testing.T) {
 	bySecret := "--client orders --client-secret-file " + dir + "/secret"
 	byAssertion := "--assertion-file " + dir + "/jwt"
 	closed := "http://" + clitest.ClosedAddr(t)
-	untrusted := httptest.NewTLSServer(clitest.Answers(200, "{}"))
+	untrusted := httptest.NewTLSServer(clitest.Respond(200, "{}"))
 	t.Cleanup(untrusted.Close)
 	serving := func(status int, body string) (issuer string) {
-		return newTokenEndpoint(t, clitest.Answers(status, body))
+		return newTokenEndpoint(t, clitest.Respond(status, body))
 	}
 	const rejection = `{"error":"invalid_client","error_description":"client authentication failed"}`
 
@@ -181,7 +181,7 @@ func TestTokenErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			stdout, stderr := signet.Run(t, c.code, append([]string{"token", "--issuer", c.issuer}, strings.Fields(c.flags)...)...)
-			clitest.WantTexts(t, stderr, c.wantError)
+			clitest.WantContains(t, stderr, c.wantError)
 			if stdout != "" {
 				t.Errorf("unexpected stdout: %s", stdout)
 			}
@@ -199,7 +199,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 	var received atomic.Int64
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 		received.Add(1)
-		clitest.Answers(200, `{"access_token":"abc","expires_in":1}`)(w, r)
+		clitest.Respond(200, `{"access_token":"abc","expires_in":1}`)(w, r)
 	})
 	encode := base64.RawURLEncoding.EncodeToString
 	for claims, wantSent := range map[string]bool{
@@ -232,18 +232,18 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 			t.Errorf("%s: got no error", claims)
 			continue
 		}
-		clitest.WantTexts(t, err.Error(), file+" is not intended for "+issuer+" and was not sent", `serviceAccountToken: {path: token, audience: "`+issuer+`"}`)
+		clitest.WantContains(t, err.Error(), file+" is not intended for "+issuer+" and was not sent", `serviceAccountToken: {path: token, audience: "`+issuer+`"}`)
 		if strings.Contains(err.Error(), jwt) {
 			t.Errorf("%s: the error contains the token: %v", claims, err)
 		}
 	}
 	help, _ := signet.Run(t, clitest.ExitOK, "token", "--help")
-	clitest.WantTexts(t, help, "serviceAccountToken: {path: token, audience:")
+	clitest.WantContains(t, help, "serviceAccountToken: {path: token, audience:")
 }
 
 func TestTokenCustomCA(t *testing.T) {
 	t.Parallel()
-	server := httptest.NewTLSServer(clitest.Answers(200, `{"access_token":"abc","expires_in":1}`))
+	server := httptest.NewTLSServer(clitest.Respond(200, `{"access_token":"abc","expires_in":1}`))
 	t.Cleanup(server.Close)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	dir := clitest.NewDir(t, map[string]string{"ca.pem": string(ca), "jwt": podToken})
@@ -263,11 +263,11 @@ func TestTokenFile(t *testing.T) {
 	issuer := newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 		switch n := requests.Add(1); n {
 		case 1, 3:
-			clitest.Answers(503, `{"error":"temporarily_unavailable","error_description":"try later"}`)(w, r)
+			clitest.Respond(503, `{"error":"temporarily_unavailable","error_description":"try later"}`)(w, r)
 		case 4: // after the first token, even a rejection is retried
-			clitest.Answers(401, `{"error":"invalid_client","error_description":"no"}`)(w, r)
+			clitest.Respond(401, `{"error":"invalid_client","error_description":"no"}`)(w, r)
 		default:
-			clitest.Answers(200, fmt.Sprintf(`{"access_token":"token-%d","expires_in":1}`, n))(w, r)
+			clitest.Respond(200, fmt.Sprintf(`{"access_token":"token-%d","expires_in":1}`, n))(w, r)
 		}
 	})
 	ctx, stop := context.WithCancel(t.Context())
@@ -329,14 +329,14 @@ func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 func TestTokenFileInitialFailure(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
-	rejects := newTokenEndpoint(t, clitest.Answers(401, `{"error":"invalid_client","error_description":"no"}`))
-	grants := newTokenEndpoint(t, clitest.Answers(200, `{"access_token":"abc","expires_in":1}`))
+	rejects := newTokenEndpoint(t, clitest.Respond(401, `{"error":"invalid_client","error_description":"no"}`))
+	grants := newTokenEndpoint(t, clitest.Respond(200, `{"access_token":"abc","expires_in":1}`))
 	for _, c := range []struct{ issuer, file, wantError string }{
 		{issuer: rejects, file: dir + "/token", wantError: "invalid_client"},
 		{issuer: grants, file: "/nowhere/token", wantError: "/nowhere"},
 	} {
 		_, stderr := signet.Run(t, clitest.ExitFailed, "token", "--issuer", c.issuer, "--assertion-file", dir+"/jwt", "--out", c.file)
-		clitest.WantTexts(t, stderr, c.wantError)
+		clitest.WantContains(t, stderr, c.wantError)
 	}
 }
 
