@@ -11,21 +11,21 @@ import (
 	"signet/issuer"
 )
 
-// smallBody is how many bytes an unfinished body may have without being counted. Nearly all requests are shorter.
+// smallBody is the size in bytes up to which a body is not tracked. Nearly all are smaller.
 const smallBody = 8 << 10
 
-// bodyLimiter limits how many bytes the unfinished bodies of all requests hold together. A caller needs no credentials
-// to send a body slowly, so without a limit a few computers could fill the memory.
+// A bodyLimiter bounds the total memory held by partially read request bodies. Sending a
+// body slowly requires no credentials, so a few hosts could otherwise exhaust memory.
 //
-// If there are too many bytes, the limiter ends the body that has been counted longest. An honest caller sends its
-// body quickly, and is hardly ever that one. Bodies of clients that have authenticated are counted and never ended.
-// Neither is the newest of the others, so that there is room for new callers whatever the old ones do.
+// Over the limit, it evicts the oldest tracked body, which rarely belongs to a legitimate
+// caller. Bodies of authenticated clients count toward the limit but are never evicted.
+// Neither is the newest unauthenticated body, so old callers cannot lock out new ones.
 type bodyLimiter struct {
-	limit int64 // 0 = no limit
+	limit int64 // in bytes; zero means unlimited
 
 	mu       sync.Mutex
-	held     int64     // how many bytes all counted bodies have
-	unproven list.List // each counted *unfinishedBody that may be ended, the oldest first
+	held     int64     // total size of tracked bodies
+	unproven list.List // of *trackedBody, oldest first
 }
 
 type unfinishedBody struct {
@@ -33,23 +33,23 @@ type unfinishedBody struct {
 
 	limiter  *bodyLimiter
 	answer   http.ResponseWriter
-	isProven bool  // its sender has authenticated
-	size     int64 // how many bytes have been read
+	isProven bool
+	size     int64 // bytes read so far
 
-	// The fields below belong to the limiter's mutex.
+	// Guarded by limiter.mu.
 
-	place   *list.Element // in bodyLimiter.unproven
-	counted int64         // how many bytes of it are in bodyLimiter.held; 0 = it is not counted
-	ended   bool          // by the limiter
+	place   *list.Element // in limiter.evictable
+	counted int64         // bytes included in limiter.held; zero if untracked
+	ended   bool
 }
 
 var errNoMemory = &issuer.Error{
 	Code:        issuer.Unavailable,
-	Description: "too many large requests arrive slowly, and this was the slowest: repeat it, and send the body without a pause",
+	Description: "too many large requests are arriving slowly, and this one was the slowest; retry and send the body without pausing",
 	RetryAfter:  time.Second,
 }
 
-var errBodyEnded = errors.New("the body was ended, because unfinished bodies hold too much memory")
+var errBodyEnded = errors.New("request body evicted: partially read bodies exceed the memory limit")
 
 func (b *unfinishedBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
@@ -60,13 +60,14 @@ func (b *unfinishedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// stop makes a Read fail that waits for the sender. It must not be called after the request was answered.
+// interrupt fails a blocked Read. It must not be called after the response is sent.
 func (b *unfinishedBody) stop() {
 	longAgo := time.Unix(1, 0)
-	_ = http.NewResponseController(b.answer).SetReadDeadline(longAgo) // never fails for a request over HTTP/1 or HTTP/2
+	_ = http.NewResponseController(b.answer).SetReadDeadline(longAgo) // never fails over HTTP/1 or HTTP/2
 }
 
-// false = the body was ended, now or earlier.
+// track accounts for the bytes read from b and evicts bodies as needed. It reports false
+// if b has been evicted.
 func (l *bodyLimiter) count(b *unfinishedBody) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,9 +96,10 @@ func (l *bodyLimiter) forget(b *unfinishedBody) {
 	}
 }
 
-// After finish, the limiter does not call stop any more. false = the body was ended before.
+// finish stops tracking b, after which b is never interrupted. It reports false if b has
+// been evicted.
 func (l *bodyLimiter) finish(b *unfinishedBody) bool {
-	if b.size <= smallBody { // it was never counted
+	if b.size <= smallBody { // never tracked
 		return true
 	}
 	l.mu.Lock()

@@ -20,8 +20,8 @@ type slowRequest struct {
 	answered chan *httptest.ResponseRecorder
 }
 
-// interruptible is the answer to a slowRequest. As over a real connection, the server can set a deadline for reading the
-// body. The only one that it sets has passed already.
+// interruptible is a ResponseWriter that supports SetReadDeadline like a real connection. It
+// assumes that the deadline is in the past, as the server's always is.
 type interruptible struct {
 	*httptest.ResponseRecorder
 
@@ -45,7 +45,7 @@ func (s *testServer) begin(t *testing.T, client, path, contentType, begin string
 		s.public.ServeHTTP(interruptible{ResponseRecorder: w, body: writer}, r)
 		slow.answered <- w
 	}()
-	// When the last byte is read, the server has counted all others.
+	// Once the last byte has been read, the server has accounted for all earlier ones.
 	for _, part := range []string{begin[:len(begin)-1], begin[len(begin)-1:]} {
 		if _, err := io.WriteString(writer, part); err != nil {
 			t.Error(err)
@@ -65,7 +65,7 @@ func (r *slowRequest) finish(name string) {
 func (r *slowRequest) wantStatus(name string, status int) {
 	r.t.Helper()
 	if w := <-r.answered; w.Code != status {
-		r.t.Errorf("%s: status %d, want %d: %s", name, w.Code, status, w.Body)
+		r.t.Errorf("%s: got status %d, want %d: %s", name, w.Code, status, w.Body)
 	}
 }
 
@@ -80,18 +80,18 @@ func TestSlowestBodyIsEnded(t *testing.T) {
 	oldest := s.begin(t, "orders", "/oauth2/token", formType, large)
 	newest := s.begin(t, "orders", "/oauth2/token", formType, large)
 
-	oldest.wantStatus("the oldest", http.StatusServiceUnavailable)
-	for name, r := range map[string]*slowRequest{"small": small, "of a proven client": proven, "the newest": newest} {
+	oldest.wantStatus("oldest", http.StatusServiceUnavailable)
+	for name, r := range map[string]*slowRequest{"small": small, "authenticated": proven, "newest": newest} {
 		r.finish(name)
 	}
 
-	// All bodies are finished, so there is room for as many as before.
+	// Finishing the bodies frees their memory.
 	var again []*slowRequest
 	for range 2 {
 		again = append(again, s.begin(t, "orders", "/oauth2/token", formType, large))
 	}
 	for _, r := range again {
-		r.finish("after the others")
+		r.finish("second round")
 	}
 }
 
@@ -102,11 +102,11 @@ func TestNewestBodyIsNotEnded(t *testing.T) {
 	padding := strings.Repeat(" ", size)
 	proven := s.begin(t, "login", "/v1/tokens", "application/json", goodJSON+padding)
 	newest := s.begin(t, "orders", "/oauth2/token", formType, "grant_type=client_credentials&padding="+padding)
-	newest.finish("the newest")
-	proven.finish("of a proven client")
+	newest.finish("newest")
+	proven.finish("authenticated")
 }
 
-// A request must be answered at once, although its body never ends.
+// An evicted request gets its response immediately, even though its body never ends.
 func TestEndedBodyIsAnswered(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) { c.BodyMemoryLimit = 100 << 10 })
@@ -130,7 +130,7 @@ func TestEndedBodyIsAnswered(t *testing.T) {
 			statuses := make(chan string, 2)
 			for range cap(statuses) {
 				neverEnds, sender := io.Pipe()
-				defer sender.Close() //nolint:errcheck // it never fails
+				defer sender.Close() //nolint:errcheck // always nil
 				body := io.MultiReader(bytes.NewReader(make([]byte, 60<<10)), neverEnds)
 				r, err := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+"/oauth2/token", body)
 				if err != nil {
@@ -143,12 +143,12 @@ func TestEndedBodyIsAnswered(t *testing.T) {
 						statuses <- err.Error()
 						return
 					}
-					defer response.Body.Close() //nolint:errcheck // it is only read
+					defer response.Body.Close() //nolint:errcheck // read-only
 					statuses <- response.Status
 				}()
 			}
 			if got := <-statuses; got != "503 Service Unavailable" {
-				t.Errorf("answered %s, want 503", got)
+				t.Errorf("got %s, want 503", got)
 			}
 		})
 	}

@@ -17,26 +17,26 @@ import (
 	"signet/vaultkeys"
 )
 
-// instantTokens answers with a token at once, so that only the cost of HTTP is measured.
+// instantTokens returns a canned token, so that only HTTP overhead is measured.
 type instantTokens struct{ httpapi.TokenService }
 
 func (instantTokens) Token(context.Context, *issuer.Caller, clients.Grant, issuer.TokenRequest) (*issuer.Response, error) {
 	return &issuer.Response{AccessToken: "h.p." + strings.Repeat("s", 700), TokenType: "Bearer", ExpiresIn: 300}, nil
 }
 
-// measuredRequests returns functions that each send one request, by the endpoint.
+// measuredRequests returns, for each endpoint, a function that sends one request.
 func measuredRequests(t testing.TB) map[string]func() {
 	t.Helper()
 	s := newTestServer(t, func(c *httpapi.Config) {
 		c.Service = instantTokens{c.Service}
-		// The test server's own Keys and Fetched would add to the cost.
+		// Exclude the cost of the test server's callbacks.
 		set := c.Keys()
 		c.Keys = func() vaultkeys.KeySet { return set }
 		c.OnJWKSFetch = nil
-		// The log of `signet serve`.
+		// Use the same logger as `signet serve`.
 		c.Logger = slog.New(logbuffer.JSON(logbuffer.New(io.Discard, time.Second), slog.LevelInfo, httpapi.IsRoutineAccessLog))
 	})
-	// sender builds the request only once, so that the cost of building it is not measured.
+	// Build each request once, outside the measurement.
 	sender := func(method, path, body string) func() {
 		r := httptest.NewRequestWithContext(t.Context(), method, path, nil)
 		if body != "" {
@@ -49,7 +49,7 @@ func measuredRequests(t testing.TB) map[string]func() {
 			w := &statusWriter{header: http.Header{}}
 			s.public.ServeHTTP(w, r)
 			if w.status != http.StatusOK {
-				t.Fatalf("%s: status %d", path, w.status)
+				t.Fatalf("%s: unexpected status %d", path, w.status)
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func measuredRequests(t testing.TB) map[string]func() {
 	}
 }
 
-// statusWriter is a ResponseWriter that keeps only the status.
+// A statusWriter is a ResponseWriter that discards the body.
 type statusWriter struct {
 	header http.Header
 	status int
@@ -69,9 +69,8 @@ func (w *statusWriter) Header() http.Header         { return w.header }
 func (w *statusWriter) Write(b []byte) (int, error) { return len(b), nil }
 func (w *statusWriter) WriteHeader(status int)      { w.status = status }
 
-// TestAllocationsOfARequest fails if the handler of a request allocates more often than the limits
-// below. The limits are measured numbers, without net/http and signing. Garbage collection
-// takes a tenth of the CPU time of a token, so each new allocation makes every token slower.
+// Garbage collection accounts for a tenth of a token's CPU time, so every added allocation
+// counts. The limits were measured and exclude net/http and signing.
 func TestAllocationsOfARequest(t *testing.T) {
 	requests := measuredRequests(t)
 	for endpoint, limit := range map[string]float64{"token": 48, "jwks": 30} {

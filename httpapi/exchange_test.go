@@ -11,7 +11,7 @@ const (
 	jwtGrant      = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 	typePrefix    = "urn:ietf:params:oauth:token-type:"
 
-	// foreignToken has the iss https://acme.okta.com. Nothing else of it is right.
+	// foreignToken is invalid except for its iss, https://acme.okta.com.
 	foreignToken = "eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJodHRwczovL2FjbWUub2t0YS5jb20ifQ.c2ln"
 )
 
@@ -22,10 +22,10 @@ func TestUserOfAnotherIssuer(t *testing.T) {
 		form        []string
 		wantSession bool
 	}{
-		"an ID token":     {form: []string{"grant_type", exchangeGrant, "subject_token", "user alice\n", "subject_token_type", typePrefix + "id_token"}},
-		"an access token": {form: []string{"grant_type", exchangeGrant, "subject_token", "user alice", "subject_token_type", typePrefix + "access_token"}},
-		"jwt-bearer":      {form: []string{"grant_type", jwtGrant, "assertion", "user alice\n"}},
-		"a session": {wantSession: true, form: []string{
+		"ID token":     {form: []string{"grant_type", exchangeGrant, "subject_token", "user alice\n", "subject_token_type", typePrefix + "id_token"}},
+		"access token": {form: []string{"grant_type", exchangeGrant, "subject_token", "user alice", "subject_token_type", typePrefix + "access_token"}},
+		"jwt-bearer":   {form: []string{"grant_type", jwtGrant, "assertion", "user alice\n"}},
+		"session": {wantSession: true, form: []string{
 			"grant_type", exchangeGrant, "subject_token", "user alice", "subject_token_type", typePrefix + "id_token",
 			"requested_token_type", typePrefix + "refresh_token",
 		}},
@@ -37,7 +37,7 @@ func TestUserOfAnotherIssuer(t *testing.T) {
 			claims := tokenClaims(t, answer["access_token"])
 			_, hasSession := answer["refresh_token"]
 			if claims["sub"] != "okta:alice" || claims["client_id"] != "portal" || hasSession != test.wantSession {
-				t.Errorf("answer %v, claims %v", answer, claims)
+				t.Errorf("unexpected response %v with claims %v", answer, claims)
 			}
 		})
 	}
@@ -56,23 +56,23 @@ func TestUserRefused(t *testing.T) {
 		form   []string
 		status int
 		code   string
-		text   string // a part of the description
+		text   string // substring of the description
 	}{
-		"refused by its issuer's rules": {"portal", exchange("x", "id_token"), 400, "invalid_request", "the user's token is refused: it has expired"},
-		"the same by jwt-bearer":        {"portal", []string{"grant_type", jwtGrant, "assertion", "x"}, 400, "invalid_grant", "it has expired"},
+		"invalid token":                 {"portal", exchange("x", "id_token"), 400, "invalid_request", "the user's token was rejected: it has expired"},
+		"invalid token with jwt-bearer": {"portal", []string{"grant_type", jwtGrant, "assertion", "x"}, 400, "invalid_grant", "it has expired"},
 		"no assertion":                  {"portal", []string{"grant_type", jwtGrant}, 400, "invalid_request", "assertion is missing"},
-		"the issuer is down":            {"portal", exchange("unreadable keys", "id_token"), 503, "temporarily_unavailable", "send it again"},
-		"the issuer is down, again":     {"portal", []string{"grant_type", jwtGrant, "assertion", "unreadable keys"}, 503, "temporarily_unavailable", "send it again"},
-		"an unknown type":               {"portal", exchange("user alice", "saml2"), 400, "invalid_request", "subject_token_type must be"},
-		"an actor token":                {"portal", append(exchange("user alice", "id_token"), "actor_token", "x"), 400, "invalid_request", "the client itself is the actor"},
+		"issuer down":                   {"portal", exchange("unreadable keys", "id_token"), 503, "temporarily_unavailable", "retry the request"},
+		"issuer down with jwt-bearer":   {"portal", []string{"grant_type", jwtGrant, "assertion", "unreadable keys"}, 503, "temporarily_unavailable", "retry the request"},
+		"unknown token type":            {"portal", exchange("user alice", "saml2"), 400, "invalid_request", "subject_token_type must be"},
+		"actor token without a type":    {"portal", append(exchange("user alice", "id_token"), "actor_token", "x"), 400, "invalid_request", "the actor must be the client itself"},
 		"Signet's own token":            {"portal", exchange(own, "access_token"), 400, "invalid_request", "not active"},
 
-		// These clients have no users.
-		"an ID token elsewhere":      {"login", exchange(foreignToken, "id_token"), 400, "invalid_request", addIssuer},
-		"an access token elsewhere":  {"gateway", exchange(foreignToken, "access_token"), 400, "invalid_request", addIssuer},
-		"without the grant":          {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the grant"},
-		"jwt-bearer without users":   {"login", []string{"grant_type", jwtGrant, "assertion", "user alice"}, 400, "unsupported_grant_type", "send the assertion without other credentials"},
-		"no token of anybody at all": {"gateway", exchange("x", "access_token"), 400, "invalid_request", "not active"},
+		// These clients have no users rules.
+		"untrusted ID token":       {"login", exchange(foreignToken, "id_token"), 400, "invalid_request", addIssuer},
+		"untrusted access token":   {"gateway", exchange(foreignToken, "access_token"), 400, "invalid_request", addIssuer},
+		"without the grant":        {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the grant"},
+		"jwt-bearer without users": {"login", []string{"grant_type", jwtGrant, "assertion", "user alice"}, 400, "unsupported_grant_type", "send the assertion without other credentials"},
+		"malformed token":          {"gateway", exchange("x", "access_token"), 400, "invalid_request", "not active"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -80,13 +80,13 @@ func TestUserRefused(t *testing.T) {
 			w := s.post(test.client, "/oauth2/token", test.form...)
 			s.wantRefusal(w, test.status, test.code)
 			if !strings.Contains(w.Body.String(), test.text) {
-				t.Errorf("%s lacks %q", w.Body, test.text)
+				t.Errorf("got %s, want it to contain %q", w.Body, test.text)
 			}
 		})
 	}
 }
 
-// TestLogoutElsewhere checks that a logout at the other issuer ends the session here, and needs no credentials.
+// A back-channel logout revokes the session and needs no client credentials.
 func TestLogoutElsewhere(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -103,7 +103,7 @@ func TestLogoutElsewhere(t *testing.T) {
 	s.wantRefusal(s.send(logout("scope", "x")), http.StatusBadRequest, "invalid_request")
 	next := jsonBody(t, s.post("portal", "/oauth2/token", refresh(login)...))
 	if w := s.send(logout("logout_token", "logout alice\n")); w.Code != http.StatusOK {
-		t.Fatalf("status %d: %s", w.Code, w.Body)
+		t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 	}
 	s.wantRefusal(s.post("portal", "/oauth2/token", refresh(next)...), http.StatusBadRequest, "invalid_grant")
 }

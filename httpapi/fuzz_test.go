@@ -28,7 +28,7 @@ func FuzzParseForm(f *testing.F) {
 		for name, list := range values {
 			isInvalid := func(value string) bool { return value == "" || !utf8.ValidString(value) }
 			if len(list) == 0 || slices.ContainsFunc(list, isInvalid) {
-				t.Fatalf("%q is %q", name, list)
+				t.Fatalf("parameter %q has invalid values %q", name, list)
 			}
 			mustBeUnique := slices.Contains([]string{"token", "client_secret", "grant_type", "scope"}, name)
 			if mustBeUnique && len(list) != 1 {
@@ -37,11 +37,11 @@ func FuzzParseForm(f *testing.F) {
 		}
 		again, err := httpapi.ParseForm(url.Values(values).Encode())
 		if err != nil || len(again) != len(values) {
-			t.Fatalf("%q, then %q, %v", values, again, err)
+			t.Fatalf("round trip of %q gave %q, %v", values, again, err)
 		}
 		for name, list := range values {
 			if !slices.Equal(again[name], list) {
-				t.Fatalf("%q, then %q", list, again[name])
+				t.Fatalf("round trip of %q gave %q", list, again[name])
 			}
 		}
 	})
@@ -58,22 +58,21 @@ func FuzzParseBasic(f *testing.F) {
 		id, secret, ok := httpapi.ParseBasic(header)
 		if !ok {
 			if id != "" || secret != "" {
-				t.Fatalf("refused, but found %q %q", id, secret)
+				t.Fatalf("got %q and %q from a rejected header", id, secret)
 			}
 			return
 		}
 		if id == "" || secret == "" {
-			t.Fatalf("%q gave %q and %q", header, id, secret)
+			t.Fatalf("%q: got ID %q and secret %q, want both non-empty", header, id, secret)
 		}
 		gotID, gotSecret, ok := httpapi.ParseBasic(basic(id, secret))
 		if !ok || gotID != id || gotSecret != secret {
-			t.Fatalf("%q, %q became %q, %q", id, secret, gotID, gotSecret)
+			t.Fatalf("round trip of %q, %q gave %q, %q", id, secret, gotID, gotSecret)
 		}
 	})
 }
 
-// encoding/json must read the same values as ParseItem. Otherwise a proxy in front of Signet could understand the
-// request in another way.
+// ParseItem must agree with encoding/json, or a proxy could interpret a request differently.
 func FuzzParseItem(f *testing.F) {
 	for _, seed := range []string{
 		goodJSON, `{"subject":"a","audience":["b"],"scope":"c","claims":{"d":{}},"ttl":"5m","ring":"e","refresh":true,"label":"f"}`,
@@ -87,7 +86,7 @@ func FuzzParseItem(f *testing.F) {
 		Refresh bool
 		Scope   string
 		Ring    string
-		Claims  int // the number of custom claims
+		Claims  int // number of custom claims
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := httpapi.ParseItem([]byte(text))
@@ -95,11 +94,11 @@ func FuzzParseItem(f *testing.F) {
 			return
 		}
 		if r.TTL < 0 {
-			t.Errorf("%q gave a ttl of %v", text, r.TTL)
+			t.Errorf("%q: got negative TTL %v", text, r.TTL)
 		}
 		for _, s := range []string{text, r.Subject, r.Label} {
 			if !utf8.ValidString(s) {
-				t.Errorf("%q gave %+v, which has a text that is not UTF-8", text, r)
+				t.Errorf("%q: accepted invalid UTF-8 in %+v", text, r)
 			}
 		}
 		var lenient struct {
@@ -107,7 +106,7 @@ func FuzzParseItem(f *testing.F) {
 			Refresh bool   `json:"refresh"`
 			Scope   string `json:"scope"`
 			Ring    string `json:"ring"`
-			Claims  any    `json:"claims"` // may be an empty list, as PHP writes an empty object
+			Claims  any    `json:"claims"` // may be [], PHP's empty object
 		}
 		if err := json.Unmarshal([]byte(text), &lenient); err != nil {
 			t.Fatalf("%q: %v", text, err)
@@ -116,7 +115,7 @@ func FuzzParseItem(f *testing.F) {
 		claims, _ := lenient.Claims.(map[string]any)
 		want := compared{Subject: lenient.Subject, Refresh: lenient.Refresh, Scope: lenient.Scope, Ring: lenient.Ring, Claims: len(claims)}
 		if got != want {
-			t.Errorf("%q: %+v, encoding/json has %+v", text, got, want)
+			t.Errorf("%q: got %+v, want %+v as in encoding/json", text, got, want)
 		}
 	})
 }
@@ -132,25 +131,25 @@ func FuzzParseList(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		items, err := httpapi.ParseList([]byte(text))
 		if err != nil && items != nil {
-			t.Fatalf("%q gave %q and %v", text, items, err)
+			t.Fatalf("%q: got both items %q and error %v", text, items, err)
 		}
 		if items == nil {
 			return
 		}
 		if len(items) < 1 || len(items) > 1000 {
-			t.Fatalf("%q: %d items", text, len(items))
+			t.Fatalf("%q: got %d items, want 1 to 1000", text, len(items))
 		}
 		var lenient map[string][]json.RawMessage
 		if err := json.Unmarshal([]byte(text), &lenient); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		maps.DeleteFunc(lenient, func(_ string, value []json.RawMessage) bool { return value == nil }) // null is not set
+		maps.DeleteFunc(lenient, func(_ string, value []json.RawMessage) bool { return value == nil }) // null counts as absent
 		isSame := func(a, b json.RawMessage) bool { return bytes.Equal(a, b) }
 		if len(lenient) != 1 || !slices.EqualFunc(items, lenient["tokens"], isSame) {
-			t.Fatalf("%q: items %q, encoding/json has %q", text, items, lenient)
+			t.Fatalf("%q: got items %q, want %q as in encoding/json", text, items, lenient)
 		}
 		if r, err := httpapi.ParseItem([]byte(text)); err == nil {
-			t.Fatalf("%q is a request for one token too: %+v", text, r)
+			t.Fatalf("%q also parses as a single request: %+v", text, r)
 		}
 	})
 }
@@ -160,7 +159,7 @@ func FuzzDescribable(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, r := range httpapi.Describable(text) {
 			if r < 0x20 || r > 0x7e || r == '"' || r == '\\' {
-				t.Fatalf("%q became %q", text, httpapi.Describable(text))
+				t.Fatalf("sanitizing %q gave %q, which has forbidden characters", text, httpapi.Describable(text))
 			}
 		}
 	})

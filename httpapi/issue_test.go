@@ -16,9 +16,9 @@ func TestParseItemIsStrictThroughout(t *testing.T) {
 		return `{"claims":{"a":` + strings.Repeat("[", levels) + strings.Repeat("]", levels) + `}}`
 	}
 	accepted := map[string]string{
-		"one name in two objects": `{"claims":{"a":{"x":1,"y":{"x":1}}}}`,
-		"whole surrogate pairs":   `{"claims":{"a":"\ud83d\ude00"},"label":"\ud83d\ude00"}`,
-		"15 levels in a claim":    nested(15),
+		"same name in different objects": `{"claims":{"a":{"x":1,"y":{"x":1}}}}`,
+		"valid surrogate pairs":          `{"claims":{"a":"\ud83d\ude00"},"label":"\ud83d\ude00"}`,
+		"15 levels in a claim":           nested(15),
 	}
 	for name, body := range accepted {
 		if _, err := httpapi.ParseItem([]byte(body)); err != nil {
@@ -26,13 +26,13 @@ func TestParseItemIsStrictThroughout(t *testing.T) {
 		}
 	}
 	refused := map[string]string{
-		"16 levels in a claim":          nested(16),
-		"a name twice in a claim":       `{"claims":{"a":{"x":1,"x":2}}}`,
-		"twice in an object in a list":  `{"claims":{"a":[{"x":1,"\u0078":2}]}}`,
-		"half a pair in a claim":        `{"claims":{"a":"\ud800"}}`,
-		"half a pair in a claim's name": `{"claims":{"\udc00":1}}`,
-		"half a pair in the label":      `{"label":"\ud800"}`,
-		"half a pair in an audience":    `{"audience":["\ud800\u0041"]}`,
+		"16 levels in a claim":              nested(16),
+		"duplicate name in a claim":         `{"claims":{"a":{"x":1,"x":2}}}`,
+		"escaped duplicate inside an array": `{"claims":{"a":[{"x":1,"\u0078":2}]}}`,
+		"lone surrogate in a claim":         `{"claims":{"a":"\ud800"}}`,
+		"lone surrogate in a claim name":    `{"claims":{"\udc00":1}}`,
+		"lone surrogate in the label":       `{"label":"\ud800"}`,
+		"lone surrogate in an audience":     `{"audience":["\ud800\u0041"]}`,
 	}
 	for name, body := range refused {
 		if _, err := httpapi.ParseItem([]byte(body)); err == nil {
@@ -41,18 +41,18 @@ func TestParseItemIsStrictThroughout(t *testing.T) {
 	}
 }
 
-// TestWrittenByPrograms sends requests in forms that docs/openapi.yaml does not have, but libraries write.
+// TestSerializerQuirks sends requests that deviate from docs/openapi.yaml as real libraries do.
 func TestWrittenByPrograms(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	_, refreshToken := s.login()
 	for writer, body := range map[string]string{
-		"Jackson, with one class for all requests": `{"subject":"user:alice","scope":null,"refresh_token":null,"tokens":null,"nonce":null}`,
-		"the same class for a refresh":             `{"subject":null,"audience":null,"ttl":null,"refresh":null,"refresh_token":"` + refreshToken + `"}`,
-		"the same class for a list":                `{"subject":null,"refresh_token":null,"tokens":[{"subject":"user:alice","claims":null,"tokens":null}]}`,
-		"PHP, an empty array for no claims":        `{"subject":"user:alice","claims":[]}`,
-		"Lua's cjson, an empty table for no list":  `{"subject":"user:alice","audience":{}}`,
-		"Windows PowerShell, from a file":          "\ufeff" + goodJSON + "\r\n",
+		"Jackson nulls in a token request": `{"subject":"user:alice","scope":null,"refresh_token":null,"tokens":null,"nonce":null}`,
+		"Jackson nulls in a refresh":       `{"subject":null,"audience":null,"ttl":null,"refresh":null,"refresh_token":"` + refreshToken + `"}`,
+		"Jackson nulls in a batch":         `{"subject":null,"refresh_token":null,"tokens":[{"subject":"user:alice","claims":null,"tokens":null}]}`,
+		"PHP's [] for empty claims":        `{"subject":"user:alice","claims":[]}`,
+		"Lua cjson's {} for an empty list": `{"subject":"user:alice","audience":{}}`,
+		"PowerShell's byte order mark":     "\ufeff" + goodJSON + "\r\n",
 	} {
 		w := httptest.NewRecorder()
 		s.public.ServeHTTP(w, s.tokensRequest("login", body))
@@ -61,18 +61,17 @@ func TestWrittenByPrograms(t *testing.T) {
 			answer, _ = list[0].(map[string]any)
 		}
 		if w.Code != http.StatusOK || s.subjectOf(answer) != "user:alice" || answer["scope"] != "profile mail" {
-			t.Errorf("%s: status %d: %s", writer, w.Code, w.Body)
+			t.Errorf("%s: unexpected status %d: %s", writer, w.Code, w.Body)
 		}
 	}
 	w := httptest.NewRecorder()
 	s.public.ServeHTTP(w, s.as("login", request(http.MethodPost, "/oauth2/introspect", "\ufefftoken=none")))
 	if w.Code != http.StatusOK {
-		t.Errorf("a form after a byte order mark: status %d: %s", w.Code, w.Body)
+		t.Errorf("form with a byte order mark: got status %d, want 200: %s", w.Code, w.Body)
 	}
 }
 
-// The claims and the scope of a refresh are not stored: a later refresh without them gives a token without custom
-// claims, and with the scope of the session.
+// A refresh's claims and scope are not stored, so they do not carry over to the next refresh.
 func TestRefreshWithClaims(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -81,7 +80,7 @@ func TestRefreshWithClaims(t *testing.T) {
 		t.Helper()
 		w := s.send(s.tokensRequest("login", `{"refresh_token":"`+token+`"`+members+`}`))
 		if w.Code != http.StatusOK {
-			t.Fatalf("status %d: %s", w.Code, w.Body)
+			t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 		}
 		answer := jsonBody(t, w)
 		token, _ = answer["refresh_token"].(string)
@@ -89,27 +88,27 @@ func TestRefreshWithClaims(t *testing.T) {
 		return tokenClaims(t, access)
 	}
 	if claims := refresh(`,"claims":{"tenant":"acme"},"scope":"mail"`); claims["tenant"] != "acme" || claims["scope"] != "mail" || claims["sub"] != "user:alice" {
-		t.Errorf("claims %v", claims)
+		t.Errorf("unexpected claims %v", claims)
 	}
 	if claims := refresh(""); claims["tenant"] != nil || claims["scope"] != "profile mail" {
-		t.Errorf("claims %v", claims)
+		t.Errorf("unexpected claims %v", claims)
 	}
 
-	// Bad requests, which must not use up the refresh token.
+	// Rejected requests must not consume the refresh token.
 	for name, c := range map[string]struct {
 		client, members string
 		status          int
 		code            string
 	}{
-		"a subject":                  {"login", `,"subject":"user:bob"`, 400, "invalid_request"},
-		"a ttl":                      {"login", `,"ttl":"1m"`, 400, "invalid_request"},
-		"refresh":                    {"login", `,"refresh":false`, 400, "invalid_request"},
-		"claims that are no object":  {"login", `,"claims":[1]`, 400, "invalid_request"},
-		"a claim that Signet sets":   {"login", `,"claims":{"sub":"user:bob"}`, 400, "invalid_request"},
-		"a claim beyond the policy":  {"login", `,"claims":{"admin":true}`, 403, "access_denied"},
-		"more scope":                 {"login", `,"scope":"profile root"`, 400, "invalid_scope"},
-		"more audience":              {"login", `,"audience":["https://billing.example.com"]`, 400, "invalid_target"},
-		"a client without the grant": {"orders", "", 400, "unauthorized_client"},
+		"subject":                  {"login", `,"subject":"user:bob"`, 400, "invalid_request"},
+		"ttl":                      {"login", `,"ttl":"1m"`, 400, "invalid_request"},
+		"refresh":                  {"login", `,"refresh":false`, 400, "invalid_request"},
+		"non-object claims":        {"login", `,"claims":[1]`, 400, "invalid_request"},
+		"reserved claim":           {"login", `,"claims":{"sub":"user:bob"}`, 400, "invalid_request"},
+		"claim outside the policy": {"login", `,"claims":{"admin":true}`, 403, "access_denied"},
+		"wider scope":              {"login", `,"scope":"profile root"`, 400, "invalid_scope"},
+		"wider audience":           {"login", `,"audience":["https://billing.example.com"]`, 400, "invalid_target"},
+		"client without the grant": {"orders", "", 400, "unauthorized_client"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := s.reportingTo(t)
@@ -117,23 +116,23 @@ func TestRefreshWithClaims(t *testing.T) {
 		})
 	}
 	s.wantRefusal(s.send(s.tokensRequest("login", `{"refresh_token":""}`)), http.StatusBadRequest, "invalid_request")
-	// sgr_x is no valid refresh token. But a claim that the policy forbids is refused first.
+	// Claims are checked before the refresh token.
 	s.wantRefusal(s.send(s.tokensRequest("login", `{"refresh_token":"sgr_x","claims":{"admin":true}}`)), http.StatusForbidden, "access_denied")
 	s.wantRefusal(s.send(s.tokensRequest("login", `{"refresh_token":"sgr_x","claims":{"tenant":"acme"}}`)), http.StatusBadRequest, "invalid_grant")
 
 	inList := s.listAnswers(s.send(s.tokensRequest("login", listOf(`{"refresh_token":"`+token+`"}`))))[0]
 	problem, _ := inList["error"].(map[string]any)
-	if problem["error"] != "invalid_request" || !strings.Contains(fmt.Sprint(problem["detail"]), "refresh_token may not stand in a list") {
-		t.Errorf("in a list: %v", inList)
+	if problem["error"] != "invalid_request" || !strings.Contains(fmt.Sprint(problem["detail"]), "refresh_token is not allowed in a batch") {
+		t.Errorf("refresh in a batch: got %v, want invalid_request", inList)
 	}
 
-	// /oauth2/token ignores the parameter claims, see Server.refresh.
+	// /oauth2/token ignores the claims parameter; see Server.refresh.
 	w := s.post("login", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", token, "claims", `{"tenant":"acme"}`)
 	if w.Code != http.StatusOK {
-		t.Fatalf("status %d: %s", w.Code, w.Body)
+		t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 	}
 	if claims := tokenClaims(t, jsonBody(t, w)["access_token"]); claims["tenant"] != nil {
-		t.Errorf("the claims of a form were taken: %v", claims)
+		t.Errorf("the token has claims from the form: %v", claims)
 	}
 }
 
@@ -141,8 +140,8 @@ func TestJWT(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	w := s.sendEmpty("release", http.MethodPost, "/v1/jwts/release-bot")
-	if w.Code != http.StatusOK || jsonBody(t, w)["expires_in"] != 540.0 { // nine minutes, see newIssuer
-		t.Errorf("status %d: %s", w.Code, w.Body)
+	if w.Code != http.StatusOK || jsonBody(t, w)["expires_in"] != 540.0 { // the profile's TTL in newIssuer
+		t.Errorf("unexpected status %d: %s", w.Code, w.Body)
 	}
 	s.wantRefusal(s.sendEmpty("login", http.MethodPost, "/v1/jwts/release-bot"), http.StatusForbidden, "access_denied")
 	s.wantRefusal(s.sendEmpty("release", http.MethodPost, "/v1/jwts/other"), http.StatusForbidden, "access_denied")

@@ -24,13 +24,13 @@ type badRequest struct {
 
 var oauthEndpoints = []string{"/oauth2/token", "/oauth2/revoke", "/oauth2/introspect"}
 
-// A valid body for each endpoint. The functions below spoil it in one way at a time.
+// Valid request bodies, which the helpers below corrupt in one way at a time.
 const (
 	goodForm = "grant_type=refresh_token&refresh_token=sgr_none&token=none"
 	goodJSON = `{"subject":"user:alice"}`
 )
 
-// Some requests have a valid refresh token, whose session must still be active afterwards.
+// Some of the requests include a valid refresh token, whose session must survive.
 func TestMalformed(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -44,44 +44,44 @@ func TestMalformed(t *testing.T) {
 	all = append(all, s.badIssues()...)
 	all = append(all, s.badPaths()...)
 	t.Logf("%d requests", len(all))
-	if len(all) < 700 { // a helper has lost some of its cases
-		t.Errorf("only %d requests", len(all))
+	if len(all) < 700 { // guard against a helper losing cases
+		t.Errorf("got %d requests, want at least 700", len(all))
 	}
 
 	for _, bad := range all {
 		t.Run(bad.name, func(t *testing.T) {
 			s := s.reportingTo(t)
-			isHead := bad.request.Method == http.MethodHead // its answer has no body that could be checked
+			isHead := bad.request.Method == http.MethodHead // no body to check
 			w := s.send(bad.request)
 			if !isHead {
 				s.wantRefusal(w, bad.status, bad.code)
 			} else if w.Code != bad.status {
-				t.Errorf("status %d, want %d", w.Code, bad.status)
+				t.Errorf("got status %d, want %d", w.Code, bad.status)
 			}
 		})
 	}
 
-	// refreshToken[4:40] is a part of the token, without the prefix sgr_. The last two texts are in bad
-	// requests, at places that must not be logged.
+	// refreshToken[4:40] catches a partial token without its prefix. The markers appear in parts
+	// of the requests that must not be logged.
 	log := s.log.String()
 	secrets := slices.Collect(maps.Values(s.secrets))
 	secrets = append(secrets, access, refreshToken, refreshToken[4:40], "IN-THE-URL", "IN-THE-BODY")
 	for _, secret := range secrets {
 		if strings.Contains(log, secret) {
-			t.Errorf("%.20q is in the log", secret)
+			t.Errorf("the log contains %.20q", secret)
 		}
 	}
 
-	sent := len(all) + 1 // one more for the login
+	sent := len(all) + 1 // plus the login
 	if got := s.metric("signet_http_requests_total"); int(got) != sent {
-		t.Errorf("%v requests are counted, want %d", got, sent)
+		t.Errorf("got %v requests counted, want %d", got, sent)
 	}
 	if w := s.post("login", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", refreshToken); w.Code != http.StatusOK {
-		t.Errorf("the session has ended: %s", w.Body)
+		t.Errorf("the session did not survive: %s", w.Body)
 	}
 }
 
-// The sender authenticates as the client login, unless the credentials are the mistake.
+// badForms returns invalid form requests, sent as the login client unless they test credentials.
 func (s *testServer) badForms(endpoint string) []badRequest {
 	all := s.badTransport(endpoint, goodForm)
 	all = append(all, s.badAuthorization(endpoint, goodForm)...)
@@ -111,44 +111,44 @@ func (s *testServer) badForms(endpoint string) []badRequest {
 		add("in the URL, empty: "+name, 400, func(r *http.Request) { r.URL.RawQuery = name })
 		addBody("not UTF-8: "+name, goodForm+"&"+name+"=IN-THE-BODY%ff")
 		if name == "audience" || name == "resource" {
-			continue // they may be repeated
+			continue // repeatable
 		}
 		escapedName := fmt.Sprintf("%%%02x", name[0]) + name[1:]
 		addBody("repeated: "+name, name+"=a&"+name+"=a")
 		addBody("repeated, empty: "+name, name+"=a&"+name+"=")
 		addBody("repeated, escaped: "+name, name+"=a&"+escapedName+"=b")
 	}
-	add("a query that cannot be read", 400, func(r *http.Request) { r.URL.RawQuery = "%zz=IN-THE-URL" })
-	add("a query with a semicolon", 400, func(r *http.Request) { r.URL.RawQuery = "a=1;token=IN-THE-URL" })
+	add("malformed query", 400, func(r *http.Request) { r.URL.RawQuery = "%zz=IN-THE-URL" })
+	add("semicolon in the query", 400, func(r *http.Request) { r.URL.RawQuery = "a=1;token=IN-THE-URL" })
 
 	addBody("lone percent", "%")
-	addBody("half an escape", "token=%f")
+	addBody("truncated escape", "token=%f")
 	addBody("bad escape", "token=%zz")
 	addBody("bad escape in a name", "%zz=a")
 	addBody("semicolon", "grant_type=a;token=b")
 	addBody("empty", "")
 	addBody("only separators", "&&==&")
-	addBody("other names only", "Token=a&GRANT_TYPE=client_credentials")
+	addBody("wrong-case names", "Token=a&GRANT_TYPE=client_credentials")
 	addBody("empty values", "token=&grant_type=&refresh_token=")
 
-	// The header has the right credentials, and the form has some too.
+	// Valid credentials in the header, plus credentials in the form.
 	secret := s.secrets["login"]
 	addBody("secret in both places", goodForm+"&client_id=login&client_secret="+secret)
-	addBody("another secret in the form", goodForm+"&client_secret=wrong")
-	addBody("another id in the form", goodForm+"&client_id=orders")
+	addBody("different secret in the form", goodForm+"&client_secret=wrong")
+	addBody("different ID in the form", goodForm+"&client_id=orders")
 
-	// Only the form has credentials, and they are wrong.
+	// Invalid credentials in the form only.
 	for name, credentials := range map[string]string{
-		"no secret":          "&client_id=login",
-		"empty secret":       "&client_id=login&client_secret=",
-		"no id":              "&client_secret=" + secret,
-		"wrong secret":       "&client_id=login&client_secret=x" + secret[1:],
-		"another's secret":   "&client_id=orders&client_secret=" + secret,
-		"unknown id":         "&client_id=nobody&client_secret=" + secret,
-		"NUL after the id":   "&client_id=login%00&client_secret=" + secret,
-		"newline in between": "&client_id=login&client_secret=" + secret[:9] + "%0a" + secret[9:],
-		"id in capitals":     "&client_id=LOGIN&client_secret=" + secret,
-		"a bad assertion":    "&client_id=login" + formAssertion("IN-THE-BODY"),
+		"no secret":             "&client_id=login",
+		"empty secret":          "&client_id=login&client_secret=",
+		"no ID":                 "&client_secret=" + secret,
+		"wrong secret":          "&client_id=login&client_secret=x" + secret[1:],
+		"other client's secret": "&client_id=orders&client_secret=" + secret,
+		"unknown ID":            "&client_id=nobody&client_secret=" + secret,
+		"NUL after the ID":      "&client_id=login%00&client_secret=" + secret,
+		"embedded newline":      "&client_id=login&client_secret=" + secret[:9] + "%0a" + secret[9:],
+		"uppercase ID":          "&client_id=LOGIN&client_secret=" + secret,
+		"invalid assertion":     "&client_id=login" + formAssertion("IN-THE-BODY"),
 	} {
 		r := request(http.MethodPost, endpoint, goodForm+credentials)
 		all = append(all, badRequest{name: endpoint + "/form: " + name, request: r, status: http.StatusUnauthorized, code: "invalid_client"})
@@ -188,8 +188,8 @@ func (s *testServer) badTransport(endpoint, good string) (all []badRequest) {
 		r.Body = io.NopCloser(strings.NewReader(large))
 		r.ContentLength = -1
 	})
-	add("too large by its header", 413, func(r *http.Request) { r.ContentLength = 1 << 40 })
-	add("ends early", 400, func(r *http.Request) { r.Body = cutOffBody{} })
+	add("Content-Length too large", 413, func(r *http.Request) { r.ContentLength = 1 << 40 })
+	add("truncated", 400, func(r *http.Request) { r.Body = cutOffBody{} })
 	return all
 }
 
@@ -206,32 +206,32 @@ func (s *testServer) badAuthorization(endpoint, good string) (all []badRequest) 
 	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 	valid := encode("login:" + secret)
 	for name, authorization := range map[string]string{
-		"nothing":              "",
-		"scheme only":          "Basic",
-		"scheme and space":     "Basic ",
-		"no base64":            "Basic !!!",
-		"URL-safe base64":      "Basic " + base64.URLEncoding.EncodeToString([]byte("login:\xff\xfe\xff\xfe")),
-		"no padding":           "Basic " + strings.TrimRight(encode("login:x"+secret), "="),
-		"no colon":             "Basic " + encode("login"),
-		"only a colon":         "Basic " + encode(":"),
-		"empty id":             "Basic " + encode(":"+secret),
-		"empty secret":         "Basic " + encode("login:"),
-		"wrong secret":         "Basic " + encode("login:wrong"),
-		"unknown client":       "Basic " + encode("nobody:"+secret),
-		"another's secret":     "Basic " + encode("orders:"+secret),
-		"bad escape in id":     "Basic " + encode("login%zz:"+secret),
-		"bad escape in secret": "Basic " + encode("login:%"),
-		"NUL after the id":     "Basic " + encode("login\x00:"+secret),
-		"not UTF-8":            "Basic " + encode("\xff\xfe:"+secret),
-		"spaces":               "Basic " + encode(" login : "+secret),
-		"very long":            "Basic " + encode("login:"+strings.Repeat("x", 1<<20)),
-		"hash of a secret":     "Basic " + encode("login:sha256:abc"),
-		"two in one header":    "Basic " + valid + ", Basic " + valid,
-		"text after it":        "Basic " + valid + " x",
-		"tab":                  "Basic\t" + valid,
-		"no scheme":            valid,
-		"Bearer":               "Bearer " + secret,
-		"Digest":               "Digest username=login",
+		"empty":                 "",
+		"scheme only":           "Basic",
+		"scheme and space":      "Basic ",
+		"invalid base64":        "Basic !!!",
+		"URL-safe base64":       "Basic " + base64.URLEncoding.EncodeToString([]byte("login:\xff\xfe\xff\xfe")),
+		"no padding":            "Basic " + strings.TrimRight(encode("login:x"+secret), "="),
+		"no colon":              "Basic " + encode("login"),
+		"only a colon":          "Basic " + encode(":"),
+		"empty ID":              "Basic " + encode(":"+secret),
+		"empty secret":          "Basic " + encode("login:"),
+		"wrong secret":          "Basic " + encode("login:wrong"),
+		"unknown client":        "Basic " + encode("nobody:"+secret),
+		"other client's secret": "Basic " + encode("orders:"+secret),
+		"bad escape in ID":      "Basic " + encode("login%zz:"+secret),
+		"bad escape in secret":  "Basic " + encode("login:%"),
+		"NUL after the ID":      "Basic " + encode("login\x00:"+secret),
+		"not UTF-8":             "Basic " + encode("\xff\xfe:"+secret),
+		"spaces":                "Basic " + encode(" login : "+secret),
+		"very long":             "Basic " + encode("login:"+strings.Repeat("x", 1<<20)),
+		"hash of a secret":      "Basic " + encode("login:sha256:abc"),
+		"two in one header":     "Basic " + valid + ", Basic " + valid,
+		"trailing text":         "Basic " + valid + " x",
+		"tab":                   "Basic\t" + valid,
+		"no scheme":             valid,
+		"Bearer":                "Bearer " + secret,
+		"Digest":                "Digest username=login",
 	} {
 		r := s.goodRequest(endpoint, good)
 		r.Header.Set("Authorization", authorization)
@@ -261,19 +261,19 @@ func (s *testServer) badTokenRequests(refreshToken string) (all []badRequest) {
 	} {
 		add("login", "grant "+grant, "unsupported_grant_type", "grant_type", grant)
 	}
-	add("login", "not its grant", "unauthorized_client", "grant_type", "client_credentials")
-	add("orders", "not its grant either", "unauthorized_client", "grant_type", "refresh_token", "refresh_token", refreshToken)
+	add("login", "client_credentials not allowed", "unauthorized_client", "grant_type", "client_credentials")
+	add("orders", "refresh_token not allowed", "unauthorized_client", "grant_type", "refresh_token", "refresh_token", refreshToken)
 	add("login", "no refresh token", "invalid_request", "grant_type", "refresh_token")
 
-	// Token exchanges (RFC 8693). Signet refuses all of them before it reads the token that is to be
-	// exchanged, so any text will do as the token.
+	// These token exchanges (RFC 8693) are rejected before the subject token is parsed, so any
+	// value will do.
 	const tokenType = "urn:ietf:params:oauth:token-type:"
 	for name, parameters := range map[string][]string{
-		"nothing":             nil,
-		"without its type":    {"subject_token", refreshToken},
-		"an ID token":         {"subject_token", refreshToken, "subject_token_type", tokenType + "id_token"},
-		"for a refresh token": {"subject_token", refreshToken, "subject_token_type", tokenType + "jwt", "requested_token_type", tokenType + "refresh_token"},
-		"by an actor":         {"subject_token", refreshToken, "subject_token_type", tokenType + "jwt", "actor_token", refreshToken, "actor_token_type", tokenType + "id_token"},
+		"without parameters":        nil,
+		"without a token type":      {"subject_token", refreshToken},
+		"of an ID token":            {"subject_token", refreshToken, "subject_token_type", tokenType + "id_token"},
+		"for a refresh token":       {"subject_token", refreshToken, "subject_token_type", tokenType + "jwt", "requested_token_type", tokenType + "refresh_token"},
+		"with an ID token as actor": {"subject_token", refreshToken, "subject_token_type", tokenType + "jwt", "actor_token", refreshToken, "actor_token_type", tokenType + "id_token"},
 	} {
 		parameters = append([]string{"grant_type", "urn:ietf:params:oauth:grant-type:token-exchange"}, parameters...)
 		add("login", "exchange "+name, "invalid_request", parameters...)
@@ -294,11 +294,11 @@ func (s *testServer) badTokenRequests(refreshToken string) (all []badRequest) {
 		add("orders", fmt.Sprintf("audience and %q", audience), "invalid_target", "grant_type", "client_credentials", "audience", api, "audience", audience)
 	}
 	for name, resource := range map[string]string{
-		"a name":             "billing", // the client may use this audience, but it is no URI
-		"with a fragment":    "urn:x#y", // the client may use this audience too
-		"an empty fragment":  api + "#",
-		"without its scheme": "//api.example.com",
-		"no URL":             "https://[::1",
+		"not a URI":       "billing", // allowed as an audience
+		"with a fragment": "urn:x#y", // allowed as an audience
+		"empty fragment":  api + "#",
+		"no scheme":       "//api.example.com",
+		"malformed":       "https://[::1",
 	} {
 		add("orders", "resource: "+name, "invalid_target", "grant_type", "client_credentials", "resource", resource)
 	}
@@ -312,27 +312,27 @@ func (s *testServer) badRefreshTokens(good string) (all []badRequest) {
 	}
 	for i := range refresh.TokenLength {
 		for _, c := range []byte{'A', '!', 0} {
-			if good[i] == c { // this would leave the token as it is
+			if good[i] == c { // make sure the token changes
 				c = 'B'
 			}
 			add(fmt.Sprintf("with %q at %d", c, i), good[:i]+string(c)+good[i+1:])
 		}
 		if i > 0 {
-			add(fmt.Sprintf("cut to %d", i), good[:i])
+			add(fmt.Sprintf("truncated to %d", i), good[:i])
 		}
 	}
 	for name, token := range map[string]string{
-		"extended":         good + "A",
-		"padded":           good + "=",
-		"twice":            good + good,
-		"with a newline":   good[:40] + "\n" + good[40:],
-		"and NUL":          good + "\x00",
-		"in capitals":      strings.ToUpper(good),
-		"in small letters": strings.ToLower(good),
-		"that is a JWT":    "eyJhbGciOiJub25lIn0.e30.",
-		"very long":        strings.Repeat("sgr_", 10_000),
-		"of zeros":         "sgr_" + strings.Repeat("A", refresh.TokenLength-len("sgr_")),
-		"of underscores":   "sgr_" + strings.Repeat("_", refresh.TokenLength-len("sgr_")),
+		"extended":            good + "A",
+		"padded":              good + "=",
+		"doubled":             good + good,
+		"with a newline":      good[:40] + "\n" + good[40:],
+		"with a trailing NUL": good + "\x00",
+		"in uppercase":        strings.ToUpper(good),
+		"in lowercase":        strings.ToLower(good),
+		"that is a JWT":       "eyJhbGciOiJub25lIn0.e30.",
+		"very long":           strings.Repeat("sgr_", 10_000),
+		"of zeros":            "sgr_" + strings.Repeat("A", refresh.TokenLength-len("sgr_")),
+		"of underscores":      "sgr_" + strings.Repeat("_", refresh.TokenLength-len("sgr_")),
 	} {
 		add(name, token)
 	}
@@ -372,13 +372,13 @@ func (s *testServer) badIssues() []badRequest {
 }
 
 var malformedIssues = []string{
-	// Not one JSON object.
+	// Not a single JSON object.
 	"", " ", "null", "1", `"x"`, "[]", "{", "}", `{"subject"}`, `{"subject":}`, `{"subject":"user:alice",}`,
 	`{"subject":"user:alice"}x`, `{"subject":"user:alice"}{}`, `{"subject":"user:alice"} []`, `{subject:"user:alice"}`, `{'subject':'user:alice'}`,
 	"\ufeff\ufeff" + goodJSON, goodJSON + "\x00", "{\"subject\":\"user:alice\",\"label\":\"\x01\"}",
 	strings.Repeat("[", 60_000), `{"subject":` + strings.Repeat(`{"a":`, 10_000),
 
-	// Repeated and unknown names.
+	// Duplicate and unknown names.
 	`{"subject":"user:alice","subject":"user:bob"}`, `{"subject":"user:alice","\u0073ubject":"user:bob"}`,
 	`{"Subject":"user:alice"}`, `{"subject":"user:alice","sub":"x"}`, `{"subject":"user:alice","exp":1}`, `{"subject":"user:alice","":1}`,
 
@@ -418,7 +418,7 @@ func (s *testServer) badPaths() (all []badRequest) {
 		}
 		for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodHead} {
 			r := s.as("login", request(method, "/", goodForm))
-			r.URL = u // the function request would have changed an unusual path
+			r.URL = u // bypass the URL parsing in request
 			all = append(all, badRequest{name: fmt.Sprintf("%s %.40s", method, path), request: r, status: http.StatusNotFound, code: "not_found"})
 		}
 	}

@@ -23,7 +23,7 @@ func TestRequestID(t *testing.T) {
 	s := newTestServer(t)
 	for name, c := range map[string]struct {
 		given string
-		kept  bool // the answer and the log have this id
+		kept  bool // in the response and the log
 	}{
 		"valid":          {"aZ09_-", true},
 		"longest":        {strings.Repeat("a", 64), true},
@@ -35,20 +35,20 @@ func TestRequestID(t *testing.T) {
 		"quote":          {`a"`, false},
 		"not ASCII":      {"é", false},
 		"markup":         {"<script>", false},
-		"a log record":   {`{"msg":"x"}`, false},
+		"log injection":  {`{"msg":"x"}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := request(http.MethodGet, jwksPath, "")
 			r.Header.Set("X-Request-Id", c.given)
 			got := s.reportingTo(t).send(r).Header().Get("X-Request-Id")
 			if kept := got == c.given; kept != c.kept {
-				t.Errorf("given %q, got %q", c.given, got)
+				t.Errorf("sent %q, got %q", c.given, got)
 			}
-			if len(got) < 6 { // the length of the shortest valid id above; random ids are longer
+			if len(got) < 6 { // the shortest valid ID above; generated IDs are longer
 				t.Errorf("%q is too short to tell requests apart", got)
 			}
 			if !strings.Contains(s.log.String(), `"request_id":"`+got+`"`) {
-				t.Errorf("%s is not in the log", got)
+				t.Errorf("the log does not contain %s", got)
 			}
 		})
 	}
@@ -76,12 +76,12 @@ func TestCallerHangsUp(t *testing.T) {
 	r := s.as("orders", request(http.MethodPost, "/oauth2/token", "grant_type=client_credentials"))
 	s.send(r.WithContext(ctx))
 	if got := s.accessLog()[0]; got["level"] != "INFO" || got["status"] != 503.0 {
-		t.Errorf("logged %v", got)
+		t.Errorf("got log record %v, want status 503 at level INFO", got)
 	}
 }
 
-// The lines must not have any text from the URL or the body, nor an address from a header like X-Forwarded-For,
-// which anybody can write.
+// The access log must not include the URL, the body or addresses from untrusted headers such as
+// X-Forwarded-For.
 func TestAccessLog(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -108,18 +108,18 @@ func TestAccessLog(t *testing.T) {
 	}
 	got := s.accessLog()
 	if len(got) != len(want) {
-		t.Fatalf("%d records: %s", len(got), s.log)
+		t.Fatalf("got %d records, want one per request: %s", len(got), s.log)
 	}
 	for i := range want {
 		for name, value := range want[i] {
 			if got[i][name] != value {
-				t.Errorf("record %d: %s is %v, want %v", i, name, got[i][name], value)
+				t.Errorf("record %d: got %s %v, want %v", i, name, got[i][name], value)
 			}
 		}
 	}
 	for _, text := range []string{"IN-THE-URL", "IN-THE-BODY", "203.0.113.9", s.secrets["orders"]} {
 		if strings.Contains(s.log.String(), text) {
-			t.Errorf("%q is in the log: %s", text, s.log)
+			t.Errorf("the log contains %q: %s", text, s.log)
 		}
 	}
 }
@@ -143,24 +143,24 @@ func TestPanic(t *testing.T) {
 		s.wantRefusal(w, 500, "server_error")
 		for _, text := range []string{"42", "goroutine", ".go:", "panic"} {
 			if strings.Contains(w.Body.String(), text) {
-				t.Errorf("the answer has the detail %q: %s", text, w.Body)
+				t.Errorf("the response leaks %q: %s", text, w.Body)
 			}
 		}
 	}
 	if n := s.metric("signet_http_panics_total"); n != 2 {
-		t.Errorf("%v panics counted", n)
+		t.Errorf("got %v panics counted, want 2", n)
 	}
 	if n := s.metric("signet_http_requests_total", "500"); n != 2 {
-		t.Errorf("%v requests counted", n)
+		t.Errorf("got %v requests counted, want 2", n)
 	}
 	record := s.accessLog()[0]
 	logged, _ := record["error"].(string)
 	if record["level"] != "ERROR" || !strings.Contains(logged, "observe_test.go") {
-		t.Errorf("the log does not have the panic's stack: %v", record)
+		t.Errorf("got log record %v, want the stack trace at level ERROR", record)
 	}
 }
 
-// The error has no RetryAfter, so the header Retry-After must have the least value, a second.
+// The error has no RetryAfter, so Retry-After falls back to its minimum of one second.
 func TestDeadline(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) {
@@ -173,7 +173,7 @@ func TestDeadline(t *testing.T) {
 	w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials")
 	s.wantRefusal(w, 503, "temporarily_unavailable")
 	if w.Header().Get("Retry-After") != "1" {
-		t.Errorf("Retry-After %q", w.Header().Get("Retry-After"))
+		t.Errorf("got Retry-After %q, want 1", w.Header().Get("Retry-After"))
 	}
 }
 
@@ -201,28 +201,28 @@ func TestRemote(t *testing.T) {
 	const (
 		proxy  = "10.0.0.1:4711"
 		client = "192.0.2.7"
-		madeUp = "198.51.100.1" // from the client itself
+		madeUp = "198.51.100.1" // supplied by the client
 	)
 	for name, c := range map[string]struct {
 		from, header, value, want string
 	}{
-		"no such header":               {proxy, "X", "y", "10.0.0.1"},
-		"one proxy":                    {proxy, "X-Forwarded-For", client, client},
-		"with a port":                  {proxy, "X-Forwarded-For", client + ":5000", client},
-		"sender is not trusted":        {"203.0.113.9:1", "X-Forwarded-For", client, "203.0.113.9"},
-		"made up by the client":        {proxy, "X-Forwarded-For", madeUp + ", " + client, client},
-		"two proxies":                  {proxy, "X-Forwarded-For", madeUp + ", " + client + ", 10.0.0.2", client},
-		"client's address unknown":     {proxy, "X-Forwarded-For", "unknown, 10.0.0.2", "10.0.0.2"},
-		"empty":                        {proxy, "X-Forwarded-For", "", "10.0.0.1"},
-		"IPv6":                         {"[fd00::1]:1", "X-Forwarded-For", "2001:db8::1", "2001:db8::1"},
-		"IPv6 with a port":             {proxy, "X-Forwarded-For", "[2001:db8::1]:5000", "2001:db8::1"},
-		"a zone of the proxy's":        {"[fe80::1%eth0]:1", "X-Forwarded-For", client, "fe80::1"},
-		"a zone of any text":           {proxy, "X-Forwarded-For", "fe80::1%\"\x1b[31m<script>", "fe80::1"},
-		"proxy's IPv4 as IPv6":         {"[::ffff:10.0.0.1]:1", "X-Forwarded-For", client, client},
-		"Forwarded":                    {proxy, "Forwarded", "for=" + madeUp + ", For=" + client + ";proto=https", client},
-		"Forwarded, IPv6 and port":     {proxy, "Forwarded", `by=10.0.0.1;for="[2001:db8::1]:5000"`, "2001:db8::1"},
-		"Forwarded, hidden client":     {proxy, "Forwarded", "for=_hidden", "10.0.0.1"},
-		"Forwarded, proxy adds no for": {proxy, "Forwarded", "for=" + madeUp + ", proto=https", "10.0.0.1"},
+		"no header":                  {proxy, "X", "y", "10.0.0.1"},
+		"one proxy":                  {proxy, "X-Forwarded-For", client, client},
+		"with a port":                {proxy, "X-Forwarded-For", client + ":5000", client},
+		"sender is not trusted":      {"203.0.113.9:1", "X-Forwarded-For", client, "203.0.113.9"},
+		"spoofed by the client":      {proxy, "X-Forwarded-For", madeUp + ", " + client, client},
+		"two proxies":                {proxy, "X-Forwarded-For", madeUp + ", " + client + ", 10.0.0.2", client},
+		"client's address unknown":   {proxy, "X-Forwarded-For", "unknown, 10.0.0.2", "10.0.0.2"},
+		"empty":                      {proxy, "X-Forwarded-For", "", "10.0.0.1"},
+		"IPv6":                       {"[fd00::1]:1", "X-Forwarded-For", "2001:db8::1", "2001:db8::1"},
+		"IPv6 with a port":           {proxy, "X-Forwarded-For", "[2001:db8::1]:5000", "2001:db8::1"},
+		"peer with a zone":           {"[fe80::1%eth0]:1", "X-Forwarded-For", client, "fe80::1"},
+		"arbitrary text as zone":     {proxy, "X-Forwarded-For", "fe80::1%\"\x1b[31m<script>", "fe80::1"},
+		"IPv4-mapped proxy":          {"[::ffff:10.0.0.1]:1", "X-Forwarded-For", client, client},
+		"Forwarded":                  {proxy, "Forwarded", "for=" + madeUp + ", For=" + client + ";proto=https", client},
+		"Forwarded, IPv6 and port":   {proxy, "Forwarded", `by=10.0.0.1;for="[2001:db8::1]:5000"`, "2001:db8::1"},
+		"Forwarded, hidden client":   {proxy, "Forwarded", "for=_hidden", "10.0.0.1"},
+		"Forwarded, proxy omits for": {proxy, "Forwarded", "for=" + madeUp + ", proto=https", "10.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -234,21 +234,21 @@ func TestRemote(t *testing.T) {
 			r.Header.Set(c.header, c.value)
 			s.send(r)
 			if got := s.accessLog()[0]["remote"]; got != c.want {
-				t.Errorf("remote is %v, want %s", got, c.want)
+				t.Errorf("got remote %v, want %s", got, c.want)
 			}
 		})
 	}
 }
 
-// A malformed request without a client must leave no record, because anybody could send many and fill the records.
+// Malformed unauthenticated requests are not recorded, since anyone could flood the records.
 func TestRefusalsAreNoted(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 300)
 	for name, c := range map[string]struct {
-		client     string // authenticates in the header; "" = as basic or the body says
-		basic      string // the id and the secret in the header, with a colon between; "" = none
+		client     string // if set, authenticates with valid Basic credentials
+		basic      string // if set, the literal "id:secret" for Basic
 		path, body string
-		want       audit.Record // Event "" = no record
+		want       audit.Record // zero if nothing is recorded
 	}{
 		"scope": {
 			client: "orders", path: "/oauth2/token", body: "grant_type=client_credentials&scope=nope",
@@ -274,11 +274,11 @@ func TestRefusalsAreNoted(t *testing.T) {
 			basic: "orders:", path: "/oauth2/token", body: "grant_type=client_credentials",
 			want: audit.Record{Event: audit.EventAuthenticationFailed, ClientID: "orders", Code: "invalid_client"},
 		},
-		"the secret in place of the id": {
+		"secret sent as the ID": {
 			basic: "sgc_PYMsXL62VPw4VQP_xXUOy89ZPSEnUth09l2a41HGul8:orders", path: "/oauth2/token", body: "grant_type=client_credentials",
 			want: audit.Record{Event: audit.EventAuthenticationFailed, ClientID: "sgc_...", Code: "invalid_client"},
 		},
-		"an assertion with a bad signature": {
+		"assertion with a bad signature": {
 			path: "/oauth2/token", body: "grant_type=client_credentials" + formAssertion(
 				base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"ES256"}`))+"."+
 					base64.RawURLEncoding.EncodeToString([]byte(`{"iss":"orders","sub":"orders"}`))+".eHg"),
@@ -288,11 +288,11 @@ func TestRefusalsAreNoted(t *testing.T) {
 			path: "/oauth2/introspect", body: "token=x",
 			want: audit.Record{Event: audit.EventAuthenticationFailed, Code: "invalid_client"},
 		},
-		"long client id": {
+		"long client ID": {
 			path: "/oauth2/revoke", body: "token=x&client_secret=y&client_id=" + long,
 			want: audit.Record{Event: audit.EventAuthenticationFailed, ClientID: long[:128] + "...", Code: "invalid_client"},
 		},
-		"client id with control characters": {
+		"client ID with control characters": {
 			path: "/oauth2/revoke", body: "token=x&client_secret=y&client_id=a%00%1bb%c3%a9",
 			want: audit.Record{Event: audit.EventAuthenticationFailed, ClientID: "a??b?", Code: "invalid_client"},
 		},
@@ -316,27 +316,27 @@ func TestRefusalsAreNoted(t *testing.T) {
 			records := notes.Take(t)
 			if c.want.Event == "" {
 				if len(records) != 0 {
-					t.Errorf("recorded %+v, want nothing", records)
+					t.Errorf("got %+v, want nothing", records)
 				}
 				return
 			}
 			if len(records) != 1 {
-				t.Fatalf("recorded %+v, want one record", records)
+				t.Fatalf("got %+v, want one record", records)
 			}
 			got := records[0]
 			if got.Reason == "" {
 				t.Error("the record has no reason")
 			}
 			if id := s.accessLog()[0]["client_id"]; c.want.ClientID != "" && id != c.want.ClientID {
-				t.Errorf("the log has the client_id %v, want %s", id, c.want.ClientID)
+				t.Errorf("got client_id %v in the log, want %s", id, c.want.ClientID)
 			}
 			want := c.want
 			want.Endpoint = c.path
-			want.Remote = "192.0.2.1" // of all httptest requests
+			want.Remote = "192.0.2.1" // httptest's default address
 			want.TraceID = "req-1"
 			want.Reason = got.Reason
 			if !reflect.DeepEqual(got, want) {
-				t.Errorf("recorded %+v, want %+v", got, want)
+				t.Errorf("got %+v, want %+v", got, want)
 			}
 		})
 	}

@@ -13,28 +13,27 @@ import (
 	"signet/vaultkeys"
 )
 
-// wantProbe checks that a probe has this status, and that its body contains these texts.
+// wantProbe checks a probe's status, and that its body contains each of texts.
 func (s *testServer) wantProbe(path string, status int, texts ...string) {
 	s.t.Helper()
 	w := s.sendTo(s.ops, request(http.MethodGet, path, ""))
 	if w.Code != status || w.Header().Get("Content-Type") != "application/json" {
-		s.t.Errorf("%s: status %d, want %d: %s", path, w.Code, status, w.Body)
+		s.t.Errorf("%s: got status %d, want %d: %s", path, w.Code, status, w.Body)
 	}
 	if state := jsonBody(s.t, w)["status"]; (status == http.StatusOK) != (state == "ok") {
-		s.t.Errorf("%s: status %d, but the body says %v", path, status, state)
+		s.t.Errorf("%s: HTTP status %d contradicts body status %v", path, status, state)
 	}
 	for _, text := range texts {
 		if !strings.Contains(w.Body.String(), text) {
-			s.t.Errorf("%s does not say %q: %s", path, text, w.Body)
+			s.t.Errorf("%s: want %q in %s", path, text, w.Body)
 		}
 	}
 	if head := s.sendTo(s.ops, request(http.MethodHead, path, "")); head.Code != status {
-		s.t.Errorf("HEAD %s: status %d, want %d", path, head.Code, status)
+		s.t.Errorf("HEAD %s: got status %d, want %d", path, head.Code, status)
 	}
 }
 
-// TestReadyzSign checks that /readyz/sign answers 503 if one of the two key rings cannot sign, or was
-// not tested yet. A canary is the signature by which a replica tests a ring.
+// /readyz/sign returns 503 if any key ring's canary has failed or not yet run.
 func TestReadyzSign(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -44,14 +43,13 @@ func TestReadyzSign(t *testing.T) {
 	})
 	s.wantProbe("/readyz/sign", 503, `"main":"failing`, `"fast":"ok"`)
 	if w := s.sendTo(s.ops, request(http.MethodGet, "/readyz/sign", "")); strings.Contains(w.Body.String(), "10.0.0.7") {
-		t.Errorf("the answer repeats Vault's error message: %s", w.Body)
+		t.Errorf("the response leaks Vault's error: %s", w.Body)
 	}
 	s.update(func() { s.canaries = map[string]error{"main": nil} })
-	s.wantProbe("/readyz/sign", 503, `"fast":"not tried yet"`)
+	s.wantProbe("/readyz/sign", 503, `"fast":"not checked yet"`)
 }
 
-// TestProbes checks /readyz and /livez in an outage of Vault, before the first read of the keys
-// and while the replica drains.
+// TestProbes checks /readyz and /livez during a Vault outage, at startup and while draining.
 func TestProbes(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -59,11 +57,11 @@ func TestProbes(t *testing.T) {
 	s.wantProbe("/readyz", 200)
 
 	s.vault.FailBackend(signer.ErrUnavailable)
-	s.wantProbe("/readyz", 200) // otherwise no replica would serve the JWK set
+	s.wantProbe("/readyz", 200) // otherwise no replica would serve the JWKS
 	s.wantProbe("/livez", 200)
 
 	s.update(func() { s.awaited = "Vault" })
-	s.wantProbe("/readyz", 503, "the keys have not been read yet", "Vault")
+	s.wantProbe("/readyz", 503, "the keys have not been loaded yet", "Vault")
 	s.wantProbe("/livez", 200)
 	s.update(func() { s.awaited = "" })
 
@@ -73,16 +71,15 @@ func TestProbes(t *testing.T) {
 	s.vault.FailBackend(nil)
 	w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials")
 	if w.Code != http.StatusOK {
-		t.Errorf("a draining replica answers %d", w.Code)
+		t.Errorf("while draining: got status %d, want 200", w.Code)
 	}
 	if w.Header().Get("Connection") != "close" {
-		t.Error("a draining replica lets callers keep a connection that is about to close")
+		t.Error("a draining replica did not send Connection: close")
 	}
 }
 
-// TestBalancerProbe checks that / on the public listener has the status of /readyz, and no body. GET is
-// what the balancers of clouds send unless told otherwise, and OPTIONS is what HAProxy sends. The
-// requests must be counted like those to /readyz, whose 503 raises no alert.
+// On the public listener, / mirrors the status of /readyz for cloud load balancers (GET) and
+// HAProxy (OPTIONS). It is counted as /readyz, whose 503s trigger no alert.
 func TestBalancerProbe(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -91,7 +88,7 @@ func TestBalancerProbe(t *testing.T) {
 		t.Helper()
 		for _, method := range methods {
 			if w := s.send(request(method, "/", "")); w.Code != status || w.Body.Len() != 0 {
-				t.Errorf("%s /: status %d, want %d: %s", method, w.Code, status, w.Body)
+				t.Errorf("%s /: got status %d, want %d: %s", method, w.Code, status, w.Body)
 			}
 		}
 	}
@@ -102,11 +99,11 @@ func TestBalancerProbe(t *testing.T) {
 	s.Drain()
 	wantStatus(http.StatusServiceUnavailable)
 	if got := s.metric("signet_http_requests_total", "/readyz", "503"); got != 6 {
-		t.Errorf("%v requests are counted as /readyz with status 503, want 6", got)
+		t.Errorf("got %v requests counted as /readyz with status 503, want 6", got)
 	}
 }
 
-// TestOpsPaths checks that the ops listener has its own paths only.
+// The ops listener serves only its own paths.
 func TestOpsPaths(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -116,8 +113,7 @@ func TestOpsPaths(t *testing.T) {
 	s.wantRefusal(s.sendTo(s.ops, request(http.MethodPost, "/livez", "")), 405, "invalid_request")
 }
 
-// TestReadyzListsAlarms checks that /readyz lists the alarms that are on, and that they do not
-// change its status.
+// /readyz lists active alarms, which do not affect its status.
 func TestReadyzListsAlarms(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -125,7 +121,7 @@ func TestReadyzListsAlarms(t *testing.T) {
 		return strings.TrimSpace(s.sendTo(s.ops, request(http.MethodGet, path, "")).Body.String())
 	}
 	if got := get("/readyz"); got != `{"status":"ok"}` {
-		t.Errorf("without alarms: %s", got)
+		t.Errorf("unexpected body without alarms: %s", got)
 	}
 	const kid = "8AxV2j1iqUmJHMh3CPa8XBXgDXyJ6sIbk3xk4nWf3hM"
 	since := time.Date(2026, 3, 1, 13, 0, 0, 999, time.FixedZone("", 3600)) // 12:00 in UTC
@@ -138,21 +134,20 @@ func TestReadyzListsAlarms(t *testing.T) {
 	const list = `"alarms":[{"ring":"main","kind":"key_changed","version":2,"kid":"` + kid + `","since":"2026-03-01T12:00:00Z"},` +
 		`{"ring":"fast","kind":"stale","since":"2026-03-01T12:00:00Z"}]}`
 	if got := get("/readyz"); got != `{"status":"ok",`+list {
-		t.Errorf("with alarms: %s", got)
+		t.Errorf("unexpected body with alarms: %s", got)
 	}
 	for _, path := range []string{"/livez", "/readyz/sign"} {
 		if got := get(path); strings.Contains(got, "alarms") {
-			t.Errorf("%s: %s", path, got)
+			t.Errorf("%s lists alarms: %s", path, got)
 		}
 	}
 	s.Drain()
 	if got := get("/readyz"); got != `{"status":"unavailable","reason":"draining",`+list {
-		t.Errorf("draining: %s", got)
+		t.Errorf("unexpected body while draining: %s", got)
 	}
 }
 
-// TestMetricsPage checks the metrics after three requests. The second has an unknown method and an
-// unknown path, and the third has an unknown method. The page must not have these made-up texts.
+// Unknown methods and paths must not become metric labels.
 func TestMetricsPage(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -174,21 +169,21 @@ func TestMetricsPage(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, "IN-THE-URL") {
-		t.Errorf("the page has text that a caller made up:\n%s", text)
+		t.Errorf("the metrics contain caller-chosen text:\n%s", text)
 	}
 	if w.Code != http.StatusOK || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") {
-		t.Errorf("status %d, %q", w.Code, w.Header().Get("Content-Type"))
+		t.Errorf("unexpected status %d, %q", w.Code, w.Header().Get("Content-Type"))
 	}
 	withoutMetrics := newTestServer(t, func(c *httpapi.Config) {
 		c.Registerer = nil
 		c.Gatherer = nil
 	})
 	if w := withoutMetrics.sendTo(withoutMetrics.ops, request(http.MethodGet, "/metrics", "")); w.Code != http.StatusOK || w.Body.Len() != 0 {
-		t.Errorf("without metrics: status %d: %s", w.Code, w.Body)
+		t.Errorf("without metrics: unexpected status %d: %s", w.Code, w.Body)
 	}
 }
 
-// TestStatusPage checks that the page /status is on the ops listener only.
+// /status is served only on the ops listener.
 func TestStatusPage(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) {
@@ -199,7 +194,7 @@ func TestStatusPage(t *testing.T) {
 	})
 	w := s.sendTo(s.ops, request(http.MethodGet, "/status", ""))
 	if w.Code != http.StatusOK || w.Body.String() != "<!DOCTYPE html>" || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") {
-		t.Errorf("status %d, %v: %s", w.Code, w.Header(), w.Body)
+		t.Errorf("unexpected status %d, %v: %s", w.Code, w.Header(), w.Body)
 	}
 	s.wantRefusal(s.send(request(http.MethodGet, "/status", "")), 404, "not_found")
 }

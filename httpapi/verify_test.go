@@ -12,8 +12,7 @@ import (
 	"signet/httpapi"
 )
 
-// verifyRequest returns the request by which a gateway asks whether a caller with this token may
-// pass. token is "" if the caller had none.
+// verifyRequest returns a gateway's authorization request. An empty token omits the header.
 func verifyRequest(method, query, token string) *http.Request {
 	r := request(method, "/v1/verify"+query, "")
 	if token != "" {
@@ -22,23 +21,23 @@ func verifyRequest(method, query, token string) *http.Request {
 	return r
 }
 
-// TestVerify checks the answers that gateways get about a token for the audience api with the scope
-// "profile mail". Only if the caller may pass, the headers of the answer say whose token it is.
+// The token has the audience api and the scope "profile mail". The identity headers must be set
+// only if the request is allowed.
 func TestVerify(t *testing.T) {
 	t.Parallel()
 	notes := &schematest.Recorder{}
 	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = notes.Emit })
 	token, refreshToken := s.login()
-	notes.Take(t) // the records of the login do not count
+	notes.Take(t) // discard the login's records
 	const ours = "?audience=https%3A%2F%2Fapi.example.com"
 	const bearer = `Bearer realm="signet"`
 	const invalid = bearer + `, error="invalid_token", error_description="`
 	for name, c := range map[string]struct {
 		request   *http.Request
 		status    int
-		challenge string // how WWW-Authenticate begins; "" = the answer has none
+		challenge string // prefix of WWW-Authenticate; empty if absent
 	}{
-		// Gateways use the method of their caller.
+		// Gateways reuse the original method.
 		"GET":     {request: verifyRequest("GET", ours, token), status: 204},
 		"HEAD":    {request: verifyRequest("HEAD", ours, token), status: 204},
 		"POST":    {request: verifyRequest("POST", ours, token), status: 204},
@@ -52,19 +51,19 @@ func TestVerify(t *testing.T) {
 		"garbage":           {request: verifyRequest("GET", ours, "garbage"), status: 401, challenge: invalid},
 		"refresh token":     {request: verifyRequest("GET", ours, refreshToken), status: 401, challenge: invalid},
 		"no token":          {request: verifyRequest("GET", ours, ""), status: 401, challenge: bearer},
-		"client's secret":   {request: s.as("login", verifyRequest("GET", ours, "")), status: 401, challenge: bearer},
+		"client secret":     {request: s.as("login", verifyRequest("GET", ours, "")), status: 401, challenge: bearer},
 
-		// Mistakes in the gateway's URL.
+		// Gateway misconfigurations.
 		"no audience":              {request: verifyRequest("GET", "", token), status: 400},
 		"no audience and no token": {request: verifyRequest("GET", "", ""), status: 400},
 		"empty audience":           {request: verifyRequest("GET", "?audience=", token), status: 400},
 		"two audiences":            {request: verifyRequest("GET", ours+"&audience=billing", token), status: 400},
-		"misspelt parameter":       {request: verifyRequest("GET", ours+"&scopes=admin", token), status: 400},
+		"misspelled parameter":     {request: verifyRequest("GET", ours+"&scopes=admin", token), status: 400},
 		"invalid scope":            {request: verifyRequest("GET", ours+"&scope=%22", token), status: 400},
 		"token in the URL":         {request: verifyRequest("GET", ours+"&access_token="+token, ""), status: 400},
 
-		// Envoy appends its caller's path and query to a URL that should end with &path=. Without &path=,
-		// the caller's path becomes a part of the audience, for which the token is not valid.
+		// Envoy appends the original path and query. Without &path=, they become part of the
+		// audience, which then does not match.
 		"Envoy":                      {request: verifyRequest("DELETE", ours+"&path=/orders/7", token), status: 200},
 		"Envoy, caller adds a scope": {request: verifyRequest("GET", ours+"&scope=admin&path=/?x&audience=billing&scope=mail", token), status: 403, challenge: bearer},
 		"Envoy without &path=":       {request: verifyRequest("GET", ours+"/orders/7", token), status: 401, challenge: bearer},
@@ -73,13 +72,13 @@ func TestVerify(t *testing.T) {
 			w := s.reportingTo(t).send(c.request)
 			challenge := w.Header().Get("WWW-Authenticate")
 			if w.Code != c.status {
-				t.Fatalf("status %d, want %d: %s", w.Code, c.status, w.Body)
+				t.Fatalf("got status %d, want %d: %s", w.Code, c.status, w.Body)
 			}
 			if !strings.HasPrefix(challenge, c.challenge) || (challenge != "") != (c.challenge != "") {
-				t.Errorf("WWW-Authenticate %s, want %s", challenge, c.challenge)
+				t.Errorf("got WWW-Authenticate %s, want %s", challenge, c.challenge)
 			}
 			if strings.Contains(w.Body.String(), "missing_token") && challenge != bearer {
-				t.Errorf("without a token WWW-Authenticate must have no error code (RFC 6750 section 3.1): %s", challenge)
+				t.Errorf("got challenge %s, want no error code for a missing token (RFC 6750 section 3.1)", challenge)
 			}
 			got := map[string]string{}
 			for _, name := range []string{"Signet-Subject", "Signet-Client", "Signet-Scope"} {
@@ -89,30 +88,29 @@ func TestVerify(t *testing.T) {
 			if c.status < 300 {
 				want = map[string]string{"Signet-Subject": "user:alice", "Signet-Client": "login", "Signet-Scope": "profile%20mail"}
 				if w.Body.Len() != 0 {
-					t.Errorf("body %q", w.Body)
+					t.Errorf("unexpected body %q", w.Body)
 				}
 			}
 			if !maps.Equal(got, want) {
-				t.Errorf("headers %v, want %v", got, want)
+				t.Errorf("got headers %v, want %v", got, want)
 			}
 		})
 	}
 	if got := notes.Take(t); len(got) != 0 {
-		t.Errorf("recorded %+v: any visitor of a gateway could fill the records", got)
+		t.Errorf("got records %+v, want none: anyone behind a gateway could flood the records", got)
 	}
-	const answered204 = 7 // in the first seven cases of the table
+	const answered204 = 7 // the first seven cases
 	if n := s.metric("signet_http_requests_total", "/v1/verify", "204"); n != answered204 {
-		t.Errorf("%v answers 204 are counted, want %d", n, answered204)
+		t.Errorf("got %v responses counted with status 204, want %d", n, answered204)
 	}
 
-	// While Redis cannot answer, nobody knows whether the token was revoked.
+	// Without Redis, revocation cannot be checked.
 	s.redis.SetError("LOADING")
 	s.wantRefusal(s.send(verifyRequest("GET", ours, token)), 503, "temporarily_unavailable")
 }
 
-// TestVerifyEscapesHeaders checks that a gateway gets the right subject, whatever characters it has.
-// The header must be a single plain value, from which decoders for paths and decoders for forms get
-// the same text.
+// Whatever characters the subject has, its header must be a single value that path and form
+// decoders both decode correctly.
 func TestVerifyEscapesHeaders(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -123,28 +121,28 @@ func TestVerifyEscapesHeaders(t *testing.T) {
 		}
 		issued := s.send(s.tokensRequest("login", string(body)))
 		if issued.Code != http.StatusOK && strings.ContainsAny(subject, "\r\n") {
-			continue // no token can have such a subject
+			continue // such subjects cannot be issued
 		}
 		token, _ := jsonBody(t, issued)["access_token"].(string)
 		header := s.send(verifyRequest("GET", "?audience="+api, token)).Header()
 		value := header.Get("Signet-Subject")
 		if strings.ContainsAny(value, " ,;\"\r\n") {
-			t.Errorf("%q became %q, which is more than one plain value", subject, value)
+			t.Errorf("%q was encoded as %q, which contains a delimiter", subject, value)
 		}
 		if got, err := url.PathUnescape(value); err != nil || got != subject {
-			t.Errorf("%q: a path decoder gets %q, %v", subject, got, err)
+			t.Errorf("%q: path decoding gave %q, %v", subject, got, err)
 		}
 		if got, err := url.QueryUnescape(value); err != nil || got != subject {
-			t.Errorf("%q: a form decoder gets %q, %v", subject, got, err)
+			t.Errorf("%q: form decoding gave %q, %v", subject, got, err)
 		}
 		if got := header.Get("Signet-Client"); got != "login" {
-			t.Errorf("%q: Signet-Client %q", subject, got)
+			t.Errorf("%q: got Signet-Client %q, want login", subject, got)
 		}
 	}
 }
 
-// TestVerifyWaitsForNoBody checks that a request is answered at once, even if it announces a body and
-// sends none. nginx sends such a request if its caller had a body, unless it is configured not to.
+// By default, nginx forwards the original Content-Length without the body. The server must not
+// wait for it.
 func TestVerifyWaitsForNoBody(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -153,11 +151,11 @@ func TestVerifyWaitsForNoBody(t *testing.T) {
 	for _, announcement := range []string{"Content-Length: 5\r\n", "Content-Length: 5000000\r\n", "Transfer-Encoding: chunked\r\n"} {
 		want := rawAnswer{status: http.StatusNoContent, closes: true}
 		if got := s.sendRaw(head + announcement + "\r\n"); got != want {
-			t.Errorf("%s: %+v, want %+v", announcement, got, want)
+			t.Errorf("%s: got %+v, want %+v", announcement, got, want)
 		}
 	}
 	want := rawAnswer{status: http.StatusNoContent}
 	if got := s.sendRaw(head + "\r\n"); got != want {
-		t.Errorf("without a body: %+v, want %+v", got, want)
+		t.Errorf("without a body: got %+v, want %+v", got, want)
 	}
 }

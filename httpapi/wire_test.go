@@ -11,16 +11,15 @@ import (
 	"time"
 )
 
-// rawAnswer has the properties of an answer that sendRaw returns.
+// A rawResponse summarizes the response to sendRaw.
 type rawAnswer struct {
 	status    int
-	continued bool // 100 Continue came first
+	continued bool // preceded by 100 Continue
 	closes    bool // the server closes the connection
 }
 
-// sendRaw sends a text over a new TCP connection to the public handler. If the text contains <wait>,
-// the part after it is sent only when the server has answered 100 Continue. Each of the changes may
-// configure the server before it starts.
+// sendRaw sends text to the public handler over a new TCP connection. Anything after <wait> is
+// sent only after a 100 Continue. changes configure the server before it starts.
 func (s *testServer) sendRaw(text string, changes ...func(*http.Server)) rawAnswer {
 	s.t.Helper()
 	server := httptest.NewUnstartedServer(s.public)
@@ -55,11 +54,11 @@ func (s *testServer) sendRaw(text string, changes ...func(*http.Server)) rawAnsw
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	defer response.Body.Close() //nolint:errcheck // it is only read
+	defer response.Body.Close() //nolint:errcheck // read-only
 	return rawAnswer{status: response.StatusCode, continued: continued, closes: response.Close}
 }
 
-// TestRawRequests sends requests in all forms that HTTP/1 allows, and in some that it forbids.
+// TestRawRequests covers valid and invalid HTTP/1 framing.
 func TestRawRequests(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -75,7 +74,7 @@ func TestRawRequests(t *testing.T) {
 		text      string
 		status    int
 		continued bool
-		closes    bool // the server must close the connection; false = it may keep it or close it
+		closes    bool // the server must close the connection
 	}{
 		"plain":         {text: head + length + "\r\n" + form, status: 200},
 		"HTTP/1.0":      {text: strings.Replace(head, "1.1", "1.0", 1) + length + "\r\n" + form, status: 200, closes: true},
@@ -84,12 +83,12 @@ func TestRawRequests(t *testing.T) {
 			text: head + "Upgrade: h2c\r\nConnection: Upgrade\r\n" + length + "\r\n" + form, status: 200,
 		},
 
-		"no length":                {text: head + "\r\n", status: 400}, // so it has no body (RFC 9112 section 6.3)
+		"no length":                {text: head + "\r\n", status: 400}, // implies no body (RFC 9112 section 6.3)
 		"length 0":                 {text: head + "Content-Length: 0\r\n\r\n", status: 400},
 		"two lengths":              {text: head + length + "Content-Length: 3\r\n\r\n" + form, status: 400, closes: true},
 		"length and empty chunked": {text: head + length + chunked + "\r\n0\r\n\r\n", status: 400}, // the length is ignored
 
-		// A form may have 64 KiB. The bodies that are too large have 70,000 bytes, which is 11170 in hex.
+		// The limit is 64 KiB. The oversized bodies are 70,000 (0x11170) bytes.
 		"expect":             {text: head + length + expect + "\r\n<wait>" + form, status: 200, continued: true},
 		"expect, too large":  {text: head + "Content-Length: 70000\r\n" + expect + "\r\n<wait>", status: 413, closes: true},
 		"expect, wrong type": {text: "POST /oauth2/token HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\n" + length + expect + "\r\n<wait>", status: 415, closes: true},
@@ -110,23 +109,23 @@ func TestRawRequests(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := s.reportingTo(t).sendRaw(c.text)
 			if got.status != c.status || got.continued != c.continued {
-				t.Errorf("%+v, want status %d, continued %t", got, c.status, c.continued)
+				t.Errorf("got %+v, want status %d, continued %t", got, c.status, c.continued)
 			}
 			if c.closes && !got.closes {
-				t.Error("the server keeps the connection")
+				t.Error("the server kept the connection open")
 			}
 		})
 	}
 }
 
-// TestOptions checks that the answer to OPTIONS lists the methods of a path. Scripts of other origins
-// may read only the published documents (CORS), and no endpoint that needs a secret.
+// OPTIONS lists a path's methods. CORS is allowed for the public documents only, never for
+// endpoints that take a secret.
 func TestOptions(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	for path, want := range map[string]struct {
 		allow string
-		cors  string // the value of both CORS headers below; "" = the answer has neither
+		cors  string // expected value of both CORS headers
 	}{
 		"/oauth2/token": {allow: "OPTIONS, POST"},
 		"/v1/tokens":    {allow: "OPTIONS, POST"},
@@ -137,7 +136,7 @@ func TestOptions(t *testing.T) {
 		r.Header.Set("Access-Control-Request-Method", "POST")
 		w := s.send(r)
 		if w.Code != http.StatusNoContent || w.Header().Get("Allow") != want.allow {
-			t.Errorf("%s: status %d, Allow %q, want %q", path, w.Code, w.Header().Get("Allow"), want.allow)
+			t.Errorf("%s: got status %d, Allow %q, want %q", path, w.Code, w.Header().Get("Allow"), want.allow)
 		}
 		for _, name := range []string{"Access-Control-Allow-Origin", "Access-Control-Allow-Headers"} {
 			if got := w.Header().Get(name); got != want.cors {
@@ -147,6 +146,6 @@ func TestOptions(t *testing.T) {
 	}
 	s.wantRefusal(s.send(request(http.MethodOptions, "/nowhere", "")), 404, "not_found")
 	if w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials"); w.Header().Get("Access-Control-Allow-Origin") != "" {
-		t.Error("scripts of any origin may read tokens")
+		t.Error("the token endpoint allows cross-origin requests")
 	}
 }

@@ -17,19 +17,18 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 )
 
-// Exchange is a request and its answer.
+// An Exchange is a request and its response.
 type Exchange struct {
 	Request *http.Request // its body is read from GetBody
-	Ops     bool          // sent to the ops listener, not the public one
+	Ops     bool          // sent to the ops listener
 	Status  int
 	Header  http.Header
 	Body    []byte
 }
 
-// Check returns an error if an exchange deviates from the description. Every answer must fit the
-// description. A request must fit the description if it was answered 2xx, because the server must
-// refuse a request that does not fit. If there are many exchanges of the same kind, Check skips some of
-// them, see isSampled.
+// Check returns an error if e violates the spec. Every response must conform. A request must
+// conform only if it got a 2xx, since the server has to reject invalid ones. Under load,
+// Check samples exchanges; see isSampled.
 func Check(e Exchange) error {
 	doc, err := Spec()
 	if err != nil {
@@ -40,7 +39,7 @@ func Check(e Exchange) error {
 		return nil
 	}
 	if err := checkExchange(doc, found, e); err != nil {
-		return fmt.Errorf("%s %s was answered %d: %s", e.Request.Method, e.Request.URL.Path, e.Status, brief(err))
+		return fmt.Errorf("%s %s returned %d: %s", e.Request.Method, e.Request.URL.Path, e.Status, brief(err))
 	}
 	return nil
 }
@@ -57,11 +56,10 @@ func checkExchange(doc *openapi3.T, found endpoint, e Exchange) error {
 	return checkRequest(doc, found, e.Request)
 }
 
-// compiled caches the schemas that kin-openapi has compiled as JSON Schema 2020-12.
+// compiled caches the schemas that kin-openapi compiles as JSON Schema 2020-12.
 //
-// The library validates some schemas by the rules of OpenAPI 3.0 instead, see its
-// compileJSONSchema2020. Such a schema has references, but no keyword that is new in 2020-12. By the
-// rules of OpenAPI 3.0, null does not fit these schemas.
+// A schema with references but no 2020-12 keyword is validated under OpenAPI 3.0 rules
+// instead, which reject null; see compileJSONSchema2020 in the library.
 var compiled openapi3.JSONSchema2020Cache
 
 func options() *openapi3filter.Options {
@@ -72,11 +70,11 @@ func options() *openapi3filter.Options {
 	}
 }
 
-// checkAnswer checks an answer against its description. It tells the library that the answer is a
-// 200 to a GET, whatever it really is, because the library does not check all methods and statuses.
+// checkResponse validates a response against spec. It presents every response as a 200 to a
+// GET, because the library skips some methods and statuses.
 func checkAnswer(doc *openapi3.T, described *openapi3.Response, e Exchange) error {
 	if described == nil {
-		return errors.New("this status is not described")
+		return errors.New("undocumented status")
 	}
 	known := slices.Clone(httpHeaders)
 	for name := range described.Headers {
@@ -84,11 +82,11 @@ func checkAnswer(doc *openapi3.T, described *openapi3.Response, e Exchange) erro
 	}
 	for name := range e.Header {
 		if !slices.Contains(known, name) {
-			return fmt.Errorf("the header %s is not described", name)
+			return fmt.Errorf("undocumented header %s", name)
 		}
 	}
 	if len(described.Content) == 0 && len(e.Body) > 0 {
-		return errors.New("a body is not described")
+		return errors.New("undocumented body")
 	}
 	operation := &openapi3.Operation{Responses: openapi3.NewResponses(openapi3.WithStatus(http.StatusOK, &openapi3.ResponseRef{Value: described}))}
 	options := options()
@@ -101,7 +99,7 @@ func checkAnswer(doc *openapi3.T, described *openapi3.Response, e Exchange) erro
 	})
 }
 
-// httpHeaders are headers that the description leaves out, because they belong to HTTP itself.
+// httpHeaders are generic HTTP headers that the spec omits.
 var httpHeaders = []string{"Connection", "Content-Length", "Content-Type", "Date", "Vary"}
 
 func checkRequest(doc *openapi3.T, found endpoint, r *http.Request) error {
@@ -119,9 +117,8 @@ func checkRequest(doc *openapi3.T, found endpoint, r *http.Request) error {
 	})
 }
 
-// authenticated returns an error unless a request has credentials of the scheme that its endpoint
-// needs. The scheme is Basic, Bearer or DPoP. The library calls this function for each scheme that the
-// endpoint accepts.
+// checkAuthScheme verifies that the request uses the given Authorization scheme. The library
+// calls it for each scheme that the endpoint accepts.
 func authenticated(_ context.Context, input *openapi3filter.AuthenticationInput) error {
 	scheme, _, _ := strings.Cut(input.RequestValidationInput.Request.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, input.SecurityScheme.Scheme) {
@@ -131,14 +128,13 @@ func authenticated(_ context.Context, input *openapi3filter.AuthenticationInput)
 }
 
 func init() {
-	// The description says of these bodies only that they are texts.
+	// The spec describes these bodies as plain strings.
 	openapi3filter.RegisterBodyDecoder("application/yaml", openapi3filter.PlainBodyDecoder)
 	openapi3filter.RegisterBodyDecoder("text/html", openapi3filter.PlainBodyDecoder)
 	openapi3filter.RegisterBodyDecoder("application/x-www-form-urlencoded", decodeForm)
 }
 
-// decodeForm decodes the body of a form for the library. It removes empty parameters, which count as
-// absent (RFC 6749 section 3.1).
+// decodeForm decodes a form body, treating empty parameters as absent (RFC 6749 section 3.1).
 func decodeForm(body io.Reader, header http.Header, schema *openapi3.SchemaRef, encoding openapi3filter.EncodingFn) (any, error) {
 	text, err := io.ReadAll(body)
 	if err != nil {

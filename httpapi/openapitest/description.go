@@ -1,5 +1,4 @@
-// Package openapitest checks HTTP requests and answers against docs/openapi.yaml,
-// for tests.
+// Package openapitest validates HTTP requests and responses against docs/openapi.yaml.
 package openapitest
 
 import (
@@ -16,7 +15,7 @@ import (
 	"signet/docs"
 )
 
-// Spec returns docs/openapi.yaml, which it reads once.
+// Spec returns the parsed docs/openapi.yaml.
 var Spec = sync.OnceValues(func() (*openapi3.T, error) {
 	doc, err := openapi3.NewLoader().LoadFromData(docs.OpenAPI)
 	if err != nil {
@@ -25,42 +24,40 @@ var Spec = sync.OnceValues(func() (*openapi3.T, error) {
 	if err := doc.Validate(context.Background()); err != nil {
 		return nil, fmt.Errorf("docs/openapi.yaml: %w", err)
 	}
-	// The function Check demands that a request which was answered 2xx fits the description. But a
-	// list of requests for tokens is answered 200 even if some of its items are malformed. So the
-	// description of the items is removed.
+	// Check requires a request that got a 2xx to conform, but a batch gets a 200 even if
+	// some items are malformed. Leave the items unconstrained.
 	doc.Components.Schemas["TokenRequests"].Value.Properties["tokens"].Value.Items = nil
 	return doc, nil
 })
 
-// endpoint is the part of the description that belongs to the path and method of a request.
+// An endpoint is the part of the spec that matches a request.
 type endpoint struct {
-	item       *openapi3.PathItem  // nil = the path is not described
-	operation  *openapi3.Operation // nil = the path has no such method
-	parameters map[string]string   // values of the path's parameters, by name
+	item       *openapi3.PathItem  // nil if the path is undocumented
+	operation  *openapi3.Operation // nil if the method is undocumented
+	parameters map[string]string   // path parameters by name
 }
 
-// find returns the endpoint of a request. ops means that the request was sent to the ops listener.
-// find ignores the host of the request, because the servers in the description are only examples.
+// find returns the endpoint for r on the ops or public listener. It ignores the host, because
+// the spec's servers are only examples.
 func find(doc *openapi3.T, r *http.Request, ops bool) endpoint {
-	requested := cmp.Or(r.URL.RawPath, r.URL.Path) // the path that the server's router compares
+	requested := cmp.Or(r.URL.RawPath, r.URL.Path) // what the server's router matches
 	dir, last := path.Split(requested)
 	item := doc.Paths.Value(requested)
-	if item == nil { // the last part of the path may be a parameter, and no other part is one
+	if item == nil { // only the last segment can be a parameter
 		item = doc.Paths.Find(dir + "{any}") // Find ignores the parameter's name
 	}
 	if item == nil {
 		return endpoint{}
 	}
-	isOpsPath := len(item.Servers) > 0 // only these paths have servers of their own
+	isOpsPath := len(item.Servers) > 0 // only ops paths override servers
 	if isOpsPath != ops {
 		return endpoint{}
 	}
 	found := endpoint{item: item, operation: item.GetOperation(r.Method), parameters: map[string]string{}}
 	if item.Get != nil {
-		// x-any-method marks an endpoint that answers every method as it answers GET.
+		// x-any-method marks an endpoint that treats every method as GET.
 		anyMethod := item.Extensions["x-any-method"] == true
-		// By default, an endpoint needs credentials. The description of a public one overrides that with
-		// "security: []". Public endpoints also answer HEAD.
+		// Public endpoints have "security: []" and also support HEAD.
 		isPublic := item.Get.Security != nil && len(*item.Get.Security) == 0
 		isPublicHead := isPublic && r.Method == http.MethodHead
 		if anyMethod || isPublicHead {
@@ -78,9 +75,8 @@ func find(doc *openapi3.T, r *http.Request, ops bool) endpoint {
 	return found
 }
 
-// describedAnswer returns the description of the answer with this status, or nil if the status is not
-// described. If the description has no operation for the request, the answer is one of those that are
-// the same for all paths.
+// responseSpec returns the documented response for status, or nil. Requests that match no
+// operation use the responses shared by all paths.
 func (e endpoint) describedAnswer(doc *openapi3.T, method string, status int) *openapi3.Response {
 	var ref *openapi3.ResponseRef
 	switch {

@@ -14,36 +14,34 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// Example is an example request of the description, with the example answer of the
-// same name.
+// An Example pairs a request example from the spec with the response example of the same name.
 type Example struct {
 	Name   string // such as "POST /oauth2/token invalid_grant"
-	Client string // id of the client that sends it: one of x-clients in the description, or "nobody"
+	Client string // a client ID from x-clients, or "nobody"
 	Ops    bool   // sent to the ops listener
-	// Fault means that the answer is 5xx. Such an answer depends on the state of the server and not
-	// on the request, so the example has only an answer.
+	// Fault marks a 5xx example. It depends on the server's state, so it has no request.
 	Fault bool
 
 	// The request.
 	Method string
 	Target string // path and query
 	Header http.Header
-	Bearer string // an access token to send instead of the client's credentials; "" = none
+	Bearer string // if set, an access token to send instead of client credentials
 	Body   string
 
-	// The answer.
+	// The expected response.
 	status int
-	schema *openapi3.Schema // nil = no body
+	schema *openapi3.Schema // nil if there is no body
 	want   any              // the body
 }
 
-// Examples returns all examples of the description.
+// Examples returns all examples in doc.
 func Examples(doc *openapi3.T) (all []Example, err error) {
 	for _, path := range doc.Paths.Keys() {
 		item := doc.Paths.Value(path)
 		for method, operation := range item.Operations() {
 			for name := range exampleNames(operation) {
-				// The client login sends the request, unless the example names another client.
+				// x-client can override the default client.
 				x := Example{
 					Name: method + " " + path + " " + name, Client: "login", Ops: len(item.Servers) > 0,
 					Method: method, Target: path, Header: http.Header{},
@@ -59,8 +57,7 @@ func Examples(doc *openapi3.T) (all []Example, err error) {
 	return all, nil
 }
 
-// exampleNames returns the names of the examples in an operation's parameters, request and
-// answers.
+// exampleNames returns the example names in an operation's parameters, body and responses.
 func exampleNames(operation *openapi3.Operation) map[string]bool {
 	names := map[string]bool{}
 	add := func(content openapi3.Content) {
@@ -82,11 +79,8 @@ func exampleNames(operation *openapi3.Operation) map[string]bool {
 	return names
 }
 
-// value returns the value of the example with this name, or nil if there is none. The examples are
-// those of one part of the request, such as a parameter or the body.
-//
-// The example may also say which client sends the request (x-client), which token (x-bearer) and, if
-// several answers have no body, which status is expected (x-status). value stores these in x.
+// value returns the value of the named example, or nil. It also applies the example's
+// extensions to x: x-client, x-bearer and x-status, which chooses among bodiless responses.
 func (x *Example) value(examples openapi3.Examples, name string) any {
 	example := examples[name]
 	if example == nil {
@@ -104,7 +98,7 @@ func (x *Example) value(examples openapi3.Examples, name string) any {
 	return example.Value.Value
 }
 
-// request builds the request from the examples of its parts.
+// buildRequest assembles the request from the named examples of its parts.
 func (x *Example) request(operation *openapi3.Operation, name string) error {
 	query := url.Values{}
 	for _, p := range operation.Parameters {
@@ -158,9 +152,8 @@ func encodeForm(form map[string]any) string {
 	return values.Encode()
 }
 
-// findAnswer finds the answer that belongs to the example, and stores it in x. This is the answer
-// that has an example of the same name. An answer without a body cannot have examples. So if no
-// answer has one of that name, the answer without a body is the right one.
+// findResponse sets the expected response to the one with an example of the given name. If
+// there is none, it picks the bodiless response, which cannot have examples.
 func (x *Example) findAnswer(operation *openapi3.Operation, name string) {
 	for status, answer := range operation.Responses.Map() {
 		if len(answer.Value.Content) == 0 && x.schema == nil && x.status == 0 {
@@ -177,8 +170,8 @@ func (x *Example) findAnswer(operation *openapi3.Operation, name string) {
 	}
 }
 
-// Compare returns an error if an answer differs from the example. It does not compare values whose
-// schema has a format, such as dates, because they differ from run to run. Check validates these.
+// Compare returns an error if a response differs from the example. It skips values whose
+// schema has a format, such as dates, because they vary between runs. Check validates those.
 func (x *Example) Compare(status int, body []byte) error {
 	if status != x.status {
 		return fmt.Errorf("status %d, want %d: %s", status, x.status, body)
@@ -194,7 +187,7 @@ func (x *Example) Compare(status int, body []byte) error {
 	return nil
 }
 
-// decode returns the JSON value of a body, or its text if it is no JSON.
+// decode parses body as JSON, falling back to a string.
 func decode(body []byte) (value any) {
 	if json.Unmarshal(body, &value) != nil {
 		return string(body)
@@ -202,8 +195,7 @@ func decode(body []byte) (value any) {
 	return value
 }
 
-// normalise returns the value, in which each part whose schema has a format is replaced by the name
-// of the format.
+// normalize replaces each value whose schema has a format with the format's name.
 func normalise(schema *openapi3.Schema, value any) any {
 	if schema.Format != "" {
 		return "<" + schema.Format + ">"

@@ -9,8 +9,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestEveryCodeHasAnExample checks that docs/openapi.yaml has an example of each error code in
-// the table of docs/api.md.
+// Every error code in the table in docs/api.md must have an example in docs/openapi.yaml.
 func TestEveryCodeHasAnExample(t *testing.T) {
 	t.Parallel()
 	page := filetest.Read(t, "../../docs/api.md")
@@ -24,7 +23,7 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 	}
 	shown := map[string]bool{}
 	for _, x := range examples {
-		// The last word of the name is the error code, if the answer is an error.
+		// The name of an error example ends in its code.
 		shown[x.Name[strings.LastIndex(x.Name, " ")+1:]] = true
 	}
 	_, table, _ := strings.Cut(string(page), "\n## Errors\n")

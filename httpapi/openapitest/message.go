@@ -7,9 +7,8 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// brief returns a short message for an error of the library: which value of the exchange deviates
-// from the description, and why. The library's own message also has the schema and the whole value,
-// which may be long.
+// summarize reduces a kin-openapi error to the offending location and the reason. The full
+// message also includes the entire schema and value.
 func brief(err error) string {
 	e := deepest(err)
 	if e == nil {
@@ -18,7 +17,7 @@ func brief(err error) string {
 	part, _, _ := strings.Cut(err.Error(), " doesn't match schema") // such as "response body"
 	part, _, _ = strings.Cut(part, " has an error")
 	reason := e.Reason
-	if _, withoutPointer, found := strings.Cut(reason, "': "); found { // the pointer to the value is added below
+	if _, withoutPointer, found := strings.Cut(reason, "': "); found { // the JSON pointer is added below
 		reason = withoutPointer
 	}
 	if pointer := strings.Join(e.JSONPointer(), "/"); pointer != "" {
@@ -27,9 +26,8 @@ func brief(err error) string {
 	return part + ": " + reason
 }
 
-// deepest returns the error about the most deeply nested value. If a value fits none of the
-// alternatives of a oneOf, there is an error for each alternative. The deepest one belongs to the
-// alternative that fits best.
+// deepest returns the error for the most deeply nested value. When no oneOf alternative
+// matches, that error belongs to the closest one.
 func deepest(err error) (found *openapi3.SchemaError) {
 	switch e := err.(type) { //nolint:errorlint // errors.As would stop at the first alternative
 	case openapi3.MultiError:

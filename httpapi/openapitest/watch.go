@@ -7,28 +7,27 @@ import (
 	"testing"
 )
 
-// Watcher collects deviations from the description. At the end of its test it reports them, which
-// fails the test. Its methods may be called from any goroutine.
+// A Watcher collects spec violations and reports them as failures when its test ends. It is
+// safe for concurrent use.
 type Watcher struct {
 	mu         sync.Mutex
-	deviations map[string]bool // the messages of the errors that Check has returned
+	deviations map[string]bool // error messages from Check
 }
 
-// Watch returns a Watcher for a test.
+// Watch returns a Watcher for t.
 func Watch(t testing.TB) *Watcher {
 	w := &Watcher{deviations: map[string]bool{}}
 	t.Cleanup(func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, text := range slices.Sorted(maps.Keys(w.deviations)) {
-			t.Errorf("deviates from docs/openapi.yaml: %s", text)
+			t.Errorf("violates docs/openapi.yaml: %s", text)
 		}
 	})
 	return w
 }
 
-// Check checks an exchange, and stores a deviation for the end of the test. A nil Watcher checks
-// nothing.
+// Check records any violation in e. It does nothing if w is nil.
 func (w *Watcher) Check(e Exchange) {
 	if w == nil {
 		return
@@ -39,7 +38,7 @@ func (w *Watcher) Check(e Exchange) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.deviations) < 20 { // enough: in load tests, each token could give another message
+	if len(w.deviations) < 20 { // a load test could produce one message per token
 		w.deviations[err.Error()] = true
 	}
 }
