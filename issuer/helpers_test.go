@@ -105,7 +105,7 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 	h.signer = signer.New(signer.Config{Keys: h.holder, Backend: h.holder, Issuer: issuerURL, ClockSkew: skew, Now: h.clock})
 	cfg := issuer.Config{
 		Signer: h.signer, Sessions: h.store, Denylist: redisstate.New(redisstate.StateConfig{Redis: redisClient}).Denied, Clients: h.registry,
-		MaxTTLs: maxTTLs, DefaultRing: "main", DefaultTTL: defaultTTL, SessionLife: absolute, ClockSkew: skew,
+		MaxTTLs: maxTTLs, DefaultRing: "main", DefaultTTL: defaultTTL, SessionTTL: absolute, ClockSkew: skew,
 		Ready: func() bool { return h.ready }, Now: h.clock, Registerer: h.metrics,
 	}
 	for _, change := range changes {

@@ -24,7 +24,7 @@ type IssueResult struct {
 // IssueList does what Issue does for several requests of one client. Each request succeeds or fails
 // on its own. The results are in the order of the requests.
 //
-// At most Config.ListWidth requests are processed at the same time. Requests that are not done when
+// At most Config.ListConcurrency requests are processed at the same time. Requests that are not done when
 // the deadline of ctx passes fail with Unavailable. The others keep their results.
 //
 // IssueList returns an error, and no results, if the client may not issue tokens, or if ctx was
@@ -47,12 +47,12 @@ func (i *Issuer) IssueList(ctx context.Context, caller *Caller, requests []Issue
 	return results, nil
 }
 
-// issueAll carries out the requests of a list in up to ListWidth goroutines.
+// issueAll carries out the requests of a list in up to ListConcurrency goroutines.
 func (i *Issuer) issueAll(ctx context.Context, caller *Caller, requests []IssueRequest) []IssueResult {
 	results := make([]IssueResult, len(requests))
 	var taken atomic.Int64 // how many requests the goroutines have taken
 	var workers sync.WaitGroup
-	for range min(len(requests), i.cfg.ListWidth) {
+	for range min(len(requests), i.cfg.ListConcurrency) {
 		workers.Go(func() {
 			for {
 				index := int(taken.Add(1) - 1)

@@ -128,12 +128,12 @@ func TestIssueListWithoutGrant(t *testing.T) {
 	}
 }
 
-// TestIssueListWidth: at most ListWidth requests of a list are signed at the same time. This
+// TestIssueListWidth: at most ListConcurrency requests of a list are signed at the same time. This
 // number is reached.
 func TestIssueListWidth(t *testing.T) {
 	t.Parallel()
 	const width = 4
-	h := newHarness(t, func(c *issuer.Config) { c.ListWidth = width })
+	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = width })
 	var begun, inFlight, maxInFlight atomic.Int64
 	var firstRequests sync.WaitGroup // as many as may be signed at the same time
 	firstRequests.Add(width)
@@ -178,7 +178,7 @@ func raiseTo(maximum *atomic.Int64, n int64) {
 // deadline passes. The client gets the two tokens, and Unavailable for all other requests.
 func TestIssueListDeadline(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, func(c *issuer.Config) { c.ListWidth = 1 })
+	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = 1 })
 	h.holder.OnSign(func(ctx context.Context, _ *signer.Request) error {
 		if h.holder.SignCalls() > 2 {
 			<-ctx.Done()
@@ -207,8 +207,8 @@ func TestIssueListForACallerWhoIsGone(t *testing.T) {
 	notes := &schematest.Recorder{}
 	usage := &keyUsage{}
 	h := newHarness(t, func(c *issuer.Config) {
-		c.ListWidth = 1
-		c.Note = notes.Emit
+		c.ListConcurrency = 1
+		c.Emit = notes.Emit
 		c.Usage = usage
 	})
 	ctx, leave := context.WithCancel(t.Context())
@@ -253,7 +253,7 @@ func TestIssueListSessionLost(t *testing.T) {
 	t.Parallel()
 	notes := &schematest.Recorder{}
 	h := newHarness(t, func(c *issuer.Config) {
-		c.Note = notes.Emit
+		c.Emit = notes.Emit
 		c.Sessions = &failingSessions{Sessions: c.Sessions, isDown: true}
 	})
 	requests := requestsForUsers(3)
@@ -297,7 +297,7 @@ func TestIssueListSurvivesAPanic(t *testing.T) {
 	t.Parallel()
 	notes := &schematest.Recorder{}
 	h := newHarness(t, func(c *issuer.Config) {
-		c.Note = notes.Emit
+		c.Emit = notes.Emit
 		c.Sessions = &panickingSessions{Sessions: c.Sessions, hasBug: true}
 	})
 	requests := requestsForUsers(3)
@@ -325,7 +325,7 @@ func TestPanicAfterTheSignature(t *testing.T) {
 	h := newHarness(t, func(c *issuer.Config) {
 		sessions.Sessions = c.Sessions
 		c.Sessions = sessions
-		c.Note = notes.Emit
+		c.Emit = notes.Emit
 	})
 	login := h.login()
 	sessions.hasBug = true
@@ -352,7 +352,7 @@ func TestPanicAfterTheSignature(t *testing.T) {
 // gets the first token only.
 func TestIssueListOfAChangedClient(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, func(c *issuer.Config) { c.ListWidth = 1 })
+	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = 1 })
 	caller := h.caller("login")
 	h.holder.OnSign(func(context.Context, *signer.Request) error {
 		if h.holder.SignCalls() == 2 {

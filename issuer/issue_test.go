@@ -317,22 +317,22 @@ func TestCleanLabel(t *testing.T) {
 	t.Parallel()
 	const userAgent = "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/142.0.0.0 Safari/537.36"
 	for label, want := range map[string]string{
-		"":                                     "",
-		"Anna's iPhone":                        "Anna's iPhone",
-		"iPhone\u00a0de Anna":                  "iPhone de Anna",
-		"👨\u200d👩\u200d👧 iPad":                 "👨\u200d👩\u200d👧 iPad",
-		"❤\ufe0f":                              "❤\ufe0f",
-		"گوشی\u200cمن":                         "گوشی\u200cمن",
-		"राम\u200dका फ़ोन":                     "राम\u200dका फ़ोन",
-		userAgent:                              userAgent[:issuer.MaxLabel],
-		strings.Repeat("é", issuer.MaxLabel+1): strings.Repeat("é", issuer.MaxLabel),
-		" two\r\n\tlines\n":                    "two lines",
-		"\x1b[31mred\u009b0m":                  "[31mred0m",
-		"turned \u202earound":                  "turned around",
-		"not UTF-8: \xff":                      "not UTF-8: \ufffd",
-		"\x00":                                 "",
+		"":                     "",
+		"Anna's iPhone":        "Anna's iPhone",
+		"iPhone\u00a0de Anna":  "iPhone de Anna",
+		"👨\u200d👩\u200d👧 iPad": "👨\u200d👩\u200d👧 iPad",
+		"❤\ufe0f":              "❤\ufe0f",
+		"گوشی\u200cمن":         "گوشی\u200cمن",
+		"राम\u200dका फ़ोन":     "राम\u200dका फ़ोन",
+		userAgent:              userAgent[:issuer.MaxLabelLength],
+		strings.Repeat("é", issuer.MaxLabelLength+1): strings.Repeat("é", issuer.MaxLabelLength),
+		" two\r\n\tlines\n":                          "two lines",
+		"\x1b[31mred\u009b0m":                        "[31mred0m",
+		"turned \u202earound":                        "turned around",
+		"not UTF-8: \xff":                            "not UTF-8: \ufffd",
+		"\x00":                                       "",
 	} {
-		if got := issuer.CleanLabel(label); got != want {
+		if got := issuer.SanitizeLabel(label); got != want {
 			t.Errorf("%q became %q, want %q", label, got, want)
 		}
 	}

@@ -28,7 +28,7 @@ func (i *Issuer) JWT(ctx context.Context, caller *Caller, profile string) (*JWTR
 func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResponse, error) {
 	index := slices.IndexFunc(i.cfg.Profiles, func(p signer.Profile) bool { return p.Name == name })
 	if index < 0 || !slices.Contains(caller.JWTs, name) {
-		return nil, Refuse(AccessDenied, "this client may not have this JWT: the operator of Signet can add its name to the client's jwts")
+		return nil, Reject(AccessDenied, "this client may not have this JWT: the operator of Signet can add its name to the client's jwts")
 	}
 	profile := i.cfg.Profiles[index]
 	id := newTokenID()

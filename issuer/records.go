@@ -14,7 +14,7 @@ func (i *Issuer) withheld(caller *Caller, token signer.Token, err error) {
 	r.SID = token.Claims.SessionID
 	r.Subject = token.Claims.Subject
 	r.Reason = string(asError(err).Code)
-	i.cfg.Note(r)
+	i.cfg.Emit(r)
 }
 
 // revoked records that a token or some sessions were ended. The caller has written into r which token
@@ -25,5 +25,5 @@ func (i *Issuer) revoked(r audit.Record, err error) {
 	if err != nil {
 		r.Reason = "not confirmed: " + string(asError(err).Code)
 	}
-	i.cfg.Note(r)
+	i.cfg.Emit(r)
 }

@@ -94,7 +94,7 @@ func TestWithheld(t *testing.T) {
 	h := newHarness(t, func(c *issuer.Config) {
 		sessions.Sessions = c.Sessions
 		c.Sessions = sessions
-		c.Note = notes.Emit
+		c.Emit = notes.Emit
 	})
 	login := h.login()
 	if got := notes.Take(t); len(got) != 0 {
@@ -149,7 +149,7 @@ func wantRecord(t *testing.T, got, want audit.Record) {
 func TestRecordsOfRevocations(t *testing.T) {
 	t.Parallel()
 	notes := &schematest.Recorder{}
-	h := newHarness(t, func(c *issuer.Config) { c.Note = notes.Emit })
+	h := newHarness(t, func(c *issuer.Config) { c.Emit = notes.Emit })
 	ctx := t.Context()
 	// wantRevoked fails the test unless err is nil and there is exactly one new record, which is want.
 	wantRevoked := func(err error, want audit.Record) {

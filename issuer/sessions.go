@@ -68,9 +68,9 @@ func permittedOwner(client *clients.Client, o refresh.Owner) (refresh.Owner, err
 	case client.Sessions == clients.SessionsAll:
 		return o, nil
 	case client.Sessions != clients.SessionsOwn:
-		return o, Refuse(AccessDenied, "this client may neither list nor end sessions")
+		return o, Reject(AccessDenied, "this client may neither list nor end sessions")
 	case o.ClientID != "" && o.ClientID != client.ID:
-		return o, Refuse(AccessDenied, "this client may list and end its own sessions only")
+		return o, Reject(AccessDenied, "this client may list and end its own sessions only")
 	}
 	o.ClientID = client.ID
 	return o, nil
@@ -84,7 +84,7 @@ func namedOwner(client *clients.Client, o refresh.Owner) (refresh.Owner, error) 
 		return o, err
 	}
 	if o == (refresh.Owner{}) {
-		return o, Refuse(InvalidRequest, "name a subject, a client or both")
+		return o, Reject(InvalidRequest, "name a subject, a client or both")
 	}
 	return o, nil
 }

@@ -12,12 +12,12 @@ import (
 // token.
 const lostAfter = 30 * time.Second
 
-// SessionTerms returns a function that returns the terms of a client's sessions. A term comes from the client's
+// SessionPolicies returns a function that returns the terms of a client's sessions. A term comes from the client's
 // entry in clients.yaml or, if the entry does not have it, from defaults.
 //
 // LostAfter is set only if the client's own entry has a long grace. It lets a used refresh token be exchanged until
 // the grace ends, also by somebody who has stolen it, so the operator must choose it for each client.
-func SessionTerms(defaults refresh.SessionPolicy, registry *clients.Registry) func(clientID string) refresh.SessionPolicy {
+func SessionPolicies(defaults refresh.SessionPolicy, registry *clients.Registry) func(clientID string) refresh.SessionPolicy {
 	return func(clientID string) refresh.SessionPolicy {
 		terms := defaults
 		client, known := registry.Lookup(clientID)

@@ -26,7 +26,7 @@ func TestUnresponsiveNode(t *testing.T) {
 	clientNode, _ := cluster.Owner(t, "signet:nc:"+hashTag("login"))
 	silent := (clientNode + 1) % len(cluster.Masters)
 	session := createOffNode(t, cluster, store, silent)
-	cluster.Masters[silent].Halt(t)
+	cluster.Masters[silent].Suspend(t)
 
 	// The store must avoid keyless commands, which go-redis sends to a random node. Repeat so
 	// that any such command is likely to hit the halted one.

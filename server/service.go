@@ -179,7 +179,7 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 	cfg := s.cfg
 	sessions := connect.SessionsConfig(cfg, s.redis, s.logger)
 	sessions.Keys = s.macKeys
-	sessions.PolicyFor = issuer.SessionTerms(refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}, s.registry)
+	sessions.PolicyFor = issuer.SessionPolicies(refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}, s.registry)
 	sessions.RecentlyResumed = s.standstill.RecentlyResumed
 	sessions.Events = s.noteRefresh
 	sessions.Registerer = s.metrics
@@ -194,21 +194,21 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 			ClockSkew:   cfg.Keys.ClockSkew,
 			ClockCheck:  clockCheck,
 		}),
-		Sessions:    refresh.New(sessions),
-		Denylist:    s.shared.Denied,
-		Clients:     s.registry,
-		MaxTTLs:     cfg.MaxTTLs(),
-		DefaultRing: cfg.Rings[0].Name,
-		Profiles:    cfg.JWTs,
-		DefaultTTL:  cfg.Tokens.TTL,
-		SessionLife: cfg.Refresh.Absolute,
-		ListWidth:   s.queue.FairShare(httpapi.MaxLists),
-		ClockSkew:   cfg.Keys.ClockSkew,
-		ClockCheck:  clockCheck,
-		Ready:       s.rings.Ready,
-		Usage:       s.usage,
-		Note:        s.journal.Emit,
-		Registerer:  s.metrics,
+		Sessions:        refresh.New(sessions),
+		Denylist:        s.shared.Denied,
+		Clients:         s.registry,
+		MaxTTLs:         cfg.MaxTTLs(),
+		DefaultRing:     cfg.Rings[0].Name,
+		Profiles:        cfg.JWTs,
+		DefaultTTL:      cfg.Tokens.TTL,
+		SessionTTL:      cfg.Refresh.Absolute,
+		ListConcurrency: s.queue.FairShare(httpapi.MaxLists),
+		ClockSkew:       cfg.Keys.ClockSkew,
+		ClockCheck:      clockCheck,
+		Ready:           s.rings.Ready,
+		Usage:           s.usage,
+		Emit:            s.journal.Emit,
+		Registerer:      s.metrics,
 	})
 }
 

@@ -80,7 +80,7 @@ func testMovingSlot(t *testing.T, c *redistest.Cluster, client redis.UniversalCl
 	from, slot := c.Owner(t, "signet:s:"+session.SID)
 	to := (from + 1) % len(c.Masters)
 	// Leave moves the session to the new node. Clients still ask the old node first.
-	c.Leave(t, slot, c.Masters[from], c.Masters[to])
+	c.BeginMigration(t, slot, c.Masters[from], c.Masters[to])
 	polltest.Until(t, time.Minute, "the session is found", func() bool {
 		_, err := store.Inspect(t.Context(), token, clientID)
 		return err == nil

@@ -45,7 +45,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 		"a jti": func(ctx context.Context) error { return denylist.Deny(ctx, "other", time.Minute) },
 	}
 	for _, r := range replicas {
-		r.Halt(t)
+		r.Suspend(t)
 	}
 	for what, revoke := range revocations {
 		for range 2 { // the second revocation finds the data of the first on the primary

@@ -28,7 +28,7 @@ func TestRestartKeepsIndexes(t *testing.T) {
 	server, open := restartable(t, filledIn(t, "users.acl"))
 	mustLogin(t, open("signet"))
 	server.Stop(t)
-	server.StartAgain(t)
+	server.Restart(t)
 	bySubject := refresh.ListRequest{Owner: refresh.Owner{Subject: subject}}
 	if sessions, _, err := open("signet").List(t.Context(), bySubject); err != nil || len(sessions) != 1 {
 		t.Errorf("sessions %+v, %v", sessions, err)
@@ -48,7 +48,7 @@ func TestRestartKeepsRevocations(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.Stop(t)
-	server.StartAgain(t)
+	server.Restart(t)
 	denied, err := open("signet").Denied(t.Context(), refresh.AccessToken{SID: session.SID, Subject: subject, ClientID: clientID})
 	if err != nil || !denied {
 		t.Errorf("the session's token is denied: %v, %v", denied, err)

@@ -42,14 +42,14 @@ func TestRestoreUnderSentinel(t *testing.T) {
 		t.Fatal(err)
 	}
 	filetest.Write(t, dumpFile, backup)
-	primary.StartAgain(t, "--appendonly", "no")
+	primary.Restart(t, "--appendonly", "no")
 	polltest.Until(t, time.Minute, "the restored server writes its append-only file again", func() bool {
 		return primary.admin.ConfigSet(t.Context(), "appendonly", "yes").Err() == nil
 	})
-	replica.StartAgain(t)
+	replica.Restart(t)
 	waitForReplica(t, primary.admin)
 	for _, sentinel := range s.sentinels {
-		sentinel.StartAgain(t, "--sentinel")
+		sentinel.Restart(t, "--sentinel")
 	}
 	s.waitUntilReady(t)
 

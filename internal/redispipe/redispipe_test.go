@@ -182,7 +182,7 @@ func TestUnresponsiveNode(t *testing.T) {
 		key := fmt.Sprint("key", i)
 		nodeOfKey[key], _ = cluster.Owner(t, key)
 	}
-	cluster.Masters[silent].Halt(t)
+	cluster.Masters[silent].Suspend(t)
 
 	// Read all keys concurrently. Calls to the halted node block until ctx is done.
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

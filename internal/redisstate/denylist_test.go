@@ -120,7 +120,7 @@ func TestDenylistFailsClosed(t *testing.T) {
 	if denied, err := list.Denied(canceled, "jti"); !errors.Is(err, redisstate.ErrUnavailable) {
 		t.Errorf("canceled context: Denied = %t, %v, want ErrUnavailable", denied, err)
 	}
-	server.Halt(t)
+	server.Suspend(t)
 	var callers sync.WaitGroup
 	for range 20 { // enough for some to share a round trip
 		callers.Go(func() {

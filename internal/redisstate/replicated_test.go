@@ -193,7 +193,7 @@ func startPair(t *testing.T) servers {
 		newClient: func() redis.UniversalClient { return open(t, redisstate.Config{Addresses: []string{primary}}) },
 		primary:   func(string) *redis.Client { return primaryClient },
 		replica:   func(string) *redis.Client { return replicaClient },
-		halt:      func() { replica.Halt(t) },
+		halt:      func() { replica.Suspend(t) },
 		resume:    func() { replica.Resume(t) },
 	}
 }
@@ -222,7 +222,7 @@ func serversOf(t *testing.T, c *redistest.Cluster) servers {
 			client.Do(t.Context(), "READONLY") // avoids a redirect to the primary
 			return client
 		},
-		halt:   func() { forEachReplica(func(n *redistest.Node) { n.Halt(t) }) },
+		halt:   func() { forEachReplica(func(n *redistest.Node) { n.Suspend(t) }) },
 		resume: func() { forEachReplica(func(n *redistest.Node) { n.Resume(t) }) },
 	}
 }
@@ -247,12 +247,12 @@ func TestReplicatedWriterFindsMovedSlot(t *testing.T) {
 			t.Errorf("%s: the new primary's replica has keys %q", value, got)
 		}
 		// An acknowledgment from the old primary's replica must not count.
-		newReplica.Halt(t)
+		newReplica.Suspend(t)
 		requireNotReplicated(t, w, key)
 		newReplica.Resume(t)
 	}
-	c.Leave(t, slot, oldPrimary, newPrimary)
+	c.BeginMigration(t, slot, oldPrimary, newPrimary)
 	requireWritten("during migration")
-	c.Arrive(t, slot, newPrimary)
+	c.FinishMigration(t, slot, newPrimary)
 	requireWritten("after migration")
 }

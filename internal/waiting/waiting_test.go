@@ -47,7 +47,7 @@ func TestPauseDuringSleep(t *testing.T) {
 	} {
 		clock := clocktest.New(time.Now())
 		before := clock.Now()
-		clock.Set(c.sleep)
+		clock.StepWall(c.sleep)
 		after := clock.Now()
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()

@@ -52,8 +52,8 @@ type view struct {
 
 var views = []view{{phone, "light"}, {phone, "dark"}, {desktop, "light"}, {desktop, "dark"}, {paper, "print"}}
 
-// Look checks pages on every medium, and fails the test for each fault.
-func Look(t *testing.T, pages ...Page) {
+// Check checks pages on every medium, and fails the test for each fault.
+func Check(t *testing.T, pages ...Page) {
 	t.Helper()
 	b := start(t, pages)
 	for _, p := range pages {

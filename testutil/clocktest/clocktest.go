@@ -31,10 +31,10 @@ func (c *Clock) Advance(d time.Duration) {
 	c.at = c.at.Add(d)
 }
 
-// Set sets the wall clock forward by d, or back if d is negative, while the monotonic clock goes on. This is
+// StepWall sets the wall clock forward by d, or back if d is negative, while the monotonic clock goes on. This is
 // what a machine's clock shows after NTP has set it, and after the machine has slept. The clock must have
 // begun with a time that has a monotonic reading: that of time.Now outside of package synctest.
-func (c *Clock) Set(d time.Duration) {
+func (c *Clock) StepWall(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	hasMonotonic := strings.Contains(c.at.String(), " m=")

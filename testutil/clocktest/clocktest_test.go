@@ -13,7 +13,7 @@ func TestSet(t *testing.T) {
 	for _, d := range []time.Duration{time.Hour, -time.Hour} {
 		clock := clocktest.New(time.Now())
 		before := clock.Now()
-		clock.Set(d)
+		clock.StepWall(d)
 		after := clock.Now()
 		if got := after.Sub(before); got != 0 {
 			t.Errorf("set by %v: %v passed by the monotonic clock, want 0", d, got)

@@ -151,10 +151,10 @@ func (c *Cluster) Owner(t testing.TB, key string) (master int, slot int64) {
 	return master, slot
 }
 
-// Leave begins to move a slot from one node to another, and moves the keys in the slot. Until Arrive is
+// BeginMigration begins to move a slot from one node to another, and moves the keys in the slot. Until Arrive is
 // called, clients still send their commands to the old node. It answers with an ASK redirection if it
 // does not have the key.
-func (c *Cluster) Leave(t testing.TB, slot int64, from, to *Node) {
+func (c *Cluster) BeginMigration(t testing.TB, slot int64, from, to *Node) {
 	t.Helper()
 	to.setSlot(t, slot, "IMPORTING", from.ID)
 	from.setSlot(t, slot, "MIGRATING", to.ID)
@@ -168,8 +168,8 @@ func (c *Cluster) Leave(t testing.TB, slot int64, from, to *Node) {
 	}
 }
 
-// Arrive finishes the move that Leave began. The slot then belongs to the new node.
-func (c *Cluster) Arrive(t testing.TB, slot int64, to *Node) {
+// FinishMigration finishes the move that Leave began. The slot then belongs to the new node.
+func (c *Cluster) FinishMigration(t testing.TB, slot int64, to *Node) {
 	t.Helper()
 	to.setSlot(t, slot, "NODE", to.ID)
 	for _, n := range c.Masters {

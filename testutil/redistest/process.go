@@ -68,10 +68,10 @@ func (p *Process) Stop(t testing.TB) {
 	_ = p.cmd.Wait() // a Sentinel exits with an error after SIGTERM
 }
 
-// StartAgain starts the server again after Stop. The server must be one of StartConfigured. It reads
+// Restart starts the server again after Stop. The server must be one of StartConfigured. It reads
 // the same configuration file, including any changes that it has written there itself, as a Sentinel
 // does.
-func (p *Process) StartAgain(t testing.TB, args ...string) {
+func (p *Process) Restart(t testing.TB, args ...string) {
 	t.Helper()
 	file := filepath.Join(p.Dir, configFile)
 	restarted := launch(t, p.Port, p.cmd.Path, append([]string{file}, args...)...)
@@ -120,9 +120,9 @@ func launch(t testing.TB, port, path string, args ...string) *Process {
 	return nil
 }
 
-// Halt suspends the server with SIGSTOP. As on a machine that hangs, its connections stay open, and it
+// Suspend suspends the server with SIGSTOP. As on a machine that hangs, its connections stay open, and it
 // answers nothing. Halt returns when the process has stopped. Resume continues it.
-func (p *Process) Halt(t testing.TB) {
+func (p *Process) Suspend(t testing.TB) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)

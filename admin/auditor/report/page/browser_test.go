@@ -25,7 +25,7 @@ var aBreak = records.Problem{Replica: "signet-0", Place: logscan.Place{File: "re
 func TestPageInBrowser(t *testing.T) {
 	broken := month(t)
 	broken.Problem(aBreak)
-	browsertest.Look(t,
+	browsertest.Check(t,
 		browsertest.Page{Name: "month", HTML: render(t, month(t).Report()), Plots: 7},
 		browsertest.Page{Name: "broken", HTML: render(t, broken.Report()), Plots: 7},
 		browsertest.Page{Name: "findings", HTML: render(t, withFindings(t)), Plots: 6},

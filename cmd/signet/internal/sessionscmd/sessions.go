@@ -229,7 +229,7 @@ func (s *sessions) list(ctx context.Context, o refresh.Owner, limit int, format 
 		t.Row("SID", "CLIENT", "SUBJECT", "CREATED", "LAST USED", "IDLE EXPIRY", "EXPIRY", "LABEL")
 		for i := range found {
 			f := &found[i]
-			t.Row(f.SID, f.ClientID, f.Subject, f.CreatedAt, f.LastUsedAt, f.IdleExpiresAt, f.ExpiresAt, issuer.CleanLabel(f.Label))
+			t.Row(f.SID, f.ClientID, f.Subject, f.CreatedAt, f.LastUsedAt, f.IdleExpiresAt, f.ExpiresAt, issuer.SanitizeLabel(f.Label))
 		}
 	})
 }
