@@ -39,7 +39,7 @@ func TestAuthenticate(t *testing.T) {
 			}
 		})
 	}
-	for name, refused := range map[string]login{
+	for name, rejected := range map[string]login{
 		"another client's secret":              {"two", otherSecret},
 		"wrong secret":                         {"other", first},
 		"truncated secret":                     {"two", first[:len(first)-1]},
@@ -60,7 +60,7 @@ func TestAuthenticate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client, err := r.Authenticate(refused.id, refused.secret)
+			client, err := r.Authenticate(rejected.id, rejected.secret)
 			if client != nil || !errors.Is(err, clients.ErrAuthentication) {
 				t.Fatalf("got %v, %v, want ErrAuthentication", client, err)
 			}
@@ -92,7 +92,7 @@ func TestEverySecretAuthenticates(t *testing.T) {
 // A rejection must take as long for an unknown ID or a client without secrets as for a real
 // client, or timing would reveal which IDs exist. The wrong secret is 8 MiB, so that hashing
 // it dominates.
-func TestAuthenticateCostsTheSame(t *testing.T) {
+func TestAuthenticateTimingIsUniform(t *testing.T) {
 	secret, hash := clients.NewSecret()
 	r := mustOpen(t, fileOf(t, clients.Entry{ID: "x", Secrets: []string{hash}}, clients.Entry{ID: "none"}))
 	secret += strings.Repeat("A", 8<<20)
@@ -107,15 +107,15 @@ func TestAuthenticateCostsTheSame(t *testing.T) {
 		// The machine may be busy, so interleave the cases, take the fastest of 15 runs, and
 		// retry if they differ.
 		known, other := time.Hour, time.Hour
-		isMuchShorter := true
-		for attempt := 0; isMuchShorter && attempt < 10; attempt++ {
+		muchFaster := true
+		for attempt := 0; muchFaster && attempt < 10; attempt++ {
 			for range 15 {
 				known = min(known, cost("x"))
 				other = min(other, cost(id))
 			}
-			isMuchShorter = other < known/4
+			muchFaster = other < known/4
 		}
-		if isMuchShorter {
+		if muchFaster {
 			t.Errorf("rejecting %s took %s, want about %s as for a client with a secret", id, other, known)
 		}
 	}
@@ -189,7 +189,7 @@ func TestNewSecret(t *testing.T) {
 	}
 }
 
-func TestNameOfSecret(t *testing.T) {
+func TestPlaintextSecretName(t *testing.T) {
 	t.Parallel()
 	secret, hash := clients.NewSecret()
 	if name := clients.PlaintextSecretName(secret); name != clients.SecretName(hash) || name != hash[:len("sha256:abc")] {

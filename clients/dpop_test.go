@@ -9,7 +9,7 @@ import (
 
 // The expected fingerprint comes from release 0.4.0. If it changed, SignetClientsDiffer would
 // fire during every upgrade.
-func TestFingerprintOfRelease(t *testing.T) {
+func TestFingerprintIsStableAcrossReleases(t *testing.T) {
 	t.Parallel()
 	const text = `issuers:
   - {name: prod, issuer: "https://kubernetes.example.com"}
@@ -42,7 +42,7 @@ clients:
 }
 
 // dpop_urls without dpop is only a warning, so that a one-line edit can disable DPoP.
-func TestDPoPURLsAlone(t *testing.T) {
+func TestDPoPURLsWithoutDPoP(t *testing.T) {
 	t.Parallel()
 	const urls = `dpop_urls: ["https://login.example.com/refresh"]`
 	for settings, want := range map[string]int{urls: 1, "dpop: false, " + urls: 1, "dpop: true, " + urls: 0} {

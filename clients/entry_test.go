@@ -130,7 +130,7 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 	}
 }
 
-func TestEntryWithEverything(t *testing.T) {
+func TestEntryYAML(t *testing.T) {
 	t.Parallel()
 	secret, hash := clients.NewSecret()
 	e := clients.Entry{
@@ -220,7 +220,7 @@ func TestEntryErrors(t *testing.T) {
 	}
 }
 
-func TestEntryAddsNoSetting(t *testing.T) {
+func TestEntryCannotInjectSettings(t *testing.T) {
 	t.Parallel()
 	e := clients.Entry{ID: "a", Ring: "r\n    introspect: true"}
 	cfg := config(t, fileOf(t, e))
@@ -251,7 +251,7 @@ func TestAddTo(t *testing.T) {
     audiences: [api]
     introspect: true
 `
-	addedOnWindows := strings.ReplaceAll(added, "\n", "\r\n")
+	addedCRLF := strings.ReplaceAll(added, "\n", "\r\n")
 	const issuers = "issuers:\n  - {name: ci, issuer: \"https://ci\"}\n"
 	for name, c := range map[string]struct{ file, want string }{
 		"empty file":                         {"", "clients:\n" + added},
@@ -273,10 +273,10 @@ func TestAddTo(t *testing.T) {
 		},
 		"CRLF": {
 			"clients:\r\n  - id: old\r\n    audiences: [a]\r\n",
-			"clients:\r\n  - id: old\r\n    audiences: [a]\r\n" + addedOnWindows,
+			"clients:\r\n  - id: old\r\n    audiences: [a]\r\n" + addedCRLF,
 		},
-		"CRLF, without clients":            {"# ours\r\n", "# ours\r\nclients:\r\n" + addedOnWindows},
-		"CRLF, without newline at the end": {"clients:\r\n  - id: old", "clients:\r\n  - id: old\r\n" + addedOnWindows},
+		"CRLF, without clients":            {"# ours\r\n", "# ours\r\nclients:\r\n" + addedCRLF},
+		"CRLF, without newline at the end": {"clients:\r\n  - id: old", "clients:\r\n  - id: old\r\n" + addedCRLF},
 	} {
 		got, err := entry.AddTo("clients.yaml", c.file)
 		if err != nil || got != c.want {
@@ -298,7 +298,7 @@ func TestAddTo(t *testing.T) {
 	}
 }
 
-func TestAddToRefuses(t *testing.T) {
+func TestAddToErrors(t *testing.T) {
 	t.Parallel()
 	entry := clients.Entry{ID: "new"}
 	for name, file := range map[string]string{

@@ -28,7 +28,7 @@ func FuzzOpen(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		r, err := open(t, text)
 		if err != nil {
-			checkRefusal(t, text, err)
+			checkRejection(t, text, err)
 			return
 		}
 		c, ok := r.Lookup("x")
@@ -90,7 +90,7 @@ func FuzzAddSecret(f *testing.F) {
 
 var anySecret = regexp.MustCompile(`sgc_[A-Za-z0-9_-]+`)
 
-func checkRefusal(t *testing.T, text string, err error) {
+func checkRejection(t *testing.T, text string, err error) {
 	t.Helper()
 	list := violations(t, err)
 	if len(list) == 0 {

@@ -26,16 +26,16 @@ var quoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `
 // KeySource.Set. If any key cannot be located in the file, the whole setting is a single
 // credential.
 func keyCredentials(m *strictyaml.Map, setting, set string) []keyCredential {
-	whole := []keyCredential{{text: squeeze(m.Source(setting))}}
+	whole := []keyCredential{{text: compact(m.Source(setting))}}
 	keys := splitKeys(set)
 	var texts []string
 	if m.IsMap(setting) {
 		for _, source := range m.Map(setting).ItemSources("keys") {
-			texts = append(texts, squeeze(source))
+			texts = append(texts, compact(source))
 		}
 	} else {
 		for _, key := range keys {
-			spellings := []string{squeeze(key), squeeze(quoteEscaper.Replace(key))}
+			spellings := []string{compact(key), compact(quoteEscaper.Replace(key))}
 			if n := slices.IndexFunc(spellings, func(s string) bool { return strings.Contains(whole[0].text, s) }); n >= 0 {
 				texts = append(texts, spellings[n])
 			}

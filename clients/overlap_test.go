@@ -29,7 +29,7 @@ func TestOverlapWarning(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := prepare(t, newFolder(t, files{
+			w := prepare(t, newDir(t, files{
 				"issuers.yaml": issuers,
 				"portal.yaml":  "clients: [{id: portal, grants: [token_exchange], audiences: [api], users: [" + c.users + "]}]",
 				"deploy.yaml":  "clients: [{id: deploy, assertions: [" + c.assertions + "]}]",

@@ -8,22 +8,22 @@ import (
 func TestOwnClaims(t *testing.T) {
 	t.Parallel()
 	const services = "grants: [client_credentials], "
-	for name, test := range map[string]struct{ settings, refusal string }{
+	for name, test := range map[string]struct{ settings, wantErr string }{
 		"strings, numbers and lists": {settings: services + "own_claims: {tenant: acme, roles: [reader], level: 3, nested: {a: true}}"},
-		"without client_credentials": {settings: "grants: [issue], own_claims: {tenant: acme}", refusal: "own_claims: applies only to the client's own tokens"},
-		"registered claim":           {settings: services + "own_claims: {sub: admin}", refusal: "own_claims.sub: is a registered claim"},
-		"without a value":            {settings: services + "own_claims: {tenant: null}", refusal: "own_claims.tenant: has no value"},
-		"an octal number":            {settings: services + "own_claims: {branch: 0123}", refusal: "own_claims: 0123 would become 83 in the token"},
-		"too large":                  {settings: services + "own_claims: {a: " + strings.Repeat("x", 5000) + "}", refusal: "own_claims: is larger than 4096 bytes"},
-		"too deep":                   {settings: services + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), refusal: "own_claims: is nested too deeply"},
-		"not a mapping":              {settings: services + "own_claims: acme", refusal: "own_claims: expected a mapping, got a string"},
+		"without client_credentials": {settings: "grants: [issue], own_claims: {tenant: acme}", wantErr: "own_claims: applies only to the client's own tokens"},
+		"registered claim":           {settings: services + "own_claims: {sub: admin}", wantErr: "own_claims.sub: is a registered claim"},
+		"without a value":            {settings: services + "own_claims: {tenant: null}", wantErr: "own_claims.tenant: has no value"},
+		"an octal number":            {settings: services + "own_claims: {branch: 0123}", wantErr: "own_claims: 0123 would become 83 in the token"},
+		"too large":                  {settings: services + "own_claims: {a: " + strings.Repeat("x", 5000) + "}", wantErr: "own_claims: is larger than 4096 bytes"},
+		"too deep":                   {settings: services + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), wantErr: "own_claims: is nested too deeply"},
+		"not a mapping":              {settings: services + "own_claims: acme", wantErr: "own_claims: expected a mapping, got a string"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			registry, err := open(t, "clients: [{id: x, audiences: [y], "+test.settings+"}]\n")
-			if test.refusal != "" {
-				if err == nil || !strings.Contains(err.Error(), test.refusal) {
-					t.Errorf("got %v, want %q", err, test.refusal)
+			if test.wantErr != "" {
+				if err == nil || !strings.Contains(err.Error(), test.wantErr) {
+					t.Errorf("got %v, want %q", err, test.wantErr)
 				}
 				return
 			}

@@ -31,14 +31,14 @@ func (r *Registry) guardPauses(ctx context.Context) {
 
 // reloadSettled applies pending changes, waiting for them to settle as Run does.
 func (r *Registry) reloadSettled() {
-	for round := 0; r.observe() && round < maxSettleRounds; round++ {
+	for round := 0; r.poll() && round < maxSettleRounds; round++ {
 		time.Sleep(settleTime)
 	}
 }
 
 // fresh returns the current snapshot, first reloading the files if the process has just
 // resumed from a pause. r.mu must not be held.
-func (r *Registry) fresh() *current {
+func (r *Registry) fresh() *snapshot {
 	if g := r.pauses.Load(); g != nil {
 		g.detector.RecentlyResumed() // a request may run before the detector's own goroutine
 		if reload := g.reload.Load(); reload != nil {

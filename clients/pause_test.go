@@ -12,32 +12,32 @@ import (
 	"signet/testutil/polltest"
 )
 
-// pausable opens a registry with a secret and an assertion rule. pause removes both and
+// newPausable opens a registry with a secret and an assertion rule. pause removes both and
 // advances the registry's clock as a paused process would see it.
-func pausable(t *testing.T) (w *watched, pause func()) {
+func newPausable(t *testing.T) (w *fixture, pause func()) {
 	t.Helper()
 	var paused atomic.Int64
-	path := filetest.New(t, "clients.yaml", filled(ciIssuer+"\nclients: [{id: a, secrets: [OLD], assertions: [OLDJOB]}]"))
+	path := filetest.New(t, "clients.yaml", expand(ciIssuer+"\nclients: [{id: a, secrets: [OLD], assertions: [OLDJOB]}]"))
 	w = prepare(t, path, func(c *clients.Config) {
 		c.Now = func() time.Time { return time.Now().Add(time.Duration(paused.Load())) }
 	})
 	return w, func() {
-		filetest.Write(t, path, filled(ciIssuer+"\nclients: [{id: a, secrets: [NEW]}]"))
+		filetest.Write(t, path, expand(ciIssuer+"\nclients: [{id: a, secrets: [NEW]}]"))
 		paused.Add(int64(time.Minute))
 	}
 }
 
 func TestReloadAfterPause(t *testing.T) {
 	t.Parallel()
-	for name, accepts := range map[string]func(*watched, *clients.Client) bool{
-		"secret":            func(w *watched, _ *clients.Client) bool { return answer(w.Registry, "a", "old") == 200 },
-		"assertion":         func(w *watched, _ *clients.Client) bool { return provedBy(w.Registry, "old") != nil },
-		"request in flight": func(w *watched, c *clients.Client) bool { return w.IsUnchanged(c) },
+	for name, accepts := range map[string]func(*fixture, *clients.Client) bool{
+		"secret":            func(w *fixture, _ *clients.Client) bool { return authStatus(w.Registry, "a", "old") == 200 },
+		"assertion":         func(w *fixture, _ *clients.Client) bool { return clientForSubject(w.Registry, "old") != nil },
+		"request in flight": func(w *fixture, c *clients.Client) bool { return w.IsUnchanged(c) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w, pause := pausable(t)
+				w, pause := newPausable(t)
 				w.run()
 				synctest.Wait()
 				client, _ := w.Lookup("a")
@@ -57,7 +57,7 @@ func TestReloadAfterPause(t *testing.T) {
 // wait on a sync.Once.
 func TestConcurrentLookupsWaitForReloadAfterPause(t *testing.T) {
 	t.Parallel()
-	w, pause := pausable(t)
+	w, pause := newPausable(t)
 	w.run()
 	text := string(filetest.Read(t, w.path))
 	filetest.Write(t, w.path, text+"\n# Run is active once it has loaded this comment.")
@@ -66,7 +66,7 @@ func TestConcurrentLookupsWaitForReloadAfterPause(t *testing.T) {
 	var callers sync.WaitGroup
 	for range 8 {
 		callers.Go(func() {
-			if got := answer(w.Registry, "a", "old"); got != 401 {
+			if got := authStatus(w.Registry, "a", "old"); got != 401 {
 				t.Errorf("removed secret: got %d, want 401", got)
 			}
 		})

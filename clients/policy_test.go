@@ -106,10 +106,10 @@ func TestAllowsClaim(t *testing.T) {
 func TestRegisteredClaims(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "scope", "client_id", "typ", "alg", "kid", "active", "token_type"} {
-		for _, spelled := range []string{name, strings.ToUpper(name), strings.ToUpper(name[:1]) + name[1:]} {
-			_, err := clients.Entry{ID: "x", Claims: []string{spelled}}.YAML()
+		for _, canonical := range []string{name, strings.ToUpper(name), strings.ToUpper(name[:1]) + name[1:]} {
+			_, err := clients.Entry{ID: "x", Claims: []string{canonical}}.YAML()
 			if err == nil || !strings.Contains(err.Error(), "is a registered claim") {
-				t.Errorf("%s: got %v, want a registered claim error", spelled, err)
+				t.Errorf("%s: got %v, want a registered claim error", canonical, err)
 			}
 		}
 	}
@@ -165,7 +165,7 @@ func TestAudience(t *testing.T) {
 	}
 }
 
-func TestAudienceIsTheCallers(t *testing.T) {
+func TestAudienceReturnsCopy(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clients.Entry{Audiences: []string{"a", "b"}})
 	for _, requested := range [][]string{nil, {"a", "b"}} {
@@ -184,8 +184,8 @@ func TestAudienceIsTheCallers(t *testing.T) {
 // section 5.2).
 func checkDescription(t *testing.T, err error) {
 	t.Helper()
-	isForbidden := func(r rune) bool { return r < 0x20 || r > 0x7e || r == '"' || r == '\\' }
-	if strings.ContainsFunc(err.Error(), isForbidden) || len(err.Error()) > 200 {
+	forbidden := func(r rune) bool { return r < 0x20 || r > 0x7e || r == '"' || r == '\\' }
+	if strings.ContainsFunc(err.Error(), forbidden) || len(err.Error()) > 200 {
 		t.Errorf("invalid error_description: %q", err.Error())
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // checkReloads runs three rounds, because watching the wrong file would catch only the first.
-func (w *watched) requireReloads(write func(text string)) {
+func (w *fixture) checkReloads(write func(text string)) {
 	w.t.Helper()
 	for range 3 {
 		write(goodB)
@@ -22,7 +22,7 @@ func (w *watched) requireReloads(write func(text string)) {
 	}
 }
 
-func TestReloadHow(t *testing.T) {
+func TestReloadWriteMethods(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(t testing.TB, path, text string){
 		"by renaming a new file": replace,
@@ -38,7 +38,7 @@ func TestReloadHow(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := watch(t, startFile(t))
-				w.requireReloads(func(text string) { write(t, w.path, text) })
+				w.checkReloads(func(text string) { write(t, w.path, text) })
 			})
 		})
 	}
@@ -76,7 +76,7 @@ func (m *configMap) write(text string) {
 	}
 }
 
-func TestReloadOfSymlink(t *testing.T) {
+func TestReloadConfigMap(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := configMap{t: t, dir: t.TempDir()}
@@ -86,23 +86,23 @@ func TestReloadOfSymlink(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := watch(t, path)
-		w.requireReloads(m.write)
+		w.checkReloads(m.write)
 		m.write(bad)
-		w.untilRefused(1, "is not a valid client ID")
+		w.untilRejected(1, "is not a valid client ID")
 		m.write(goodB)
 		w.until("b is active", w.has("b"))
 	})
 }
 
-func TestBadFileKeepsTheOldOne(t *testing.T) {
+func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 	t.Parallel()
 	const withNewClient = goodA + "  - id: new\n"
 	replaceBy := func(text string) func(*testing.T, string) {
 		return func(t *testing.T, path string) { replace(t, path, text) }
 	}
 	for name, c := range map[string]struct {
-		spoil func(t *testing.T, path string)
-		want  string // a substring of the error
+		corrupt func(t *testing.T, path string)
+		want    string // a substring of the error
 	}{
 		"violation":    {replaceBy(bad), "is not a valid client ID"},
 		"invalid YAML": {replaceBy("clients: ["), "invalid YAML"},
@@ -119,8 +119,8 @@ func TestBadFileKeepsTheOldOne(t *testing.T) {
 						t.Error("initial metrics are not zero")
 					}
 
-					c.spoil(t, w.path)
-					w.untilRefused(1, c.want)
+					c.corrupt(t, w.path)
+					w.untilRejected(1, c.want)
 
 					replace(t, w.path, good)
 					w.until("the valid file is counted", w.counts("ok", 1))
@@ -142,14 +142,14 @@ func TestReloadWithKeys(t *testing.T) {
 		keys := filepath.Join(filepath.Dir(w.path), "keys.json")
 
 		replace(t, w.path, "clients: [{id: a}, {id: k, keys: {file: keys.json}}]")
-		w.untilRefused(1, "no such file")
+		w.untilRejected(1, "no such file")
 		replace(t, keys, `{"kty": "OKP", `)
-		w.untilRefused(2, "neither a JWKS")
+		w.untilRejected(2, "neither a JWKS")
 		replace(t, keys, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
 		w.until("k is active", w.has("k"))
 
 		remove(t, keys)
-		w.untilRefused(3, "no such file")
+		w.untilRejected(3, "no such file")
 		if !w.has("k")() {
 			t.Error("client k was dropped when its key file was removed")
 		}
@@ -183,12 +183,12 @@ func TestIsUnchanged(t *testing.T) {
 			t.Errorf("IsUnchanged(%s) = false before the edit", id)
 		}
 	}
-	wantAfterReload := func(isUnchanged map[string]bool) {
+	wantAfterReload := func(wantUnchanged map[string]bool) {
 		t.Helper()
 		if err := r.Reload(); err != nil {
 			t.Fatal(err)
 		}
-		for id, want := range isUnchanged {
+		for id, want := range wantUnchanged {
 			if got := r.IsUnchanged(before[id]); got != want {
 				t.Errorf("IsUnchanged(%s) = %t, want %t", id, got, want)
 			}

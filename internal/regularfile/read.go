@@ -53,7 +53,7 @@ func kind(mode fs.FileMode) string {
 // Replace atomically creates or replaces path by renaming a temporary file that write fills.
 // The new file has mode 0600 unless write changes it.
 func Replace(path string, write func(*os.File) error) error {
-	f, err := createBeside(path)
+	f, err := createTemp(path)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func Replace(path string, write func(*os.File) error) error {
 }
 
 // createTemp creates a temporary file in path's directory.
-func createBeside(path string) (*os.File, error) {
+func createTemp(path string) (*os.File, error) {
 	dir := filepath.Dir(path)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*")
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {

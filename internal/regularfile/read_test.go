@@ -35,7 +35,7 @@ func TestRead(t *testing.T) {
 }
 
 // Read must fail without blocking on a directory, a pipe with no writer and an endless device.
-func TestReadRefuses(t *testing.T) {
+func TestReadRejectsSpecialFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	pipe := filepath.Join(dir, "pipe")

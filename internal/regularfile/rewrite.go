@@ -14,10 +14,10 @@ import (
 // Rewrite is like [Replace] but preserves an existing file's owner and mode. If path is a
 // pipe, device or other special file, Rewrite writes to it directly.
 func Rewrite(path string, write func(io.Writer) error) error {
-	older, err := os.Stat(path)
-	isThere := err == nil
-	isPipeOrDevice := isThere && !older.Mode().IsRegular() && !older.IsDir()
-	if isPipeOrDevice {
+	existing, err := os.Stat(path)
+	exists := err == nil
+	special := exists && !existing.Mode().IsRegular() && !existing.IsDir()
+	if special {
 		f, err := os.OpenFile(path, os.O_WRONLY, 0) //nolint:gosec // G304: the user names the file
 		if err != nil {
 			return err
@@ -27,8 +27,8 @@ func Rewrite(path string, write func(io.Writer) error) error {
 		return errors.Join(writeErr, closeErr)
 	}
 	return Replace(path, func(f *os.File) error {
-		if isThere {
-			if err := CopyOwnerAndMode(f, older); err != nil {
+		if exists {
+			if err := CopyOwnerAndMode(f, existing); err != nil {
 				return err
 			}
 		}
@@ -37,14 +37,14 @@ func Rewrite(path string, write func(io.Writer) error) error {
 }
 
 // CopyOwnerAndMode gives f the owner, group and mode of an existing file.
-func CopyOwnerAndMode(f *os.File, older fs.FileInfo) error {
-	owner, ok := older.Sys().(*syscall.Stat_t)
+func CopyOwnerAndMode(f *os.File, existing fs.FileInfo) error {
+	owner, ok := existing.Sys().(*syscall.Stat_t)
 	if ok && (int(owner.Uid) != os.Getuid() || int(owner.Gid) != os.Getgid()) {
 		if err := f.Chown(int(owner.Uid), int(owner.Gid)); err != nil {
 			return fmt.Errorf("%w: run this as the file's owner, in its group, or as root", err)
 		}
 	}
-	return f.Chmod(older.Mode().Perm())
+	return f.Chmod(existing.Mode().Perm())
 }
 
 func writeBuffered(f io.Writer, write func(io.Writer) error) error {
@@ -68,8 +68,8 @@ func WithReadOnlyHint(path string, err error) error {
 // FollowLinks resolves path if it is a symlink, so that [Rewrite] replaces the target and not
 // the link. Unlike filepath.EvalSymlinks, it allows a target that does not exist yet.
 func FollowLinks(path string) string {
-	const mostLinks = 40 // the Linux limit
-	for range mostLinks {
+	const maxLinks = 40 // the Linux limit
+	for range maxLinks {
 		target, err := os.Readlink(path)
 		if err != nil {
 			return path

@@ -19,13 +19,13 @@ func TestRewrite(t *testing.T) {
 		_, err := out.Write([]byte("new"))
 		return err
 	}
-	errBrokenOff := errors.New("interrupted")
+	errInterrupted := errors.New("interrupted")
 	writeHalf := func(out io.Writer) error {
 		_, _ = out.Write([]byte("half"))
-		return errBrokenOff
+		return errInterrupted
 	}
-	if err := regularfile.Rewrite(path, writeHalf); !errors.Is(err, errBrokenOff) {
-		t.Errorf("%v, want %v", err, errBrokenOff)
+	if err := regularfile.Rewrite(path, writeHalf); !errors.Is(err, errInterrupted) {
+		t.Errorf("%v, want %v", err, errInterrupted)
 	}
 	if got := string(filetest.Read(t, path)); got != "old" {
 		t.Errorf("after a failure, got contents %q, want old", got)

@@ -32,7 +32,7 @@ func TestParseObject(t *testing.T) {
 	}
 }
 
-func TestParseObjectRefuses(t *testing.T) {
+func TestParseObjectRejectsAmbiguousInput(t *testing.T) {
 	// manyNames returns an object with the names n0 to n99, then n<last>. jsontext detects
 	// duplicates differently beyond 64 names.
 	manyNames := func(last int) string {

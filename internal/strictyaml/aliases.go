@@ -11,12 +11,12 @@ const valueOverhead = 5
 //
 // ok is false if aliases expand to more than [MaxSize] bytes, as nested aliases quickly can.
 func followAliases(root ast.Node) (resolved ast.Node, ok bool) {
-	f := follower{anchors: map[string]anchored{}}
+	f := aliasResolver{anchors: map[string]anchored{}}
 	resolved, _ = f.follow(root)
 	return resolved, f.copied <= MaxSize
 }
 
-type follower struct {
+type aliasResolver struct {
 	anchors map[string]anchored // by name; the latest definition wins
 	copied  int                 // total size of all expansions
 }
@@ -27,7 +27,7 @@ type anchored struct {
 	size int // expanded size in bytes
 }
 
-func (f *follower) follow(n ast.Node) (resolved ast.Node, size int) {
+func (f *aliasResolver) follow(n ast.Node) (resolved ast.Node, size int) {
 	switch node := n.(type) {
 	case *ast.MappingNode:
 		for _, entry := range node.Values {
@@ -44,8 +44,8 @@ func (f *follower) follow(n ast.Node) (resolved ast.Node, size int) {
 	case *ast.AnchorNode:
 		return f.followAnchor(node)
 	case *ast.AliasNode:
-		target, isKnown := f.anchors[node.Value.GetToken().Value]
-		if !isKnown || f.copied > MaxSize {
+		target, found := f.anchors[node.Value.GetToken().Value]
+		if !found || f.copied > MaxSize {
 			return n, valueOverhead
 		}
 		f.copied += target.size
@@ -58,7 +58,7 @@ func (f *follower) follow(n ast.Node) (resolved ast.Node, size int) {
 	return n, size + valueOverhead
 }
 
-func (f *follower) followAnchor(n *ast.AnchorNode) (value ast.Node, size int) {
+func (f *aliasResolver) followAnchor(n *ast.AnchorNode) (value ast.Node, size int) {
 	name := n.Name.GetToken().Value
 	delete(f.anchors, name) // prevents recursive aliases
 	value, size = f.follow(n.Value)

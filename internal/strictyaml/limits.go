@@ -32,7 +32,7 @@ type textLimits struct {
 	values     int
 	repeated   int
 	emptyLines int // consecutive
-	blockText  int // bytes since the first | or >, which may start a block scalar
+	blockBytes int // bytes since the first | or >, which may start a block scalar
 }
 
 // add accounts for line and returns a problem if a limit is exceeded.
@@ -47,14 +47,14 @@ func (l *textLimits) add(line []byte) (problem, remedy string) {
 		return "too many tabs or < in long lines", "check the file path"
 	}
 	// The lexer copies a block scalar once for each trailing empty line.
-	if l.blockText > 0 || bytes.ContainsAny(line, "|>") {
-		l.blockText += len(line)
+	if l.blockBytes > 0 || bytes.ContainsAny(line, "|>") {
+		l.blockBytes += len(line)
 	}
 	l.emptyLines++
 	if len(bytes.TrimSpace(line)) > 0 {
 		l.emptyLines = 0
 	}
-	if l.emptyLines*l.blockText > maxRepeated {
+	if l.emptyLines*l.blockBytes > maxRepeated {
 		return "too many consecutive empty lines", "remove them"
 	}
 	return "", ""
@@ -63,16 +63,16 @@ func (l *textLimits) add(line []byte) (problem, remedy string) {
 // valuesIn counts the bytes in line that may start a value: the first, and each one that
 // follows an indicator (YAML 1.2.2 section 5.3), even if it is itself an indicator.
 func valuesIn(line []byte) (n int) {
-	begins := true
+	startsValue := true
 	for i, b := range line {
 		if isSpace(b) {
 			continue
 		}
-		if begins {
+		if startsValue {
 			n++
 		}
-		isBeforeSpace := i+1 == len(line) || isSpace(line[i+1])
-		begins = strings.IndexByte("[]{},&*!|>%@`", b) >= 0 || isBeforeSpace && strings.IndexByte("-?:", b) >= 0
+		beforeSpace := i+1 == len(line) || isSpace(line[i+1])
+		startsValue = strings.IndexByte("[]{},&*!|>%@`", b) >= 0 || beforeSpace && strings.IndexByte("-?:", b) >= 0
 	}
 	return n
 }
@@ -96,7 +96,7 @@ func checkShape(tokens token.Tokens) error {
 // A shape tracks the structure of a token stream.
 type shape struct {
 	levels  []level // the file, then each open mapping or list
-	before  *token.Token
+	prev    *token.Token
 	missing int
 	paths   int
 }
@@ -104,32 +104,32 @@ type shape struct {
 // A level is an open mapping or list. A list in the same column as its key shares the level
 // of that key's mapping.
 type level struct {
-	column int        // of its keys or dashes; zero in flow style and for the file
-	begin  token.Type // the opening bracket; zero in block style
-	keys   int
-	path   int // path length
-	key    int // length of the current key; zero until its colon
+	column  int        // of its keys or dashes; zero in flow style and for the file
+	bracket token.Type // the opening bracket; zero in block style
+	keys    int
+	path    int // path length
+	key     int // length of the current key; zero until its colon
 }
 
-func (s *shape) last() *level { return &s.levels[len(s.levels)-1] }
+func (s *shape) top() *level { return &s.levels[len(s.levels)-1] }
 
 // add accounts for t and returns a problem if a limit is exceeded.
 func (s *shape) add(t *token.Token) (problem string) {
-	if s.before != nil && s.lacksValue(t) {
+	if s.prev != nil && s.lacksValue(t) {
 		s.missing++
 	}
 	switch t.Type { //nolint:exhaustive // other tokens do not affect the structure
 	case token.MappingStartType, token.SequenceStartType:
-		s.open(level{begin: t.Type})
+		s.open(level{bracket: t.Type})
 	case token.MappingEndType, token.SequenceEndType:
-		if s.last().begin != 0 {
+		if s.top().bracket != 0 {
 			s.levels = s.levels[:len(s.levels)-1]
 		}
 	case token.CollectEntryType: // a comma
-		if s.last().begin == token.MappingStartType {
-			s.last().keys++
+		if s.top().bracket == token.MappingStartType {
+			s.top().keys++
 		}
-		s.last().key = 0
+		s.top().key = 0
 	case token.SequenceEntryType: // a dash
 		s.enter(t.Position.Column)
 	case token.MappingValueType: // a colon
@@ -138,19 +138,19 @@ func (s *shape) add(t *token.Token) (problem string) {
 			key = t.Prev
 		}
 		s.enter(key.Position.Column)
-		if s.last().begin == 0 {
-			s.last().keys++
+		if s.top().bracket == 0 {
+			s.top().keys++
 		}
-		s.last().key = 1 + len(key.Value)
+		s.top().key = 1 + len(key.Value)
 	case token.DocumentHeaderType, token.DocumentEndType:
 		s.levels[0].keys++
 	}
-	s.paths += s.last().path + s.last().key
-	s.before = t
+	s.paths += s.top().path + s.top().key
+	s.prev = t
 	switch {
 	case len(s.levels) > 1+maxNesting:
 		return "nested too deeply"
-	case s.last().keys > maxKeys, s.levels[0].keys > maxKeys:
+	case s.top().keys > maxKeys, s.levels[0].keys > maxKeys:
 		return "too many keys in one mapping"
 	case s.missing > maxMissing:
 		return "too many keys or items without a value"
@@ -162,35 +162,35 @@ func (s *shape) add(t *token.Token) (problem string) {
 
 // open pushes a nested level.
 func (s *shape) open(l level) {
-	l.path = s.last().path + s.last().key
+	l.path = s.top().path + s.top().key
 	s.levels = append(s.levels, l)
 }
 
 // enter closes or opens block levels until column is current. Flow style ignores columns.
 func (s *shape) enter(column int) {
-	if s.last().begin != 0 {
+	if s.top().bracket != 0 {
 		return
 	}
-	for s.last().column > column {
+	for s.top().column > column {
 		s.levels = s.levels[:len(s.levels)-1]
 	}
-	if s.last().column < column {
+	if s.top().column < column {
 		s.open(level{column: column})
 	}
 }
 
 // lacksValue reports whether the key or item before next has no value.
 func (s *shape) lacksValue(next *token.Token) bool {
-	last := s.last()
-	isAfterColon := s.before.Type == token.MappingValueType
-	isAfterMark := s.before.Type == token.SequenceEntryType
-	if last.begin != 0 {
-		isEnd := next.Type == token.CollectEntryType || next.Type == token.MappingEndType || next.Type == token.SequenceEndType
-		isAfterKey := s.before.Type != token.MappingStartType && s.before.Type != token.CollectEntryType
-		isKeyAlone := last.begin == token.MappingStartType && last.key == 0 && isAfterKey
-		return isEnd && (isAfterColon || isKeyAlone)
+	last := s.top()
+	afterColon := s.prev.Type == token.MappingValueType
+	afterDash := s.prev.Type == token.SequenceEntryType
+	if last.bracket != 0 {
+		atEnd := next.Type == token.CollectEntryType || next.Type == token.MappingEndType || next.Type == token.SequenceEndType
+		afterKey := s.prev.Type != token.MappingStartType && s.prev.Type != token.CollectEntryType
+		bareKey := last.bracket == token.MappingStartType && last.key == 0 && afterKey
+		return atEnd && (afterColon || bareKey)
 	}
 	column := next.Position.Column
-	isListOfKey := isAfterColon && next.Type == token.SequenceEntryType && column == last.column
-	return (isAfterColon || isAfterMark) && column <= last.column && !isListOfKey
+	listUnderKey := afterColon && next.Type == token.SequenceEntryType && column == last.column
+	return (afterColon || afterDash) && column <= last.column && !listUnderKey
 }

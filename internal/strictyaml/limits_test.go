@@ -24,7 +24,7 @@ const (
 )
 
 // nestedAliases returns n lists, each eight times as large as the previous one.
-func aliasesForAliases(n int) string {
+func nestedAliases(n int) string {
 	var text strings.Builder
 	for i := range n {
 		name := string(rune('a' + i))
@@ -58,7 +58,7 @@ func TestLimits(t *testing.T) {
 		"a long key above a list":          {long + ": [" + strings.Repeat("a,", 1000) + "]", "keys are too long"},
 		"tabs in a string":                 {fill(`name: "`, "\ta", `"`), "too many tabs"},
 		"a line of <":                      {fill("name: ", "<", ""), "too many tabs or <"},
-		"nested aliases":                   {"a: &a [x, x, x, x]\n" + aliasesForAliases(12), "aliases expand to more than 4 MiB"},
+		"nested aliases":                   {"a: &a [x, x, x, x]\n" + nestedAliases(12), "aliases expand to more than 4 MiB"},
 		"aliases of a long string":         {"a: &a " + long[:1<<20] + "\nb: [*a, *a, *a, *a, *a]\n", "aliases expand to more than 4 MiB"},
 		"empty lines after a block scalar": {fill("name: |\n  "+long+"\n", "\n", "mode: fast\n"), "too many consecutive empty lines"},
 	} {
@@ -75,7 +75,7 @@ func TestLimits(t *testing.T) {
 
 // Files just under the limits may use at most twice the memory of an ordinary file. This test
 // is not parallel, because it measures the whole heap.
-func TestLongLargeFiles(t *testing.T) {
+func TestLongMemoryUseNearLimits(t *testing.T) {
 	memoryOf := func(text string) uint64 {
 		var before, after runtime.MemStats
 		runtime.GC()
@@ -101,7 +101,7 @@ func TestLongLargeFiles(t *testing.T) {
 	}
 }
 
-func TestManySmallThings(t *testing.T) {
+func TestRealisticFilesPassLimits(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"comments":                   "a: 1\n" + strings.Repeat("# b: 2\n", many),

@@ -25,7 +25,7 @@ func (m *Map) String(key, def string) string {
 	if !ok {
 		return def
 	}
-	s, ok := m.doc.text(m.At(key), value)
+	s, ok := m.doc.stringValue(m.At(key), value)
 	if !ok {
 		return def
 	}
@@ -35,9 +35,9 @@ func (m *Map) String(key, def string) string {
 // Required returns the string under key. If it is unset or empty, Required records a
 // violation that suggests example.
 func (m *Map) Required(key, example string) string {
-	isRight := m.doc.Checkpoint()
+	valid := m.doc.Checkpoint()
 	s := m.String(key, "")
-	if s == "" && isRight() {
+	if s == "" && valid() {
 		m.Reject(key, "is missing", "set `"+key+": "+example+"`")
 	}
 	return s
@@ -55,18 +55,18 @@ func (m *Map) Choice(key string, options ...string) string {
 
 // Strings returns the strings in the list under key.
 func (m *Map) Strings(key string) []StringItem {
-	var texts []StringItem
+	var values []StringItem
 	for _, e := range m.list(key) {
-		if s, ok := m.doc.text(e.at, e.node); ok {
-			texts = append(texts, StringItem{Value: s, At: e.at})
+		if s, ok := m.doc.stringValue(e.at, e.node); ok {
+			values = append(values, StringItem{Value: s, At: e.at})
 		}
 	}
-	return texts
+	return values
 }
 
 // stringValue rejects numbers and booleans instead of converting them, because `id: 010`
 // could become "8". Its messages never quote the value, which may be a misplaced secret.
-func (d *Document) text(at Position, n ast.Node) (string, bool) {
+func (d *Document) stringValue(at Position, n ast.Node) (string, bool) {
 	switch node := n.(type) {
 	case *ast.StringNode:
 		return node.Value, true
@@ -144,7 +144,7 @@ func (m *Map) Duration(key string, r DurationRange) time.Duration {
 		m.Reject(key, number+" has no unit", "use "+number+"s for seconds (units: ms, s, m, h)")
 		return r.Default
 	}
-	s, ok := m.doc.text(m.At(key), value)
+	s, ok := m.doc.stringValue(m.At(key), value)
 	if !ok {
 		return r.Default
 	}
