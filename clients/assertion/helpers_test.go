@@ -31,16 +31,16 @@ const (
 	testSkew      = 5 * time.Second
 )
 
-// The subjects of Kubernetes service accounts. In clientsFile, one client has a rule for ordersAccount,
-// and two clients have a rule for twinAccount.
+// Kubernetes service accounts. In clientsFile, ordersAccount matches one client and twinAccount
+// matches two.
 const (
 	ordersAccount = "system:serviceaccount:shop:orders"
 	twinAccount   = "system:serviceaccount:shop:twin"
 )
 
-// keyPair is a key with which a client or another issuer signs JWTs.
+// A keyPair signs JWTs as a client or issuer.
 type keyPair struct {
-	kid       string // "" = JWTs signed with this key have no kid
+	kid       string // optional
 	algorithm jose.SignatureAlgorithm
 	private   crypto.Signer
 }
@@ -58,7 +58,7 @@ func (p keyPair) jwk() jose.JSONWebKey {
 	return jose.JSONWebKey{Key: p.private.Public(), KeyID: p.kid}
 }
 
-// sign returns a JWT with these claims. Its header has no typ.
+// sign returns a JWT without a typ header.
 func (p keyPair) sign(t testing.TB, c claims) string {
 	t.Helper()
 	return p.signWithType(t, "", c)
@@ -94,7 +94,7 @@ func signWith(t testing.TB, key jose.SigningKey, options *jose.SignerOptions, c 
 	return compact
 }
 
-// jwkSet returns the public keys as a JWK set.
+// jwkSet returns the public keys as a JWKS.
 func jwkSet(t testing.TB, pairs ...keyPair) string {
 	t.Helper()
 	set := jose.JSONWebKeySet{}
@@ -108,10 +108,9 @@ func jwkSet(t testing.TB, pairs ...keyPair) string {
 	return string(text)
 }
 
-// claims are the claims of a JWT, by name.
 type claims map[string]any
 
-// with returns a copy of the claims with these changes. A change to nil removes the claim.
+// with returns a copy of c with changes applied. A nil value removes the claim.
 func (c claims) with(changes claims) claims {
 	changed := maps.Clone(c)
 	maps.Copy(changed, changes)
@@ -119,7 +118,7 @@ func (c claims) with(changes claims) claims {
 	return changed
 }
 
-// serviceAccount returns the claims of a token that Kubernetes gives to a pod.
+// serviceAccount returns the claims of a Kubernetes service account token.
 func serviceAccount(now time.Time) claims {
 	return claims{
 		"iss": clusterURL, "sub": ordersAccount, "aud": []string{signetURL}, "jti": "3a1b8a5e",
@@ -128,19 +127,18 @@ func serviceAccount(now time.Time) claims {
 	}
 }
 
-// ownClaims returns the claims of an assertion that the client billing signs itself.
+// ownClaims returns the claims of a private_key_jwt from client billing.
 func ownClaims(now time.Time, jti string) claims {
 	return claims{"iss": "billing", "sub": "billing", "aud": signetURL, "exp": now.Add(time.Minute).Unix(), "iat": now.Unix(), "jti": jti}
 }
 
-// usedIDs stands in for Redis, which stores the IDs of assertions that may be used once.
+// usedIDs is an in-memory fake of the Redis replay cache.
 type usedIDs struct {
 	mu   sync.Mutex
 	used map[string]bool
 }
 
-// useOnce implements assertion.Config.UseOnce. A caller that cannot serve the request of an accepted
-// assertion calls release, so that the client can send the same assertion again.
+// useOnce implements assertion.Config.UseOnce.
 func (u *usedIDs) useOnce(_ context.Context, id string, _ time.Duration) (first bool, release func(), err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -157,16 +155,15 @@ func (u *usedIDs) release(id string) {
 	delete(u.used, id)
 }
 
-// newVerifier returns a verifier for a clients file with this text. edit may change its
-// configuration; nil = it changes nothing.
+// newVerifier returns a Verifier for clientsYAML. edit, if not nil, modifies its Config.
 func newVerifier(t testing.TB, clientsYAML string, edit func(*assertion.Config)) *assertion.Verifier {
 	t.Helper()
 	v, _ := newReloadableVerifier(t, clientsYAML, edit)
 	return v
 }
 
-// newReloadableVerifier returns a verifier as newVerifier does. It also returns a function that replaces
-// the clients file and makes the registry read it.
+// newReloadableVerifier is like newVerifier, and also returns a function that replaces and
+// reloads the clients file.
 func newReloadableVerifier(t testing.TB, clientsYAML string, edit func(*assertion.Config)) (v *assertion.Verifier, reload func(clientsYAML string)) {
 	t.Helper()
 	path := filetest.New(t, "clients.yaml", clientsYAML)
@@ -192,11 +189,10 @@ func newReloadableVerifier(t testing.TB, clientsYAML string, edit func(*assertio
 
 // clientsFile returns a clients file with these clients:
 //
-//   - orders, twin-a and twin-b authenticate by a Kubernetes service account. twin-a and twin-b have the
-//     same account.
-//   - deploy authenticates by a token of GitHub Actions with two certain claims.
-//   - billing signs its own assertions with billingKeys.
-//   - plain cannot authenticate.
+//   - orders, twin-a and twin-b use Kubernetes service accounts; the twins share one.
+//   - deploy uses a GitHub Actions token with two required claims.
+//   - billing uses private_key_jwt with billingKeys.
+//   - plain has no credentials.
 //
 // Kubernetes and GitHub both sign with workloadKeys.
 func clientsFile(workloadKeys, billingKeys string) string {
@@ -216,11 +212,11 @@ clients:
 `, clusterURL, workloadKeys, githubURL, workloadKeys, ordersAccount, twinAccount, twinAccount, billingKeys)
 }
 
-// wantRefused fails the test unless err is a refusal whose reason contains the given text.
-func wantRefused(t *testing.T, err error, reason string) {
+// wantRejected checks that err is a ValidationError whose reason contains reason.
+func wantRejected(t *testing.T, err error, reason string) {
 	t.Helper()
-	refused, ok := errors.AsType[*assertion.ValidationError](err)
-	if !ok || !strings.Contains(refused.Reason, reason) {
-		t.Errorf("error %v, want a refusal with %q", err, reason)
+	invalid, ok := errors.AsType[*assertion.ValidationError](err)
+	if !ok || !strings.Contains(invalid.Reason, reason) {
+		t.Errorf("got %v, want a ValidationError containing %q", err, reason)
 	}
 }

@@ -1,0 +1,74 @@
+package assertion
+
+import (
+	"context"
+	"crypto/sha256"
+	"time"
+)
+
+// maxCached limits the cache of accepted workload tokens, which saves signature checks.
+const maxCached = 10_000
+
+// A tokenHash identifies a token without keeping the credential itself in memory.
+type tokenHash [sha256.Size]byte
+
+// hashOf hashes a token or jti together with a client ID. A token may match several clients,
+// in which case the request's client_id selects one.
+func hashOf(text, clientID string) tokenHash { return sha256.Sum256([]byte(clientID + "\x00" + text)) }
+
+// A cachedToken is an accepted workload token's result and everything it depends on.
+type cachedToken struct {
+	result AuthResult
+	set    *keySet
+	keys   *keys // the keys that verified the token
+	expiry time.Time
+}
+
+// cached returns the result for a previously accepted token, evicting it if it is outdated.
+func (v *Verifier) cached(ctx context.Context, hash tokenHash) (AuthResult, bool) {
+	v.mu.Lock()
+	token, ok := v.cache[hash]
+	v.mu.Unlock()
+	if !ok {
+		return AuthResult{}, false
+	}
+	if !v.isCurrent(ctx, token) {
+		v.mu.Lock()
+		delete(v.cache, hash)
+		v.mu.Unlock()
+		return AuthResult{}, false
+	}
+	return token.result, true
+}
+
+// isCurrent reports whether token is unexpired and its client and keys are unchanged. The
+// client includes its issuers' settings.
+func (v *Verifier) isCurrent(ctx context.Context, token cachedToken) bool {
+	if !v.cfg.Clients.IsUnchanged(token.result.Client) {
+		return false
+	}
+	if token.set.latest(ctx) != token.keys {
+		return false
+	}
+	// A token that expired within the clock skew is still valid, but is verified afresh.
+	err := v.cfg.ClockCheck.Evaluate(ctx, v.cfg.Now(), func(now time.Time) error {
+		if !now.Before(token.expiry) {
+			return errExpired
+		}
+		return nil
+	})
+	return err == nil
+}
+
+// addToCache caches token, evicting an arbitrary entry if the cache is full.
+func (v *Verifier) addToCache(hash tokenHash, token cachedToken) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for other := range v.cache {
+		if len(v.cache) < maxCached {
+			break
+		}
+		delete(v.cache, other)
+	}
+	v.cache[hash] = token
+}

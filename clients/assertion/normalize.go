@@ -1,0 +1,73 @@
+package assertion
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"signet/internal/jws"
+	"signet/internal/strictjson"
+)
+
+// parseExternal parses an external issuer's token and normalizes its claims. Half of the large
+// issuers deviate from the RFCs in some claim.
+func parseExternal(text string) (*jws.Token, error) {
+	token, err := jws.Parse(text)
+	if err != nil {
+		return nil, reject("not a JWT of at most %d bytes: if the issuer's access tokens are opaque, like Google's, send the ID token", jws.MaxSize)
+	}
+	if !jws.Accepts(token.Algorithm) {
+		return nil, reject("alg must be one of %s", strings.Join(jws.Algorithms, ", "))
+	}
+	token.Claims = normalizeClaims(token.Claims)
+	return token, nil
+}
+
+// normalizeClaims converts claims to their standard types and drops malformed optional ones.
+func normalizeClaims(claims []strictjson.Member) (normalized []strictjson.Member) {
+	for _, m := range strictjson.WithoutNulls(claims) { // typed languages emit null for unset fields
+		usable := true
+		switch m.Name {
+		case "exp", "iat":
+			m.Value = toDate(m)
+		case "nbf", "auth_time":
+			m.Value = toDate(m)
+			_, usable = jws.NumericDate(m)
+		case "sub", "sid", "jti":
+			usable = m.Decode(new(string))
+		case "groups":
+			m.Value = toList(m)
+		}
+		if usable {
+			normalized = append(normalized, m)
+		}
+	}
+	return normalized
+}
+
+// toDate converts a date string to a NumericDate. Some issuers quote the seconds, and ADFS
+// writes auth_time in RFC 3339.
+func toDate(m strictjson.Member) json.RawMessage {
+	text := ""
+	if !m.Decode(&text) {
+		return m.Value
+	}
+	if date, err := time.Parse(time.RFC3339, text); err == nil {
+		return strconv.AppendInt(nil, date.Unix(), 10)
+	}
+	if !json.Valid([]byte(text)) {
+		return m.Value
+	}
+	return json.RawMessage(text)
+}
+
+// toList wraps a lone group, which ADFS, JumpCloud, PingFederate and IdentityServer send as a
+// string.
+func toList(m strictjson.Member) json.RawMessage {
+	if !m.Decode(new(string)) {
+		return m.Value
+	}
+	return slices.Concat([]byte{'['}, m.Value, []byte{']'})
+}
