@@ -25,7 +25,7 @@ func TestRevokeUnwrapsToken(t *testing.T) {
 			}
 		}
 	}
-	s.wantRefusal(s.post("login", "/oauth2/revoke", "token", `""`), http.StatusBadRequest, "invalid_request")
+	s.wantError(s.post("login", "/oauth2/revoke", "token", `""`), http.StatusBadRequest, "invalid_request")
 }
 
 func TestJWTBearerParameters(t *testing.T) {
@@ -96,8 +96,8 @@ func TestMisplacedSecretsAreNotLogged(t *testing.T) {
 		asID := request(http.MethodPost, "/oauth2/token", "")
 		asID.Header.Set("Authorization", basic(secret, ""))
 		asID.Header.Set("X-Request-Id", secret)
-		s.wantRefusal(s.send(asID), http.StatusUnauthorized, "invalid_client")
-		s.wantRefusal(s.send(s.tokensRequest("login", `{"subject":"user:a","claims":{"`+secret+`":1}}`)), http.StatusForbidden, "access_denied")
+		s.wantError(s.send(asID), http.StatusUnauthorized, "invalid_client")
+		s.wantError(s.send(s.tokensRequest("login", `{"subject":"user:a","claims":{"`+secret+`":1}}`)), http.StatusForbidden, "access_denied")
 		if written := s.log.String() + fmt.Sprint(records); strings.Contains(written, secret[:20]) {
 			t.Errorf("the log or records contain %s: %s", secret, written)
 		}

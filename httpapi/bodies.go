@@ -23,89 +23,89 @@ const smallBody = 8 << 10
 type bodyLimiter struct {
 	limit int64 // in bytes; zero means unlimited
 
-	mu       sync.Mutex
-	held     int64     // total size of tracked bodies
-	unproven list.List // of *trackedBody, oldest first
+	mu        sync.Mutex
+	held      int64     // total size of tracked bodies
+	evictable list.List // of *trackedBody, oldest first
 }
 
-type unfinishedBody struct {
+type trackedBody struct {
 	io.Reader
 
-	limiter  *bodyLimiter
-	answer   http.ResponseWriter
-	isProven bool
-	size     int64 // bytes read so far
+	limiter       *bodyLimiter
+	w             http.ResponseWriter
+	authenticated bool
+	size          int64 // bytes read so far
 
 	// Guarded by limiter.mu.
 
-	place   *list.Element // in limiter.evictable
-	counted int64         // bytes included in limiter.held; zero if untracked
-	ended   bool
+	element *list.Element // in limiter.evictable
+	tracked int64         // bytes included in limiter.held; zero if untracked
+	evicted bool
 }
 
-var errNoMemory = &issuer.Error{
+var errBodyTooSlow = &issuer.Error{
 	Code:        issuer.Unavailable,
 	Description: "too many large requests are arriving slowly, and this one was the slowest; retry and send the body without pausing",
 	RetryAfter:  time.Second,
 }
 
-var errBodyEnded = errors.New("request body evicted: partially read bodies exceed the memory limit")
+var errBodyEvicted = errors.New("request body evicted: partially read bodies exceed the memory limit")
 
-func (b *unfinishedBody) Read(p []byte) (int, error) {
+func (b *trackedBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	b.size += int64(n)
-	if b.limiter.limit > 0 && b.size > smallBody && !b.limiter.count(b) {
-		return n, errBodyEnded
+	if b.limiter.limit > 0 && b.size > smallBody && !b.limiter.track(b) {
+		return n, errBodyEvicted
 	}
 	return n, err
 }
 
 // interrupt fails a blocked Read. It must not be called after the response is sent.
-func (b *unfinishedBody) stop() {
-	longAgo := time.Unix(1, 0)
-	_ = http.NewResponseController(b.answer).SetReadDeadline(longAgo) // never fails over HTTP/1 or HTTP/2
+func (b *trackedBody) interrupt() {
+	past := time.Unix(1, 0)
+	_ = http.NewResponseController(b.w).SetReadDeadline(past) // never fails over HTTP/1 or HTTP/2
 }
 
 // track accounts for the bytes read from b and evicts bodies as needed. It reports false
 // if b has been evicted.
-func (l *bodyLimiter) count(b *unfinishedBody) bool {
+func (l *bodyLimiter) track(b *trackedBody) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if b.ended {
+	if b.evicted {
 		return false
 	}
-	if b.counted == 0 && !b.isProven {
-		b.place = l.unproven.PushBack(b)
+	if b.tracked == 0 && !b.authenticated {
+		b.element = l.evictable.PushBack(b)
 	}
-	l.held += b.size - b.counted
-	b.counted = b.size
-	for l.held > l.limit && l.unproven.Len() > 1 {
-		oldest, _ := l.unproven.Front().Value.(*unfinishedBody)
-		l.forget(oldest)
-		oldest.ended = true
-		oldest.stop()
+	l.held += b.size - b.tracked
+	b.tracked = b.size
+	for l.held > l.limit && l.evictable.Len() > 1 {
+		oldest, _ := l.evictable.Front().Value.(*trackedBody)
+		l.untrack(oldest)
+		oldest.evicted = true
+		oldest.interrupt()
 	}
-	return !b.ended
+	return !b.evicted
 }
 
-func (l *bodyLimiter) forget(b *unfinishedBody) {
-	l.held -= b.counted
-	b.counted = 0
-	if !b.isProven {
-		l.unproven.Remove(b.place)
+func (l *bodyLimiter) untrack(b *trackedBody) {
+	l.held -= b.tracked
+	b.tracked = 0
+	if !b.authenticated {
+		l.evictable.Remove(b.element)
 	}
 }
 
 // finish stops tracking b, after which b is never interrupted. It reports false if b has
 // been evicted.
-func (l *bodyLimiter) finish(b *unfinishedBody) bool {
+func (l *bodyLimiter) finish(b *trackedBody) bool {
 	if b.size <= smallBody { // never tracked
 		return true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if b.counted > 0 {
-		l.forget(b)
+	if b.tracked > 0 {
+		l.untrack(b)
 	}
-	return !b.ended
+	return !b.evicted
 }

@@ -17,7 +17,7 @@ import (
 type slowRequest struct {
 	t        *testing.T
 	body     *io.PipeWriter
-	answered chan *httptest.ResponseRecorder
+	finished chan *httptest.ResponseRecorder
 }
 
 // interruptible is a ResponseWriter that supports SetReadDeadline like a real connection. It
@@ -32,21 +32,21 @@ func (i interruptible) SetReadDeadline(time.Time) error {
 	return i.body.CloseWithError(os.ErrDeadlineExceeded)
 }
 
-func (s *testServer) begin(t *testing.T, client, path, contentType, begin string) *slowRequest {
+func (s *testServer) startSlowRequest(t *testing.T, client, path, contentType, prefix string) *slowRequest {
 	t.Helper()
 	reader, writer := io.Pipe()
 	r := s.as(client, request(http.MethodPost, path, ""))
 	r.Header.Set("Content-Type", contentType)
 	r.Body = reader
 	r.ContentLength = -1
-	slow := &slowRequest{t: t, body: writer, answered: make(chan *httptest.ResponseRecorder, 1)}
+	slow := &slowRequest{t: t, body: writer, finished: make(chan *httptest.ResponseRecorder, 1)}
 	go func() {
 		w := httptest.NewRecorder()
 		s.public.ServeHTTP(interruptible{ResponseRecorder: w, body: writer}, r)
-		slow.answered <- w
+		slow.finished <- w
 	}()
 	// Once the last byte has been read, the server has accounted for all earlier ones.
-	for _, part := range []string{begin[:len(begin)-1], begin[len(begin)-1:]} {
+	for _, part := range []string{prefix[:len(prefix)-1], prefix[len(prefix)-1:]} {
 		if _, err := io.WriteString(writer, part); err != nil {
 			t.Error(err)
 		}
@@ -64,68 +64,68 @@ func (r *slowRequest) finish(name string) {
 
 func (r *slowRequest) wantStatus(name string, status int) {
 	r.t.Helper()
-	if w := <-r.answered; w.Code != status {
+	if w := <-r.finished; w.Code != status {
 		r.t.Errorf("%s: got status %d, want %d: %s", name, w.Code, status, w.Body)
 	}
 }
 
-func TestSlowestBodyIsEnded(t *testing.T) {
+func TestOldestBodyIsEvicted(t *testing.T) {
 	t.Parallel()
 	const size = 40 << 10
 	s := newTestServer(t, func(c *httpapi.Config) { c.BodyMemoryLimit = 3*size - 100 })
 	form := "grant_type=client_credentials&padding="
 	large := form + strings.Repeat("a", size)
-	small := s.begin(t, "orders", "/oauth2/token", formType, form+strings.Repeat("a", 8<<10-len(form)))
-	proven := s.begin(t, "login", "/v1/tokens", "application/json", goodJSON+strings.Repeat(" ", size))
-	oldest := s.begin(t, "orders", "/oauth2/token", formType, large)
-	newest := s.begin(t, "orders", "/oauth2/token", formType, large)
+	small := s.startSlowRequest(t, "orders", "/oauth2/token", formType, form+strings.Repeat("a", 8<<10-len(form)))
+	authenticated := s.startSlowRequest(t, "login", "/v1/tokens", "application/json", goodJSON+strings.Repeat(" ", size))
+	oldest := s.startSlowRequest(t, "orders", "/oauth2/token", formType, large)
+	newest := s.startSlowRequest(t, "orders", "/oauth2/token", formType, large)
 
 	oldest.wantStatus("oldest", http.StatusServiceUnavailable)
-	for name, r := range map[string]*slowRequest{"small": small, "authenticated": proven, "newest": newest} {
+	for name, r := range map[string]*slowRequest{"small": small, "authenticated": authenticated, "newest": newest} {
 		r.finish(name)
 	}
 
 	// Finishing the bodies frees their memory.
 	var again []*slowRequest
 	for range 2 {
-		again = append(again, s.begin(t, "orders", "/oauth2/token", formType, large))
+		again = append(again, s.startSlowRequest(t, "orders", "/oauth2/token", formType, large))
 	}
 	for _, r := range again {
 		r.finish("second round")
 	}
 }
 
-func TestNewestBodyIsNotEnded(t *testing.T) {
+func TestNewestBodyIsNotEvicted(t *testing.T) {
 	t.Parallel()
 	const size = 40 << 10
 	s := newTestServer(t, func(c *httpapi.Config) { c.BodyMemoryLimit = size })
 	padding := strings.Repeat(" ", size)
-	proven := s.begin(t, "login", "/v1/tokens", "application/json", goodJSON+padding)
-	newest := s.begin(t, "orders", "/oauth2/token", formType, "grant_type=client_credentials&padding="+padding)
+	authenticated := s.startSlowRequest(t, "login", "/v1/tokens", "application/json", goodJSON+padding)
+	newest := s.startSlowRequest(t, "orders", "/oauth2/token", formType, "grant_type=client_credentials&padding="+padding)
 	newest.finish("newest")
-	proven.finish("authenticated")
+	authenticated.finish("authenticated")
 }
 
 // An evicted request gets its response immediately, even though its body never ends.
-func TestEndedBodyIsAnswered(t *testing.T) {
+func TestEvictedRequestGets503(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) { c.BodyMemoryLimit = 100 << 10 })
-	for name, choose := range map[string]func(p *http.Protocols){
+	for name, configure := range map[string]func(p *http.Protocols){
 		"HTTP/1.1": func(p *http.Protocols) { p.SetHTTP1(true) },
 		"HTTP/2":   func(p *http.Protocols) { p.SetUnencryptedHTTP2(true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			protocols := new(http.Protocols)
-			choose(protocols)
+			configure(protocols)
 			server := httptest.NewUnstartedServer(s.public)
 			server.Config.Protocols = protocols
 			server.Start()
 			defer server.Close()
 			transport := &http.Transport{Protocols: protocols}
 			defer transport.CloseIdleConnections()
-			ctx, hangUp := context.WithCancel(t.Context())
-			defer hangUp()
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
 
 			statuses := make(chan string, 2)
 			for range cap(statuses) {

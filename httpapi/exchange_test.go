@@ -15,7 +15,7 @@ const (
 	foreignToken = "eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJodHRwczovL2FjbWUub2t0YS5jb20ifQ.c2ln"
 )
 
-func TestUserOfAnotherIssuer(t *testing.T) {
+func TestFederatedUserExchange(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	for name, test := range map[string]struct {
@@ -32,18 +32,18 @@ func TestUserOfAnotherIssuer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := s.reportingTo(t)
-			answer := jsonBody(t, s.post("portal", "/oauth2/token", test.form...))
-			claims := tokenClaims(t, answer["access_token"])
-			_, hasSession := answer["refresh_token"]
+			s := s.withT(t)
+			resp := jsonBody(t, s.post("portal", "/oauth2/token", test.form...))
+			claims := tokenClaims(t, resp["access_token"])
+			_, hasSession := resp["refresh_token"]
 			if claims["sub"] != "okta:alice" || claims["client_id"] != "portal" || hasSession != test.wantSession {
-				t.Errorf("unexpected response %v with claims %v", answer, claims)
+				t.Errorf("unexpected response %v with claims %v", resp, claims)
 			}
 		})
 	}
 }
 
-func TestUserRefused(t *testing.T) {
+func TestFederatedUserRejected(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	own, _ := s.login()
@@ -76,9 +76,9 @@ func TestUserRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := s.reportingTo(t)
+			s := s.withT(t)
 			w := s.post(test.client, "/oauth2/token", test.form...)
-			s.wantRefusal(w, test.status, test.code)
+			s.wantError(w, test.status, test.code)
 			if !strings.Contains(w.Body.String(), test.text) {
 				t.Errorf("got %s, want it to contain %q", w.Body, test.text)
 			}
@@ -87,23 +87,23 @@ func TestUserRefused(t *testing.T) {
 }
 
 // A back-channel logout revokes the session and needs no client credentials.
-func TestLogoutElsewhere(t *testing.T) {
+func TestBackChannelLogout(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	login := jsonBody(t, s.post("portal", "/oauth2/token", "grant_type", exchangeGrant, "subject_token", "user alice",
 		"subject_token_type", typePrefix+"id_token", "requested_token_type", typePrefix+"refresh_token"))
-	refresh := func(answer map[string]any) []string {
-		token, _ := answer["refresh_token"].(string)
+	refresh := func(resp map[string]any) []string {
+		token, _ := resp["refresh_token"].(string)
 		return []string{"grant_type", "refresh_token", "refresh_token", token}
 	}
 	logout := func(parameters ...string) *http.Request {
 		return request(http.MethodPost, "/oauth2/logout", encodeForm(parameters...))
 	}
-	s.wantRefusal(s.send(logout("logout_token", "user alice")), http.StatusBadRequest, "invalid_request")
-	s.wantRefusal(s.send(logout("scope", "x")), http.StatusBadRequest, "invalid_request")
+	s.wantError(s.send(logout("logout_token", "user alice")), http.StatusBadRequest, "invalid_request")
+	s.wantError(s.send(logout("scope", "x")), http.StatusBadRequest, "invalid_request")
 	next := jsonBody(t, s.post("portal", "/oauth2/token", refresh(login)...))
 	if w := s.send(logout("logout_token", "logout alice\n")); w.Code != http.StatusOK {
 		t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 	}
-	s.wantRefusal(s.post("portal", "/oauth2/token", refresh(next)...), http.StatusBadRequest, "invalid_grant")
+	s.wantError(s.post("portal", "/oauth2/token", refresh(next)...), http.StatusBadRequest, "invalid_grant")
 }

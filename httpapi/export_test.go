@@ -5,8 +5,8 @@ const MaxUnverifiedLogouts = maxUnverifiedLogouts
 
 // Parsers exported for the fuzz tests.
 var (
-	ParseItem = parseItem
-	ParseList = parseList
+	ParseItem  = parseItem
+	ParseBatch = parseBatch
 )
 
 // ParseForm wraps parseForm.
@@ -22,10 +22,10 @@ func ParseBasic(header string) (id, secret string, ok bool) {
 }
 
 // SanitizeDescription wraps sanitizeDescription.
-func Describable(text string) string { return describable(text) }
+func SanitizeDescription(text string) string { return sanitizeDescription(text) }
 
 // BatchLimiter exports batchLimiter.
-type ListLimiter = listLimiter
+type BatchLimiter = batchLimiter
 
 // Acquire wraps acquire.
-func (l *listLimiter) Enter(client string) (leave func(), err error) { return l.enter(client) }
+func (l *batchLimiter) Acquire(client string) (release func(), err error) { return l.acquire(client) }

@@ -120,16 +120,16 @@ func FuzzParseItem(f *testing.F) {
 	})
 }
 
-func FuzzParseList(f *testing.F) {
+func FuzzParseBatch(f *testing.F) {
 	for _, seed := range []string{
-		goodJSON, listOf(goodJSON), listOf(goodJSON, "null", `"]}"`, "[[]]", ` {"a":1,"a":2} `), ` { "tokens" : [ 1 , 2 ] } `,
+		goodJSON, batchOf(goodJSON), batchOf(goodJSON, "null", `"]}"`, "[[]]", ` {"a":1,"a":2} `), ` { "tokens" : [ 1 , 2 ] } `,
 		`{"tokens":[]}`, `{"tokens":[1],"tokens":[2]}`, `{"\u0074okens":[1]}`, `{"tokens":[1],"subject":"a"}`, `[1]`,
 		`{"tokens":[1]}x`, `{"tokens":{"tokens":[1]}}`, `{"tokens":[1],"subject":null}`, `{"tokens":null,"subject":"a"}`, "{\"tokens\":[\"\xff\"]}", `{"tokens":["\ud800"]}`,
 	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		items, err := httpapi.ParseList([]byte(text))
+		items, err := httpapi.ParseBatch([]byte(text))
 		if err != nil && items != nil {
 			t.Fatalf("%q: got both items %q and error %v", text, items, err)
 		}
@@ -154,12 +154,12 @@ func FuzzParseList(f *testing.F) {
 	})
 }
 
-func FuzzDescribable(f *testing.F) {
+func FuzzSanitizeDescription(f *testing.F) {
 	f.Add("a \"b\" \\ \n é \xff")
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, r := range httpapi.Describable(text) {
+		for _, r := range httpapi.SanitizeDescription(text) {
 			if r < 0x20 || r > 0x7e || r == '"' || r == '\\' {
-				t.Fatalf("sanitizing %q gave %q, which has forbidden characters", text, httpapi.Describable(text))
+				t.Fatalf("sanitizing %q gave %q, which has forbidden characters", text, httpapi.SanitizeDescription(text))
 			}
 		}
 	})

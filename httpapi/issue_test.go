@@ -10,7 +10,7 @@ import (
 	"signet/httpapi"
 )
 
-func TestParseItemIsStrictThroughout(t *testing.T) {
+func TestParseItemValidatesNestedJSON(t *testing.T) {
 	t.Parallel()
 	nested := func(levels int) string {
 		return `{"claims":{"a":` + strings.Repeat("[", levels) + strings.Repeat("]", levels) + `}}`
@@ -25,7 +25,7 @@ func TestParseItemIsStrictThroughout(t *testing.T) {
 			t.Errorf("%s: %s: %v", name, body, err)
 		}
 	}
-	refused := map[string]string{
+	rejected := map[string]string{
 		"16 levels in a claim":              nested(16),
 		"duplicate name in a claim":         `{"claims":{"a":{"x":1,"x":2}}}`,
 		"escaped duplicate inside an array": `{"claims":{"a":[{"x":1,"\u0078":2}]}}`,
@@ -34,7 +34,7 @@ func TestParseItemIsStrictThroughout(t *testing.T) {
 		"lone surrogate in the label":       `{"label":"\ud800"}`,
 		"lone surrogate in an audience":     `{"audience":["\ud800\u0041"]}`,
 	}
-	for name, body := range refused {
+	for name, body := range rejected {
 		if _, err := httpapi.ParseItem([]byte(body)); err == nil {
 			t.Errorf("%s: accepted %s", name, body)
 		}
@@ -42,7 +42,7 @@ func TestParseItemIsStrictThroughout(t *testing.T) {
 }
 
 // TestSerializerQuirks sends requests that deviate from docs/openapi.yaml as real libraries do.
-func TestWrittenByPrograms(t *testing.T) {
+func TestSerializerQuirks(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	_, refreshToken := s.login()
@@ -56,11 +56,11 @@ func TestWrittenByPrograms(t *testing.T) {
 	} {
 		w := httptest.NewRecorder()
 		s.public.ServeHTTP(w, s.tokensRequest("login", body))
-		answer := jsonBody(t, w)
-		if list, isList := answer["tokens"].([]any); isList && len(list) == 1 {
-			answer, _ = list[0].(map[string]any)
+		resp := jsonBody(t, w)
+		if list, ok := resp["tokens"].([]any); ok && len(list) == 1 {
+			resp, _ = list[0].(map[string]any)
 		}
-		if w.Code != http.StatusOK || s.subjectOf(answer) != "user:alice" || answer["scope"] != "profile mail" {
+		if w.Code != http.StatusOK || s.subjectOf(resp) != "user:alice" || resp["scope"] != "profile mail" {
 			t.Errorf("%s: unexpected status %d: %s", writer, w.Code, w.Body)
 		}
 	}
@@ -82,9 +82,9 @@ func TestRefreshWithClaims(t *testing.T) {
 		if w.Code != http.StatusOK {
 			t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 		}
-		answer := jsonBody(t, w)
-		token, _ = answer["refresh_token"].(string)
-		access, _ := answer["access_token"].(string)
+		resp := jsonBody(t, w)
+		token, _ = resp["refresh_token"].(string)
+		access, _ := resp["access_token"].(string)
 		return tokenClaims(t, access)
 	}
 	if claims := refresh(`,"claims":{"tenant":"acme"},"scope":"mail"`); claims["tenant"] != "acme" || claims["scope"] != "mail" || claims["sub"] != "user:alice" {
@@ -111,19 +111,19 @@ func TestRefreshWithClaims(t *testing.T) {
 		"client without the grant": {"orders", "", 400, "unauthorized_client"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := s.reportingTo(t)
-			s.wantRefusal(s.send(s.tokensRequest(c.client, `{"refresh_token":"`+token+`"`+c.members+`}`)), c.status, c.code)
+			s := s.withT(t)
+			s.wantError(s.send(s.tokensRequest(c.client, `{"refresh_token":"`+token+`"`+c.members+`}`)), c.status, c.code)
 		})
 	}
-	s.wantRefusal(s.send(s.tokensRequest("login", `{"refresh_token":""}`)), http.StatusBadRequest, "invalid_request")
+	s.wantError(s.send(s.tokensRequest("login", `{"refresh_token":""}`)), http.StatusBadRequest, "invalid_request")
 	// Claims are checked before the refresh token.
-	s.wantRefusal(s.send(s.tokensRequest("login", `{"refresh_token":"sgr_x","claims":{"admin":true}}`)), http.StatusForbidden, "access_denied")
-	s.wantRefusal(s.send(s.tokensRequest("login", `{"refresh_token":"sgr_x","claims":{"tenant":"acme"}}`)), http.StatusBadRequest, "invalid_grant")
+	s.wantError(s.send(s.tokensRequest("login", `{"refresh_token":"sgr_x","claims":{"admin":true}}`)), http.StatusForbidden, "access_denied")
+	s.wantError(s.send(s.tokensRequest("login", `{"refresh_token":"sgr_x","claims":{"tenant":"acme"}}`)), http.StatusBadRequest, "invalid_grant")
 
-	inList := s.listAnswers(s.send(s.tokensRequest("login", listOf(`{"refresh_token":"`+token+`"}`))))[0]
-	problem, _ := inList["error"].(map[string]any)
+	inBatch := s.batchResults(s.send(s.tokensRequest("login", batchOf(`{"refresh_token":"`+token+`"}`))))[0]
+	problem, _ := inBatch["error"].(map[string]any)
 	if problem["error"] != "invalid_request" || !strings.Contains(fmt.Sprint(problem["detail"]), "refresh_token is not allowed in a batch") {
-		t.Errorf("refresh in a batch: got %v, want invalid_request", inList)
+		t.Errorf("refresh in a batch: got %v, want invalid_request", inBatch)
 	}
 
 	// /oauth2/token ignores the claims parameter; see Server.refresh.
@@ -143,9 +143,9 @@ func TestJWT(t *testing.T) {
 	if w.Code != http.StatusOK || jsonBody(t, w)["expires_in"] != 540.0 { // the profile's TTL in newIssuer
 		t.Errorf("unexpected status %d: %s", w.Code, w.Body)
 	}
-	s.wantRefusal(s.sendEmpty("login", http.MethodPost, "/v1/jwts/release-bot"), http.StatusForbidden, "access_denied")
-	s.wantRefusal(s.sendEmpty("release", http.MethodPost, "/v1/jwts/other"), http.StatusForbidden, "access_denied")
+	s.wantError(s.sendEmpty("login", http.MethodPost, "/v1/jwts/release-bot"), http.StatusForbidden, "access_denied")
+	s.wantError(s.sendEmpty("release", http.MethodPost, "/v1/jwts/other"), http.StatusForbidden, "access_denied")
 	withBody := s.as("release", request(http.MethodPost, "/v1/jwts/release-bot", `{"iss":"x"}`))
-	s.wantRefusal(s.send(withBody), http.StatusBadRequest, "invalid_request")
-	s.wantRefusal(s.send(request(http.MethodPost, "/v1/jwts/release-bot", "")), http.StatusUnauthorized, "invalid_client")
+	s.wantError(s.send(withBody), http.StatusBadRequest, "invalid_request")
+	s.wantError(s.send(request(http.MethodPost, "/v1/jwts/release-bot", "")), http.StatusUnauthorized, "invalid_client")
 }

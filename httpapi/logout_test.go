@@ -195,7 +195,7 @@ func TestLogoutSignedWithNewKey(t *testing.T) {
 	session, _ := s.logIn("portal", s.okta.idToken("alice", time.Minute, nil)) // fetches the JWKS
 	s.okta.rotateKey()
 	s.logout(s.okta.logoutToken(0))
-	s.repeatLogouts()
+	s.startRetries()
 	polltest.Until(t, time.Minute, "the session is revoked", func() bool {
 		return jsonBody(t, s.post("portal", "/oauth2/introspect", "token", session))["active"] == false
 	})

@@ -50,11 +50,11 @@ func TestMalformed(t *testing.T) {
 
 	for _, bad := range all {
 		t.Run(bad.name, func(t *testing.T) {
-			s := s.reportingTo(t)
+			s := s.withT(t)
 			isHead := bad.request.Method == http.MethodHead // no body to check
 			w := s.send(bad.request)
 			if !isHead {
-				s.wantRefusal(w, bad.status, bad.code)
+				s.wantError(w, bad.status, bad.code)
 			} else if w.Code != bad.status {
 				t.Errorf("got status %d, want %d", w.Code, bad.status)
 			}
@@ -189,14 +189,14 @@ func (s *testServer) badTransport(endpoint, good string) (all []badRequest) {
 		r.ContentLength = -1
 	})
 	add("Content-Length too large", 413, func(r *http.Request) { r.ContentLength = 1 << 40 })
-	add("truncated", 400, func(r *http.Request) { r.Body = cutOffBody{} })
+	add("truncated", 400, func(r *http.Request) { r.Body = truncatedBody{} })
 	return all
 }
 
-type cutOffBody struct{}
+type truncatedBody struct{}
 
-func (cutOffBody) Read([]byte) (int, error) { return 0, errors.New("unexpected EOF") }
-func (cutOffBody) Close() error             { return nil }
+func (truncatedBody) Read([]byte) (int, error) { return 0, errors.New("unexpected EOF") }
+func (truncatedBody) Close() error             { return nil }
 
 func (s *testServer) badAuthorization(endpoint, good string) (all []badRequest) {
 	add := func(name string, r *http.Request, status int, code string) {

@@ -40,7 +40,7 @@ func TestRequestID(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := request(http.MethodGet, jwksPath, "")
 			r.Header.Set("X-Request-Id", c.given)
-			got := s.reportingTo(t).send(r).Header().Get("X-Request-Id")
+			got := s.withT(t).send(r).Header().Get("X-Request-Id")
 			if kept := got == c.given; kept != c.kept {
 				t.Errorf("sent %q, got %q", c.given, got)
 			}
@@ -68,11 +68,11 @@ func (s *testServer) accessLog() (all []map[string]any) {
 	return all
 }
 
-func TestCallerHangsUp(t *testing.T) {
+func TestCanceledRequestLogsAtInfo(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	ctx, hangUp := context.WithCancel(t.Context())
-	hangUp()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
 	r := s.as("orders", request(http.MethodPost, "/oauth2/token", "grant_type=client_credentials"))
 	s.send(r.WithContext(ctx))
 	if got := s.accessLog()[0]; got["level"] != "INFO" || got["status"] != 503.0 {
@@ -93,7 +93,7 @@ func TestAccessLog(t *testing.T) {
 	s.send(r)
 	s.send(request(http.MethodGet, "/IN-THE-URL", ""))
 	s.sendTo(s.ops, request(http.MethodGet, "/livez", ""))
-	s.update(func() { s.awaited = "Vault" })
+	s.update(func() { s.pendingServer = "Vault" })
 	s.sendTo(s.ops, request(http.MethodGet, "/readyz", ""))
 	s.send(request(http.MethodGet, jwksPath, ""))
 	want := []map[string]any{
@@ -124,23 +124,23 @@ func TestAccessLog(t *testing.T) {
 	}
 }
 
-type fakeUseCases struct {
+type fakeService struct {
 	httpapi.TokenService
 	fail func(context.Context) error
 }
 
-func (f fakeUseCases) Token(ctx context.Context, _ *issuer.Caller, _ clients.Grant, _ issuer.TokenRequest) (*issuer.Response, error) {
+func (f fakeService) Token(ctx context.Context, _ *issuer.Caller, _ clients.Grant, _ issuer.TokenRequest) (*issuer.Response, error) {
 	return nil, f.fail(ctx)
 }
 
 func TestPanic(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) {
-		c.Service = fakeUseCases{fail: func(context.Context) error { panic("the secret is 42") }}
+		c.Service = fakeService{fail: func(context.Context) error { panic("the secret is 42") }}
 	})
 	for range 2 {
 		w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials")
-		s.wantRefusal(w, 500, "server_error")
+		s.wantError(w, 500, "server_error")
 		for _, text := range []string{"42", "goroutine", ".go:", "panic"} {
 			if strings.Contains(w.Body.String(), text) {
 				t.Errorf("the response leaks %q: %s", text, w.Body)
@@ -165,43 +165,43 @@ func TestDeadline(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) {
 		c.Deadline = 20 * time.Millisecond
-		c.Service = fakeUseCases{fail: func(ctx context.Context) error {
+		c.Service = fakeService{fail: func(ctx context.Context) error {
 			<-ctx.Done()
 			return &issuer.Error{Code: issuer.Unavailable, Description: "too slow"}
 		}}
 	})
 	w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials")
-	s.wantRefusal(w, 503, "temporarily_unavailable")
+	s.wantError(w, 503, "temporarily_unavailable")
 	if w.Header().Get("Retry-After") != "1" {
 		t.Errorf("got Retry-After %q, want 1", w.Header().Get("Retry-After"))
 	}
 }
 
-func TestEveryCodeHasItsStatus(t *testing.T) {
+func TestErrorCodeStatuses(t *testing.T) {
 	t.Parallel()
 	for code, status := range map[issuer.Code]int{
 		issuer.InvalidRequest: 400, issuer.InvalidGrant: 400, issuer.UnauthorizedClient: 400, issuer.InvalidScope: 400,
 		issuer.InvalidTarget: 400, issuer.AccessDenied: 403, issuer.Unavailable: 503, issuer.ServerError: 500,
 	} {
 		s := newTestServer(t, func(c *httpapi.Config) {
-			c.Service = fakeUseCases{fail: func(context.Context) error {
+			c.Service = fakeService{fail: func(context.Context) error {
 				return &issuer.Error{Code: code, Description: "a \"quoted\" \\ text\nof <two> lines é", RetryAfter: 7 * time.Second}
 			}}
 		})
-		s.wantRefusal(s.post("orders", "/oauth2/token", "grant_type", "client_credentials"), status, string(code))
+		s.wantError(s.post("orders", "/oauth2/token", "grant_type", "client_credentials"), status, string(code))
 	}
 	s := newTestServer(t, func(c *httpapi.Config) {
-		c.Service = fakeUseCases{fail: func(context.Context) error { return context.DeadlineExceeded }}
+		c.Service = fakeService{fail: func(context.Context) error { return context.DeadlineExceeded }}
 	})
-	s.wantRefusal(s.post("orders", "/oauth2/token", "grant_type", "client_credentials"), 500, "server_error")
+	s.wantError(s.post("orders", "/oauth2/token", "grant_type", "client_credentials"), 500, "server_error")
 }
 
-func TestRemote(t *testing.T) {
+func TestRemoteAddr(t *testing.T) {
 	t.Parallel()
 	const (
-		proxy  = "10.0.0.1:4711"
-		client = "192.0.2.7"
-		madeUp = "198.51.100.1" // supplied by the client
+		proxy   = "10.0.0.1:4711"
+		client  = "192.0.2.7"
+		spoofed = "198.51.100.1" // supplied by the client
 	)
 	for name, c := range map[string]struct {
 		from, header, value, want string
@@ -210,8 +210,8 @@ func TestRemote(t *testing.T) {
 		"one proxy":                  {proxy, "X-Forwarded-For", client, client},
 		"with a port":                {proxy, "X-Forwarded-For", client + ":5000", client},
 		"sender is not trusted":      {"203.0.113.9:1", "X-Forwarded-For", client, "203.0.113.9"},
-		"spoofed by the client":      {proxy, "X-Forwarded-For", madeUp + ", " + client, client},
-		"two proxies":                {proxy, "X-Forwarded-For", madeUp + ", " + client + ", 10.0.0.2", client},
+		"spoofed by the client":      {proxy, "X-Forwarded-For", spoofed + ", " + client, client},
+		"two proxies":                {proxy, "X-Forwarded-For", spoofed + ", " + client + ", 10.0.0.2", client},
 		"client's address unknown":   {proxy, "X-Forwarded-For", "unknown, 10.0.0.2", "10.0.0.2"},
 		"empty":                      {proxy, "X-Forwarded-For", "", "10.0.0.1"},
 		"IPv6":                       {"[fd00::1]:1", "X-Forwarded-For", "2001:db8::1", "2001:db8::1"},
@@ -219,10 +219,10 @@ func TestRemote(t *testing.T) {
 		"peer with a zone":           {"[fe80::1%eth0]:1", "X-Forwarded-For", client, "fe80::1"},
 		"arbitrary text as zone":     {proxy, "X-Forwarded-For", "fe80::1%\"\x1b[31m<script>", "fe80::1"},
 		"IPv4-mapped proxy":          {"[::ffff:10.0.0.1]:1", "X-Forwarded-For", client, client},
-		"Forwarded":                  {proxy, "Forwarded", "for=" + madeUp + ", For=" + client + ";proto=https", client},
+		"Forwarded":                  {proxy, "Forwarded", "for=" + spoofed + ", For=" + client + ";proto=https", client},
 		"Forwarded, IPv6 and port":   {proxy, "Forwarded", `by=10.0.0.1;for="[2001:db8::1]:5000"`, "2001:db8::1"},
 		"Forwarded, hidden client":   {proxy, "Forwarded", "for=_hidden", "10.0.0.1"},
-		"Forwarded, proxy omits for": {proxy, "Forwarded", "for=" + madeUp + ", proto=https", "10.0.0.1"},
+		"Forwarded, proxy omits for": {proxy, "Forwarded", "for=" + spoofed + ", proto=https", "10.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -241,7 +241,7 @@ func TestRemote(t *testing.T) {
 }
 
 // Malformed unauthenticated requests are not recorded, since anyone could flood the records.
-func TestRefusalsAreNoted(t *testing.T) {
+func TestRejectionsAreRecorded(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 300)
 	for name, c := range map[string]struct {
@@ -302,8 +302,8 @@ func TestRefusalsAreNoted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			notes := &schematest.Recorder{}
-			s := newTestServer(t, func(c *httpapi.Config) { c.Emit = notes.Emit })
+			recorder := &schematest.Recorder{}
+			s := newTestServer(t, func(c *httpapi.Config) { c.Emit = recorder.Emit })
 			r := request(http.MethodPost, c.path, c.body)
 			r.Header.Set("X-Request-Id", "req-1")
 			if c.client != "" {
@@ -313,7 +313,7 @@ func TestRefusalsAreNoted(t *testing.T) {
 				r.SetBasicAuth(id, secret)
 			}
 			s.send(r)
-			records := notes.Take(t)
+			records := recorder.Take(t)
 			if c.want.Event == "" {
 				if len(records) != 0 {
 					t.Errorf("got %+v, want nothing", records)

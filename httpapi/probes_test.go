@@ -60,10 +60,10 @@ func TestProbes(t *testing.T) {
 	s.wantProbe("/readyz", 200) // otherwise no replica would serve the JWKS
 	s.wantProbe("/livez", 200)
 
-	s.update(func() { s.awaited = "Vault" })
+	s.update(func() { s.pendingServer = "Vault" })
 	s.wantProbe("/readyz", 503, "the keys have not been loaded yet", "Vault")
 	s.wantProbe("/livez", 200)
-	s.update(func() { s.awaited = "" })
+	s.update(func() { s.pendingServer = "" })
 
 	s.Drain()
 	s.wantProbe("/readyz", 503, "draining")
@@ -93,9 +93,9 @@ func TestBalancerProbe(t *testing.T) {
 		}
 	}
 	wantStatus(http.StatusOK)
-	s.update(func() { s.awaited = "Vault" })
+	s.update(func() { s.pendingServer = "Vault" })
 	wantStatus(http.StatusServiceUnavailable)
-	s.update(func() { s.awaited = "" })
+	s.update(func() { s.pendingServer = "" })
 	s.Drain()
 	wantStatus(http.StatusServiceUnavailable)
 	if got := s.metric("signet_http_requests_total", "/readyz", "503"); got != 6 {
@@ -108,9 +108,9 @@ func TestOpsPaths(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	for _, path := range []string{"/livez/", "/oauth2/token", "/", "/debug/pprof/"} {
-		s.wantRefusal(s.sendTo(s.ops, request(http.MethodGet, path, "")), 404, "not_found")
+		s.wantError(s.sendTo(s.ops, request(http.MethodGet, path, "")), 404, "not_found")
 	}
-	s.wantRefusal(s.sendTo(s.ops, request(http.MethodPost, "/livez", "")), 405, "invalid_request")
+	s.wantError(s.sendTo(s.ops, request(http.MethodPost, "/livez", "")), 405, "invalid_request")
 }
 
 // /readyz lists active alarms, which do not affect its status.
@@ -196,5 +196,5 @@ func TestStatusPage(t *testing.T) {
 	if w.Code != http.StatusOK || w.Body.String() != "<!DOCTYPE html>" || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") {
 		t.Errorf("unexpected status %d, %v: %s", w.Code, w.Header(), w.Body)
 	}
-	s.wantRefusal(s.send(request(http.MethodGet, "/status", "")), 404, "not_found")
+	s.wantError(s.send(request(http.MethodGet, "/status", "")), 404, "not_found")
 }

@@ -64,7 +64,7 @@ func TestSessions(t *testing.T) {
 	escaped := fmt.Sprintf("/v1/sessions/%%%02X%s?subject=user:alice", sid[0], sid[1:])
 	wantRevoked("login", escaped, 1)
 	wantRevoked("login", escaped, 0) // already revoked
-	s.wantRefusal(s.post("login", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", refreshToken), http.StatusBadRequest, "invalid_grant")
+	s.wantError(s.post("login", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", refreshToken), http.StatusBadRequest, "invalid_grant")
 
 	wantRevoked("admin", "/v1/sessions?subject=user:alice&client=login", 2)
 	if left := jsonBody(t, s.sendEmpty("login", http.MethodGet, "/v1/sessions?subject=user:alice")); len(left["sessions"].([]any)) != 0 { //nolint:forcetypeassert // a panic fails the test
@@ -73,7 +73,7 @@ func TestSessions(t *testing.T) {
 }
 
 // The admin client may manage all sessions, login only its own, and orders none.
-func TestSessionsRefuse(t *testing.T) {
+func TestSessionsRejections(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	for name, c := range map[string]struct {
@@ -103,13 +103,13 @@ func TestSessionsRefuse(t *testing.T) {
 		"slash in the sid":         {"admin", "DELETE", "/v1/sessions/abc/def", 404, "not_found"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := s.reportingTo(t)
-			s.wantRefusal(s.sendEmpty(c.client, c.method, c.target), c.status, c.code)
+			s := s.withT(t)
+			s.wantError(s.sendEmpty(c.client, c.method, c.target), c.status, c.code)
 		})
 	}
 	withBody := s.as("admin", request(http.MethodDelete, "/v1/sessions?subject=x", "client=login"))
-	s.wantRefusal(s.send(withBody), http.StatusBadRequest, "invalid_request")
+	s.wantError(s.send(withBody), http.StatusBadRequest, "invalid_request")
 	// Authentication is checked before the query.
-	s.wantRefusal(s.send(request(http.MethodGet, "/v1/sessions?subject=x", "")), http.StatusUnauthorized, "invalid_client")
-	s.wantRefusal(s.send(request(http.MethodDelete, "/v1/sessions?subject=", "")), http.StatusUnauthorized, "invalid_client")
+	s.wantError(s.send(request(http.MethodGet, "/v1/sessions?subject=x", "")), http.StatusUnauthorized, "invalid_client")
+	s.wantError(s.send(request(http.MethodDelete, "/v1/sessions?subject=", "")), http.StatusUnauthorized, "invalid_client")
 }

@@ -25,10 +25,10 @@ func verifyRequest(method, query, token string) *http.Request {
 // only if the request is allowed.
 func TestVerify(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Recorder{}
-	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = notes.Emit })
+	recorder := &schematest.Recorder{}
+	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = recorder.Emit })
 	token, refreshToken := s.login()
-	notes.Take(t) // discard the login's records
+	recorder.Take(t) // discard the login's records
 	const ours = "?audience=https%3A%2F%2Fapi.example.com"
 	const bearer = `Bearer realm="signet"`
 	const invalid = bearer + `, error="invalid_token", error_description="`
@@ -69,7 +69,7 @@ func TestVerify(t *testing.T) {
 		"Envoy without &path=":       {request: verifyRequest("GET", ours+"/orders/7", token), status: 401, challenge: bearer},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := s.reportingTo(t).send(c.request)
+			w := s.withT(t).send(c.request)
 			challenge := w.Header().Get("WWW-Authenticate")
 			if w.Code != c.status {
 				t.Fatalf("got status %d, want %d: %s", w.Code, c.status, w.Body)
@@ -96,17 +96,17 @@ func TestVerify(t *testing.T) {
 			}
 		})
 	}
-	if got := notes.Take(t); len(got) != 0 {
+	if got := recorder.Take(t); len(got) != 0 {
 		t.Errorf("got records %+v, want none: anyone behind a gateway could flood the records", got)
 	}
-	const answered204 = 7 // the first seven cases
-	if n := s.metric("signet_http_requests_total", "/v1/verify", "204"); n != answered204 {
-		t.Errorf("got %v responses counted with status 204, want %d", n, answered204)
+	const want204 = 7 // the first seven cases
+	if n := s.metric("signet_http_requests_total", "/v1/verify", "204"); n != want204 {
+		t.Errorf("got %v responses counted with status 204, want %d", n, want204)
 	}
 
 	// Without Redis, revocation cannot be checked.
 	s.redis.SetError("LOADING")
-	s.wantRefusal(s.send(verifyRequest("GET", ours, token)), 503, "temporarily_unavailable")
+	s.wantError(s.send(verifyRequest("GET", ours, token)), 503, "temporarily_unavailable")
 }
 
 // Whatever characters the subject has, its header must be a single value that path and form
@@ -143,18 +143,18 @@ func TestVerifyEscapesHeaders(t *testing.T) {
 
 // By default, nginx forwards the original Content-Length without the body. The server must not
 // wait for it.
-func TestVerifyWaitsForNoBody(t *testing.T) {
+func TestVerifyDoesNotWaitForBody(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	token, _ := s.login()
 	head := "GET /v1/verify?audience=" + api + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + token + "\r\nContent-Type: text/plain\r\n"
 	for _, announcement := range []string{"Content-Length: 5\r\n", "Content-Length: 5000000\r\n", "Transfer-Encoding: chunked\r\n"} {
-		want := rawAnswer{status: http.StatusNoContent, closes: true}
+		want := rawResponse{status: http.StatusNoContent, closes: true}
 		if got := s.sendRaw(head + announcement + "\r\n"); got != want {
 			t.Errorf("%s: got %+v, want %+v", announcement, got, want)
 		}
 	}
-	want := rawAnswer{status: http.StatusNoContent}
+	want := rawResponse{status: http.StatusNoContent}
 	if got := s.sendRaw(head + "\r\n"); got != want {
 		t.Errorf("without a body: got %+v, want %+v", got, want)
 	}

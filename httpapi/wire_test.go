@@ -12,7 +12,7 @@ import (
 )
 
 // A rawResponse summarizes the response to sendRaw.
-type rawAnswer struct {
+type rawResponse struct {
 	status    int
 	continued bool // preceded by 100 Continue
 	closes    bool // the server closes the connection
@@ -20,7 +20,7 @@ type rawAnswer struct {
 
 // sendRaw sends text to the public handler over a new TCP connection. Anything after <wait> is
 // sent only after a 100 Continue. changes configure the server before it starts.
-func (s *testServer) sendRaw(text string, changes ...func(*http.Server)) rawAnswer {
+func (s *testServer) sendRaw(text string, changes ...func(*http.Server)) rawResponse {
 	s.t.Helper()
 	server := httptest.NewUnstartedServer(s.public)
 	server.Config.MaxHeaderBytes = 16 << 10 // as in `signet serve`
@@ -55,7 +55,7 @@ func (s *testServer) sendRaw(text string, changes ...func(*http.Server)) rawAnsw
 		s.t.Fatal(err)
 	}
 	defer response.Body.Close() //nolint:errcheck // read-only
-	return rawAnswer{status: response.StatusCode, continued: continued, closes: response.Close}
+	return rawResponse{status: response.StatusCode, continued: continued, closes: response.Close}
 }
 
 // TestRawRequests covers valid and invalid HTTP/1 framing.
@@ -107,7 +107,7 @@ func TestRawRequests(t *testing.T) {
 		"TRACE":     {text: "TRACE /oauth2/token HTTP/1.1\r\nHost: x\r\n\r\n", status: 405},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := s.reportingTo(t).sendRaw(c.text)
+			got := s.withT(t).sendRaw(c.text)
 			if got.status != c.status || got.continued != c.continued {
 				t.Errorf("got %+v, want status %d, continued %t", got, c.status, c.continued)
 			}
@@ -144,7 +144,7 @@ func TestOptions(t *testing.T) {
 			}
 		}
 	}
-	s.wantRefusal(s.send(request(http.MethodOptions, "/nowhere", "")), 404, "not_found")
+	s.wantError(s.send(request(http.MethodOptions, "/nowhere", "")), 404, "not_found")
 	if w := s.post("orders", "/oauth2/token", "grant_type", "client_credentials"); w.Header().Get("Access-Control-Allow-Origin") != "" {
 		t.Error("the token endpoint allows cross-origin requests")
 	}

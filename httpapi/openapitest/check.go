@@ -39,14 +39,14 @@ func Check(e Exchange) error {
 		return nil
 	}
 	if err := checkExchange(doc, found, e); err != nil {
-		return fmt.Errorf("%s %s returned %d: %s", e.Request.Method, e.Request.URL.Path, e.Status, brief(err))
+		return fmt.Errorf("%s %s returned %d: %s", e.Request.Method, e.Request.URL.Path, e.Status, summarize(err))
 	}
 	return nil
 }
 
 func checkExchange(doc *openapi3.T, found endpoint, e Exchange) error {
-	described := found.describedAnswer(doc, e.Request.Method, e.Status)
-	if err := checkAnswer(doc, described, e); err != nil {
+	spec := found.responseSpec(doc, e.Request.Method, e.Status)
+	if err := checkResponse(doc, spec, e); err != nil {
 		return err
 	}
 	isSuccess := e.Status/100 == 2
@@ -65,19 +65,19 @@ var compiled openapi3.JSONSchema2020Cache
 func options() *openapi3filter.Options {
 	return &openapi3filter.Options{
 		SkipSettingDefaults:     true,
-		AuthenticationFunc:      authenticated,
+		AuthenticationFunc:      checkAuthScheme,
 		SchemaValidationOptions: []openapi3.SchemaValidationOption{openapi3.WithJSONSchema2020Cache(&compiled)},
 	}
 }
 
 // checkResponse validates a response against spec. It presents every response as a 200 to a
 // GET, because the library skips some methods and statuses.
-func checkAnswer(doc *openapi3.T, described *openapi3.Response, e Exchange) error {
-	if described == nil {
+func checkResponse(doc *openapi3.T, spec *openapi3.Response, e Exchange) error {
+	if spec == nil {
 		return errors.New("undocumented status")
 	}
 	known := slices.Clone(httpHeaders)
-	for name := range described.Headers {
+	for name := range spec.Headers {
 		known = append(known, http.CanonicalHeaderKey(name))
 	}
 	for name := range e.Header {
@@ -85,10 +85,10 @@ func checkAnswer(doc *openapi3.T, described *openapi3.Response, e Exchange) erro
 			return fmt.Errorf("undocumented header %s", name)
 		}
 	}
-	if len(described.Content) == 0 && len(e.Body) > 0 {
+	if len(spec.Content) == 0 && len(e.Body) > 0 {
 		return errors.New("undocumented body")
 	}
-	operation := &openapi3.Operation{Responses: openapi3.NewResponses(openapi3.WithStatus(http.StatusOK, &openapi3.ResponseRef{Value: described}))}
+	operation := &openapi3.Operation{Responses: openapi3.NewResponses(openapi3.WithStatus(http.StatusOK, &openapi3.ResponseRef{Value: spec}))}
 	options := options()
 	options.ExcludeResponseBody = e.Request.Method == http.MethodHead
 	return openapi3filter.ValidateResponse(context.Background(), &openapi3filter.ResponseValidationInput{
@@ -119,7 +119,7 @@ func checkRequest(doc *openapi3.T, found endpoint, r *http.Request) error {
 
 // checkAuthScheme verifies that the request uses the given Authorization scheme. The library
 // calls it for each scheme that the endpoint accepts.
-func authenticated(_ context.Context, input *openapi3filter.AuthenticationInput) error {
+func checkAuthScheme(_ context.Context, input *openapi3filter.AuthenticationInput) error {
 	scheme, _, _ := strings.Cut(input.RequestValidationInput.Request.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, input.SecurityScheme.Scheme) {
 		return errors.New("the request has no credentials")

@@ -46,10 +46,10 @@ func Examples(doc *openapi3.T) (all []Example, err error) {
 					Name: method + " " + path + " " + name, Client: "login", Ops: len(item.Servers) > 0,
 					Method: method, Target: path, Header: http.Header{},
 				}
-				if err := x.request(operation, name); err != nil {
+				if err := x.buildRequest(operation, name); err != nil {
 					return nil, fmt.Errorf("%s: %w", x.Name, err)
 				}
-				x.findAnswer(operation, name)
+				x.findResponse(operation, name)
 				all = append(all, x)
 			}
 		}
@@ -73,8 +73,8 @@ func exampleNames(operation *openapi3.Operation) map[string]bool {
 	if operation.RequestBody != nil {
 		add(operation.RequestBody.Value.Content)
 	}
-	for _, answer := range operation.Responses.Map() {
-		add(answer.Value.Content)
+	for _, response := range operation.Responses.Map() {
+		add(response.Value.Content)
 	}
 	return names
 }
@@ -99,7 +99,7 @@ func (x *Example) value(examples openapi3.Examples, name string) any {
 }
 
 // buildRequest assembles the request from the named examples of its parts.
-func (x *Example) request(operation *openapi3.Operation, name string) error {
+func (x *Example) buildRequest(operation *openapi3.Operation, name string) error {
 	query := url.Values{}
 	for _, p := range operation.Parameters {
 		value := x.value(p.Value.Examples, name)
@@ -154,12 +154,12 @@ func encodeForm(form map[string]any) string {
 
 // findResponse sets the expected response to the one with an example of the given name. If
 // there is none, it picks the bodiless response, which cannot have examples.
-func (x *Example) findAnswer(operation *openapi3.Operation, name string) {
-	for status, answer := range operation.Responses.Map() {
-		if len(answer.Value.Content) == 0 && x.schema == nil && x.status == 0 {
+func (x *Example) findResponse(operation *openapi3.Operation, name string) {
+	for status, response := range operation.Responses.Map() {
+		if len(response.Value.Content) == 0 && x.schema == nil && x.status == 0 {
 			x.status, _ = strconv.Atoi(status)
 		}
-		for _, media := range answer.Value.Content {
+		for _, media := range response.Value.Content {
 			if example := media.Examples[name]; example != nil {
 				x.status, _ = strconv.Atoi(status)
 				x.schema = media.Schema.Value
@@ -179,8 +179,8 @@ func (x *Example) Compare(status int, body []byte) error {
 	if x.schema == nil {
 		return nil
 	}
-	got := normalise(x.schema, decode(body))
-	want := normalise(x.schema, x.want)
+	got := normalize(x.schema, decode(body))
+	want := normalize(x.schema, x.want)
 	if !reflect.DeepEqual(got, want) {
 		return fmt.Errorf("got  %v\nwant %v", got, want)
 	}
@@ -196,7 +196,7 @@ func decode(body []byte) (value any) {
 }
 
 // normalize replaces each value whose schema has a format with the format's name.
-func normalise(schema *openapi3.Schema, value any) any {
+func normalize(schema *openapi3.Schema, value any) any {
 	if schema.Format != "" {
 		return "<" + schema.Format + ">"
 	}
@@ -205,7 +205,7 @@ func normalise(schema *openapi3.Schema, value any) any {
 		members := maps.Clone(v)
 		for name, member := range schema.Properties {
 			if inner, ok := members[name]; ok {
-				members[name] = normalise(member.Value, inner)
+				members[name] = normalize(member.Value, inner)
 			}
 		}
 		value = members
@@ -213,13 +213,13 @@ func normalise(schema *openapi3.Schema, value any) any {
 		if schema.Items != nil {
 			items := slices.Clone(v)
 			for i := range items {
-				items[i] = normalise(schema.Items.Value, items[i])
+				items[i] = normalize(schema.Items.Value, items[i])
 			}
 			value = items
 		}
 	}
 	for _, part := range slices.Concat(schema.AllOf, schema.AnyOf, schema.OneOf) {
-		value = normalise(part.Value, value)
+		value = normalize(part.Value, value)
 	}
 	return value
 }

@@ -9,7 +9,7 @@ import (
 
 // summarize reduces a kin-openapi error to the offending location and the reason. The full
 // message also includes the entire schema and value.
-func brief(err error) string {
+func summarize(err error) string {
 	e := deepest(err)
 	if e == nil {
 		return err.Error()

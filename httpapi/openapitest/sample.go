@@ -10,8 +10,8 @@ import (
 // Load tests send hundreds of thousands of requests, and a check costs 0.3 ms of CPU under
 // the race detector. After the first exchanges of each kind, only a sample is checked.
 const (
-	checkedFirst = 1000
-	checkedOneIn = 100
+	alwaysCheckFirst = 1000
+	sampleInterval   = 100
 )
 
 // An exchangeKind groups exchanges for sampling.
@@ -26,5 +26,5 @@ var counters sync.Map // exchangeKind to *atomic.Int64
 func isSampled(kind exchangeKind) bool {
 	counter, _ := counters.LoadOrStore(kind, new(atomic.Int64))
 	n := counter.(*atomic.Int64).Add(1) //nolint:forcetypeassert // nothing else is stored
-	return n <= checkedFirst || n%checkedOneIn == 0
+	return n <= alwaysCheckFirst || n%sampleInterval == 0
 }

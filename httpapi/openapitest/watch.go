@@ -11,16 +11,16 @@ import (
 // safe for concurrent use.
 type Watcher struct {
 	mu         sync.Mutex
-	deviations map[string]bool // error messages from Check
+	violations map[string]bool // error messages from Check
 }
 
 // Watch returns a Watcher for t.
 func Watch(t testing.TB) *Watcher {
-	w := &Watcher{deviations: map[string]bool{}}
+	w := &Watcher{violations: map[string]bool{}}
 	t.Cleanup(func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		for _, text := range slices.Sorted(maps.Keys(w.deviations)) {
+		for _, text := range slices.Sorted(maps.Keys(w.violations)) {
 			t.Errorf("violates docs/openapi.yaml: %s", text)
 		}
 	})
@@ -38,7 +38,7 @@ func (w *Watcher) Check(e Exchange) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.deviations) < 20 { // a load test could produce one message per token
-		w.deviations[err.Error()] = true
+	if len(w.violations) < 20 { // a load test could produce one message per token
+		w.violations[err.Error()] = true
 	}
 }

@@ -77,7 +77,7 @@ func find(doc *openapi3.T, r *http.Request, ops bool) endpoint {
 
 // responseSpec returns the documented response for status, or nil. Requests that match no
 // operation use the responses shared by all paths.
-func (e endpoint) describedAnswer(doc *openapi3.T, method string, status int) *openapi3.Response {
+func (e endpoint) responseSpec(doc *openapi3.T, method string, status int) *openapi3.Response {
 	var ref *openapi3.ResponseRef
 	switch {
 	case e.operation != nil:

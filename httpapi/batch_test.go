@@ -22,7 +22,7 @@ import (
 	"signet/signer"
 )
 
-func listOf(items ...string) string { return `{"tokens":[` + strings.Join(items, ",") + `]}` }
+func batchOf(items ...string) string { return `{"tokens":[` + strings.Join(items, ",") + `]}` }
 
 func userRequests(n int) []string {
 	items := make([]string, n)
@@ -32,7 +32,7 @@ func userRequests(n int) []string {
 	return items
 }
 
-func (s *testServer) listAnswers(w *httptest.ResponseRecorder) []map[string]any {
+func (s *testServer) batchResults(w *httptest.ResponseRecorder) []map[string]any {
 	s.t.Helper()
 	var body struct {
 		Tokens []map[string]any `json:"tokens"`
@@ -45,9 +45,9 @@ func (s *testServer) listAnswers(w *httptest.ResponseRecorder) []map[string]any 
 
 // subjectOf introspects the token in resp. It retries on 503, since Redis may time out on a
 // busy machine.
-func (s *testServer) subjectOf(answer map[string]any) any {
+func (s *testServer) subjectOf(resp map[string]any) any {
 	s.t.Helper()
-	token, _ := answer["access_token"].(string)
+	token, _ := resp["access_token"].(string)
 	deadline := time.Now().Add(10 * time.Second)
 	for {
 		w := s.post("login", "/oauth2/introspect", "token", token)
@@ -58,7 +58,7 @@ func (s *testServer) subjectOf(answer map[string]any) any {
 }
 
 // Each batch item must get the same result as a single request, apart from the token values.
-func TestList(t *testing.T) {
+func TestBatchMatchesSingleRequests(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	items := []string{
@@ -88,59 +88,59 @@ func TestList(t *testing.T) {
 		// A valid request after the invalid ones.
 		`{ "subject" : "user:dave" }`,
 	}
-	answers := s.listAnswers(s.send(s.tokensRequest("login", listOf(items...))))
-	if len(answers) != len(items) {
-		t.Fatalf("got %d results, want %d", len(answers), len(items))
+	results := s.batchResults(s.send(s.tokensRequest("login", batchOf(items...))))
+	if len(results) != len(items) {
+		t.Fatalf("got %d results, want %d", len(results), len(items))
 	}
-	for i, got := range answers {
-		alone := s.send(s.tokensRequest("login", items[i]))
-		if alone.Code == http.StatusOK {
-			s.wantSameToken(items[i], got, jsonBody(t, alone))
+	for i, got := range results {
+		single := s.send(s.tokensRequest("login", items[i]))
+		if single.Code == http.StatusOK {
+			s.wantSameToken(items[i], got, jsonBody(t, single))
 			continue
 		}
-		want := map[string]any{"error": jsonBody(t, alone)}
+		want := map[string]any{"error": jsonBody(t, single)}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %v in a batch, want %v", items[i], got, want)
 		}
 	}
 }
 
-func (s *testServer) wantSameToken(request string, inList, alone map[string]any) {
+func (s *testServer) wantSameToken(request string, inBatch, single map[string]any) {
 	s.t.Helper()
-	subject := s.subjectOf(alone)
-	if got := s.subjectOf(inList); got == nil || got != subject {
+	subject := s.subjectOf(single)
+	if got := s.subjectOf(inBatch); got == nil || got != subject {
 		s.t.Errorf("%s: got subject %v in a batch, want %v", request, got, subject)
 	}
 	for _, name := range []string{"access_token", "refresh_token"} {
-		if (inList[name] == nil) != (alone[name] == nil) {
-			s.t.Errorf("%s: got %s %v in a batch but %v in a single request", request, name, inList[name], alone[name])
+		if (inBatch[name] == nil) != (single[name] == nil) {
+			s.t.Errorf("%s: got %s %v in a batch but %v in a single request", request, name, inBatch[name], single[name])
 		}
-		if inList[name] != nil && inList[name] == alone[name] {
+		if inBatch[name] != nil && inBatch[name] == single[name] {
 			s.t.Errorf("%s: both responses have the same %s", request, name)
 		}
-		delete(inList, name)
-		delete(alone, name)
+		delete(inBatch, name)
+		delete(single, name)
 	}
-	if !maps.Equal(inList, alone) {
-		s.t.Errorf("%s: got %v in a batch, want %v", request, inList, alone)
+	if !maps.Equal(inBatch, single) {
+		s.t.Errorf("%s: got %v in a batch, want %v", request, inBatch, single)
 	}
 }
 
-func TestListInAList(t *testing.T) {
+func TestNestedBatch(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	body := listOf(listOf(goodJSON), `{"subject":"user:a","tokens":[]}`)
-	for _, answer := range s.listAnswers(s.send(s.tokensRequest("login", body))) {
-		if problem, _ := answer["error"].(map[string]any); problem["error"] != "invalid_request" {
-			t.Errorf("got %v, want invalid_request", answer)
+	body := batchOf(batchOf(goodJSON), `{"subject":"user:a","tokens":[]}`)
+	for _, resp := range s.batchResults(s.send(s.tokensRequest("login", body))) {
+		if problem, _ := resp["error"].(map[string]any); problem["error"] != "invalid_request" {
+			t.Errorf("got %v, want invalid_request", resp)
 		}
 	}
 }
 
-func TestListEnvelope(t *testing.T) {
+func TestBatchEnvelope(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	good := listOf(goodJSON)
+	good := batchOf(goodJSON)
 	for name, c := range map[string]struct {
 		client, body string
 		status       int
@@ -158,23 +158,23 @@ func TestListEnvelope(t *testing.T) {
 		"duplicate":               {"login", `{"tokens":[` + goodJSON + `],"tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
 		"escaped duplicate":       {"login", `{"tokens":[` + goodJSON + `],"\u0074okens":[` + goodJSON + `]}`, 400, "invalid_request"},
 		"wrong case":              {"login", `{"Tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"1,001 requests":          {"login", listOf(userRequests(1001)...), 400, "invalid_request"},
-		"1,001 numbers":           {"login", listOf(slices.Repeat([]string{"0"}, 1001)...), 400, "invalid_request"},
+		"1,001 requests":          {"login", batchOf(userRequests(1001)...), 400, "invalid_request"},
+		"1,001 numbers":           {"login", batchOf(slices.Repeat([]string{"0"}, 1001)...), 400, "invalid_request"},
 		"truncated":               {"login", good[:len(good)-1], 400, "invalid_request"},
 		"trailing comma":          {"login", `{"tokens":[` + goodJSON + `,]}`, 400, "invalid_request"},
 		"truncated item":          {"login", `{"tokens":[{"subject":]}`, 400, "invalid_request"},
 		"trailing text":           {"login", good + "x", 400, "invalid_request"},
 		"trailing batch":          {"login", good + good, 400, "invalid_request"},
 		"two byte order marks":    {"login", "\ufeff\ufeff" + good, 400, "invalid_request"},
-		"not UTF-8":               {"login", listOf(goodJSON, "{\"subject\":\"user:\xff\"}"), 400, "invalid_request"},
+		"not UTF-8":               {"login", batchOf(goodJSON, "{\"subject\":\"user:\xff\"}"), 400, "invalid_request"},
 		"30,000 levels deep":      {"login", `{"tokens":[` + strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + `]}`, 400, "invalid_request"},
-		"too large":               {"login", listOf(goodJSON, strings.Repeat(" ", 1<<20)+goodJSON), 413, "invalid_request"},
+		"too large":               {"login", batchOf(goodJSON, strings.Repeat(" ", 1<<20)+goodJSON), 413, "invalid_request"},
 		"client may not issue":    {"orders", good, 400, "unauthorized_client"},
-		"may not issue, bad item": {"orders", listOf(`{}`), 400, "unauthorized_client"},
+		"may not issue, bad item": {"orders", batchOf(`{}`), 400, "unauthorized_client"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := s.reportingTo(t)
-			s.wantRefusal(s.send(s.tokensRequest(c.client, c.body)), c.status, c.code)
+			s := s.withT(t)
+			s.wantError(s.send(s.tokensRequest(c.client, c.body)), c.status, c.code)
 		})
 	}
 	if n := s.vault.SignCalls(); n != 0 {
@@ -184,7 +184,7 @@ func TestListEnvelope(t *testing.T) {
 
 // Only a batch may exceed 64 KiB. It then needs a Content-Length, because the server reserves
 // a batch slot before reading the body.
-func TestListOfAThousand(t *testing.T) {
+func TestMaxSizeBatch(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	const longClaim = 18 // index of the item with an oversized claim
@@ -192,11 +192,11 @@ func TestListOfAThousand(t *testing.T) {
 	// Item 17 is large but valid. Item 18 is invalid and pushes the body over 64 KiB.
 	items[17] = `{"claims":{"tenant":"` + strings.Repeat("x", 4000) + `"},"subject":"user:17"}`
 	items[longClaim] = `{"subject":"user:18","claims":{"tenant":"` + strings.Repeat("x", 60_000) + `"}}`
-	answers := s.listAnswers(s.send(s.tokensRequest("login", listOf(items...))))
-	if len(answers) != len(items) {
-		t.Fatalf("got %d results, want one per item", len(answers))
+	results := s.batchResults(s.send(s.tokensRequest("login", batchOf(items...))))
+	if len(results) != len(items) {
+		t.Fatalf("got %d results, want one per item", len(results))
 	}
-	for i, got := range answers {
+	for i, got := range results {
 		if i == longClaim {
 			if got["error"] == nil {
 				t.Errorf("oversized claim: got %v, want an error", got)
@@ -210,28 +210,28 @@ func TestListOfAThousand(t *testing.T) {
 
 	// Without a Content-Length, this batch is rejected with a hint, but one of 22 KiB is accepted.
 	withoutLength := func(items []string) *httptest.ResponseRecorder {
-		r := s.tokensRequest("login", listOf(items...))
+		r := s.tokensRequest("login", batchOf(items...))
 		r.ContentLength = -1
 		return s.send(r)
 	}
-	refused := withoutLength(items)
-	s.wantRefusal(refused, http.StatusRequestEntityTooLarge, "invalid_request")
-	if !strings.Contains(refused.Body.String(), "if the request sets Content-Length") {
-		t.Errorf("got %s, want a hint about Content-Length", refused.Body)
+	rejected := withoutLength(items)
+	s.wantError(rejected, http.StatusRequestEntityTooLarge, "invalid_request")
+	if !strings.Contains(rejected.Body.String(), "if the request sets Content-Length") {
+		t.Errorf("got %s, want a hint about Content-Length", rejected.Body)
 	}
 	short := userRequests(1000)
-	if n := len(s.listAnswers(withoutLength(short))); n != len(short) {
+	if n := len(s.batchResults(withoutLength(short))); n != len(short) {
 		t.Errorf("got %d results, want one per item", n)
 	}
 }
 
-func TestListsAreForClients(t *testing.T) {
+func TestBatchAuthenticatesBeforeReading(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	r := s.tokensRequest("login", listOf(userRequests(1000)...))
+	r := s.tokensRequest("login", batchOf(userRequests(1000)...))
 	r.Header.Set("Authorization", basic("login", "wrong"))
 	r.Body = unreadBody{t}
-	s.wantRefusal(s.send(r), http.StatusUnauthorized, "invalid_client")
+	s.wantError(s.send(r), http.StatusUnauthorized, "invalid_client")
 }
 
 type unreadBody struct{ t *testing.T }
@@ -242,36 +242,36 @@ func (u unreadBody) Read([]byte) (int, error) {
 }
 func (unreadBody) Close() error { return nil }
 
-func TestListInAnOutage(t *testing.T) {
+func TestBatchDuringOutage(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	wantUnavailable := func(answer map[string]any) {
+	wantUnavailable := func(resp map[string]any) {
 		t.Helper()
-		problem, _ := answer["error"].(map[string]any)
+		problem, _ := resp["error"].(map[string]any)
 		if problem["status"] != 503.0 || problem["error"] != "temporarily_unavailable" {
-			t.Errorf("got %v, want a 503 problem", answer)
+			t.Errorf("got %v, want a 503 problem", resp)
 		}
 		// Package issuer sets a two-second retry delay for outages.
-		if problem["retry_after"] != 2.0 || len(answer) != 1 {
-			t.Errorf("got %v, want only an error with retry_after 2", answer)
+		if problem["retry_after"] != 2.0 || len(resp) != 1 {
+			t.Errorf("got %v, want only an error with retry_after 2", resp)
 		}
 	}
 
 	// Only Redis is down, which affects the item that starts a session.
 	s.redis.SetError("LOADING")
-	answers := s.listAnswers(s.send(s.tokensRequest("login", listOf(goodJSON, `{"subject":"user:bob","refresh":true}`, goodJSON))))
-	wantUnavailable(answers[1])
-	if answers[0]["access_token"] == nil || answers[2]["access_token"] == nil {
-		t.Errorf("got %v, want tokens for items 0 and 2", answers)
+	results := s.batchResults(s.send(s.tokensRequest("login", batchOf(goodJSON, `{"subject":"user:bob","refresh":true}`, goodJSON))))
+	wantUnavailable(results[1])
+	if results[0]["access_token"] == nil || results[2]["access_token"] == nil {
+		t.Errorf("got %v, want tokens for items 0 and 2", results)
 	}
 
 	// Vault is down too.
 	s.vault.FailBackend(signer.ErrUnavailable)
-	answers = s.listAnswers(s.send(s.tokensRequest("login", listOf(userRequests(1000)...))))
-	for _, answer := range answers {
-		wantUnavailable(answer)
+	results = s.batchResults(s.send(s.tokensRequest("login", batchOf(userRequests(1000)...))))
+	for _, resp := range results {
+		wantUnavailable(resp)
 	}
-	if n := len(answers); n != 1000 {
+	if n := len(results); n != 1000 {
 		t.Errorf("got %d results, want 1000", n)
 	}
 	for _, logged := range []string{`"tokens":1000,"failed":1000,"error":"temporarily_unavailable`, `"tokens":3,"failed":1,"error":"temporarily_unavailable`} {
@@ -281,21 +281,21 @@ func TestListInAnOutage(t *testing.T) {
 	}
 }
 
-type panickingUseCases struct{ httpapi.TokenService }
+type panickingService struct{ httpapi.TokenService }
 
-func (panickingUseCases) IssueList(context.Context, *issuer.Caller, []issuer.IssueRequest) ([]issuer.IssueResult, error) {
+func (panickingService) IssueList(context.Context, *issuer.Caller, []issuer.IssueRequest) ([]issuer.IssueResult, error) {
 	down := &issuer.Error{Code: issuer.Unavailable, Description: "down"}
 	return []issuer.IssueResult{{Err: down}, {Err: fmt.Errorf("%w: the secret is 42", issuer.ErrPanic)}, {Err: down}}, nil
 }
 
-func TestListWithABug(t *testing.T) {
+func TestBatchItemPanic(t *testing.T) {
 	t.Parallel()
-	s := newTestServer(t, func(c *httpapi.Config) { c.Service = panickingUseCases{} })
-	w := s.send(s.tokensRequest("login", listOf(goodJSON, goodJSON, goodJSON)))
-	answers := s.listAnswers(w)
+	s := newTestServer(t, func(c *httpapi.Config) { c.Service = panickingService{} })
+	w := s.send(s.tokensRequest("login", batchOf(goodJSON, goodJSON, goodJSON)))
+	results := s.batchResults(w)
 	for i, status := range []float64{503, 500, 503} {
-		if problem, _ := answers[i]["error"].(map[string]any); problem["status"] != status {
-			t.Errorf("item %d: wrong status in %v", i, answers[i])
+		if problem, _ := results[i]["error"].(map[string]any); problem["status"] != status {
+			t.Errorf("item %d: wrong status in %v", i, results[i])
 		}
 	}
 	if strings.Contains(w.Body.String(), "42") {
@@ -311,14 +311,14 @@ func TestListWithABug(t *testing.T) {
 
 // With Redis down, one item succeeds, one fails and two are rejected. Only the rejections are
 // recorded.
-func TestListRefusalsAreNoted(t *testing.T) {
+func TestBatchRejectionsAreRecorded(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Recorder{}
-	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = notes.Emit })
+	recorder := &schematest.Recorder{}
+	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = recorder.Emit })
 	s.redis.SetError("LOADING")
-	body := listOf(goodJSON, `{"subject":"admin:root"}`, `{"subject":"user:bob","refresh":true}`, `{"sub":"x"}`)
-	s.listAnswers(s.send(s.tokensRequest("login", body)))
-	got := notes.Take(t)
+	body := batchOf(goodJSON, `{"subject":"admin:root"}`, `{"subject":"user:bob","refresh":true}`, `{"sub":"x"}`)
+	s.batchResults(s.send(s.tokensRequest("login", body)))
+	got := recorder.Take(t)
 	wantCodes := []string{"access_denied", "invalid_request"}
 	if len(got) != len(wantCodes) {
 		t.Fatalf("got records %+v, want two", got)
@@ -338,7 +338,7 @@ func TestListRefusalsAreNoted(t *testing.T) {
 	}
 }
 
-func TestListsOfOneClient(t *testing.T) {
+func TestPerClientBatchLimit(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	// Each batch starts with user:0, whose signature blocks until release is closed.
@@ -353,16 +353,16 @@ func TestListsOfOneClient(t *testing.T) {
 	})
 
 	// Block three batches, including a large one that takes its slot before its body is read.
-	var lists sync.WaitGroup
-	long := listOf(append(userRequests(3), strings.Repeat(" ", 70_000)+goodJSON)...)
-	for _, body := range []string{listOf(userRequests(3)...), long, listOf(userRequests(1)...)} {
-		lists.Go(func() { s.listAnswers(s.send(s.tokensRequest("login", body))) })
+	var inFlight sync.WaitGroup
+	long := batchOf(append(userRequests(3), strings.Repeat(" ", 70_000)+goodJSON)...)
+	for _, body := range []string{batchOf(userRequests(3)...), long, batchOf(userRequests(1)...)} {
+		inFlight.Go(func() { s.batchResults(s.send(s.tokensRequest("login", body))) })
 		<-signing
 	}
 
 	// A fourth batch is rejected regardless of size.
-	for _, body := range []string{listOf(goodJSON), long} {
-		s.wantRefusal(s.send(s.tokensRequest("login", body)), http.StatusServiceUnavailable, "temporarily_unavailable")
+	for _, body := range []string{batchOf(goodJSON), long} {
+		s.wantError(s.send(s.tokensRequest("login", body)), http.StatusServiceUnavailable, "temporarily_unavailable")
 	}
 	if w := s.send(s.tokensRequest("login", goodJSON)); w.Code != http.StatusOK {
 		t.Errorf("single request while batches are blocked: got status %d, want 200", w.Code)
@@ -370,27 +370,27 @@ func TestListsOfOneClient(t *testing.T) {
 
 	// Completing the batches frees their slots.
 	close(release)
-	lists.Wait()
-	s.listAnswers(s.send(s.tokensRequest("login", listOf(goodJSON))))
+	inFlight.Wait()
+	s.batchResults(s.send(s.tokensRequest("login", batchOf(goodJSON))))
 }
 
-func TestListsOfAllClients(t *testing.T) {
+func TestGlobalBatchLimit(t *testing.T) {
 	t.Parallel()
-	var lists httpapi.ListLimiter
-	var leave func()
+	var limiter httpapi.BatchLimiter
+	var release func()
 	for i := range httpapi.MaxLists {
 		client := strconv.Itoa(i % 4)
 		var err error
-		leave, err = lists.Enter(client)
+		release, err = limiter.Acquire(client)
 		if err != nil {
 			t.Fatalf("batch %d: %v", i+1, err)
 		}
 	}
-	if _, err := lists.Enter("another"); err == nil {
+	if _, err := limiter.Acquire("another"); err == nil {
 		t.Errorf("accepted more than %d batches", httpapi.MaxLists)
 	}
-	leave()
-	if _, err := lists.Enter("another"); err != nil {
+	release()
+	if _, err := limiter.Acquire("another"); err != nil {
 		t.Errorf("after releasing a slot: %v", err)
 	}
 }

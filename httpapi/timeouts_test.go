@@ -36,7 +36,7 @@ func TestSlowBody(t *testing.T) {
 		return "POST " + path + " HTTP/1.1\r\nHost: x\r\nContent-Type: " + contentType + "\r\nAuthorization: " + basic(client, s.secrets[client]) + "\r\n"
 	}
 	form := head("/oauth2/token", formType, "orders")
-	list := head("/v1/tokens", "application/json", "login")
+	batch := head("/v1/tokens", "application/json", "login")
 	for name, text := range map[string]string{
 		"length, half":          form + "Content-Length: 29\r\n\r\ngrant_type=",
 		"length, nothing":       form + "Content-Length: 29\r\n\r\n",
@@ -44,12 +44,12 @@ func TestSlowBody(t *testing.T) {
 		"chunked, unterminated": form + "Transfer-Encoding: chunked\r\n\r\n1d\r\ngrant_type=client_credentials\r\n",
 		"chunked, nothing":      form + "Transfer-Encoding: chunked\r\n\r\n",
 		"after 100 Continue":    form + "Expect: 100-continue\r\nContent-Length: 29\r\n\r\n<wait>grant_type=",
-		"batch, with length":    list + "Content-Length: 100000\r\n\r\n{",
-		"batch, chunked":        list + "Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n",
+		"batch, with length":    batch + "Content-Length: 100000\r\n\r\n{",
+		"batch, chunked":        batch + "Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
-			want := rawAnswer{status: http.StatusRequestTimeout, continued: strings.Contains(text, "<wait>"), closes: true}
-			if got := s.reportingTo(t).sendRaw(text, dontWaitForBodies); got != want {
+			want := rawResponse{status: http.StatusRequestTimeout, continued: strings.Contains(text, "<wait>"), closes: true}
+			if got := s.withT(t).sendRaw(text, dontWaitForBodies); got != want {
 				t.Errorf("got %+v, want %+v", got, want)
 			}
 		})
@@ -105,7 +105,7 @@ func (d deadlineLog) Handle(ctx context.Context, _ slog.Record) error {
 	return nil
 }
 
-func TestTimeToAnswer(t *testing.T) {
+func TestDeadlineStartsAfterBody(t *testing.T) {
 	t.Parallel()
 	const limit = time.Minute
 	var deadline time.Time
@@ -128,15 +128,15 @@ func TestTimeToAnswer(t *testing.T) {
 			r.Header.Set("Content-Type", c.contentType)
 			lastRead := time.Now() // unchanged if there is no body
 			r.Body = io.NopCloser(timedBody{Reader: r.Body, lastRead: &lastRead})
-			w := s.reportingTo(t).send(r)
-			answered := time.Now()
+			w := s.withT(t).send(r)
+			finished := time.Now()
 			if w.Code != http.StatusOK {
 				t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
 			// The deadline starts between lastRead and finished.
-			if deadline.Before(lastRead.Add(limit)) || deadline.After(answered.Add(limit)) {
+			if deadline.Before(lastRead.Add(limit)) || deadline.After(finished.Add(limit)) {
 				t.Errorf("got a deadline %v after the read and %v after the response, want %v after some point in between",
-					deadline.Sub(lastRead), deadline.Sub(answered), limit)
+					deadline.Sub(lastRead), deadline.Sub(finished), limit)
 			}
 		})
 	}
@@ -165,10 +165,10 @@ func TestSlowAuthentication(t *testing.T) {
 			r.Header.Set("Authorization", "Bearer x")
 		}
 		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			s := s.reportingTo(t)
-			s.wantRefusal(s.send(r), http.StatusServiceUnavailable, "temporarily_unavailable")
-			if took := time.Since(began); took != limit {
+			start := time.Now()
+			s := s.withT(t)
+			s.wantError(s.send(r), http.StatusServiceUnavailable, "temporarily_unavailable")
+			if took := time.Since(start); took != limit {
 				t.Errorf("%s: responded after %v, want %v", name, took, limit)
 			}
 		})
@@ -185,7 +185,7 @@ func (b slowBody) Read(p []byte) (int, error) {
 
 // The logged duration includes the upload time. The latency metric, which measures Signet's own
 // performance, does not.
-func TestDurationOfASlowRequest(t *testing.T) {
+func TestSlowRequestDuration(t *testing.T) {
 	t.Parallel()
 	// Issue instantly, so that the upload accounts for all elapsed time.
 	s := newTestServer(t, func(c *httpapi.Config) { c.Service = instantTokens{c.Service} })
@@ -220,16 +220,16 @@ func (b *bodyWithEdit) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func TestEditDuringTheBody(t *testing.T) {
+func TestClientChangedDuringUpload(t *testing.T) {
 	t.Parallel()
-	long := listOf(`{"subject":"user:alice"}`, strings.Repeat(" ", 64<<10)+`{"subject":"user:bob"}`)
+	long := batchOf(`{"subject":"user:alice"}`, strings.Repeat(" ", 64<<10)+`{"subject":"user:bob"}`)
 	for name, c := range map[string]struct {
 		edited string // the client whose secret is removed
 		body   string
 		status int
 	}{
 		"one token":               {edited: "login", body: goodJSON, status: http.StatusServiceUnavailable},
-		"batch":                   {edited: "login", body: listOf(goodJSON), status: http.StatusServiceUnavailable},
+		"batch":                   {edited: "login", body: batchOf(goodJSON), status: http.StatusServiceUnavailable},
 		"large batch":             {edited: "login", body: long, status: http.StatusServiceUnavailable},
 		"another client's secret": {edited: "orders", body: goodJSON, status: http.StatusOK},
 	} {

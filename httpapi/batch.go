@@ -17,54 +17,54 @@ import (
 )
 
 const (
-	maxList = 1000
+	maxBatchSize = 1000
 	// maxBatchBody allows about 1 KiB per request in a full batch.
-	maxListBody = 1 << 20
+	maxBatchBody = 1 << 20
 )
 
 // A batchProblem is the result of a failed batch item: the body that a single request would
 // get, plus its Retry-After value.
-type listProblem struct {
+type batchProblem struct {
 	problem
 
 	RetryAfter int `json:"retry_after,omitempty"` // seconds
 }
 
-type listFacts struct {
+type batchStats struct {
 	requested int
 	failed    int
 	worst     outcome // by severity; zero if every item succeeded
 }
 
 // issueLargeBatch acquires a batch slot before reading the body.
-func (s *Server) issueLongList(c *call) error {
-	leave, err := s.lists.enter(c.caller.ID)
+func (s *Server) issueLargeBatch(c *call) error {
+	release, err := s.batches.acquire(c.caller.ID)
 	if err != nil {
 		return err
 	}
-	defer leave()
-	body, err := s.readBody(c, jsonType, maxListBody)
+	defer release()
+	body, err := s.readBody(c, jsonType, maxBatchBody)
 	if err != nil {
 		return err
 	}
-	list, err := parseList(body)
+	batch, err := parseBatch(body)
 	if err != nil {
 		return err
 	}
-	if list == nil {
+	if batch == nil {
 		return tooLarge(maxBody)
 	}
-	return s.issueList(c, list)
+	return s.issueBatch(c, batch)
 }
 
 // issueBatch responds with one token or error per item.
-func (s *Server) issueList(c *call, list []json.RawMessage) error {
-	requests := make([]issuer.IssueRequest, 0, len(list))
-	unreadable := make([]error, len(list)) // by item index; nil if the item is in requests
-	for n, text := range list {
+func (s *Server) issueBatch(c *call, batch []json.RawMessage) error {
+	requests := make([]issuer.IssueRequest, 0, len(batch))
+	parseErrs := make([]error, len(batch)) // by item index; nil if the item is in requests
+	for n, text := range batch {
 		request, err := parseItem(text)
 		if err != nil {
-			unreadable[n] = err
+			parseErrs[n] = err
 			continue
 		}
 		requests = append(requests, request)
@@ -73,12 +73,12 @@ func (s *Server) issueList(c *call, list []json.RawMessage) error {
 	if err != nil {
 		return err
 	}
-	for n, err := range unreadable {
+	for n, err := range parseErrs {
 		if err != nil {
 			results = slices.Insert(results, n, issuer.IssueResult{Err: err})
 		}
 	}
-	facts := &listFacts{requested: len(list)}
+	stats := &batchStats{requested: len(batch)}
 	items := make([]any, len(results))
 	for n, result := range results {
 		if result.Err == nil {
@@ -89,26 +89,26 @@ func (s *Server) issueList(c *call, list []json.RawMessage) error {
 		if errors.Is(result.Err, issuer.ErrPanic) {
 			s.metrics.panics.Inc()
 		}
-		response := responseTo(result.Err)
-		s.noteRefusal(c, response)
-		facts.addFailure(outcome{err: result.Err, status: response.status})
-		items[n] = map[string]listProblem{"error": listProblemOf(response)}
+		response := toErrorResponse(result.Err)
+		s.recordRejection(c, response)
+		stats.addFailure(outcome{err: result.Err, status: response.status})
+		items[n] = map[string]batchProblem{"error": batchProblemOf(response)}
 	}
-	c.list = facts
+	c.batch = stats
 	return writeJSON(c, http.StatusOK, jsonType, map[string][]any{"tokens": items})
 }
 
-func listProblemOf(response errorResponse) listProblem {
-	p := listProblem{problem: problemOf(response)}
+func batchProblemOf(response errorResponse) batchProblem {
+	p := batchProblem{problem: problemOf(response)}
 	if response.status == http.StatusServiceUnavailable {
 		p.RetryAfter = response.retrySeconds()
 	}
 	return p
 }
 
-func (l *listFacts) addFailure(failure outcome) {
+func (l *batchStats) addFailure(failure outcome) {
 	l.failed++
-	if gravity(failure.status) > gravity(l.worst.status) {
+	if severity(failure.status) > severity(l.worst.status) {
 		l.worst = failure
 	}
 }
@@ -116,7 +116,7 @@ func (l *listFacts) addFailure(failure outcome) {
 // severity ranks failures, since the access log holds only one error per batch. A bug (500)
 // outranks an outage (503) because its stack trace is logged nowhere else. Rejections rank
 // lowest.
-func gravity(status int) int {
+func severity(status int) int {
 	const outage, bug = 1000, 2000 // above any 4xx status
 	switch {
 	case status == http.StatusServiceUnavailable:
@@ -131,7 +131,7 @@ func gravity(status int) int {
 // parseBatch splits a batch into its items, checking only their JSON syntax. parseItem
 // finds all other errors, so that they fail only that item. parseBatch returns nil if body
 // is not a batch or not JSON, and the caller then treats it as a single request.
-func parseList(body []byte) ([]json.RawMessage, error) {
+func parseBatch(body []byte) ([]json.RawMessage, error) {
 	if !utf8.Valid(body) {
 		return nil, nil
 	}
@@ -152,19 +152,19 @@ func parseList(body []byte) ([]json.RawMessage, error) {
 	if len(strictjson.WithoutNulls(members)) > 1 {
 		return nil, malformed("tokens must be the only member of a batch; put token options in each request")
 	}
-	return listItems(list)
+	return batchItems(list)
 }
 
 // batchItems tolerates duplicate names and unpaired surrogates, which parseItem rejects.
-func listItems(list json.RawMessage) ([]json.RawMessage, error) {
+func batchItems(list json.RawMessage) ([]json.RawMessage, error) {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(list), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	if start, err := dec.ReadToken(); err != nil || start.Kind() != '[' {
 		return nil, malformed("tokens must be a list of requests")
 	}
 	var items []json.RawMessage
 	for dec.PeekKind() != ']' {
-		if len(items) == maxList {
-			return nil, malformed("tokens has more than %d requests", maxList)
+		if len(items) == maxBatchSize {
+			return nil, malformed("tokens has more than %d requests", maxBatchSize)
 		}
 		item, err := dec.ReadValue()
 		if err != nil { // unreachable: parseBatch checked the syntax
@@ -190,29 +190,29 @@ func parseItem(text []byte) (issuer.IssueRequest, error) {
 }
 
 const (
-	// MaxBatches is the maximum number of batch requests in flight.
+	// MaxLists is the maximum number of batch requests in flight.
 	MaxLists = 12
 	// As in the signing queue, one client may use at most a quarter of the capacity.
-	maxListsOfClient = MaxLists / 4
+	maxBatchesPerClient = MaxLists / 4
 )
 
 // A batchLimiter bounds the number of batch requests in flight, each of which holds several
 // megabytes until its response has been read. The zero value is ready to use.
-type listLimiter struct {
+type batchLimiter struct {
 	mu      sync.Mutex
 	total   int
 	clients map[string]int // batches in flight by client ID
 }
 
 // acquire reserves a slot. The caller must call release after sending the response.
-func (l *listLimiter) enter(client string) (leave func(), err error) {
+func (l *batchLimiter) acquire(client string) (release func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.total >= MaxLists {
-		return nil, tooManyLists("too many batch requests in flight; retry later")
+		return nil, tooManyBatches("too many batch requests in flight; retry later")
 	}
-	if l.clients[client] >= maxListsOfClient {
-		return nil, tooManyLists("this client has too many batch requests in flight; retry later")
+	if l.clients[client] >= maxBatchesPerClient {
+		return nil, tooManyBatches("this client has too many batch requests in flight; retry later")
 	}
 	if l.clients == nil {
 		l.clients = map[string]int{}
@@ -230,6 +230,6 @@ func (l *listLimiter) enter(client string) (leave func(), err error) {
 	}, nil
 }
 
-func tooManyLists(description string) error {
+func tooManyBatches(description string) error {
 	return &issuer.Error{Code: issuer.Unavailable, Description: description, RetryAfter: time.Second}
 }

@@ -71,7 +71,7 @@ func (w *statusWriter) WriteHeader(status int)      { w.status = status }
 
 // Garbage collection accounts for a tenth of a token's CPU time, so every added allocation
 // counts. The limits were measured and exclude net/http and signing.
-func TestAllocationsOfARequest(t *testing.T) {
+func TestRequestAllocations(t *testing.T) {
 	requests := measuredRequests(t)
 	for endpoint, limit := range map[string]float64{"token": 48, "jwks": 30} {
 		n := testing.AllocsPerRun(200, requests[endpoint])

@@ -32,21 +32,21 @@ import (
 // These tests use real tokens from two identity providers, okta and partner. Only Vault is
 // faked between the request and Redis.
 
-type loginServer struct {
+type identityProvider struct {
 	t      *testing.T
 	url    string // the iss claim
 	signer jose.Signer
 	keys   *httptest.Server
 	jwks   atomic.Pointer[string]
-	isDown atomic.Bool
+	down   atomic.Bool
 }
 
-func newLoginServer(t *testing.T, iss string) *loginServer {
+func newIdentityProvider(t *testing.T, iss string) *identityProvider {
 	t.Helper()
-	l := &loginServer{t: t, url: iss}
+	l := &identityProvider{t: t, url: iss}
 	l.rotateKey()
 	l.keys = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if l.isDown.Load() {
+		if l.down.Load() {
 			w.WriteHeader(http.StatusBadGateway)
 			return
 		}
@@ -57,7 +57,7 @@ func newLoginServer(t *testing.T, iss string) *loginServer {
 }
 
 // rotateKey publishes a new key and signs with it from then on.
-func (l *loginServer) rotateKey() {
+func (l *identityProvider) rotateKey() {
 	key, set := newSigningKey(l.t)
 	l.signer = key
 	l.jwks.Store(&set)
@@ -81,7 +81,7 @@ func newSigningKey(t testing.TB) (key jose.Signer, set string) {
 	return key, string(text)
 }
 
-func (l *loginServer) sign(claims map[string]any) string {
+func (l *identityProvider) sign(claims map[string]any) string {
 	l.t.Helper()
 	token, err := jwt.Signed(l.signer).Claims(claims).Serialize()
 	if err != nil {
@@ -90,7 +90,7 @@ func (l *loginServer) sign(claims map[string]any) string {
 	return token
 }
 
-func (l *loginServer) idToken(user string, ago time.Duration, changes map[string]any) string {
+func (l *identityProvider) idToken(user string, ago time.Duration, changes map[string]any) string {
 	l.t.Helper()
 	at := time.Now().Add(-ago)
 	claims := map[string]any{
@@ -101,7 +101,7 @@ func (l *loginServer) idToken(user string, ago time.Duration, changes map[string
 }
 
 // logoutToken returns a logout token for all of alice's logins, issued ago in the past.
-func (l *loginServer) logoutToken(ago time.Duration) string {
+func (l *identityProvider) logoutToken(ago time.Duration) string {
 	l.t.Helper()
 	at := time.Now().Add(-ago)
 	return l.sign(map[string]any{
@@ -113,7 +113,7 @@ func (l *loginServer) logoutToken(ago time.Duration) string {
 type userServer struct {
 	*testServer
 
-	okta, partner *loginServer
+	okta, partner *identityProvider
 	clientsPath   string
 	clients       *clients.Registry
 }
@@ -121,7 +121,7 @@ type userServer struct {
 func newUserServer(t *testing.T) *userServer {
 	t.Helper()
 	s := &userServer{
-		testServer: newTestServer(t), okta: newLoginServer(t, "https://acme.okta.com"), partner: newLoginServer(t, "https://login.partner.com"),
+		testServer: newTestServer(t), okta: newIdentityProvider(t, "https://acme.okta.com"), partner: newIdentityProvider(t, "https://login.partner.com"),
 	}
 	text := `issuers:
   - {name: okta, issuer: "` + s.okta.url + `", jwks: {url: "` + s.okta.keys.URL + `"}}
@@ -181,11 +181,11 @@ func (s *userServer) refresh(client, refreshToken string) *httptest.ResponseReco
 
 func (s *userServer) tokens(w *httptest.ResponseRecorder) (refreshToken string, claims map[string]any) {
 	s.t.Helper()
-	answer := jsonBody(s.t, w)
-	access, _ := answer["access_token"].(string)
-	refreshToken, _ = answer["refresh_token"].(string)
+	resp := jsonBody(s.t, w)
+	access, _ := resp["access_token"].(string)
+	refreshToken, _ = resp["refresh_token"].(string)
 	if w.Code != http.StatusOK || refreshToken == "" {
-		s.t.Fatalf("unexpected status %d: %v", w.Code, answer)
+		s.t.Fatalf("unexpected status %d: %v", w.Code, resp)
 	}
 	token, err := jwt.ParseSigned(access, []jose.SignatureAlgorithm{jose.ES256})
 	if err != nil {
@@ -203,7 +203,7 @@ func (s *userServer) logout(token string) *httptest.ResponseRecorder {
 }
 
 // startRetries runs RetryLogouts until the test ends or stop is called.
-func (s *userServer) repeatLogouts() (stop func()) {
+func (s *userServer) startRetries() (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.RetryLogouts(ctx) })
@@ -214,23 +214,23 @@ func (s *userServer) repeatLogouts() (stop func()) {
 	}
 }
 
-func (s *userServer) wantRefused(w *httptest.ResponseRecorder, status int, code, text string) {
+func (s *userServer) wantErrorText(w *httptest.ResponseRecorder, status int, code, text string) {
 	s.t.Helper()
-	s.wantRefusal(w, status, code)
+	s.wantError(w, status, code)
 	if !strings.Contains(w.Body.String(), text) {
 		s.t.Errorf("got %s, want it to contain %q", w.Body, text)
 	}
 }
 
-func TestUsersInTrouble(t *testing.T) {
+func TestFederationScenarios(t *testing.T) {
 	t.Parallel()
-	for name, play := range map[string]func(*userServer){
+	for name, run := range map[string]func(*userServer){
 		"replayed ID token": func(s *userServer) {
-			s.wantRefused(s.exchange("portal", s.okta.idToken("alice", 20*time.Minute, nil), true), 400, "invalid_request", "let the user log in again")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 20*time.Minute, nil), true), 400, "invalid_request", "let the user log in again")
 			fresh := s.okta.idToken("alice", time.Minute, nil)
 			s.logIn("portal", fresh)
-			s.wantRefused(s.exchange("portal", fresh, true), 400, "invalid_request", "was used before")
-			s.wantRefused(s.exchange("both", fresh, true), 400, "invalid_request", "was used before")
+			s.wantErrorText(s.exchange("portal", fresh, true), 400, "invalid_request", "was used before")
+			s.wantErrorText(s.exchange("both", fresh, true), 400, "invalid_request", "was used before")
 		},
 		"same sub at two issuers": func(s *userServer) {
 			atOkta, first := s.logIn("both", s.okta.idToken("alice", time.Minute, nil))
@@ -241,7 +241,7 @@ func TestUsersInTrouble(t *testing.T) {
 			if w := s.logout(s.partner.logoutToken(0)); w.Code != http.StatusOK {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
-			s.wantRefusal(s.refresh("both", atPartner), 400, "invalid_grant")
+			s.wantError(s.refresh("both", atPartner), 400, "invalid_grant")
 			s.tokens(s.refresh("both", atOkta))
 		},
 		"compromised issuer is removed": func(s *userServer) {
@@ -251,8 +251,8 @@ func TestUsersInTrouble(t *testing.T) {
 			if err := s.clients.Reload(); err == nil {
 				s.t.Error("Reload accepted clients that refer to a removed issuer")
 			}
-			s.wantRefusal(s.refresh("portal", session), 400, "invalid_grant")
-			s.wantRefused(s.exchange("portal", s.okta.idToken("mallory", 0, nil), false), 400, "invalid_request", "may not bring users from there")
+			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("mallory", 0, nil), false), 400, "invalid_request", "may not bring users from there")
 		},
 		"revoked administrator": func(s *userServer) {
 			session, atLogin := s.logIn("portal", s.okta.idToken("carol", time.Minute, nil))
@@ -264,27 +264,27 @@ func TestUsersInTrouble(t *testing.T) {
 			if w := s.send(s.as("admin", request(http.MethodDelete, "/v1/sessions?subject="+url.QueryEscape("okta:carol"), ""))); w.Code != http.StatusOK {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
-			s.wantRefusal(s.refresh("portal", session), 400, "invalid_grant")
-			s.wantRefused(s.exchange("portal", old, false), 400, "invalid_request", "was revoked here")
+			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
+			s.wantErrorText(s.exchange("portal", old, false), 400, "invalid_request", "was revoked here")
 		},
 		"token for another application": func(s *userServer) {
-			s.wantRefused(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "its aud must be portal, and is")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "its aud must be portal, and is")
 		},
 		"service token presented as a user's": func(s *userServer) {
-			s.wantRefused(s.exchange("portal", s.okta.idToken("id-of-orders", 0, nil), false), 400, "invalid_request", "a service's own")
-			s.wantRefused(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service's own")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("id-of-orders", 0, nil), false), 400, "invalid_request", "a service's own")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service's own")
 		},
 		"subject equals a client ID": func(s *userServer) {
-			s.wantRefused(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders"}), false), 400, "invalid_request", "the id of a client")
+			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders"}), false), 400, "invalid_request", "the id of a client")
 		},
 		"unverified email": func(s *userServer) {
 			claims := map[string]any{"email": "ceo@example.com", "email_verified": false}
-			s.wantRefused(s.exchange("mail", s.partner.idToken("1", 0, claims), false), 400, "invalid_request", "email_verified: true")
+			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, claims), false), 400, "invalid_request", "email_verified: true")
 		},
 		"logout forged by another issuer": func(s *userServer) {
 			session, _ := s.logIn("both", s.okta.idToken("alice", time.Minute, nil))
 			s.partner.url = s.okta.url
-			s.wantRefusal(s.logout(s.partner.logoutToken(0)), 503, "temporarily_unavailable") // the key could be a new okta key
+			s.wantError(s.logout(s.partner.logoutToken(0)), 503, "temporarily_unavailable") // the key could be a new okta key
 			s.tokens(s.refresh("both", session))
 		},
 		"logout with a sid after a login without one": func(s *userServer) {
@@ -296,7 +296,7 @@ func TestUsersInTrouble(t *testing.T) {
 			if w.Code != http.StatusOK {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
-			s.wantRefusal(s.refresh("portal", session), 400, "invalid_grant")
+			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
 			onLaptop := s.okta.idToken("alice", 2*time.Minute, map[string]any{"sid": nil})
 			if w := s.exchange("portal", onLaptop, false); w.Code != http.StatusOK {
 				s.t.Errorf("logging out on the phone also ended the laptop's login: %s", w.Body)
@@ -307,29 +307,29 @@ func TestUsersInTrouble(t *testing.T) {
 			first, _ := s.logIn("portal", s.okta.idToken("alice", 2*time.Minute, nil))
 			message := s.okta.logoutToken(time.Minute)
 			s.logout(message)
-			s.wantRefusal(s.refresh("portal", first), 400, "invalid_grant")
+			s.wantError(s.refresh("portal", first), 400, "invalid_grant")
 			second, _ := s.logIn("portal", s.okta.idToken("alice", 0, nil))
 			s.logout(message)
 			s.tokens(s.refresh("portal", second))
 		},
 		"issuer down": func(s *userServer) {
 			session, _ := s.logIn("portal", s.okta.idToken("alice", 0, nil))
-			s.okta.isDown.Store(true)
+			s.okta.down.Store(true)
 			session, _ = s.tokens(s.refresh("portal", session))
 			s.logIn("portal", s.okta.idToken("bob", 0, nil)) // signed with a cached key
 			s.okta.signer, _ = newSigningKey(s.t)
-			s.wantRefused(s.exchange("portal", s.okta.idToken("carol", 0, nil), true), 503, "temporarily_unavailable", "retry the request")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("carol", 0, nil), true), 503, "temporarily_unavailable", "retry the request")
 			s.tokens(s.refresh("portal", session))
 		},
 		"shutdown while Redis is down": func(s *userServer) {
 			s.redis.SetError("LOADING")
 			message := s.okta.logoutToken(0)
 			for range 3 {
-				s.wantRefusal(s.logout(message), 503, "temporarily_unavailable")
+				s.wantError(s.logout(message), 503, "temporarily_unavailable")
 			}
 			s.partner.url = s.okta.url
 			s.logout(s.partner.logoutToken(time.Minute)) // forged
-			stop := s.repeatLogouts()
+			stop := s.startRetries()
 			stop()
 			if n := strings.Count(s.log.String(), `"issuer":"okta","sub":"alice"`); n != 1 {
 				s.t.Errorf("the log names the user %d times, want once: %s", n, s.log)
@@ -341,16 +341,16 @@ func TestUsersInTrouble(t *testing.T) {
 			if claims["sub"] != "okta:alice" || claims["acr"] != "phr" || claims["amr"] == nil {
 				s.t.Errorf("unexpected claims %v", claims)
 			}
-			s.wantRefusal(s.send(s.tokensRequest("bank", `{"subject": "okta:bob"}`)), 403, "access_denied")
+			s.wantError(s.send(s.tokensRequest("bank", `{"subject": "okta:bob"}`)), 403, "access_denied")
 		},
 		"Redis down": func(s *userServer) {
 			session, _ := s.logIn("portal", s.okta.idToken("alice", time.Minute, nil))
 			token := s.okta.idToken("bob", 0, nil)
 			s.redis.SetError("LOADING")
-			s.wantRefusal(s.exchange("portal", token, false), 503, "temporarily_unavailable")
-			s.wantRefusal(s.exchange("portal", token, true), 503, "temporarily_unavailable")
-			s.wantRefusal(s.logout(s.okta.logoutToken(0)), 503, "temporarily_unavailable")
-			s.repeatLogouts()
+			s.wantError(s.exchange("portal", token, false), 503, "temporarily_unavailable")
+			s.wantError(s.exchange("portal", token, true), 503, "temporarily_unavailable")
+			s.wantError(s.logout(s.okta.logoutToken(0)), 503, "temporarily_unavailable")
+			s.startRetries()
 			s.redis.SetError("")
 			s.logIn("portal", token) // the failed attempts did not consume it
 			polltest.Until(s.t, 20*time.Second, "the queued logout is applied", func() bool {
@@ -360,7 +360,7 @@ func TestUsersInTrouble(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			play(newUserServer(t))
+			run(newUserServer(t))
 		})
 	}
 }
