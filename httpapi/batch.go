@@ -190,10 +190,10 @@ func parseItem(text []byte) (issuer.IssueRequest, error) {
 }
 
 const (
-	// MaxLists is the maximum number of batch requests in flight.
-	MaxLists = 12
+	// MaxBatches is the maximum number of batch requests in flight.
+	MaxBatches = 12
 	// As in the signing queue, one client may use at most a quarter of the capacity.
-	maxBatchesPerClient = MaxLists / 4
+	maxBatchesPerClient = MaxBatches / 4
 )
 
 // A batchLimiter bounds the number of batch requests in flight, each of which holds several
@@ -208,7 +208,7 @@ type batchLimiter struct {
 func (l *batchLimiter) acquire(client string) (release func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.total >= MaxLists {
+	if l.total >= MaxBatches {
 		return nil, tooManyBatches("too many batch requests in flight; retry later")
 	}
 	if l.clients[client] >= maxBatchesPerClient {

@@ -378,7 +378,7 @@ func TestGlobalBatchLimit(t *testing.T) {
 	t.Parallel()
 	var limiter httpapi.BatchLimiter
 	var release func()
-	for i := range httpapi.MaxLists {
+	for i := range httpapi.MaxBatches {
 		client := strconv.Itoa(i % 4)
 		var err error
 		release, err = limiter.Acquire(client)
@@ -387,7 +387,7 @@ func TestGlobalBatchLimit(t *testing.T) {
 		}
 	}
 	if _, err := limiter.Acquire("another"); err == nil {
-		t.Errorf("accepted more than %d batches", httpapi.MaxLists)
+		t.Errorf("accepted more than %d batches", httpapi.MaxBatches)
 	}
 	release()
 	if _, err := limiter.Acquire("another"); err != nil {

@@ -202,7 +202,7 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 		Profiles:        cfg.JWTs,
 		DefaultTTL:      cfg.Tokens.TTL,
 		SessionTTL:      cfg.Refresh.Absolute,
-		ListConcurrency: s.queue.FairShare(httpapi.MaxLists),
+		ListConcurrency: s.queue.FairShare(httpapi.MaxBatches),
 		ClockSkew:       cfg.Keys.ClockSkew,
 		ClockCheck:      clockCheck,
 		Ready:           s.rings.Ready,
