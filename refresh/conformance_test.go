@@ -43,8 +43,8 @@ func startMiniredis(t *testing.T) refreshtest.Harness {
 	}
 }
 
-// dial returns a client configured as refresh.Config.Redis requires, with timeouts that tolerate
-// a busy machine.
+// dial returns a client configured as refresh.Config.Redis requires, with timeouts that
+// tolerate a busy machine.
 func dial(t *testing.T, addr string) *redis.Client {
 	t.Helper()
 	const timeout = 10 * time.Second
@@ -60,8 +60,8 @@ func dial(t *testing.T, addr string) *redis.Client {
 	return client
 }
 
-// TestRedis runs the conformance suite against a real Redis. Without redis-server it is skipped,
-// or fails if SIGNET_TEST_STRICT is set.
+// TestRedis runs the conformance suite against a real Redis. Without redis-server it is
+// skipped, or fails if SIGNET_TEST_STRICT is set.
 func TestRedis(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Server(t)

@@ -5,8 +5,9 @@ import "slices"
 // Pipelined is the interface through which a store batches commands.
 type Pipelined = pipelined
 
-// WrapPipelined wraps the store's Pipelined, and must be called before the store is used. Unlike
-// a Redis client hook, which runs after batching, the wrapper sees each caller's context.
+// WrapPipelined wraps the store's Pipelined, and must be called before the store is used.
+// Unlike a Redis client hook, which runs after batching, the wrapper sees each caller's
+// context.
 func (s *Store) WrapPipelined(wrap func(Pipelined) Pipelined) { s.pipelined = wrap(s.pipelined) }
 
 // Reparse parses and re-encodes a token.

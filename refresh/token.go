@@ -152,8 +152,8 @@ func (s *Store) currentKeys() (keyPair, error) {
 	return derive(version, secret)
 }
 
-// keysOf returns the keys for a version named in a token or record, or ErrInvalid if the version
-// is retired or never existed.
+// keysOf returns the keys for a version named in a token or record, or ErrInvalid if the
+// version is retired or never existed.
 func (s *Store) keysOf(ctx context.Context, version int) (keyPair, error) {
 	if version < 1 || version > maxMACVersion {
 		return keyPair{}, invalid(CauseRetiredKey)

@@ -11,37 +11,40 @@ import (
 	"signet/audit"
 )
 
-// maxBuffered caps the events held while writes are failing. It applies separately to Journal.queue and
-// the eventBuffer. Outcomes need no cap: signing stops during an outage, so they come only from requests
-// already in flight.
+// maxBuffered caps the events held while writes are failing. It applies separately to
+// Journal.queue and the eventBuffer. Outcomes need no cap: signing stops during an outage,
+// so they come only from requests already in flight.
 const maxBuffered = 1024
 
-// Anyone can trigger failed authentications, and any client can trigger rejections. To keep these from
-// filling the disk, events above this rate are summarized; see [Journal.Emit].
+// Anyone can trigger failed authentications, and any client can trigger rejections. To keep
+// these from filling the disk, events above this rate are summarized; see [Journal.Emit].
 const (
 	floodRate  = 20 // records per second, for each of the two events
 	floodBurst = 100
 )
 
-// A floodKey groups rate-limited events into one summary record. It excludes caller-controlled values such
-// as the client ID, which keeps the number of summaries small.
+// A floodKey groups rate-limited events into one summary record. It excludes
+// caller-controlled values such as the client ID, which keeps the number of summaries
+// small.
 type floodKey struct {
 	event          audit.Event
 	endpoint, code string
 }
 
-// Emit records an event other than an intent or outcome. The caller sets the event's own fields, and the
-// journal sets the common ones. Emit does not block; Run or the next RecordIntent writes the record.
+// Emit records an event other than an intent or outcome. The caller sets the event's own
+// fields, and the journal sets the common ones. Emit does not block; Run or the next
+// RecordIntent writes the record.
 //
-// While writes are failing, events beyond maxBuffered are dropped and their number is recorded later.
-// Excess rejections and failed authentications are summarized once a second.
+// While writes are failing, events beyond maxBuffered are dropped and their number is
+// recorded later. Excess rejections and failed authentications are summarized once a
+// second.
 func (j *Journal) Emit(r audit.Record) {
 	r.Time = j.cfg.Now()
 	j.events.add(r)
 }
 
-// An eventBuffer holds events until the journal's next write. Its lock is never held during a write, so
-// Emit never waits for the disk.
+// An eventBuffer holds events until the journal's next write. Its lock is never held during
+// a write, so Emit never waits for the disk.
 type eventBuffer struct {
 	wake    chan struct{} // signals [Journal.Run]
 	dropped prometheus.Counter
@@ -68,53 +71,55 @@ func newEventBuffer(registerer prometheus.Registerer) *eventBuffer {
 }
 
 // add buffers r, or just counts it if its event is over the rate limit.
-func (n *eventBuffer) add(r audit.Record) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	limit := n.limits[r.Event]
+func (b *eventBuffer) add(r audit.Record) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	limit := b.limits[r.Event]
 	if limit != nil && !limit.AllowN(r.Time, 1) {
-		n.floods[floodKey{r.Event, r.Endpoint, r.Code}]++
+		b.floods[floodKey{r.Event, r.Endpoint, r.Code}]++
 		return
 	}
-	n.push(r)
+	b.push(r)
 }
 
 // summarize buffers one record per floodKey with the number of rate-limited events.
-func (n *eventBuffer) summarize(now time.Time) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for f, count := range n.floods {
-		n.push(audit.Record{Time: now, Event: f.event, Endpoint: f.endpoint, Code: f.code, Count: count})
+func (b *eventBuffer) summarize(now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for f, count := range b.floods {
+		b.push(audit.Record{Time: now, Event: f.event, Endpoint: f.endpoint, Code: f.code, Count: count})
 	}
-	clear(n.floods)
+	clear(b.floods)
 }
 
-// push buffers r, or drops it if the buffer is full. n.mu must be held.
+// push buffers r, or drops it if the buffer is full. b.mu must be held.
 //
-// Derivations are never dropped, because an auditor would take an unrecorded one in Vault's log for an
-// attack. They are rare, happening only after authenticating to Vault or rotating a key.
-func (n *eventBuffer) push(r audit.Record) {
-	if len(n.records) >= maxBuffered && r.Event != audit.EventDerived {
-		n.lost++
-		n.dropped.Inc()
+// Derivations are never dropped, because an auditor would take an unrecorded one in Vault's
+// log for an attack. They are rare, happening only after authenticating to Vault or
+// rotating a key.
+func (b *eventBuffer) push(r audit.Record) {
+	if len(b.records) >= maxBuffered && r.Event != audit.EventDerived {
+		b.lost++
+		b.dropped.Inc()
 		return
 	}
-	n.records = append(n.records, r)
+	b.records = append(b.records, r)
 	select {
-	case n.wake <- struct{}{}:
+	case b.wake <- struct{}{}:
 	default: // a wakeup is already pending
 	}
 }
 
-// moveTo drains the buffer onto queue, followed by a count of any dropped events, and returns the result.
-func (n *eventBuffer) moveTo(queue []audit.Record, now time.Time) []audit.Record {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	queue = append(queue, n.records...)
-	n.records = n.records[:0]
-	if n.lost > 0 {
-		queue = append(queue, audit.Record{Event: audit.EventLost, Time: now, Count: n.lost})
-		n.lost = 0
+// moveTo drains the buffer onto queue, followed by a count of any dropped events, and
+// returns the result.
+func (b *eventBuffer) moveTo(queue []audit.Record, now time.Time) []audit.Record {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	queue = append(queue, b.records...)
+	b.records = b.records[:0]
+	if b.lost > 0 {
+		queue = append(queue, audit.Record{Event: audit.EventLost, Time: now, Count: b.lost})
+		b.lost = 0
 	}
 	return queue
 }

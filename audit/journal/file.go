@@ -21,16 +21,17 @@ import (
 // Fsync selects when records are synced to disk. The values match Redis's appendfsync.
 type Fsync string
 
-// No policy loses records if only the process crashes. If the host crashes, unsynced records are
-// lost, and `signet audit reconcile` reports their signatures as undeclared_signature.
+// No policy loses records if only the process crashes. If the host crashes, unsynced
+// records are lost, and `signet audit reconcile` reports their signatures as
+// undeclared_signature.
 const (
 	Always      Fsync = "always"   // before signing; concurrent batches share an fsync
 	EverySecond Fsync = "everysec" // within a second
 	Never       Fsync = "no"       // left to the operating system
 )
 
-// A file appends records to path. If the file is renamed, it switches to a new one at path within a
-// second. Write must be called from a single goroutine.
+// A file appends records to path. If the file is renamed, it switches to a new one at path
+// within a second. Write must be called from a single goroutine.
 type file struct {
 	path string
 	now  func() time.Time
@@ -45,11 +46,11 @@ type file struct {
 
 	// syncing is held during an fsync and guards the fields below.
 	syncing sync.Mutex
-	// synced is the value of written at the last successful fsync. Bytes between suspect and synced
-	// are on disk.
+	// synced is the value of written at the last successful fsync. Bytes between suspect
+	// and synced are on disk.
 	synced int64
-	// suspect is the value of written at the last failed fsync. Bytes up to it may not be on disk,
-	// even if a later fsync succeeds.
+	// suspect is the value of written at the last failed fsync. Bytes up to it may not be
+	// on disk, even if a later fsync succeeds.
 	suspect int64
 }
 
@@ -58,8 +59,8 @@ var errLocked = errors.New("locked by another process; give each replica its own
 // openFile opens or creates the file and finds its last record.
 func openFile(cfg Config) (*file, tail, error) {
 	f, err := openLocked(cfg.File)
-	// A killed process may still hold the lock when its supervisor starts the next one, so retry, for
-	// 3 seconds by default.
+	// A killed process may still hold the lock when its supervisor starts the next one, so
+	// retry, for 3 seconds by default.
 	deadline := time.Now().Add(3 * cfg.WriteTimeout)
 	for errors.Is(err, errLocked) && time.Now().Before(deadline) {
 		time.Sleep(min(50*time.Millisecond, cfg.WriteTimeout))
@@ -75,8 +76,8 @@ func openFile(cfg Config) (*file, tail, error) {
 	return &file{path: cfg.File, now: cfg.Now, log: cfg.Logger.Warn, checked: cfg.Now(), f: f}, last, nil
 }
 
-// ErrNotRegular indicates that the path is a device, pipe, socket or directory, from which the last
-// record cannot be read back.
+// ErrNotRegular indicates that the path is a device, pipe, socket or directory, from which
+// the last record cannot be read back.
 var ErrNotRegular = errors.New("not a regular file")
 
 // openRegular opens path, or returns ErrNotRegular if it exists but is not a regular file.
@@ -100,8 +101,8 @@ func openLocked(path string) (*os.File, error) {
 	return f, nil
 }
 
-// Write appends b, first checking for a rename. It skips the check after a partial write, as on a full
-// disk, so that a record is never split across files.
+// Write appends b, first checking for a rename. It skips the check after a partial write,
+// as on a full disk, so that a record is never split across files.
 func (f *file) Write(b []byte) (int, error) {
 	if !f.inRecord {
 		if err := f.checkPath(); err != nil {
@@ -128,8 +129,9 @@ func (f *file) checkPath() error {
 	return nil
 }
 
-// followPath reopens the path if it no longer names the open file. If that fails, writing continues to
-// the old file, unless it was deleted, in which case records would be lost and followPath fails.
+// followPath reopens the path if it no longer names the open file. If that fails, writing
+// continues to the old file, unless it was deleted, in which case records would be lost and
+// followPath fails.
 func (f *file) followPath() error {
 	current, err := f.f.Stat()
 	if err != nil {
@@ -170,9 +172,9 @@ func (f *file) reopen() error {
 	return nil
 }
 
-// sync ensures that the first upTo bytes are on disk. Concurrent callers share an fsync, and must all
-// see its failure. Retrying would not be safe: the kernel reports an error only once, so the next fsync
-// would succeed even though the data was lost.
+// sync ensures that the first upTo bytes are on disk. Concurrent callers share an fsync,
+// and must all see its failure. Retrying would not be safe: the kernel reports an error
+// only once, so the next fsync would succeed even though the data was lost.
 func (f *file) sync(upTo int64) error {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()
@@ -191,8 +193,8 @@ func (f *file) sync(upTo int64) error {
 	return nil
 }
 
-// syncAll tells [file.sync] to sync everything written so far. It also retries after a failure, though
-// only later writes are then known to be on disk.
+// syncAll tells [file.sync] to sync everything written so far. It also retries after a
+// failure, though only later writes are then known to be on disk.
 const syncAll = math.MaxInt64
 
 func notOnDisk(err error) error { return fmt.Errorf("%w: not on disk: %w", ErrNotWritten, err) }
@@ -212,16 +214,16 @@ type tail struct {
 	unterminated bool       // the last line, complete or not, has no newline
 }
 
-// maxLine exceeds the length of any record. The largest inputs are about 8 KiB: up to 4 KiB of custom
-// claims, base64-encoded twice.
+// maxLine exceeds the length of any record. The largest inputs are about 8 KiB: up to 4 KiB
+// of custom claims, base64-encoded twice.
 const maxLine = 1 << 20
 
 // ErrNotJournal indicates that the file belongs to another program and must not be written to.
 var ErrNotJournal = errors.New("the file does not end in an issuance record; move it or configure a different file")
 
-// CheckFile returns [ErrNotRegular] or [ErrNotJournal] if [Open] would reject path for its type or
-// contents. Any other error means that it could not be read. CheckFile is read-only and safe to call
-// while a replica is writing.
+// CheckFile returns [ErrNotRegular] or [ErrNotJournal] if [Open] would reject path for its
+// type or contents. Any other error means that it could not be read. CheckFile is read-only
+// and safe to call while a replica is writing.
 func CheckFile(path string) error {
 	f, err := openRegular(path, os.O_RDONLY)
 	if err != nil {
@@ -234,8 +236,8 @@ func CheckFile(path string) error {
 	return nil
 }
 
-// readTail finds the last record in f. A partial record left by a crash may follow it. If f ends in
-// anything else, readTail returns ErrNotJournal.
+// readTail finds the last record in f. A partial record left by a crash may follow it. If f
+// ends in anything else, readTail returns ErrNotJournal.
 func readTail(f *os.File) (tail, error) {
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {
@@ -264,8 +266,9 @@ func readTail(f *os.File) (tail, error) {
 	return t, err
 }
 
-// lastRecord finds the last complete record in b, which holds whole lines. It may have to skip several
-// partial records, since a restarted process can crash again while writing its start record.
+// lastRecord finds the last complete record in b, which holds whole lines. It may have to
+// skip several partial records, since a restarted process can crash again while writing its
+// start record.
 func lastRecord(b []byte) (tail, error) {
 	for _, line := range slices.Backward(bytes.Split(b, []byte{'\n'})) {
 		if len(line) == 0 {
@@ -280,13 +283,14 @@ func lastRecord(b []byte) (tail, error) {
 	return tail{}, nil
 }
 
-// isPartial reports whether line could be a truncated record. After a power loss that includes a run of
-// NUL bytes, in space the file system had allocated but not yet written.
+// isPartial reports whether line could be a truncated record. After a power loss that
+// includes a run of NUL bytes, in space the file system had allocated but not yet written.
 func isPartial(line []byte) bool {
 	return bytes.HasPrefix(line, []byte(`{"v":`)) || len(bytes.Trim(line, "\x00")) == 0
 }
 
-// tailOf returns the tail of a file that ends with line, or ErrNotJournal if line is not a record.
+// tailOf returns the tail of a file that ends with line, or ErrNotJournal if line is not a
+// record.
 func tailOf(line []byte) (tail, error) {
 	var r audit.Record
 	if err := json.Unmarshal(line, &r); err != nil || r.V != audit.Version || r.Seq == 0 {

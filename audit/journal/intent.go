@@ -10,12 +10,13 @@ import (
 	"signet/signer"
 )
 
-// RecordIntent writes an intent record for each signature in a batch. It returns the batch ID and
-// the reference to send to Vault with each signature. If it fails, the batch must not be sent.
+// RecordIntent writes an intent record for each signature in a batch. It returns the batch
+// ID and the reference to send to Vault with each signature. If it fails, the batch must
+// not be sent.
 //
-// Vault copies the references to its audit log. A token's reference is its jti. A canary's is the
-// hash of the preceding record, which anchors the chain in Vault's log: earlier records cannot be
-// altered without breaking the match.
+// Vault copies the references to its audit log. A token's reference is its jti. A canary's
+// is the hash of the preceding record, which anchors the chain in Vault's log: earlier
+// records cannot be altered without breaking the match.
 func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references []string, err error) {
 	id, references, upTo, err := j.writeIntents(batch)
 	// Only Always requires the records to be on disk before signing.
@@ -33,9 +34,9 @@ func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references [
 	return id, references, nil
 }
 
-// writeIntents writes a batch's intent records. upTo is the byte count that must be synced before
-// signing. It is read under j.mu because, if it included a later batch, [file.sync] could miss a
-// failed fsync of this one.
+// writeIntents writes a batch's intent records. upTo is the byte count that must be synced
+// before signing. It is read under j.mu because, if it included a later batch, [file.sync]
+// could miss a failed fsync of this one.
 func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references []string, upTo int64, err error) {
 	now := j.cfg.Now()
 	j.mu.Lock()
@@ -70,8 +71,8 @@ func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references [
 	return first, references, upTo, nil
 }
 
-// RecordOutcome records one outcome per intent record in a batch, in order. requestID is Vault's
-// request ID, or empty if Vault did not respond.
+// RecordOutcome records one outcome per intent record in a batch, in order. requestID is
+// Vault's request ID, or empty if Vault did not respond.
 func (j *Journal) RecordOutcome(batch uint64, requestID string, outcomes []audit.Outcome) {
 	r := outcomeRecord(batch, requestID, outcomes, j.cfg.Now())
 	j.mu.Lock()

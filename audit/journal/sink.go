@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// errBlocked indicates a write timeout, as when a pipe's reader stalls or a file server hangs. The journal
-// prefixes it with the sink's name.
+// errBlocked indicates a write timeout, as when a pipe's reader stalls or a file server
+// hangs. The journal prefixes it with the sink's name.
 var errBlocked = errors.New("write timed out")
 
-// A sink delivers every record to the file or to standard output. Writes can block forever, so a goroutine
-// performs them one at a time while the caller waits for at most timeout.
+// A sink delivers every record to the file or to standard output. Writes can block forever,
+// so a goroutine performs them one at a time while the caller waits for at most timeout.
 type sink struct {
 	name    string
 	timeout time.Duration
@@ -21,9 +21,10 @@ type sink struct {
 	results chan writeResult // from the goroutine
 	blocked bool             // the last write is still running, so its buffer must not be modified
 
-	// backlog holds bytes that are in the hash chain but not yet written. They must be written before
-	// anything else. It is empty while a write is blocked, because the remainder is unknown until that write
-	// returns; the journal adds no records in the meantime.
+	// backlog holds bytes that are in the hash chain but not yet written. They must be
+	// written before anything else. It is empty while a write is blocked, because the
+	// remainder is unknown until that write returns; the journal adds no records in the
+	// meantime.
 	backlog []byte
 }
 
@@ -52,7 +53,8 @@ func newSink(name string, w io.Writer, timeout time.Duration) *sink {
 	return s
 }
 
-// writeBacklog writes the backlog, or returns errBlocked immediately if an earlier write is still blocked.
+// writeBacklog writes the backlog, or returns errBlocked immediately if an earlier write is
+// still blocked.
 func (s *sink) writeBacklog() error {
 	if s.blocked {
 		select {
@@ -71,8 +73,8 @@ func (s *sink) writeBacklog() error {
 	return s.write(backlog)
 }
 
-// write writes b and saves any remainder as the backlog, which must be empty on entry. After errBlocked the
-// caller must not modify b, which the goroutine may still be using.
+// write writes b and saves any remainder as the backlog, which must be empty on entry.
+// After errBlocked the caller must not modify b, which the goroutine may still be using.
 func (s *sink) write(b []byte) error {
 	s.writes <- b
 	timer := time.NewTimer(s.timeout)

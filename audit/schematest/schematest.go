@@ -58,8 +58,8 @@ func (n *Recorder) Emit(r audit.Record) {
 	n.all = append(n.all, r)
 }
 
-// Take returns the records emitted since the last call. It validates each against the schema, after adding
-// the fields that a journal would.
+// Take returns the records emitted since the last call. It validates each against the
+// schema, after adding the fields that a journal would.
 func (n *Recorder) Take(t testing.TB) []audit.Record {
 	t.Helper()
 	n.mu.Lock()

@@ -283,7 +283,8 @@ func TestLargeCalls(t *testing.T) {
 func TestCanceledCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		// Under 50 ms, after which the Client would send the queued calls in a third round trip.
+		// Under 50 ms, after which the Client would send the queued calls in a third round
+		// trip.
 		const timeout = 40 * time.Millisecond
 		c, network := newClient(t, nil)
 		canceled, cancel := context.WithCancel(t.Context())

@@ -246,7 +246,8 @@ func TestDNSFailover(t *testing.T) {
 			// Stop once the new primary has accepted 10 consecutive writes.
 			const enough = 10
 			for written := 0; written < enough && ctx.Err() == nil; {
-				// Read before each write, as Signet does when it checks and then commits a refresh.
+				// Read before each write, as Signet does when it checks and then commits a
+				// refresh.
 				_ = c.Process(ctx, redis.NewStringCmd(ctx, "get", "key"))
 				write := redis.NewStatusCmd(ctx, "set", fmt.Sprint(i), "x")
 				if err := c.Process(ctx, write); err != nil {

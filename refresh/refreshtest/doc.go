@@ -1,5 +1,5 @@
-// Package refreshtest is the conformance suite for refresh.Store. It runs against any Redis that a
-// Harness provides:
+// Package refreshtest is the conformance suite for refresh.Store. It runs against any Redis
+// that a Harness provides:
 //
 //	refreshtest.Run(t, func(t *testing.T) refreshtest.Harness { ... })
 //

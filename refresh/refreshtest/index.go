@@ -90,8 +90,8 @@ func listsBySubject(f *fixture) {
 	f.wantListed(alice, []string{sids[0], sids[2]})
 }
 
-// RevokeAll revokes and counts a subject's active sessions. Other subjects are unaffected, and the
-// subject can log in again immediately.
+// RevokeAll revokes and counts a subject's active sessions. Other subjects are unaffected,
+// and the subject can log in again immediately.
 func revokesBySubject(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	const sessions = 510 // more than one batch
@@ -124,7 +124,8 @@ func revokesWithoutKeys(f *fixture) {
 	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
-// beforeStoring calls do during the next login, between writing the index entries and the record.
+// beforeStoring calls do during the next login, between writing the index entries and the
+// record.
 func (f *fixture) beforeStoring(do func()) {
 	const keyArg = 3 // in "EVALSHA digest numkeys key ..."
 	f.hooks.intercept("", func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
@@ -196,8 +197,8 @@ func indexIsPruned(f *fixture) {
 	}
 }
 
-// List removes old entries that have no record. It keeps recent ones, whose logins may still be in
-// progress, and a later login removes those once they have aged.
+// List removes old entries that have no record. It keeps recent ones, whose logins may
+// still be in progress, and a later login removes those once they have aged.
 func indexDropsOrphans(f *fixture) {
 	const idle = 5 * time.Minute
 	f.configure(func(c *refresh.Config) { c.Idle = idle })
@@ -231,8 +232,8 @@ func indexDropsOrphans(f *fixture) {
 	f.wantListed(alice, kept)
 }
 
-// An attacker with write access to Redis adds Alice's sid, malformed sids and a sid with no record
-// to Bob's index, all with impossible scores. Neither Bob nor Alice may be affected.
+// An attacker with write access to Redis adds Alice's sid, malformed sids and a sid with no
+// record to Bob's index, all with impossible scores. Neither Bob nor Alice may be affected.
 func forgedEntries(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	aliceTokens, aliceSIDs := f.login(alice, 1)

@@ -4,7 +4,8 @@ import (
 	"signet/refresh"
 )
 
-// keyTests cover rotating and retiring the MAC key, which authenticates both tokens and records.
+// keyTests cover rotating and retiring the MAC key, which authenticates both tokens and
+// records.
 var keyTests = map[string]func(*fixture){
 	"KeyRotationKeepsSessions":             keyRotation,
 	"KeyRetirementInvalidatesIdleSessions": keyRetirement,
@@ -86,8 +87,8 @@ func replicaWithOlderKey(f *fixture) {
 	f.wantRejected(token, refresh.CauseRetiredKey)
 }
 
-// laggingKeys simulates a replica that has not seen a rotation. It can verify every version, but
-// mints with an older one.
+// laggingKeys simulates a replica that has not seen a rotation. It can verify every
+// version, but mints with an older one.
 type laggingKeys struct {
 	*Keys
 	current *Keys

@@ -8,8 +8,8 @@ import (
 	"signet/refresh"
 )
 
-// lateTests cover clients that may retry hours later. Before SessionPolicy.LostAfter, a retry gets
-// the same token. Afterwards it gets a replacement for the token presumed lost.
+// lateTests cover clients that may retry hours later. Before SessionPolicy.LostAfter, a
+// retry gets the same token. Afterwards it gets a replacement for the token presumed lost.
 var lateTests = map[string]func(*fixture){
 	"LateRetryReplacesToken":        lateRetryReplacesToken,
 	"LateRetriesShareOneSuccessor":  lateRetriesShareOneSuccessor,
@@ -74,8 +74,8 @@ func lateRetryReplacesToken(f *fixture) {
 	f.wantActive(session.SID)
 }
 
-// Browser tabs that refresh together get the same token, even after a lost response, when one tab
-// presents the old token and another the supposedly lost one.
+// Browser tabs that refresh together get the same token, even after a lost response, when
+// one tab presents the old token and another the supposedly lost one.
 func lateRetriesShareOneSuccessor(f *fixture) {
 	f.useLatePolicy()
 	token, _ := f.create()
@@ -100,8 +100,9 @@ func lateRetriesShareOneSuccessor(f *fixture) {
 	f.mustRefresh(next)
 }
 
-// An attacker's replay of a used token looks like a late retry and succeeds. But it replaces the
-// owner's token, so the owner's next refresh is reuse and revokes the session for both.
+// An attacker's replay of a used token looks like a late retry and succeeds. But it
+// replaces the owner's token, so the owner's next refresh is reuse and revokes the session
+// for both.
 func lateTwoHolders(f *fixture) {
 	f.useLatePolicy()
 	stolen, session := f.create()
@@ -116,8 +117,9 @@ func lateTwoHolders(f *fixture) {
 	f.wantRejected(attackerToken, refresh.CauseRevoked)
 }
 
-// Shortly after a refresh, any of the five tokens before the last used one may be a delayed request,
-// and gets ErrSuperseded. An older token is reuse, as are those five once LostAfter has passed.
+// Shortly after a refresh, any of the five tokens before the last used one may be a delayed
+// request, and gets ErrSuperseded. An older token is reuse, as are those five once
+// LostAfter has passed.
 func lateSlowRequest(f *fixture) {
 	f.useLatePolicy()
 	const (
@@ -158,8 +160,9 @@ func lateGraceExpires(f *fixture) {
 	f.wantEnded(session.SID)
 }
 
-// The response to a late retry is lost too, and then the operator removes the long grace period, as
-// the manual requires before a rollback. A retry within the normal grace period gets the same token.
+// The response to a late retry is lost too, and then the operator removes the long grace
+// period, as the manual requires before a rollback. A retry within the normal grace period
+// gets the same token.
 func lateGraceIsRemoved(f *fixture) {
 	f.useLatePolicy()
 	token, session := f.create()
@@ -175,8 +178,8 @@ func lateGraceIsRemoved(f *fixture) {
 	f.wantEnded(session.SID)
 }
 
-// A client that never stores its new tokens can refresh with the same one 255 times, after which it
-// is reuse.
+// A client that never stores its new tokens can refresh with the same one 255 times, after
+// which it is reuse.
 //
 // The limit exists because replicas before 0.4.0 write random bytes where the record holds the
 // parent generation, and the script recognizes those by a gap of more than 255.
@@ -191,8 +194,8 @@ func lateRetriesAreLimited(f *fixture) {
 	f.wantEnded(session.SID)
 }
 
-// Replicas before 0.4.0 write random bytes in place of the parent generation. Early and late retries
-// must still work after such a replica has refreshed the session.
+// Replicas before 0.4.0 write random bytes in place of the parent generation. Early and
+// late retries must still work after such a replica has refreshed the session.
 func lateAfterOldReplica(f *fixture) {
 	f.useLatePolicy()
 	// Offset and length of the attempt ID, which ends with the parent generation.
@@ -257,8 +260,8 @@ func latePolicyIsPerClient(f *fixture) {
 	f.wantRejected(otherToken, refresh.CauseReuse)
 }
 
-// If two other refreshes complete between a check and its commit, the commit returns ErrSuperseded
-// and the newest token remains valid.
+// If two other refreshes complete between a check and its commit, the commit returns
+// ErrSuperseded and the newest token remains valid.
 func lateCommitAfterNewerRefreshes(f *fixture) {
 	f.useLatePolicy()
 	token, session := f.create()

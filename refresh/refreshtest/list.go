@@ -189,8 +189,8 @@ func listReturnsAllFields(f *fixture) {
 	}
 }
 
-// With a limit of 2, one call examines only 20 entries, so 30 revoked sessions leave the first page
-// empty. The older, active session must appear on a later page.
+// With a limit of 2, one call examines only 20 entries, so 30 revoked sessions leave the
+// first page empty. The older, active session must appear on a later page.
 func listSkipsEnded(f *fixture) {
 	alice := f.uniqueName("alice")
 	_, first := f.login(alice, 1)
@@ -206,8 +206,8 @@ func listSkipsEnded(f *fixture) {
 	}
 }
 
-// An entry with an impossible score must not keep List from terminating or from listing the other
-// sessions exactly once.
+// An entry with an impossible score must not keep List from terminating or from listing the
+// other sessions exactly once.
 func listSkipsForgedScores(f *fixture) {
 	for _, score := range []float64{math.Inf(-1), -1e300, -1.5, 1.5, 1e300, math.Inf(1)} {
 		alice := f.uniqueName("alice")

@@ -38,8 +38,8 @@ func (f *fixture) isActive(token string) bool {
 	return err == nil
 }
 
-// Ending one login leaves others alone. Ending all of a user's logins, even repeatedly, does not
-// affect a later one.
+// Ending one login leaves others alone. Ending all of a user's logins, even repeatedly,
+// does not affect a later one.
 func logoutRevokesSessions(f *fixture) {
 	first, second, user := f.uniqueName("first"), f.uniqueName("second"), f.uniqueName("user")
 	signedAt := f.serverNow().Truncate(time.Second)
@@ -74,7 +74,8 @@ func logoutPrecedesSession(f *fixture) {
 	}
 }
 
-// RevokeAll invalidates the subject's earlier IdP tokens for as long as they could be presented.
+// RevokeAll invalidates the subject's earlier IdP tokens for as long as they could be
+// presented.
 func revokeAllEndsLogin(f *fixture) {
 	if !f.harness.HasFakeClock {
 		return

@@ -34,7 +34,8 @@ func revokeByForeignClient(f *fixture) {
 	f.mustRefresh(token)
 }
 
-// Revocation is idempotent. The tombstone is smaller than the record, and a refresh leaves it alone.
+// Revocation is idempotent. The tombstone is smaller than the record, and a refresh leaves
+// it alone.
 func revokeIsIdempotent(f *fixture) {
 	token, session := f.create()
 	record := f.readRecord(f.t, session.SID)
@@ -56,7 +57,8 @@ func revokeIsIdempotent(f *fixture) {
 	}
 }
 
-// Revoking a malformed sid succeeds without contacting Redis. Revoking an unknown one succeeds too.
+// Revoking a malformed sid succeeds without contacting Redis. Revoking an unknown one
+// succeeds too.
 func revokeInvalidSIDs(f *fixture) {
 	before := f.hooks.count()
 	for _, sid := range []string{"", "x", "../../../../../../..", "0123456789012345678901234567890", "012345678901234567890*", "0123456789\r\n9012345678"} {

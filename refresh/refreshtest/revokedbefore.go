@@ -71,8 +71,9 @@ func (f *fixture) revokeAll(o refresh.Owner, want int) {
 	}
 }
 
-// In a cluster, a failover can lose a session's index entries but not its record. The revoked-before
-// time must still apply. RevokeAll cannot find the record, so the next refresh writes the tombstone.
+// In a cluster, a failover can lose a session's index entries but not its record. The
+// revoked-before time must still apply. RevokeAll cannot find the record, so the next
+// refresh writes the tombstone.
 func coversUnindexedSessions(f *fixture) {
 	for i := range ownerKinds {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -94,8 +95,8 @@ func (f *fixture) hasTombstone(sid string) bool {
 	return strings.HasPrefix(f.readRecord(f.t, sid), "1r")
 }
 
-// A session stays revoked even if a failover restores its old record, and the subject can log in
-// again immediately.
+// A session stays revoked even if a failover restores its old record, and the subject can
+// log in again immediately.
 func survivesRollback(f *fixture) {
 	for i := range ownerKinds {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -119,8 +120,8 @@ func survivesRollback(f *fixture) {
 	}
 }
 
-// Sessionless access tokens are denied up to Config.ClockSkew past the revoked-before time, since
-// the issuing host's clock may be ahead.
+// Sessionless access tokens are denied up to Config.ClockSkew past the revoked-before time,
+// since the issuing host's clock may be ahead.
 func deniesAccessTokens(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
@@ -143,8 +144,9 @@ func exchangedAt(iat time.Time, session refresh.Session, clientID string) refres
 	return refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: clientID, IssuedAt: iat.Truncate(time.Second)}
 }
 
-// Revoking client "shop", for one user or all, denies the tokens it obtained by exchange. The users
-// stay logged in at "web", and shop's later tokens for the same sessions are accepted.
+// Revoking client "shop", for one user or all, denies the tokens it obtained by exchange.
+// The users stay logged in at "web", and shop's later tokens for the same sessions are
+// accepted.
 func revokesExchangingClient(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
@@ -164,8 +166,8 @@ func revokesExchangingClient(f *fixture) {
 	}
 }
 
-// After a user logs out everywhere and back in, exchanged tokens are accepted immediately for the new
-// session and never for the old one.
+// After a user logs out everywhere and back in, exchanged tokens are accepted immediately
+// for the new session and never for the old one.
 func revokesExchangedSubject(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.ClockSkew = 5 * time.Second })
 	alice, web, shop := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("shop")
@@ -202,8 +204,9 @@ func sparesOtherOwners(f *fixture) {
 	}
 }
 
-// The revoked-before key must outlive a 72-hour session even after the configured lifetime drops to
-// one hour. Otherwise a failover that restores the record could reactivate the session.
+// The revoked-before key must outlive a 72-hour session even after the configured lifetime
+// drops to one hour. Otherwise a failover that restores the record could reactivate the
+// session.
 func outlivesSessions(f *fixture) {
 	owner := refresh.Owner{Subject: f.uniqueName("alice")}
 	_, long := f.loginAt(owner.Subject, client)
@@ -254,8 +257,8 @@ func revokedBeforeForged(f *fixture) {
 	}
 }
 
-// With too little time left to count, RevokeAll still revokes everything and reports an incomplete
-// count.
+// With too little time left to count, RevokeAll still revokes everything and reports an
+// incomplete count.
 func revokeAllNearDeadline(f *fixture) {
 	alice := f.uniqueName("alice")
 	owner := refresh.Owner{Subject: alice}
@@ -278,8 +281,8 @@ func revokeAllNearDeadline(f *fixture) {
 	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
-// Failing to read the records is not an error, since the sessions are already revoked, but the count
-// is incomplete.
+// Failing to read the records is not an error, since the sessions are already revoked, but
+// the count is incomplete.
 func revokeAllWithoutRecords(f *fixture) {
 	alice := f.uniqueName("alice")
 	owner := refresh.Owner{Subject: alice}
@@ -302,8 +305,8 @@ func revokeAllWithoutRecords(f *fixture) {
 // isEval matches every pipeline that reads or replaces records, since each contains an EVAL.
 func isEval(cmd redis.Cmder) bool { return cmd.Name() == "eval" }
 
-// Two refreshes write tombstones after RevokeAll sets the revoked-before time but before it counts.
-// It must still count all five sessions exactly once.
+// Two refreshes write tombstones after RevokeAll sets the revoked-before time but before it
+// counts. It must still count all five sessions exactly once.
 func revokeAllDuringRefreshes(f *fixture) {
 	alice := f.uniqueName("alice")
 	tokens, _ := f.login(alice, 5)
@@ -350,8 +353,8 @@ func revokeAllAfterFailedRead(f *fixture) {
 	f.revokeAll(refresh.Owner{Subject: alice}, 3)
 }
 
-// RevokeAll must find every session at "web" even if other entries are pruned while it pages through
-// an index dominated by sessions at "app".
+// RevokeAll must find every session at "web" even if other entries are pruned while it
+// pages through an index dominated by sessions at "app".
 func revokeAllWhileEntriesAreRemoved(f *fixture) {
 	const batchSize, atWeb = 500, 3
 	alice, web, app := f.uniqueName("alice"), f.uniqueName("web"), f.uniqueName("app")
@@ -390,11 +393,11 @@ func revokeChecksOwner(f *fixture) {
 	f.wantCause(err, refresh.CauseRevoked)
 }
 
-// Clock skew between cluster nodes, or a clock set back, can put a session's start in the future.
-// RevokeAll must cover that session too.
+// Clock skew between cluster nodes, or a clock set back, can put a session's start in the
+// future. RevokeAll must cover that session too.
 //
-// The test creates one by setting a future revoked-before time, which new sessions start after. It
-// blocks tombstones so that only the new revoked-before time can take effect.
+// The test creates one by setting a future revoked-before time, which new sessions start
+// after. It blocks tombstones so that only the new revoked-before time can take effect.
 func coversFutureSessions(f *fixture) {
 	for i := range ownerKinds {
 		for _, bySubject := range []bool{true, false} {
@@ -422,8 +425,8 @@ func coversFutureSessions(f *fixture) {
 	}
 }
 
-// Each revocation must cover the session just created, even when several logins and revocations fall
-// in the same millisecond.
+// Each revocation must cover the session just created, even when several logins and
+// revocations fall in the same millisecond.
 func revokeAllRepeatedly(f *fixture) {
 	owner := refresh.Owner{Subject: f.uniqueName("alice")}
 	for range 20 {

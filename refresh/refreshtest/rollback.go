@@ -6,7 +6,8 @@ import (
 	"signet/refresh"
 )
 
-// rollbackTests cover records that have reverted to an older generation than the client's token.
+// rollbackTests cover records that have reverted to an older generation than the client's
+// token.
 var rollbackTests = map[string]func(*fixture){
 	"RollsForwardAfterFailover": rollsForward,
 	"RejectsAfterRestore":       rejectsAfterRestore,
@@ -14,8 +15,8 @@ var rollbackTests = map[string]func(*fixture){
 	"RetriesLostRefresh":        retriesLostRefresh,
 }
 
-// rollBack creates a session, refreshes it n times and restores its first record. It returns the
-// newest token and the sid.
+// rollBack creates a session, refreshes it n times and restores its first record. It
+// returns the newest token and the sid.
 func (f *fixture) rollBack(n int) (newest, sid string) {
 	f.t.Helper()
 	token, session := f.create()
@@ -52,8 +53,8 @@ func rollsForward(f *fixture) {
 	}
 }
 
-// A gap of more than two generations suggests a restore from backup rather than a failover, so the
-// session is revoked and the event reported.
+// A gap of more than two generations suggests a restore from backup rather than a failover,
+// so the session is revoked and the event reported.
 func rejectsAfterRestore(f *fixture) {
 	for _, lost := range []int{3, 7} {
 		token, sid := f.rollBack(lost)
@@ -77,8 +78,8 @@ func acceptRollbackUntil(f *fixture) {
 	f.wantRejected(token, refresh.CauseRolledBack)
 }
 
-// If the client loses a response and Redis loses the same refresh, the retry looks like an ordinary
-// refresh and yields the same token.
+// If the client loses a response and Redis loses the same refresh, the retry looks like an
+// ordinary refresh and yields the same token.
 func retriesLostRefresh(f *fixture) {
 	token, session := f.create()
 	before := f.readRecord(f.t, session.SID)

@@ -73,8 +73,8 @@ func (f *fixture) storedStrings(session refresh.Session) []string {
 	return append(members, index, recordKey(session.SID), f.readRecord(f.t, session.SID))
 }
 
-// Read access to Redis must not yield a token. Stored data contains no secret part of one, and no
-// substring works as a token, whether used as is, prefixed or base64-encoded.
+// Read access to Redis must not yield a token. Stored data contains no secret part of one,
+// and no substring works as a token, whether used as is, prefixed or base64-encoded.
 func redisContainsNoToken(f *fixture) {
 	session := newSession()
 	session.Subject = f.uniqueName("alice")
@@ -165,8 +165,8 @@ func memoryDoesNotGrow(f *fixture) {
 	}
 }
 
-// bytesOf returns the memory used by a session's record and its share of both indexes. Without MEMORY
-// USAGE, it falls back to the length of the keys and values.
+// bytesOf returns the memory used by a session's record and its share of both indexes.
+// Without MEMORY USAGE, it falls back to the length of the keys and values.
 func (f *fixture) bytesOf(session refresh.Session) int64 {
 	f.t.Helper()
 	if !f.harness.Memory {

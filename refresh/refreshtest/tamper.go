@@ -21,10 +21,12 @@ var tamperTests = map[string]func(*fixture){
 	"ChangedBeforeEachStep":     changedBeforeEachStep,
 }
 
-// Flipping any byte covered by the record MAC must get the token rejected. After flipping any other
-// byte the refresh may go either way, but if it succeeds it must return the same session.
+// Flipping any byte covered by the record MAC must get the token rejected. After flipping
+// any other byte the refresh may go either way, but if it succeeds it must return the same
+// session.
 func tamperedBytes(f *fixture) {
-	// Field offsets. The MAC protects the absolute expiry and everything from its key version on.
+	// Field offsets. The MAC protects the absolute expiry and everything from its key
+	// version on.
 	const (
 		absoluteExpiry      = 36
 		afterAbsoluteExpiry = 42
@@ -49,8 +51,8 @@ func tamperedBytes(f *fixture) {
 			case !errors.Is(err, refresh.ErrInvalid):
 				f.t.Fatalf("byte %d changed: got %v, want ErrInvalid", i, err)
 			case i >= mac:
-				// The cause is only predictable for the MAC and body. A changed key version, for example, may
-				// look retired.
+				// The cause is only predictable for the MAC and body. A changed key
+				// version, for example, may look retired.
 				f.wantCause(err, refresh.CauseTampered)
 				f.wantEvents(refresh.EventTampered)
 				f.wantEnded(session.SID)
@@ -61,8 +63,8 @@ func tamperedBytes(f *fixture) {
 	f.mustRefresh(tokens[2])
 }
 
-// Each step must reject, with the same cause, a record that was modified or deleted just before it.
-// The event must not include data from the untrusted record.
+// Each step must reject, with the same cause, a record that was modified or deleted just
+// before it. The event must not include data from the untrusted record.
 func changedBeforeEachStep(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.Grace = 0 })
 	for mode, presented := range map[string]uint32{"check": 2, "commit": 2, "end": 1} {
@@ -92,8 +94,9 @@ func changedBeforeEachStep(f *fixture) {
 	}
 }
 
-// recordHeader returns a record header that expires far in the future. firstBytes holds the format
-// and status. idleExpiry is the first byte of the idle expiry; that of the absolute expiry is 2.
+// recordHeader returns a record header that expires far in the future. firstBytes holds the
+// format and status. idleExpiry is the first byte of the idle expiry; that of the absolute
+// expiry is 2.
 func recordHeader(firstBytes, idleExpiry string) string {
 	const (
 		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is the MAC key's
@@ -106,8 +109,8 @@ func recordHeader(firstBytes, idleExpiry string) string {
 	return firstBytes + generation + version + attempt + rotatedAt + idleExpiry + rest + absoluteExpiry + repeats + version
 }
 
-// invalidValues returns named functions that each store, under a given key, something that is neither
-// a valid record nor a valid index.
+// invalidValues returns named functions that each store, under a given key, something that
+// is neither a valid record nor a valid index.
 func (f *fixture) invalidValues() map[string]func(key string) error {
 	ctx := f.ctx()
 	r := f.harness.Redis
@@ -129,8 +132,8 @@ func (f *fixture) invalidValues() map[string]func(key string) error {
 	}
 }
 
-// If a record is replaced by garbage, each use of its tokens is rejected and reported. Listing still
-// works, and the session can be revoked.
+// If a record is replaced by garbage, each use of its tokens is rejected and reported.
+// Listing still works, and the session can be revoked.
 func tamperedRecordValue(f *fixture) {
 	for name, write := range f.invalidValues() {
 		tokens, session := f.generations(2)
@@ -156,8 +159,9 @@ func tamperedRecordValue(f *fixture) {
 	}
 }
 
-// If an index is replaced by garbage, its owner's logins and listings fail with ErrUnavailable until
-// the key is deleted. Existing sessions stay active, and RevokeAll can still revoke them.
+// If an index is replaced by garbage, its owner's logins and listings fail with
+// ErrUnavailable until the key is deleted. Existing sessions stay active, and RevokeAll can
+// still revoke them.
 func tamperedIndexValue(f *fixture) {
 	for name, write := range f.invalidValues() {
 		token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
@@ -182,8 +186,9 @@ func tamperedIndexValue(f *fixture) {
 			f.loginAt(session.Subject, session.ClientID) // works again
 		}
 
-		// Corrupt the subject's index again, by renaming because some writers fail on an existing key.
-		// RevokeAll revokes the session but counts 0, since it cannot read the index.
+		// Corrupt the subject's index again, by renaming because some writers fail on an
+		// existing key. RevokeAll revokes the session but counts 0, since it cannot read
+		// the index.
 		index := subjectIndex(session.Subject)
 		if err := write(index + "x"); err != nil {
 			f.t.Fatalf("writing %s: %v", name, err)
@@ -194,7 +199,8 @@ func tamperedIndexValue(f *fixture) {
 	}
 }
 
-// A session with a truncated record, whose client is therefore unknown, can still be revoked by token.
+// A session with a truncated record, whose client is therefore unknown, can still be
+// revoked by token.
 func tamperedIsRevocable(f *fixture) {
 	token, session := f.create()
 	record := f.readRecord(f.t, session.SID)
@@ -206,8 +212,8 @@ func tamperedIsRevocable(f *fixture) {
 	f.wantRejected(token, refresh.CauseRevoked)
 }
 
-// An attacker who copies an administrator's record over their own must not gain the administrator's
-// permissions.
+// An attacker who copies an administrator's record over their own must not gain the
+// administrator's permissions.
 func movedRecord(f *fixture) {
 	token, session := f.create()
 	_, adminSession := f.loginAt("user:admin", client)
