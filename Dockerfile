@@ -2,12 +2,12 @@
 #
 #   docker build -t signet --build-arg COMMIT=$(git rev-parse --short=12 HEAD) .
 #
-# Plain Dockerfile syntax, so that builders without BuildKit do too. A machine
-# that can pull no golang image builds the same image with `make images`.
+# This file needs no BuildKit. On a machine that cannot pull the golang image, use
+# `make images` instead.
 ARG GO_VERSION=1.26.11
 FROM golang:${GO_VERSION} AS build
 WORKDIR /src
-# The modules first: they change seldom, so this layer is mostly cached.
+# Dependencies rarely change, so download them in a layer that stays cached.
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
@@ -23,13 +23,13 @@ LABEL org.opencontainers.image.title=signet \
       org.opencontainers.image.version=0.8.0 \
       org.opencontainers.image.revision=$COMMIT
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
-# Whole trees: COPY keeps the modes of what is in a directory, not its own.
+# Copy whole trees, because COPY preserves the modes of a directory's contents but not its own.
 COPY --from=build /out/root /
-# A fresh named volume takes owner and mode from the directory that it is mounted
-# on: /credentials lets `signet vault init` write there, and `signet serve` read.
+# A new named volume inherits the owner and mode of its mount point, so `signet vault init`
+# can write to /credentials and `signet serve` can read it.
 COPY --from=build --chown=65532:65532 /out/user /
 COPY --from=build /out/signet /signet
-# Numeric, so that Kubernetes' runAsNonRoot can tell; no such name is needed.
+# A numeric user lets Kubernetes verify runAsNonRoot.
 USER 65532:65532
 EXPOSE 8080 9090
 ENTRYPOINT ["/signet"]
