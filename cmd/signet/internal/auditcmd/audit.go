@@ -16,13 +16,13 @@ import (
 	"signet/config"
 )
 
-// New returns the command `signet audit`.
+// New returns the `signet audit` command.
 func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
-		Short: "Follow tokens into Vault's audit log, compare both, and add them up",
-		Long: `Read Vault's audit log and Signet's issuance records: files, plain or gzip, in
-any order. Nothing is changed, neither in Vault nor in the files.`,
+		Short: "Trace tokens, reconcile the logs and write audit reports",
+		Long: `Analyze Vault's audit log and Signet's issuance records. Files can be plain or
+		gzipped, and can be given in any order. These commands change neither Vault nor the logs.`,
 		Example: `  signet audit trace - --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit report --config signet.yaml --vault-log /var/log/vault/audit.log --records issuance.jsonl --out report.html`,
@@ -31,7 +31,7 @@ any order. Nothing is changed, neither in Vault nor in the files.`,
 	return cmd
 }
 
-// hashTimeout is how long one call of sys/audit-hash may take.
+// hashTimeout bounds one call to sys/audit-hash.
 const hashTimeout = 30 * time.Second
 
 type auditSources struct {
@@ -41,19 +41,19 @@ type auditSources struct {
 
 func (s *auditSources) add(flags *pflag.FlagSet) {
 	cli.AddConfigFlag(flags, &s.configPath)
-	flags.StringArrayVar(&s.records, "records", nil, "a file of issuance records; may be repeated (default: where audit.file writes them, rotated ones too)")
-	flags.StringArrayVar(&s.vaultLogs, "vault-log", nil, "a file of Vault's audit log; may be repeated")
+	flags.StringArrayVar(&s.records, "records", nil, "issuance records file (repeatable; default: audit.file and its rotated files)")
+	flags.StringArrayVar(&s.vaultLogs, "vault-log", nil, "Vault audit log file (repeatable)")
 }
 
 func (s *auditSources) needRecords(a config.Audit) error {
 	s.findRecords(a)
 	if len(s.records) == 0 {
-		return cli.Usagef("name the issuance records: --records FILE. The configuration has no audit.file, or there is no such file here: the records went to standard output, or are on another host")
+		return cli.Usagef("specify the issuance records with --records FILE: audit.file is not set or does not exist here, so the records went to stdout or are on another host")
 	}
 	return nil
 }
 
-// findRecords finds the files of issuance records beside audit.file, if --records was not given.
+// findRecords defaults --records to audit.file and its rotated files.
 func (s *auditSources) findRecords(a config.Audit) {
 	if len(s.records) == 0 && a.File != "" {
 		s.records = records.Files(a.File)
@@ -77,26 +77,26 @@ func (s *auditSources) bothStdin() bool {
 	return slices.Contains(s.records, logscan.Stdin) && slices.Contains(s.vaultLogs, logscan.Stdin)
 }
 
-// matching returns the files that the values of a flag name. A value is a path, - for standard input, or a pattern.
+// expandGlobs resolves a flag's values, each of which is a path, a glob pattern or - for stdin.
 func matching(flag string, values []string) ([]string, error) {
 	var files []string
 	for _, value := range values {
 		_, missing := os.Lstat(value)
-		isPattern := missing != nil && strings.ContainsAny(value, "*?[") // an existing file may have such a name
+		isPattern := missing != nil && strings.ContainsAny(value, "*?[") // an existing file name is taken literally
 		if !isPattern {
 			files = append(files, value)
 			continue
 		}
 		found, err := filepath.Glob(value)
 		if err != nil || len(found) == 0 {
-			return nil, cli.Usagef("--%s %s: there is no such file", flag, value)
+			return nil, cli.Usagef("--%s %s: no matching files", flag, value)
 		}
 		files = append(files, found...)
 	}
 	return files, nil
 }
 
-// timeSpan returns the times of --since and --until. A flag that was not given means no bound.
+// timeSpan parses --since and --until. An omitted flag leaves that side unbounded.
 func timeSpan(since, until string) (span logscan.Span, err error) {
 	span.From, err = timeFlag("since", since)
 	if err != nil {
@@ -113,7 +113,7 @@ func timeSpan(since, until string) (span logscan.Span, err error) {
 	return span, nil
 }
 
-// timeHelp says which texts timeFlag understands.
+// timeHelp lists the formats that timeFlag accepts.
 const timeHelp = "RFC 3339, a date, yesterday or today"
 
 func timeFlag(name, text string) (time.Time, error) {
@@ -131,12 +131,12 @@ func timeFlag(name, text string) (time.Time, error) {
 		t, err = time.Parse(time.DateOnly, text)
 	}
 	if err != nil {
-		return t, cli.Usagef("--%s %s: write a time such as 2026-11-27T12:00:00Z, or a date, yesterday or today, which are their midnights in UTC", name, text)
+		return t, cli.Usagef("--%s %s: use a time such as 2026-11-27T12:00:00Z, or a date, yesterday or today for midnight UTC", name, text)
 	}
 	return t, nil
 }
 
-// name is what the lines about the progress call the log.
+// logSource returns a source that reports its progress under name.
 func logSource(cmd *cobra.Command, paths []string, name string, status *cli.Progress) logscan.Source {
 	return logscan.Source{Paths: paths, Stdin: cmd.InOrStdin(), Progress: func(done, total int64) {
 		if total > 0 {

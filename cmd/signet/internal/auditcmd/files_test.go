@@ -42,7 +42,7 @@ func TestReportOutSparesConfigurationAndRecords(t *testing.T) {
 		clitest.WantContains(t, report(clitest.ExitUsage, "--out", out), want)
 	}
 	for _, format := range []string{formatHTML, formatJSON, formatCSV, formatHTML} { // each replaces the one before
-		report(0, "--format", format, "--out", "report")
+		report(clitest.ExitOK, "--format", format, "--out", "report")
 	}
 }
 
@@ -51,11 +51,11 @@ func TestOversizedFlagFiles(t *testing.T) {
 	if err := os.Truncate(huge, 8<<30); err != nil { // sparse
 		t.Fatal(err)
 	}
-	_, stderr := newAuditFixture(t, clearLog).reconcile(1, "--accept", huge)
+	_, stderr := newAuditFixture(t, clearLog).reconcile(clitest.ExitFailed, "--accept", huge)
 	clitest.WantContains(t, stderr, "--accept "+huge, "the limit is 64 MiB")
 
 	f := newTraceFixture(t, clearLog)
-	_, stderr = f.trace(1, f.token, "-", "--vault-log", f.logPath, "--jwks", huge)
+	_, stderr = f.trace(clitest.ExitFailed, f.token, "-", "--vault-log", f.logPath, "--jwks", huge)
 	clitest.WantContains(t, stderr, "--jwks "+huge, "the limit is 1 MiB")
 }
 
@@ -67,8 +67,8 @@ func TestFindingDatedYear9999IsPrinted(t *testing.T) {
 	f.now = now
 	f.signUndeclared("second")
 	f.issue(5)
-	stdout, _ := f.reconcile(3)
+	stdout, _ := f.reconcile(clitest.ExitFound)
 	clitest.WantContains(t, stdout, "undeclared_signature: 2")
-	f.reconcile(3, "-o", "json")
-	signet.Run(t, 3, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "report.html")
+	f.reconcile(clitest.ExitFound, "-o", "json")
+	signet.Run(t, clitest.ExitFound, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "report.html")
 }

@@ -10,8 +10,8 @@ import (
 	"signet/cmd/signet/internal/clitest"
 )
 
-// journalOf returns a log as journalctl -o json writes it without --all: with null in place of each text of more than
-// 4,096 bytes.
+// journalOf formats log like `journalctl -o json` without --all, which replaces messages over 4,096 bytes
+// with null.
 func journalOf(t *testing.T, log, unit string) string {
 	t.Helper()
 	var b strings.Builder
@@ -29,14 +29,14 @@ func journalOf(t *testing.T, log, unit string) string {
 	return b.String()
 }
 
-// TestJournalWithoutLongLines: a thief signs 100 times in one request, whose lines are so long that the journal's export
-// lacks them. Then nothing is proven. A long line of another program does no harm.
+// An attacker's batch of 100 signatures produces lines too long for the journal export, so the result must
+// be inconclusive. Another program's long lines do not matter.
 func TestJournalWithoutLongLines(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	honest := journalOf(t, f.vaultLog.String(), "vault.service") + journalOf(t, strings.Repeat("x", 5000)+"\n", "backup.service")
-	theft := vaultlogtest.Batch{Time: f.now, Key: "es", Version: 1, By: vaultlogtest.Login{Accessor: "thief", Address: "10.0.0.66"}}
+	theft := vaultlogtest.Batch{Time: f.now, Key: "es", Version: 1, By: vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66"}}
 	for range 100 {
-		theft.Items = append(theft.Items, vaultlogtest.Item{Input: "dGhpZWY=", Reference: "x"})
+		theft.Items = append(theft.Items, vaultlogtest.Item{Input: "Zm9yZ2Vk", Reference: "x"})
 	}
 	if err := f.log.Write(theft); err != nil {
 		t.Fatal(err)

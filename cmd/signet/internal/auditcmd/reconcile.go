@@ -35,32 +35,32 @@ type reconcileOptions struct {
 	all     bool
 }
 
-// comparisonOptions are the flags of every command that compares both logs.
+// comparisonOptions holds the flags shared by the commands that reconcile the logs.
 type comparisonOptions struct {
 	auditSources
 
 	since, until string
-	asked        logscan.Span // set from since and until, by timeSpan
+	asked        logscan.Span // parsed from since and until
 
-	device string   // whose log is compared
-	accept string   // a file of the ids of findings
-	roles  []string // by which Signet logs in, besides its own
+	device string   // audit device that wrote the log
+	accept string   // file of accepted finding IDs
+	roles  []string // additional Vault roles that Signet uses
 
-	replicas []string // nil = not known
-	seen     []string // logs of APIs and gateways
+	replicas []string // nil if unknown
+	seen     []string // API and gateway logs
 }
 
-// add leaves out --since and --until, which each command explains in its own words.
+// addFlags omits --since and --until, whose help differs between commands.
 func (o *comparisonOptions) add(flags *pflag.FlagSet) {
 	o.auditSources.add(flags)
-	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "the path of the audit device whose log it is")
-	flags.StringVar(&o.accept, "accept", "", "a file with the ids of findings that are in order")
-	flags.StringArrayVar(&o.roles, "role", nil, "a role in Vault by which Signet logs in, besides those of signet vault init and the configuration; may be repeated")
-	flags.StringArrayVar(&o.seen, "seen", nil, "a log of an API or a gateway with the tokens that it accepted, or their jti and kid; may be repeated")
-	flags.StringSliceVar(&o.replicas, "replicas", nil, "the names of all replicas that ran, with commas between them: nothing is proven while records of one are missing")
+	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
+	flags.StringVar(&o.accept, "accept", "", "file listing the IDs of approved findings")
+	flags.StringArrayVar(&o.roles, "role", nil, "additional Vault role that Signet uses, besides those from \"signet vault init\" and the configuration (repeatable)")
+	flags.StringArrayVar(&o.seen, "seen", nil, "API or gateway log that contains accepted tokens, or their jti and kid (repeatable)")
+	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any has no records")
 }
 
-// expandSeen replaces the patterns of --seen by files. These are read last, so a wrong name is refused here.
+// expandSeen expands the patterns in --seen. It checks the files now because they are read last.
 func (o *comparisonOptions) expandSeen() (err error) {
 	o.seen, err = matching("seen", o.seen)
 	if err != nil {
@@ -70,7 +70,7 @@ func (o *comparisonOptions) expandSeen() (err error) {
 		_, missing := os.Stat(path)
 		switch {
 		case path == logscan.Stdin && o.anyStdin():
-			return cli.Usagef("- is given for --seen and for another log: only one of them can be standard input")
+			return cli.Usagef("--seen and another log are both -, but only one of them can be stdin")
 		case path != logscan.Stdin && missing != nil:
 			return cli.Usagef("--seen %s: %v", path, errors.Unwrap(missing))
 		}
@@ -83,47 +83,44 @@ func newAuditReconcileCommand() *cobra.Command {
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:   "reconcile --config FILE --vault-log FILE [--records FILE]",
-		Short: "Compare the issuance records with Vault's audit log, signature by signature",
-		Long: `Compare the issuance records of all replicas with Vault's audit log, by one rule:
-every request to Vault that touches Signet's keys or rights belongs to a record, or it
-is a finding. The output says which login did what, from where, when and how often.
+		Short: "Reconcile the issuance records with Vault's audit log",
+		Long: `Reconcile the issuance records of all replicas with Vault's audit log. Every Vault
+		request that involves Signet's keys or permissions must match a record; any other request
+		is a finding. The output shows who did what, from where, when and how often.
 
-So the command finds signatures that no replica asked for, exports, backups and other
-uses of a key, keys that were loosened, tokens with Signet's rights, and policies,
-roles, mounts and audit devices that differ from what signet vault init makes. If
-Signet logs in by a role of your own, name it with --role.
+		Findings include signatures that no replica requested; exports, backups and other uses of
+		a key; weakened key settings; Vault tokens with Signet's permissions; and policies, roles,
+		mounts and audit devices that differ from what "signet vault init" creates. If Signet uses
+		a custom Vault role, pass it with --role.
 
-No log of Vault shows what was signed outside it. With --seen, the command reads what
-your APIs and gateways logged, and finds the tokens that no record has. It takes whole
-tokens, jti=ID and kid=ID in text or JSON, columns of these names in CSV, and lists of
-one jti a line. It skips tokens with another issuer's kid, or without a kid and with
-another issuer's iss. A non-empty file in which no token is recognized makes the result
-inconclusive.
+		Vault's log cannot show tokens that were signed outside Vault. To find those, pass your
+		API and gateway logs with --seen, which reports tokens that have no issuance record. It
+		recognizes whole tokens, jti=ID and kid=ID in text or JSON, CSV columns with those names,
+		and lists with one jti per line. It skips tokens that have another issuer's kid, or no kid
+		and another issuer's iss. A non-empty file with no recognizable token makes the result
+		inconclusive.
 
-Files may be plain or gzip, may have the newest line first, and may be as a
-container runtime, syslog or a terminal kept them. Give the logs of all nodes of a
-cluster, and rotated files in any order. The file name - stands for standard input,
-and a pattern in quotes for all files that it matches.
+		Files can be plain or gzipped, in either time order, and as captured by a container
+		runtime, syslog or a terminal. Pass the logs of all Vault nodes, including rotated files,
+		in any order. Use - for stdin, or a quoted glob pattern for several files.
 
-Memory does not grow with the files, but with --seen by 16 bytes for each issued token.
-Files that are not in the order of time are sorted in temporary files.
+		Memory use does not grow with the files, except for 16 bytes per issued token with --seen.
+		Files that are out of time order are sorted in temporary files.
 
-Signatures are compared without Vault. But some values are hashed in its log: policies,
-roles and mounts that were written, and in a hashed log the hashes in canaries. Only
-Vault can tell what they stand for, by calls of sys/audit-hash. The command uses your
-own Vault token (VAULT_TOKEN or ~/.vault-token), at VAULT_ADDR if that is set. The
-policy signet-auditor is enough. Each audit device hashes in its own way, so
---audit-device must name the device that wrote the log.
+		Comparing signatures does not require Vault. However, the log hashes some values: written
+		policies, roles and mounts, and, in a hashed log, the canary digests. To check these, the
+		command calls sys/audit-hash with your own Vault token (VAULT_TOKEN or ~/.vault-token), at
+		VAULT_ADDR if that is set. The signet-auditor policy is enough. Each audit device has its
+		own salt, so --audit-device must name the device that wrote the log.
 
-Exit code 0: everything is in order. 3: there are findings. 1: there is no finding,
-but not everything could be judged, or nothing could be compared. The command then
-says what is missing.
+		To approve an expected finding, add its ID to the --accept file, one per line, with a
+		reason after a comma, semicolon, tab or #. CSV saved by a spreadsheet works too. A line
+		"# accepted by NAME" records who approved the IDs below it, and the output shows both the
+		reason and the name. Use --all or -o json to see the IDs. They are Vault request IDs, or
+		stable IDs such as import:signet-es256 for findings that recur on every run.
 
-You can accept a finding that is in order: write its id into a file for --accept, one
-a line, with your reason after a comma, semicolon, tab or #. CSV saved by a spreadsheet
-works too. A line "# accepted by NAME" says who
-accepts the ids below it. The output repeats both. --all and -o json show the ids: those
-of Vault's requests, or such as import:signet-es256 for what every night would find.`,
+		Exit codes: 0 no findings, 3 findings, 1 inconclusive or nothing could be compared. With
+		code 1, the output explains what is missing.`,
 		Example: `  signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log
   signet audit reconcile --config signet.yaml --records 'records/*.gz' --vault-log 'vault/audit*' --since 2026-11-01T00:00:00Z -o json
   signet audit reconcile --config signet.yaml --vault-log audit.log --role billing-signet --accept accepted.txt
@@ -132,11 +129,11 @@ of Vault's requests, or such as import:signet-es256 for what every night would f
 	}
 	flags := cmd.Flags()
 	o.add(flags)
-	flags.StringVar(&o.since, "since", "", "judge nothing before this time: "+timeHelp)
-	flags.StringVar(&o.until, "until", "", "judge nothing after this time: "+timeHelp)
-	flags.DurationVar(&o.margin, "margin", 10*time.Second, "how far clocks may differ, and a request come after its record")
-	flags.StringVar(&o.tempDir, "temp-dir", "", "where files are sorted that are not in the order of time (default: the system's directory for temporary files); with it, pipes are copied there")
-	flags.BoolVar(&o.all, "all", false, "show every row, and every finding with its ids")
+	flags.StringVar(&o.since, "since", "", "ignore activity before this time: "+timeHelp)
+	flags.StringVar(&o.until, "until", "", "ignore activity after this time: "+timeHelp)
+	flags.DurationVar(&o.margin, "margin", 10*time.Second, "tolerance for clock skew and for the delay between a record and its request")
+	flags.StringVar(&o.tempDir, "temp-dir", "", "directory for sorting out-of-order files; if set, pipes are also copied there (default: the system's temporary directory)")
+	flags.BoolVar(&o.all, "all", false, "show every row, and every finding with its IDs")
 	format.AddFlags(cmd)
 	cli.RequireFlags(cmd, "vault-log")
 	return cmd
@@ -144,7 +141,7 @@ of Vault's requests, or such as import:signet-es256 for what every night would f
 
 func auditReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (err error) {
 	if o.margin <= 0 {
-		return cli.Usagef("--margin %s: use a time such as 10s", o.margin)
+		return cli.Usagef("--margin %s: use a positive duration, such as 10s", o.margin)
 	}
 	o.asked, err = timeSpan(o.since, o.until)
 	if err != nil {
@@ -154,7 +151,7 @@ func auditReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) 
 		return err
 	}
 	if o.bothStdin() {
-		return cli.Usagef("- is given for the records and for Vault's log: only one of them can be standard input")
+		return cli.Usagef("--records and --vault-log are both -, but only one of them can be stdin")
 	}
 	cfg, err := config.Load(o.configPath)
 	if err != nil {
@@ -173,7 +170,7 @@ func auditReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) 
 	if err != nil {
 		return err
 	}
-	limit := 100 // of rows in the timeline
+	limit := 100 // timeline rows
 	if o.all {
 		limit = math.MaxInt
 	}
@@ -183,11 +180,11 @@ func auditReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) 
 	return verdictError(result.Summary.Verdict)
 }
 
-// reconcileConfig expects the policies, roles and keys that `signet vault init` makes for cfg. Others are findings.
+// reconcileConfig expects the policies, roles and keys that `signet vault init` creates for cfg.
 func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Config) (*reconcile.Config, error) {
 	isEmpty := cmd.Flags().Changed("replicas") && len(o.replicas) == 0
 	if isEmpty || slices.Contains(o.replicas, "") {
-		return nil, cli.Usagef("--replicas has an empty name: write all names with commas between them, such as app1,app2")
+		return nil, cli.Usagef("--replicas has an empty name: use a comma-separated list, such as app1,app2")
 	}
 	if err := o.expandSeen(); err != nil {
 		return nil, err
@@ -226,31 +223,31 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Rules:      logmerge.Rules{Signet: cli.Version(cmd), Config: configFile(cfg), Accepted: acceptedFile},
 		Progress:   reconcileProgress(cmd.ErrOrStderr()),
 	}
-	if hasToken { // a log that is not hashed can be read without Vault
+	if hasToken { // an unhashed log needs no Vault
 		c.Vault = conn
 		c.Hasher = &audithash.Hasher{Vault: conn, Device: o.device}
 	}
 	return c, nil
 }
 
-// readAccepted reads the file of --accept. An empty path accepts nothing.
+// readAccepted reads the --accept file. An empty path accepts nothing.
 func readAccepted(path string) (accepted map[string]reconcile.Acceptance, file *logmerge.File, err error) {
 	if path == "" {
 		return nil, nil, nil
 	}
 	text, err := readFlagFile("accept", path, maxAcceptSize)
 	if err != nil {
-		return nil, nil, fmt.Errorf("reading what is accepted: %w", err)
+		return nil, nil, fmt.Errorf("reading accepted findings: %w", err)
 	}
 	if bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff")) {
-		return nil, nil, fmt.Errorf("reading what is accepted: %s is UTF-16, as PowerShell writes files: save it as UTF-8", path)
+		return nil, nil, fmt.Errorf("reading accepted findings: %s is UTF-16, which PowerShell writes by default: save it as UTF-8", path)
 	}
 	hash := sha256.Sum256(text)
 	return reconcile.ParseAccepted(string(text)), &logmerge.File{File: path, SHA256: hex.EncodeToString(hash[:])}, nil
 }
 
-// configFile returns the configuration's file, by which others can tell whether they have the same one; nil = there is
-// none.
+// configFile returns the configuration's path and hash, so that readers can compare it with their own.
+// It returns nil if there is no file.
 func configFile(cfg *config.Config) *logmerge.File {
 	if cfg.Path() == "" {
 		return nil
@@ -258,13 +255,12 @@ func configFile(cfg *config.Config) *logmerge.File {
 	return &logmerge.File{File: cfg.Path(), SHA256: cfg.SHA256()}
 }
 
-// reconcileProgress returns a function that prints how far a stage is, and how fast it runs. Stages may run at the same
-// time.
+// reconcileProgress returns a callback that prints each stage's progress and rate. Stages may overlap.
 func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	status := cli.Progress{Out: out}
 	type start struct {
 		at   time.Time
-		done int64 // before the stage was first reported
+		done int64 // progress at the first report
 	}
 	starts := map[reconcile.Stage]start{}
 	return func(stage reconcile.Stage, done, total int64) {
@@ -273,44 +269,43 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 			began = start{at: time.Now(), done: done}
 			starts[stage] = began
 		}
-		seconds := max(time.Since(began.at).Seconds(), 1e-3) // never 0, because it is a divisor
+		seconds := max(time.Since(began.at).Seconds(), 1e-3) // avoid dividing by zero
 		rate := float64(done-began.done) / seconds
-		speed := "" // the first report of a stage has none
+		speed := "" // unknown at the first report
 		switch {
 		case rate == 0:
 		case stage == reconcile.Hashing:
-			speed = fmt.Sprintf(" (%.0f a second)", rate)
+			speed = fmt.Sprintf(" (%.0f/s)", rate)
 		default:
-			speed = fmt.Sprintf(" (%.0f MB a second)", rate/(1<<20))
+			speed = fmt.Sprintf(" (%.0f MB/s)", rate/(1<<20))
 		}
 		switch {
 		case stage == reconcile.Hashing:
 			status.Printf("%s: %d%s", stage, done, speed)
 		case total > 0:
-			status.Printf("%s: %d %% of %d MB%s", stage, done*100/total, total>>20, speed)
+			status.Printf("%s: %d%% of %d MB%s", stage, done*100/total, total>>20, speed)
 		default:
 			status.Printf("%s: %d MB%s", stage, done>>20, speed)
 		}
 	}
 }
 
-// During the comparison the garbage collector runs more often than usual: most of the memory stays in use until the end,
-// and with Go's default, garbage could take as much memory again.
+// runComparison reconciles the logs with a more eager garbage collector. Most memory stays live until
+// the end, and with Go's default setting, garbage could double it.
 func runComparison(cmd *cobra.Command, c *reconcile.Config) (*reconcile.Result, error) {
-	before := debug.SetGCPercent(50) // Go's default is 100
+	before := debug.SetGCPercent(50) // the default is 100
 	defer debug.SetGCPercent(before)
 	result, err := reconcile.Run(cmd.Context(), *c)
 	if err != nil {
 		return nil, err
 	}
 	if len(c.Accepted) > 0 && result.Summary.Accepted == 0 && result.Summary.Total() > 0 {
-		cmd.PrintErrln("note: --accept: no line of the file is the id of a finding")
+		cmd.PrintErrln("note: no line in the --accept file matches a finding ID")
 	}
 	return result, nil
 }
 
-// verdictError returns the error with which a command ends after a comparison. The function run in main.go makes exit
-// code 3 of ErrFound, and 1 of any other.
+// verdictError maps a verdict to the error that yields its exit code.
 func verdictError(verdict reconcile.Verdict) error {
 	switch verdict {
 	case reconcile.Found:
@@ -322,4 +317,4 @@ func verdictError(verdict reconcile.Verdict) error {
 	return nil
 }
 
-var errNotProven = errors.New("not proven: not everything in Vault's log could be judged")
+var errNotProven = errors.New("inconclusive: not everything in Vault's log could be evaluated")

@@ -9,19 +9,19 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// writeComparison prints the findings and the summary. The timeline has at most limit rows. If all is set, each finding follows
-// with its request ids.
+// writeComparison prints up to limit timeline rows and the summary. If all is set, it also lists every
+// finding with its request IDs.
 func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
 	if len(r.Findings) > 0 {
 		rows := reconcile.Timeline(r.Findings)
-		t.Row("FIRST", "LAST", "COUNT", "LOGIN", "ADDRESS", "REQUEST OR RECORDS", "FOUND")
+		t.Row("FIRST", "LAST", "COUNT", "IDENTITY", "ADDRESS", "REQUEST OR RECORDS", "FINDING")
 		writeTimeline(t, rows, limit, false)
 		writeAdvice(t, &r.Summary, rows)
 	}
 	if len(r.Accepted) > 0 {
 		t.Row()
-		t.Row("Accepted, and so no findings:")
-		t.Row("FIRST", "LAST", "COUNT", "LOGIN", "ADDRESS", "REQUEST", "REASON", "FOUND")
+		t.Row("Accepted findings:")
+		t.Row("FIRST", "LAST", "COUNT", "IDENTITY", "ADDRESS", "REQUEST", "REASON", "FINDING")
 		writeTimeline(t, reconcile.Timeline(r.Accepted), limit, true)
 		t.Row()
 	}
@@ -31,7 +31,7 @@ func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
 	writeSummary(t, r)
 }
 
-// writeTimeline prints rows, and those of accepted findings with their reasons.
+// writeTimeline prints up to limit rows. Accepted findings get an extra column for the reason.
 func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted bool) {
 	for i := range rows[:min(len(rows), limit)] {
 		r := &rows[i]
@@ -41,7 +41,7 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted boo
 		}
 		cells := []any{r.First, r.Last, r.Count, shortHash(r.Identity), r.Address, source}
 		if areAccepted {
-			reason := cmp.Or(r.Reason, "no reason was given")
+			reason := cmp.Or(r.Reason, "no reason given")
 			if r.AcceptedBy != "" {
 				reason += " (" + r.AcceptedBy + ")"
 			}
@@ -54,7 +54,7 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted boo
 	}
 }
 
-// shortHash cuts a hash, which stands for a login without a name.
+// shortHash abbreviates the hash that identifies an unnamed Vault token.
 func shortHash(text string) string {
 	const kept = len("hmac-sha256:") + 8
 	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > kept {
@@ -75,7 +75,7 @@ func writeAdvice(t cli.Table, s *reconcile.Summary, rows []reconcile.Row) {
 		}
 	}
 	t.Row()
-	t.Row("--all and -o json show the request ids, by which --accept takes what is in order.")
+	t.Row("To approve an expected finding, pass its ID to --accept; --all and -o json show the IDs.")
 }
 
 func writeFindings(t cli.Table, r *reconcile.Result) {
@@ -92,12 +92,12 @@ func writeFindings(t cli.Table, r *reconcile.Result) {
 			}
 		}
 		if more := r.Summary.Findings[kind] - kept; more > 0 {
-			t.Row(fmt.Sprintf("and %d more of %s, which were only counted", more, kind))
+			t.Row(fmt.Sprintf("and %d more %s findings, counted but not listed", more, kind))
 		}
 	}
 }
 
-// findingDetails returns what the timeline does not say of a finding.
+// findingDetails returns the details of f that the timeline omits.
 func findingDetails(f *reconcile.Finding) (details []string) {
 	item := ""
 	if f.Item != nil {
@@ -132,12 +132,12 @@ func numberOrEmpty(n int) string {
 	return fmt.Sprint(n)
 }
 
-// writeSummary calls the signatures of [reconcile.Key.FixedInputs] those of checks and labels.
+// writeSummary reports signatures over [reconcile.Key.FixedInputs] as "for checks and derivation labels".
 func writeSummary(t cli.Table, r *reconcile.Result) {
 	s := &r.Summary
 	t.Row(&s.Coverage)
 	for _, r := range s.Replicas {
-		chain := "chain whole"
+		chain := "chain intact"
 		if !r.Intact {
 			chain = "chain BROKEN"
 		}
@@ -146,10 +146,10 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 	for _, note := range s.Notes {
 		t.Row("note: " + note)
 	}
-	t.Row(fmt.Sprintf("%d signatures, %d declarations: %d honest retries, %d discarded, %d of unknown outcome, %d without one, %d canaries; %d signatures of checks and labels; %d not covered by the log; %d accepted",
+	t.Row(fmt.Sprintf("%d signatures, %d intent records: %d legitimate retries, %d discarded, %d with unknown outcome, %d with no outcome, %d canaries; %d signatures for checks and derivation labels; %d not covered by the log; %d accepted",
 		s.Signatures, s.Declarations, s.Retries, s.Discarded, s.Unknown, s.NoOutcome, s.Canaries, s.Known, s.NotCovered, s.Accepted))
 	if s.Seen > 0 {
-		t.Row("the logs of APIs have a token of Signet's " + cli.Plural(s.Seen, "time"))
+		t.Row("Signet tokens appear in the API logs " + cli.Plural(s.Seen, "time"))
 	}
 	t.Row(&r.Rules)
 	period := fmt.Sprintf("from %s to %s", cli.UTC(s.From), cli.UTC(s.To))
@@ -157,13 +157,13 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 	case reconcile.Found:
 		t.Row(cli.Plural(s.Total(), "finding") + " " + period)
 	case reconcile.Inconclusive:
-		var kinds []string // they say what could not be judged
+		var kinds []string // what could not be evaluated
 		for _, kind := range reconcile.Kinds {
 			if s.Findings[kind] > 0 {
 				kinds = append(kinds, string(kind))
 			}
 		}
-		t.Row(fmt.Sprintf("no findings %s, but not proven: see %s above", period, strings.Join(kinds, " and ")))
+		t.Row(fmt.Sprintf("no findings %s, but inconclusive: see %s above", period, strings.Join(kinds, " and ")))
 	case reconcile.Clean:
 		t.Row("no findings " + period)
 	}

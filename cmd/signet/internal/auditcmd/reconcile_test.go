@@ -27,24 +27,24 @@ import (
 	"signet/testutil/filetest"
 )
 
-// auditFixture is a directory with a configuration, the issuance records of one replica, and Vault's audit log. At first
-// the logs have five tokens, signed ten seconds apart. It is also the current directory of the test.
+// auditFixture is a working directory with a configuration, one replica's issuance records and Vault's
+// audit log. The logs start with five tokens, signed ten seconds apart.
 type auditFixture struct {
 	t       *testing.T
 	dir     string
-	now     time.Time // of the next record or request
+	now     time.Time // time of the next record or request
 	records recordstest.Chain
-	by      vaultlogtest.Login // makes the next request
+	by      vaultlogtest.Login // identity for the next request
 
 	vaultLog bytes.Buffer
 	log      *vaultlogtest.Log // writes to vaultLog
-	requests uint64            // in vaultLog
+	requests uint64            // number of requests in vaultLog
 }
 
-// The parameters that Vault does not hash.
+// The request parameters that Vault logs unhashed.
 var (
-	clearLog  = []string{"input", "reference", "key_version"} // all that the commands need
-	hashedLog []string                                        // none
+	clearLog  = []string{"input", "reference", "key_version"} // everything the commands need
+	hashedLog []string
 )
 
 func newAuditFixture(t *testing.T, clearMembers []string) *auditFixture {
@@ -60,10 +60,10 @@ func newAuditFixture(t *testing.T, clearMembers []string) *auditFixture {
 		t.Setenv(name, "")
 	}
 	t.Setenv("HOME", f.dir)
-	t.Setenv("TMPDIR", f.dir) // the method reconcile checks that no temporary files are left here
+	t.Setenv("TMPDIR", f.dir) // f.reconcile checks for leftover temporary files here
 	f.writeFile("signet.yaml", `issuer: https://tokens.example.com
 vault:
-  address: https://127.0.0.1:1
+  address: https://`+clitest.ClosedAddr(t)+`
   auth: {method: token, token: {env: UNSET}}
 rings:
   - {name: es}
@@ -78,19 +78,19 @@ redis: {insecure: true}
 	return f
 }
 
-// issue adds a token to both logs. i is its number.
+// issue adds token number i to both logs.
 func (f *auditFixture) issue(i int) {
 	f.t.Helper()
 	digest := sha256.Sum256([]byte{byte(i)})
 	input := base64.StdEncoding.EncodeToString(digest[:])
 	jti := fmt.Sprint("jti-", i)
-	batch := f.records.Seq + 1 // which is its first record's
+	batch := f.records.Seq + 1 // the sequence number of its first record
 	f.addRecord(audit.Record{Event: audit.EventToken, Batch: batch, JTI: jti, ClientID: "shop", Ring: "es", KeyVersion: 1, Input: input})
 	f.sign(input, jti)
 	f.addOutcome(batch)
 }
 
-// addOutcome records that the last request to Vault has signed a token, which was issued.
+// addOutcome records that the token from the last Vault request was issued.
 func (f *auditFixture) addOutcome(batch uint64) {
 	f.addRecord(audit.Record{Event: audit.EventBatch, Batch: batch, Items: 1, Outcome: audit.OutcomeIssued, RequestID: vaultlogtest.ID(f.requests)})
 }
@@ -108,11 +108,11 @@ func (f *auditFixture) sign(input, reference string) {
 	}
 }
 
-// signUndeclared adds a signature that no record declares, by a login that is no replica's.
+// signUnrecorded adds a signature by an attacker, with no issuance record.
 func (f *auditFixture) signUndeclared(reference string) {
 	f.t.Helper()
-	f.by = vaultlogtest.Login{Accessor: "thief", Address: "10.0.0.66"}
-	f.sign("dGhpZWY=", reference) // "thief" in base64
+	f.by = vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66"}
+	f.sign("Zm9yZ2Vk", reference) // "forged" in base64
 	f.by = vaultlogtest.Login{}
 }
 
@@ -127,7 +127,7 @@ func (f *auditFixture) writeFile(name, content string) {
 	filetest.Write(f.t, filepath.Join(f.dir, name), content)
 }
 
-// writeLogs writes the records into two files, as after a rotation.
+// writeLogs writes both logs, splitting the records across two files as rotation would.
 func (f *auditFixture) writeLogs() {
 	f.t.Helper()
 	const rotatedAfter = 4 // lines
@@ -136,8 +136,7 @@ func (f *auditFixture) writeLogs() {
 	f.writeFile("audit.log", f.vaultLog.String())
 }
 
-// reconcile runs `signet audit reconcile` on the logs. It ends the test if the exit code is not wantCode, and fails it if
-// temporary files are left.
+// reconcile runs `signet audit reconcile`, and checks its exit code and that it leaves no temporary files.
 func (f *auditFixture) reconcile(wantCode int, args ...string) (stdout, stderr string) {
 	f.t.Helper()
 	f.writeLogs()
@@ -145,32 +144,31 @@ func (f *auditFixture) reconcile(wantCode int, args ...string) (stdout, stderr s
 	stdout, stderr = signet.Run(f.t, wantCode, args...)
 	left, err := filepath.Glob(filepath.Join(f.dir, "signet-reconcile-*"))
 	if err != nil || len(left) > 0 {
-		f.t.Errorf("left behind: %q, %v", left, err)
+		f.t.Errorf("leftover temporary files: %q, %v", left, err)
 	}
 	return stdout, stderr
 }
 
-// TestAuditReconcile compares logs that agree, and then logs with one signature that no record declares. That must not be
-// reported if its request id is accepted, or if --until excludes its time.
+// A signature without a record is a finding, unless its request ID is accepted or --until excludes it.
 func TestAuditReconcile(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	stdout, stderr := f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout,
 		"Vault's log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, chains: 1\n",
-		"signet-1: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, 11 records, chain whole", // the start, and two for each token
-		"5 signatures, 5 declarations: 0 honest retries",
+		"signet-1: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, 11 records, chain intact", // the start record, plus two per token
+		"5 signatures, 5 intent records: 0 legitimate retries",
 		"\nno findings from 2026-03-01 12:00:10 to 2026-03-01 12:00:50\n",
 	)
 	if stderr != "" {
-		t.Errorf("stderr: %q", stderr)
+		t.Errorf("unexpected stderr: %q", stderr)
 	}
 
-	const red = "\x1b[31m" // a terminal would print in red from here on
+	const red = "\x1b[31m" // terminal escape sequence
 	f.signUndeclared(red + "red")
 	stdout, _ = f.reconcile(clitest.ExitFound)
 	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  signed by Vault, and no record declares it", "\n1 finding from ")
 	if strings.Contains(stdout, "\x1b") {
-		t.Errorf("%q has control characters", stdout)
+		t.Errorf("%q contains control characters", stdout)
 	}
 
 	stdout, _ = f.reconcile(clitest.ExitFound, "-o", "json")
@@ -180,10 +178,10 @@ func TestAuditReconcile(t *testing.T) {
 		Summary  reconcile.Summary
 	}
 	if err := json.Unmarshal([]byte(stdout), &result); err != nil {
-		t.Fatalf("%v in %s", err, stdout)
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if result.V != 1 || len(result.Findings) != 1 || result.Summary.Total() != 1 {
-		t.Fatalf("%+v, want version 1 and one finding", result)
+		t.Fatalf("got %+v, want version 1 and one finding", result)
 	}
 
 	const byteOrderMark = "\ufeff" // some editors write one
@@ -191,19 +189,19 @@ func TestAuditReconcile(t *testing.T) {
 		f.writeFile("accepted", byteOrderMark+result.Findings[0].RequestID+reason+"\n# looked at\n\n")
 		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted")
 		clitest.WantContains(t, stdout,
-			"REASON  FOUND\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault, and no record declares it\n",
+			"REASON  FINDING\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault, and no record declares it\n",
 			"1 accepted\njudged by signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\nno findings",
 		)
 	}
 	stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted", "-o", "json")
 	clitest.WantContains(t, stdout, `"reason": "ours"`, `"sha256": "`+f.hashOf("accepted"))
 
-	// At this time, the undeclared signature was not made yet.
+	// The unrecorded signature is at 12:00:50.
 	f.reconcile(clitest.ExitOK, "--until", "2026-03-01T12:00:49Z")
 	f.reconcile(clitest.ExitFound, "--since", "2026-03-01T12:00:50+00:00")
 }
 
-// TestReplicasFlag: the fixture has the records of signet-1. Nothing is proven unless --replicas names just this one.
+// The result is inconclusive unless --replicas names exactly the replicas that have records.
 func TestReplicasFlag(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
@@ -219,13 +217,13 @@ func TestReplicasFlag(t *testing.T) {
 	}
 }
 
-// TestCommandsToEndLogins: a copied login of app1 signs. Vault's log has the host, and the advice must be the command
-// that ends just this login. Whoever made the secret id chose the host's name, which must stay one word for a shell.
+// For stolen credentials, the advice is a command that revokes only that host's SecretID. The host name is
+// chosen by the SecretID's creator, so it must be shell-quoted.
 func TestCommandsToEndLogins(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	for _, host := range []string{"app1", "a'; reboot #"} {
-		f.by = vaultlogtest.Login{Accessor: "thief", Address: "10.0.0.66", Host: host}
-		f.sign("dGhpZWY=", "x")
+		f.by = vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66", Host: host}
+		f.sign("Zm9yZ2Vk", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)
 	clitest.WantContains(t, stdout,
@@ -235,24 +233,23 @@ func TestCommandsToEndLogins(t *testing.T) {
 	)
 }
 
-// TestAcceptFile gives files for --accept that accept nothing, though there is a finding.
+// An --accept file that matches nothing must be reported.
 func TestAcceptFile(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	f.signUndeclared("x")
 	for order, content := range map[string]string{"little endian": "\xff\xfe0\x00", "big endian": "\xfe\xff\x000"} {
 		f.writeFile("accepted", content)
 		_, stderr := f.reconcile(clitest.ExitFailed, "--accept", "accepted")
-		if !strings.Contains(stderr, "accepted is UTF-16, as PowerShell writes files: save it as UTF-8") {
+		if !strings.Contains(stderr, "accepted is UTF-16, which PowerShell writes by default: save it as UTF-8") {
 			t.Errorf("%s: %s", order, stderr)
 		}
 	}
 	f.writeFile("accepted", "undeclared_signature\n")
 	_, stderr := f.reconcile(clitest.ExitFound, "--accept", "accepted")
-	clitest.WantContains(t, stderr, "note: --accept: no line of the file is the id of a finding")
+	clitest.WantContains(t, stderr, "note: no line in the --accept file matches a finding ID")
 }
 
-// TestAuditFindsRecords: without --records, the commands read audit.file and its rotated files, but not the file
-// records2, whose name only begins in the same way.
+// --records defaults to audit.file and its rotated files, but not to records2, which only shares a prefix.
 func TestAuditFindsRecords(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	f.writeLogs()
@@ -260,34 +257,33 @@ func TestAuditFindsRecords(t *testing.T) {
 	f.writeFile("records2", "another file")
 
 	stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "reconcile", "--vault-log", "audit.log")
-	clitest.WantContains(t, stdout, "5 declarations")
+	clitest.WantContains(t, stdout, "5 intent records")
 	stdout, _ = signet.Run(t, clitest.ExitOK, "audit", "trace", "jti-3", "--vault-log", "audit.log")
 	clitest.WantContains(t, stdout, "shop")
 	if got := f.reportComparison(clitest.ExitOK); got.Verdict != string(reconcile.Clean) {
-		t.Errorf("%+v, want the verdict %s", got, reconcile.Clean)
+		t.Errorf("got %+v, want verdict %s", got, reconcile.Clean)
 	}
 
 	f.signUndeclared("x")
 	f.writeLogs()
 	if got := f.reportComparison(clitest.ExitFound); got.Verdict != string(reconcile.Found) || got.Undeclared != 1 {
-		t.Errorf("%+v, want the verdict %s, and 1 undeclared signature", got, reconcile.Found)
+		t.Errorf("got %+v, want verdict %s and 1 unrecorded signature", got, reconcile.Found)
 	}
 }
 
-// reportComparison makes a report, checks that it names all three files with their hashes, and returns what it says of
-// the comparison.
+// reportComparison runs a report, checks the hashes of its three sources, and returns its comparison.
 func (f *auditFixture) reportComparison(wantCode int) report.Comparison {
 	f.t.Helper()
 	stdout, _ := signet.Run(f.t, wantCode, "audit", "report", "--vault-log", "audit.log", "--format", "json")
 	var r report.Report
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil {
-		f.t.Fatalf("%v in %s", err, stdout)
+		f.t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if r.Sources.Issuer != "https://tokens.example.com" || len(r.Sources.Files) != 3 {
-		f.t.Errorf("the sources are %+v, want the issuer and 3 files", r.Sources)
+		f.t.Errorf("got sources %+v, want the issuer and 3 files", r.Sources)
 	}
 	if r.Summary.Tokens != 5 {
-		f.t.Errorf("%d tokens, want 5", r.Summary.Tokens)
+		f.t.Errorf("got %d tokens, want 5", r.Summary.Tokens)
 	}
 	for _, source := range r.Sources.Files {
 		content, err := os.ReadFile(source.File)
@@ -296,61 +292,59 @@ func (f *auditFixture) reportComparison(wantCode int) report.Comparison {
 		}
 		sum := sha256.Sum256(content)
 		if source.SHA256 != hex.EncodeToString(sum[:]) || source.Bytes != len(content) {
-			f.t.Errorf("%+v, want %d bytes with the hash %x", source, len(content), sum)
+			f.t.Errorf("got %+v, want %d bytes with hash %x", source, len(content), sum)
 		}
 	}
 	return r.Comparison
 }
 
-// TestReportOfHashedLog: the logs are compared only if --reconcile asks for it, because scripts rely on the exit code.
+// A hashed log is reconciled only with --reconcile, because scripts rely on the exit code.
 func TestReportOfHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
 	args := []string{"audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "json"}
 	stdout, _ := signet.Run(t, clitest.ExitOK, args...)
-	clitest.WantContains(t, stdout, `"verdict": "not_compared"`, "--reconcile compares it")
+	clitest.WantContains(t, stdout, `"verdict": "not_compared"`, "use --reconcile to compare it")
 	stdout, _ = signet.Run(t, clitest.ExitOK, append(args, "--reconcile")...)
 	clitest.WantContains(t, stdout, `"verdict": "clean"`)
 }
 
-// TestTimeline adds 103 undeclared signatures by one login, and one by each of 103 others. The first must be one row with
-// its count, and only 100 rows are shown without --all.
+// Findings from one identity and address collapse into one row, and only 100 rows are shown without --all.
 func TestTimeline(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	for range 103 {
 		f.signUndeclared("x")
 	}
 	for i := range 103 {
-		f.by = vaultlogtest.Login{Accessor: "thief", Address: fmt.Sprint("10.0.1.", i)}
-		f.sign("dGhpZWY=", "x")
+		f.by = vaultlogtest.Login{Accessor: "attacker", Address: fmt.Sprint("10.0.1.", i)}
+		f.sign("Zm9yZ2Vk", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)
 	clitest.WantContains(t, stdout, "2026-03-01 12:00:50  2026-03-01 12:00:50  103    the issuer (signet-issuer)  10.0.0.66", "and 4 more rows; --all shows them", "undeclared_signature: 206\n")
 	if n := strings.Count(stdout, "transit/sign/es"); n != 100 {
-		t.Errorf("%d rows are shown, want 100:\n%s", n, stdout)
+		t.Errorf("got %d rows, want 100:\n%s", n, stdout)
 	}
 	for _, flags := range [][]string{{"--all"}, {"-o", "json"}} {
 		stdout, _ = f.reconcile(clitest.ExitFound, flags...)
-		for id := uint64(6); id <= f.requests; id++ { // the first 5 are the fixture's
+		for id := uint64(6); id <= f.requests; id++ { // skip the fixture's five requests
 			if !strings.Contains(stdout, vaultlogtest.ID(id)) {
-				t.Fatalf("%s does not show the request %s", flags, vaultlogtest.ID(id))
+				t.Fatalf("%s does not show request %s", flags, vaultlogtest.ID(id))
 			}
 		}
 	}
 }
 
-// TestAuditReconcileOfHashedLog: in a hashed log, only Vault can tell whether a single undeclared signature is that of
-// `signet vault check`. Each audit device hashes with another salt, so the command must ask for the device that wrote the
-// log, "second".
+// In a hashed log, only Vault can tell whether a lone unrecorded signature came from `signet vault check`.
+// Each audit device has its own salt, so the command must use the one that wrote the log.
 func TestAuditReconcileOfHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
-	clitest.WantContains(t, stdout, "5 signatures, 5 declarations")
+	clitest.WantContains(t, stdout, "5 signatures, 5 intent records")
 
 	f.signUndeclared("x")
 	stdout, stderr := f.reconcile(clitest.ExitFailed)
-	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN and --audit-device are missing or wrong", ", but not proven: see not_judged above")
-	clitest.WantContains(t, stderr, "not proven")
+	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN and --audit-device are missing or wrong", ", but inconclusive: see not_judged above")
+	clitest.WantContains(t, stderr, "inconclusive")
 
 	hashingVault(t, "second")
 	t.Setenv("VAULT_TOKEN", "auditors")
@@ -360,13 +354,13 @@ func TestAuditReconcileOfHashedLog(t *testing.T) {
 	clitest.WantContains(t, stdout, "policy signet-auditor")
 }
 
-// hashingVault starts a Vault that can only hash values, and sets VAULT_ADDR to its address. For the device deviceOfLog
-// it returns the hashes of vaultlogtest, and for others different ones. It denies permission for the device "forbidden".
+// hashingVault serves sys/audit-hash at VAULT_ADDR. Only logDevice returns the hashes that vaultlogtest
+// writes, and the device "forbidden" is denied.
 func hashingVault(t *testing.T, deviceOfLog string) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		device, isHash := strings.CutPrefix(r.URL.Path, "/v1/sys/audit-hash/")
-		if !isHash { // it is about the token itself
+		if !isHash { // token lookup
 			_, _ = w.Write([]byte(`{"data": {"ttl": 3600}}`))
 			return
 		}
@@ -379,7 +373,7 @@ func hashingVault(t *testing.T, deviceOfLog string) {
 			t.Error(err)
 		}
 		if device != deviceOfLog {
-			in.Input = device + in.Input // in place of another salt
+			in.Input = device + in.Input // simulate a different salt
 		}
 		hash := vaultlogtest.New(nil, vaultlogtest.Config{}).Hash(in.Input)
 		if err := json.NewEncoder(w).Encode(map[string]any{"data": map[string]string{"hash": hash}}); err != nil {
@@ -390,33 +384,30 @@ func hashingVault(t *testing.T, deviceOfLog string) {
 	t.Setenv("VAULT_ADDR", server.URL)
 }
 
-// TestEveryNight runs the command line that the package runs every night, at 3 in the morning. It must compare the logs
-// of the day before, and ignore what was signed on other days. If the logs end before that day is over, not everything
-// could be judged.
-//
-// The night is that of March 3rd. The tokens of the fixture are from March 1st.
+// TestNightlyReconcile runs the packaged timer's command at 03:00 on March 3. It must cover only March 2, and
+// be inconclusive if the logs end before that day does. The fixture's tokens are from March 1.
 func TestEveryNight(t *testing.T) {
 	unit := string(filetest.Read(t, "../../../../deploy/package/signet-audit-reconcile.service"))
 	_, rest, _ := strings.Cut(unit, "ExecStart=/usr/bin/signet audit reconcile --config /etc/signet/signet.yaml ")
 	line, _, _ := strings.Cut(rest, "\n")
 	flags, ok := strings.CutSuffix(line, " $FLAGS")
 	if !ok {
-		t.Fatalf("the unit has another command line:\n%s", unit)
+		t.Fatalf("unexpected command line in the unit:\n%s", unit)
 	}
 	f := newAuditFixture(t, clearLog)
 	synctest.Test(t, func(t *testing.T) {
-		f.t = t // in the bubble, only the bubble's t may be used
+		f.t = t // a synctest bubble requires its own t
 		yesterday := time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC)
 		threeInTheMorning := yesterday.Add((24 + 3) * time.Hour)
-		time.Sleep(time.Until(threeInTheMorning)) // sets the clock of the bubble
+		time.Sleep(time.Until(threeInTheMorning)) // advances the fake clock
 
 		// The logs end an hour before midnight.
 		f.now = yesterday.Add(23 * time.Hour)
 		f.issue(5)
 		_, stderr := f.reconcile(clitest.ExitFailed, strings.Fields(flags)...)
-		clitest.WantContains(t, stderr, "not proven")
+		clitest.WantContains(t, stderr, "inconclusive")
 
-		// Today somebody else has used the key. That is for the next night.
+		// Today's misuse belongs to the next run.
 		f.now = yesterday.Add((24 + 1) * time.Hour)
 		f.issue(6)
 		f.signUndeclared("x")
@@ -425,8 +416,8 @@ func TestEveryNight(t *testing.T) {
 	})
 }
 
-// TestAuditOfJWTs: the configuration says that the key of JWTs for another server is imported into Vault, so its import
-// must be no finding. Of two JWTs, only the first has a record.
+// Importing a third-party JWT key is not a finding if the configuration says "imported: true". Only the
+// first of the two JWTs has a record.
 func TestAuditOfJWTs(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	f.writeFile("signet.yaml", string(filetest.Read(t, "signet.yaml"))+
@@ -438,11 +429,11 @@ func TestAuditOfJWTs(t *testing.T) {
 	f.requests++
 	declared := f.signJWT("app-1", withRecord)
 	stdout, _ := f.reconcile(clitest.ExitOK)
-	clitest.WantContains(t, stdout, "imported the key github-app at", "6 signatures, 6 declarations")
+	clitest.WantContains(t, stdout, "imported the key github-app at", "6 signatures, 6 intent records")
 
 	f.now = f.now.Add(time.Second)
 	undeclared := f.signJWT("app-2", withoutRecord)
-	// Without a later record, `signet audit trace` could not say that the JWT has none.
+	// `signet audit trace` needs a later record to conclude that this JWT has none.
 	f.now = f.now.Add(time.Second)
 	f.addRecord(audit.Record{Event: audit.EventStop})
 	stdout, _ = f.reconcile(clitest.ExitFound)
@@ -464,7 +455,7 @@ const (
 	withoutRecord declaration = false
 )
 
-// signJWT adds a JWT for another server to the logs. Its signature is not a real one.
+// signJWT adds a third-party JWT with a fake signature to the logs.
 func (f *auditFixture) signJWT(jti string, declared declaration) (token string) {
 	f.t.Helper()
 	encode := base64.RawURLEncoding.EncodeToString
@@ -491,7 +482,7 @@ func (f *auditFixture) signJWT(jti string, declared declaration) (token string) 
 	return signed + ".c2ln" // "sig" in base64
 }
 
-// TestAuditReconcileOfNoLog: files that are no audit log must not seem to be without findings.
+// A file that is not an audit log must not be reported as clean.
 func TestAuditReconcileOfNoLog(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	for content, wantError := range map[string]string{
@@ -516,17 +507,17 @@ func TestAuditReconcileUsage(t *testing.T) {
 		code      int
 		wantError string
 	}{
-		"--since tomorrow": {clitest.ExitUsage, "write a time such as"},
-		"--until 5":        {clitest.ExitUsage, "write a time such as"},
+		"--since tomorrow": {clitest.ExitUsage, "use a time such as"},
+		"--until 5":        {clitest.ExitUsage, "use a time such as"},
 		"--since 2026-03-02T00:00:00Z --until 2026-03-01T00:00:00Z": {clitest.ExitUsage, "is not before"},
-		"--since 2026-03-02T00:00:00Z":                              {clitest.ExitFailed, "not proven"}, // after the logs
-		"--until 2026-02-28T00:00:00Z":                              {clitest.ExitFailed, "not proven"}, // before them
-		"--margin 0s":                                               {clitest.ExitUsage, "use a time such as 10s"},
+		"--since 2026-03-02T00:00:00Z":                              {clitest.ExitFailed, "inconclusive"}, // after the logs
+		"--until 2026-02-28T00:00:00Z":                              {clitest.ExitFailed, "inconclusive"}, // before them
+		"--margin 0s":                                               {clitest.ExitUsage, "use a positive duration"},
 		"-o yaml":                                                   {clitest.ExitUsage, "use table or json"},
-		"--records none*":                                           {clitest.ExitUsage, "there is no such file"},
+		"--records none*":                                           {clitest.ExitUsage, "no matching files"},
 		"--records none":                                            {clitest.ExitFailed, "no such file"},
 		"--records - --vault-log -":                                 {clitest.ExitUsage, "only one of them"},
-		"--accept absent":                                           {clitest.ExitFailed, "reading what is accepted"},
+		"--accept absent":                                           {clitest.ExitFailed, "reading accepted findings"},
 		"--config bad.yaml":                                         {clitest.ExitFailed, "bad.yaml"},
 		"surplus":                                                   {clitest.ExitUsage, "unknown argument"},
 	} {
@@ -560,8 +551,7 @@ func TestAuditSeenTokens(t *testing.T) {
 	clitest.WantContains(t, stderr, "--seen missing.log: no such file")
 }
 
-// TestFindingsThatWereOnlyCounted: a comparison keeps only the first findings of each kind, so --all must say that there
-// were more.
+// Only the first findings of each kind are kept, so --all must say how many more there were.
 func TestFindingsThatWereOnlyCounted(t *testing.T) {
 	t.Parallel()
 	result := reconcile.Result{
@@ -572,11 +562,11 @@ func TestFindingsThatWereOnlyCounted(t *testing.T) {
 	printed := cli.NewTable(&out)
 	writeComparison(printed, &result, 100, true)
 	_ = printed.Flush()
-	clitest.WantContains(t, out.String(), "and 3 more of export, which were only counted")
+	clitest.WantContains(t, out.String(), "and 3 more export findings, counted but not listed")
 }
 
-// TestReconcileProgress: the speed of each stage must be computed from its own start. The last report of the hashing
-// comes 12 seconds after its first one, with 2100 values: 175 a second. The first report of Vault's log has no speed yet.
+// Each stage's rate is measured from its own start: hashing reaches 2100 values after 12 seconds, or 175/s.
+// A stage's first report has no rate.
 func TestReconcileProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -588,12 +578,12 @@ func TestReconcileProgress(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			report(reconcile.Hashing, i*600+300, 0)
 		}
-		time.Sleep(3 * time.Second) // lines come at most every 2 seconds
+		time.Sleep(3 * time.Second) // progress is printed at most every 2 seconds
 		report(reconcile.ReadingLog, 1<<20, 10<<20)
-		clitest.WantContains(t, printed.String(), ": 2100 (175 a second)", ": 10 % of 10 MB ...")
-		// A speed of 0 would mean that the start of the stage was set anew at the last report.
-		if strings.Contains(printed.String(), "(0 a second)") {
-			t.Errorf("printed %s", &printed)
+		clitest.WantContains(t, printed.String(), ": 2100 (175/s)", ": 10% of 10 MB ...")
+		// A rate of 0 would mean that the stage's start was reset.
+		if strings.Contains(printed.String(), "(0/s)") {
+			t.Errorf("unexpected zero rate in %s", &printed)
 		}
 	})
 }

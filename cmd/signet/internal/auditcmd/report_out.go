@@ -21,7 +21,7 @@ func (o *reportOptions) checkOut(ctx context.Context, cfg *config.Config) error 
 	var what string
 	switch {
 	case slices.ContainsFunc(slices.Concat(o.records, o.vaultLogs, o.seen, []string{o.accept, cfg.Path()}), isOut):
-		what = "one of the files that are read"
+		what = "one of the input files"
 	case records.IsFileOf(cfg.Audit.File, o.out) || records.FoundIn(ctx, o.out):
 		what = "a file of issuance records"
 	case inClientsDir || slices.ContainsFunc(cfg.Files(), isOut):

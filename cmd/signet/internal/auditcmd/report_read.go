@@ -21,8 +21,8 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// makeReport reads the logs, compares them as `signet audit reconcile` does, and asks Vault for the state of the keys. A
-// hashed log is compared only with --reconcile, because scripts rely on the exit code.
+// buildReport reads and reconciles the logs, and reads the key state from Vault. A hashed log is
+// reconciled only on request, because scripts rely on the exit code.
 func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	cfg, err := config.Load(o.configPath)
 	if err != nil {
@@ -47,7 +47,7 @@ func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 		Now:   time.Now(),
 	})
 	toCompare.RequireUnhashed = !o.reconcile && len(o.seen) == 0
-	toCompare.Listener = collector // gets the lines of both logs
+	toCompare.Listener = collector // receives the entries of both logs
 	compared, err := o.compare(cmd, toCompare)
 	if err != nil {
 		return nil, err
@@ -66,7 +66,8 @@ func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	return r, cmd.Context().Err()
 }
 
-// Without --reconcile, logs that were read but cannot be compared are no error. The report then says why.
+// compare reconciles the logs. Without --reconcile, logs that cannot be compared are not an error; the
+// report gives the reason instead.
 func (o *reportOptions) compare(cmd *cobra.Command, toCompare *reconcile.Config) (report.Comparison, error) {
 	result, err := runComparison(cmd, toCompare)
 	if err == nil {
@@ -78,13 +79,13 @@ func (o *reportOptions) compare(cmd *cobra.Command, toCompare *reconcile.Config)
 	}
 	c := report.Comparison{Verdict: report.NotCompared, Why: err.Error()}
 	if errors.Is(err, reconcile.ErrHashed) {
-		c.Why = "Vault's log is hashed: --reconcile compares it"
+		c.Why = "Vault's log is hashed; use --reconcile to compare it"
 		c.Command = o.command + " --reconcile"
 	}
 	return c, nil
 }
 
-// mostListed is how many findings a report lists.
+// maxListed limits the findings that a report lists.
 const mostListed = 500
 
 func comparisonForReport(result *reconcile.Result) report.Comparison {
@@ -104,7 +105,7 @@ func comparisonForReport(result *reconcile.Result) report.Comparison {
 		To:           s.To,
 	}
 	if s.Verdict == reconcile.Inconclusive {
-		c.Why = result.Findings[0].Message // all findings then are about what could not be judged
+		c.Why = result.Findings[0].Message // every finding then describes something that could not be evaluated
 	}
 	return c
 }
@@ -122,18 +123,18 @@ func (o *reportOptions) sourceFiles() (files []report.SourceFile) {
 	return files
 }
 
-// addHash adds the size and the SHA-256 of a file, by which an auditor can later recognize the file. It ignores
-// lines that are added to a log meanwhile.
+// addHash records a file's size and SHA-256, so that an auditor can identify it later. It ignores data
+// that is appended while hashing.
 func addHash(source *report.SourceFile) error {
 	info, err := os.Stat(source.File)
 	if err != nil || !info.Mode().IsRegular() {
-		return nil // standard input or a pipe, which cannot be read again
+		return nil // stdin or a pipe cannot be read again
 	}
 	f, err := os.Open(source.File)
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // it was only read
+	defer f.Close() //nolint:errcheck // read-only
 	h := sha256.New()
 	n, err := io.Copy(h, io.LimitReader(f, info.Size()))
 	source.Bytes = int(n)
@@ -141,27 +142,27 @@ func addHash(source *report.SourceFile) error {
 	return err
 }
 
-// If a key cannot be read, the report has the origin and the ages that follow from Vault's log. others are the keys that
-// are no ring.
+// readKeys passes the state of the rings and of others, the non-ring keys, to collector. For a key that
+// cannot be read, the report falls back to the origin and ages in Vault's log.
 func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.Key, collector *report.Collector) {
 	cfg := login.Config
 	if err := login.Connect(ctx, 0); err != nil {
-		collector.Note("Key ages are not from Vault itself: %v.", err)
+		collector.Note("Key ages could not be read from Vault: %v.", err)
 		return
 	}
 	if login.AddressOverridden() {
-		collector.Note("The keys were read from the Vault at %s (VAULT_ADDR), not from that of the configuration, %s.", login.Vault.Address, cfg.Vault.Address)
+		collector.Note("The keys were read from the Vault at %s (VAULT_ADDR) instead of the configured %s.", login.Vault.Address, cfg.Vault.Address)
 	}
 	paths := transit.Paths{Mount: cfg.Vault.TransitMount}
 	for i := range cfg.Rings {
 		ring := &cfg.Rings[i]
 		reading, err := vaultkeys.ReadRing(ctx, login.Conn, paths, ring, time.Now)
 		if err != nil {
-			collector.Note("Ring %s was not read from Vault: %v.", ring.Name, err)
+			collector.Note("Ring %s could not be read from Vault: %v.", ring.Name, err)
 			continue
 		}
 		revoked := map[int]bool{}
-		for _, v := range reading.ListedVersions { // versions of HS256 have no kid
+		for _, v := range reading.ListedVersions { // HS256 versions have no kid
 			revoked[v.Version] = slices.Contains(cfg.Keys.RevokedKIDs, v.KID)
 		}
 		collector.KeyState(ring.Name, reading.VaultTime(), &reading.Key, revoked)
@@ -170,7 +171,7 @@ func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.
 		name := key.Name
 		state, _, err := transit.ReadKey(ctx, login.Conn, name, paths.Key(name))
 		if err != nil {
-			collector.Note("Key %s was not read from Vault: %v.", name, err)
+			collector.Note("Key %s could not be read from Vault: %v.", name, err)
 			continue
 		}
 		collector.KeyState(name, time.Now(), &state, nil)

@@ -24,7 +24,7 @@ func newRecordsFile(t *testing.T) (path string, records *recordstest.Chain) {
 	at := time.Now().Add(-time.Hour)
 	for _, r := range []audit.Record{
 		{Event: audit.EventStart},
-		{ // it begins the batch with the number 2
+		{ // first record of batch 2
 			Event: audit.EventToken, Batch: 2, JTI: "j", ClientID: "<b>orders", Grant: "client_credentials", Audience: []string{"a"},
 			Ring: "es", KeyVersion: 1,
 		},
@@ -37,7 +37,7 @@ func newRecordsFile(t *testing.T) (path string, records *recordstest.Chain) {
 	return filetest.New(t, "records.jsonl", records.Text()), records
 }
 
-// vaultLog is that of a real Vault. It has no requests about the key "es" of the tests.
+// vaultLog comes from a real Vault and has no requests for the key "es".
 const vaultLog = "../../../../admin/auditor/report/testdata/vault-1.21.2.log"
 
 func TestAuditReport(t *testing.T) {
@@ -52,15 +52,15 @@ func TestAuditReport(t *testing.T) {
 
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
-	clitest.WantContains(t, stdout, out+": 1 token of 1 declaration, chain intact, 0 events to look at, key ages ok")
-	// The client's name must be escaped. The age of the key must come from Vault, and have a date.
+	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, chain intact, 0 events to review, key ages ok")
+	// The client name must be escaped, and the key age must come from Vault with a date.
 	clitest.WantContains(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
 	info, err := os.Stat(out)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if info.Mode().Perm() != 0o600 {
-		t.Errorf("the report names clients and subjects, and has mode %v", info.Mode())
+		t.Errorf("got mode %v, want 0600 because the report names clients and subjects", info.Mode())
 	}
 
 	clitest.WantContains(t, makeReport(path, "--format", "csv"), "tokens_by_client,<b>orders,1\n")
@@ -69,20 +69,20 @@ func TestAuditReport(t *testing.T) {
 	stdout = makeReport(pattern, "--format", "json", "--period", "week")
 	var r report.Report
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil {
-		t.Fatalf("%v in %s", err, stdout)
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if r.V != report.Version || r.Period != report.Week || r.Summary.Tokens != 1 {
-		t.Errorf("version %v, period %s, %d tokens", r.V, r.Period, r.Summary.Tokens)
+		t.Errorf("got version %v, period %s and %d tokens, want the current version, week and 1", r.V, r.Period, r.Summary.Tokens)
 	}
 	if len(r.Keys.Versions) != 1 {
-		t.Fatalf("%d key versions, want 1: %+v", len(r.Keys.Versions), r.Keys)
+		t.Fatalf("got %d key versions, want 1: %+v", len(r.Keys.Versions), r.Keys)
 	}
 	if v := r.Keys.Versions[0]; v.Source != report.FromVault || v.Verdict != report.WithinLimits || v.LastSigned.IsZero() {
-		t.Errorf("%+v, want a version from Vault, within its limits, that has signed", v)
+		t.Errorf("got %+v, want a version from Vault that is within its limits and has signed", v)
 	}
 }
 
-// TestAuditReportWithoutVault: the report must say why it does not have the ages of keys.
+// The report must say why key ages are missing.
 func TestAuditReportWithoutVault(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
@@ -91,13 +91,13 @@ func TestAuditReportWithoutVault(t *testing.T) {
 		stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", path, "--format", "json")
 		var r report.Report
 		if err := json.Unmarshal([]byte(stdout), &r); err != nil {
-			t.Fatalf("%s: %v in %s", name, err, stdout)
+			t.Fatalf("%s: parsing output: %v\n%s", name, err, stdout)
 		}
-		if len(r.Notes) != 1 || !strings.HasPrefix(r.Notes[0], "Key ages are not from Vault itself: ") {
-			t.Errorf("%s: the notes are %q", name, r.Notes)
+		if len(r.Notes) != 1 || !strings.HasPrefix(r.Notes[0], "Key ages could not be read from Vault: ") {
+			t.Errorf("%s: got notes %q, want one about key ages", name, r.Notes)
 		}
 		if r.Summary.Keys != report.UnknownAge {
-			t.Errorf("%s: the ages are %s, want %s", name, r.Summary.Keys, report.UnknownAge)
+			t.Errorf("%s: got key ages %s, want %s", name, r.Summary.Keys, report.UnknownAge)
 		}
 	}
 	f.Vault.Seal(true)
@@ -106,38 +106,38 @@ func TestAuditReportWithoutVault(t *testing.T) {
 	wantNote("no token")
 }
 
-// TestAuditReportOfBrokenChain: the report must be written nevertheless.
+// The report is written even if the chain is broken.
 func TestAuditReportOfBrokenChain(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, records := newRecordsFile(t)
-	records.Lines = slices.Delete(records.Lines, 2, 3) // the outcome of the token
+	records.Lines = slices.Delete(records.Lines, 2, 3) // the token's outcome
 	filetest.Write(t, path, records.Text())
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout, stderr := signet.Run(t, clitest.ExitFound, "audit", "report", "--config", f.Config, "--records", path, "--out", out)
 	clitest.WantContains(t, stdout, "chain broken")
-	clitest.WantContains(t, stderr, "broken in 1 place: signet audit reconcile")
+	clitest.WantContains(t, stderr, "broken in 1 place; run `signet audit reconcile`")
 	clitest.WantContains(t, string(filetest.Read(t, out)), `role="alert"`)
 }
 
-// TestAuditReportOfHashedLog: without --reconcile, the report must have the command that compares the logs at its top.
+// Without --reconcile, the report starts with the command that reconciles the logs.
 func TestAuditReportOfHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
 	stdout, stderr := signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "the report.html")
-	clitest.WantContains(t, stdout, "compared with Vault's log: not compared\n")
+	clitest.WantContains(t, stdout, "reconciliation: not compared\n")
 	const command = "signet audit report --out='the report.html' --records='records*' --vault-log=audit.log --reconcile"
-	clitest.WantContains(t, stderr, "note: the logs were not compared, for Vault's is hashed. This does it:\n  "+command+"\n")
+	clitest.WantContains(t, stderr, "note: the logs were not reconciled, because Vault's log is hashed. To reconcile them, run:\n  "+command+"\n")
 	page := string(filetest.Read(t, "the report.html"))
 	clitest.WantContains(t, page, "The logs were not compared", html.EscapeString(command))
 	if strings.Index(page, "The logs were not compared") > strings.Index(page, ">Verdict<") {
-		t.Error("the report says it only after its verdict")
+		t.Error("the warning appears after the verdict")
 	}
 
 	_, stderr = signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "csv")
 	clitest.WantContains(t, stderr, "--format=csv --records='records*' --vault-log=audit.log --reconcile\n")
 }
 
-// TestAuditReportOfAnotherTime: without records of its time, the report must not say that the chain is intact.
+// With no records in its period, the report must not claim that the chain is intact.
 func TestAuditReportOfAnotherTime(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
@@ -149,11 +149,11 @@ func TestAuditReportOfAnotherTime(t *testing.T) {
 		args := []string{"audit", "report", "--config", f.Config, "--records", path, "--out", out}
 		stdout, stderr := signet.Run(t, clitest.ExitFailed, append(args, span...)...)
 		clitest.WantContains(t, stdout, "chain no records")
-		clitest.WantContains(t, stderr, "give the files that do")
+		clitest.WantContains(t, stderr, "pass the files that cover this period")
 	}
 }
 
-// In the command lines of TestAuditReportRefuses, RECORDS, LOG and EMPTY stand for the paths of files.
+// RECORDS, LOG and EMPTY are placeholders for file paths.
 func TestAuditReportRefuses(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
@@ -162,15 +162,15 @@ func TestAuditReportRefuses(t *testing.T) {
 		code      int
 		wantError string
 	}{
-		"":                               {clitest.ExitUsage, "name the file with --out"},
-		"--format csv":                   {clitest.ExitUsage, "name the issuance records"},
+		"":                               {clitest.ExitUsage, "requires --out"},
+		"--format csv":                   {clitest.ExitUsage, "specify the issuance records"},
 		"--records RECORDS --format xml": {clitest.ExitUsage, "use html, json or csv"},
 		"--records RECORDS --format csv --period month":                                            {clitest.ExitUsage, "use hour, day or week"},
-		"--records RECORDS --format csv --since tomorrow":                                          {clitest.ExitUsage, "write a time such as"},
-		"--records RECORDS --format csv --until October":                                           {clitest.ExitUsage, "write a time such as"},
+		"--records RECORDS --format csv --since tomorrow":                                          {clitest.ExitUsage, "use a time such as"},
+		"--records RECORDS --format csv --until October":                                           {clitest.ExitUsage, "use a time such as"},
 		"--records RECORDS --format csv --since 2026-10-02T00:00:00Z --until 2026-10-01T00:00:00Z": {clitest.ExitUsage, "is not before"},
-		"--records - --vault-log - --format csv":                                                   {clitest.ExitUsage, "standard input"},
-		"--records= --format csv":                                                                  {clitest.ExitUsage, "an empty file name"},
+		"--records - --vault-log - --format csv":                                                   {clitest.ExitUsage, "stdin"},
+		"--records= --format csv":                                                                  {clitest.ExitUsage, "is empty"},
 		"--records RECORDS --format csv more":                                                      {clitest.ExitUsage, `unknown argument "more"`},
 
 		"--records /nowhere/r --format csv":                     {clitest.ExitFailed, "/nowhere/r"},
@@ -185,12 +185,12 @@ func TestAuditReportRefuses(t *testing.T) {
 		stdout, stderr := signet.Run(t, c.code, append([]string{"audit", "report", "--config", f.Config}, flags...)...)
 		clitest.WantContains(t, stderr, c.wantError)
 		if stdout != "" {
-			t.Errorf("%q: stdout: %s", line, stdout)
+			t.Errorf("%q: unexpected stdout: %s", line, stdout)
 		}
 	}
 }
 
-// TestAuditReportSparesItsInputs names each kind of file that the command reads with --out too.
+// --out must not overwrite any input file.
 func TestAuditReportSparesItsInputs(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
@@ -209,15 +209,15 @@ func TestAuditReportSparesItsInputs(t *testing.T) {
 		before := string(filetest.Read(t, c.out))
 		_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "report", "--config", f.Config,
 			"--records", recordsFile, "--vault-log", vaultLog, c.flag, c.value, "--out", c.out)
-		clitest.WantContains(t, stderr, "is one of the files that are read")
+		clitest.WantContains(t, stderr, "is one of the input files")
 		if after := string(filetest.Read(t, c.out)); after != before {
-			t.Fatalf("%s %s: the file now has %.40q", c.flag, c.value, after)
+			t.Fatalf("%s %s: the file was overwritten with %.40q", c.flag, c.value, after)
 		}
 	}
 }
 
-// TestAuditTokens lists the fixture's five tokens, and one whose process has died. Its texts look like formulas to a
-// spreadsheet, so the CSV must have an apostrophe before them.
+// The sixth token belongs to a process that died. Its values look like spreadsheet formulas, so the CSV must
+// escape them.
 func TestAuditTokens(t *testing.T) {
 	f := newAuditFixture(t, clearLog)
 	f.addRecord(audit.Record{
@@ -230,7 +230,7 @@ func TestAuditTokens(t *testing.T) {
 		stdout, _ := signet.Run(t, wantCode, append([]string{"audit", "tokens", "--records", "records*"}, flags...)...)
 		return stdout
 	}
-	list(clitest.ExitUsage, "--audience", "") // from a shell variable that is not set
+	list(clitest.ExitUsage, "--audience", "") // as from an unset shell variable
 	for flags, want := range map[string]int{
 		"":                             6,
 		"--ring es --key-version 1":    5,
@@ -246,24 +246,24 @@ func TestAuditTokens(t *testing.T) {
 		text := list(clitest.ExitOK, append(strings.Fields(flags), "-o", "json")...)
 		var out struct{ Tokens []audit.Record }
 		if err := json.Unmarshal([]byte(text), &out); err != nil {
-			t.Fatalf("%s: %v in %s", flags, err, text)
+			t.Fatalf("%s: parsing output: %v\n%s", flags, err, text)
 		}
 		if len(out.Tokens) != want {
-			t.Errorf("%s: %d tokens, want %d\n%s", flags, len(out.Tokens), want, text)
+			t.Errorf("%s: got %d tokens, want %d\n%s", flags, len(out.Tokens), want, text)
 		}
-		if strings.Contains(text, `"input"`) { // it can be a token without its signature
-			t.Errorf("%s: the list has what was signed:\n%s", flags, text)
+		if strings.Contains(text, `"input"`) { // may be a whole token except its signature
+			t.Errorf("%s: the output contains the signing input:\n%s", flags, text)
 		}
 	}
 	csv := list(clitest.ExitOK, "--key-version", "2", "-o", "csv")
 	clitest.WantContains(t, csv, ",'-x,'=cmd,'@a,b https://ledger,es,2,")
 	if !strings.HasPrefix(csv, "time,jti,") {
-		t.Errorf("the CSV does not begin with the names of its columns:\n%s", csv)
+		t.Errorf("missing CSV header:\n%s", csv)
 	}
 	table := list(clitest.ExitOK, "--key-version", "1")
 	clitest.WantContains(t, table, "jti-4")
 	if lines := strings.Count(table, "\n"); lines != 1+5 {
-		t.Errorf("%d lines, want the header and 5 tokens:\n%s", lines, table)
+		t.Errorf("got %d lines, want the header and 5 tokens:\n%s", lines, table)
 	}
 	list(clitest.ExitFailed, "--since", "2026-02-01") // the records begin later
 	list(clitest.ExitUsage, "-o", "yaml")

@@ -29,24 +29,23 @@ type tokensOptions struct {
 	version                         int
 	since, until, format            string
 
-	asked logscan.Span // set by auditTokens
+	asked logscan.Span // parsed from since and until
 }
 
 func newAuditTokensCommand() *cobra.Command {
 	var o tokensOptions
 	cmd := &cobra.Command{
 		Use:   "tokens [--ring NAME] [--key-version N] [--client ID] [--subject SUB] [--audience AUD]",
-		Short: "List the tokens that were issued, by key version, client, subject or audience",
-		Long: `List the issued tokens, from the issuance records of all replicas. The flags choose
-the tokens that a key version signed, that a client got, that have a subject, or that
-are for an audience. A token with the outcome "none" was declared by a process that
-died, so it may have been issued.
+		Short: "List issued tokens by key version, client, subject or audience",
+		Long: `List issued tokens from the issuance records of all replicas, optionally filtered by
+		ring, key version, client, subject or audience. The outcome "none" means that the process
+		died after recording the token, so the token may have been issued.
 
-Files may be plain or gzip, of several replicas, rotated, in any order. In CSV, a
-text that a spreadsheet would take for a formula has an apostrophe before it.
+		Files can be plain or gzipped, from several replicas, rotated, and in any order. In CSV
+		output, values that a spreadsheet would treat as formulas are prefixed with an apostrophe.
 
-Exit code 3 if the chain of records is broken. 1 if the records do not reach to
---since or --until, so that tokens may be missing. Otherwise 0.`,
+		Exit codes: 0 success, 3 the record chain is broken, 1 the records do not extend to
+		--since or --until, so tokens may be missing.`,
 		Example: `  signet audit tokens --ring signet-es256 --key-version 3 --since 2026-11-27
   signet audit tokens --audience https://ledger.example.com --since yesterday
   signet audit tokens --client orders -o csv`,
@@ -54,24 +53,24 @@ Exit code 3 if the chain of records is broken. 1 if the records do not reach to
 	}
 	flags := cmd.Flags()
 	cli.AddConfigFlag(flags, &o.configPath)
-	flags.StringArrayVar(&o.records, "records", nil, "a file of issuance records; may be repeated (default: where audit.file writes them, rotated ones too)")
-	flags.StringVar(&o.ring, "ring", "", "only tokens of this key ring")
-	flags.IntVar(&o.version, "key-version", 0, "only tokens that this key version signed")
-	flags.StringVar(&o.client, "client", "", "only tokens of this client")
-	flags.StringVar(&o.subject, "subject", "", "only tokens of this subject")
-	flags.StringVar(&o.audience, "audience", "", "only tokens for this audience, perhaps among others")
-	flags.StringVar(&o.since, "since", "", "only tokens from this time on: "+timeHelp)
-	flags.StringVar(&o.until, "until", "", "only tokens before this time: "+timeHelp)
-	flags.StringVarP(&o.format, "output", "o", "table", "table, json or csv")
+	flags.StringArrayVar(&o.records, "records", nil, "issuance records file (repeatable; default: audit.file and its rotated files)")
+	flags.StringVar(&o.ring, "ring", "", "only tokens signed by this key ring")
+	flags.IntVar(&o.version, "key-version", 0, "only tokens signed by this key version")
+	flags.StringVar(&o.client, "client", "", "only tokens issued to this client")
+	flags.StringVar(&o.subject, "subject", "", "only tokens with this subject")
+	flags.StringVar(&o.audience, "audience", "", "only tokens whose audiences include this one")
+	flags.StringVar(&o.since, "since", "", "only tokens issued at or after this time: "+timeHelp)
+	flags.StringVar(&o.until, "until", "", "only tokens issued before this time: "+timeHelp)
+	flags.StringVarP(&o.format, "output", "o", "table", "output format: table, json or csv")
 	cli.Complete(cmd, "output", "table", "json", "csv")
 	return cmd
 }
 
-// auditTokens prints each token that the user wants to see as soon as its outcome is known.
+// runTokens prints each matching token as soon as its outcome is known.
 func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
-	// A shell variable that is not set must not list the tokens for every audience.
+	// An unset shell variable must not select every audience.
 	if cmd.Flags().Changed("audience") && o.audience == "" {
-		return cli.Usagef("--audience says nothing: give it a value, or leave it away")
+		return cli.Usagef("--audience is empty: give it a value or omit it")
 	}
 	o.asked, err = timeSpan(o.since, o.until)
 	if err != nil {
@@ -93,15 +92,15 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 			return err
 		}
 	}
-	printed, breaks := 0, 0 // tokens, and places where the chain of records is broken
+	printed, breaks := 0, 0 // tokens printed, and breaks in the record chain
 	show := func(r *audit.Record, outcome audit.Outcome) {
 		if outcome == audit.OutcomeIssued || outcome == "" {
 			printed++
 			add(r, cmp.Or(string(outcome), report.NoOutcome))
 		}
 	}
-	var open records.Batches[[]audit.Record] // without an outcome so far
-	// A process that died before that time could record no outcome. Its tokens may have been issued.
+	var open records.Batches[[]audit.Record] // batches still waiting for an outcome
+	// A process that died could not record an outcome, but its tokens may have been issued.
 	showWithoutOutcome := func(before time.Time) {
 		for declared := range open.GiveUp(before) {
 			for i := range declared {
@@ -137,17 +136,16 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	covered := logmerge.NewCoverage(logscan.Span{}, read.Replicas) // this command does not read Vault's log
 	cmd.PrintErrf("%s; %s\n", cli.Plural(printed, "token"), covered.RecordsString())
 	if breaks > 0 {
-		return fmt.Errorf("%w: the chain of records is broken in %s, so tokens may be missing: signet audit reconcile says more", cli.ErrFound, cli.Plural(breaks, "place"))
+		return fmt.Errorf("%w: the record chain is broken in %s, so tokens may be missing; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(breaks, "place"))
 	}
-	// Up to a minute may be missing at each end, as in a comparison of both logs.
+	// Tolerate a one-minute gap at each end, as reconciliation does.
 	if missing := covered.Missing(o.asked, time.Minute); len(missing) > 0 {
 		return fmt.Errorf("tokens may be missing: %s", strings.Join(missing, "; "))
 	}
 	return nil
 }
 
-// matches reports whether a token fits all flags except those of matchesFully, for which r.Full has to decode the whole
-// record. That takes longer.
+// matches applies the cheap filters. Those that need the fully decoded record are in matchesFully.
 func (o *tokensOptions) matches(r *records.Record) bool {
 	if o.ring != "" && string(r.Ring) != o.ring {
 		return false
@@ -168,8 +166,8 @@ func (o *tokensOptions) matchesFully(r *audit.Record) bool {
 	return hasSubject && hasAudience
 }
 
-// tokenList returns a function that prints a token in one of the formats, and one that ends the list; nil = there is no such
-// format. It does not collect tokens in memory, because there may be millions.
+// tokenWriter returns functions that print one token and finish the output, or nil for an unknown
+// format. It streams, because there may be millions of tokens.
 func tokenList(format string, out io.Writer) (add func(r *audit.Record, outcome string), end func()) {
 	columns := []string{"time", "jti", "client", "subject", "audience", "ring", "key_version", "expires", "outcome"}
 	switch format {
@@ -182,7 +180,7 @@ func tokenList(format string, out io.Writer) (add func(r *audit.Record, outcome 
 			}
 			t.Cells(cli.FormatCells(tokenValues(r, outcome)...))
 			rows++
-			if rows%1000 == 0 { // so that the first rows appear soon, and memory does not grow
+			if rows%1000 == 0 { // show rows early and bound memory use
 				_ = t.Flush()
 			}
 		}
@@ -198,10 +196,10 @@ func tokenList(format string, out io.Writer) (add func(r *audit.Record, outcome 
 			_ = w.Write(cells)
 		}
 		end = w.Flush
-	case "json": // one object, {"v":1,"tokens":[...]}. Each token is its issuance record, with the outcome added
+	case "json": // {"v":1,"tokens":[...]}, where each token is its issuance record plus the outcome
 		before := `{"v":1,"tokens":[`
 		add = func(r *audit.Record, outcome string) {
-			r.Input = "" // what was signed; with EdDSA and HS256 this is the whole token except for the signature
+			r.Input = "" // with EdDSA and HS256, the signing input is the whole token except its signature
 			text, _ := json.Marshal(struct {
 				*audit.Record
 
@@ -211,7 +209,7 @@ func tokenList(format string, out io.Writer) (add func(r *audit.Record, outcome 
 			before = ","
 		}
 		end = func() {
-			if before == "," { // there are tokens
+			if before == "," { // at least one token was printed
 				before = "\n"
 			}
 			_, _ = fmt.Fprintln(out, before+"]}")

@@ -30,7 +30,7 @@ import (
 type traceOptions struct {
 	auditSources
 
-	subject string // a token, a jti, or - for standard input
+	subject string // a token, a jti, or - for stdin
 	device  string
 	jwks    string
 	format  cli.Format
@@ -40,49 +40,43 @@ func newAuditTraceCommand() *cobra.Command {
 	var o traceOptions
 	cmd := &cobra.Command{
 		Use:   "trace TOKEN|JTI|- --vault-log FILE",
-		Short: "Find in Vault's audit log who had a token signed, when and with which key version",
-		Long: `Find a token in Vault's audit log. The command prints when the token was signed, in
-which request, with which key version, and whose Vault token asked for the
-signature. It also prints the issuance record that declared the token. If the token
-belongs to a session, it prints where the session came from, token by token back to
-the login.
+		Short: "Trace a token to its signing request in Vault's audit log",
+		Long: `Find a token in Vault's audit log. The command shows when the token was signed, by which
+		request and key version, and whose Vault token requested the signature. It also shows the
+		token's issuance record and, for a session token, the chain of tokens back to the login.
 
-Give the token itself, or its jti. A token is found by its signed text, so it may
-have expired. With - in its place, the token is read from standard input. That is
-better than an argument, because others on this host can see arguments. Any text
-with tokens will do, such as a mail, a header or an answer of Signet: each token in
-it is traced. A token itself is never printed. A jti is found by the reference that
-Signet gives Vault with each signature, or by its issuance record. If a jti begins
-with a dash, write -- before it.
+		Pass the token or its jti. A token is matched by its signing input, so it may have expired.
+		Prefer passing - and writing the token to stdin, because other users on this host can see
+		command-line arguments. The input can be any text that contains tokens, such as an email,
+		a header or a Signet response; each token is traced, and none is ever printed. A jti is
+		matched by the reference that Signet sends with each signing request, or by its issuance
+		record. Put -- before a jti that starts with a dash.
 
-Logs and records may be plain or gzip, in any order. For several files, repeat the
-flag, or give a pattern in quotes. --vault-log - reads standard input. The mount and
-the namespace come from the configuration, but VAULT_NAMESPACE takes precedence.
-Without a configuration, they are transit and the root namespace.
+		Logs and records can be plain or gzipped, and in any order. For several files, repeat the
+		flag or quote a glob pattern. "--vault-log -" reads stdin. The mount and namespace come
+		from the configuration, but VAULT_NAMESPACE takes precedence. Without a configuration, they
+		default to transit and the root namespace.
 
-If the log is clear (see docs/vault.md), no Vault is needed. If it is hashed, the
-command asks Vault for the hashes of what it looks for. It uses your own Vault token
-(VAULT_TOKEN or ~/.vault-token), at VAULT_ADDR if that is set. The policy
-signet-auditor is enough.
+		An unhashed log (see docs/vault.md) needs no access to Vault. For a hashed log, the command
+		has Vault hash the values to search for, using your own Vault token (VAULT_TOKEN or
+		~/.vault-token), at VAULT_ADDR if that is set. The signet-auditor policy is enough.
 
-The command checks the token's signature with the keys in Vault, if your own token
-may read them, or with the keys of --jwks. If it could not check the signature, the
-report says so. If the log does not have the token, the report lists who took a key
-out of Vault before, or switched off an audit device.
+		The token's signature is verified with the keys from --jwks, or with those in Vault if your
+		token can read them. The report says if it could not be verified. If the token is not in
+		the log, the report lists earlier key exports and disabled audit devices.
 
-Exit code 0 if Vault's log has a signature of the token, and 1 if not. 3 if the
-token is not what its issuance record says, if the given records of that time do
-not have it, if they have it and another login than Signet's had it signed, or if
-the token's own signature is not valid.`,
+		Exit codes: 0 the log has a signature for the token, 1 it does not, 3 the token is suspect:
+		it differs from its issuance record, is missing from the records for that time, was signed
+		for an identity other than Signet, or has an invalid signature.`,
 		Example: `  signet audit trace - --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit trace --vault-log audit.log --vault-log audit.log.1.gz -o json -- xF3kq0c1TtqdM5aDkRzAKA`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
-				return cli.Usagef("name a token or a jti, or - for standard input; see %s --help", cmd.CommandPath())
+				return cli.Usagef("specify a token, a jti, or - for stdin; see %s --help", cmd.CommandPath())
 			case len(args) > 1:
-				// The arguments are not repeated: one of them may be a token.
-				return cli.Usagef("%d arguments instead of one; repeat --vault-log and --records for each file; see %s --help", len(args), cmd.CommandPath())
+				// Do not echo the arguments, because one may be a token.
+				return cli.Usagef("got %d arguments, want one; repeat --vault-log and --records for each file; see %s --help", len(args), cmd.CommandPath())
 			}
 			o.subject = args[0]
 			return nil
@@ -91,8 +85,8 @@ the token's own signature is not valid.`,
 	}
 	flags := cmd.Flags()
 	o.add(flags)
-	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "the path of the audit device whose log it is")
-	flags.StringVar(&o.jwks, "jwks", "", "a file of public keys (a JWK set or PEM) to check the token's signature with; default: the configuration's keys in Vault")
+	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
+	flags.StringVar(&o.jwks, "jwks", "", "JWKS or PEM file to verify the token's signature with (default: the configured keys in Vault)")
 	o.format.AddFlags(cmd)
 	return cmd
 }
@@ -127,7 +121,7 @@ func auditTrace(cmd *cobra.Command, o traceOptions) error {
 		Hasher: &traceHasher{login: login, device: o.device},
 		Keys:   keys,
 	}
-	c.Records.TempDir = os.TempDir() // for a copy of standard input: the records may be read twice
+	c.Records.TempDir = os.TempDir() // stdin is copied there, because the records may be read twice
 	var worst error
 	for i, subject := range subjects {
 		report, err := trace.Run(cmd.Context(), c, subject)
@@ -157,25 +151,24 @@ func auditTrace(cmd *cobra.Command, o traceOptions) error {
 func traceError(report *trace.Report) error {
 	switch report.Verdict { //nolint:exhaustive // report.Found tells the others apart
 	case trace.NotAsDeclared:
-		return fmt.Errorf("%w: the token is not what its issuance record says", cli.ErrFound)
+		return fmt.Errorf("%w: the token does not match its issuance record", cli.ErrFound)
 	case trace.Undeclared:
 		if report.Doubt == "" {
-			return fmt.Errorf("%w: the token seems to be signed outside Signet", cli.ErrFound)
+			return fmt.Errorf("%w: the token appears to have been signed outside Signet", cli.ErrFound)
 		}
-		return fmt.Errorf("%w: the token was signed outside Signet, or not all replicas' records were given", cli.ErrFound)
+		return fmt.Errorf("%w: the token was signed outside Signet, or the records of some replicas are missing", cli.ErrFound)
 	case trace.NotGenuine:
 		return fmt.Errorf("%w: the token's signature is not valid", cli.ErrFound)
 	}
 	if !report.Found {
-		return errors.New("no signature of it was found in Vault's audit log")
+		return errors.New("no matching signature found in Vault's audit log")
 	}
 	return nil
 }
 
-// errNoAuditorToken is the error if only Vault can say which hash in the log stands for which value.
-var errNoAuditorToken = errors.New("no Vault token: set VAULT_TOKEN to one with the policy signet-auditor, or run `vault login`, which writes ~/.vault-token; if signet.yaml has a `name`, the policy is NAME-auditor")
+var errNoAuditorToken = errors.New("no Vault token: set VAULT_TOKEN to a token with the signet-auditor policy (NAME-auditor if signet.yaml sets `name`), or run `vault login`, which writes ~/.vault-token")
 
-// openAsAuditor does what open does, for a token with the policy signet-auditor.
+// openAsAuditor is like [cli.OperatorLogin.Open], but names the auditor policy if there is no token.
 func openAsAuditor(l *cli.OperatorLogin, timeout time.Duration) (*vaultapi.Conn, error) {
 	conn, err := l.Open(timeout)
 	if errors.Is(err, cli.ErrNoOperatorToken) {
@@ -184,17 +177,16 @@ func openAsAuditor(l *cli.OperatorLogin, timeout time.Duration) (*vaultapi.Conn,
 	return conn, err
 }
 
-// traceHasher is the hasher of `signet audit trace`, which also works without a configuration. It needs the address of
-// Vault and a token only when it gets values to hash, which happens only if the log is hashed.
+// traceHasher connects to Vault lazily, so that tracing an unhashed log needs no Vault address or token.
 type traceHasher struct {
 	login  *cli.OperatorLogin
 	device string
 }
 
-// All returns the hashes of the values, as the audit device writes them.
+// All hashes values the way the audit device does.
 func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error) {
 	if h.login.Vault.Address == "" {
-		return nil, errors.New("no Vault is named: set VAULT_ADDR, or give --config")
+		return nil, errors.New("no Vault address: set VAULT_ADDR or pass --config")
 	}
 	conn, err := openAsAuditor(h.login, hashTimeout)
 	if err != nil {
@@ -202,15 +194,15 @@ func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error
 	}
 	hasher := audithash.Hasher{Vault: conn, Device: h.device}
 	hashes, err := hasher.All(ctx, values)
-	// The error of a denied permission already says what to do. Other errors get the address of Vault.
+	// A permission error already says what to do.
 	if err != nil && !errors.Is(err, vaultapi.ErrPermissionDenied) {
 		err = fmt.Errorf("vault at %s: %w", h.login.Vault.Address, err)
 	}
 	return hashes, err
 }
 
-// keySource returns the source of the public keys by which the token's signature is checked: the file of --jwks or,
-// without that flag, Vault. nil = there is neither the flag nor a configuration with rings.
+// keySource returns the source of the verification keys: --jwks if set, and otherwise Vault. It returns
+// nil if there is neither that flag nor a configured ring.
 func (o *traceOptions) keySource(login *cli.OperatorLogin) (trace.KeySource, error) {
 	if o.jwks == "" {
 		return vaultKeySource(login), nil
@@ -249,7 +241,7 @@ func vaultKeySource(login *cli.OperatorLogin) trace.KeySource {
 			}
 			reading, err := vaultkeys.ReadRing(ctx, conn, transit.Paths{Mount: cfg.Vault.TransitMount}, &cfg.Rings[i], time.Now)
 			if err != nil {
-				return nil, "", fmt.Errorf("the ring %s could not be read from Vault: %w", cfg.Rings[i].Name, err)
+				return nil, "", fmt.Errorf("reading ring %s from Vault: %w", cfg.Rings[i].Name, err)
 			}
 			for _, v := range reading.ListedVersions {
 				keys = append(keys, jose.JSONWebKey{Key: v.Public, KeyID: v.KID, Algorithm: string(v.Algorithm)})
@@ -263,35 +255,36 @@ func (o *traceOptions) check() error {
 	subjectSharesStdin := o.subject == logscan.Stdin && o.anyStdin()
 	switch {
 	case len(o.vaultLogs) == 0:
-		return cli.Usagef("name Vault's audit log: --vault-log FILE")
+		return cli.Usagef("specify Vault's audit log with --vault-log FILE")
 	case slices.Contains(o.vaultLogs, "") || slices.Contains(o.records, ""):
-		return cli.Usagef("a --vault-log or --records says nothing: give it a file, or leave it away")
+		return cli.Usagef("--vault-log or --records is empty: give it a file name or omit it")
 	case subjectSharesStdin || o.bothStdin():
-		return cli.Usagef("only one of the token, --vault-log and --records can come from standard input")
+		return cli.Usagef("only one of the token, --vault-log and --records can come from stdin")
 	case strings.Trim(o.device, "/") == "":
-		return cli.Usagef("--audit-device says nothing: `vault audit list` shows the devices")
+		return cli.Usagef("--audit-device is empty: `vault audit list` shows the devices")
 	}
 	return o.expand()
 }
 
 const (
-	// maxText is how long a text with tokens may be. A mail is far smaller.
+	// maxText limits the input that is searched for tokens. An email is far smaller.
 	maxText = 1 << 20
-	// maxTokens is how many tokens can be traced at once. The logs are read for each.
+	// maxTokens limits the tokens per run, because the logs are reread for each one.
 	maxTokens = 20
 )
 
-// readSubjects never repeats the text in an error: it may have a valid token.
+// readSubjects extracts the tokens or jti to trace. Errors never quote the input, which may hold a valid
+// token.
 func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error) {
 	text := o.subject
 	fromStdin := text == logscan.Stdin
 	if fromStdin {
 		raw, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxText+1))
 		if err != nil {
-			return nil, fmt.Errorf("reading the token from standard input: %w", err)
+			return nil, fmt.Errorf("reading the token from stdin: %w", err)
 		}
 		if len(raw) > maxText {
-			return nil, cli.Usagef("the text with the token has more than 1 MiB: give only the part that has it")
+			return nil, cli.Usagef("the input exceeds 1 MiB: pass only the part that contains the token")
 		}
 		text = string(raw)
 	}
@@ -300,18 +293,18 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	case err != nil:
 		return nil, cli.Usagef("%w", err)
 	case len(subjects) > maxTokens:
-		return nil, cli.Usagef("the text has %d tokens: give at most %d at once", len(subjects), maxTokens)
+		return nil, cli.Usagef("the input contains %d tokens: pass at most %d at a time", len(subjects), maxTokens)
 	case len(subjects) > 1 && o.anyStdin():
-		return nil, cli.Usagef("the text has %d tokens, and a log on standard input can be read only once: give the log as a file", len(subjects))
+		return nil, cli.Usagef("the input contains %d tokens, but a log on stdin can be read only once: pass the log as a file", len(subjects))
 	}
 	if subjects[0].Token && !fromStdin {
-		cmd.PrintErrln("note: others on this host can see arguments; rather give the token by standard input, with - in its place")
+		cmd.PrintErrln("note: other users on this host can see command-line arguments; pass - and write the token to stdin instead")
 	}
 	return subjects, nil
 }
 
-// An auditor may have nothing but the logs. So if --config was not given and no configuration can be read, loadConfig
-// returns one that only has the default mount.
+// loadConfig falls back to a configuration with just the default mount if --config is not set and no
+// file is readable, because an auditor may have only the logs.
 func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	cfg, err := config.Load(o.configPath)
 	if cmd.Flags().Changed("config") {
@@ -319,14 +312,14 @@ func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	}
 	isInstalled := o.configPath == cli.InstalledConfig
 	if errors.Is(err, fs.ErrNotExist) || isInstalled && errors.Is(err, fs.ErrPermission) {
-		cmd.PrintErrf("note: there is no %s; looking for the mount %s, and at VAULT_ADDR if a Vault is needed\n", cli.LocalConfig, config.DefaultTransitMount)
+		cmd.PrintErrf("note: no %s found; assuming the mount %s, and VAULT_ADDR if Vault is needed\n", cli.LocalConfig, config.DefaultTransitMount)
 		return &config.Config{Vault: config.Vault{TransitMount: config.DefaultTransitMount}}, nil
 	}
 	if err == nil && isInstalled {
-		// Scripts that run without a configuration rely on the exit code. With the records of this host alone,
-		// a token of another replica would seem to be signed outside Signet.
+		// Scripts that run without a configuration rely on the exit code. With only this host's
+		// records, another replica's token would appear to be signed outside Signet.
 		cfg.Audit = config.Audit{}
-		cmd.PrintErrf("note: there is no %s; using %s, and issuance records only if --records names them\n", cli.LocalConfig, cli.InstalledConfig)
+		cmd.PrintErrf("note: no %s in the current directory; using %s, but reading issuance records only from --records\n", cli.LocalConfig, cli.InstalledConfig)
 	}
 	return cfg, err
 }

@@ -12,7 +12,7 @@ import (
 	"signet/refresh"
 )
 
-// writeTrace prints a report in blocks. An empty row ends a block. Each block has its own width of columns.
+// writeTrace prints a report as blocks separated by empty rows, each with its own column widths.
 func writeTrace(t cli.Table, r *trace.Report) {
 	verdict, reasons := traceVerdict(r)
 	t.Row(verdict)
@@ -59,31 +59,31 @@ func bypassText(b *trace.Bypass) string {
 	return text
 }
 
-// traceVerdict returns the verdict in a short sentence, and the reasons that it needs.
+// traceVerdict returns a one-line verdict and any supporting details.
 func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	subject := "the token"
 	if !r.Subject.Token {
-		subject = "a token of this jti"
+		subject = "a token with this jti"
 	}
 	ended := endText(r)
 	switch r.Verdict {
 	case trace.Signed:
 		if r.Covered.Records.From.IsZero() {
-			ended += "; no issuance records were looked at" // except those of Signet's commands, which may have ended the token
+			ended += "; no issuance records were checked" // command records may still have revoked the token
 		}
 		return "SIGNED: Vault signed " + subject + ended, nil
 	case trace.NotAsDeclared:
 		for _, c := range r.Claims {
 			if c.Differs() {
-				reasons = append(reasons, fmt.Sprintf("The token says %s %s, and its record %s", c.Name, c.Token, cli.OrNone(c.Record)))
+				reasons = append(reasons, fmt.Sprintf("The token has %s %s, but its record has %s", c.Name, c.Token, cli.OrNone(c.Record)))
 			}
 		}
-		return "SIGNED, NOT AS DECLARED: the token is not what its record says" + ended, reasons
+		return "SIGNED, NOT AS RECORDED: the token does not match its issuance record" + ended, reasons
 	case trace.Undeclared:
 		if r.Doubt == "" {
 			return "SIGNED, PERHAPS OUTSIDE SIGNET: no record explains the signature of " + subject, []string{"Vault signed it" + signedFor(r)}
 		}
-		return "SIGNED, PERHAPS OUTSIDE SIGNET: no given record declares " + subject,
+		return "SIGNED, PERHAPS OUTSIDE SIGNET: the given records do not include " + subject,
 			[]string{"Vault signed it" + signedFor(r), "Its record may be missing: " + r.Doubt}
 	case trace.NotGenuine:
 		did := "was asked to sign"
@@ -92,16 +92,16 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		}
 		return "NOT GENUINE: the token's signature is not valid, although Vault " + did + " its header and claims", nil
 	case trace.PerhapsSigned:
-		return "PERHAPS SIGNED: Vault was asked to sign " + subject + ", and its log has no answer" + ended, nil
+		return "PERHAPS SIGNED: Vault was asked to sign " + subject + ", but its log has no response" + ended, nil
 	case trace.AnotherToken:
-		return "NOT SIGNED: what Vault signed under this jti is another token", nil
+		return "NOT SIGNED: Vault signed a different token with this jti", nil
 	case trace.NotFound:
 	}
-	return "NOT FOUND: Vault's log, as it was given, has no signature of " + subject, nil
+	return "NOT FOUND: the given Vault log has no signature for " + subject, nil
 }
 
-// signedFor returns the part of a sentence that says which role asked Vault for the signature, from
-// which address, and why that was not Signet. It returns "" if the log has no role.
+// signedFor returns a clause that names the role and address that requested the signature, and why that
+// was not Signet. It returns "" if the log has no role.
 func signedFor(r *trace.Report) string {
 	for _, s := range r.OwnSignatures(trace.ResultSigned) {
 		if s.Role == "" {
@@ -109,27 +109,27 @@ func signedFor(r *trace.Report) string {
 		}
 		text := " for " + s.Role + " from " + cli.OrNone(s.RemoteAddr)
 		if s.Outside != "" {
-			text += ", and not for Signet: " + s.Outside
+			text += ", not for Signet: " + s.Outside
 		}
 		return text
 	}
 	return ""
 }
 
-// endText says how the token ended, in the end of a sentence; "" if nothing ended it.
+// describeEnd returns a clause for the first event that invalidated the token, or "" if there is none.
 //
-// The first event that ended the token is reported. An event before the token was issued did not end the token, but only
-// its session. It is reported in addition, because a token should not be issued for an ended session.
+// An event before issuance revoked only the session. It is mentioned as well, because no token should be
+// issued for a revoked session.
 func endText(r *trace.Report) string {
-	var issued time.Time // zero = there is no record of the token, and every event counts
-	// If Signet asked Vault again for the same signature, there are several records. The last one counts.
+	var issued time.Time // zero without a record, so that every event counts
+	// A retried signature has several records; use the last.
 	for _, record := range r.Records {
 		issued = record.Time
 	}
 	sessionEnded := ""
 	for _, event := range r.Events {
 		if event.Event == audit.EventUndelivered && event.JTI == r.Subject.JTI {
-			return sessionEnded + ", and it was handed to nobody"
+			return sessionEnded + ", and it was never delivered"
 		}
 		how := howEnded(event, r.Subject.JTI)
 		if how == "" {
@@ -138,12 +138,12 @@ func endText(r *trace.Report) string {
 		if !event.Time.Before(issued) {
 			return sessionEnded + ", and " + how + " at " + exactTime(event.Time)
 		}
-		sessionEnded = ", issued " + delayText(issued.Sub(event.Time)) + " after its session was ended"
+		sessionEnded = ", issued " + delayText(issued.Sub(event.Time)) + " after its session was revoked"
 	}
 	return sessionEnded
 }
 
-// delayText returns a duration in seconds, and from two minutes on in Go's own text, such as "2m5s".
+// formatDelay formats d in seconds, or like "2m5s" from two minutes up.
 func delayText(d time.Duration) string {
 	if d < 2*time.Minute {
 		return fmt.Sprintf("%.0f s", d.Seconds())
@@ -151,17 +151,17 @@ func delayText(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// howEnded says how an event of this token or its session ended the token; "" if it did not.
+// revocationCause describes how an event invalidated the token, or returns "" if it did not.
 func howEnded(e *trace.Record, jti string) string {
 	if e.Event == audit.EventRefresh && e.Kind == string(refresh.EventReuse) {
-		return "its session ended by reuse of a refresh token"
+		return "its session was revoked for refresh token reuse"
 	}
 	if e.Event == audit.EventRefresh && e.Kind == string(refresh.EventRolledBack) {
-		return "its session ended because Redis was rolled back"
+		return "its session was revoked after a Redis rollback"
 	}
 	isRevocation := e.Event == audit.EventRevoked || e.Event == audit.EventCommand
 	failed := e.Reason != ""
-	ofAnotherToken := e.JTI != "" && e.JTI != jti // of the same session, which stays active
+	ofAnotherToken := e.JTI != "" && e.JTI != jti // in the same session, which stays active
 	if !isRevocation || failed || ofAnotherToken {
 		return ""
 	}
@@ -171,7 +171,7 @@ func howEnded(e *trace.Record, jti string) string {
 	return "it was revoked"
 }
 
-// exactTime returns a time with microseconds, so that it can be found in both logs.
+// exactTime formats t with microseconds, so that it can be found in both logs.
 func exactTime(t time.Time) string {
 	if t.IsZero() {
 		return cli.None
@@ -179,7 +179,7 @@ func exactTime(t time.Time) string {
 	return t.UTC().Format("2006-01-02T15:04:05.000000Z")
 }
 
-// writeSignature prints a row for each member: there are more than fit into the width of a terminal.
+// writeSignature prints one row per field, because the fields would not fit on one line.
 func writeSignature(t cli.Table, s *trace.Signature) {
 	result := string(s.Result)
 	if s.Error != "" {
@@ -188,7 +188,7 @@ func writeSignature(t cli.Table, s *trace.Signature) {
 	t.Row("VAULT'S LOG", s.Place)
 	t.Row("  result", result)
 	t.Row("  time", exactTime(s.Time))
-	t.Row("  Vault request id", s.RequestID)
+	t.Row("  Vault request ID", s.RequestID)
 	t.Row("  path", s.Path)
 	t.Row("  key", s.Key)
 	t.Row("  key version", cli.KeyVersion(s.KeyVersion))
@@ -210,7 +210,7 @@ func writeClaims(t cli.Table, all []trace.Claim) {
 	if len(all) == 0 {
 		return
 	}
-	t.Row("CLAIM", "THE TOKEN SAYS", "ITS RECORD SAYS")
+	t.Row("CLAIM", "IN TOKEN", "IN RECORD")
 	for _, c := range all {
 		mark := ""
 		if c.Differs() {
@@ -246,13 +246,13 @@ func writeRecord(t cli.Table, r *trace.Record) {
 	}
 	t.Row("  expires", expires)
 	t.Row("  key, version", r.Ring+", "+cli.KeyVersion(r.KeyVersion))
-	t.Row("  Vault request id", r.BatchRequestID)
+	t.Row("  Vault request ID", r.BatchRequestID)
 	t.Row("  remote address", r.Remote)
-	t.Row("  trace id", r.TraceID)
+	t.Row("  trace ID", r.TraceID)
 	t.Row()
 }
 
-// writeLineage prints a row for each token of the session. The column SESSION has the times of their records.
+// writeLineage prints one row per token in the session. The SESSION column shows each record's time.
 func writeLineage(t cli.Table, steps []trace.Step) {
 	if len(steps) == 0 {
 		return
@@ -271,7 +271,7 @@ func writeLineage(t cli.Table, steps []trace.Step) {
 	t.Row()
 }
 
-// grantOf returns the grant by which a token was issued, and the login if it was at another issuer.
+// grantOf returns the token's grant, plus the login if it came from an external identity provider.
 func grantOf(r *trace.Record) string {
 	if r.FromIssuer == "" {
 		return r.Grant

@@ -28,9 +28,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// traceFixture has a token, its signature in Vault's audit log, and its issuance record. By EdDSA, Vault gets the text to
-// sign, and not its hash. So both logs have the whole token except for its signature, and the command must not print
-// that.
+// traceFixture is a token with its Vault log entry and issuance record. EdDSA signs the message rather than
+// a digest, so both logs contain the whole token except its signature, which the command must not print.
 type traceFixture struct {
 	t          *testing.T
 	dir        string
@@ -42,7 +41,7 @@ type traceFixture struct {
 func newTraceFixture(t *testing.T, clearMembers []string) *traceFixture {
 	t.Helper()
 	dir := t.TempDir()
-	t.Chdir(dir) // where there is no signet.yaml
+	t.Chdir(dir) // no signet.yaml here
 	t.Setenv("HOME", dir)
 	for _, name := range []string{"VAULT_TOKEN", "VAULT_ADDR", "VAULT_NAMESPACE"} {
 		t.Setenv(name, "")
@@ -73,17 +72,16 @@ func newTraceFixture(t *testing.T, clearMembers []string) *traceFixture {
 	}
 }
 
-// trace runs `signet audit trace`. It ends the test if the exit code is not wantCode, and fails it if the command prints
-// the token.
+// trace runs `signet audit trace`, and checks its exit code and that it does not print the token.
 func (f *traceFixture) trace(wantCode int, stdin string, args ...string) (stdout, stderr string) {
 	f.t.Helper()
 	f.setStdin(stdin)
 	stdout, stderr = signet.Run(f.t, wantCode, append([]string{"audit", "trace"}, args...)...)
 	withoutSignature := f.token[:strings.LastIndexByte(f.token, '.')]
-	inBase64 := base64.StdEncoding.EncodeToString([]byte(f.token))[:40] // as both logs have it
+	inBase64 := base64.StdEncoding.EncodeToString([]byte(f.token))[:40] // as it appears in both logs
 	for _, secret := range []string{f.token, withoutSignature, inBase64} {
 		if strings.Contains(stdout+stderr, secret) {
-			f.t.Errorf("%q: the token is printed", args)
+			f.t.Errorf("%q: the token was printed", args)
 		}
 	}
 	return stdout, stderr
@@ -110,28 +108,28 @@ func (f *traceFixture) setStdin(text string) {
 func TestAuditTrace(t *testing.T) {
 	f := newTraceFixture(t, clearLog)
 
-	// The token from standard input.
+	// A token on stdin.
 	stdout, stderr := f.trace(clitest.ExitOK, f.token+"\n", "-", "--vault-log", f.logPath, "--records", f.recordPath)
 	if !strings.HasPrefix(stdout, "SIGNED: Vault signed the token\nIts signature was not checked: ") {
-		t.Errorf("it does not begin with the verdict:\n%s", stdout)
+		t.Errorf("output does not start with the verdict:\n%s", stdout)
 	}
 	clitest.WantContains(t, stdout,
-		// From Vault's log, whose second line is the answer.
+		// From the response on line 2 of Vault's log.
 		"request-1", "signet-eddsa", "approle", "127.0.0.1", "1 of 1 in the request", f.logPath+":2",
 		// From the record.
 		"shop", "user:?[31malice", "SESSION", f.recordPath+":1",
 	)
-	clitest.WantContains(t, stderr, "there is no signet.yaml")
+	clitest.WantContains(t, stderr, "no signet.yaml found")
 	if strings.Contains(stderr, "arguments") {
-		t.Errorf("it warns of an argument: %s", stderr)
+		t.Errorf("unexpected warning about arguments: %s", stderr)
 	}
 
-	// A mail with the token, in two lines, and another one, which Vault did not sign.
+	// An email with the token wrapped across two lines, plus a token that Vault did not sign.
 	other := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"EdDSA"}`)) + "." + base64.RawURLEncoding.EncodeToString([]byte(`{"jti":"other"}`)) + ".c2ln"
 	stdout, _ = f.trace(clitest.ExitFailed, "The first:\r\n"+f.token[:20]+"=\r\n"+f.token[20:]+"\r\n\r\nBearer "+other+".\r\n", "-", "--vault-log", f.logPath)
 	clitest.WantContains(t, stdout, "TOKEN 1 OF 2, jti -jti\nSIGNED: ", "\n\nTOKEN 2 OF 2, jti other\nNOT FOUND")
 
-	// The token as an argument.
+	// A token as an argument.
 	stdout, stderr = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "-o", "json", f.token)
 	var report struct {
 		Found      bool
@@ -141,31 +139,31 @@ func TestAuditTrace(t *testing.T) {
 		}
 	}
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil {
-		t.Fatalf("%v in %s", err, stdout)
+		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if !report.Found || len(report.Signatures) != 1 || report.Signatures[0].KeyVersion != 7 {
-		t.Errorf("%+v, want one signature with version 7", report)
+		t.Errorf("got %+v, want one signature with version 7", report)
 	}
-	clitest.WantContains(t, stderr, "others on this host can see arguments")
+	clitest.WantContains(t, stderr, "can see command-line arguments")
 
-	// The jti, which begins with a dash; then with the log from standard input.
+	// A jti that starts with a dash, then the same with the log on stdin.
 	stdout, _ = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--", "-jti")
 	clitest.WantContains(t, stdout, "found by")
 	f.trace(clitest.ExitOK, string(filetest.Read(t, f.logPath)), "--vault-log", "-", "--", "-jti")
 
 	// A jti that is not in the log.
 	stdout, stderr = f.trace(clitest.ExitFailed, "", "another-jti", "--vault-log", f.logPath)
-	clitest.WantContains(t, stderr, "no signature of it was found")
+	clitest.WantContains(t, stderr, "no matching signature found")
 	if strings.Contains(stdout, "VAULT'S LOG") {
-		t.Errorf("it shows a signature:\n%s", stdout)
+		t.Errorf("unexpected signature:\n%s", stdout)
 	}
 }
 
-// TestTraceWithoutItsReplica traces an honest token, without the records of the replica that issued it. The verdict must
-// not accuse anybody: it must name the replica whose records were given, if there is one.
+// If the issuing replica's records are missing, the verdict must not accuse anyone. It names the replicas
+// whose records were given.
 func TestTraceWithoutItsReplica(t *testing.T) {
 	f := newTraceFixture(t, clearLog)
-	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // of the signature
+	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // signing time
 	records := func(replica string, event audit.Record) string {
 		chain := recordstest.Chain{Replica: replica}
 		chain.Add(at.Add(-time.Minute), audit.Record{Event: audit.EventStart})
@@ -176,22 +174,21 @@ func TestTraceWithoutItsReplica(t *testing.T) {
 	ofAnother := records("signet-2", audit.Record{Event: audit.EventStop})
 	stdout, _ := f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", ofAnother)
 	verdict, reasons, _ := strings.Cut(stdout, "\n")
-	if want := "SIGNED, PERHAPS OUTSIDE SIGNET: no given record declares the token"; verdict != want {
-		t.Errorf("%s, want %s", verdict, want)
+	if want := "SIGNED, PERHAPS OUTSIDE SIGNET: the given records do not include the token"; verdict != want {
+		t.Errorf("got %s, want %s", verdict, want)
 	}
 	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records of that time were given of signet-2: give those of all other replicas")
 
-	// They issue no tokens, so nothing can be compared. They may have revoked the token.
+	// Command records hold no issued tokens to compare, but may show a revocation.
 	ofCommands := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
 	stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", ofCommands)
 	verdict, _, _ = strings.Cut(stdout, "\n")
-	if want := "SIGNED: Vault signed the token, and it was revoked at 2026-03-01T12:01:00.000000Z; no issuance records were looked at"; verdict != want {
-		t.Errorf("with records of commands alone: %s, want %s", verdict, want)
+	if want := "SIGNED: Vault signed the token, and it was revoked at 2026-03-01T12:01:00.000000Z; no issuance records were checked"; verdict != want {
+		t.Errorf("command records only: got %s, want %s", verdict, want)
 	}
 }
 
-// TestTraceChangedSignature traces a token with the signature that Vault made, and with another one. Both
-// have the same header and claims, which are in Vault's log.
+// A token whose header and claims are in Vault's log is still not genuine if its signature was replaced.
 func TestTraceChangedSignature(t *testing.T) {
 	f := newTraceFixture(t, clearLog)
 	public, private, err := ed25519.GenerateKey(nil)
@@ -218,10 +215,10 @@ func TestTraceChangedSignature(t *testing.T) {
 	clitest.WantContains(t, stdout, "Its signature was not checked: its signature has not the length of EdDSA: copy the whole token")
 }
 
-// TestTraceBackToLogin: a session began with a login at another issuer. The output must name it, and who ended it.
+// For a federated session, the output names the external login and who revoked the session.
 func TestTraceBackToLogin(t *testing.T) {
 	f := newTraceFixture(t, clearLog)
-	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // of the signature
+	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // signing time
 	chain := recordstest.Chain{Replica: "signet-1"}
 	chain.Add(at.Add(-time.Minute), audit.Record{
 		Event: audit.EventToken, Batch: 1, JTI: "first", SID: "s", Grant: "token_exchange", ClientID: "portal", Subject: "okta:alice", Ring: "signet-eddsa",
@@ -243,18 +240,18 @@ func TestAuditTraceWrongUsage(t *testing.T) {
 		wantError string
 		args      []string
 	}{
-		{"name a token or a jti", nil},
-		{"2 arguments instead of one", []string{f.token, f.recordPath, "--vault-log", f.logPath}},
+		{"specify a token, a jti", nil},
+		{"got 2 arguments, want one", []string{f.token, f.recordPath, "--vault-log", f.logPath}},
 		{"--vault-log FILE", []string{"jti"}},
-		{"says nothing", []string{"jti", "--vault-log", ""}},
+		{"is empty", []string{"jti", "--vault-log", ""}},
 		{"only one of the token", []string{"jti", "--vault-log", "-", "--records", "-"}},
 		{"only one of the token", []string{"-", "--vault-log", f.logPath, "--records", "-"}},
 		{"only one of the token", []string{"-", "--vault-log", "-"}},
 		{"--audit-device", []string{"jti", "--vault-log", f.logPath, "--audit-device", "/"}},
 		{"use table or json", []string{"jti", "--vault-log", f.logPath, "-o", "yaml"}},
 		{"is none", []string{"eyJhbGciOi", "--vault-log", f.logPath}},                   // looks like a token
-		{"neither a token nor a jti is given", []string{"-", "--vault-log", f.logPath}}, // an empty standard input
-		{"there is no such file", []string{"jti", "--vault-log", f.dir + "/missing*"}},
+		{"neither a token nor a jti is given", []string{"-", "--vault-log", f.logPath}}, // empty stdin
+		{"no matching files", []string{"jti", "--vault-log", f.dir + "/missing*"}},
 	} {
 		_, stderr := f.trace(clitest.ExitUsage, "", c.args...)
 		clitest.WantContains(t, stderr, c.wantError)
@@ -263,9 +260,8 @@ func TestAuditTraceWrongUsage(t *testing.T) {
 	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--config", filepath.Join(f.dir, "missing.yaml"))
 }
 
-// TestTraceInstalledConfig traces a token without --config on a host that has /etc/signet/signet.yaml,
-// whose records do not have the token. The exit code must be that without a configuration, because
-// scripts rely on it.
+// The fallback to /etc/signet/signet.yaml must not change the exit code, which scripts rely on, even though
+// this host's records do not include the token.
 func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})
@@ -273,7 +269,7 @@ func TestTraceInstalledConfig(t *testing.T) {
 	otherToken := strings.NewReplacer(`"jti":"-jti"`, `"jti":"other"`, `"input":"`, `"input":"b3Ro`)
 	records := filepath.Join(installed, "issuance.jsonl")
 	before := otherToken.Replace(string(filetest.Read(t, f.recordPath)))
-	after := strings.Replace(before, "12:00:00", "12:00:01", 1) // so that the records cover the time of the signature
+	after := strings.Replace(before, "12:00:00", "12:00:01", 1) // make the records span the signing time
 	filetest.Write(t, records, before+after)
 	f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", records)
 
@@ -285,11 +281,10 @@ func TestTraceInstalledConfig(t *testing.T) {
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	clitest.WantContains(t, string(out), "note: there is no signet.yaml; using /etc/signet/signet.yaml, and issuance records only if --records names them\n")
+	clitest.WantContains(t, string(out), "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml, but reading issuance records only from --records\n")
 }
 
-// TestTraceSignedForAnother prints the report about a token that root had signed, and whose jti is that of an honest
-// token. The verdict must name root alone.
+// If root signs a token with the jti of a legitimate one, the verdict must name only root.
 func TestTraceSignedForAnother(t *testing.T) {
 	report := trace.Report{
 		Subject: trace.Subject{Token: true, JTI: "j"},
@@ -305,66 +300,65 @@ func TestTraceSignedForAnother(t *testing.T) {
 	_ = printed.Flush()
 	clitest.WantContains(t, out.String(),
 		"SIGNED, PERHAPS OUTSIDE SIGNET: no record explains the signature of the token\n",
-		"Vault signed it for root from 10.0.0.9, and not for Signet: its login has none of Signet's policies\n",
+		"Vault signed it for root from 10.0.0.9, not for Signet: its login has none of Signet's policies\n",
 	)
 	if err := traceError(&report); !errors.Is(err, cli.ErrFound) {
-		t.Errorf("%v, want %v", err, cli.ErrFound)
+		t.Errorf("got %v, want %v", err, cli.ErrFound)
 	}
 }
 
-// TestTraceVerdictNamesTheFirstEnd has a signed token with the jti "j", and records of events in its session, a minute
-// apart. The verdict must name the first event that ended the token.
+// The verdict names the first event that invalidated the token. Events are a minute apart.
 func TestTraceVerdictNamesTheFirstEnd(t *testing.T) {
 	at := func(minute, second int) time.Time { return time.Date(2026, 3, 1, 12, minute, second, 0, time.UTC) }
 	reuse := audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: "s"}
 	deleted := audit.Record{Event: audit.EventRevoked, Kind: "session", SID: "s"}
 	const atFirst, atSecond = " at 2026-03-01T12:00:00.000000Z", " at 2026-03-01T12:01:00.000000Z"
 	for name, c := range map[string]struct {
-		issued time.Time // zero = before all events
+		issued time.Time // zero means before all events
 		events []audit.Record
-		want   string // the end of the verdict
+		want   string // suffix of the verdict
 	}{
 		"no event": {},
-		"reuse of a refresh token": {
+		"refresh token reuse": {
 			events: []audit.Record{reuse},
-			want:   ", and its session ended by reuse of a refresh token" + atFirst,
+			want:   ", and its session was revoked for refresh token reuse" + atFirst,
 		},
-		"reuse, then a deletion of the session": {
+		"reuse, then revocation": {
 			events: []audit.Record{reuse, deleted},
-			want:   ", and its session ended by reuse of a refresh token" + atFirst,
+			want:   ", and its session was revoked for refresh token reuse" + atFirst,
 		},
-		"a rollback of Redis": {
+		"Redis rollback": {
 			events: []audit.Record{{Event: audit.EventRefresh, Kind: "rolled_back"}},
-			want:   ", and its session ended because Redis was rolled back" + atFirst,
+			want:   ", and its session was revoked after a Redis rollback" + atFirst,
 		},
-		"a repeated refresh, which ends nothing, then a deletion": {
+		"harmless retry, then revocation": {
 			events: []audit.Record{{Event: audit.EventRefresh, Kind: "grace"}, deleted},
 			want:   ", and it was revoked" + atSecond,
 		},
-		"another token of the session is revoked, then a deletion": {
+		"other token revoked, then the session": {
 			events: []audit.Record{{Event: audit.EventRevoked, JTI: "other"}, deleted},
 			want:   ", and it was revoked" + atSecond,
 		},
-		"its key is revoked": {
+		"key revoked": {
 			events: []audit.Record{{Event: audit.EventCommand, Kind: "keys revoke"}, deleted},
 			want:   ", and its key was revoked" + atFirst,
 		},
-		"a command that failed": {
+		"failed command": {
 			events: []audit.Record{{Event: audit.EventCommand, Kind: "sessions revoke", Reason: "no Redis"}},
 		},
-		"issued after the end of its session": {
+		"issued after revocation": {
 			issued: at(0, 3),
 			events: []audit.Record{deleted},
-			want:   ", issued 3 s after its session was ended",
+			want:   ", issued 3 s after its session was revoked",
 		},
-		"issued after the end of its session, which is deleted again": {
+		"issued between two revocations": {
 			issued: at(0, 3),
 			events: []audit.Record{deleted, deleted},
-			want:   ", issued 3 s after its session was ended, and it was revoked" + atSecond,
+			want:   ", issued 3 s after its session was revoked, and it was revoked" + atSecond,
 		},
-		"signed, but never sent to the client": {
+		"undelivered": {
 			events: []audit.Record{{Event: audit.EventUndelivered, JTI: "j"}},
-			want:   ", and it was handed to nobody",
+			want:   ", and it was never delivered",
 		},
 	} {
 		r := &trace.Report{
@@ -380,7 +374,7 @@ func TestTraceVerdictNamesTheFirstEnd(t *testing.T) {
 			r.Records = []*trace.Record{{Record: audit.Record{Time: c.issued}}}
 		}
 		if got, _ := traceVerdict(r); got != "SIGNED: Vault signed the token"+c.want {
-			t.Errorf("%s: %s, want the end %q", name, got, c.want)
+			t.Errorf("%s: got %s, want suffix %q", name, got, c.want)
 		}
 	}
 }
