@@ -27,7 +27,7 @@ func New() *cobra.Command {
   signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit report --config signet.yaml --vault-log /var/log/vault/audit.log --records issuance.jsonl --out report.html`,
 	}
-	cmd.AddCommand(newAuditTraceCommand(), newAuditReconcileCommand(), newAuditReportCommand(), newAuditTokensCommand())
+	cmd.AddCommand(newTraceCommand(), newReconcileCommand(), newReportCommand(), newTokensCommand())
 	return cmd
 }
 
@@ -39,13 +39,13 @@ type auditSources struct {
 	records, vaultLogs []string
 }
 
-func (s *auditSources) add(flags *pflag.FlagSet) {
+func (s *auditSources) addFlags(flags *pflag.FlagSet) {
 	cli.AddConfigFlag(flags, &s.configPath)
 	flags.StringArrayVar(&s.records, "records", nil, "issuance records file (repeatable; default: audit.file and its rotated files)")
 	flags.StringArrayVar(&s.vaultLogs, "vault-log", nil, "Vault audit log file (repeatable)")
 }
 
-func (s *auditSources) needRecords(a config.Audit) error {
+func (s *auditSources) requireRecords(a config.Audit) error {
 	s.findRecords(a)
 	if len(s.records) == 0 {
 		return cli.Usagef("specify the issuance records with --records FILE: audit.file is not set or does not exist here, so the records went to stdout or are on another host")
@@ -61,11 +61,11 @@ func (s *auditSources) findRecords(a config.Audit) {
 }
 
 func (s *auditSources) expand() (err error) {
-	s.records, err = matching("records", s.records)
+	s.records, err = expandGlobs("records", s.records)
 	if err != nil {
 		return err
 	}
-	s.vaultLogs, err = matching("vault-log", s.vaultLogs)
+	s.vaultLogs, err = expandGlobs("vault-log", s.vaultLogs)
 	return err
 }
 
@@ -78,12 +78,12 @@ func (s *auditSources) bothStdin() bool {
 }
 
 // expandGlobs resolves a flag's values, each of which is a path, a glob pattern or - for stdin.
-func matching(flag string, values []string) ([]string, error) {
+func expandGlobs(flag string, values []string) ([]string, error) {
 	var files []string
 	for _, value := range values {
-		_, missing := os.Lstat(value)
-		isPattern := missing != nil && strings.ContainsAny(value, "*?[") // an existing file name is taken literally
-		if !isPattern {
+		_, statErr := os.Lstat(value)
+		glob := statErr != nil && strings.ContainsAny(value, "*?[") // an existing file name is taken literally
+		if !glob {
 			files = append(files, value)
 			continue
 		}
@@ -137,12 +137,12 @@ func timeFlag(name, text string) (time.Time, error) {
 }
 
 // logSource returns a source that reports its progress under name.
-func logSource(cmd *cobra.Command, paths []string, name string, status *cli.Progress) logscan.Source {
+func logSource(cmd *cobra.Command, paths []string, name string, progress *cli.Progress) logscan.Source {
 	return logscan.Source{Paths: paths, Stdin: cmd.InOrStdin(), Progress: func(done, total int64) {
 		if total > 0 {
-			status.Printf("reading %s: %d of %d MB", name, done/1e6, total/1e6)
+			progress.Printf("reading %s: %d of %d MB", name, done/1e6, total/1e6)
 			return
 		}
-		status.Printf("reading %s: %d MB", name, done/1e6)
+		progress.Printf("reading %s: %d MB", name, done/1e6)
 	}}
 }

@@ -11,8 +11,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-func TestReportOutSparesConfigurationAndRecords(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+func TestReportOutProtectsConfigurationAndRecords(t *testing.T) {
+	f := newAuditFixture(t, unhashedLog)
 	f.writeLogs()
 	if err := os.Mkdir("clients", 0o700); err != nil {
 		t.Fatal(err)
@@ -51,21 +51,21 @@ func TestOversizedFlagFiles(t *testing.T) {
 	if err := os.Truncate(huge, 8<<30); err != nil { // sparse
 		t.Fatal(err)
 	}
-	_, stderr := newAuditFixture(t, clearLog).reconcile(clitest.ExitFailed, "--accept", huge)
+	_, stderr := newAuditFixture(t, unhashedLog).reconcile(clitest.ExitFailed, "--accept", huge)
 	clitest.WantContains(t, stderr, "--accept "+huge, "the limit is 64 MiB")
 
-	f := newTraceFixture(t, clearLog)
+	f := newTraceFixture(t, unhashedLog)
 	_, stderr = f.trace(clitest.ExitFailed, f.token, "-", "--vault-log", f.logPath, "--jwks", huge)
 	clitest.WantContains(t, stderr, "--jwks "+huge, "the limit is 1 MiB")
 }
 
 func TestFindingDatedYear9999IsPrinted(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+	f := newAuditFixture(t, unhashedLog)
 	now := f.now
 	f.now = time.Date(9999, 12, 31, 23, 0, 0, 0, time.UTC)
-	f.signUndeclared("first")
+	f.signUnrecorded("first")
 	f.now = now
-	f.signUndeclared("second")
+	f.signUnrecorded("second")
 	f.issue(5)
 	stdout, _ := f.reconcile(clitest.ExitFound)
 	clitest.WantContains(t, stdout, "undeclared_signature: 2")

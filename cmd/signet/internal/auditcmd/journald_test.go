@@ -32,25 +32,25 @@ func journalOf(t *testing.T, log, unit string) string {
 // An attacker's batch of 100 signatures produces lines too long for the journal export, so the result must
 // be inconclusive. Another program's long lines do not matter.
 func TestJournalWithoutLongLines(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
-	honest := journalOf(t, f.vaultLog.String(), "vault.service") + journalOf(t, strings.Repeat("x", 5000)+"\n", "backup.service")
-	theft := vaultlogtest.Batch{Time: f.now, Key: "es", Version: 1, By: vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66"}}
+	f := newAuditFixture(t, unhashedLog)
+	benign := journalOf(t, f.vaultLog.String(), "vault.service") + journalOf(t, strings.Repeat("x", 5000)+"\n", "backup.service")
+	attack := vaultlogtest.Batch{Time: f.now, Key: "es", Version: 1, By: vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66"}}
 	for range 100 {
-		theft.Items = append(theft.Items, vaultlogtest.Item{Input: "Zm9yZ2Vk", Reference: "x"})
+		attack.Items = append(attack.Items, vaultlogtest.Item{Input: "Zm9yZ2Vk", Reference: "x"})
 	}
-	if err := f.log.Write(theft); err != nil {
+	if err := f.log.Write(attack); err != nil {
 		t.Fatal(err)
 	}
 	f.reconcile(clitest.ExitFound)
-	withTheft := journalOf(t, f.vaultLog.String(), "vault.service")
+	withAttack := journalOf(t, f.vaultLog.String(), "vault.service")
 
 	f.vaultLog.Reset()
-	f.vaultLog.WriteString(withTheft)
+	f.vaultLog.WriteString(withAttack)
 	stdout, _ := f.reconcile(clitest.ExitFailed)
 	clitest.WantContains(t, stdout, "damaged_log: 2\n", "journalctl --all")
 
 	f.vaultLog.Reset()
-	f.vaultLog.WriteString(honest)
+	f.vaultLog.WriteString(benign)
 	stdout, _ = f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout, "no findings")
 }

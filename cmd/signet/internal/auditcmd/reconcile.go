@@ -40,7 +40,7 @@ type comparisonOptions struct {
 	auditSources
 
 	since, until string
-	asked        logscan.Span // parsed from since and until
+	span         logscan.Span // parsed from since and until
 
 	device string   // audit device that wrote the log
 	accept string   // file of accepted finding IDs
@@ -51,8 +51,8 @@ type comparisonOptions struct {
 }
 
 // addFlags omits --since and --until, whose help differs between commands.
-func (o *comparisonOptions) add(flags *pflag.FlagSet) {
-	o.auditSources.add(flags)
+func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
+	o.auditSources.addFlags(flags)
 	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
 	flags.StringVar(&o.accept, "accept", "", "file listing the IDs of approved findings")
 	flags.StringArrayVar(&o.roles, "role", nil, "additional Vault role that Signet uses, besides those from \"signet vault init\" and the configuration (repeatable)")
@@ -62,23 +62,23 @@ func (o *comparisonOptions) add(flags *pflag.FlagSet) {
 
 // expandSeen expands the patterns in --seen. It checks the files now because they are read last.
 func (o *comparisonOptions) expandSeen() (err error) {
-	o.seen, err = matching("seen", o.seen)
+	o.seen, err = expandGlobs("seen", o.seen)
 	if err != nil {
 		return err
 	}
 	for _, path := range o.seen {
-		_, missing := os.Stat(path)
+		_, statErr := os.Stat(path)
 		switch {
 		case path == logscan.Stdin && o.anyStdin():
 			return cli.Usagef("--seen and another log are both -, but only one of them can be stdin")
-		case path != logscan.Stdin && missing != nil:
-			return cli.Usagef("--seen %s: %v", path, errors.Unwrap(missing))
+		case path != logscan.Stdin && statErr != nil:
+			return cli.Usagef("--seen %s: %v", path, errors.Unwrap(statErr))
 		}
 	}
 	return nil
 }
 
-func newAuditReconcileCommand() *cobra.Command {
+func newReconcileCommand() *cobra.Command {
 	var o reconcileOptions
 	var format cli.Format
 	cmd := &cobra.Command{
@@ -125,10 +125,10 @@ func newAuditReconcileCommand() *cobra.Command {
   signet audit reconcile --config signet.yaml --records 'records/*.gz' --vault-log 'vault/audit*' --since 2026-11-01T00:00:00Z -o json
   signet audit reconcile --config signet.yaml --vault-log audit.log --role billing-signet --accept accepted.txt
   signet audit reconcile --config signet.yaml --vault-log audit.log --seen 'gateway/access.log*'`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return auditReconcile(cmd, &o, format) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runReconcile(cmd, &o, format) },
 	}
 	flags := cmd.Flags()
-	o.add(flags)
+	o.addFlags(flags)
 	flags.StringVar(&o.since, "since", "", "ignore activity before this time: "+timeHelp)
 	flags.StringVar(&o.until, "until", "", "ignore activity after this time: "+timeHelp)
 	flags.DurationVar(&o.margin, "margin", 10*time.Second, "tolerance for clock skew and for the delay between a record and its request")
@@ -139,11 +139,11 @@ func newAuditReconcileCommand() *cobra.Command {
 	return cmd
 }
 
-func auditReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (err error) {
+func runReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (err error) {
 	if o.margin <= 0 {
 		return cli.Usagef("--margin %s: use a positive duration, such as 10s", o.margin)
 	}
-	o.asked, err = timeSpan(o.since, o.until)
+	o.span, err = timeSpan(o.since, o.until)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func auditReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) 
 	if err != nil {
 		return err
 	}
-	if err := o.needRecords(cfg.Audit); err != nil {
+	if err := o.requireRecords(cfg.Audit); err != nil {
 		return err
 	}
 	c, err := o.reconcileConfig(cmd, cfg)
@@ -182,8 +182,8 @@ func auditReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) 
 
 // reconcileConfig expects the policies, roles and keys that `signet vault init` creates for cfg.
 func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Config) (*reconcile.Config, error) {
-	isEmpty := cmd.Flags().Changed("replicas") && len(o.replicas) == 0
-	if isEmpty || slices.Contains(o.replicas, "") {
+	empty := cmd.Flags().Changed("replicas") && len(o.replicas) == 0
+	if empty || slices.Contains(o.replicas, "") {
 		return nil, cli.Usagef("--replicas has an empty name: use a comma-separated list, such as app1,app2")
 	}
 	if err := o.expandSeen(); err != nil {
@@ -199,8 +199,8 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		return nil, err
 	}
 	conn, err := cli.AsOperator(cmd, cfg).Open(hashTimeout)
-	hasToken := !errors.Is(err, cli.ErrNoOperatorToken)
-	if hasToken && err != nil {
+	haveToken := !errors.Is(err, cli.ErrNoOperatorToken)
+	if haveToken && err != nil {
 		return nil, err
 	}
 	roles := vaultinit.Roles(expected)
@@ -208,8 +208,8 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Log:        logscan.Source{Paths: o.vaultLogs, Stdin: cmd.InOrStdin()},
 		Records:    logscan.Source{Paths: o.records, Stdin: cmd.InOrStdin()},
 		Seen:       logscan.Source{Paths: o.seen, Stdin: cmd.InOrStdin()},
-		Since:      o.asked.From,
-		Until:      o.asked.To,
+		Since:      o.span.From,
+		Until:      o.span.To,
 		Issuer:     cfg.Issuer,
 		MaxTTL:     cfg.LongestTTL(),
 		Interest:   vaultlog.Interest{Mount: cfg.Vault.TransitMount, Namespace: cfg.Vault.Namespace, Name: cfg.Name},
@@ -223,7 +223,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Rules:      logmerge.Rules{Signet: cli.Version(cmd), Config: configFile(cfg), Accepted: acceptedFile},
 		Progress:   reconcileProgress(cmd.ErrOrStderr()),
 	}
-	if hasToken { // an unhashed log needs no Vault
+	if haveToken { // an unhashed log needs no Vault
 		c.Vault = conn
 		c.Hasher = &audithash.Hasher{Vault: conn, Device: o.device}
 	}
@@ -257,7 +257,7 @@ func configFile(cfg *config.Config) *logmerge.File {
 
 // reconcileProgress returns a callback that prints each stage's progress and rate. Stages may overlap.
 func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
-	status := cli.Progress{Out: out}
+	progress := cli.Progress{Out: out}
 	type start struct {
 		at   time.Time
 		done int64 // progress at the first report
@@ -281,11 +281,11 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 		}
 		switch {
 		case stage == reconcile.Hashing:
-			status.Printf("%s: %d%s", stage, done, speed)
+			progress.Printf("%s: %d%s", stage, done, speed)
 		case total > 0:
-			status.Printf("%s: %d%% of %d MB%s", stage, done*100/total, total>>20, speed)
+			progress.Printf("%s: %d%% of %d MB%s", stage, done*100/total, total>>20, speed)
 		default:
-			status.Printf("%s: %d MB%s", stage, done>>20, speed)
+			progress.Printf("%s: %d MB%s", stage, done>>20, speed)
 		}
 	}
 }
@@ -311,10 +311,10 @@ func verdictError(verdict reconcile.Verdict) error {
 	case reconcile.Found:
 		return cli.ErrFound
 	case reconcile.Inconclusive:
-		return errNotProven
+		return errInconclusive
 	case reconcile.Clean:
 	}
 	return nil
 }
 
-var errNotProven = errors.New("inconclusive: not everything in Vault's log could be evaluated")
+var errInconclusive = errors.New("inconclusive: not everything in Vault's log could be evaluated")

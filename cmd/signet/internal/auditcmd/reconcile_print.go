@@ -32,7 +32,7 @@ func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
 }
 
 // writeTimeline prints up to limit rows. Accepted findings get an extra column for the reason.
-func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted bool) {
+func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, accepted bool) {
 	for i := range rows[:min(len(rows), limit)] {
 		r := &rows[i]
 		source := r.Request
@@ -40,7 +40,7 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted boo
 			source = "records of " + r.Replica
 		}
 		cells := []any{r.First, r.Last, r.Count, shortHash(r.Identity), r.Address, source}
-		if areAccepted {
+		if accepted {
 			reason := cmp.Or(r.Reason, "no reason given")
 			if r.AcceptedBy != "" {
 				reason += " (" + r.AcceptedBy + ")"
@@ -49,8 +49,8 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, areAccepted boo
 		}
 		t.Row(append(cells, r.Description)...)
 	}
-	if lacking := len(rows) - limit; lacking > 0 {
-		t.Row(fmt.Sprintf("and %d more rows; --all shows them", lacking))
+	if hidden := len(rows) - limit; hidden > 0 {
+		t.Row(fmt.Sprintf("and %d more rows; --all shows them", hidden))
 	}
 }
 

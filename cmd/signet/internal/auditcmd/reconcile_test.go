@@ -43,11 +43,11 @@ type auditFixture struct {
 
 // The request parameters that Vault logs unhashed.
 var (
-	clearLog  = []string{"input", "reference", "key_version"} // everything the commands need
-	hashedLog []string
+	unhashedLog = []string{"input", "reference", "key_version"} // everything the commands need
+	hashedLog   []string
 )
 
-func newAuditFixture(t *testing.T, clearMembers []string) *auditFixture {
+func newAuditFixture(t *testing.T, unhashed []string) *auditFixture {
 	t.Helper()
 	f := &auditFixture{
 		t:       t,
@@ -69,7 +69,7 @@ rings:
   - {name: es}
 redis: {insecure: true}
 `)
-	f.log = vaultlogtest.New(&f.vaultLog, vaultlogtest.Config{Clear: clearMembers})
+	f.log = vaultlogtest.New(&f.vaultLog, vaultlogtest.Config{Clear: unhashed})
 	f.addRecord(audit.Record{Event: audit.EventStart})
 	for i := range 5 {
 		f.now = f.now.Add(10 * time.Second)
@@ -109,7 +109,7 @@ func (f *auditFixture) sign(input, reference string) {
 }
 
 // signUnrecorded adds a signature by an attacker, with no issuance record.
-func (f *auditFixture) signUndeclared(reference string) {
+func (f *auditFixture) signUnrecorded(reference string) {
 	f.t.Helper()
 	f.by = vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66"}
 	f.sign("Zm9yZ2Vk", reference) // "forged" in base64
@@ -142,16 +142,16 @@ func (f *auditFixture) reconcile(wantCode int, args ...string) (stdout, stderr s
 	f.writeLogs()
 	args = append([]string{"audit", "reconcile", "--records", "records*", "--vault-log", "audit.log"}, args...)
 	stdout, stderr = signet.Run(f.t, wantCode, args...)
-	left, err := filepath.Glob(filepath.Join(f.dir, "signet-reconcile-*"))
-	if err != nil || len(left) > 0 {
-		f.t.Errorf("leftover temporary files: %q, %v", left, err)
+	leftover, err := filepath.Glob(filepath.Join(f.dir, "signet-reconcile-*"))
+	if err != nil || len(leftover) > 0 {
+		f.t.Errorf("leftover temporary files: %q, %v", leftover, err)
 	}
 	return stdout, stderr
 }
 
 // A signature without a record is a finding, unless its request ID is accepted or --until excludes it.
 func TestAuditReconcile(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+	f := newAuditFixture(t, unhashedLog)
 	stdout, stderr := f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout,
 		"Vault's log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, chains: 1\n",
@@ -164,7 +164,7 @@ func TestAuditReconcile(t *testing.T) {
 	}
 
 	const red = "\x1b[31m" // terminal escape sequence
-	f.signUndeclared(red + "red")
+	f.signUnrecorded(red + "red")
 	stdout, _ = f.reconcile(clitest.ExitFound)
 	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  signed by Vault, and no record declares it", "\n1 finding from ")
 	if strings.Contains(stdout, "\x1b") {
@@ -203,7 +203,7 @@ func TestAuditReconcile(t *testing.T) {
 
 // The result is inconclusive unless --replicas names exactly the replicas that have records.
 func TestReplicasFlag(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+	f := newAuditFixture(t, unhashedLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout, "the records are those of signet-1: whether others ran is not known, unless --replicas names all")
 	f.reconcile(clitest.ExitOK, "--replicas", "signet-1")
@@ -219,8 +219,8 @@ func TestReplicasFlag(t *testing.T) {
 
 // For stolen credentials, the advice is a command that revokes only that host's SecretID. The host name is
 // chosen by the SecretID's creator, so it must be shell-quoted.
-func TestCommandsToEndLogins(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+func TestRevocationAdvice(t *testing.T) {
+	f := newAuditFixture(t, unhashedLog)
 	for _, host := range []string{"app1", "a'; reboot #"} {
 		f.by = vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66", Host: host}
 		f.sign("Zm9yZ2Vk", "x")
@@ -235,8 +235,8 @@ func TestCommandsToEndLogins(t *testing.T) {
 
 // An --accept file that matches nothing must be reported.
 func TestAcceptFile(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
-	f.signUndeclared("x")
+	f := newAuditFixture(t, unhashedLog)
+	f.signUnrecorded("x")
 	for order, content := range map[string]string{"little endian": "\xff\xfe0\x00", "big endian": "\xfe\xff\x000"} {
 		f.writeFile("accepted", content)
 		_, stderr := f.reconcile(clitest.ExitFailed, "--accept", "accepted")
@@ -251,7 +251,7 @@ func TestAcceptFile(t *testing.T) {
 
 // --records defaults to audit.file and its rotated files, but not to records2, which only shares a prefix.
 func TestAuditFindsRecords(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+	f := newAuditFixture(t, unhashedLog)
 	f.writeLogs()
 	f.writeFile("signet.yaml", string(filetest.Read(t, "signet.yaml"))+"audit: {stdout: false, file: records}\n")
 	f.writeFile("records2", "another file")
@@ -264,7 +264,7 @@ func TestAuditFindsRecords(t *testing.T) {
 		t.Errorf("got %+v, want verdict %s", got, reconcile.Clean)
 	}
 
-	f.signUndeclared("x")
+	f.signUnrecorded("x")
 	f.writeLogs()
 	if got := f.reportComparison(clitest.ExitFound); got.Verdict != string(reconcile.Found) || got.Undeclared != 1 {
 		t.Errorf("got %+v, want verdict %s and 1 unrecorded signature", got, reconcile.Found)
@@ -299,7 +299,7 @@ func (f *auditFixture) reportComparison(wantCode int) report.Comparison {
 }
 
 // A hashed log is reconciled only with --reconcile, because scripts rely on the exit code.
-func TestReportOfHashedLog(t *testing.T) {
+func TestReportReconcilesHashedLogOnRequest(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
 	args := []string{"audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "json"}
@@ -311,9 +311,9 @@ func TestReportOfHashedLog(t *testing.T) {
 
 // Findings from one identity and address collapse into one row, and only 100 rows are shown without --all.
 func TestTimeline(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+	f := newAuditFixture(t, unhashedLog)
 	for range 103 {
-		f.signUndeclared("x")
+		f.signUnrecorded("x")
 	}
 	for i := range 103 {
 		f.by = vaultlogtest.Login{Accessor: "attacker", Address: fmt.Sprint("10.0.1.", i)}
@@ -336,12 +336,12 @@ func TestTimeline(t *testing.T) {
 
 // In a hashed log, only Vault can tell whether a lone unrecorded signature came from `signet vault check`.
 // Each audit device has its own salt, so the command must use the one that wrote the log.
-func TestAuditReconcileOfHashedLog(t *testing.T) {
+func TestAuditReconcileHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout, "5 signatures, 5 intent records")
 
-	f.signUndeclared("x")
+	f.signUnrecorded("x")
 	stdout, stderr := f.reconcile(clitest.ExitFailed)
 	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN and --audit-device are missing or wrong", ", but inconclusive: see not_judged above")
 	clitest.WantContains(t, stderr, "inconclusive")
@@ -356,11 +356,11 @@ func TestAuditReconcileOfHashedLog(t *testing.T) {
 
 // hashingVault serves sys/audit-hash at VAULT_ADDR. Only logDevice returns the hashes that vaultlogtest
 // writes, and the device "forbidden" is denied.
-func hashingVault(t *testing.T, deviceOfLog string) {
+func hashingVault(t *testing.T, logDevice string) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		device, isHash := strings.CutPrefix(r.URL.Path, "/v1/sys/audit-hash/")
-		if !isHash { // token lookup
+		device, ok := strings.CutPrefix(r.URL.Path, "/v1/sys/audit-hash/")
+		if !ok { // token lookup
 			_, _ = w.Write([]byte(`{"data": {"ttl": 3600}}`))
 			return
 		}
@@ -372,7 +372,7 @@ func hashingVault(t *testing.T, deviceOfLog string) {
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 			t.Error(err)
 		}
-		if device != deviceOfLog {
+		if device != logDevice {
 			in.Input = device + in.Input // simulate a different salt
 		}
 		hash := vaultlogtest.New(nil, vaultlogtest.Config{}).Hash(in.Input)
@@ -386,7 +386,7 @@ func hashingVault(t *testing.T, deviceOfLog string) {
 
 // TestNightlyReconcile runs the packaged timer's command at 03:00 on March 3. It must cover only March 2, and
 // be inconclusive if the logs end before that day does. The fixture's tokens are from March 1.
-func TestEveryNight(t *testing.T) {
+func TestNightlyReconcile(t *testing.T) {
 	unit := string(filetest.Read(t, "../../../../deploy/package/signet-audit-reconcile.service"))
 	_, rest, _ := strings.Cut(unit, "ExecStart=/usr/bin/signet audit reconcile --config /etc/signet/signet.yaml ")
 	line, _, _ := strings.Cut(rest, "\n")
@@ -394,7 +394,7 @@ func TestEveryNight(t *testing.T) {
 	if !ok {
 		t.Fatalf("unexpected command line in the unit:\n%s", unit)
 	}
-	f := newAuditFixture(t, clearLog)
+	f := newAuditFixture(t, unhashedLog)
 	synctest.Test(t, func(t *testing.T) {
 		f.t = t // a synctest bubble requires its own t
 		yesterday := time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC)
@@ -410,7 +410,7 @@ func TestEveryNight(t *testing.T) {
 		// Today's misuse belongs to the next run.
 		f.now = yesterday.Add((24 + 1) * time.Hour)
 		f.issue(6)
-		f.signUndeclared("x")
+		f.signUnrecorded("x")
 		stdout, _ := f.reconcile(clitest.ExitOK, strings.Fields(flags)...)
 		clitest.WantContains(t, stdout, "no findings from 2026-03-02 00:00:00 to 2026-03-03 00:00:00")
 	})
@@ -418,8 +418,8 @@ func TestEveryNight(t *testing.T) {
 
 // Importing a third-party JWT key is not a finding if the configuration says "imported: true". Only the
 // first of the two JWTs has a record.
-func TestAuditOfJWTs(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+func TestAuditThirdPartyJWTs(t *testing.T) {
+	f := newAuditFixture(t, unhashedLog)
 	f.writeFile("signet.yaml", string(filetest.Read(t, "signet.yaml"))+
 		"jwts: [{name: release-bot, key: github-app, imported: true, claims: {iss: Iv23liABC}}]\n")
 	err := f.log.Request(vaultlogtest.Request{Time: f.now, ID: "import", Operation: "update", Path: "transit/keys/github-app/import"})
@@ -427,12 +427,12 @@ func TestAuditOfJWTs(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.requests++
-	declared := f.signJWT("app-1", withRecord)
+	recorded := f.signJWT("app-1", withRecord)
 	stdout, _ := f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout, "imported the key github-app at", "6 signatures, 6 intent records")
 
 	f.now = f.now.Add(time.Second)
-	undeclared := f.signJWT("app-2", withoutRecord)
+	unrecorded := f.signJWT("app-2", withoutRecord)
 	// `signet audit trace` needs a later record to conclude that this JWT has none.
 	f.now = f.now.Add(time.Second)
 	f.addRecord(audit.Record{Event: audit.EventStop})
@@ -440,30 +440,30 @@ func TestAuditOfJWTs(t *testing.T) {
 	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "transit/sign/github-app")
 
 	logs := []string{"--vault-log", "audit.log", "--records", "records*"}
-	signet.Run(t, clitest.ExitOK, append([]string{"audit", "trace", declared}, logs...)...)
-	signet.Run(t, clitest.ExitFound, append([]string{"audit", "trace", undeclared}, logs...)...)
+	signet.Run(t, clitest.ExitOK, append([]string{"audit", "trace", recorded}, logs...)...)
+	signet.Run(t, clitest.ExitFound, append([]string{"audit", "trace", unrecorded}, logs...)...)
 	stdout, _ = signet.Run(t, clitest.ExitOK, "audit", "tokens", "--ring", "github-app", "--records", "records*")
 	clitest.WantContains(t, stdout, "app-1")
 	stdout, _ = signet.Run(t, clitest.ExitFound, append([]string{"audit", "report", "--format", "csv"}, logs...)...)
 	clitest.WantContains(t, stdout, ",tokens_by_key_version,github-app v1,1", ",key_requests,planned_import,1")
 }
 
-type declaration bool
+type recordMode bool
 
 const (
-	withRecord    declaration = true
-	withoutRecord declaration = false
+	withRecord    recordMode = true
+	withoutRecord recordMode = false
 )
 
 // signJWT adds a third-party JWT with a fake signature to the logs.
-func (f *auditFixture) signJWT(jti string, declared declaration) (token string) {
+func (f *auditFixture) signJWT(jti string, mode recordMode) (token string) {
 	f.t.Helper()
 	encode := base64.RawURLEncoding.EncodeToString
 	signed := encode([]byte(`{"alg":"ES256","typ":"JWT"}`)) + "." + encode([]byte(`{"jti":"`+jti+`"}`))
 	digest := sha256.Sum256([]byte(signed))
 	input := base64.StdEncoding.EncodeToString(digest[:])
 	batch := f.records.Seq + 1
-	if declared == withRecord {
+	if mode == withRecord {
 		f.addRecord(audit.Record{
 			Event: audit.EventToken, Batch: batch, JTI: jti, Grant: "jwt", Profile: "release-bot", ClientID: "release",
 			Ring: "github-app", KeyVersion: 1, Input: input,
@@ -476,15 +476,15 @@ func (f *auditFixture) signJWT(jti string, declared declaration) (token string) 
 		f.t.Fatal(err)
 	}
 	f.requests++
-	if declared == withRecord {
+	if mode == withRecord {
 		f.addOutcome(batch)
 	}
 	return signed + ".c2ln" // "sig" in base64
 }
 
 // A file that is not an audit log must not be reported as clean.
-func TestAuditReconcileOfNoLog(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+func TestAuditReconcileInvalidLog(t *testing.T) {
+	f := newAuditFixture(t, unhashedLog)
 	for content, wantError := range map[string]string{
 		"":                "there is no line of an audit device in audit.log",
 		`{"v":1}` + "\n":  "audit.log:1",
@@ -501,7 +501,7 @@ func TestAuditReconcileOfNoLog(t *testing.T) {
 }
 
 func TestAuditReconcileUsage(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+	f := newAuditFixture(t, unhashedLog)
 	f.writeFile("bad.yaml", "rings: 5\n")
 	for args, c := range map[string]struct {
 		code      int
@@ -552,7 +552,7 @@ func TestAuditSeenTokens(t *testing.T) {
 }
 
 // Only the first findings of each kind are kept, so --all must say how many more there were.
-func TestFindingsThatWereOnlyCounted(t *testing.T) {
+func TestTruncatedFindings(t *testing.T) {
 	t.Parallel()
 	result := reconcile.Result{
 		Findings: []reconcile.Finding{{Kind: reconcile.Export}, {Kind: reconcile.Export}},

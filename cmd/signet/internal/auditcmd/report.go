@@ -28,7 +28,7 @@ type reportOptions struct {
 	command string // the command line as given
 }
 
-func newAuditReportCommand() *cobra.Command {
+func newReportCommand() *cobra.Command {
 	var o reportOptions
 	cmd := &cobra.Command{
 		Use:   "report --config FILE [--records FILE...] [--vault-log FILE...] --out FILE",
@@ -70,10 +70,10 @@ func newAuditReportCommand() *cobra.Command {
   signet audit report --config signet.yaml --records a.jsonl.gz --records b.jsonl --since 2026-10-01T00:00:00Z --format csv`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.command = cli.CommandLine(cmd) // before validate expands the glob patterns
-			if err := o.check(); err != nil {
+			if err := o.validate(); err != nil {
 				return err
 			}
-			r, err := makeReport(cmd, &o)
+			r, err := buildReport(cmd, &o)
 			if err != nil {
 				return err
 			}
@@ -83,7 +83,7 @@ func newAuditReportCommand() *cobra.Command {
 			return reportError(r)
 		},
 	}
-	o.add(cmd)
+	o.addFlags(cmd)
 	return cmd
 }
 
@@ -100,9 +100,9 @@ func reportError(r *report.Report) error {
 	return verdictError(reconcile.Verdict(r.Comparison.Verdict))
 }
 
-func (o *reportOptions) add(cmd *cobra.Command) {
+func (o *reportOptions) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	o.comparisonOptions.add(flags)
+	o.comparisonOptions.addFlags(flags)
 	flags.StringVar(&o.since, "since", "", "start of the report, inclusive: "+timeHelp)
 	flags.StringVar(&o.until, "until", "", "end of the report, exclusive: "+timeHelp)
 	flags.StringVar(&o.period, "period", "", "aggregate by hour, day or week (default: based on the time range)")
@@ -118,8 +118,8 @@ const (
 	formatCSV  = "csv"
 )
 
-func (o *reportOptions) check() (err error) {
-	o.asked, err = timeSpan(o.since, o.until)
+func (o *reportOptions) validate() (err error) {
+	o.span, err = timeSpan(o.since, o.until)
 	if err != nil {
 		return err
 	}
@@ -161,11 +161,11 @@ func (o *reportOptions) write(cmd *cobra.Command, r *report.Report) error {
 	if err := regularfile.Rewrite(o.out, content); err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
-	cmd.Printf("%s: %s\n", o.out, oneLine(r))
+	cmd.Printf("%s: %s\n", o.out, summaryLine(r))
 	return nil
 }
 
-func oneLine(r *report.Report) string {
+func summaryLine(r *report.Report) string {
 	s := &r.Summary
 	parts := []string{
 		cli.Plural(s.Tokens, "token") + " from " + cli.Plural(s.Declared, "intent record"),

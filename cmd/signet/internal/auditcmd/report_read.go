@@ -23,15 +23,15 @@ import (
 
 // buildReport reads and reconciles the logs, and reads the key state from Vault. A hashed log is
 // reconciled only on request, because scripts rely on the exit code.
-func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
+func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	cfg, err := config.Load(o.configPath)
 	if err != nil {
 		return nil, err
 	}
-	if err := o.needRecords(cfg.Audit); err != nil {
+	if err := o.requireRecords(cfg.Audit); err != nil {
 		return nil, err
 	}
-	toCompare, err := o.reconcileConfig(cmd, cfg)
+	reconcileCfg, err := o.reconcileConfig(cmd, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -39,23 +39,23 @@ func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 		return nil, err
 	}
 	collector := report.New(report.Config{
-		Since: o.asked.From,
-		Until: o.asked.To,
+		Since: o.span.From,
+		Until: o.span.To,
 		Unit:  report.Unit(o.period),
 		Rings: cfg.Rings,
-		Keys:  toCompare.Keys,
+		Keys:  reconcileCfg.Keys,
 		Now:   time.Now(),
 	})
-	toCompare.RequireUnhashed = !o.reconcile && len(o.seen) == 0
-	toCompare.Listener = collector // receives the entries of both logs
-	compared, err := o.compare(cmd, toCompare)
+	reconcileCfg.RequireUnhashed = !o.reconcile && len(o.seen) == 0
+	reconcileCfg.Listener = collector // receives the entries of both logs
+	compared, err := o.compare(cmd, reconcileCfg)
 	if err != nil {
 		return nil, err
 	}
-	readKeys(cmd.Context(), cli.AsOperator(cmd, cfg), toCompare.Keys[len(cfg.Rings):], collector) // the rings come first
+	readKeys(cmd.Context(), cli.AsOperator(cmd, cfg), reconcileCfg.Keys[len(cfg.Rings):], collector) // the rings come first
 	r := collector.Report()
 	r.Compared(compared)
-	r.Rules = toCompare.Rules
+	r.Rules = reconcileCfg.Rules
 	r.Sources = report.Sources{Issuer: cfg.Issuer, Files: o.sourceFiles(), Command: o.command}
 	for i := range r.Sources.Files {
 		f := &r.Sources.Files[i]
@@ -68,8 +68,8 @@ func makeReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 
 // compare reconciles the logs. Without --reconcile, logs that cannot be compared are not an error; the
 // report gives the reason instead.
-func (o *reportOptions) compare(cmd *cobra.Command, toCompare *reconcile.Config) (report.Comparison, error) {
-	result, err := runComparison(cmd, toCompare)
+func (o *reportOptions) compare(cmd *cobra.Command, reconcileCfg *reconcile.Config) (report.Comparison, error) {
+	result, err := runComparison(cmd, reconcileCfg)
 	if err == nil {
 		return comparisonForReport(result), nil
 	}
@@ -86,7 +86,7 @@ func (o *reportOptions) compare(cmd *cobra.Command, toCompare *reconcile.Config)
 }
 
 // maxListed limits the findings that a report lists.
-const mostListed = 500
+const maxListed = 500
 
 func comparisonForReport(result *reconcile.Result) report.Comparison {
 	s := &result.Summary
@@ -98,7 +98,7 @@ func comparisonForReport(result *reconcile.Result) report.Comparison {
 		Undeclared:   s.Undeclared,
 		Findings:     s.Findings,
 		Timeline:     reconcile.Timeline(result.Findings),
-		Listed:       result.Findings[:min(len(result.Findings), mostListed)],
+		Listed:       result.Findings[:min(len(result.Findings), maxListed)],
 		Accepted:     reconcile.Timeline(result.Accepted),
 		Notes:        s.Notes,
 		From:         s.From,
@@ -156,16 +156,16 @@ func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.
 	paths := transit.Paths{Mount: cfg.Vault.TransitMount}
 	for i := range cfg.Rings {
 		ring := &cfg.Rings[i]
-		reading, err := vaultkeys.ReadRing(ctx, login.Conn, paths, ring, time.Now)
+		read, err := vaultkeys.ReadRing(ctx, login.Conn, paths, ring, time.Now)
 		if err != nil {
 			collector.Note("Ring %s could not be read from Vault: %v.", ring.Name, err)
 			continue
 		}
 		revoked := map[int]bool{}
-		for _, v := range reading.ListedVersions { // HS256 versions have no kid
+		for _, v := range read.ListedVersions { // HS256 versions have no kid
 			revoked[v.Version] = slices.Contains(cfg.Keys.RevokedKIDs, v.KID)
 		}
-		collector.KeyState(ring.Name, reading.VaultTime(), &reading.Key, revoked)
+		collector.KeyState(ring.Name, read.VaultTime(), &read.Key, revoked)
 	}
 	for _, key := range others {
 		name := key.Name

@@ -107,7 +107,7 @@ func TestAuditReportWithoutVault(t *testing.T) {
 }
 
 // The report is written even if the chain is broken.
-func TestAuditReportOfBrokenChain(t *testing.T) {
+func TestAuditReportBrokenChain(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, records := newRecordsFile(t)
 	records.Lines = slices.Delete(records.Lines, 2, 3) // the token's outcome
@@ -120,7 +120,7 @@ func TestAuditReportOfBrokenChain(t *testing.T) {
 }
 
 // Without --reconcile, the report starts with the command that reconciles the logs.
-func TestAuditReportOfHashedLog(t *testing.T) {
+func TestAuditReportHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
 	stdout, stderr := signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "the report.html")
@@ -138,7 +138,7 @@ func TestAuditReportOfHashedLog(t *testing.T) {
 }
 
 // With no records in its period, the report must not claim that the chain is intact.
-func TestAuditReportOfAnotherTime(t *testing.T) {
+func TestAuditReportEmptyPeriod(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
 	for _, span := range [][]string{
@@ -154,7 +154,7 @@ func TestAuditReportOfAnotherTime(t *testing.T) {
 }
 
 // RECORDS, LOG and EMPTY are placeholders for file paths.
-func TestAuditReportRefuses(t *testing.T) {
+func TestAuditReportErrors(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
 	empty := filetest.New(t, "empty", "")
@@ -191,7 +191,7 @@ func TestAuditReportRefuses(t *testing.T) {
 }
 
 // --out must not overwrite any input file.
-func TestAuditReportSparesItsInputs(t *testing.T) {
+func TestAuditReportProtectsInputs(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	recordsFile, _ := newRecordsFile(t)
 	input := filetest.New(t, "some.log", "# a line\n")
@@ -219,7 +219,7 @@ func TestAuditReportSparesItsInputs(t *testing.T) {
 // The sixth token belongs to a process that died. Its values look like spreadsheet formulas, so the CSV must
 // escape them.
 func TestAuditTokens(t *testing.T) {
-	f := newAuditFixture(t, clearLog)
+	f := newAuditFixture(t, unhashedLog)
 	f.addRecord(audit.Record{
 		Event: audit.EventToken, Batch: f.records.Seq + 1, JTI: "-x", ClientID: "=cmd", Subject: "@a", Audience: []string{"b", "https://ledger"},
 		Ring: "es", KeyVersion: 2, Input: "eA==",

@@ -29,10 +29,10 @@ type tokensOptions struct {
 	version                         int
 	since, until, format            string
 
-	asked logscan.Span // parsed from since and until
+	span logscan.Span // parsed from since and until
 }
 
-func newAuditTokensCommand() *cobra.Command {
+func newTokensCommand() *cobra.Command {
 	var o tokensOptions
 	cmd := &cobra.Command{
 		Use:   "tokens [--ring NAME] [--key-version N] [--client ID] [--subject SUB] [--audience AUD]",
@@ -49,7 +49,7 @@ func newAuditTokensCommand() *cobra.Command {
 		Example: `  signet audit tokens --ring signet-es256 --key-version 3 --since 2026-11-27
   signet audit tokens --audience https://ledger.example.com --since yesterday
   signet audit tokens --client orders -o csv`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return auditTokens(cmd, &o) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runTokens(cmd, &o) },
 	}
 	flags := cmd.Flags()
 	cli.AddConfigFlag(flags, &o.configPath)
@@ -67,16 +67,16 @@ func newAuditTokensCommand() *cobra.Command {
 }
 
 // runTokens prints each matching token as soon as its outcome is known.
-func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
+func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	// An unset shell variable must not select every audience.
 	if cmd.Flags().Changed("audience") && o.audience == "" {
 		return cli.Usagef("--audience is empty: give it a value or omit it")
 	}
-	o.asked, err = timeSpan(o.since, o.until)
+	o.span, err = timeSpan(o.since, o.until)
 	if err != nil {
 		return err
 	}
-	add, end := tokenList(o.format, cmd.OutOrStdout())
+	add, end := tokenWriter(o.format, cmd.OutOrStdout())
 	if add == nil {
 		return cli.Usagef("-o %s: use table, json or csv", o.format)
 	}
@@ -88,7 +88,7 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := o.needRecords(cfg.Audit); err != nil {
+		if err := o.requireRecords(cfg.Audit); err != nil {
 			return err
 		}
 	}
@@ -99,12 +99,12 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 			add(r, cmp.Or(string(outcome), report.NoOutcome))
 		}
 	}
-	var open records.Batches[[]audit.Record] // batches still waiting for an outcome
+	var pending records.Batches[[]audit.Record] // batches still waiting for an outcome
 	// A process that died could not record an outcome, but its tokens may have been issued.
 	showWithoutOutcome := func(before time.Time) {
-		for declared := range open.GiveUp(before) {
-			for i := range declared {
-				show(&declared[i], "")
+		for intents := range pending.GiveUp(before) {
+			for i := range intents {
+				show(&intents[i], "")
 			}
 		}
 	}
@@ -112,9 +112,9 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	source.TempDir = os.TempDir()
 	read, err := records.Read(cmd.Context(), source, func(records.Problem) { breaks++ }, func(r *records.Record) error {
 		if r.Event == audit.EventBatch {
-			declared, _ := open.Settle(r.Chain, r.Batch)
-			for i := range declared {
-				show(&declared[i], records.OutcomeOf(r.Outcome, r.Outcomes, declared[i].Seq-r.Batch))
+			intents, _ := pending.Settle(r.Chain, r.Batch)
+			for i := range intents {
+				show(&intents[i], records.OutcomeOf(r.Outcome, r.Outcomes, intents[i].Seq-r.Batch))
 			}
 		}
 		if r.Event != audit.EventToken || !o.matches(r) {
@@ -123,8 +123,8 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 		full, err := r.Full()
 		if err == nil && o.matchesFully(&full) {
 			showWithoutOutcome(r.Time)
-			declared, _ := open.Declare(r.Chain, r.Batch, r.Time)
-			*declared = append(*declared, full)
+			intents, _ := pending.Declare(r.Chain, r.Batch, r.Time)
+			*intents = append(*intents, full)
 		}
 		return err
 	})
@@ -139,7 +139,7 @@ func auditTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 		return fmt.Errorf("%w: the record chain is broken in %s, so tokens may be missing; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(breaks, "place"))
 	}
 	// Tolerate a one-minute gap at each end, as reconciliation does.
-	if missing := covered.Missing(o.asked, time.Minute); len(missing) > 0 {
+	if missing := covered.Missing(o.span, time.Minute); len(missing) > 0 {
 		return fmt.Errorf("tokens may be missing: %s", strings.Join(missing, "; "))
 	}
 	return nil
@@ -156,8 +156,8 @@ func (o *tokensOptions) matches(r *records.Record) bool {
 	if o.client != "" && string(r.ClientID) != o.client {
 		return false
 	}
-	tooLate := !o.asked.To.IsZero() && !r.Time.Before(o.asked.To)
-	return !tooLate && !r.Time.Before(o.asked.From)
+	tooLate := !o.span.To.IsZero() && !r.Time.Before(o.span.To)
+	return !tooLate && !r.Time.Before(o.span.From)
 }
 
 func (o *tokensOptions) matchesFully(r *audit.Record) bool {
@@ -168,7 +168,7 @@ func (o *tokensOptions) matchesFully(r *audit.Record) bool {
 
 // tokenWriter returns functions that print one token and finish the output, or nil for an unknown
 // format. It streams, because there may be millions of tokens.
-func tokenList(format string, out io.Writer) (add func(r *audit.Record, outcome string), end func()) {
+func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcome string), end func()) {
 	columns := []string{"time", "jti", "client", "subject", "audience", "ring", "key_version", "expires", "outcome"}
 	switch format {
 	case "table":
@@ -197,7 +197,7 @@ func tokenList(format string, out io.Writer) (add func(r *audit.Record, outcome 
 		}
 		end = w.Flush
 	case "json": // {"v":1,"tokens":[...]}, where each token is its issuance record plus the outcome
-		before := `{"v":1,"tokens":[`
+		prefix := `{"v":1,"tokens":[`
 		add = func(r *audit.Record, outcome string) {
 			r.Input = "" // with EdDSA and HS256, the signing input is the whole token except its signature
 			text, _ := json.Marshal(struct {
@@ -205,21 +205,21 @@ func tokenList(format string, out io.Writer) (add func(r *audit.Record, outcome 
 
 				Outcome string `json:"outcome"`
 			}{r, outcome})
-			_, _ = fmt.Fprintf(out, "%s\n%s", before, text)
-			before = ","
+			_, _ = fmt.Fprintf(out, "%s\n%s", prefix, text)
+			prefix = ","
 		}
 		end = func() {
-			if before == "," { // at least one token was printed
-				before = "\n"
+			if prefix == "," { // at least one token was printed
+				prefix = "\n"
 			}
-			_, _ = fmt.Fprintln(out, before+"]}")
+			_, _ = fmt.Fprintln(out, prefix+"]}")
 		}
 	}
 	return add, end
 }
 
 func tokenValues(r *audit.Record, outcome string) []any {
-	inRFC3339 := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+	format := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 	expires := time.Unix(r.Expiry, 0)
-	return []any{inRFC3339(r.Time), r.JTI, r.ClientID, r.Subject, strings.Join(r.Audience, " "), r.Ring, r.KeyVersion, inRFC3339(expires), outcome}
+	return []any{format(r.Time), r.JTI, r.ClientID, r.Subject, strings.Join(r.Audience, " "), r.Ring, r.KeyVersion, format(expires), outcome}
 }

@@ -36,7 +36,7 @@ type traceOptions struct {
 	format  cli.Format
 }
 
-func newAuditTraceCommand() *cobra.Command {
+func newTraceCommand() *cobra.Command {
 	var o traceOptions
 	cmd := &cobra.Command{
 		Use:   "trace TOKEN|JTI|- --vault-log FILE",
@@ -81,18 +81,18 @@ func newAuditTraceCommand() *cobra.Command {
 			o.subject = args[0]
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, _ []string) error { return auditTrace(cmd, o) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runTrace(cmd, o) },
 	}
 	flags := cmd.Flags()
-	o.add(flags)
+	o.addFlags(flags)
 	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
 	flags.StringVar(&o.jwks, "jwks", "", "JWKS or PEM file to verify the token's signature with (default: the configured keys in Vault)")
 	o.format.AddFlags(cmd)
 	return cmd
 }
 
-func auditTrace(cmd *cobra.Command, o traceOptions) error {
-	if err := o.check(); err != nil {
+func runTrace(cmd *cobra.Command, o traceOptions) error {
+	if err := o.validate(); err != nil {
 		return err
 	}
 	subjects, err := o.readSubjects(cmd)
@@ -105,14 +105,14 @@ func auditTrace(cmd *cobra.Command, o traceOptions) error {
 	}
 	o.findRecords(cfg.Audit)
 	login := cli.AsOperator(cmd, cfg)
-	status := &cli.Progress{Out: cmd.ErrOrStderr()}
+	progress := &cli.Progress{Out: cmd.ErrOrStderr()}
 	keys, err := o.keySource(login)
 	if err != nil {
 		return err
 	}
 	c := trace.Config{
-		Log:     logSource(cmd, o.vaultLogs, "Vault's log", status),
-		Records: logSource(cmd, o.records, "issuance records", status),
+		Log:     logSource(cmd, o.vaultLogs, "Vault's log", progress),
+		Records: logSource(cmd, o.records, "issuance records", progress),
 		Interest: vaultlog.Interest{
 			Mount:     cfg.Vault.TransitMount,
 			Namespace: login.Vault.Namespace,
@@ -239,11 +239,11 @@ func vaultKeySource(login *cli.OperatorLogin) trace.KeySource {
 			if cfg.Rings[i].Algorithm.Symmetric() { // HS256 has no public key
 				continue
 			}
-			reading, err := vaultkeys.ReadRing(ctx, conn, transit.Paths{Mount: cfg.Vault.TransitMount}, &cfg.Rings[i], time.Now)
+			read, err := vaultkeys.ReadRing(ctx, conn, transit.Paths{Mount: cfg.Vault.TransitMount}, &cfg.Rings[i], time.Now)
 			if err != nil {
 				return nil, "", fmt.Errorf("reading ring %s from Vault: %w", cfg.Rings[i].Name, err)
 			}
-			for _, v := range reading.ListedVersions {
+			for _, v := range read.ListedVersions {
 				keys = append(keys, jose.JSONWebKey{Key: v.Public, KeyID: v.KID, Algorithm: string(v.Algorithm)})
 			}
 		}
@@ -251,7 +251,7 @@ func vaultKeySource(login *cli.OperatorLogin) trace.KeySource {
 	}
 }
 
-func (o *traceOptions) check() error {
+func (o *traceOptions) validate() error {
 	subjectSharesStdin := o.subject == logscan.Stdin && o.anyStdin()
 	switch {
 	case len(o.vaultLogs) == 0:
@@ -310,12 +310,12 @@ func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	if cmd.Flags().Changed("config") {
 		return cfg, err
 	}
-	isInstalled := o.configPath == cli.InstalledConfig
-	if errors.Is(err, fs.ErrNotExist) || isInstalled && errors.Is(err, fs.ErrPermission) {
+	installed := o.configPath == cli.InstalledConfig
+	if errors.Is(err, fs.ErrNotExist) || installed && errors.Is(err, fs.ErrPermission) {
 		cmd.PrintErrf("note: no %s found; assuming the mount %s, and VAULT_ADDR if Vault is needed\n", cli.LocalConfig, config.DefaultTransitMount)
 		return &config.Config{Vault: config.Vault{TransitMount: config.DefaultTransitMount}}, nil
 	}
-	if err == nil && isInstalled {
+	if err == nil && installed {
 		// Scripts that run without a configuration rely on the exit code. With only this host's
 		// records, another replica's token would appear to be signed outside Signet.
 		cfg.Audit = config.Audit{}

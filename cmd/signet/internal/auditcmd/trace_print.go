@@ -20,7 +20,7 @@ func writeTrace(t cli.Table, r *trace.Report) {
 		t.Row(reason)
 	}
 	if r.Check != nil {
-		t.Row(checkText(r.Check))
+		t.Row(describeCheck(r.Check))
 	}
 	t.Row()
 	writeClaims(t, r.Claims)
@@ -33,7 +33,7 @@ func writeTrace(t cli.Table, r *trace.Report) {
 	writeLineage(t, r.Lineage)
 	writeEvents(t, r.Events)
 	for i := range r.Bypasses {
-		t.Row("note: " + bypassText(&r.Bypasses[i]))
+		t.Row("note: " + describeBypass(&r.Bypasses[i]))
 	}
 	for _, note := range r.Notes {
 		t.Row("note: " + note)
@@ -42,7 +42,7 @@ func writeTrace(t cli.Table, r *trace.Report) {
 	t.Row(&r.Rules)
 }
 
-func checkText(c *trace.Check) string {
+func describeCheck(c *trace.Check) string {
 	result := map[trace.CheckResult]string{
 		trace.SignatureValid:      "Its signature is valid, ",
 		trace.SignatureInvalid:    "Its signature is NOT VALID, ",
@@ -51,7 +51,7 @@ func checkText(c *trace.Check) string {
 	return result + c.Detail
 }
 
-func bypassText(b *trace.Bypass) string {
+func describeBypass(b *trace.Bypass) string {
 	text := fmt.Sprintf("%s, at %s by %s from %s, request %s", b.What, cli.UTC(b.Time), cli.OrNone(b.Name()), cli.OrNone(b.RemoteAddress), b.RequestID)
 	if b.Key != "" {
 		text = b.Key + ": " + text
@@ -65,7 +65,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	if !r.Subject.Token {
 		subject = "a token with this jti"
 	}
-	ended := endText(r)
+	ended := describeEnd(r)
 	switch r.Verdict {
 	case trace.Signed:
 		if r.Covered.Records.From.IsZero() {
@@ -120,7 +120,7 @@ func signedFor(r *trace.Report) string {
 //
 // An event before issuance revoked only the session. It is mentioned as well, because no token should be
 // issued for a revoked session.
-func endText(r *trace.Report) string {
+func describeEnd(r *trace.Report) string {
 	var issued time.Time // zero without a record, so that every event counts
 	// A retried signature has several records; use the last.
 	for _, record := range r.Records {
@@ -131,20 +131,20 @@ func endText(r *trace.Report) string {
 		if event.Event == audit.EventUndelivered && event.JTI == r.Subject.JTI {
 			return sessionEnded + ", and it was never delivered"
 		}
-		how := howEnded(event, r.Subject.JTI)
+		how := revocationCause(event, r.Subject.JTI)
 		if how == "" {
 			continue
 		}
 		if !event.Time.Before(issued) {
 			return sessionEnded + ", and " + how + " at " + exactTime(event.Time)
 		}
-		sessionEnded = ", issued " + delayText(issued.Sub(event.Time)) + " after its session was revoked"
+		sessionEnded = ", issued " + formatDelay(issued.Sub(event.Time)) + " after its session was revoked"
 	}
 	return sessionEnded
 }
 
 // formatDelay formats d in seconds, or like "2m5s" from two minutes up.
-func delayText(d time.Duration) string {
+func formatDelay(d time.Duration) string {
 	if d < 2*time.Minute {
 		return fmt.Sprintf("%.0f s", d.Seconds())
 	}
@@ -152,17 +152,17 @@ func delayText(d time.Duration) string {
 }
 
 // revocationCause describes how an event invalidated the token, or returns "" if it did not.
-func howEnded(e *trace.Record, jti string) string {
+func revocationCause(e *trace.Record, jti string) string {
 	if e.Event == audit.EventRefresh && e.Kind == string(refresh.EventReuse) {
 		return "its session was revoked for refresh token reuse"
 	}
 	if e.Event == audit.EventRefresh && e.Kind == string(refresh.EventRolledBack) {
 		return "its session was revoked after a Redis rollback"
 	}
-	isRevocation := e.Event == audit.EventRevoked || e.Event == audit.EventCommand
+	revocation := e.Event == audit.EventRevoked || e.Event == audit.EventCommand
 	failed := e.Reason != ""
-	ofAnotherToken := e.JTI != "" && e.JTI != jti // in the same session, which stays active
-	if !isRevocation || failed || ofAnotherToken {
+	otherToken := e.JTI != "" && e.JTI != jti // in the same session, which stays active
+	if !revocation || failed || otherToken {
 		return ""
 	}
 	if e.Event == audit.EventCommand && e.Kind == audit.KeysRevoke {

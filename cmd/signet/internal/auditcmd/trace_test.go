@@ -38,7 +38,7 @@ type traceFixture struct {
 	recordPath string
 }
 
-func newTraceFixture(t *testing.T, clearMembers []string) *traceFixture {
+func newTraceFixture(t *testing.T, unhashed []string) *traceFixture {
 	t.Helper()
 	dir := t.TempDir()
 	t.Chdir(dir) // no signet.yaml here
@@ -53,7 +53,7 @@ func newTraceFixture(t *testing.T, clearMembers []string) *traceFixture {
 	input := base64.StdEncoding.EncodeToString([]byte(signed))
 
 	var log bytes.Buffer
-	err := vaultlogtest.New(&log, vaultlogtest.Config{Clear: clearMembers}).Write(vaultlogtest.Batch{
+	err := vaultlogtest.New(&log, vaultlogtest.Config{Clear: unhashed}).Write(vaultlogtest.Batch{
 		Time: at, ID: "request-1", Key: "signet-eddsa", Version: 7, Items: []vaultlogtest.Item{{Input: input, Reference: "-jti"}},
 	})
 	if err != nil {
@@ -106,7 +106,7 @@ func (f *traceFixture) setStdin(text string) {
 }
 
 func TestAuditTrace(t *testing.T) {
-	f := newTraceFixture(t, clearLog)
+	f := newTraceFixture(t, unhashedLog)
 
 	// A token on stdin.
 	stdout, stderr := f.trace(clitest.ExitOK, f.token+"\n", "-", "--vault-log", f.logPath, "--records", f.recordPath)
@@ -161,8 +161,8 @@ func TestAuditTrace(t *testing.T) {
 
 // If the issuing replica's records are missing, the verdict must not accuse anyone. It names the replicas
 // whose records were given.
-func TestTraceWithoutItsReplica(t *testing.T) {
-	f := newTraceFixture(t, clearLog)
+func TestTraceMissingReplicaRecords(t *testing.T) {
+	f := newTraceFixture(t, unhashedLog)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // signing time
 	records := func(replica string, event audit.Record) string {
 		chain := recordstest.Chain{Replica: replica}
@@ -171,8 +171,8 @@ func TestTraceWithoutItsReplica(t *testing.T) {
 		return filetest.New(t, replica, chain.Text())
 	}
 
-	ofAnother := records("signet-2", audit.Record{Event: audit.EventStop})
-	stdout, _ := f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", ofAnother)
+	otherReplica := records("signet-2", audit.Record{Event: audit.EventStop})
+	stdout, _ := f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", otherReplica)
 	verdict, reasons, _ := strings.Cut(stdout, "\n")
 	if want := "SIGNED, PERHAPS OUTSIDE SIGNET: the given records do not include the token"; verdict != want {
 		t.Errorf("got %s, want %s", verdict, want)
@@ -180,8 +180,8 @@ func TestTraceWithoutItsReplica(t *testing.T) {
 	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records of that time were given of signet-2: give those of all other replicas")
 
 	// Command records hold no issued tokens to compare, but may show a revocation.
-	ofCommands := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
-	stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", ofCommands)
+	commandRecords := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
+	stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", commandRecords)
 	verdict, _, _ = strings.Cut(stdout, "\n")
 	if want := "SIGNED: Vault signed the token, and it was revoked at 2026-03-01T12:01:00.000000Z; no issuance records were checked"; verdict != want {
 		t.Errorf("command records only: got %s, want %s", verdict, want)
@@ -190,7 +190,7 @@ func TestTraceWithoutItsReplica(t *testing.T) {
 
 // A token whose header and claims are in Vault's log is still not genuine if its signature was replaced.
 func TestTraceChangedSignature(t *testing.T) {
-	f := newTraceFixture(t, clearLog)
+	f := newTraceFixture(t, unhashedLog)
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -217,7 +217,7 @@ func TestTraceChangedSignature(t *testing.T) {
 
 // For a federated session, the output names the external login and who revoked the session.
 func TestTraceBackToLogin(t *testing.T) {
-	f := newTraceFixture(t, clearLog)
+	f := newTraceFixture(t, unhashedLog)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // signing time
 	chain := recordstest.Chain{Replica: "signet-1"}
 	chain.Add(at.Add(-time.Minute), audit.Record{
@@ -234,7 +234,7 @@ func TestTraceBackToLogin(t *testing.T) {
 	clitest.WantContains(t, stdout, "okta as alice?[31m")
 }
 
-func TestAuditTraceWrongUsage(t *testing.T) {
+func TestAuditTraceUsageErrors(t *testing.T) {
 	f := newTraceFixture(t, hashedLog)
 	for _, c := range []struct {
 		wantError string
@@ -285,7 +285,7 @@ func TestTraceInstalledConfig(t *testing.T) {
 }
 
 // If root signs a token with the jti of a legitimate one, the verdict must name only root.
-func TestTraceSignedForAnother(t *testing.T) {
+func TestTraceSignedForOtherIdentity(t *testing.T) {
 	report := trace.Report{
 		Subject: trace.Subject{Token: true, JTI: "j"},
 		Verdict: trace.Undeclared,
@@ -308,7 +308,7 @@ func TestTraceSignedForAnother(t *testing.T) {
 }
 
 // The verdict names the first event that invalidated the token. Events are a minute apart.
-func TestTraceVerdictNamesTheFirstEnd(t *testing.T) {
+func TestTraceVerdictNamesFirstRevocation(t *testing.T) {
 	at := func(minute, second int) time.Time { return time.Date(2026, 3, 1, 12, minute, second, 0, time.UTC) }
 	reuse := audit.Record{Event: audit.EventRefresh, Kind: "reuse", SID: "s"}
 	deleted := audit.Record{Event: audit.EventRevoked, Kind: "session", SID: "s"}
