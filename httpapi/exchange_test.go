@@ -50,7 +50,7 @@ func TestFederatedUserRejected(t *testing.T) {
 	exchange := func(token, tokenType string) []string {
 		return []string{"grant_type", exchangeGrant, "subject_token", token, "subject_token_type", typePrefix + tokenType}
 	}
-	const addIssuer = "its iss is https://acme.okta.com, and this client may not bring users from there: the operator of Signet can add"
+	const addIssuer = "this client may not exchange tokens from issuer https://acme.okta.com: ask the Signet operator to add"
 	for name, test := range map[string]struct {
 		client string
 		form   []string

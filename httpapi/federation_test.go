@@ -252,7 +252,7 @@ func TestFederationScenarios(t *testing.T) {
 				s.t.Error("Reload accepted clients that refer to a removed issuer")
 			}
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
-			s.wantErrorText(s.exchange("portal", s.okta.idToken("mallory", 0, nil), false), 400, "invalid_request", "may not bring users from there")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("mallory", 0, nil), false), 400, "invalid_request", "may not exchange tokens from issuer")
 		},
 		"revoked administrator": func(s *userServer) {
 			session, atLogin := s.logIn("portal", s.okta.idToken("carol", time.Minute, nil))
@@ -268,11 +268,11 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantErrorText(s.exchange("portal", old, false), 400, "invalid_request", "was revoked here")
 		},
 		"token for another application": func(s *userServer) {
-			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "its aud must be portal, and is")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "aud must be portal, got")
 		},
 		"service token presented as a user's": func(s *userServer) {
-			s.wantErrorText(s.exchange("portal", s.okta.idToken("id-of-orders", 0, nil), false), 400, "invalid_request", "a service's own")
-			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service's own")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("id-of-orders", 0, nil), false), 400, "invalid_request", "a service's token")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service's token")
 		},
 		"subject equals a client ID": func(s *userServer) {
 			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders"}), false), 400, "invalid_request", "the id of a client")
