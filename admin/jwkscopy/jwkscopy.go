@@ -1,5 +1,5 @@
-// Package jwkscopy writes an issuer's public documents as files, for verifiers that cannot reach a replica: the
-// discovery document and the JWK set.
+// Package jwkscopy writes a JWKS mirror, an issuer's discovery document and JWKS as static
+// files, for verifiers that cannot reach a replica.
 package jwkscopy
 
 import (
@@ -22,8 +22,8 @@ import (
 	"signet/vaultkeys"
 )
 
-// Read reads a discovery document and a JWK set, and returns the issuer and the keys. If only one document
-// can be read, Read returns an error, and also the issuer or the keys of that document.
+// Read returns the issuer from a discovery document and the keys from a JWKS. If one of them
+// is unreadable, it returns the other's contents along with the error.
 func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONWebKeySet, err error) {
 	var discovery struct{ Issuer string }
 	readInto := func(name string, document any) error {
@@ -41,9 +41,9 @@ func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONW
 	return discovery.Issuer, set, errors.Join(discoveryErr, setErr)
 }
 
-// Keys returns the keys of a set with the algorithm only; "" = all keys. It sorts them by algorithm, so that the
-// files stay the same when a configuration lists its rings in another order. The keys of one algorithm stay in the
-// order of the set, which begins with a key that signs.
+// Keys returns the keys in set whose algorithm is only, or all keys if only is empty. It
+// sorts them by algorithm, so that the output does not depend on ring order. The sort is
+// stable, because each algorithm's first key is the signing key.
 func Keys(set jose.JSONWebKeySet, only signer.Algorithm) (keys []signer.Key) {
 	for _, k := range set.Keys {
 		algorithm := signer.Algorithm(k.Algorithm)
@@ -58,7 +58,7 @@ func Keys(set jose.JSONWebKeySet, only signer.Algorithm) (keys []signer.Key) {
 	return keys
 }
 
-// Directory returns where the documents of an issuer belong: below the directory out as below the issuer's URL.
+// Directory returns the .well-known directory under out that mirrors the issuer's URL path.
 func Directory(out, issuer string) (string, error) {
 	u, err := url.Parse(issuer)
 	if err != nil {
@@ -67,40 +67,39 @@ func Directory(out, issuer string) (string, error) {
 	return filepath.Join(out, filepath.FromSlash(path.Clean("/"+u.Path)), ".well-known"), nil
 }
 
-// ErrOtherIssuer means that a directory has the documents of another issuer.
+// ErrOtherIssuer indicates that a directory holds another issuer's documents.
 var ErrOtherIssuer = errors.New("nothing was written")
 
-// Write writes the documents of an issuer into a directory, and returns the JWK set that was there before. keys are
-// those of [Keys]. Write checks everything before it writes the first file.
-func Write(dir, issuer string, keys []signer.Key) (before jose.JSONWebKeySet, err error) {
+// Write writes the issuer's documents to dir and returns the previous JWKS. keys must come
+// from [Keys]. All checks run before the first file is written.
+func Write(dir, issuer string, keys []signer.Key) (previous jose.JSONWebKeySet, err error) {
 	set, _, err := vaultkeys.MarshalJWKS(keys)
 	if err != nil {
-		return before, err
+		return previous, err
 	}
 	discovery, err := discoveryDocument(issuer, keys)
 	if err != nil {
-		return before, err
+		return previous, err
 	}
-	readCopy := func(name string) ([]byte, error) { return regularfile.Read(filepath.Join(dir, name), 1<<20) }
-	publishedFor, before, err := Read(readCopy)
-	// If only the old JWK set is missing or damaged, the error does not matter, because the set is replaced.
-	isNew := publishedFor == "" && errors.Is(err, fs.ErrNotExist)
-	if publishedFor != issuer && !isNew {
-		return before, fmt.Errorf("%s has documents of %q, not of %q, and %w", dir, publishedFor, issuer, ErrOtherIssuer)
+	readFile := func(name string) ([]byte, error) { return regularfile.Read(filepath.Join(dir, name), 1<<20) }
+	previousIssuer, previous, err := Read(readFile)
+	// A missing or corrupt JWKS does not matter, because it is replaced.
+	isNew := previousIssuer == "" && errors.Is(err, fs.ErrNotExist)
+	if previousIssuer != issuer && !isNew {
+		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q; %w", dir, previousIssuer, issuer, ErrOtherIssuer)
 	}
-	if err := makePublic(dir); err != nil {
-		return before, fmt.Errorf("making the directory: %w", err)
+	if err := mkdirPublic(dir); err != nil {
+		return previous, fmt.Errorf("creating the directory: %w", err)
 	}
-	// The keys come first: the discovery document must not announce an algorithm without keys.
+	// Write the JWKS first, so that discovery never announces an algorithm without keys.
 	if err := replacePublic(dir+"/jwks.json", set); err != nil {
-		return before, err
+		return previous, err
 	}
-	return before, replacePublic(dir+"/openid-configuration", discovery)
+	return previous, replacePublic(dir+"/openid-configuration", discovery)
 }
 
-// discoveryDocument returns a discovery document with the members that OpenID Connect Discovery
-// section 3 requires, except for the endpoints: clouds only need the keys. keys must be sorted by
-// their algorithm.
+// discoveryDocument returns the members required by OpenID Connect Discovery section 3,
+// except the endpoints, which cloud providers do not need. keys must be sorted by algorithm.
 func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
 	var algorithms []signer.Algorithm
 	for _, k := range keys {
@@ -115,25 +114,25 @@ func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
 	})
 }
 
-// os.Mkdir applies the umask, which on a hardened host would keep a web server from reading the
-// directory. So makePublic sets the mode in a second step.
-func makePublic(dir string) error {
+// mkdirPublic creates dir and its parents. It sets the mode separately, because the umask of a
+// hardened host would keep a web server from reading them.
+func mkdirPublic(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := makePublic(filepath.Dir(dir)); err != nil {
+	if err := mkdirPublic(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return os.Chmod(dir, 0o755) //nolint:gosec // G302: all of it is public
+	return os.Chmod(dir, 0o755) //nolint:gosec // G302: the contents are public
 }
 
-// If the file already has this content, replacePublic does not touch it: tools that upload the directory see
-// by a file's time whether it has changed.
+// replacePublic writes a world-readable file. It leaves an unchanged file untouched, because
+// upload tools detect changes by modification time.
 func replacePublic(path string, content []byte) error {
-	if old, err := os.ReadFile(path); err == nil && string(old) == string(content) { //nolint:gosec // G304: the operator names the directory
+	if old, err := os.ReadFile(path); err == nil && string(old) == string(content) { //nolint:gosec // G304: the operator chooses the directory
 		return nil
 	}
 	return regularfile.Replace(path, func(f *os.File) error {

@@ -15,7 +15,7 @@ import (
 	"signet/signer"
 )
 
-// TestKeysOrder: the first key of each algorithm must stay the first, because it is the one that signs.
+// Each algorithm's first key is the signing key, so it must stay first.
 func TestKeysOrder(t *testing.T) {
 	t.Parallel()
 	served := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{
@@ -31,13 +31,12 @@ func TestKeysOrder(t *testing.T) {
 			kids = append(kids, k.KID)
 		}
 		if !slices.Equal(kids, want) {
-			t.Errorf("algorithm %q: the copy has %v, want %v", only, kids, want)
+			t.Errorf("algorithm %q: got %v, want %v", only, kids, want)
 		}
 	}
 }
 
-// TestCannotWriteJWKS: the discovery document must not be written either, because it would announce keys that
-// are not there.
+// If the JWKS cannot be written, the discovery document must not announce its keys.
 func TestCannotWriteJWKS(t *testing.T) {
 	t.Parallel()
 	public, _, err := ed25519.GenerateKey(nil)
@@ -50,9 +49,9 @@ func TestCannotWriteJWKS(t *testing.T) {
 	}
 	keys := []signer.Key{{KID: "ed", Algorithm: signer.EdDSA, Public: public}}
 	if _, err := jwkscopy.Write(dir, "https://tokens.example.com", keys); err == nil {
-		t.Error("no error")
+		t.Error("got no error")
 	}
 	if _, err := os.Stat(filepath.Join(dir, "openid-configuration")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the discovery document: %v", err)
+		t.Errorf("discovery document: got %v, want it not to exist", err)
 	}
 }

@@ -30,13 +30,11 @@ const (
 	margin   = time.Minute
 	period   = time.Hour
 
-	// retireWait is the time from the rise of min_encryption_version until the older versions may
-	// retire: their last tokens have expired by then.
+	// retireWait is how long after deactivation a version's last tokens have expired.
 	retireWait = maxTTL + margin
-	// noteDelay is by how much later than the true time Redis notes a rise of min_encryption_version.
-	// Vault's time comes from the HTTP header Date, which is cut to whole seconds, so the reader adds
-	// a second. Otherwise a version could retire too early.
-	noteDelay = time.Second
+	// recordDelay is added to recorded deactivation times. Vault's Date header is truncated to
+	// whole seconds, so a version could otherwise retire too early.
+	recordDelay = time.Second
 )
 
 var policy = lifecycle.Policy{
@@ -45,18 +43,17 @@ var policy = lifecycle.Policy{
 }
 
 type redis struct {
-	vaultkeys.KIDStore // nil, because an Operator does not call the methods that are missing below
+	vaultkeys.KIDStore // nil; an Operator calls only the methods below
 
-	err        error
-	revoked    map[string]redisstate.Revocation
-	kids       map[string]map[int]string
-	fences     map[string]lifecycle.Watermark
-	largest    time.Duration
-	uses       map[string]redisstate.KIDUse
-	successors []string // such as "es 2"
+	err           error
+	revoked       map[string]redisstate.Revocation
+	kids          map[string]map[int]string
+	deactivations map[string]lifecycle.Watermark
+	largest       time.Duration
+	uses          map[string]redisstate.KIDUse
+	successors    []string // e.g. "es 2"
 
-	// "hs 1" is when version 1 of the HS256 ring hs was first seen, and "es:retired 2" when
-	// min_decryption_version 2 of the ring es was.
+	// Keyed like "hs 1" for an HS256 version, and "es:retired 2" for a min_decryption_version.
 	firstSeen map[string]time.Time
 }
 
@@ -64,9 +61,9 @@ func (r *redis) List(context.Context) (map[string]redisstate.Revocation, error) 
 	return maps.Clone(r.revoked), r.err
 }
 
-func (r *redis) Revoke(_ context.Context, kid string, what redisstate.Revocation) error {
+func (r *redis) Revoke(_ context.Context, kid string, entry redisstate.Revocation) error {
 	if _, ok := r.revoked[kid]; !ok && r.err == nil {
-		r.revoked[kid] = what
+		r.revoked[kid] = entry
 	}
 	return r.err
 }
@@ -95,20 +92,19 @@ func (r *redis) Save(_ context.Context, ring string, version int, kid string) er
 
 func (r *redis) Observe(_ context.Context, ring string, minEncryption int, now time.Time) error {
 	if r.err == nil {
-		s := r.fences[ring]
+		s := r.deactivations[ring]
 		s.Observe(minEncryption, now)
-		r.fences[ring] = s
+		r.deactivations[ring] = s
 	}
 	return r.err
 }
 
 func (r *redis) Since(_ context.Context, ring string, version int) (time.Time, bool, error) {
-	s := r.fences[ring]
-	// For returns how long the value has stood at a given time. The given time minus this duration is the
-	// time of the rise, whatever the given time is.
+	s := r.deactivations[ring]
+	// Subtracting HeldFor from any reference time yields the time of the rise.
 	anyTime := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
-	stood, ok := s.HeldFor(version, anyTime)
-	return anyTime.Add(-stood), ok && r.err == nil, r.err
+	held, ok := s.HeldFor(version, anyTime)
+	return anyTime.Add(-held), ok && r.err == nil, r.err
 }
 
 func (r *redis) FirstSeen(_ context.Context, name string, version int, now time.Time) (time.Time, error) {
@@ -134,17 +130,18 @@ func (r *redis) Read(_ context.Context, kids ...string) (map[string]redisstate.K
 	return out, r.err
 }
 
-// The fake Vault accepts parameters only as strings, as Signet's policies demand.
+// A fixture is a fake Vault and Redis. Like Signet's policies, the Vault accepts only string
+// parameters.
 type fixture struct {
 	t       *testing.T
 	now     time.Time
-	clock   sync.Mutex // held while now changes, and while Vault reads it in the background
+	clock   sync.Mutex // guards now against Vault's background reads
 	vault   *vaulttest.Fake
 	redis   *redis
 	retired vaulttest.Retirements
 	log     *logtest.Buffer
 	cfg     keyadmin.Config
-	steps   []keyadmin.Step // the writes since the last plan was carried out
+	steps   []keyadmin.Step // writes of the last plan
 }
 
 func ringOf(name string, alg signer.Algorithm) vaultkeys.RingConfig {
@@ -153,7 +150,7 @@ func ringOf(name string, alg signer.Algorithm) vaultkeys.RingConfig {
 
 var errDown = errors.New("redis is down")
 
-// newFixture returns a fixture in which each ring has one version, which is an hour old.
+// newFixture returns a fixture in which each ring has a single, hour-old version.
 func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 	t.Helper()
 	if len(rings) == 0 {
@@ -162,7 +159,7 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 	f := &fixture{
 		t: t, now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), log: &logtest.Buffer{},
 		redis: &redis{
-			revoked: map[string]redisstate.Revocation{}, kids: map[string]map[int]string{"es": {}, "hs": {}, "hs2": {}}, fences: map[string]lifecycle.Watermark{},
+			revoked: map[string]redisstate.Revocation{}, kids: map[string]map[int]string{"es": {}, "hs": {}, "hs2": {}}, deactivations: map[string]lifecycle.Watermark{},
 			firstSeen: map[string]time.Time{}, largest: maxTTL, uses: map[string]redisstate.KIDUse{},
 		},
 	}
@@ -185,7 +182,7 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 		Now:    func() time.Time { return f.now }, Logger: slog.New(slog.NewTextHandler(f.log, nil)),
 		OnWrite: func(s keyadmin.Step) { f.steps = append(f.steps, s) },
 	}
-	f.noteInRedis()
+	f.syncRedis()
 	f.advance(time.Hour)
 	return f
 }
@@ -198,17 +195,16 @@ func (f *fixture) advance(d time.Duration) {
 
 func (f *fixture) operator() *keyadmin.Operator { return keyadmin.New(f.cfg) }
 
-// Whoever reads a ring notes the time of each new version and minimum in Redis, and a listing reads all
-// rings.
-func (f *fixture) noteInRedis() {
+// syncRedis records new versions and minimums in Redis, as a side effect of listing the rings.
+func (f *fixture) syncRedis() {
 	f.t.Helper()
 	f.list()
 }
 
-func (f *fixture) forgeFence(ring string, version int, at time.Time) {
+func (f *fixture) forgeDeactivation(ring string, version int, at time.Time) {
 	forged := lifecycle.Watermark{}
 	forged.Observe(version, at)
-	f.redis.fences[ring] = forged
+	f.redis.deactivations[ring] = forged
 }
 
 func (f *fixture) forgeRetirement(ring string, version int, at time.Time) {
@@ -250,7 +246,7 @@ func (f *fixture) state(ring string) (s state) {
 func (f *fixture) wantState(ring string, want state) {
 	f.t.Helper()
 	if got := f.state(ring); got != want {
-		f.t.Fatalf("ring %s is %+v, want %+v; written: %v\n%s", ring, got, want, f.steps, f.log)
+		f.t.Fatalf("ring %s: got %+v, want %+v; writes: %v\n%s", ring, got, want, f.steps, f.log)
 	}
 }
 
@@ -277,11 +273,11 @@ func (f *fixture) wantRevokedKIDs(kids ...string) {
 	got := slices.Sorted(maps.Keys(f.redis.revoked))
 	slices.Sort(kids)
 	if !slices.Equal(got, kids) {
-		f.t.Fatalf("the revoked list is %q, want %q", got, kids)
+		f.t.Fatalf("got revoked list %q, want %q", got, kids)
 	}
 }
 
-// With answerLost, Vault carries the request out, and only the answer is lost.
-func (f *fixture) failRequest(n int, answerLost bool, err error) *vaulttest.FailingConn {
-	return &vaulttest.FailingConn{Conn: f.vault, N: n, DropResponse: answerLost, Fail: func() error { return err }}
+// failRequest fails the nth request. With responseLost, Vault still applies it.
+func (f *fixture) failRequest(n int, responseLost bool, err error) *vaulttest.FailingConn {
+	return &vaulttest.FailingConn{Conn: f.vault, N: n, DropResponse: responseLost, Fail: func() error { return err }}
 }

@@ -9,43 +9,41 @@ import (
 	"signet/signer"
 )
 
-// TestRevokeWithForgedKID revokes version 1 of a ring (a transit key). Vault does not tell the kid of
-// version 1. Usually the kid comes from a note that replicas wrote to Redis. Here the note is forged,
-// and names the kid of a good key. The kid of the good key must not get on the revoked list, and the
-// plan must say so.
+// Vault cannot supply the kid of version 1, and the record in Redis is forged to hold a good
+// key's kid. That kid must not be revoked, and the plan must say so.
 //
-// In the last row, the operator revokes that other key by its kid. The forged note says that version 1 of
-// ring hs has the same kid. Ring hs must not be revoked because of the note.
+// In the last case the operator revokes that other key by kid, and the forged record must not
+// drag ring hs into the revocation.
 func TestRevokeWithForgedKID(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		ring     string
 		prepare  func(f *fixture)
-		suspects func(f *fixture) keyadmin.Suspects // what the operator revokes; nil = version 1 of ring
-		revoked  func(f *fixture) []string          // the revoked list afterwards; nil = it stays empty
+		suspects func(f *fixture) keyadmin.Suspects // defaults to version 1 of ring
+		revoked  func(f *fixture) []string          // the resulting revoked list; defaults to empty
 	}{
-		"the note names a live version of the same ring": {
+		"live version of the same ring": {
 			ring: "es",
 			prepare: func(f *fixture) {
 				f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 				f.redis.kids["es"][1] = f.kid("es", 2)
 			},
 		},
-		"the note names a live version of another ring": {
+		"live version of another ring": {
 			ring: "es",
 			prepare: func(f *fixture) {
 				f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 				f.redis.kids["es"][1] = f.kid("other", 1)
 			},
 		},
-		"version 1 is of HS256, and below min_encryption_version": {
+		"deactivated HS256 version": {
 			ring: "hs",
 			prepare: func(f *fixture) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
 				f.redis.kids["hs"][1] = f.kid("other", 1)
 			},
 		},
-		"the operator revokes all versions up to 1": {
+		"all versions up to 1": {
 			ring: "hs",
 			prepare: func(f *fixture) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
@@ -53,7 +51,7 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			},
 			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Ring: "hs", All: true, Version: 1} },
 		},
-		"the operator revokes the kid that the note has": {
+		"revoking the recorded kid": {
 			ring: "other",
 			prepare: func(f *fixture) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
@@ -83,22 +81,21 @@ func TestRevokeWithForgedKID(t *testing.T) {
 				t.Fatal(err)
 			}
 			if len(p.Rings) != 1 {
-				t.Fatalf("the plan is for %d rings, want only ring %s: %+v", len(p.Rings), c.ring, p)
+				t.Fatalf("got a plan for %d rings, want only ring %s: %+v", len(p.Rings), c.ring, p)
 			}
-			wantSigns(t, out, c.ring, 2)
+			wantSigningVersion(t, out, c.ring, 2)
 			f.wantState(c.ring, state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 			f.wantRevokedKIDs(want...)
-			if notes := strings.Join(p.Notes, "\n"); want == nil && !strings.Contains(notes, "REFUSED") {
-				t.Errorf("notes: %s", notes)
+			if notes := strings.Join(p.Notes, "\n"); want == nil && !strings.Contains(notes, "NOT REVOKED") {
+				t.Errorf("got notes %s, want one about the forged kid", notes)
 			}
 		})
 	}
 }
 
-// TestRevokeAllSparesOtherRings revokes all versions of the ring hs up to 1. Vault tells the kid of that
-// version no longer, and the replicas' note of it is forged: it has the kid of a version of the ring hs2,
-// which Vault does not tell either. That version is not revoked, so its kid must not get on the list.
-func TestRevokeAllSparesOtherRings(t *testing.T) {
+// The forged record for hs holds the kid of a version of hs2, which Vault cannot derive either.
+// That version is not suspect, so its kid must not be revoked.
+func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256), ringOf("hs2", signer.HS256))
 	for _, ring := range []string{"hs", "hs2"} {
@@ -107,7 +104,7 @@ func TestRevokeAllSparesOtherRings(t *testing.T) {
 	}
 	good := f.redis.kids["hs2"][1]
 	if good == "" {
-		t.Fatal("no replica noted the kid of ring hs2")
+		t.Fatal("no kid is recorded for ring hs2")
 	}
 	f.redis.kids["hs"][1] = good
 	if _, _, err := f.revoke(keyadmin.Suspects{Ring: "hs", All: true, Version: 1}); err != nil {
@@ -116,11 +113,9 @@ func TestRevokeAllSparesOtherRings(t *testing.T) {
 	f.wantRevokedKIDs()
 }
 
-// TestRevokeNoteBesideAnUnreadRing revokes a retired version of ring es while ring other cannot be read.
-// The kid of the version is known only from a note in Redis. If the note is forged, the kid could belong
-// to ring other. So the kid must not get on the revoked list until both rings can be read. The steps in
-// Vault must be done at once.
-func TestRevokeNoteBesideAnUnreadRing(t *testing.T) {
+// A kid known only from Redis could belong to an unreadable ring, so it must not be revoked until
+// all rings are readable. The steps in Vault must not wait for that.
+func TestRevokeRecordedKIDWithUnreadableRing(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("es", signer.ES256), ringOf("other", signer.EdDSA))
 	f.vault.Rotate("es")
@@ -142,28 +137,27 @@ func TestRevokeNoteBesideAnUnreadRing(t *testing.T) {
 	f.wantRevokedKIDs(kid)
 }
 
-// TestRevokeReusedNumber revokes version 1, a number that Vault has used for two keys, one after the
-// other. Redis has a revocation of the earlier key, and the replicas' note of the present key. Both
-// kids must be on the revoked list afterwards.
+// Vault reused version 1: Redis has a revocation of the earlier key and a record of the current
+// one. Both kids must be revoked.
 func TestRevokeReusedNumber(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	kid := f.kid("es", 1)
 	f.redis.kids["es"][1] = kid
-	f.redis.revoked[foreign] = redisstate.Revocation{Ring: "es", Version: 1, At: f.now}
+	f.redis.revoked[unknownKID] = redisstate.Revocation{Ring: "es", Version: 1, At: f.now}
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 	p, _, err := f.revoke(keyadmin.Suspects{Version: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.wantRevokedKIDs(kid, foreign)
+	f.wantRevokedKIDs(kid, unknownKID)
 	notes := strings.Join(p.Notes, "\n")
 	for _, want := range []string{
 		"kid " + kid + " of version 1 is from Redis' notes, not from Vault",
-		"kid " + foreign + " of version 1 is from an earlier revocation in Redis, not from Vault",
+		"kid " + unknownKID + " of version 1 is from an earlier revocation in Redis, not from Vault",
 	} {
 		if !strings.Contains(notes, want) {
-			t.Errorf("no note says %q:\n%s", want, notes)
+			t.Errorf("the notes lack %q:\n%s", want, notes)
 		}
 	}
 }

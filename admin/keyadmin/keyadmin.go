@@ -1,14 +1,13 @@
-// Package keyadmin changes key rings on an operator's command: it lists, rotates, retires and trims them, and
-// revokes keys in an emergency. Each command first makes a plan, which can be shown, and then carries out the
-// plan.
+// Package keyadmin implements the operator's key ring commands: list, rotate, retire, trim
+// and emergency revocation. Each command first builds a plan, which can be displayed, and
+// then applies it.
 //
-// Nothing here locks a ring: keepers, other operators and Vault's own rotation may act between
-// any two requests. So the ring is read again before every write, and after it until Vault shows
-// the effect. A write only adds a version or raises a minimum. So an operator can run an
-// interrupted command again, and the second run does only the steps that are left.
+// Rings are not locked: keepers, other operators and Vault's auto-rotation may act between
+// any two requests. A ring is therefore reread before each write, and afterward until the
+// write is visible. Writes only add a version or raise a minimum, so an interrupted command
+// can be rerun to perform the remaining steps.
 //
-// Unlike a keeper (package keeper) an Operator never acts by itself, and never waits until a
-// step is due.
+// Unlike a keeper, an Operator never acts on its own or waits for a step to become due.
 package keyadmin
 
 import (
@@ -33,56 +32,55 @@ import (
 // Config configures [New].
 type Config struct {
 	Vault       transit.ReadWriter     // required
-	Mount       string                 // "" = transit
-	Rings       []vaultkeys.RingConfig // the key rings with all of their policy; required
-	RevokedKIDs []string               // the kids that the configuration revokes, in addition to those of Revoked
-	// Shared, Revoked and Uses read and write Redis; required. If Redis does not answer, a step
-	// that needs the answer is refused without force. A revocation goes on without it.
+	Mount       string                 // defaults to transit
+	Rings       []vaultkeys.RingConfig // with complete policies; required
+	RevokedKIDs []string               // revoked by the configuration, in addition to Revoked
+	// Shared, Revoked and Uses access Redis, and are required. If Redis is unavailable, steps
+	// that depend on it need force, but a revocation proceeds.
 	Shared  vaultkeys.Shared
 	Revoked RevokedList
 	Uses    KIDUses
-	// OtherVault says that Vault may not be the one that the replicas use. Shared has the kids and times of
-	// the replicas' keys. So the Operator then writes nothing there, and ignores the times. A revocation
-	// writes the revoked list nevertheless.
+	// OtherVault indicates that Vault may not be the one the replicas use. The Operator then
+	// ignores the timestamps in Shared and writes nothing there, because they describe the
+	// replicas' keys. A revocation still writes the revoked list.
 	OtherVault bool
-	// RevokeAtOtherSites puts kids on the revoked lists of other sites, which share this Vault and have a Redis of their own;
-	// nil = there are none.
+	// RevokeAtOtherSites, if set, adds kids to the revoked lists of other sites that share
+	// this Vault but have their own Redis.
 	RevokeAtOtherSites func(ctx context.Context, kids []string) error
-	// Timeout limits the revocation of one ring. For the other commands it limits the wait after
-	// each write until Vault shows the effect. 0 = 1m.
+	// Timeout bounds the revocation of one ring or, for other commands, the wait for each
+	// write to become visible. It defaults to one minute.
 	Timeout time.Duration
-	// Pause waits between two readings, and reports false if ctx ended; nil = waiting.Sleep.
+	// Pause waits between reads and returns false if ctx is done. It defaults to a real sleep.
 	Pause   func(ctx context.Context, d time.Duration) bool
-	Now     func() time.Time   // the clock, used only where Vault's answer has no Date; nil = time.Now
-	OnWrite func(Step)         // is called after each write; required
-	Emit    func(audit.Record) // takes an issuance record of each kid that Vault derives for an HS256 ring; nil = no records
-	// Logger logs each write, and the public keys that Vault does not list any more after it; required.
+	Now     func() time.Time   // used only if Vault sends no Date; defaults to time.Now
+	OnWrite func(Step)         // called after each write; required
+	Emit    func(audit.Record) // optional; receives a record for each HS256 kid derivation
+	// Logger logs each write and the public keys that it removes. It is required.
 	Logger *slog.Logger
 }
 
 var (
-	// ErrInvalidArgument means that the command names something that does not exist, or contradicts itself.
-	ErrInvalidArgument = errors.New("that cannot be meant")
-	// ErrRejected means that a plan is not carried out without force.
-	ErrRejected = errors.New("refused")
-	// ErrChanged means that the ring was changed since the plan, by a keeper or another
-	// operator.
-	ErrChanged = errors.New("the ring changed since the plan was made: look at the new plan")
-	// ErrNoToken means that there is no token for Vault, so that no request is sent.
-	ErrNoToken = errors.New("no login to Vault")
-	// ErrTimeout means that the time is up, but Vault does not show the effect of the writes:
-	// the node that answers lags behind, or somebody undoes each write.
-	ErrTimeout = errors.New("not done within the time")
+	// ErrInvalidArgument indicates arguments that conflict or name something nonexistent.
+	ErrInvalidArgument = errors.New("invalid argument")
+	// ErrRejected indicates an unsafe operation, such as a blocked plan without force.
+	ErrRejected = errors.New("rejected")
+	// ErrChanged indicates that a keeper or another operator changed the ring after planning.
+	ErrChanged = errors.New("the ring changed after planning; run the command again to review the new plan")
+	// ErrNoToken indicates that no request was sent because there is no Vault token.
+	ErrNoToken = errors.New("no Vault token")
+	// ErrTimeout indicates that the writes did not become visible in time, because the Vault
+	// node lags or someone keeps reverting them.
+	ErrTimeout = errors.New("timed out")
 )
 
-// Operator carries out an operator's commands. Its methods must not be called concurrently.
+// An Operator runs key ring commands. It is not safe for concurrent use.
 type Operator struct {
 	cfg       Config
 	paths     transit.Paths
 	constants transit.Deriver
 }
 
-// New returns an Operator. It sends no request.
+// New returns an Operator without sending any requests.
 func New(cfg Config) *Operator {
 	cfg.Timeout = cmp.Or(cfg.Timeout, time.Minute)
 	if cfg.Pause == nil {
@@ -99,19 +97,19 @@ func New(cfg Config) *Operator {
 	return &Operator{cfg: cfg, paths: paths, constants: transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Emit}}
 }
 
-const pauseBetween = 500 * time.Millisecond
+const pollInterval = 500 * time.Millisecond
 
 func (o *Operator) wait(ctx context.Context) error {
-	if o.cfg.Pause(ctx, pauseBetween) {
+	if o.cfg.Pause(ctx, pollInterval) {
 		return nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("%w of %v", ErrTimeout, o.cfg.Timeout)
+		return fmt.Errorf("%w after %v", ErrTimeout, o.cfg.Timeout)
 	}
 	return ctx.Err()
 }
 
-// The name may be empty if there is only one ring.
+// ring returns the named ring. name may be empty if there is only one.
 func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 	if name == "" && len(o.cfg.Rings) == 1 {
 		return &o.cfg.Rings[0], nil
@@ -124,16 +122,16 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 		names = append(names, o.cfg.Rings[i].Name)
 	}
 	if name == "" {
-		return nil, fmt.Errorf("%w: the configuration has several rings, name one of %q", ErrInvalidArgument, names)
+		return nil, fmt.Errorf("%w: several rings are configured; specify one of %q", ErrInvalidArgument, names)
 	}
-	return nil, fmt.Errorf("%w: the configuration has no ring %q, but %q", ErrInvalidArgument, name, names)
+	return nil, fmt.Errorf("%w: unknown ring %q; the configured rings are %q", ErrInvalidArgument, name, names)
 }
 
-// otherVault answers each question about a time with an error, because the times in Redis belong to the
+// otherVault fails every timestamp operation, because the timestamps in Redis describe the
 // versions in the replicas' Vault.
 type otherVault struct{}
 
-var errOtherVault = errors.New("the times in Redis are those of another Vault")
+var errOtherVault = errors.New("the timestamps in Redis belong to a different Vault")
 
 func (otherVault) Observe(context.Context, string, int, time.Time) error { return errOtherVault }
 
@@ -145,35 +143,35 @@ func (otherVault) FirstSeen(context.Context, string, int, time.Time) (time.Time,
 	return time.Time{}, errOtherVault
 }
 
-// RevokedList is the revoked list in Redis. Replicas accept no token with one of its kids,
-// whatever Vault says.
+// RevokedList is the revoked list in Redis. Replicas reject tokens with a listed kid,
+// regardless of Vault's state.
 type RevokedList interface {
 	List(ctx context.Context) (map[string]redisstate.Revocation, error)
-	// Revoke puts a kid on the list. If the kid is there already, its entry stays as it is.
-	Revoke(ctx context.Context, kid string, what redisstate.Revocation) error
-	// MarkSuccessor notes for a minute that a revocation has added a version, and IsSuccessor reads that note.
+	// Revoke adds kid to the list. An existing entry is left unchanged.
+	Revoke(ctx context.Context, kid string, entry redisstate.Revocation) error
+	// A version added by a revocation is marked as a successor for one minute.
 	MarkSuccessor(ctx context.Context, ring string, version int) error
 	IsSuccessor(ctx context.Context, ring string, version int) (bool, error)
 }
 
-// KIDUses reads the counters of kids from Redis.
+// KIDUses reads per-kid usage counters from Redis.
 type KIDUses interface {
-	// Read returns the counters by kid, without the kids that were never counted.
+	// Read returns the counters by kid, omitting kids that were never counted.
 	Read(ctx context.Context, kids ...string) (map[string]redisstate.KIDUse, error)
 }
 
-// Step is one write of a plan, described for people.
+// A Step describes one write of a plan.
 type Step struct {
-	Path   string // Vault's path, or Redis' key
-	Data   string // what is written there; empty if the path says it all
-	Effect string // the effect on versions and live tokens
+	Path   string // Vault path or Redis key
+	Data   string // what is written; may be empty
+	Effect string // on versions and live tokens
 
 	parameters map[string]string
-	action     lifecycle.Action // the same in the terms of package lifecycle; only for the steps of a [Plan]
+	action     lifecycle.Action // set only for the steps of a [Plan]
 }
 
-func vaultStep(path string, parameters map[string]string, means string) Step {
-	return Step{Path: path, Data: parameterText(parameters), Effect: means, parameters: parameters}
+func vaultStep(path string, parameters map[string]string, effect string) Step {
+	return Step{Path: path, Data: parameterText(parameters), Effect: effect, parameters: parameters}
 }
 
 func (s Step) String() string { return strings.TrimSpace(s.Path + "  " + s.Data) }
@@ -191,7 +189,7 @@ func (o *Operator) reportWritten(s Step) {
 	if s.Data != "" {
 		args = append(args, "what", s.Data)
 	}
-	o.cfg.Logger.Info("keys: written", args...)
+	o.cfg.Logger.Info("keys: write applied", args...)
 	o.cfg.OnWrite(s)
 }
 
@@ -204,16 +202,16 @@ func parameterText(parameters map[string]string) string {
 	return strings.Join(pairs, " ")
 }
 
-// With the public keys in the log, old signatures can be checked even after a trim.
+// logPublicKeys logs the keys, so that old signatures can be verified even after a trim.
 func (o *Operator) logPublicKeys(ring string, versions []vaultkeys.KeyVersion) {
 	for _, v := range versions {
-		o.cfg.Logger.Info("keys: listed no longer", "ring", ring, "version", v.Version, "kid", v.KID, "created", v.CreatedAt, "public_key", v.PublicKey)
+		o.cfg.Logger.Info("keys: removing version", "ring", ring, "version", v.Version, "kid", v.KID, "created", v.CreatedAt, "public_key", v.PublicKey)
 	}
 }
 
-// mayBeRepeated reports whether a request that failed may succeed if it is repeated: Vault was
-// unavailable, or refused it (400) because another keeper or operator had just changed the ring.
-func mayBeRepeated(err error) bool {
+// isRetryable reports whether a failed request may succeed on retry: Vault was unavailable,
+// or returned 400 because a keeper or operator had just changed the ring.
+func isRetryable(err error) bool {
 	return errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrBadRequest)
 }
 

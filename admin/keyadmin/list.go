@@ -14,8 +14,8 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// List reads one ring, or all rings if ring is empty. If some rings cannot be read, List returns the others, and
-// an error that joins the reasons.
+// List reads one ring, or all rings if ring is empty. If some rings are unreadable, it returns
+// the others along with the joined errors.
 func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 	rings := o.cfg.Rings
 	if ring != "" {
@@ -25,7 +25,7 @@ func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 		}
 		rings = []vaultkeys.RingConfig{*cfg}
 	}
-	out := Listing{Rings: []RingListing{}, Revoked: []RevokedKID{}, Notes: Notes{}} // empty lists in the JSON, and not null
+	out := Listing{Rings: []RingListing{}, Revoked: []RevokedKID{}, Notes: Notes{}} // encode as [], not null
 	var errs []error
 	var states []*ringState
 	for i := range rings {
@@ -36,7 +36,7 @@ func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 		}
 		states = append(states, state)
 		out.Rings = append(out.Rings, o.ringListing(ctx, state))
-		out.Notes.addAll(state.notes) // at the end, because ringListing adds notes to the state
+		out.Notes.addAll(state.notes) // after ringListing, which adds notes
 	}
 	revoked := o.readRevoked(ctx, &out.Notes)
 	for _, kid := range revoked.with(nil) {
@@ -64,7 +64,7 @@ func (o *Operator) ringListing(ctx context.Context, state *ringState) RingListin
 	return out
 }
 
-// uses has the counters by kid; nil = they are not known.
+// versionListing returns the row for v. uses is nil if the counters are unknown.
 func versionListing(state *ringState, v *vaultkeys.KeyVersion, uses map[string]redisstate.KIDUse) VersionListing {
 	row := VersionListing{
 		Version: v.Version, KID: v.KID, State: state.versionState(v), CreatedAt: Timestamp{v.CreatedAt}, PublicKey: v.JWK(),
@@ -90,8 +90,8 @@ func versionListing(state *ringState, v *vaultkeys.KeyVersion, uses map[string]r
 func unlistedRows(state *ringState) []VersionListing {
 	var out []VersionListing
 	for n := state.Key.MinLive() - 1; n >= 1; n-- {
-		gone := Estimate{Reason: "Vault lists it no more"}
-		row := VersionListing{Version: n, KID: state.notedKIDs()[n], State: lifecycle.Retired, SignsFrom: gone, SignsUntil: gone, RetiresAt: gone}
+		unlisted := Estimate{Reason: "not listed by Vault"}
+		row := VersionListing{Version: n, KID: state.recordedKIDs()[n], State: lifecycle.Retired, SignsFrom: unlisted, SignsUntil: unlisted, RetiresAt: unlisted}
 		if n < state.Key.MinAvailable {
 			row.State = lifecycle.Trimmed
 		}
@@ -100,7 +100,7 @@ func unlistedRows(state *ringState) []VersionListing {
 	return out
 }
 
-// A listed version that may not sign is revoked.
+// versionState returns v's state. A listed version that may not sign is revoked.
 func (state *ringState) versionState(v *vaultkeys.KeyVersion) lifecycle.State {
 	return cmp.Or(state.State(v.Version), lifecycle.Revoked)
 }
@@ -117,13 +117,13 @@ func (o *Operator) uses(ctx context.Context, state *ringState) map[string]rediss
 	}
 	uses, err := o.cfg.Uses.Read(ctx, kids...)
 	if err != nil {
-		state.notes.add("the counters of kids are not known (%v)", err)
+		state.notes.add("usage counters are unavailable (%v)", err)
 		return nil
 	}
 	return uses
 }
 
-// entry describes a revoked kid: the lists that have it, and its state in the rings that were read.
+// entry describes a revoked kid: the lists that contain it and its state in states.
 func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
 	revocation, inRedis := r.redis[kid]
 	entry := RevokedKID{KID: kid, Ring: revocation.Ring, Version: revocation.Version, At: Timestamp{revocation.At}}
@@ -144,43 +144,43 @@ func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
 	return entry
 }
 
-// Listing shows rings and the revoked list. Its JSON is what `signet keys list -o json` prints, a released format.
+// A Listing describes rings and the revoked list. Its JSON encoding is the stable output of
+// `signet keys list -o json`.
 type Listing struct {
 	Rings   []RingListing `json:"rings"`
 	Revoked []RevokedKID  `json:"revoked"`
-	// Complete is set if all rings of the configuration were read. If it is not set, a revoked kid that
-	// no ring here lists may still be in Vault, in a ring that was not read.
+	// Complete indicates that all configured rings were read. Otherwise a revoked kid may
+	// still exist in an unread ring.
 	Complete bool  `json:"-"`
 	Notes    Notes `json:"notes"`
 }
 
-// RingListing shows one ring.
+// A RingListing describes one ring.
 type RingListing struct {
 	Name           string           `json:"ring"`
 	Algorithm      signer.Algorithm `json:"algorithm"`
 	Now            Timestamp        `json:"time"` // Vault's clock
-	lifecycle.Ring                  // the latest version and the minimums; its field Versions is not in the JSON
+	lifecycle.Ring                  // latest and minimum versions; its Versions field is not encoded
 	RotationPeriod Seconds          `json:"rotation_period_seconds"`
 	Versions       []VersionListing `json:"versions"` // newest first
 }
 
-// VersionListing shows one version. Values that are not known, or do not apply, are null in the
-// JSON.
+// A VersionListing describes one version. Unknown or inapplicable values encode as null.
 type VersionListing struct {
 	Version       int                `json:"version"`
 	KID           string             `json:"kid,omitempty"`
 	State         lifecycle.State    `json:"state"`
-	CreatedAt     Timestamp          `json:"created_at"` // Vault's creation time; for HS256 the time when it was first seen
+	CreatedAt     Timestamp          `json:"created_at"` // for HS256, when it was first seen
 	SignsFrom     Estimate           `json:"signs_from"`
 	SignsUntil    Estimate           `json:"signs_until"`
 	RetiresAt     Estimate           `json:"retires_at"`
 	Age           *Seconds           `json:"age_seconds"`
-	ExceededLimit lifecycle.AgeLimit `json:"over,omitempty"` // the limit that the age exceeds; only for a version that signs, or will sign
+	ExceededLimit lifecycle.AgeLimit `json:"over,omitempty"` // only for a current or future signing version
 	Usage         *Usage             `json:"use"`
-	PublicKey     json.RawMessage    `json:"public_key,omitempty"` // as a JSON Web Key; none for HS256
+	PublicKey     json.RawMessage    `json:"public_key,omitempty"` // a JWK; empty for HS256
 }
 
-// Usage counts how often a kid was used.
+// Usage holds a kid's usage counters.
 type Usage struct {
 	Issued       int64     `json:"issued"`
 	Introspected int64     `json:"introspected"`
@@ -188,7 +188,7 @@ type Usage struct {
 	LastIssued   Timestamp `json:"last_issued"`
 }
 
-// Estimate is a [lifecycle.Estimate] in JSON.
+// An Estimate is a [lifecycle.Estimate] with a JSON encoding.
 type Estimate lifecycle.Estimate
 
 // MarshalJSON implements json.Marshaler.
@@ -200,7 +200,7 @@ func (w Estimate) MarshalJSON() ([]byte, error) {
 	}{At: Timestamp{w.At}, Planned: w.Planned, Reason: w.Reason})
 }
 
-// Timestamp is a time. Its JSON is in UTC, or null for the zero time, which means "not known".
+// A Timestamp is a time that encodes in UTC, or as null if it is zero (unknown).
 type Timestamp struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
@@ -211,7 +211,7 @@ func (m Timestamp) MarshalJSON() ([]byte, error) {
 	return m.UTC().MarshalJSON()
 }
 
-// Seconds is a duration. Its JSON is a number of whole seconds.
+// Seconds is a duration that encodes as whole seconds.
 type Seconds time.Duration
 
 // MarshalJSON implements json.Marshaler.
@@ -219,18 +219,17 @@ func (s Seconds) MarshalJSON() ([]byte, error) {
 	return json.Marshal(int64(time.Duration(s) / time.Second))
 }
 
-// RevokedKID is an entry of the revoked list, which has the kids of the configuration's revoked_kids and
-// those that were revoked in Redis.
+// A RevokedKID is a kid revoked in Redis or by the configuration's revoked_kids.
 type RevokedKID struct {
 	KID     string    `json:"kid"`
 	Ring    string    `json:"ring,omitempty"`
 	Version int       `json:"version,omitempty"`
 	At      Timestamp `json:"at"`
-	Lists   []string  `json:"lists"` // the lists that have the kid: config, redis, or both
-	// ListedBy is the ring in which Vault still lists the key, although a revocation deletes it; "" = none.
-	// Replicas raise an alarm about such a key.
+	Lists   []string  `json:"lists"` // config, redis or both
+	// ListedBy is the ring in which Vault still lists the key, if any. Revocation should have
+	// deleted it, so replicas raise an alarm.
 	ListedBy string `json:"still_listed_by,omitempty"`
-	// Untrimmed means that Vault does not list the version, and has it all the same: an operator could lower
-	// min_decryption_version, and it would verify again.
+	// Untrimmed indicates that Vault still stores the unlisted version, so lowering
+	// min_decryption_version would make it verify again.
 	Untrimmed bool `json:"-"`
 }

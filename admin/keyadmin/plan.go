@@ -14,16 +14,16 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Plan has the steps of a rotation, retirement or trim of one ring; see [lifecycle.Kind]. A plan has no steps if
-// nothing is left to do, or nothing can be done yet.
+// A Plan holds the steps that rotate, retire or trim one ring; see [lifecycle.Kind]. It has no
+// steps if nothing remains or nothing is possible yet.
 type Plan struct {
 	Ring     string
 	Steps    []Step
-	Blockers []string               // why the plan is not carried out without force
-	Removed  []vaultkeys.KeyVersion // the versions that the plan retires, or deletes in a trim
+	Blockers []string               // reasons why the plan needs force
+	Removed  []vaultkeys.KeyVersion // versions to be retired or trimmed
 	Notes    Notes
-	// RetryAt is when to run the same command again, on Vault's clock: to take the next step, or to be
-	// no longer refused. Zero = there is no such time.
+	// RetryAt, if nonzero, is when to rerun the command, on Vault's clock, to take the next
+	// step or get past a blocker.
 	RetryAt time.Time
 
 	ring   *vaultkeys.RingConfig
@@ -46,92 +46,91 @@ func (o *Operator) plan(ctx context.Context, name string, addSteps func(*ringSta
 	return p, err
 }
 
-func (p *Plan) addAction(o *Operator, a lifecycle.Action, means string) {
+func (p *Plan) addAction(o *Operator, a lifecycle.Action, effect string) {
 	path, parameters := o.paths.Action(p.Ring, a)
-	step := vaultStep(path, parameters, means)
+	step := vaultStep(path, parameters, effect)
 	step.action = a
 	p.Steps = append(p.Steps, step)
 }
 
-func (p *Plan) refuse(format string, args ...any) {
+func (p *Plan) block(format string, args ...any) {
 	p.Blockers = append(p.Blockers, fmt.Sprintf(format, args...))
 }
 
-// Apply carries out a plan. force means in spite of its refusals.
+// Apply executes p. force overrides its blockers.
 //
-// Before each step Do reads the ring and makes the plan anew, because others may have changed the
-// ring. It returns [ErrChanged] if the new plan does not have the same steps that are left of this
-// plan, or if it has refusals and force is not set. The steps that were done until then need not
-// be undone.
+// Others may change the ring, so Apply replans before each step. It returns [ErrChanged] if
+// the new plan differs from p's remaining steps, or is blocked and force is not set.
+// Completed steps need not be rolled back.
 func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
 	if len(p.Blockers) > 0 && !force {
 		return fmt.Errorf("%w: %s", ErrRejected, strings.Join(p.Blockers, "; "))
 	}
-	isSame := func(a, b Step) bool { return a.action == b.action }
+	same := func(a, b Step) bool { return a.action == b.action }
 	for i, step := range p.Steps {
 		current, err := p.replan(ctx)
 		if err != nil {
 			return err
 		}
-		refused := len(current.Blockers) > 0 && !force
-		if refused || !slices.EqualFunc(current.Steps, p.Steps[i:], isSame) {
+		blocked := len(current.Blockers) > 0 && !force
+		if blocked || !slices.EqualFunc(current.Steps, p.Steps[i:], same) {
 			return fmt.Errorf("ring %q: %w", p.Ring, ErrChanged)
 		}
 		if step.action.Kind == lifecycle.Retire {
 			o.logPublicKeys(p.Ring, current.Removed)
 		}
-		if err := o.carryOut(ctx, p.ring, step); err != nil {
+		if err := o.applyStep(ctx, p.ring, step); err != nil {
 			return fmt.Errorf("%s of ring %q: %w", step.action.Kind, p.Ring, err)
 		}
 	}
 	return nil
 }
 
-// If no answer to the write arrives, its effect tells whether Vault carried it out.
-func (o *Operator) carryOut(ctx context.Context, ring *vaultkeys.RingConfig, step Step) error {
+// applyStep writes step and waits until it is visible. If the response is lost, the ring's
+// state shows whether Vault applied it.
+func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, step Step) error {
 	ctx, cancel := context.WithTimeout(ctx, o.cfg.Timeout)
 	defer cancel()
 	writeErr := o.write(ctx, step)
 	if writeErr != nil && !errors.Is(writeErr, vaultapi.ErrUnavailable) {
 		return writeErr
 	}
-	// If a reading fails, or if a node of Vault lags behind, the switch ends without a return, and the ring is
-	// read again.
+	// Poll through failed reads and lagging Vault nodes.
 	for written := o.cfg.Now(); ; {
-		// readRing also notes in Redis since when min_encryption_version has its value.
+		// readRing also records in Redis when min_encryption_version reached its value.
 		state, err := o.readRing(ctx, ring)
 		switch {
-		case err == nil && actionShown(&state.Key, step.action):
+		case err == nil && actionVisible(&state.Key, step.action):
 			if step.action.Kind == lifecycle.Retire {
-				o.rememberRetirement(ctx, state)
+				o.recordRetirement(ctx, state)
 			}
 			return nil
 		case err == nil && writeErr != nil && state.ReceivedAt.Sub(written) >= transit.MaxLag:
-			return writeErr // Vault has not carried it out
-		case err != nil && !mayBeRepeated(err):
+			return writeErr // Vault did not apply it
+		case err != nil && !isRetryable(err):
 			return err
 		}
 		if waitErr := o.wait(ctx); waitErr != nil {
-			return errors.Join(fmt.Errorf("%w: Vault does not show it", waitErr), writeErr, err)
+			return errors.Join(fmt.Errorf("%w: the change is not visible in Vault", waitErr), writeErr, err)
 		}
 	}
 }
 
-// rememberRetirement notes the new min_decryption_version in Redis, so that keepers raise it
-// again if somebody lowers it. Keepers note a retirement themselves, but only when the last token
-// of the retired versions has expired. Until then nobody would raise the minimum again.
-func (o *Operator) rememberRetirement(ctx context.Context, state *ringState) {
+// recordRetirement saves the new min_decryption_version in Redis, so that keepers restore it if
+// it is lowered. Keepers record a retirement too, but only after the retired versions' last
+// token has expired.
+func (o *Operator) recordRetirement(ctx context.Context, state *ringState) {
 	lowest := state.ListedVersions[0]
 	if o.cfg.OtherVault || lowest.KID == "" {
 		return
 	}
 	if err := o.cfg.Shared.Retirements.Save(ctx, state.Config.Name, lowest.Version, lowest.KID); err != nil {
-		o.cfg.Logger.Warn("keys: Redis does not remember the retirement: for now, keepers leave it to whoever lowers min_decryption_version",
+		o.cfg.Logger.Warn("keys: cannot record the retirement in Redis; keepers will not yet restore min_decryption_version if it is lowered",
 			"ring", state.Config.Name, "error", err)
 	}
 }
 
-func actionShown(d *transit.KeyData, a lifecycle.Action) bool {
+func actionVisible(d *transit.KeyData, a lifecycle.Action) bool {
 	switch a.Kind {
 	case lifecycle.Deactivate:
 		return d.MinEncryption >= a.Version
@@ -145,69 +144,68 @@ func actionShown(d *transit.KeyData, a lifecycle.Action) bool {
 	return false
 }
 
-func clock(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// PlanRotate plans to add a version to a ring. Without force, the plan is refused while another version waits
-// to sign, and if the ring would have more than three live versions.
+// PlanRotate plans adding a version to a ring. The plan is blocked while another version is
+// waiting to sign, or if the ring would exceed three live versions.
 func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 	return o.plan(ctx, ring, func(state *ringState, p *Plan) error {
 		next := state.Key.Latest + 1
-		means := fmt.Sprintf("makes version %d, which is published at once and signs from %s; no live token dies",
-			next, clock(state.Now.Add(state.Policy.PublishDelay)))
+		effect := fmt.Sprintf("creates version %d, which is published immediately and signs from %s; no tokens are invalidated",
+			next, formatTime(state.Now.Add(state.Policy.PublishDelay)))
 		if state.Config.Algorithm.Symmetric() {
-			means = fmt.Sprintf("makes version %d, which signs as soon as a replica has read it; no live token dies", next)
+			effect = fmt.Sprintf("creates version %d, which signs as soon as a replica has read it; no tokens are invalidated", next)
 		}
-		p.addAction(o, lifecycle.Action{Kind: lifecycle.Rotate, Version: state.Key.Latest}, means)
+		p.addAction(o, lifecycle.Action{Kind: lifecycle.Rotate, Version: state.Key.Latest}, effect)
 		for _, v := range state.Versions {
 			if state.State(v.Number) == lifecycle.Published {
 				at, _ := state.Activation(v.Number)
-				p.refuse("version %d is published and waits to sign until %s", v.Number, clock(at))
+				p.block("version %d is published but does not sign until %s", v.Number, formatTime(at))
 			}
 		}
 		if live := state.Key.NumLive(); live >= lifecycle.MaxScheduledLive {
-			p.refuse("%d versions are live, and one more would make JWK sets long: retire first", live)
+			p.block("%d versions are live, and another would bloat the JWKS: retire a version first", live)
 		}
 		return nil
 	})
 }
 
-// RetireOptions says which versions to retire.
+// RetireOptions selects the versions to retire.
 type RetireOptions struct {
 	Ring string // may be empty if there is only one
-	To   int    // the lowest version that stays; 0 = the one that signs now
-	// Force asks for a retirement in one run, without the wait after min_encryption_version has
-	// risen. Live tokens die, so the plan has a refusal, and [Operator.Apply] needs force too.
+	To   int    // the lowest version to keep; defaults to the signing version
+	// Force plans the retirement in one run, without waiting after min_encryption_version
+	// rises. That invalidates live tokens, so [Operator.Apply] needs force too.
 	Force bool
 }
 
-// PlanRetire plans to raise min_decryption_version, after which older versions verify no tokens.
+// PlanRetire plans raising min_decryption_version, so that older versions stop verifying.
 //
-// Without force, a retirement takes two runs. The plan of the first run only raises
-// min_encryption_version, so that Vault makes no new tokens with the older versions. Then the
-// operator has to wait for the longest life of a token and a margin; [Plan.RetryAt] says until when.
-// The plan of the second run raises min_decryption_version.
+// Without force, this takes two runs. The first raises min_encryption_version, so that the
+// older versions stop signing. The second raises min_decryption_version once the maximum
+// token lifetime plus a margin has passed, at [Plan.RetryAt].
 func (o *Operator) PlanRetire(ctx context.Context, r RetireOptions) (*Plan, error) {
 	return o.plan(ctx, r.Ring, func(state *ringState, p *Plan) error {
 		signing := state.SigningVersion()
 		switch {
 		case signing == 0:
-			return fmt.Errorf("%w: ring %q: no version may sign, for all are revoked; signet keys revoke adds one", ErrRejected, p.Ring)
+			return fmt.Errorf("%w: ring %q has no signing version, because all versions are revoked; run `signet keys revoke` to add one", ErrRejected, p.Ring)
 		case r.To < 0 || r.To > state.Key.Latest:
-			return fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrInvalidArgument, p.Ring, r.To, state.Key.Latest)
+			return fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, p.Ring, r.To, state.Key.Latest)
 		case r.To > signing:
-			return fmt.Errorf("%w: ring %q signs with version %d: retiring it for version %d, which verifiers may not know yet, is an emergency (signet keys revoke)",
+			return fmt.Errorf("%w: ring %q signs with version %d, and verifiers may not know version %d yet; in an emergency, use `signet keys revoke`",
 				ErrRejected, p.Ring, signing, r.To)
 		case r.To == 0:
-			r.To = signing // r is kept for Plan.replan, so the plan stays the same even if another version signs by then
+			r.To = signing // persists in r, so replanning keeps the target even if the signing version changes
 		}
 		if r.To > state.Key.MinLive() {
 			o.retire(state, p, &r)
 			return nil
 		}
-		state.notes.add("ring %s: nothing below version %d is left to retire", p.Ring, r.To)
+		state.notes.add("ring %s: all versions below %d are already retired", p.Ring, r.To)
 		if next := state.NextVersion(r.To); next != 0 {
 			if from := state.SignsFrom(next); !from.At.IsZero() {
-				state.notes.add("ring %s: version %d signs from %s; what is older can retire after that", p.Ring, next, clock(from.At))
+				state.notes.add("ring %s: version %d signs from %s; older versions can be retired after that", p.Ring, next, formatTime(from.At))
 			}
 		}
 		return nil
@@ -218,58 +216,58 @@ func (o *Operator) retire(state *ringState, p *Plan, r *RetireOptions) {
 	wait := state.ExpiryWait()
 	older := versionRange(state.Key.MinLive(), r.To-1)
 	if state.Key.MinEncryption < r.To { // Vault may still sign with the older versions
-		means := fmt.Sprintf("Vault signs with nothing below version %d any more; no live token dies", r.To)
-		p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: r.To}, means)
-		if !r.Force { // this is the first of two runs
-			if !state.fenceNoted {
-				p.refuse("without Redis it is not remembered when it rose, so nothing can tell when %s may retire", older)
+		effect := fmt.Sprintf("versions below %d stop signing; no tokens are invalidated", r.To)
+		p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: r.To}, effect)
+		if !r.Force { // the first of two runs
+			if !state.deactivationRecorded {
+				p.block("the deactivation time cannot be recorded without Redis, so it will be unknown when %s can be retired", older)
 			}
 			p.RetryAt = state.Now.Add(wait)
 			return
 		}
-		p.refuse("live tokens of %s die: Vault may have signed one just now, which lives for up to %v", older, wait)
-	} else { // Vault signs with none of the older versions
+		p.block("live tokens of %s would be invalidated: a token signed just now is valid for up to %v", older, wait)
+	} else { // the older versions are already deactivated
 		due := state.RetiresAt(r.To - 1)
 		if due.At.IsZero() {
-			p.refuse("live tokens of %s may die: %s", older, due.Reason)
+			p.block("live tokens of %s may be invalidated: %s", older, due.Reason)
 		} else if due.At.After(state.Now) {
-			p.refuse("live tokens of %s die: the last of them is over at %s", older, clock(due.At))
+			p.block("live tokens of %s would be invalidated: the last one expires at %s", older, formatTime(due.At))
 			p.RetryAt = due.At
 		}
 	}
 	p.Removed = state.below(r.To)
-	means := fmt.Sprintf("%s: no longer in the JWK set, and introspected as inactive, until min_decryption_version is lowered again", older)
-	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: r.To}, means)
+	effect := fmt.Sprintf("%s: removed from the JWKS, with tokens introspected as inactive, unless min_decryption_version is lowered again", older)
+	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: r.To}, effect)
 }
 
-// PlanTrim plans to delete every version below min_decryption_version for good. Without force,
-// the plan is refused until these versions have been retired for the longest life of a token and
-// a margin. It is also refused if the time of the retirement is not known.
+// PlanTrim plans permanently deleting all versions below min_decryption_version. The plan is
+// blocked until they have been retired for the maximum token lifetime plus a margin, or if
+// the retirement time is unknown.
 func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 	return o.plan(ctx, ring, func(state *ringState, p *Plan) error {
 		if !state.Key.HasRetired() {
-			state.notes.add("ring %s: no version is retired and not trimmed", p.Ring)
+			state.notes.add("ring %s: there are no retired versions to trim", p.Ring)
 			return nil
 		}
 		oldest, lowest := state.Key.MinStored(), state.Key.MinLive()
 		older := versionRange(oldest, lowest-1)
 		due := state.TrimsAt().At
 		if due.IsZero() {
-			p.refuse("when %s retired is not known", older)
+			p.block("the retirement time of %s is unknown", older)
 		} else if due.After(state.Now) {
 			p.RetryAt = due
-			p.refuse("%s: first seen retired at %s; until %s lowering min_decryption_version could still bring them back for live tokens",
-				older, clock(state.RetiredSince), clock(due))
+			p.block("%s: first seen retired at %s; until %s, lowering min_decryption_version could still restore live tokens",
+				older, formatTime(state.RetiredSince), formatTime(due))
 		}
 		for n := oldest; n < lowest; n++ {
 			found := state.byNumber(n)
-			p.Removed = append(p.Removed, found[0]) // if Vault has used the number for two keys, only the first in the list still exists
+			p.Removed = append(p.Removed, found[0]) // if Vault reused the number, only the first key still exists
 		}
-		if state.Key.MinEncryption < lowest { // Vault refuses to trim above min_encryption_version
-			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: lowest}, "what a trim needs: nothing that is listed signs less than before")
+		if state.Key.MinEncryption < lowest { // Vault cannot trim above min_encryption_version
+			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: lowest}, "required before trimming; no listed version is affected")
 		}
-		means := fmt.Sprintf("%s: deleted for good, only a backup of Vault can bring them back", older)
-		p.addAction(o, lifecycle.Action{Kind: lifecycle.Trim, Version: lowest}, means)
+		effect := fmt.Sprintf("%s: permanently deleted; recoverable only from a Vault backup", older)
+		p.addAction(o, lifecycle.Action{Kind: lifecycle.Trim, Version: lowest}, effect)
 		return nil
 	})
 }

@@ -11,33 +11,33 @@ import (
 	"signet/vaultkeys"
 )
 
-// ErrNotListed means that kids could not be put on the revoked list in Redis.
+// ErrNotListed indicates that kids could not be added to the revoked list in Redis.
 var ErrNotListed = errors.New("not on the revoked list")
 
-// Outcome is the result of a revocation.
+// An Outcome is the result of a revocation.
 type Outcome struct {
-	// Missing are the kids that could not be put on the revoked list in Redis. Replicas refuse them
-	// only if they are in the configuration's revoked_kids.
+	// Missing holds the kids that could not be added to the revoked list in Redis. Replicas
+	// reject them only if they are in the configuration's revoked_kids.
 	Missing []string
-	// SigningVersions has the version that signs now, by ring. A ring is missing here if its revocation in Vault
-	// has failed.
+	// SigningVersions maps each ring that was revoked successfully in Vault to its signing version.
 	SigningVersions map[string]int
-	Removed         map[string][]vaultkeys.KeyVersion // by ring: the versions that Vault does not list any more
-	// Remaining says what to revoke in further runs, one after the other, to finish a revocation that has failed. The
-	// same suspects again could also mean the versions that this run has added.
+	Removed         map[string][]vaultkeys.KeyVersion // by ring; the versions that Vault stopped listing
+	// Remaining lists the runs needed, in order, to finish a failed revocation. Repeating the
+	// original suspects could also match versions that this run added.
 	Remaining []Suspects
-	// Skipped are the rings to which nothing was done: no other version may sign, and Vault has refused to add one. Each
-	// is given as the suspects that revoke it with Force.
+	// Skipped lists the rings left untouched because no other version can sign and Vault
+	// rejected the rotation. Each entry revokes its ring with Force.
 	Skipped []Suspects
 }
 
-// Revoke carries out the plan. It puts the kids on the revoked lists, which replicas obey within seconds. Then it
-// rotates each ring, raises its minimums and trims it, until a reading shows that no suspect version is left.
+// Revoke executes p. It adds the kids to the revoked lists, which replicas apply within
+// seconds. It then rotates each ring, raises its minimums and trims it until no suspect
+// version remains.
 //
-// If no other version of a ring may sign, the ring gets a new one before its kids are barred. If Vault refuses that,
-// Revoke does nothing to the ring, unless the suspects have Force: the ring would give no tokens.
+// A ring with no other usable version is rotated before its kids are revoked. If Vault rejects
+// the rotation, the ring is skipped unless Force is set, because it could not issue tokens.
 //
-// A step that fails does not stop the others; the error joins all failures.
+// A failed step does not stop the others, and all errors are joined.
 func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, error) {
 	out := &Outcome{SigningVersions: map[string]int{}, Removed: map[string][]vaultkeys.KeyVersion{}}
 	all := make([]*ringRevoker, 0, len(p.Rings))
@@ -45,38 +45,38 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 		all = append(all, &ringRevoker{o: o, plan: p.Rings[i], revokedKIDs: p.AllKIDs, lastSeen: "the ring could not be read"})
 	}
 	o.awaitOtherPlans(ctx, p)
-	refusals := o.ensureSuccessors(ctx, all)
+	rejections := o.ensureSuccessors(ctx, all)
 	var errs []error
-	var sparedKIDs []string
-	var rings []*ringRevoker // those that are not spared
+	var skippedKIDs []string
+	var rings []*ringRevoker // not skipped
 	for i, r := range all {
-		refusal := refusals[i]
-		if refusal != nil && !p.asked.Force && p.bars(&r.plan) {
-			errs = append(errs, fmt.Errorf("ring %q: nothing was done to it, and its key still signs: %w", r.plan.Ring, refusal))
-			sparedKIDs = append(sparedKIDs, r.plan.kids()...)
-			spared := r.plan.suspects(r.plan.UpTo, p.asked.All)
-			spared.Force = true
-			out.Skipped = append(out.Skipped, spared)
+		rejection := rejections[i]
+		if rejection != nil && !p.requested.Force && p.listsKIDOf(&r.plan) {
+			errs = append(errs, fmt.Errorf("ring %q was left unchanged, and its key still signs: %w", r.plan.Ring, rejection))
+			skippedKIDs = append(skippedKIDs, r.plan.kids()...)
+			retry := r.plan.suspects(r.plan.UpTo, p.requested.All)
+			retry.Force = true
+			out.Skipped = append(out.Skipped, retry)
 			continue
 		}
-		if refusal != nil {
-			o.cfg.Logger.Warn("keys: a ring is left without a version that may sign", "ring", r.plan.Ring, "error", refusal)
+		if rejection != nil {
+			o.cfg.Logger.Warn("keys: ring has no usable signing version", "ring", r.plan.Ring, "error", rejection)
 		}
 		rings = append(rings, r)
 	}
-	isSpared := func(kid string) bool { return slices.Contains(sparedKIDs, kid) }
+	skipped := func(kid string) bool { return slices.Contains(skippedKIDs, kid) }
 
-	if o.cfg.RevokeAtOtherSites != nil { // a failure at another site does not end the revocation, which is urgent
-		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), isSpared)))
+	if o.cfg.RevokeAtOtherSites != nil { // urgent, so continue even if another site fails
+		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), skipped)))
 	}
-	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return isSpared(k.KID) })
-	missing, _ := o.addToRevokedList(ctx, kids) // the second try, after Vault's steps, reports the error
+	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return skipped(k.KID) })
+	missing, _ := o.addToRevokedList(ctx, kids) // the retry below reports the error
 	for _, r := range rings {
 		if err := r.revoke(ctx, out); err != nil {
 			errs = append(errs, fmt.Errorf("ring %q: %w", r.plan.Ring, err))
 		}
 	}
-	missing, err := o.addToRevokedList(ctx, missing) // Redis may answer again by now
+	missing, err := o.addToRevokedList(ctx, missing) // Redis may have recovered
 	for _, k := range missing {
 		out.Missing = append(out.Missing, k.KID)
 	}
@@ -85,13 +85,14 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	}
 	err = errors.Join(append(errs, p.Incomplete)...)
 	if err != nil {
-		out.Remaining = o.left(p, out)
+		out.Remaining = o.remaining(p, out)
 	}
 	return out, err
 }
 
-// If the plan puts no kid of the ring on the revoked list, an earlier run has done so.
-func (p *RevocationPlan) bars(ring *RingRevocation) bool {
+// listsKIDOf reports whether p adds one of ring's kids to the revoked list. If not, an earlier
+// run has.
+func (p *RevocationPlan) listsKIDOf(ring *RingRevocation) bool {
 	kids := ring.kids()
 	return slices.ContainsFunc(p.KIDs, func(k RevokedKID) bool { return slices.Contains(kids, k.KID) })
 }
@@ -105,19 +106,19 @@ func (r *RingRevocation) kids() (kids []string) {
 	return kids
 }
 
-func (o *Operator) left(p *RevocationPlan, out *Outcome) (left []Suspects) {
-	missing := slices.Clone(out.Missing) // without the kids that have a place in left
-	isPlanned := map[string]bool{}
+func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []Suspects) {
+	missing := slices.Clone(out.Missing) // kids not yet assigned to a run
+	planned := map[string]bool{}
 	for i := range p.Rings {
 		ring := &p.Rings[i]
-		isPlanned[ring.Ring] = true
-		if _, isDone := out.SigningVersions[ring.Ring]; !isDone {
-			left = append(left, ring.suspects(ring.UpTo, p.asked.All))
+		planned[ring.Ring] = true
+		if _, done := out.SigningVersions[ring.Ring]; !done {
+			runs = append(runs, ring.suspects(ring.UpTo, p.requested.All))
 		}
 		var kids []string
 		for _, v := range ring.SuspectVersions {
 			if !signer.IsKID(v.KID) { // the next run may find the kid in Redis
-				left = append(left, ring.suspects(v.Version, false))
+				runs = append(runs, ring.suspects(v.Version, false))
 				continue
 			}
 			if at := slices.Index(missing, v.KID); at >= 0 {
@@ -126,34 +127,34 @@ func (o *Operator) left(p *RevocationPlan, out *Outcome) (left []Suspects) {
 			}
 		}
 		if len(kids) > 0 {
-			left = append(left, Suspects{KIDs: kids, Rotate: ring.Above > 0, Above: ring.Above})
+			runs = append(runs, Suspects{KIDs: kids, Rotate: ring.Above > 0, Above: ring.Above})
 		}
 	}
-	asksAllRings := p.asked.All && p.asked.Ring == ""
+	allRings := p.requested.All && p.requested.Ring == ""
 	for i := range o.cfg.Rings {
 		name := o.cfg.Rings[i].Name
-		if asksAllRings && !isPlanned[name] { // the ring could not be read, and nothing was done to it
-			left = append(left, Suspects{Ring: name, All: true, Rotate: p.asked.Rotate})
+		if allRings && !planned[name] { // unreadable, so left unchanged
+			runs = append(runs, Suspects{Ring: name, All: true, Rotate: p.requested.Rotate})
 		}
 	}
-	if len(p.asked.KIDs) > 0 && p.Incomplete != nil { // a ring that could not be read may have them
-		return append(left, Suspects{KIDs: p.asked.KIDs, Rotate: p.asked.Rotate})
+	if len(p.requested.KIDs) > 0 && p.Incomplete != nil { // an unreadable ring may have them
+		return append(runs, Suspects{KIDs: p.requested.KIDs, Rotate: p.requested.Rotate})
 	}
-	if len(p.asked.KIDs) > 0 && len(missing) > 0 { // no ring has them
-		left = append(left, Suspects{KIDs: missing})
+	if len(p.requested.KIDs) > 0 && len(missing) > 0 { // no ring has them
+		runs = append(runs, Suspects{KIDs: missing})
 	}
-	if len(left) > 0 {
-		return left
+	if len(runs) > 0 {
+		return runs
 	}
-	// Only another site has failed. Each run puts the whole revoked list on the others', so one ring is enough.
-	if len(p.asked.KIDs) > 0 {
-		return []Suspects{p.asked}
+	// Only another site failed. Every run sends it the whole revoked list, so one ring suffices.
+	if len(p.requested.KIDs) > 0 {
+		return []Suspects{p.requested}
 	}
-	return []Suspects{p.Rings[0].suspects(p.Rings[0].UpTo, p.asked.All)}
+	return []Suspects{p.Rings[0].suspects(p.Rings[0].UpTo, p.requested.All)}
 }
 
-// suspects returns suspects that mean a version of the ring, or with all also those before it. If this run demands
-// a new version, the next one accepts that which this run has added.
+// suspects returns Suspects for version and, if all is set, every earlier version. If this run
+// requires a new version, the next run accepts the one that this run added.
 func (r *RingRevocation) suspects(version int, all bool) Suspects {
 	return Suspects{Ring: r.Ring, Version: version, All: all, Rotate: r.Above > 0, Above: r.Above}
 }

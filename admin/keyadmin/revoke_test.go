@@ -17,8 +17,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// foreign is a well-formed kid that no ring has.
-const foreign = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+// unknownKID is a well-formed kid that no ring has.
+const unknownKID = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
 func (f *fixture) revoke(s keyadmin.Suspects) (*keyadmin.RevocationPlan, *keyadmin.Outcome, error) {
 	f.t.Helper()
@@ -37,48 +37,48 @@ func TestRevoke(t *testing.T) {
 	for name, c := range map[string]struct {
 		suspects func(f *fixture) keyadmin.Suspects
 		want     state
-		signs    int   // the version that signs afterwards; 0 = the revocation changes no ring
-		revoked  []int // the versions whose kids are on the revoked list afterwards; empty = only the kid in suspects is
-		dying    []int
+		signs    int   // signing version afterward; zero if no ring changes
+		revoked  []int // versions whose kids are revoked; if empty, only the suspects' kids
+		affected []int
 		writes   int
 	}{
-		"the retiring version: the active one still signs": {
+		"retiring version": {
 			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Version: 1} },
-			want:     state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, signs: 2, revoked: []int{1}, dying: []int{1}, writes: 2,
+			want:     state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, signs: 2, revoked: []int{1}, affected: []int{1}, writes: 2,
 		},
-		"the retiring version, while min_encryption_version is higher and must stay": {
+		"retiring version with a higher min_encryption_version": {
 			suspects: func(f *fixture) keyadmin.Suspects {
 				f.setMinimums("es", minimums{MinDec: 1, MinEnc: 3})
 				return keyadmin.Suspects{Version: 1}
 			},
-			want: state{Latest: 3, MinDec: 2, MinEnc: 3, Avail: 2}, signs: 3, revoked: []int{1}, dying: []int{1}, writes: 2,
+			want: state{Latest: 3, MinDec: 2, MinEnc: 3, Avail: 2}, signs: 3, revoked: []int{1}, affected: []int{1}, writes: 2,
 		},
-		"the active version: the published one signs at once": {
+		"active version": {
 			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Ring: "es", Version: 2} },
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{2}, dying: []int{1, 2}, writes: 2,
+			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
 		},
-		"the active version by its kid": {
+		"active version by kid": {
 			suspects: func(f *fixture) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{f.kid("es", 2)}} },
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{2}, dying: []int{1, 2}, writes: 2,
+			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
 		},
-		"the active version, and a new one is demanded": {
+		"active version with Rotate": {
 			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Version: 2, Rotate: true} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{2}, dying: []int{1, 2, 3}, writes: 3,
+			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{2}, affected: []int{1, 2, 3}, writes: 3,
 		},
-		"the published version: a new one is needed": {
+		"published version": {
 			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Version: 3} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{3}, dying: []int{1, 2, 3}, writes: 3,
+			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{3}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions": {
 			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{All: true} },
-			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{1, 2, 3}, dying: []int{1, 2, 3}, writes: 3,
+			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{1, 2, 3}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions up to the active one": {
 			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{All: true, Ring: "es", Version: 2} },
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{1, 2}, dying: []int{1, 2}, writes: 2,
+			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{1, 2}, affected: []int{1, 2}, writes: 2,
 		},
-		"a kid that no ring has": {
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{foreign}} },
+		"unknown kid": {
+			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{unknownKID}} },
 			want:     state{Latest: 3, MinDec: 1, MinEnc: 0}, revoked: []int{},
 		},
 	} {
@@ -101,17 +101,17 @@ func TestRevoke(t *testing.T) {
 			}
 			f.wantState("es", c.want)
 			f.wantRevokedKIDs(kids...)
-			wantSigns(t, out, "es", c.signs)
-			wantDying(t, p, c.dying)
+			wantSigningVersion(t, out, "es", c.signs)
+			wantAffected(t, p, c.affected)
 			if !slices.Equal(p.AllKIDs, kids) {
-				t.Errorf("kids for the configuration: %q, want %q", p.AllKIDs, kids)
+				t.Errorf("got AllKIDs %q, want %q", p.AllKIDs, kids)
 			}
 
 			var planned []keyadmin.Step
 			for _, r := range p.Rings {
 				planned = append(planned, r.Steps...)
 				if r.Next != c.signs {
-					t.Errorf("planned that %d signs, want %d", r.Next, c.signs)
+					t.Errorf("got Next %d, want %d", r.Next, c.signs)
 				}
 			}
 			isOnList := func(s keyadmin.Step) bool { return s.Path == "revoked list" }
@@ -122,16 +122,14 @@ func TestRevoke(t *testing.T) {
 			if fmt.Sprint(written) != fmt.Sprint(planned) {
 				t.Errorf("wrote %v to Vault, but planned %v", written, planned)
 			}
-			for _, v := range c.dying {
+			for _, v := range c.affected {
 				if !strings.Contains(f.log.String(), "public_key") || !strings.Contains(f.log.String(), fmt.Sprintf("version=%d ", v)) {
 					t.Errorf("the public key of version %d is not in the log:\n%s", v, f.log)
 				}
 			}
 
-			// The second run. With the same --all, it would revoke the version that the first run has added.
-			// With the same --rotate, it could add another version. So `signet keys revoke` prints a
-			// different command for it: --rotate gets --above, and --all gets --version with the latest
-			// version from before the first run.
+			// Rerun as `signet keys revoke` suggests. A plain --all would revoke the new version and a
+			// plain --rotate could add another, so they get --version and --above respectively.
 			if s.Rotate {
 				s.Above = p.Rings[0].Above
 			}
@@ -140,21 +138,21 @@ func TestRevoke(t *testing.T) {
 			}
 			firstRun := f.steps
 			if _, _, err := f.revoke(s); err != nil || len(f.steps) > 0 {
-				t.Errorf("a second run writes %v after %v, error %v", f.steps, firstRun, err)
+				t.Errorf("the rerun wrote %v after %v, error %v; want no writes", f.steps, firstRun, err)
 			}
 			f.wantState("es", c.want)
 		})
 	}
 }
 
-func wantSigns(t *testing.T, out *keyadmin.Outcome, ring string, version int) {
+func wantSigningVersion(t *testing.T, out *keyadmin.Outcome, ring string, version int) {
 	t.Helper()
 	if out.SigningVersions[ring] != version {
-		t.Errorf("version %d of ring %s signs, want %d", out.SigningVersions[ring], ring, version)
+		t.Errorf("got signing version %d for ring %s, want %d", out.SigningVersions[ring], ring, version)
 	}
 }
 
-func wantDying(t *testing.T, p *keyadmin.RevocationPlan, want []int) {
+func wantAffected(t *testing.T, p *keyadmin.RevocationPlan, want []int) {
 	t.Helper()
 	var got []int
 	for _, r := range p.Rings {
@@ -163,12 +161,11 @@ func wantDying(t *testing.T, p *keyadmin.RevocationPlan, want []int) {
 		}
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("the plan says that %v die, want %v", got, want)
+		t.Errorf("got affected versions %v, want %v", got, want)
 	}
 }
 
-// threeVersions returns a fixture whose ring has version 1, retiring, version 2, active, and
-// version 3, published.
+// threeVersions returns a fixture with version 1 retiring, 2 active and 3 published.
 func threeVersions(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t)
@@ -193,7 +190,7 @@ func TestRevokeNeverPromotesARevokedVersion(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			wantSigns(t, out, "es", 4)
+			wantSigningVersion(t, out, "es", 4)
 			f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 		})
 	}
@@ -202,19 +199,18 @@ func TestRevokeNeverPromotesARevokedVersion(t *testing.T) {
 func TestRevokeInterrupted(t *testing.T) {
 	t.Parallel()
 	for _, s := range []keyadmin.Suspects{{Version: 2}, {Version: 2, Rotate: true}, {Version: 3}, {All: true, Ring: "es", Version: 3}} {
-		for _, answerLost := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%+v answerLost=%v", s, answerLost), func(t *testing.T) {
+		for _, responseLost := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%+v responseLost=%v", s, responseLost), func(t *testing.T) {
 				t.Parallel()
 				uninterrupted := threeVersions(t)
 				if _, _, err := uninterrupted.revoke(s); err != nil {
 					t.Fatal(err)
 				}
 				n := 1
-				for revokeInterrupted(t, s, n, answerLost, uninterrupted.state("es")) {
+				for revokeInterrupted(t, s, n, responseLost, uninterrupted.state("es")) {
 					n++
 				}
-				// 5 requests: a revocation writes at least twice, and reads the ring before each write and
-				// at the end.
+				// A revocation makes at least two writes, with a read before each and one at the end.
 				if interrupted := n - 1; interrupted < 5 {
 					t.Errorf("only %d requests were interrupted", interrupted)
 				}
@@ -232,15 +228,15 @@ func (f *fixture) tryRevoke(s keyadmin.Suspects) error {
 	return err
 }
 
-// revokeInterrupted reports false if the revocation has fewer than n requests, so that it was not
-// interrupted.
-func revokeInterrupted(t *testing.T, s keyadmin.Suspects, n int, answerLost bool, want state) bool {
+// revokeInterrupted fails the nth request of a revocation, then reruns it. It returns false if the
+// revocation made fewer than n requests.
+func revokeInterrupted(t *testing.T, s keyadmin.Suspects, n int, responseLost bool, want state) bool {
 	t.Helper()
 	f := threeVersions(t)
 	kid := f.kid("es", s.Version)
-	conn := f.failRequest(n, answerLost, vaultapi.ErrPermissionDenied)
+	conn := f.failRequest(n, responseLost, vaultapi.ErrPermissionDenied)
 	f.cfg.Vault = conn
-	_ = f.tryRevoke(s) // some requests may fail without harm
+	_ = f.tryRevoke(s) // some failures are harmless
 	if conn.Count < n {
 		return false
 	}
@@ -248,11 +244,10 @@ func revokeInterrupted(t *testing.T, s keyadmin.Suspects, n int, answerLost bool
 	f.cfg.Vault = f.vault
 	again := s
 	if s.Rotate {
-		again.Above = 3 // the latest version before the first run; without it the second run would add another version
+		again.Above = 3 // keeps the rerun from adding another version
 	}
 	if n%2 == 0 && !s.All {
-		// For even n, the second run names the version by its kid. The first run may have got so far that
-		// Vault does not list this kid any more.
+		// Alternate with rerunning by kid, which Vault may have stopped listing.
 		again = keyadmin.Suspects{KIDs: []string{kid}, Rotate: s.Rotate, Above: again.Above}
 	}
 	if _, _, err := f.revoke(again); err != nil {
@@ -265,28 +260,27 @@ func revokeInterrupted(t *testing.T, s keyadmin.Suspects, n int, answerLost bool
 	return true
 }
 
-// TestRevokeGoesOnByItself: if a request fails with an error after which it may succeed, the same run must
-// finish the revocation. Its outcome must have all versions that Vault does not list any more, even if the
-// answer to the write that hid them was lost.
-func TestRevokeGoesOnByItself(t *testing.T) {
+// One run must finish despite a retryable error. Its outcome must list every removed version, even
+// if the response to the removal was lost.
+func TestRevokeRetries(t *testing.T) {
 	t.Parallel()
 	for _, failure := range []error{vaultapi.ErrUnavailable, vaultapi.ErrSealed, vaultapi.ErrBadRequest} {
-		for _, answerLost := range []bool{false, true} {
+		for _, responseLost := range []bool{false, true} {
 			for n := 1; ; n++ {
 				f := threeVersions(t)
 				p, err := f.operator().PlanRevoke(t.Context(), keyadmin.Suspects{Version: 3})
 				if err != nil {
 					t.Fatal(err)
 				}
-				conn := f.failRequest(n, answerLost, failure)
+				conn := f.failRequest(n, responseLost, failure)
 				f.cfg.Vault = conn
 				out, err := f.operator().Revoke(t.Context(), p)
 				if err != nil {
 					t.Fatalf("request %d: %v", n, err)
 				}
 				f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
-				wantOutcomeGone(t, out, 1, 2, 3)
-				if conn.Count < n { // the revocation has fewer than n requests: all have been tried
+				wantOutcomeRemoved(t, out, 1, 2, 3)
+				if conn.Count < n { // every request has been tried
 					break
 				}
 			}
@@ -294,39 +288,39 @@ func TestRevokeGoesOnByItself(t *testing.T) {
 	}
 }
 
-func wantOutcomeGone(t *testing.T, out *keyadmin.Outcome, versions ...int) {
+func wantOutcomeRemoved(t *testing.T, out *keyadmin.Outcome, versions ...int) {
 	t.Helper()
 	var got []int
 	for _, v := range out.Removed["es"] {
 		got = append(got, v.Version)
 	}
 	if !slices.Equal(got, versions) {
-		t.Errorf("the outcome says that versions %v are gone, want %v", got, versions)
+		t.Errorf("got removed versions %v, want %v", got, versions)
 	}
 }
 
-// n goes up to 8, because a revocation that nobody disturbs has fewer requests.
-func TestRevokeAmongOthers(t *testing.T) {
+// An undisturbed revocation makes fewer than 8 requests.
+func TestRevokeWithConcurrentChanges(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(f *fixture){
-		"somebody rotates": func(f *fixture) { f.vault.Rotate("es") },
+		"rotation": func(f *fixture) { f.vault.Rotate("es") },
 		"a keeper raises min_encryption_version": func(f *fixture) {
 			if s := f.state("es"); s.MinEnc < s.Latest {
 				f.setMinimums("es", minimums{MinDec: s.MinDec, MinEnc: s.Latest})
 			}
 		},
-		"another operator does the same revocation": func(f *fixture) {
+		"identical revocation": func(f *fixture) {
 			if _, _, err := f.revoke(keyadmin.Suspects{Version: 2}); err != nil {
 				f.t.Error(err)
 			}
 		},
-		"somebody lowers min_encryption_version": func(f *fixture) {
+		"min_encryption_version is lowered": func(f *fixture) {
 			if s := f.state("es"); s.MinEnc > s.MinDec {
 				f.setMinimums("es", minimums{MinDec: s.MinDec, MinEnc: s.MinDec})
 			}
 		},
-		"somebody lowers both minimums": func(f *fixture) {
-			if s := f.state("es"); s.Avail <= 1 { // Vault refuses minimums below min_available_version
+		"both minimums are lowered": func(f *fixture) {
+			if s := f.state("es"); s.Avail <= 1 { // Vault rejects minimums below min_available_version
 				f.setMinimums("es", minimums{MinDec: 1, MinEnc: 1})
 			}
 		},
@@ -349,10 +343,10 @@ func TestRevokeAmongOthers(t *testing.T) {
 					t.Fatalf("before request %d: %v", n, err)
 				}
 				if s := f.state("es"); s.Avail < 3 {
-					t.Errorf("a change before request %d: version 2 is not deleted: %+v", n, s)
+					t.Errorf("change before request %d: got %+v, want version 2 deleted", n, s)
 				}
 				if signs := out.SigningVersions["es"]; signs < 3 {
-					t.Errorf("a change before request %d: version %d signs, want 3 or newer", n, signs)
+					t.Errorf("change before request %d: got signing version %d, want at least 3", n, signs)
 				}
 				f.wantRevokedKIDs(kid)
 			}
@@ -360,45 +354,44 @@ func TestRevokeAmongOthers(t *testing.T) {
 	}
 }
 
-// TestRevokeDoesNotHold: Vault refuses every trim, as it does if somebody lowers the minimums before each
-// trim.
-func TestRevokeDoesNotHold(t *testing.T) {
+// Vault rejects every trim, as it would if someone kept lowering the minimums.
+func TestRevokeTimesOut(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
-	f.cfg.Timeout = 50 * time.Millisecond // of real time
-	f.cfg.Vault = &refusingVault{ReadWriter: f.vault, suffix: "transit/keys/es/trim", err: vaultapi.ErrBadRequest}
+	f.cfg.Timeout = 50 * time.Millisecond // real time
+	f.cfg.Vault = &failingVault{ReadWriter: f.vault, suffix: "transit/keys/es/trim", err: vaultapi.ErrBadRequest}
 	_, _, err := f.revoke(keyadmin.Suspects{Version: 2})
 	if !errors.Is(err, keyadmin.ErrTimeout) {
-		t.Fatalf("%v, want %v", err, keyadmin.ErrTimeout)
+		t.Fatalf("got %v, want %v", err, keyadmin.ErrTimeout)
 	}
 	for _, want := range []string{"min_available_version 0", `ring "es"`} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("the error does not say %q: %v", want, err)
+			t.Errorf("the error lacks %q: %v", want, err)
 		}
 	}
 }
 
-// TestRevokeAddsNoUnusableVersion: after a rotation to another type, Vault would add a version of that type
-// again, which cannot sign. So nothing may be done to the ring.
+// After a rotation to the wrong key type, another rotation would be unusable too, so the ring must
+// be left unchanged.
 func TestRevokeAddsNoUnusableVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.RotateTo("es", "rsa-2048")
 	_, _, err := f.revoke(keyadmin.Suspects{Version: 1})
-	if err == nil || !strings.Contains(err.Error(), "version 2") || !strings.Contains(err.Error(), "rotate the key to its type of before") {
+	if err == nil || !strings.Contains(err.Error(), "version 2") || !strings.Contains(err.Error(), "rotate the key back to its previous type") {
 		t.Errorf("got %v, want an error about version 2", err)
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 1})
 	f.wantRevokedKIDs()
 }
 
-type refusingVault struct {
+type failingVault struct {
 	transit.ReadWriter
 	suffix string
 	err    error
 }
 
-func (v *refusingVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
+func (v *failingVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
 	if strings.HasSuffix(path, v.suffix) {
 		return vaultapi.Meta{}, v.err
 	}
@@ -412,8 +405,7 @@ func wantNoneMissing(t *testing.T, out *keyadmin.Outcome) {
 	}
 }
 
-// TestRevokeWithoutRedis: version 3 could be on the revoked list, which cannot be read, so a new version must
-// sign.
+// Version 3 could be on the unreadable revoked list, so a new version must sign.
 func TestRevokeWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -421,10 +413,10 @@ func TestRevokeWithoutRedis(t *testing.T) {
 	f.redis.err = errDown
 	_, out, err := f.revoke(keyadmin.Suspects{Version: 2})
 	if !errors.Is(err, keyadmin.ErrNotListed) {
-		t.Fatalf("error %v, want %v", err, keyadmin.ErrNotListed)
+		t.Fatalf("got %v, want %v", err, keyadmin.ErrNotListed)
 	}
 	if !slices.Equal(out.Missing, []string{kid}) {
-		t.Errorf("the kids %q are not on the revoked list, want only %s", out.Missing, kid)
+		t.Errorf("got missing kids %q, want only %s", out.Missing, kid)
 	}
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 
@@ -438,8 +430,7 @@ func TestRevokeWithoutRedis(t *testing.T) {
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
-// TestRevokeWhenRedisFailsAfterThePlan: version 3, which was on the revoked list when the plan was made, must
-// not sign.
+// Version 3 was on the revoked list at planning time, so it must not sign.
 func TestRevokeWhenRedisFailsAfterThePlan(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -451,14 +442,13 @@ func TestRevokeWhenRedisFailsAfterThePlan(t *testing.T) {
 	f.redis.err = errDown
 	out, err := f.operator().Revoke(t.Context(), p)
 	if !errors.Is(err, keyadmin.ErrNotListed) {
-		t.Errorf("error %v, want %v", err, keyadmin.ErrNotListed)
+		t.Errorf("got %v, want %v", err, keyadmin.ErrNotListed)
 	}
-	wantSigns(t, out, "es", 4)
+	wantSigningVersion(t, out, "es", 4)
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
-// In the first case the suspect version is retired, so the version that signs stays. In the second case the
-// operator says with Above that version 3 is new enough.
+// No new version is needed if the suspect is already retired, or if Above accepts version 3.
 func TestRevokeWithoutRedisAddsNoVersion(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -485,20 +475,19 @@ func TestRevokeWithoutRedisAddsNoVersion(t *testing.T) {
 			f.redis.err = errDown
 			p, out, err := f.revoke(c.suspects)
 			if !errors.Is(err, keyadmin.ErrNotListed) {
-				t.Errorf("error %v, want %v", err, keyadmin.ErrNotListed)
+				t.Errorf("got %v, want %v", err, keyadmin.ErrNotListed)
 			}
-			wantSigns(t, out, "es", c.signs)
+			wantSigningVersion(t, out, "es", c.signs)
 			f.wantState("es", c.want)
 			if notes := strings.Join(p.Notes, "\n"); strings.Contains(notes, "a new version signs next") {
-				t.Errorf("a note says that a new version signs: %s", notes)
+				t.Errorf("got a note about a new version: %s", notes)
 			}
 		})
 	}
 }
 
-// TestRevokeListsAtLast: if Redis answers again after the first write to Vault, the kid must get on the
-// revoked list in the same run.
-func TestRevokeListsAtLast(t *testing.T) {
+// If Redis recovers during the run, the kid must still reach the revoked list.
+func TestRevokeRetriesRevokedList(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.redis.err = errDown
@@ -523,7 +512,7 @@ func TestRevokeARestoredBackup(t *testing.T) {
 	f.vault.Restore("es", backup)
 	listing := f.list()
 	if listing.Revoked[0].ListedBy != "es" {
-		t.Errorf("the list does not say that Vault has it again: %+v", listing.Revoked)
+		t.Errorf("got %+v, want the restored key listed by ring es", listing.Revoked)
 	}
 	if _, _, err := f.revoke(keyadmin.Suspects{KIDs: []string{kid}}); err != nil {
 		t.Fatal(err)
@@ -538,27 +527,27 @@ func TestRevokeSymmetric(t *testing.T) {
 		prepare func(f *fixture, kid string)
 		known   bool
 	}{
-		"Vault computes the kid": {
+		"derived by Vault": {
 			prepare: func(*fixture, string) {},
 			known:   true,
 		},
-		"Vault computes no kid below min_encryption_version, and Redis has it": {
+		"deactivated, recorded in Redis": {
 			prepare: func(f *fixture, kid string) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
 				f.redis.kids["hs"][1] = kid
 			},
 			known: true,
 		},
-		"the token may not compute kids, and Redis has it": {
+		"derivation denied, recorded in Redis": {
 			prepare: func(f *fixture, kid string) {
-				f.refuse("transit/hmac/hs")
+				f.deny("transit/hmac/hs")
 				f.redis.kids["hs"][1] = kid
 			},
 			known: true,
 		},
-		"the token may not compute kids, and Redis does not have it": {
+		"derivation denied, not recorded": {
 			prepare: func(f *fixture, _ string) {
-				f.refuse("transit/hmac/hs")
+				f.deny("transit/hmac/hs")
 				clear(f.redis.kids["hs"])
 			},
 		},
@@ -573,22 +562,22 @@ func TestRevokeSymmetric(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			wantSigns(t, out, "hs", 2)
+			wantSigningVersion(t, out, "hs", 2)
 			f.wantState("hs", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 			if c.known {
 				f.wantRevokedKIDs(kid)
 				return
 			}
-			const unknown = "the kid of version 1 is not known, so it cannot go on the revoked list"
+			const unknown = "the kid of version 1 is unknown, so it cannot be added to the revoked list"
 			if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, unknown) {
-				t.Errorf("no note says %q: %s", unknown, notes)
+				t.Errorf("the notes lack %q: %s", unknown, notes)
 			}
 		})
 	}
 }
 
-func (f *fixture) refuse(path string) {
-	f.cfg.Vault = &refusingVault{ReadWriter: f.vault, suffix: path, err: vaultapi.ErrPermissionDenied}
+func (f *fixture) deny(path string) {
+	f.cfg.Vault = &failingVault{ReadWriter: f.vault, suffix: path, err: vaultapi.ErrPermissionDenied}
 }
 
 func TestRevokeSeveralRings(t *testing.T) {
@@ -606,7 +595,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 	f.wantState("a", state{Latest: 1, MinDec: 1})
 	f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 
-	// Both rings have versions.
+	// All versions of both rings.
 	f = twoRings(t)
 	if _, _, err := f.revoke(keyadmin.Suspects{All: true}); err != nil {
 		t.Fatal(err)
@@ -631,45 +620,45 @@ func TestRevokeSeveralRings(t *testing.T) {
 	}
 }
 
-// While Vault is sealed, a version cannot be revoked by its number, because only Vault knows its kid.
-func TestRevokeWithVaultAway(t *testing.T) {
+// While Vault is sealed, revoking by version number fails, because only Vault knows the kid.
+func TestRevokeWithVaultSealed(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.vault.Seal(true)
-	if _, _, err := f.revoke(keyadmin.Suspects{KIDs: []string{foreign}}); !errors.Is(err, vaultapi.ErrSealed) {
+	if _, _, err := f.revoke(keyadmin.Suspects{KIDs: []string{unknownKID}}); !errors.Is(err, vaultapi.ErrSealed) {
 		t.Fatal(err)
 	}
-	f.wantRevokedKIDs(foreign)
+	f.wantRevokedKIDs(unknownKID)
 	if _, err := f.operator().PlanRevoke(t.Context(), keyadmin.Suspects{Version: 2}); !errors.Is(err, vaultapi.ErrSealed) {
 		t.Fatal(err)
 	}
 }
 
-func TestRevokeRefusesWhatCannotBeMeant(t *testing.T) {
+func TestRevokeRejectsInvalidSuspects(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.EdDSA))
 	for _, s := range []keyadmin.Suspects{
 		{},
 		{Ring: "a"},
-		{Version: 1}, // of which ring?
+		{Version: 1}, // ambiguous ring
 		{Ring: "a", Version: 2},
 		{Ring: "c", Version: 1},
 		{Ring: "a", Version: -1},
-		{KIDs: []string{foreign}, Ring: "a"}, // a kid names a key without a ring
-		{KIDs: []string{foreign}, Version: 1},
-		{KIDs: []string{foreign}, All: true},
+		{KIDs: []string{unknownKID}, Ring: "a"}, // a kid excludes a ring
+		{KIDs: []string{unknownKID}, Version: 1},
+		{KIDs: []string{unknownKID}, All: true},
 		{KIDs: []string{"k"}}, // too short
-		{KIDs: []string{foreign + "A"}},
-		{All: true, Version: 1}, // of which ring?
+		{KIDs: []string{unknownKID + "A"}},
+		{All: true, Version: 1}, // ambiguous ring
 		{All: true, Ring: "c"},
 	} {
 		if p, err := f.operator().PlanRevoke(t.Context(), s); !errors.Is(err, keyadmin.ErrInvalidArgument) {
-			t.Errorf("%+v: %+v, %v", s, p, err)
+			t.Errorf("%+v: got %+v, %v; want ErrInvalidArgument", s, p, err)
 		}
 	}
 }
 
-func TestWrongAbove(t *testing.T) {
+func TestInvalidAbove(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	for name, s := range map[string]keyadmin.Suspects{
@@ -678,13 +667,13 @@ func TestWrongAbove(t *testing.T) {
 		"without a ring":           {All: true, Rotate: true, Above: 3},
 	} {
 		if _, err := f.operator().PlanRevoke(t.Context(), s); !errors.Is(err, keyadmin.ErrInvalidArgument) {
-			t.Errorf("Above %s: %v, want %v", name, err, keyadmin.ErrInvalidArgument)
+			t.Errorf("Above %s: got %v, want %v", name, err, keyadmin.ErrInvalidArgument)
 		}
 	}
 }
 
-// TestRevokeCancelled: the error must not say that the time was up.
-func TestRevokeCancelled(t *testing.T) {
+// Cancellation must not be reported as a timeout.
+func TestRevokeCanceled(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	p, err := f.operator().PlanRevoke(t.Context(), keyadmin.Suspects{Version: 2})
@@ -701,18 +690,18 @@ func TestRevokeCancelled(t *testing.T) {
 func TestRevokeRetired(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		noted    bool
+		recorded bool
 		suspects func(kid string) keyadmin.Suspects
 	}{
 		"by number": {
-			noted:    true,
+			recorded: true,
 			suspects: func(string) keyadmin.Suspects { return keyadmin.Suspects{Version: 1} },
 		},
 		"by kid": {
-			noted:    true,
+			recorded: true,
 			suspects: func(kid string) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{kid}} },
 		},
-		"by number, and the kid was not noted": {
+		"by number, kid not recorded": {
 			suspects: func(string) keyadmin.Suspects { return keyadmin.Suspects{Version: 1} },
 		},
 	} {
@@ -721,23 +710,23 @@ func TestRevokeRetired(t *testing.T) {
 			f := threeVersions(t)
 			kid := ""
 			var revoked []string
-			if c.noted {
+			if c.recorded {
 				kid = f.kid("es", 1)
 				revoked = []string{kid}
 				f.redis.kids["es"][1] = kid
 			}
 			f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 			if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Retired || v.KID != kid {
-				t.Errorf("want version 1 retired, with kid %q; got %+v", kid, v)
+				t.Errorf("want version 1 retired with kid %q, got %+v", kid, v)
 			}
 
 			p, _, err := f.revoke(c.suspects(kid))
 			if err != nil {
 				t.Fatal(err)
 			}
-			isUnknown := strings.Contains(strings.Join(p.Notes, "\n"), "the kid of version 1 is not known")
-			if isUnknown == c.noted {
-				t.Errorf("the kid was noted: %v, and the notes are %q", c.noted, p.Notes)
+			isUnknown := strings.Contains(strings.Join(p.Notes, "\n"), "the kid of version 1 is unknown")
+			if isUnknown == c.recorded {
+				t.Errorf("kid recorded: %v, but the notes are %q", c.recorded, p.Notes)
 			}
 			f.wantState("es", state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2})
 			f.wantRevokedKIDs(revoked...)
@@ -745,32 +734,32 @@ func TestRevokeRetired(t *testing.T) {
 	}
 }
 
-// TestNotesOfAReplacedKey: the note in Redis must stay, so that replicas notice the change too.
-func TestNotesOfAReplacedKey(t *testing.T) {
+// The record in Redis must be kept, so that replicas also detect the change.
+func TestReplacedKeyKeepsRecord(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256))
-	f.redis.kids["hs"][1] = foreign
+	f.redis.kids["hs"][1] = unknownKID
 	listing := f.list()
 	if v := findVersion(t, listing, "hs", 1); v.KID != f.firstHMACKID() {
-		t.Errorf("listed with kid %q, want %q", v.KID, f.firstHMACKID())
+		t.Errorf("got kid %q, want %q", v.KID, f.firstHMACKID())
 	}
-	if noted := f.redis.kids["hs"][1]; noted != foreign {
-		t.Errorf("the note in Redis was changed to %q", noted)
+	if recorded := f.redis.kids["hs"][1]; recorded != unknownKID {
+		t.Errorf("the record in Redis changed to %q", recorded)
 	}
 	if !strings.Contains(strings.Join(listing.Notes, "\n"), "it was replaced") {
-		t.Errorf("notes: %q", listing.Notes)
+		t.Errorf("got notes %q, want one about the replaced key", listing.Notes)
 	}
 }
 
-// TestRevokeSeveralKIDs: further runs, which revoke what Outcome.Remaining says, must write nothing to Vault.
+// Rerunning Outcome.Remaining must not write to Vault.
 func TestRevokeSeveralKIDs(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.ES256))
-	kids := []string{f.kid("a", 1), f.kid("b", 1), foreign}
+	kids := []string{f.kid("a", 1), f.kid("b", 1), unknownKID}
 	f.redis.err = errors.New("LOADING")
 	_, out, err := f.revoke(keyadmin.Suspects{KIDs: kids})
 	if !errors.Is(err, keyadmin.ErrNotListed) {
-		t.Fatalf("without Redis: %v", err)
+		t.Fatalf("without Redis: got %v, want ErrNotListed", err)
 	}
 	f.wantState("a", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 	f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})

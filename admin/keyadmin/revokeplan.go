@@ -14,67 +14,63 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// RevocationPlan is the plan of a revocation, for all rings. The suspect versions are those that the operator wants
-// to revoke; see [Suspects].
+// A RevocationPlan is the plan for revoking [Suspects] across all rings.
 type RevocationPlan struct {
-	KIDs    []RevokedKID // the kids to add to the revoked list in Redis
+	KIDs    []RevokedKID // to add to the revoked list in Redis
 	Rings   []RingRevocation
-	AllKIDs []string // the whole revoked list as it will be, for the configuration
+	AllKIDs []string // the complete resulting list, for the configuration
 	Notes   Notes
-	// Incomplete says what the plan leaves out: rings that could not be read, and suspect versions whose
-	// kids are not known. [Operator.Revoke] returns it together with its own errors. nil = the plan is
-	// complete.
+	// Incomplete, if non-nil, describes what the plan omits: unreadable rings and suspect
+	// versions with unknown kids. [Operator.Revoke] includes it in its error.
 	Incomplete error
-	Unlisted   []string // the kids that the operator named, and that no ring has, as far as the rings could be read
-	// SkippedKIDs are kids that the operator named, and that stay as they are: Vault refuses to tell whether another
-	// version may sign in their place.
+	Unlisted   []string // requested kids that no readable ring has
+	// SkippedKIDs are requested kids that are not revoked, because access to Vault was denied
+	// and it is unknown whether another version can sign.
 	SkippedKIDs []string
 
-	suspectKIDs []string // the kids of all suspect versions, also those that are on the revoked list already
-	asked       Suspects
+	suspectKIDs []string // including those already revoked
+	requested   Suspects
 }
 
-// RingRevocation is the plan of a revocation for one ring.
+// A RingRevocation is the part of a RevocationPlan for one ring.
 type RingRevocation struct {
 	Ring            string
-	SuspectVersions []vaultkeys.KeyVersion // the suspect versions; a kid that is not known is empty
-	// UpTo is the highest suspect version. All older versions are deleted together with it, because Vault
-	// can only delete everything below a number.
+	SuspectVersions []vaultkeys.KeyVersion // unknown kids are empty
+	// UpTo is the highest suspect version. Vault trims only from the bottom, so all older
+	// versions are deleted too.
 	UpTo     int
-	Affected []AffectedVersion // the listed versions that are deleted; the tokens that they signed become invalid
-	// Next is the version that will sign, as far as is known when the plan is made. Early is set if
-	// its publish_delay is not over by then, so that some verifiers do not know it yet.
+	Affected []AffectedVersion // listed versions to delete, invalidating their tokens
+	// Next is the expected signing version afterward. Early indicates that its publish_delay
+	// will not have elapsed, so some verifiers will not know it yet.
 	Next  int
 	Early bool
-	// NeedsVersion says that no other version may sign, so Vault must add one before the kids are barred.
+	// NeedsVersion indicates that no other version can sign, so the ring must be rotated first.
 	NeedsVersion bool
 	Steps        []Step
-	// Next must be newer than all suspect versions, and newer than the version Above; 0 = no such version.
+	// Above, if nonzero, is a version that Next must exceed, in addition to the suspects.
 	Above int
 
-	state *ringState // the reading from which the plan was made
+	state *ringState // at planning time
 }
 
-// AffectedVersion is a version that a revocation deletes.
+// An AffectedVersion is a version that a revocation deletes.
 type AffectedVersion struct {
 	vaultkeys.KeyVersion
 	State   lifecycle.State
-	Suspect bool // false if it is deleted only because it is older than a suspect one
+	Suspect bool // false if it is only older than a suspect version
 }
 
-// PlanRevoke makes the plan of a revocation. After an interrupted revocation, the plan has only the
-// steps that are left.
+// PlanRevoke plans a revocation. After an interrupted run, it plans only the remaining steps.
 func (o *Operator) PlanRevoke(ctx context.Context, s Suspects) (*RevocationPlan, error) {
 	found, err := o.findSuspects(ctx, s)
-	// If only some rings could be read, those are revoked. A kid can be put on the revoked list even if
-	// no ring could be read.
+	// Revoke whichever rings are readable. A kid can be revoked even if none is.
 	canRevokeSome := len(found) > 0 || len(s.KIDs) > 0
 	if err != nil && (errors.Is(err, ErrInvalidArgument) || !canRevokeSome) {
 		return nil, err
 	}
-	p := &RevocationPlan{Rings: found, Incomplete: err, asked: s}
+	p := &RevocationPlan{Rings: found, Incomplete: err, requested: s}
 	if err != nil {
-		p.Notes.add("not every ring could be read, so nothing is done to it: %v", err)
+		p.Notes.add("rings that could not be read are left unchanged: %v", err)
 	}
 	r := o.readRevoked(ctx, &p.Notes)
 	for i := range p.Rings {
@@ -86,33 +82,33 @@ func (o *Operator) PlanRevoke(ctx context.Context, s Suspects) (*RevocationPlan,
 		}
 		if isDenied(err) && !s.Force {
 			p.SkippedKIDs = append(p.SkippedKIDs, kid)
-			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("nothing was done to kid %s, which may be the only one that signs: "+
-				"with --force it is barred all the same, and then its ring gives no tokens until it has another version", kid))
+			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("kid %s was not revoked, because it may be its ring's only signing key: "+
+				"--force revokes it anyway, and the ring then cannot issue tokens until it has a new version", kid))
 			continue
 		}
 		p.addKID(RevokedKID{KID: kid, At: Timestamp{o.cfg.Now().Round(0)}}, &r)
 		p.Unlisted = append(p.Unlisted, kid)
 		if err != nil {
-			p.Notes.add("no ring that could be read lists kid %s. If it is the one that signs, its ring gives no tokens until a further run has made another version: "+
-				"replicas may reach Vault although this command does not", kid)
+			p.Notes.add("no readable ring lists kid %s. If it is the signing key, its ring cannot issue tokens until another run adds a version, "+
+				"even if replicas can still reach Vault", kid)
 			continue
 		}
-		p.Notes.add("no ring of the configuration lists kid %s: if you expected one, compare it with `signet keys list`. On the list it stays dead if a backup brings it back. "+
-			"If it is that of a retired version that is not trimmed yet, name the ring and the version to delete it", kid)
+		p.Notes.add("no configured ring lists kid %s; if that is unexpected, check it against `signet keys list`. It stays revoked even if a backup restores it. "+
+			"If it belongs to a retired version that is not yet trimmed, specify the ring and version to delete it", kid)
 	}
 	p.AllKIDs = r.with(p.suspectKIDs)
 	return p, nil
 }
 
-// isDenied reports whether a ring could not be read because Vault refuses the token, or there is none. The replicas have
-// a login of their own.
+// isDenied reports whether err indicates a missing or rejected Vault token. The replicas have
+// their own credentials.
 func isDenied(err error) bool {
 	kinds := []error{ErrNoToken, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
 
-// MissingPermissions returns the paths to which the plan writes and the token's policies allow no writes. If the token may
-// not ask for its rights, the error says so.
+// MissingPermissions returns the paths that p writes to but the token cannot. It returns an
+// error if the token cannot query its capabilities.
 func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (paths []string, err error) {
 	for i := range p.Rings {
 		for _, step := range p.Rings[i].Steps {
@@ -123,10 +119,10 @@ func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (p
 	if err != nil {
 		return nil, err
 	}
-	mayWrite := func(path string) bool {
+	canWrite := func(path string) bool {
 		return slices.Contains(capabilities[path], "update") || slices.Contains(capabilities[path], "root")
 	}
-	return slices.DeleteFunc(paths, mayWrite), nil
+	return slices.DeleteFunc(paths, canWrite), nil
 }
 
 // planRing completes the plan of a ring whose suspect versions are known.
@@ -137,44 +133,44 @@ func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedL
 			p.addKID(RevokedKID{KID: v.KID, Ring: ring.Ring, Version: v.Version, At: Timestamp{ring.state.Now}}, r)
 			continue
 		}
-		p.Notes.add("ring %s: the kid of version %d is not known, so it cannot go on the revoked list: only Vault's own steps kill it",
+		p.Notes.add("ring %s: the kid of version %d is unknown, so it cannot be added to the revoked list; the version is revoked only in Vault",
 			ring.Ring, v.Version)
-		if !r.isKnown() { // Redis may know the kid once it answers again, so the revocation must be repeated then
-			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("ring %q: %w: the kid of version %d is not known",
+		if !r.isKnown() { // Redis may have the kid, so rerun once it recovers
+			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("ring %q: %w: the kid of version %d is unknown",
 				ring.Ring, ErrNotListed, v.Version))
 		}
 	}
 	ring.Above = p.above(ring, r)
 	o.addSteps(ring, r.with(p.suspectKIDs))
-	if ring.NeedsVersion && p.asked.Force {
-		p.Notes.add("ring %s: with --force its key is barred even if Vault refuses to make version %d. Then the ring gives no tokens until it has another version", ring.Ring, ring.Next)
+	if ring.NeedsVersion && p.requested.Force {
+		p.Notes.add("ring %s: with --force, its key is revoked even if Vault does not create version %d, leaving the ring unable to issue tokens until it has a new version", ring.Ring, ring.Next)
 	}
 }
 
 func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
 	state := ring.state
 	latest := state.Key.Latest
-	if p.asked.Above > 0 {
-		// The operator has said which versions are new enough, so this comes first. Otherwise a second run
-		// without Redis would add a version although the first run has added one.
+	if p.requested.Above > 0 {
+		// An explicit Above takes precedence. Otherwise a rerun without Redis would add a second
+		// version.
 		//
-		// A number above the latest version would make the revocation rotate again and again. findInRing
-		// refuses such a number, but not if the operator names a kid instead of a ring.
-		return min(p.asked.Above, latest)
+		// A value beyond the latest version would rotate repeatedly. findInRing rejects that,
+		// except when the operator specifies kids.
+		return min(p.requested.Above, latest)
 	}
 	if !r.isKnown() {
-		// If a listed version is deleted, it may be the one that signs. Then another version must sign next,
-		// and any of the existing ones may be on the revoked list.
+		// A deleted version may be the signing version, and without Redis any existing
+		// replacement could be on the revoked list.
 		minimum, _ := ring.newMinimum(state, r.with(p.suspectKIDs)) // ring.Above is still 0
 		if minimum > state.Key.MinLive() {
-			p.Notes.add("ring %s: a new version signs next, because without the revoked list a published one may be on it", ring.Ring)
+			p.Notes.add("ring %s: a new version signs next, because the revoked list is unavailable and could include a published version", ring.Ring)
 			return latest
 		}
 	}
-	if p.asked.Rotate && p.asked.meansLatest() {
-		return ring.UpTo // the versions above it are new: another revocation has just added them
+	if p.requested.Rotate && p.requested.allVersions() {
+		return ring.UpTo // later versions were just added by another revocation
 	}
-	if p.asked.Rotate {
+	if p.requested.Rotate {
 		return latest
 	}
 	return 0
@@ -192,8 +188,8 @@ func (p *RevocationPlan) addKID(k RevokedKID, r *revokedList) {
 
 func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 	state := r.state
-	minimum, isSuspectLeft := r.newMinimum(state, revokedKIDs)
-	if !isSuspectLeft {
+	minimum, pending := r.newMinimum(state, revokedKIDs)
+	if !pending {
 		return
 	}
 	r.Steps = o.revocationSteps(state, minimum)
@@ -207,47 +203,45 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 	}
 }
 
-// newMinimum returns the version to which the ring's minimums must rise, so that all older versions can
-// be deleted. This is the lowest listed version that is newer than r.Above and than every revoked
-// version. If Vault lists no such version, newMinimum returns the number that the next rotation will
-// give to a new version: one above the latest.
+// newMinimum returns the version to raise the ring's minimums to: the lowest listed version
+// above r.Above and every revoked version or, if there is none, the next version number.
 //
-// isSuspectLeft is false if Vault has deleted all suspect and revoked versions, so that nothing is
-// left to do. revokedKIDs are the revoked kids that the caller knows. They count in addition to the
-// revoked list in state, which lacks the kids in Redis if Redis did not answer.
-func (r *RingRevocation) newMinimum(state *ringState, revokedKIDs []string) (minimum int, isSuspectLeft bool) {
+// pending is false once Vault has deleted all suspect and revoked versions. revokedKIDs
+// supplements the revoked list in state, which is incomplete if Redis was unavailable.
+func (r *RingRevocation) newMinimum(state *ringState, revokedKIDs []string) (minimum int, pending bool) {
 	highestRevoked := r.UpTo
-	isSuspectLeft = r.UpTo >= state.Key.MinStored()
+	pending = r.UpTo >= state.Key.MinStored()
 	for _, v := range state.ListedVersions {
-		isKnownRevoked := v.KID != "" && slices.Contains(revokedKIDs, v.KID)
-		if isKnownRevoked || state.revoked.has(v.KID) {
+		knownRevoked := v.KID != "" && slices.Contains(revokedKIDs, v.KID)
+		if knownRevoked || state.revoked.has(v.KID) {
 			highestRevoked = max(highestRevoked, v.Version)
-			isSuspectLeft = true
+			pending = true
 		}
 	}
 	for _, v := range state.ListedVersions {
 		if v.Version > max(highestRevoked, r.Above) {
-			return v.Version, isSuspectLeft
+			return v.Version, pending
 		}
 	}
-	return state.Key.Latest + 1, isSuspectLeft
+	return state.Key.Latest + 1, pending
 }
 
-// needsVersion reports whether no version of the ring may sign once the kids are barred. Versions that are older than a
-// suspect one may sign until they are deleted with it. But if Redis does not answer, they may be revoked too.
+// needsVersion reports whether revoking the kids would leave the ring unable to sign. Versions
+// older than a suspect can sign until they are deleted, but without Redis they may be
+// revoked too.
 func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bool {
-	minimum, isSuspectLeft := r.newMinimum(state, revokedKIDs)
+	minimum, pending := r.newMinimum(state, revokedKIDs)
 	hasNewer := minimum <= state.Key.Latest
-	if !isSuspectLeft || hasNewer {
+	if !pending || hasNewer {
 		return false
 	}
-	afterwards := *state.KeyRead
-	afterwards.Evaluate(state.Now, func(kid string) bool { return state.revoked.has(kid) || slices.Contains(revokedKIDs, kid) })
-	return !state.revoked.isKnown() || afterwards.SigningVersion() == 0
+	after := *state.KeyRead
+	after.Evaluate(state.Now, func(kid string) bool { return state.revoked.has(kid) || slices.Contains(revokedKIDs, kid) })
+	return !state.revoked.isKnown() || after.SigningVersion() == 0
 }
 
-// signingFrom returns the version that will sign after min_encryption_version has risen to v. It
-// returns v if that version does not exist yet.
+// signingFrom returns the signing version once min_encryption_version is raised to v, or v if
+// it does not exist yet.
 func (state *ringState) signingFrom(v int) int {
 	raised := state.RingState
 	raised.MinEncryption = max(raised.MinEncryption, v)
@@ -257,17 +251,17 @@ func (state *ringState) signingFrom(v int) int {
 func (o *Operator) revocationSteps(state *ringState, minimum int) (steps []Step) {
 	ring := state.Config.Name
 	if minimum > state.Key.Latest {
-		steps = append(steps, vaultStep(o.paths.Rotate(ring), map[string]string{}, fmt.Sprintf("makes version %d", minimum)))
+		steps = append(steps, vaultStep(o.paths.Rotate(ring), map[string]string{}, fmt.Sprintf("creates version %d", minimum)))
 	}
 	if raise := minimums(state, minimum); len(raise) > 0 {
-		means := fmt.Sprintf("nothing below version %d signs or verifies any more: live tokens of what is below die", minimum)
-		steps = append(steps, vaultStep(o.paths.KeyConfig(ring), raise, means))
+		effect := fmt.Sprintf("versions below %d stop signing and verifying, which invalidates their tokens", minimum)
+		steps = append(steps, vaultStep(o.paths.KeyConfig(ring), raise, effect))
 	}
 	trim := map[string]string{"min_available_version": strconv.Itoa(minimum)}
-	return append(steps, vaultStep(o.paths.Trim(ring), trim, fmt.Sprintf("everything below version %d is deleted for good", minimum)))
+	return append(steps, vaultStep(o.paths.Trim(ring), trim, fmt.Sprintf("versions below %d are permanently deleted", minimum)))
 }
 
-// One request sets both minimums, so that there is no moment at which only one of them has risen.
+// minimums returns the parameters that raise both minimums to v in one atomic request.
 func minimums(state *ringState, v int) map[string]string {
 	to := map[string]string{}
 	if state.Key.MinEncryption < v {

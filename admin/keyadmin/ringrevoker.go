@@ -15,34 +15,34 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// successorTimeout is how long Vault may take to add a version to the rings in which no other may sign. It is short,
-// because the suspect keys are barred only after that.
+// successorTimeout bounds the rotation of rings that have no other usable version. It is short
+// because it delays revoking the suspect kids.
 const successorTimeout = 5 * time.Second
 
-var errNoSuccessor = errors.New("no other version may sign, and none could be added")
+var errNoSuccessor = errors.New("no other version can sign, and none could be added")
 
 type ringRevoker struct {
 	o           *Operator
 	plan        RingRevocation
-	revokedKIDs []string // the revoked list at the time of the plan, and the suspect kids
+	revokedKIDs []string // the revoked list at planning time, plus the suspect kids
 
-	rotation    Step
-	latest      int                  // the latest version that Vault showed before the rotation
-	adding      *waiting.Future[int] // the answer to it, which is the version's number; nil = none is awaited
-	added       int                  // the version that this run has added; 0 = none
-	hasMadeRoom bool                 // this run has trimmed the retired versions, because Vault had no room for a new one
+	rotation     Step
+	latest       int                  // latest version before the rotation
+	rotating     *waiting.Future[int] // in-flight rotation, if any; yields the new version
+	added        int                  // version added by this run, if any
+	freedStorage bool                 // this run trimmed retired versions to free storage
 
-	lastSeen string                 // what the last reading of the ring showed, for the error
-	dying    []vaultkeys.KeyVersion // the versions that the steps of this run delete
+	lastSeen string                 // last ring state read, for errors
+	removed  []vaultkeys.KeyVersion // versions that this run deletes
 	lowest   int
-	signs    int
+	signing  int
 }
 
-// ensureSuccessors adds a version to each ring in which no version may sign once the suspect kids are barred. It returns
-// an error for each ring; nil = the ring may be revoked. That is so too if Vault does not answer in time: then the kids
-// are barred all the same, within seconds.
+// ensureSuccessors rotates each ring that would otherwise be unable to sign. It returns one
+// error per ring, nil if the ring can be revoked. A timeout also yields nil, so that the kids
+// are still revoked within seconds.
 //
-// All rings are asked for before the first answer is awaited, because Vault needs seconds to make an RSA key.
+// The rotations run concurrently, because generating an RSA key takes seconds.
 func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) []error {
 	ctx, cancel := context.WithTimeout(ctx, min(successorTimeout, o.cfg.Timeout))
 	defer cancel()
@@ -56,10 +56,10 @@ func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) [
 	return errs
 }
 
-// awaitSuccessor repeats addSuccessor, whose first call has returned err.
+// awaitSuccessor retries addSuccessor, whose first call returned err.
 func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
-	for err != nil || r.adding != nil {
-		if err != nil && (isRefusal(err) || r.o.wait(ctx) != nil) {
+	for err != nil || r.rotating != nil {
+		if err != nil && (isRejection(err) || r.o.wait(ctx) != nil) {
 			break
 		}
 		err = r.addSuccessor(ctx)
@@ -68,18 +68,18 @@ func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 	if err == nil || hasOther {
 		return nil
 	}
-	if isRefusal(err) {
+	if isRejection(err) {
 		return fmt.Errorf("%w: %w", errNoSuccessor, err)
 	}
-	r.o.cfg.Logger.Warn("keys: Vault does not answer, and the only key of a ring is barred all the same: if replicas reach Vault, they give no tokens of the ring until it has another version",
+	r.o.cfg.Logger.Warn("keys: Vault is not responding; revoking the ring's only key anyway, so replicas cannot issue its tokens until it has a new version",
 		"ring", r.plan.Ring, "error", err)
 	return nil
 }
 
-// addSuccessor reads the ring, and asks Vault for a version if no other may sign. The next call awaits the answer.
-// Without an error, and without an answer to await, another version may sign.
+// addSuccessor reads the ring and starts a rotation if no other version can sign. The next call
+// waits for the result. The ring has a successor once it returns nil with none in flight.
 func (r *ringRevoker) addSuccessor(ctx context.Context) error {
-	if r.adding != nil {
+	if r.rotating != nil {
 		return r.awaitVersion(ctx)
 	}
 	state, err := r.read(ctx)
@@ -93,12 +93,12 @@ func (r *ringRevoker) addSuccessor(ctx context.Context) error {
 	return r.addVersion(ctx, state)
 }
 
-// isRefusal reports whether err is an answer of Vault, or of the network's last stop before it, that says no. Otherwise
-// there was no answer, and Vault may have done what it was asked for.
-func isRefusal(err error) bool {
-	answer, isAnswer := errors.AsType[*vaultapi.Error](err)
-	saysWhy := isAnswer && answer.Status != 0 && len(answer.Messages) > 0 // not so the 502 of a load balancer
-	return saysWhy || !errors.Is(err, vaultapi.ErrUnavailable)
+// isRejection reports whether err is a definite rejection by Vault or a proxy in front of it.
+// Otherwise Vault may have applied the request.
+func isRejection(err error) bool {
+	apiErr, ok := errors.AsType[*vaultapi.Error](err)
+	hasReason := ok && apiErr.Status != 0 && len(apiErr.Messages) > 0 // unlike a load balancer's 502
+	return hasReason || !errors.Is(err, vaultapi.ErrUnavailable)
 }
 
 func (r *ringRevoker) revoke(ctx context.Context, out *Outcome) error {
@@ -106,25 +106,25 @@ func (r *ringRevoker) revoke(ctx context.Context, out *Outcome) error {
 	defer cancel()
 	err := r.run(ctx)
 	if err == nil {
-		out.SigningVersions[r.plan.Ring] = r.signs
+		out.SigningVersions[r.plan.Ring] = r.signing
 	}
 	isListed := func(v vaultkeys.KeyVersion) bool { return v.Version >= r.lowest }
-	out.Removed[r.plan.Ring] = slices.DeleteFunc(r.dying, isListed)
+	out.Removed[r.plan.Ring] = slices.DeleteFunc(r.removed, isListed)
 	return err
 }
 
-// Each round reads the ring again, so it does not matter where an earlier run has stopped, or what others
-// change between two requests.
+// run repeats rounds until the revocation is complete. Each round rereads the ring, so it
+// tolerates interrupted earlier runs and concurrent changes.
 func (r *ringRevoker) run(ctx context.Context) error {
 	for {
-		isDone, err := r.round(ctx)
-		if isDone {
+		done, err := r.round(ctx)
+		if done {
 			return nil
 		}
 		if err == nil {
 			continue
 		}
-		if !mayBeRepeated(err) {
+		if !isRetryable(err) {
 			return err
 		}
 		if waitErr := r.o.wait(ctx); waitErr != nil {
@@ -133,23 +133,23 @@ func (r *ringRevoker) run(ctx context.Context) error {
 	}
 }
 
-func (r *ringRevoker) round(ctx context.Context) (isDone bool, err error) {
-	if r.adding != nil {
+func (r *ringRevoker) round(ctx context.Context) (done bool, err error) {
+	if r.rotating != nil {
 		return false, r.awaitVersion(ctx)
 	}
 	state, err := r.read(ctx)
 	if err != nil {
 		return false, err
 	}
-	minimum, isSuspectLeft := r.plan.newMinimum(state, r.revokedKIDs)
-	if !isSuspectLeft {
-		r.signs = state.SigningVersion()
+	minimum, pending := r.plan.newMinimum(state, r.revokedKIDs)
+	if !pending {
+		r.signing = state.SigningVersion()
 		return true, nil
 	}
 	if minimum > state.Key.Latest {
 		return false, r.addVersion(ctx, state)
 	}
-	r.addDying(state.below(minimum))
+	r.addRemoved(state.below(minimum))
 	if err := r.o.write(ctx, r.o.revocationSteps(state, minimum)[0]); err != nil {
 		return false, err
 	}
@@ -165,71 +165,70 @@ func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 	key := &state.Key
 	r.lastSeen = fmt.Sprintf("latest_version %d, min_encryption_version %d, min_decryption_version %d, min_available_version %d",
 		key.Latest, key.MinEncryption, key.MinDecryption, key.MinAvailable)
-	r.lowest = max(r.lowest, key.MinLive()) // a standby that lags behind may show less
+	r.lowest = max(r.lowest, key.MinLive()) // a lagging standby may report less
 	return state, nil
 }
 
-// Vault stops listing versions as soon as min_decryption_version has risen, and not only when they are
-// deleted.
-func (r *ringRevoker) addDying(versions []vaultkeys.KeyVersion) {
-	isNoted := func(v vaultkeys.KeyVersion) bool {
-		return slices.ContainsFunc(r.dying, func(d vaultkeys.KeyVersion) bool { return d.Version == v.Version && d.KID == v.KID })
+// addRemoved logs and records versions. Vault stops listing them as soon as
+// min_decryption_version rises, before they are deleted.
+func (r *ringRevoker) addRemoved(versions []vaultkeys.KeyVersion) {
+	seen := func(v vaultkeys.KeyVersion) bool {
+		return slices.ContainsFunc(r.removed, func(d vaultkeys.KeyVersion) bool { return d.Version == v.Version && d.KID == v.KID })
 	}
-	added := slices.DeleteFunc(slices.Clone(versions), isNoted)
+	added := slices.DeleteFunc(slices.Clone(versions), seen)
 	r.o.logPublicKeys(r.plan.Ring, added)
-	r.dying = append(r.dying, added...)
+	r.removed = append(r.removed, added...)
 }
 
 func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	latest := state.Key.Latest
-	if latest < r.added { // another rotation would add a second version
+	if latest < r.added { // rotating again would add a second version
 		return transit.ErrStaleRead
 	}
 	if reason := state.Unusable[latest]; reason != nil {
-		return fmt.Errorf("%w: rotate the key to its type of before in Vault, and run this again: %w", errWrongType, reason)
+		return fmt.Errorf("%w: in Vault, rotate the key back to its previous type, then run this again: %w", errWrongType, reason)
 	}
 	r.latest = latest
 	r.rotation = r.o.revocationSteps(state, latest+1)[0]
-	// The request outlives the wait for it: if the caller hung up, Vault might lose the key that it is making.
-	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.o.cfg.Timeout)
-	r.adding = waiting.Start(func() (int, error) {
+	// Let the request outlive the wait: canceling it could make Vault lose the new key.
+	rotateCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.o.cfg.Timeout)
+	r.rotating = waiting.Start(func() (int, error) {
 		defer cancel()
-		number, err := r.o.rotate(asking, r.rotation)
+		number, err := r.o.rotate(rotateCtx, r.rotation)
 		return max(number, latest+1), err
 	})
 	return nil
 }
 
-// rotate returns the number of the new version, or 0 if Vault does not tell it: before version 1.14, it answers 204.
+// rotate returns the new version number, or 0 for Vault before 1.14, which responds with 204.
 func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	var key lifecycle.Ring
 	_, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, &key)
-	answer, isError := errors.AsType[*vaultapi.Error](err)
-	hasNoNumber := isError && answer.Status == http.StatusNoContent
-	if err != nil && !hasNoNumber {
+	apiErr, ok := errors.AsType[*vaultapi.Error](err)
+	noContent := ok && apiErr.Status == http.StatusNoContent
+	if err != nil && !noContent {
 		return 0, err
 	}
 	return key.Latest, nil
 }
 
-var errWrongType = errors.New("the newest version cannot sign, and the next one would be of the same type")
+var errWrongType = errors.New("the latest version cannot sign, and a new one would have the same type")
 
 func (r *ringRevoker) awaitVersion(ctx context.Context) error {
-	number, err := r.adding.Wait(ctx)
-	if hasNoAnswer := ctx.Err() != nil && errors.Is(err, context.Cause(ctx)); hasNoAnswer {
-		return fmt.Errorf("%w: a version was asked for, and there is no answer yet: %w", vaultapi.ErrUnavailable, err)
+	number, err := r.rotating.Wait(ctx)
+	if timedOut := ctx.Err() != nil && errors.Is(err, context.Cause(ctx)); timedOut {
+		return fmt.Errorf("%w: no response to the rotation request yet: %w", vaultapi.ErrUnavailable, err)
 	}
-	r.adding = nil
+	r.rotating = nil
 	if err != nil {
-		return r.makeRoom(ctx, err)
+		return r.freeStorage(ctx, err)
 	}
 	r.o.reportWritten(r.rotation)
 	r.added = number
-	r.o.noteSuccessor(ctx, r.plan.Ring, number)
-	// From then on, only the new version may sign, or one that another revocation has added meanwhile. An older version
-	// may have been put on the revoked list after the plan was made. If Redis fails, the next round does not see that,
-	// and would have this version sign. Or the reading came from a standby that lags behind, and there were more
-	// versions than it showed, as suspect as the others.
+	r.o.markSuccessor(ctx, r.plan.Ring, number)
+	// From here on, only the new version or a concurrent revocation's successor may sign. An
+	// older version may have been revoked since planning, which the next round would miss if
+	// Redis failed. A lagging standby may also have hidden further, equally suspect versions.
 	older := number - 1
 	for older > r.latest && r.o.isSuccessor(ctx, r.plan.Ring, older) {
 		older--
@@ -238,13 +237,13 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	return nil
 }
 
-// Vault keeps all versions of a key in one entry of its storage. When that is full, a rotation is answered by
-// 500 (https://developer.hashicorp.com/vault/docs/internals/limits). The revocation deletes the retired
-// versions anyway.
-func (r *ringRevoker) makeRoom(ctx context.Context, rotationErr error) error {
-	answer, isAnswer := errors.AsType[*vaultapi.Error](rotationErr)
-	mayBeFull := isAnswer && answer.Status == http.StatusInternalServerError
-	if !mayBeFull || r.hasMadeRoom {
+// freeStorage trims retired versions, which the revocation deletes anyway, and retries the
+// rotation. Vault stores all versions of a key in one entry, and returns 500 when it is full
+// (https://developer.hashicorp.com/vault/docs/internals/limits).
+func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error {
+	apiErr, ok := errors.AsType[*vaultapi.Error](rotationErr)
+	mayBeFull := ok && apiErr.Status == http.StatusInternalServerError
+	if !mayBeFull || r.freedStorage {
 		return rotationErr
 	}
 	state, err := r.read(ctx)
@@ -259,6 +258,6 @@ func (r *ringRevoker) makeRoom(ctx context.Context, rotationErr error) error {
 			return errors.Join(rotationErr, err)
 		}
 	}
-	r.hasMadeRoom = true
+	r.freedStorage = true
 	return r.addVersion(ctx, state)
 }

@@ -15,20 +15,19 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// ringState is a reading of a ring from Vault, with the notes about the ring in Redis, and what follows from both.
+// A ringState combines a ring as read from Vault with its metadata in Redis.
 type ringState struct {
-	*vaultkeys.KeyRead // its Now is Vault's clock, from the header Date: up to a second before the answer
+	*vaultkeys.KeyRead // Now comes from Vault's Date header, so it is up to a second early
 
 	notes Notes
 
-	revoked    revokedList
-	fenceNoted bool // Redis has noted since when min_encryption_version has its present value
-	// notedKIDs returns the kids that replicas noted, by version. It asks Redis once, at its first call.
-	notedKIDs func() map[int]string
+	revoked              revokedList
+	deactivationRecorded bool // Redis has the time when min_encryption_version last rose
+	// recordedKIDs returns the kids that replicas recorded, by version. It queries Redis once.
+	recordedKIDs func() map[int]string
 }
 
-// Notes are what a command tells the operator besides its result, such as what could not be read. What
-// replicas note in Redis has nothing to do with them.
+// Notes are remarks for the operator that accompany a result, such as what could not be read.
 type Notes []string
 
 func (n *Notes) add(format string, args ...any) { n.addAll(Notes{fmt.Sprintf(format, args...)}) }
@@ -48,13 +47,13 @@ func (n *Notes) addUnknown(unknown string, err error) {
 }
 
 const (
-	kidsUnknown  = "the notes of kids are not known"
-	timesUnknown = "when versions were first seen is not known"
+	kidsUnknown  = "the recorded kids are unavailable"
+	timesUnknown = "the first-seen times of versions are unavailable"
 )
 
 type revokedList struct {
 	config []string
-	redis  map[string]redisstate.Revocation // nil = Redis did not answer
+	redis  map[string]redisstate.Revocation // nil if Redis was unavailable
 }
 
 func (r *revokedList) isKnown() bool { return r.redis != nil }
@@ -64,7 +63,7 @@ func (r *revokedList) has(kid string) bool {
 	return kid != "" && (listed || slices.Contains(r.config, kid))
 }
 
-// with returns the revoked kids together with others, sorted and each once.
+// with returns the sorted union of the revoked kids and kids.
 func (r *revokedList) with(kids []string) []string {
 	all := slices.AppendSeq(slices.Concat(kids, r.config), maps.Keys(r.redis))
 	slices.Sort(all)
@@ -75,14 +74,14 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedList {
 	r := revokedList{config: o.cfg.RevokedKIDs}
 	listed, err := o.cfg.Revoked.List(ctx)
 	if err != nil {
-		n.add("the revoked list is not known (%v): only the configuration's revoked_kids count", err)
+		n.add("the revoked list is unavailable (%v); using only the configuration's revoked_kids", err)
 		return r
 	}
 	r.redis = map[string]redisstate.Revocation{}
 	for kid, revocation := range listed {
 		revocation.At = zeroIfImplausible(revocation.At, o.cfg.Now())
 		isRing := func(ring vaultkeys.RingConfig) bool { return ring.Name == revocation.Ring }
-		if !slices.ContainsFunc(o.cfg.Rings, isRing) { // another program may have written any text there
+		if !slices.ContainsFunc(o.cfg.Rings, isRing) { // untrusted: another program may have written it
 			revocation.Ring = ""
 		}
 		r.redis[kid] = revocation
@@ -90,22 +89,22 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedList {
 	return r
 }
 
-// readRing reads a ring from Vault and the notes about it from Redis, and writes new notes there: if it is
-// the first to see a version or a minimum, it notes the time, as keepers do.
+// readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it records when
+// each version and minimum is first seen.
 func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
-	reading, err := vaultkeys.ReadRing(ctx, o.cfg.Vault, o.paths, ring, o.cfg.Now)
+	read, err := vaultkeys.ReadRing(ctx, o.cfg.Vault, o.paths, ring, o.cfg.Now)
 	if err != nil {
 		return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
 	}
-	now := reading.VaultTime()
-	state := &ringState{KeyRead: reading}
-	for _, number := range slices.Sorted(maps.Keys(reading.Unusable)) {
-		state.notes.add("%v: Signet does not use it", reading.Unusable[number])
+	now := read.VaultTime()
+	state := &ringState{KeyRead: read}
+	for _, number := range slices.Sorted(maps.Keys(read.Unusable)) {
+		state.notes.add("%v; Signet does not use it", read.Unusable[number])
 	}
 	state.revoked = o.readRevoked(ctx, &state.notes)
 	failed := state.SyncShared(ctx, &o.cfg.Shared, now)
-	state.fenceNoted = failed.Deactivation == nil
-	state.notes.addUnknown("since when min_encryption_version stands cannot be remembered", failed.Deactivation)
+	state.deactivationRecorded = failed.Deactivation == nil
+	state.notes.addUnknown("the time when min_encryption_version was raised cannot be recorded", failed.Deactivation)
 	state.notes.addUnknown(timesUnknown, failed.FirstSeen)
 	state.notes.addUnknown(kidsUnknown, failed.KIDs)
 	if ring.Algorithm.Symmetric() {
@@ -120,14 +119,14 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	if !retired.IsZero() {
 		state.RetiredSince = state.notBefore(state.Key.MinLive(), retired, lifecycle.MinDecryptionVersion)
 	}
-	state.DeactivatedAt = func(version int) lifecycle.Estimate { return o.notedFence(ctx, state, version) }
+	state.DeactivatedAt = func(version int) lifecycle.Estimate { return o.recordedDeactivation(ctx, state, version) }
 	state.ReportedTTL = sync.OnceValue(func() time.Duration { return o.reportedTTL(ctx, state) })
-	state.notedKIDs = sync.OnceValue(func() map[int]string { return o.recallKIDs(ctx, state) })
+	state.recordedKIDs = sync.OnceValue(func() map[int]string { return o.loadKIDs(ctx, state) })
 	return state, nil
 }
 
-// A time from Redis cannot be right before 2015, the year of Vault's first release, or more than a year in
-// the future.
+// zeroIfImplausible discards a time from Redis that predates Vault's first release in 2015 or is
+// more than a year ahead.
 func zeroIfImplausible(t, now time.Time) time.Time {
 	if t.Year() < 2015 || t.After(now.AddDate(1, 0, 0)) {
 		return time.Time{}
@@ -145,58 +144,57 @@ func (state *ringState) below(n int) []vaultkeys.KeyVersion {
 	return out
 }
 
-func (o *Operator) notedFence(ctx context.Context, state *ringState, v int) lifecycle.Estimate {
+func (o *Operator) recordedDeactivation(ctx context.Context, state *ringState, v int) lifecycle.Estimate {
 	since, ok, err := o.cfg.Shared.Deactivations.Since(ctx, state.Config.Name, v)
 	since = zeroIfImplausible(since, state.Now)
 	if err != nil {
-		return lifecycle.Estimate{Reason: fmt.Sprintf("unknown when min_encryption_version was raised (%v)", err)}
+		return lifecycle.Estimate{Reason: fmt.Sprintf("the deactivation time is unknown (%v)", err)}
 	} else if !ok || since.IsZero() {
-		return lifecycle.Estimate{Reason: "unknown when min_encryption_version was raised: Redis has no record of it"}
+		return lifecycle.Estimate{Reason: "the deactivation time is unknown: Redis has no record of it"}
 	}
 	return lifecycle.Estimate{At: state.notBefore(v, since, lifecycle.MinEncryptionVersion)}
 }
 
-// notBefore returns the time at which a minimum rose to version v, as Redis noted it, or the
-// creation time of v if that is later. A minimum cannot rise to a version that does not exist, so
-// an earlier note is wrong. Whoever can write to Redis can also forge it.
+// notBefore returns the recorded time at which a minimum rose to v, clamped to v's creation
+// time. A minimum cannot rise to a nonexistent version, so an earlier record is wrong or was
+// forged by someone with write access to Redis.
 //
-// This limits the harm of a forged note: older versions can retire too early by at most the time from
-// the creation of v to the true rise. The wait until they retire also depends on the replicas' reports of
-// max_ttl in Redis. If these are forged too, the wait can be shorter by the time by which a replica's
-// max_ttl exceeds the configured one. For HS256 the creation times come from Redis as well, so nothing
-// limits the error there.
-func (state *ringState) notBefore(v int, noted time.Time, minimum lifecycle.Minimum) time.Time {
+// A forged record can thus advance a retirement by at most the time between v's creation and
+// the real rise. Forging the replicas' max_ttl reports too can further shorten the wait by as
+// much as a replica's max_ttl exceeds the configured one. For HS256, creation times also come
+// from Redis, so there is no bound.
+func (state *ringState) notBefore(v int, recorded time.Time, minimum lifecycle.Minimum) time.Time {
 	listed := state.Listed(v)
-	if listed == nil || !noted.Before(listed.CreatedAt.Truncate(time.Second)) { // Redis has whole seconds
-		return noted
+	if listed == nil || !recorded.Before(listed.CreatedAt.Truncate(time.Second)) { // Redis has whole seconds
+		return recorded
 	}
-	state.notes.add("ring %s: Redis says that %s rose at %s, before version %d was made: its creation, %s, counts",
-		state.Config.Name, minimum, clock(noted), v, clock(listed.CreatedAt))
+	state.notes.add("ring %s: Redis says that %s rose at %s, before version %d was created; using its creation time, %s",
+		state.Config.Name, minimum, formatTime(recorded), v, formatTime(listed.CreatedAt))
 	return listed.CreatedAt
 }
 
 func (o *Operator) reportedTTL(ctx context.Context, state *ringState) time.Duration {
 	reported, err := o.cfg.Shared.MaxTTLs.Largest(ctx, state.Config.Name)
 	if reported <= 0 || err != nil {
-		state.notes.add("ring %s: no replica's max_ttl is known, so tokens count as living for %v", state.Config.Name, lifecycle.FallbackMaxTTL)
+		state.notes.add("ring %s: no replica has reported its max_ttl; assuming a token lifetime of %v", state.Config.Name, lifecycle.FallbackMaxTTL)
 		return 0
 	}
 	return reported
 }
 
-// The versions in state already have the kids that replicas noted in Redis. A version keeps the noted kid
-// only if Vault refuses to compute one.
+// computeKIDs derives the kids of an HS256 ring. A version keeps the kid recorded in Redis only
+// if Vault will not derive one.
 func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.Time) error {
 	for i := range state.ListedVersions {
 		v := &state.ListedVersions[i]
-		v.CreatedAt = zeroIfImplausible(v.CreatedAt, now) // comes from Redis, too
-		noted := v.KID
+		v.CreatedAt = zeroIfImplausible(v.CreatedAt, now) // also from Redis
+		recorded := v.KID
 		computed, err := o.computeKID(ctx, state, v.Version)
 		if err != nil {
 			return fmt.Errorf("deriving the kid of version %d: %w", v.Version, err)
 		}
-		if computed == "" && noted == "" {
-			state.notes.add("ring %s: the kid of version %d is not known: Redis does not have it, and Vault does not compute it for this token (any more)",
+		if computed == "" && recorded == "" {
+			state.notes.add("ring %s: the kid of version %d is unknown: it is not in Redis, and this token cannot derive it in Vault",
 				state.Config.Name, v.Version)
 			continue
 		}
@@ -205,20 +203,20 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 			continue
 		}
 		v.KID = computed
-		if noted == "" && !o.cfg.OtherVault {
+		if recorded == "" && !o.cfg.OtherVault {
 			err := o.cfg.Shared.KIDs.Save(ctx, state.Config.Name, v.Version, computed)
-			state.notes.addUnknown("the kids of HS256 versions cannot be remembered", err)
+			state.notes.addUnknown("the kids of HS256 versions cannot be recorded", err)
 		}
-		if noted != "" && noted != computed {
-			// The note is not corrected, so that a replica that starts notices the change too.
-			state.notes.add("ring %s: version %d is another key than the replicas noted (kid %s): it was replaced", state.Config.Name, v.Version, noted)
+		if recorded != "" && recorded != computed {
+			// Keep the record, so that a starting replica also detects the change.
+			state.notes.add("ring %s: version %d differs from the key that replicas recorded (kid %s): it was replaced", state.Config.Name, v.Version, recorded)
 		}
 	}
 	return nil
 }
 
-// computeKID returns "" if Vault refuses, because the version is below min_encryption_version, or because the
-// operator's Vault token has no right to transit/hmac.
+// computeKID returns "" if the version is below min_encryption_version or the token cannot use
+// transit/hmac.
 func (o *Operator) computeKID(ctx context.Context, state *ringState, version int) (string, error) {
 	if version < state.Key.MinEncryption {
 		return "", nil
@@ -230,8 +228,8 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 	return kid, err
 }
 
-func (o *Operator) recallKIDs(ctx context.Context, state *ringState) map[int]string {
-	noted, err := o.cfg.Shared.KIDs.Load(ctx, state.Config.Name)
+func (o *Operator) loadKIDs(ctx context.Context, state *ringState) map[int]string {
+	recorded, err := o.cfg.Shared.KIDs.Load(ctx, state.Config.Name)
 	state.notes.addUnknown(kidsUnknown, err)
-	return noted
+	return recorded
 }

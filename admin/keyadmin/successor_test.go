@@ -15,11 +15,11 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-func answer(kind error, status int, message string) error {
+func vaultError(kind error, status int, message string) error {
 	return fmt.Errorf("%w: %w", kind, &vaultapi.Error{Op: "write", Status: status, Messages: []string{message}})
 }
 
-func (f *fixture) refuseWrites(path string, err error) {
+func (f *fixture) failWrites(path string, err error) {
 	f.vault.Fail(func(op, requested string) error {
 		if op == "write" && requested == path {
 			return err
@@ -28,95 +28,95 @@ func (f *fixture) refuseWrites(path string, err error) {
 	})
 }
 
-// TestRevokeSparesTheOnlyKey: if Vault refuses to rotate a ring whose only version is suspect, nothing may be
-// done to the ring, for it would give no tokens.
-func TestRevokeSparesTheOnlyKey(t *testing.T) {
+// If Vault rejects rotating a ring whose only version is suspect, the ring must be left unchanged,
+// because it could not issue tokens.
+func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 	t.Parallel()
-	for name, refusal := range map[string]error{
-		"by policy": answer(vaultapi.ErrPermissionDenied, http.StatusForbidden, "permission denied"),
-		"sealed":    answer(vaultapi.ErrSealed, http.StatusServiceUnavailable, "Vault is sealed"),
-		"an error":  answer(vaultapi.ErrUnavailable, http.StatusInternalServerError, "internal error"),
-		"no path":   answer(vaultapi.ErrNotFound, http.StatusNotFound, "no handler for route"),
+	for name, rejection := range map[string]error{
+		"denied":       vaultError(vaultapi.ErrPermissionDenied, http.StatusForbidden, "permission denied"),
+		"sealed":       vaultError(vaultapi.ErrSealed, http.StatusServiceUnavailable, "Vault is sealed"),
+		"server error": vaultError(vaultapi.ErrUnavailable, http.StatusInternalServerError, "internal error"),
+		"not found":    vaultError(vaultapi.ErrNotFound, http.StatusNotFound, "no handler for route"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.ES256))
 			kidA, kidB := f.kid("a", 1), f.kid("b", 1)
-			f.refuseWrites("transit/keys/a/rotate", refusal)
-			var elsewhere []string
+			f.failWrites("transit/keys/a/rotate", rejection)
+			var otherSites []string
 			f.cfg.RevokeAtOtherSites = func(_ context.Context, kids []string) error {
-				elsewhere = kids
+				otherSites = kids
 				return nil
 			}
 
 			_, out, err := f.revoke(keyadmin.Suspects{All: true})
-			if !errors.Is(err, refusal) || !strings.Contains(err.Error(), `ring "a": nothing was done to it, and its key still signs`) {
-				t.Errorf("the error does not say what Vault has refused: %v", err)
+			if !errors.Is(err, rejection) || !strings.Contains(err.Error(), `ring "a" was left unchanged, and its key still signs`) {
+				t.Errorf("got %v, want Vault's rejection and the skipped ring", err)
 			}
 			f.wantState("a", state{Latest: 1, MinDec: 1})
 			f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 			f.wantRevokedKIDs(kidB)
-			if !slices.Equal(elsewhere, []string{kidB}) {
-				t.Errorf("barred at other sites: %q, want %q", elsewhere, kidB)
+			if !slices.Equal(otherSites, []string{kidB}) {
+				t.Errorf("revoked at other sites: got %q, want %q", otherSites, kidB)
 			}
 			if len(out.Skipped) != 1 || out.Skipped[0].Ring != "a" || !out.Skipped[0].Force {
-				t.Fatalf("spared: %+v, want ring a with Force", out.Skipped)
+				t.Fatalf("got skipped %+v, want ring a with Force", out.Skipped)
 			}
 
-			patience := f.cfg.Timeout
-			f.cfg.Timeout = 20 * time.Millisecond // of real time, for Vault goes on refusing
+			timeout := f.cfg.Timeout
+			f.cfg.Timeout = 20 * time.Millisecond // real time; Vault keeps rejecting
 			if _, _, err := f.revoke(out.Skipped[0]); err == nil {
-				t.Error("with Force, the revocation does not fail, although Vault has still refused the rotation")
+				t.Error("with Force: got no error, although Vault rejected the rotation")
 			}
 			f.wantRevokedKIDs(kidA, kidB)
 			_, again, err := f.revoke(keyadmin.Suspects{Ring: "a", Version: 1})
 			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(again.Skipped) > 0 {
-				t.Errorf("the key is barred already, and another run spares it: %+v, %v", again.Skipped, err)
+				t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", again.Skipped, err)
 			}
 			f.vault.Fail(nil)
-			f.cfg.Timeout = patience
+			f.cfg.Timeout = timeout
 			for _, s := range out.Remaining {
 				if _, _, err := f.revoke(s); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if s := f.state("a"); s.Avail < 2 { // a request that outlived its run may have added one more version
-				t.Errorf("ring a is %+v, want no version 1", s)
+			if s := f.state("a"); s.Avail < 2 { // a request that outlived its run may have added a version
+				t.Errorf("ring a: got %+v, want version 1 trimmed", s)
 			}
 		})
 	}
 }
 
-// TestRevokeWithoutAnswer: the kid must be barred all the same: it may have leaked, and Vault may have
-// carried out the rotation.
-func TestRevokeWithoutAnswer(t *testing.T) {
+// Without a response, the kid must still be revoked: it may have leaked, and Vault may have
+// rotated.
+func TestRevokeWithoutResponse(t *testing.T) {
 	t.Parallel()
-	for name, silence := range map[string]error{
+	for name, failure := range map[string]error{
 		"no connection":      vaultapi.ErrUnavailable,
-		"a proxy's answer":   fmt.Errorf("%w: %w", vaultapi.ErrUnavailable, &vaultapi.Error{Status: http.StatusBadGateway}),
-		"a broken-off reply": vaultapi.ErrMalformed,
+		"proxy error":        fmt.Errorf("%w: %w", vaultapi.ErrUnavailable, &vaultapi.Error{Status: http.StatusBadGateway}),
+		"truncated response": vaultapi.ErrMalformed,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t)
-			f.refuseWrites("transit/keys/es/rotate", silence)
-			f.cfg.Timeout = 20 * time.Millisecond // of real time
+			f.failWrites("transit/keys/es/rotate", failure)
+			f.cfg.Timeout = 20 * time.Millisecond // real time
 			if _, _, err := f.revoke(keyadmin.Suspects{Version: 1}); !errors.Is(err, keyadmin.ErrTimeout) {
-				t.Errorf("error %v, want %v", err, keyadmin.ErrTimeout)
+				t.Errorf("got %v, want %v", err, keyadmin.ErrTimeout)
 			}
 			f.wantRevokedKIDs(f.kid("es", 1))
 		})
 	}
 }
 
-// TestRevokeInAFullKey: retired versions that leave no room for another one must be trimmed first.
-func TestRevokeInAFullKey(t *testing.T) {
+// If the key's storage entry is full, retired versions must be trimmed first.
+func TestRevokeWithFullStorage(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.setMinimums("es", minimums{MinDec: 3, MinEnc: 0})
 	f.vault.Fail(func(_, path string) error {
 		if path == "transit/keys/es/rotate" && f.vault.Calls("write", "transit/keys/es/trim") == 0 {
-			return answer(vaultapi.ErrUnavailable, http.StatusInternalServerError, "put failed due to value being too large")
+			return vaultError(vaultapi.ErrUnavailable, http.StatusInternalServerError, "put failed due to value being too large")
 		}
 		return nil
 	})
@@ -126,38 +126,37 @@ func TestRevokeInAFullKey(t *testing.T) {
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
-// TestRevokeAlwaysLeavesAKey: whatever fails from a request on, and whatever another operator revokes before
-// it, a version must be left that may sign.
+// A usable signing version must remain at every point, despite failures and concurrent revocations.
 func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 	t.Parallel()
-	denied := answer(vaultapi.ErrPermissionDenied, http.StatusForbidden, "permission denied")
-	for name, happen := range map[string]func(f *fixture){
-		"Vault is sealed":     func(f *fixture) { f.vault.Seal(true) }, // for longer than the revocation's patience
-		"the token ends":      func(f *fixture) { f.vault.Fail(func(string, string) error { return denied }) },
-		"Redis goes away":     func(f *fixture) { f.redis.err = errDown },
-		"the same revocation": func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{Version: 3}) },
-		"another one":         func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{Version: 2}) },
-		"a revocation of all": func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{All: true}) },
-		"another one, no right": func(f *fixture) {
-			f.refuseWrites("transit/keys/es/rotate", denied)
+	denied := vaultError(vaultapi.ErrPermissionDenied, http.StatusForbidden, "permission denied")
+	for name, disrupt := range map[string]func(f *fixture){
+		"Vault is sealed":            func(f *fixture) { f.vault.Seal(true) }, // for longer than Config.Timeout
+		"token expires":              func(f *fixture) { f.vault.Fail(func(string, string) error { return denied }) },
+		"Redis fails":                func(f *fixture) { f.redis.err = errDown },
+		"same revocation":            func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{Version: 3}) },
+		"other revocation":           func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{Version: 2}) },
+		"revocation of all versions": func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{All: true}) },
+		"other revocation, rotation denied": func(f *fixture) {
+			f.failWrites("transit/keys/es/rotate", denied)
 			_ = f.tryRevoke(keyadmin.Suspects{Version: 2})
 		},
 	} {
 		for _, s := range []keyadmin.Suspects{{Version: 2}, {Version: 3}, {All: true}} {
 			t.Run(fmt.Sprintf("%s, %+v", name, s), func(t *testing.T) {
 				t.Parallel()
-				for n := 1; n <= 12; n++ { // a revocation has fewer requests
+				for n := 1; n <= 12; n++ { // more than any revocation makes
 					f := threeVersions(t)
-					f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // version 1 does not sign any more
+					f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1
 					if name == "Vault is sealed" {
-						f.cfg.Timeout = 500 * time.Millisecond // of real time: longer than any pause of this machine
+						f.cfg.Timeout = 500 * time.Millisecond // real time; longer than a scheduling stall
 					}
 					requests := 0
 					f.vault.Hook(func(_ context.Context, op, path string) {
 						f.wantSignable(fmt.Sprintf("%d: before %s %s", n, op, path))
 						requests++
 						if requests == n {
-							happen(f)
+							disrupt(f)
 						}
 					})
 					_ = f.tryRevoke(s)
@@ -176,5 +175,5 @@ func (f *fixture) wantSignable(when string) {
 			return
 		}
 	}
-	f.t.Fatalf("%s: no version may sign; written: %v\n%s", when, f.steps, f.log)
+	f.t.Fatalf("%s: no version can sign; writes: %v\n%s", when, f.steps, f.log)
 }

@@ -6,69 +6,70 @@ import (
 	"time"
 )
 
-// A successor is a version that a revocation adds. In an emergency several operators may revoke the same keys at once.
-// Each run does all of its steps, because another run may fail. But it spares the successors that other runs have just
-// added: these are not suspect, and may have signed already.
+// A successor is a version added by a revocation. In an emergency, several operators may revoke
+// the same keys concurrently. Each run performs all its steps, since another may fail, but keeps
+// the others' recent successors, which are not suspect and may already have signed tokens.
 
-// justAdded is the age up to which a successor is spared. An operator who revokes all versions once more after that
-// time means the successor too.
-const justAdded = 10 * time.Second
+// successorGrace is how long a successor is kept. A later revocation of all versions is assumed
+// to include it.
+const successorGrace = 10 * time.Second
 
-// Without the note, other runs delete the version, and add one of their own.
-func (o *Operator) noteSuccessor(ctx context.Context, ring string, version int) {
+// markSuccessor records version in Redis. Without the mark, concurrent runs replace it with
+// their own.
+func (o *Operator) markSuccessor(ctx context.Context, ring string, version int) {
 	if o.cfg.OtherVault {
 		return
 	}
 	if err := o.cfg.Revoked.MarkSuccessor(ctx, ring, version); err != nil {
-		o.cfg.Logger.Warn("keys: a revocation that runs at the same time may delete the new version", "ring", ring, "version", version, "error", err)
+		o.cfg.Logger.Warn("keys: cannot mark the new version; a concurrent revocation may delete it", "ring", ring, "version", version, "error", err)
 	}
 }
 
-// A run notes its successor when Vault has answered, and others may see the version before that. So isSuccessor asks
-// for up to a second.
+// isSuccessor reports whether version is marked as a successor. A version can be visible before
+// it is marked, so this polls for up to a second.
 func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bool {
 	if o.cfg.OtherVault {
 		return false
 	}
 	for pausesLeft := 2; ; pausesLeft-- {
-		isNoted, err := o.cfg.Revoked.IsSuccessor(ctx, ring, version)
+		marked, err := o.cfg.Revoked.IsSuccessor(ctx, ring, version)
 		if err != nil {
 			return false
 		}
-		if isNoted || pausesLeft == 0 || o.wait(ctx) != nil {
-			return isNoted
+		if marked || pausesLeft == 0 || o.wait(ctx) != nil {
+			return marked
 		}
 	}
 }
 
-// newestSuspect returns the latest version of a ring, apart from successors that were just added.
+// newestSuspect returns the ring's latest version, excluding recent successors.
 //
-// A note in Redis may be forged to save a leaked key. So Vault must confirm that the version is new, which it cannot do
-// for HS256; see awaitOtherPlans.
+// A mark in Redis could be forged to protect a leaked key, so Vault must confirm that the
+// version is new. It cannot for HS256; see awaitOtherPlans.
 func (o *Operator) newestSuspect(ctx context.Context, state *ringState) int {
 	ring := state.Config.Name
 	newest := state.Key.Latest
-	for newest > 1 && state.isJustAdded(newest) && o.isSuccessor(ctx, ring, newest) {
-		state.notes.add("ring %s: version %d stays, because another revocation has just made it. If it is suspect too, revoke it with --ring %s --version %d",
+	for newest > 1 && state.isRecent(newest) && o.isSuccessor(ctx, ring, newest) {
+		state.notes.add("ring %s: version %d is kept, because another revocation just created it. If it is also suspect, revoke it with --ring %s --version %d",
 			ring, newest, ring, newest)
 		newest--
 	}
 	return newest
 }
 
-func (state *ringState) isJustAdded(version int) bool {
+func (state *ringState) isRecent(version int) bool {
 	v := state.Listed(version)
-	return v != nil && !v.Algorithm.Symmetric() && state.Now.Sub(v.CreatedAt) < justAdded
+	return v != nil && !v.Algorithm.Symmetric() && state.Now.Sub(v.CreatedAt) < successorGrace
 }
 
-// planningTime is the time within which runs that began together have made their plans.
+// planningTime is how long concurrently started runs may take to plan.
 const planningTime = 2 * time.Second
 
-// A run that plans after another has added an HS256 version must take that version for suspect. So a revocation of all
-// versions leaves the others the time to plan before it changes such a ring.
+// awaitOtherPlans gives concurrent runs time to plan before all versions of an HS256 ring are
+// revoked. A run that planned later would have to treat the successor as suspect.
 func (o *Operator) awaitOtherPlans(ctx context.Context, p *RevocationPlan) {
 	isSymmetric := func(r RingRevocation) bool { return r.state.Config.Algorithm.Symmetric() }
-	if p.asked.meansLatest() && slices.ContainsFunc(p.Rings, isSymmetric) {
-		o.cfg.Pause(ctx, planningTime) // if ctx has ended, the next request says so
+	if p.requested.allVersions() && slices.ContainsFunc(p.Rings, isSymmetric) {
+		o.cfg.Pause(ctx, planningTime) // if ctx is done, the next request fails
 	}
 }

@@ -11,66 +11,63 @@ import (
 	"signet/vaultkeys"
 )
 
-// Suspects says which keys a revocation is for: a version of a ring, a kid, or all
-// versions.
+// Suspects selects the keys to revoke: one version of a ring, specific kids, or all versions.
 type Suspects struct {
-	// Ring and Version name one version. Ring may be empty if there is only one ring.
+	// Ring and Version select one version. Ring may be empty if there is only one.
 	Ring    string
 	Version int
-	KIDs    []string // name keys, whatever rings have them
-	// All means every version that exists, of the ring or of all rings, except those that another revocation has
-	// just added. Together with Version it means every version up to that one.
+	KIDs    []string // in any ring
+	// All selects every version of Ring, or of all rings, except another revocation's recent
+	// successors. With Version, it selects every version up to that one.
 	All bool
-	// Rotate demands that a new version signs next, even if the ring has a version that is ready to sign
-	// and not suspect. A version is new if its number is higher than Above. If Above is 0, the number must
-	// be higher than that of the latest version.
+	// Rotate requires a new signing version, even if an existing one is usable. A version is
+	// new if it exceeds Above, which defaults to the latest version.
 	Rotate bool
-	// Above is for a second run of a command with Rotate. It is the latest version that the ring had
-	// before the first run. So the second run signs with the version that the first run added,
-	// instead of adding another.
+	// Above is the latest version before an earlier run with Rotate. It makes a rerun accept the
+	// version that the earlier run added.
 	Above int
-	// Force bars a kid even if Vault refuses to add a version in its place. Then no version of the ring may sign.
+	// Force revokes a kid even if Vault rejects the rotation, leaving the ring unable to sign.
 	Force bool
 }
 
-// meansLatest reports whether the suspects are all versions, without a number that limits them.
-func (s Suspects) meansLatest() bool { return s.All && s.Version == 0 }
+// allVersions reports whether s selects all versions, without an upper bound.
+func (s Suspects) allVersions() bool { return s.All && s.Version == 0 }
 
-func (s Suspects) check() error {
-	isAboveWithoutRotate := s.Above != 0 && !s.Rotate
+func (s Suspects) validate() error {
+	aboveWithoutRotate := s.Above != 0 && !s.Rotate
 	switch {
 	case s.Version < 0:
 		return fmt.Errorf("%w: version %d", ErrInvalidArgument, s.Version)
-	case s.Above < 0 || isAboveWithoutRotate:
-		return fmt.Errorf("%w: --above is a version, and for --rotate", ErrInvalidArgument)
+	case s.Above < 0 || aboveWithoutRotate:
+		return fmt.Errorf("%w: --above requires --rotate and a positive version", ErrInvalidArgument)
 	case s.Above > 0 && s.All && s.Ring == "":
-		return fmt.Errorf("%w: --above is of one ring, name it", ErrInvalidArgument)
+		return fmt.Errorf("%w: --above requires --ring", ErrInvalidArgument)
 	case len(s.KIDs) > 0 && (s.All || s.Ring != "" || s.Version != 0):
-		return fmt.Errorf("%w: --kid stands alone", ErrInvalidArgument)
+		return fmt.Errorf("%w: --kid cannot be combined with --ring, --version or --all", ErrInvalidArgument)
 	case len(s.KIDs) == 0 && !s.All && s.Version == 0:
-		return fmt.Errorf("%w: say what: --kid KID, or --ring RING --version N, or --all", ErrInvalidArgument)
+		return fmt.Errorf("%w: specify --kid KID, --ring RING --version N, or --all", ErrInvalidArgument)
 	}
 	for _, kid := range s.KIDs {
-		if !signer.IsKID(kid) { // no kid ever leaves the revoked list, so a typing error must not get there
-			return fmt.Errorf("%w: %q is no kid of Signet's, which has 43 characters of base64url, the last one of AEIMQUYcgkosw048; to revoke a key of keys.former, remove it from that file and restart the replicas", ErrInvalidArgument, kid)
+		if !signer.IsKID(kid) { // revocation is permanent, so keep typos off the list
+			return fmt.Errorf("%w: %q is not a Signet kid (43 base64url characters, ending in one of AEIMQUYcgkosw048); to revoke a key in keys.former, remove it from that file and restart the replicas", ErrInvalidArgument, kid)
 		}
 	}
 	return nil
 }
 
-// findSuspects begins the plan of each ring that has suspect versions: it sets SuspectVersions and UpTo.
+// findSuspects returns a RingRevocation, with SuspectVersions and UpTo set, for each ring that
+// has suspect versions. A kid that no ring has is not an error.
 //
-// A revocation is urgent. So if some rings cannot be read, findSuspects returns the suspect versions of the
-// other rings, together with an error that joins the reasons. The result is empty without an error if the
-// operator named a kid that no ring has.
+// Revocation is urgent, so if some rings are unreadable it returns the others along with the
+// joined errors.
 func (o *Operator) findSuspects(ctx context.Context, s Suspects) ([]RingRevocation, error) {
-	if err := s.check(); err != nil {
+	if err := s.validate(); err != nil {
 		return nil, err
 	}
-	states := map[string]*ringState{} // by the ring's name; nil = the ring could not be read
+	states := map[string]*ringState{} // by name; nil for an unreadable ring
 	var readErr error
-	namesOneRing := len(s.KIDs) == 0 && (s.Ring != "" || s.Version != 0) // a kid may be in any ring
-	if namesOneRing {
+	singleRing := len(s.KIDs) == 0 && (s.Ring != "" || s.Version != 0) // a kid may be in any ring
+	if singleRing {
 		ring, err := o.ring(s.Ring)
 		if err != nil {
 			return nil, err
@@ -92,7 +89,7 @@ func (o *Operator) findSuspects(ctx context.Context, s Suspects) ([]RingRevocati
 		found = append(found, ring)
 	}
 	for i := range found {
-		readErr = errors.Join(readErr, o.dropUnprovenKIDs(ctx, &found[i], states, s))
+		readErr = errors.Join(readErr, o.dropUnverifiedKIDs(ctx, &found[i], states, s))
 		if len(s.KIDs) > 0 {
 			found[i].UpTo = highest(found[i].SuspectVersions)
 		}
@@ -101,7 +98,8 @@ func (o *Operator) findSuspects(ctx context.Context, s Suspects) ([]RingRevocati
 	return slices.DeleteFunc(found, hasNoSuspect), readErr
 }
 
-// If the operator named kids, UpTo stays 0: it depends on which of them are proven.
+// findInRing returns the suspect versions of one ring. If s lists kids, UpTo stays 0, because it
+// depends on which of them are verified.
 func (o *Operator) findInRing(ctx context.Context, state *ringState, s Suspects) (RingRevocation, error) {
 	ring := RingRevocation{Ring: state.Config.Name, UpTo: s.Version, state: state}
 	switch {
@@ -110,11 +108,11 @@ func (o *Operator) findInRing(ctx context.Context, state *ringState, s Suspects)
 			ring.SuspectVersions = append(ring.SuspectVersions, state.byKID(kid)...)
 		}
 	case s.Version > state.Key.Latest:
-		return ring, fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrInvalidArgument, ring.Ring, s.Version, state.Key.Latest)
+		return ring, fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, ring.Ring, s.Version, state.Key.Latest)
 	case s.Above > state.Key.Latest:
-		return ring, fmt.Errorf("%w: ring %q has no version %d, its latest is %d", ErrInvalidArgument, ring.Ring, s.Above, state.Key.Latest)
+		return ring, fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, ring.Ring, s.Above, state.Key.Latest)
 	case s.All:
-		if s.meansLatest() {
+		if s.allVersions() {
 			ring.UpTo = o.newestSuspect(ctx, state)
 		}
 		ring.SuspectVersions = state.below(ring.UpTo + 1)
@@ -124,26 +122,26 @@ func (o *Operator) findInRing(ctx context.Context, state *ringState, s Suspects)
 	return ring, nil
 }
 
-// If Vault does not list the version any more, the kid comes from the replicas' notes or from an earlier
-// revocation. If these two differ, Vault has used the number for two keys, one after the other. byNumber then
-// returns both, because both are suspect.
+// byNumber returns the keys with the given version number. For an unlisted version, the kid
+// comes from the replicas' records or an earlier revocation. If they differ, Vault reused the
+// number, and both keys are suspect.
 func (state *ringState) byNumber(number int) []vaultkeys.KeyVersion {
 	if listed := state.Listed(number); listed != nil {
 		return []vaultkeys.KeyVersion{*listed}
 	}
-	noted := unlistedVersion(state, number, state.notedKIDs()[number], vaultkeys.FromRecord)
+	recorded := unlistedVersion(state, number, state.recordedKIDs()[number], vaultkeys.FromRecord)
 	var out []vaultkeys.KeyVersion
-	if noted.KID != "" {
-		out = append(out, noted)
+	if recorded.KID != "" {
+		out = append(out, recorded)
 	}
 	for _, kid := range slices.Sorted(maps.Keys(state.revoked.redis)) {
 		revocation := state.revoked.redis[kid]
-		if revocation.Ring == state.Config.Name && revocation.Version == number && kid != noted.KID {
+		if revocation.Ring == state.Config.Name && revocation.Version == number && kid != recorded.KID {
 			out = append(out, unlistedVersion(state, number, kid, vaultkeys.FromRevocation))
 		}
 	}
 	if len(out) == 0 {
-		return []vaultkeys.KeyVersion{noted} // without a kid, because nobody knows it
+		return []vaultkeys.KeyVersion{recorded} // with an empty kid
 	}
 	return out
 }
@@ -152,8 +150,8 @@ func unlistedVersion(state *ringState, number int, kid string, source vaultkeys.
 	return vaultkeys.KeyVersion{Key: signer.Key{Ring: state.Config.Name, Version: number, KID: kid}, KIDFrom: source}
 }
 
-// If Vault lists no version with the kid, it may belong to a retired version. So byKID also looks for it in
-// the earlier revocations and the replicas' notes.
+// byKID returns the versions with kid. If none is listed, it looks for a retired version in
+// earlier revocations and the replicas' records.
 func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	var out []vaultkeys.KeyVersion
 	for _, v := range state.ListedVersions {
@@ -167,31 +165,31 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	if r, ok := state.revoked.redis[kid]; ok && r.Ring == state.Config.Name && state.Key.IsRetired(r.Version) {
 		return []vaultkeys.KeyVersion{unlistedVersion(state, r.Version, kid, vaultkeys.FromRevocation)}
 	}
-	for n, noted := range state.notedKIDs() {
-		if noted == kid && state.Key.IsRetired(n) {
+	for n, recorded := range state.recordedKIDs() {
+		if recorded == kid && state.Key.IsRetired(n) {
 			return []vaultkeys.KeyVersion{unlistedVersion(state, n, kid, vaultkeys.FromRecord)}
 		}
 	}
 	return nil
 }
 
-// dropUnprovenKIDs removes kids that come only from Redis and may belong to another key. Whoever can
-// write to Redis could put the kid of a good key there, and a kid is never removed from the revoked
-// list. So a kid is dropped if another version has it too, or if a ring that could have it cannot
-// be read. The version then stays suspect without a kid. But if the operator named kids, nothing else
-// makes the version suspect, and dropUnprovenKIDs removes the version as well.
-func (o *Operator) dropUnprovenKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, s Suspects) error {
+// dropUnverifiedKIDs removes kids that come only from Redis and could belong to another key:
+// another version has the same kid, or a ring is unreadable. An attacker with write access to
+// Redis could otherwise get a good key permanently revoked.
+//
+// The version stays suspect without its kid, unless it was selected only by that kid.
+func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, s Suspects) error {
 	var errs []error
 	var kept []vaultkeys.KeyVersion
 	for _, v := range ring.SuspectVersions {
 		if v.KIDFrom == vaultkeys.FromRecord && v.KID != "" {
-			err := o.readRemaining(ctx, states) // to compare the kid with those of all rings
+			err := o.readRemaining(ctx, states) // to compare against all rings
 			errs = append(errs, err)
 		}
-		needsProof := v.KIDFrom != vaultkeys.FromVault && v.KID != ""
-		if needsProof && !ring.state.provesKID(&v, states, s) {
+		fromRedis := v.KIDFrom != vaultkeys.FromVault && v.KID != ""
+		if fromRedis && !ring.state.verifyKID(&v, states, s) {
 			if len(s.KIDs) > 0 {
-				continue // only this kid made the version suspect
+				continue // selected only by this kid
 			}
 			v.KID = ""
 		}
@@ -224,20 +222,20 @@ func (o *Operator) readRemaining(ctx context.Context, states map[string]*ringSta
 
 func (s *Suspects) covers(ring string, version int) bool {
 	isRing := s.Ring == "" || s.Ring == ring
-	isUpTo := s.Version == 0 || version <= s.Version
-	return s.All && isRing && isUpTo
+	inRange := s.Version == 0 || version <= s.Version
+	return s.All && isRing && inRange
 }
 
-// provesKID reports whether a kid that comes only from Redis may be revoked, because no other key can have
-// it.
-func (state *ringState) provesKID(v *vaultkeys.KeyVersion, states map[string]*ringState, asked Suspects) bool {
+// verifyKID reports whether a kid known only from Redis is safe to revoke, because no other key
+// can have it.
+func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states map[string]*ringState, requested Suspects) bool {
 	ring := state.Config.Name
 	if v.KIDFrom == vaultkeys.FromRevocation {
-		states = nil // the kid is on the revoked list already, so it is not compared with other keys
+		states = nil // already revoked, so there is nothing to protect
 	}
 	for name, compared := range states {
 		if compared == nil {
-			state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault, and could be of ring %s, which cannot be read: it is not acted on",
+			state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault, and could belong to the unreadable ring %s, so it is not revoked",
 				ring, v.KID, v.Version, v.KIDFrom, name)
 			return false
 		}
@@ -245,14 +243,14 @@ func (state *ringState) provesKID(v *vaultkeys.KeyVersion, states map[string]*ri
 			if other.KID != v.KID {
 				continue
 			}
-			isSameVersion := name == ring && other.Version == v.Version
-			// Two suspect versions may have the same forged note. Then their kid kills no good key.
-			isSuspectToo := other.KIDFrom == vaultkeys.FromRecord && asked.covers(name, other.Version)
-			if isSameVersion || isSuspectToo {
+			sameVersion := name == ring && other.Version == v.Version
+			// If two suspect versions share a forged record, revoking the kid harms no good key.
+			alsoSuspect := other.KIDFrom == vaultkeys.FromRecord && requested.covers(name, other.Version)
+			if sameVersion || alsoSuspect {
 				continue
 			}
-			state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault, and is also that of version %d of ring %s: REFUSED, for it may have been written there to kill that one; "+
-				"if the kid is compromised, name it with --kid", ring, v.KID, v.Version, v.KIDFrom, other.Version, name)
+			state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault, and also belongs to version %d of ring %s: NOT REVOKED, because it may have been planted to revoke that key; "+
+				"if the kid is compromised, revoke it with --kid", ring, v.KID, v.Version, v.KIDFrom, other.Version, name)
 			return false
 		}
 	}

@@ -14,44 +14,43 @@ import (
 
 const role = "auth/approle/role/signet-issuer"
 
-// vaultTime is the time of the fake's clock, which stands still.
+// vaultTime is the fake's fixed clock.
 var vaultTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// storedID is a secret id without the secret, as the fake stores it and answers lookups.
+// storedID is a SecretID as returned by a lookup.
 type storedID struct {
 	Accessor string            `json:"secret_id_accessor"`
-	Made     time.Time         `json:"creation_time"`
-	Ends     time.Time         `json:"expiration_time"`
-	Notes    map[string]string `json:"metadata"`
+	Created  time.Time         `json:"creation_time"`
+	Expires  time.Time         `json:"expiration_time"`
+	Metadata map[string]string `json:"metadata"`
 }
 
 type token struct {
-	Path  string            `json:"path"`
-	Notes map[string]string `json:"meta"`
+	Path     string            `json:"path"`
+	Metadata map[string]string `json:"meta"`
 }
 
-// fake is a Vault that knows only the secret ids of one AppRole, and tokens.
+// fake is a Vault with tokens and the SecretIDs of one AppRole.
 type fake struct {
-	ttl      int64               // secret_id_ttl of the role, in seconds; 0 = secret ids do not expire
-	maxLease int64               // the longest lease of the auth method, in seconds
-	ids      map[string]storedID // the secret ids that exist, by secret
-	made     int                 // the number of secret ids that were ever created; names the next one
+	ttl      int64               // the role's secret_id_ttl in seconds; zero disables expiry
+	maxLease int64               // the auth method's maximum lease in seconds
+	ids      map[string]storedID // by secret
+	created  int                 // number of SecretIDs ever created
 	tokens   map[string]token    // by accessor
-	denied   string              // a path that the policy denies; "" = none
+	denied   string              // a path that the policy denies, if any
 }
 
-// newFake returns a fake without secret ids. It has the operator's own token, which is no login of the
-// AppRole. The longest lease is longer than any TTL.
+// newFake returns a fake with only the operator's token and an effectively unlimited lease.
 func newFake() *fake {
 	return &fake{maxLease: 1 << 40, ids: map[string]storedID{}, tokens: map[string]token{"root": {Path: "auth/token/root"}}}
 }
 
-// login creates a token as `POST auth/approle/login` does, and returns the token's accessor.
+// login simulates POST auth/approle/login and returns the new token's accessor.
 func (f *fake) login(secret string) (accessor string) {
-	notes := map[string]string{"role_name": "signet-issuer"}
-	maps.Copy(notes, f.ids[secret].Notes)
+	metadata := map[string]string{"role_name": "signet-issuer"}
+	maps.Copy(metadata, f.ids[secret].Metadata)
 	accessor = fmt.Sprintf("token-%d", len(f.tokens))
-	f.tokens[accessor] = token{Path: "auth/approle/login", Notes: notes}
+	f.tokens[accessor] = token{Path: "auth/approle/login", Metadata: metadata}
 	return accessor
 }
 
@@ -74,8 +73,8 @@ func (f *fake) List(_ context.Context, path string) (all []string, err error) {
 		for accessor := range f.tokens {
 			all = append(all, accessor)
 		}
-		all = append(all, "ended")     // a token that expires before its lookup, so that the lookup fails
-		all = append(all, "left over") // an accessor that has outlived its token
+		all = append(all, "expired")  // expires before its lookup
+		all = append(all, "dangling") // has outlived its token
 	}
 	if all == nil {
 		return nil, vaultapi.ErrNotFound
@@ -93,7 +92,7 @@ func (f *fake) Write(_ context.Context, path string, in, out any) (meta vaultapi
 	}
 	switch strings.TrimPrefix(path, role) {
 	case "/secret-id":
-		return meta, f.make(body["metadata"], out)
+		return meta, f.create(body["metadata"], out)
 	case "/secret-id/lookup":
 		if id, ok := f.ids[body["secret_id"]]; ok {
 			return meta, recode(id, out)
@@ -108,7 +107,7 @@ func (f *fake) Write(_ context.Context, path string, in, out any) (meta vaultapi
 		if token, ok := f.tokens[body["accessor"]]; ok {
 			return meta, recode(token, out)
 		}
-		if body["accessor"] == "left over" {
+		if body["accessor"] == "dangling" {
 			return meta, vaultapi.ErrPermissionDenied
 		}
 		return meta, &vaultapi.Error{Status: http.StatusForbidden, Messages: []string{"invalid accessor"}}
@@ -119,7 +118,7 @@ func (f *fake) Write(_ context.Context, path string, in, out any) (meta vaultapi
 	return meta, vaultapi.ErrNotMounted
 }
 
-// secretOf returns the secret of the secret id whose accessor a request names, or "".
+// secretOf returns the SecretID whose accessor is in body, or "".
 func (f *fake) secretOf(body map[string]string) string {
 	for secret, id := range f.ids {
 		if id.Accessor == body["secret_id_accessor"] {
@@ -129,32 +128,32 @@ func (f *fake) secretOf(body map[string]string) string {
 	return ""
 }
 
-// make creates a secret id. Like Vault, it shortens the role's TTL to the longest lease, and refuses
-// notes without a value.
-func (f *fake) make(metadata string, out any) error {
-	f.made++
+// create creates a SecretID. Like Vault, it caps the TTL at the maximum lease and rejects
+// empty metadata values.
+func (f *fake) create(metadata string, out any) error {
+	f.created++
 	id := storedID{
-		Accessor: fmt.Sprintf("accessor-%d", f.made),
-		Made:     vaultTime.Add(time.Duration(f.made) * time.Second), // a second apart, because List sorts by this time
+		Accessor: fmt.Sprintf("accessor-%d", f.created),
+		Created:  vaultTime.Add(time.Duration(f.created) * time.Second), // distinct, because List sorts by it
 	}
 	ttl := min(f.ttl, f.maxLease)
 	if ttl > 0 {
-		id.Ends = vaultTime.Add(time.Duration(ttl) * time.Second)
+		id.Expires = vaultTime.Add(time.Duration(ttl) * time.Second)
 	}
-	if err := json.Unmarshal([]byte(metadata), &id.Notes); err != nil {
+	if err := json.Unmarshal([]byte(metadata), &id.Metadata); err != nil {
 		return err
 	}
-	for name, note := range id.Notes {
-		if note == "" {
+	for name, value := range id.Metadata {
+		if value == "" {
 			return &vaultapi.Error{Status: http.StatusBadRequest, Messages: []string{"failed to parse metadata: invalid value for key " + name}}
 		}
 	}
-	secret := fmt.Sprintf("secret-%d", f.made)
+	secret := fmt.Sprintf("secret-%d", f.created)
 	f.ids[secret] = id
 	return recode(map[string]any{"secret_id": secret, "secret_id_accessor": id.Accessor, "secret_id_ttl": ttl}, out)
 }
 
-// recode copies a value into another one by way of JSON, as between a client and Vault.
+// recode copies in to out through JSON.
 func recode(in, out any) error {
 	text, err := json.Marshal(in)
 	if err != nil {

@@ -1,10 +1,8 @@
-// Package secretid manages the secret ids with which hosts log in to Signet's AppRoles. It
-// creates a secret id for a host, lists the secret ids with the names of their hosts, and
-// destroys a secret id. It also lists the logins that used a secret id, and revokes them.
+// Package secretid creates, lists and destroys the SecretIDs of Signet's AppRoles, and
+// finds and revokes the tokens obtained with them. It requires an operator's token.
 //
-// The package works with an operator's token. Vault shows a secret id only once, when the
-// secret id is created. Later requests name the secret id by its accessor, which is not secret
-// (https://developer.hashicorp.com/vault/api-docs/auth/approle).
+// Vault reveals a SecretID only on creation. Later requests identify it by its accessor,
+// which is not secret (https://developer.hashicorp.com/vault/api-docs/auth/approle).
 package secretid
 
 import (
@@ -22,24 +20,23 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Secret is a new secret id. Write ID to the host's file and nowhere else.
+// A Secret is a newly created SecretID. ID must be written only to the host's file.
 type Secret struct {
 	ID       string `json:"secret_id"`
 	Accessor string `json:"secret_id_accessor"`
-	TTL      int64  `json:"secret_id_ttl"` // in seconds; 0 = the secret id does not expire
+	TTL      int64  `json:"secret_id_ttl"` // seconds; zero if it never expires
 }
 
-// The notes are the metadata that Vault stores with a secret id. When a host logs in with the
-// secret id, Vault copies the notes to the new token. Vault stores nothing else in the token that
-// tells which secret id was used, so each secret id gets different notes (see [Login.Used]).
+// SecretID metadata keys. Vault copies the metadata to each token at login and keeps no
+// other link to the SecretID, so the metadata must be unique (see [Login.Used]).
 const (
-	hostNote   = "host"           // the name of the host
-	issuerNote = "issuer"         // the deployment's issuer URL
-	madeNote   = "secret_id_made" // the creation time, which tells apart the secret ids of one host
-	// endsNote is the time at which the secret id expires. Vault also stores that time itself, but its answer to
-	// a login has only the notes. The host's Signet reads the time there, to warn before the secret id expires.
-	endsNote = vaultapi.SecretIDExpiryKey
-	roleNote = "role_name" // the AppRole's name; Vault adds this note to tokens, not to secret ids
+	hostKey    = "host"
+	issuerKey  = "issuer"
+	createdKey = "secret_id_made" // distinguishes the SecretIDs of one host
+	// expiryKey lets a replica warn before its SecretID expires. Vault tracks the expiry
+	// too, but a login response includes only the metadata.
+	expiryKey = vaultapi.SecretIDExpiryKey
+	roleKey   = "role_name" // added by Vault to tokens, not to SecretIDs
 )
 
 // maxValueLen is the longest metadata value that Vault's identity store accepts. A longer
@@ -58,15 +55,15 @@ func Create(ctx context.Context, vault transit.ReadWriter, role string, owner Ow
 	var settings struct {
 		TTL int64 `json:"secret_id_ttl"`
 	}
-	answer, err := vault.Read(ctx, role, &settings)
+	meta, err := vault.Read(ctx, role, &settings)
 	if err != nil {
 		return Secret{}, err
 	}
-	vaultTime := answer.Date
+	vaultTime := meta.Date
 	if vaultTime.IsZero() {
 		vaultTime = time.Now()
 	}
-	first, err := create(ctx, vault, role, notes(owner, vaultTime, settings.TTL))
+	first, err := create(ctx, vault, role, newMetadata(owner, vaultTime, settings.TTL))
 	if err != nil {
 		return first, err
 	}
@@ -74,46 +71,44 @@ func Create(ctx context.Context, vault transit.ReadWriter, role string, owner Ow
 		return first, nil
 	}
 
-	// The role's secret_id_ttl is longer than the longest lease of the auth method, so Vault has
-	// shortened it. Only the answer to create says so. The notes of the first secret id therefore
-	// have a wrong expiry time, and a second secret id replaces the first one. If this token may not
-	// destroy the first secret id, that does no harm, because nobody has got it.
+	// Vault capped the role's secret_id_ttl at the auth method's maximum lease, which only
+	// the response reveals. The recorded expiry is therefore wrong, so replace the SecretID.
+	// Failing to destroy the first one is harmless, because it was never handed out.
 	_ = Destroy(ctx, vault, role, first.Accessor)
-	return create(ctx, vault, role, notes(owner, vaultTime, first.TTL))
+	return create(ctx, vault, role, newMetadata(owner, vaultTime, first.TTL))
 }
 
-// notes returns the notes for a secret id that expires ttl seconds after vaultTime, the time of Vault's
-// clock; ttl 0 = it does not expire. Notes without a value are left out, because Vault refuses them.
-func notes(owner Owner, vaultTime time.Time, ttl int64) map[string]string {
-	// The creation time is that of this host's clock, which has nanoseconds. Vault's answers have only
-	// whole seconds, so the notes of two secret ids that are created in one second could be equal.
-	all := map[string]string{madeNote: time.Now().UTC().Format(time.RFC3339Nano)}
+// newMetadata returns the metadata for a SecretID that expires ttl seconds after
+// vaultTime, or never if ttl is zero. It omits empty values, which Vault rejects.
+func newMetadata(owner Owner, vaultTime time.Time, ttl int64) map[string]string {
+	// Use the local clock for uniqueness: Vault's Date header has only whole seconds.
+	metadata := map[string]string{createdKey: time.Now().UTC().Format(time.RFC3339Nano)}
 	if owner.Host != "" {
-		all[hostNote] = owner.Host
+		metadata[hostKey] = owner.Host
 	}
 	if owner.Issuer != "" && len(owner.Issuer) <= maxValueLen {
-		all[issuerNote] = owner.Issuer
+		metadata[issuerKey] = owner.Issuer
 	}
 	if ttl > 0 {
-		ends := vaultTime.Add(time.Duration(ttl) * time.Second)
-		all[endsNote] = ends.UTC().Format(time.RFC3339)
+		expiry := vaultTime.Add(time.Duration(ttl) * time.Second)
+		metadata[expiryKey] = expiry.UTC().Format(time.RFC3339)
 	}
-	return all
+	return metadata
 }
 
-func create(ctx context.Context, vault transit.ReadWriter, role string, notes map[string]string) (made Secret, err error) {
-	text, _ := json.Marshal(notes) // it cannot fail for texts
-	if _, err := vault.Write(ctx, role+"/secret-id", map[string]string{"metadata": string(text)}, &made); err != nil {
-		return made, err
+func create(ctx context.Context, vault transit.ReadWriter, role string, metadata map[string]string) (secret Secret, err error) {
+	text, _ := json.Marshal(metadata) // cannot fail for strings
+	if _, err := vault.Write(ctx, role+"/secret-id", map[string]string{"metadata": string(text)}, &secret); err != nil {
+		return secret, err
 	}
-	if made.ID == "" {
-		return made, errors.New("vault's answer holds no secret id")
+	if secret.ID == "" {
+		return secret, errors.New("no SecretID in Vault's response")
 	}
-	return made, nil
+	return secret, nil
 }
 
-// Destroy destroys a secret id, so that nobody can log in with it. Tokens of earlier logins stay
-// valid: see [Login.Revoke].
+// Destroy destroys a SecretID. Tokens already obtained with it remain valid; see
+// [Login.Revoke].
 func Destroy(ctx context.Context, vault transit.ReadWriter, role, accessor string) error {
 	_, err := vault.Write(ctx, role+"/secret-id-accessor/destroy", map[string]string{"secret_id_accessor": accessor}, nil)
 	return err
@@ -122,26 +117,26 @@ func Destroy(ctx context.Context, vault transit.ReadWriter, role, accessor strin
 // Vault is an operator's connection to Vault. *vaultapi.Conn implements it.
 type Vault interface {
 	transit.ReadWriter
-	// List returns the names below a path, or vaultapi.ErrNotFound if there are none.
+	// List returns the keys under path, or vaultapi.ErrNotFound if there are none.
 	List(ctx context.Context, path string) ([]string, error)
 }
 
-// Info is what Vault tells about an existing secret id: all but the secret, which only [Secret] has.
+// Info describes an existing SecretID, without its secret value.
 type Info struct {
 	Accessor string            `json:"secret_id_accessor"`
 	Created  time.Time         `json:"creation_time"`
-	Expires  time.Time         `json:"expiration_time"` // zero = never
+	Expires  time.Time         `json:"expiration_time"` // zero if it never expires
 	Metadata map[string]string `json:"metadata"`
 }
 
-// Host returns the name of the host for which the secret id was created. It returns "" if the notes do
-// not have the name. That is so for secret ids that were created with Vault's own command line.
-func (i *Info) Host() string { return i.Metadata[hostNote] }
+// Host returns the host that the SecretID was created for, or "" if none is recorded, as
+// for SecretIDs created with the Vault CLI.
+func (i *Info) Host() string { return i.Metadata[hostKey] }
 
 // Issuer returns the issuer URL recorded with the SecretID, or "" if there is none.
-func (i *Info) Issuer() string { return i.Metadata[issuerNote] }
+func (i *Info) Issuer() string { return i.Metadata[issuerKey] }
 
-// List returns the secret ids of a role, the oldest first.
+// List returns the SecretIDs of role, oldest first.
 func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 	accessors, err := vault.List(ctx, role+"/secret-id")
 	if isNotFound(err) {
@@ -154,7 +149,7 @@ func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 	for _, accessor := range accessors {
 		var info Info
 		_, err := vault.Write(ctx, role+"/secret-id-accessor/lookup", map[string]string{"secret_id_accessor": accessor}, &info)
-		if isNotFound(err) { // the secret id has expired since Vault listed it
+		if isNotFound(err) { // expired since the listing
 			continue
 		}
 		if err != nil {
@@ -166,7 +161,7 @@ func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 	return all, nil
 }
 
-// AccessorOf returns the accessor of a secret id, or "" if Vault does not know the secret id.
+// AccessorOf returns the accessor of a SecretID, or "" if Vault does not know it.
 func AccessorOf(ctx context.Context, vault transit.ReadWriter, role, secret string) (string, error) {
 	var info Info
 	_, err := vault.Write(ctx, role+"/secret-id/lookup", map[string]string{"secret_id": secret}, &info)
@@ -176,9 +171,8 @@ func AccessorOf(ctx context.Context, vault transit.ReadWriter, role, secret stri
 	return info.Accessor, err
 }
 
-// isNotFound reports whether an error means that Vault has nothing at a path. Vault's answer is then a
-// 404, or a 204 without content. If the whole auth method is missing (ErrNotMounted), the path is wrong,
-// and isNotFound returns false, so that the caller reports the error.
+// isNotFound reports whether err is a 404 or an empty 204. It excludes a missing auth
+// method (ErrNotMounted), which indicates a wrong path that the caller should report.
 func isNotFound(err error) bool {
 	if errors.Is(err, vaultapi.ErrNotMounted) {
 		return false
@@ -186,26 +180,25 @@ func isNotFound(err error) bool {
 	if errors.Is(err, vaultapi.ErrNotFound) {
 		return true
 	}
-	answer, ok := errors.AsType[*vaultapi.Error](err)
-	return ok && answer.Status == http.StatusNoContent
+	apiErr, ok := errors.AsType[*vaultapi.Error](err)
+	return ok && apiErr.Status == http.StatusNoContent
 }
 
-// Login is a login to Vault with an AppRole. It lasts as long as the token that Vault gave for it.
+// A Login is a Vault token obtained through an AppRole.
 type Login struct {
-	Accessor string            // the accessor of the token
-	notes    map[string]string // the notes of the secret id that was used
+	Accessor string
+	metadata map[string]string // copied from the SecretID
 }
 
-// Used reports whether the login used the given secret id. It compares the notes, which are different for
-// each secret id that [Create] has created. Secret ids that were created with Vault's own command line have no
-// notes. So if a login used one of these, Used returns true for all of these.
-func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.notes, secretID.Metadata) }
+// Used reports whether l was obtained with secretID, by comparing metadata. The metadata
+// of a SecretID from [Create] is unique. SecretIDs created with the Vault CLI have none, so
+// a login with one of them matches all of them.
+func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secretID.Metadata) }
 
-// Logins returns the logins with an AppRole. Vault has no list of them, so Logins looks up every token in
-// Vault. Before each token it calls progress with the number of tokens looked up so far, and the number of
-// all tokens.
+// Logins returns the current logins of role. Vault does not index them, so Logins looks up
+// every token in Vault, calling progress before each lookup.
 func Logins(ctx context.Context, vault Vault, role string, progress func(done, all int)) ([]Login, error) {
-	method, roleName, _ := strings.Cut(role, "/role/") // such as auth/approle and signet-issuer
+	method, roleName, _ := strings.Cut(role, "/role/") // e.g. auth/approle and signet-issuer
 	accessors, err := vault.List(ctx, "auth/token/accessors")
 	if err != nil {
 		return nil, err
@@ -214,24 +207,24 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, a
 	for i, accessor := range accessors {
 		progress(i, len(accessors))
 		var token struct {
-			Path  string            `json:"path"`
-			Notes map[string]string `json:"meta"`
+			Path     string            `json:"path"`
+			Metadata map[string]string `json:"meta"`
 		}
 		_, err := vault.Write(ctx, lookupPath, map[string]string{"accessor": accessor}, &token)
-		if isEndedToken(err) {
+		if isInvalidToken(err) {
 			continue
 		}
-		// A login that was broken off may leave an accessor without a token, until auth/token/tidy. Vault answers "permission
-		// denied" for that accessor, as if the caller lacked the right (handleUpdateLookupAccessor in vault/token_store.go).
-		if errors.Is(err, vaultapi.ErrPermissionDenied) && mayLookUp(ctx, vault) {
+		// An aborted login can leave a dangling accessor until auth/token/tidy runs. Vault
+		// reports it as "permission denied" (handleUpdateLookupAccessor in vault/token_store.go).
+		if errors.Is(err, vaultapi.ErrPermissionDenied) && canLookUp(ctx, vault) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		if token.Path == method+"/login" && token.Notes[roleNote] == roleName {
-			delete(token.Notes, roleNote) // the secret id does not have this note, and Used compares the rest
-			logins = append(logins, Login{Accessor: accessor, notes: token.Notes})
+		if token.Path == method+"/login" && token.Metadata[roleKey] == roleName {
+			delete(token.Metadata, roleKey) // Used compares the remaining keys
+			logins = append(logins, Login{Accessor: accessor, metadata: token.Metadata})
 		}
 	}
 	return logins, nil
@@ -239,27 +232,28 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, a
 
 const lookupPath = "auth/token/lookup-accessor"
 
-// mayLookUp reports whether the caller may look up tokens. Only then does Vault say that a made-up accessor is invalid.
-func mayLookUp(ctx context.Context, vault Vault) bool {
+// canLookUp reports whether the caller may look up tokens. Only then does Vault report a
+// bogus accessor as invalid.
+func canLookUp(ctx context.Context, vault Vault) bool {
 	_, err := vault.Write(ctx, lookupPath, map[string]string{"accessor": "none"}, nil)
-	return isEndedToken(err)
+	return isInvalidToken(err)
 }
 
-// Revoke ends a login at once, by revoking its token. If the host's secret id is still valid, the host logs
-// in again. To lock a host out, destroy its secret id first.
+// Revoke revokes the login's token. A host with a valid SecretID logs in again, so destroy
+// the SecretID first to lock the host out.
 func (l *Login) Revoke(ctx context.Context, vault transit.ReadWriter) error {
 	_, err := vault.Write(ctx, "auth/token/revoke-accessor", map[string]string{"accessor": l.Accessor}, nil)
-	if isEndedToken(err) {
+	if isInvalidToken(err) {
 		return nil
 	}
 	return err
 }
 
-// isEndedToken reports whether an error means that a token has expired or was revoked since Vault listed
-// it. The texts are those of vault/token_store.go in Vault 1.21.
-func isEndedToken(err error) bool {
-	answer, ok := errors.AsType[*vaultapi.Error](err)
-	return ok && slices.ContainsFunc(answer.Messages, func(m string) bool {
+// isInvalidToken reports whether err indicates an expired or revoked token. The strings
+// come from vault/token_store.go in Vault 1.21.
+func isInvalidToken(err error) bool {
+	apiErr, ok := errors.AsType[*vaultapi.Error](err)
+	return ok && slices.ContainsFunc(apiErr.Messages, func(m string) bool {
 		return strings.Contains(m, "invalid accessor") || strings.Contains(m, "bad token") || strings.Contains(m, "token not found")
 	})
 }

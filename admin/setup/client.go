@@ -7,8 +7,8 @@ import (
 	"signet/clients"
 )
 
-// FirstClient returns the entry of a client that gets tokens for an audience and may introspect
-// them. The entry has no secret yet.
+// FirstClient returns an entry, without a secret, for a client that can obtain and
+// introspect tokens for audience.
 func FirstClient(id, audience string) clients.Entry {
 	return clients.Entry{
 		ID:         id,
@@ -18,8 +18,8 @@ func FirstClient(id, audience string) clients.Entry {
 	}
 }
 
-// WriteClients writes a clients file with one client. It makes a secret for the client and returns
-// it. The file has only the hash of the secret.
+// WriteClients writes a clients file containing client, and returns the secret that it
+// generated for the client. Only the secret's hash is stored.
 func WriteClients(file string, client clients.Entry) (secret string, err error) {
 	secret, hash := clients.NewSecret()
 	client.Secrets = []string{hash}
@@ -27,9 +27,9 @@ func WriteClients(file string, client clients.Entry) (secret string, err error) 
 	if err != nil {
 		return "", err
 	}
-	text := "# Who may ask for what: docs/configuration.md. `signet client new` makes more entries.\nclients:\n" + entry
+	text := "# OAuth clients and their permissions; see docs/configuration.md. Add more with `signet client new`.\nclients:\n" + entry
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		return "", fmt.Errorf("writing the clients: %w", err)
+		return "", fmt.Errorf("writing the clients file: %w", err)
 	}
 	return secret, nil
 }

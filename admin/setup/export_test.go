@@ -1,4 +1,4 @@
 package setup
 
-// FreeAddress is for tests, which cannot take the usual ports of the machine.
+// FreeAddress is exported for tests, which cannot occupy the default ports.
 var FreeAddress = freeAddress

@@ -13,12 +13,11 @@ import (
 
 const configurationFile = "signet.yaml"
 
-// Files maps the names of files, relative to a directory, to their contents.
+// Files maps relative file names to their contents.
 type Files map[string][]byte
 
-// Write writes the files into dir, so that only their owner can read them. It writes signet.yaml
-// last: if a full disk ends `signet init` before that, the next run finds no signet.yaml, and
-// writes all files again.
+// Write writes the files to dir, readable only by their owner. signet.yaml comes last, so
+// that after a failure such as a full disk the next run writes all files again.
 func (f Files) Write(dir string) error {
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if name == configurationFile {
@@ -45,14 +44,14 @@ func (f Files) writeOne(dir, name string) error {
 	})
 }
 
-// WriteArchive writes the files as a tar archive, in which they belong to the user of this process. It first writes
-// them into a temporary directory, because the archive takes the owner of each file from the disk.
+// WriteArchive writes the files as a tar archive owned by the current user. It stages them
+// in a temporary directory, because tar takes ownership from the file system.
 func (f Files) WriteArchive(out io.Writer) error {
 	dir, err := os.MkdirTemp("", "signet")
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // only this user can read what is left of it
+	defer os.RemoveAll(dir) //nolint:errcheck // any leftovers are private to this user
 	if err := f.Write(dir); err != nil {
 		return err
 	}

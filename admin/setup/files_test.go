@@ -12,7 +12,6 @@ import (
 	"signet/admin/setup"
 )
 
-// TestWriteArchive unpacks an archive. It must have the files, readable only by the user of this process.
 func TestWriteArchive(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{"signet.yaml": "name: shop\n", "credentials/secret_id": "s\n"}
@@ -34,7 +33,7 @@ func TestWriteArchive(t *testing.T) {
 			t.Fatal(err)
 		}
 		if header.Uid != os.Getuid() || header.Mode&0o077 != 0 {
-			t.Errorf("%s belongs to the user %d, and has the mode %o", header.Name, header.Uid, header.Mode)
+			t.Errorf("%s: got UID %d and mode %o, want a private file owned by the current user", header.Name, header.Uid, header.Mode)
 		}
 		if header.Typeflag != tar.TypeReg {
 			continue
@@ -46,6 +45,6 @@ func TestWriteArchive(t *testing.T) {
 		unpacked[header.Name] = string(content)
 	}
 	if !maps.Equal(unpacked, files) {
-		t.Errorf("the archive has %q, want %q", unpacked, files)
+		t.Errorf("got files %q, want %q", unpacked, files)
 	}
 }

@@ -12,25 +12,22 @@ import (
 	"signet/config"
 )
 
-// keeperSection matches the section keeper of signet.yaml: its first line, and the indented
-// lines after it with the comments and empty lines among them.
+// keeperSection matches the keeper section of signet.yaml, including the comments and blank
+// lines inside it.
 var keeperSection = regexp.MustCompile(`(?m)^keeper:.*(?:\n(?:(?:#.*)?\n)*[ \t]+\S.*)*\n?`)
 
-// WithoutKeeper returns the text of a signet.yaml without its section keeper, for a replica
-// that does not rotate keys.
+// WithoutKeeper removes the keeper section from a signet.yaml, for a replica that does not
+// rotate keys.
 func WithoutKeeper(text []byte) []byte { return keeperSection.ReplaceAll(text, nil) }
 
-// ForOtherHost returns the files that another host needs to run with the configuration cfg. It does
-// not return the secret id, because each host has its own.
+// ForOtherHost returns the files that another host needs to run cfg, except the SecretID,
+// which is per host. text is cfg's YAML, login is the other host's Vault auth, and keyFiles
+// are the key files referenced by the clients file.
 //
-// text is the YAML of cfg, login is the login to Vault that the other host uses, and keyFiles are
-// the key files that the clients file names.
-//
-// The other host has neither the environment variables of this host, nor the files outside the
-// directory of signet.yaml, such as certificates of authorities. ForOtherHost returns their
-// contents as files in the directory, and changes signet.yaml to name these files.
+// Environment variables and files outside the configuration directory, such as CA bundles,
+// become files inside it, and signet.yaml is rewritten to match.
 func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles []string) (Files, error) {
-	c := collection{dir: filepath.Dir(cfg.Path()), text: string(text), files: Files{}}
+	c := collector{dir: filepath.Dir(cfg.Path()), text: string(text), files: Files{}}
 	for _, secret := range []config.Secret{login.RoleID, cfg.Redis.Password, cfg.Redis.SentinelPassword} {
 		if err := c.addSecret(secret); err != nil {
 			return nil, err
@@ -39,16 +36,15 @@ func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles [
 	redisTLS := cmp.Or(cfg.Redis.TLS, &config.ClientTLS{})
 	paths := []string{cfg.Vault.CACert, redisTLS.CACert, redisTLS.Cert, redisTLS.Key}
 	if cfg.Keeper == nil {
-		// The other host runs a replica, which serves clients. With a section keeper, the other host only
-		// rotates keys, and needs no clients and no certificate.
+		// Only a replica needs clients and a server certificate. A keeper just rotates keys.
 		paths = append(paths, cfg.Clients.File, cfg.Listen.TLS.Cert, cfg.Listen.TLS.Key)
 		for _, path := range keyFiles {
-			// Key files in other directories are left out: the platform may write them, and give the other host its own.
+			// Skip key files in other directories: the platform may provision them per host.
 			if strings.HasPrefix(path, c.dir+"/") && exists(path) {
 				paths = append(paths, path)
 			}
 		}
-		if exists(cfg.Keys.Former.File) { // after keys.former.until it may be gone
+		if exists(cfg.Keys.Former.File) { // it may be removed after keys.former.until
 			paths = append(paths, cfg.Keys.Former.File)
 		}
 	}
@@ -61,22 +57,21 @@ func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles [
 	return c.files, nil
 }
 
-// collection gathers the files for another host.
-type collection struct {
-	dir   string // the directory of signet.yaml on this host
-	text  string // signet.yaml for the other host; addSecret and addPath change names of files in it
+// A collector gathers the files for another host.
+type collector struct {
+	dir   string // this host's configuration directory
+	text  string // the other host's signet.yaml, rewritten as files are added
 	files Files
 }
 
-// addSecret adds the file of a secret. If the secret is in an environment variable, addSecret
-// writes it into a new file, and signet.yaml then names this file and not the variable.
-func (c *collection) addSecret(s config.Secret) error {
+// addSecret adds a secret's file. A secret from the environment is moved to a new file.
+func (c *collector) addSecret(s config.Secret) error {
 	if s.Env == "" {
 		return c.addPath(s.File)
 	}
 	value, err := s.Read()
 	if err != nil {
-		return fmt.Errorf("the other host gets what is in the environment variable %s: set it here, too (`sudo -E` keeps it): %w", s.Env, err)
+		return fmt.Errorf("the other host needs the value of the environment variable %s: set it here too (`sudo -E` preserves it): %w", s.Env, err)
 	}
 	name := "credentials/" + strings.ToLower(s.Env)
 	c.files[name] = []byte(value + "\n")
@@ -85,10 +80,9 @@ func (c *collection) addSecret(s config.Secret) error {
 	return nil
 }
 
-// addPath adds the file at path. If path is a directory, which is allowed for clients.file, addPath
-// adds all files in it. An empty path means that the configuration names no such file, so addPath
-// ignores it.
-func (c *collection) addPath(path string) error {
+// addPath adds the file at path, or every file in it if it is a directory (as clients.file
+// may be). An empty path is ignored.
+func (c *collector) addPath(path string) error {
 	if path == "" {
 		return nil
 	}
@@ -96,7 +90,7 @@ func (c *collection) addPath(path string) error {
 	if err != nil {
 		return err
 	}
-	if !filepath.IsLocal(name) { // outside the directory: /pki/ca.pem becomes pki-ca.pem in it
+	if !filepath.IsLocal(name) { // outside the directory: /pki/ca.pem becomes pki-ca.pem
 		nameInside := strings.ReplaceAll(strings.Trim(path, "/"), "/", "-")
 		c.text = strings.NewReplacer(path, nameInside, name, nameInside).Replace(c.text)
 		name = nameInside
@@ -105,7 +99,7 @@ func (c *collection) addPath(path string) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		content, err := os.ReadFile(file) //nolint:gosec // G304: the configuration names it
+		content, err := os.ReadFile(file) //nolint:gosec // G304: the path comes from the configuration
 		if err != nil {
 			return err
 		}

@@ -14,22 +14,19 @@ import (
 // hiddenDirs are the directories that deploy/package/signet.service hides from the service.
 var hiddenDirs = []string{"/dev", "/home", "/root", "/run/user", "/tmp", "/var/tmp"}
 
-// Permissions of users who are neither the owner of a file nor in its group. The service may run as
-// any user, so the permissions of the owner and the group do not help it.
+// Permission bits for "others". The service may run as any user, so only these count.
 const (
 	othersRead   fs.FileMode = 0o004
-	othersSearch fs.FileMode = 0o001 // of a directory: to open files in it
+	othersSearch fs.FileMode = 0o001 // search permission on a directory
 )
 
-// serviceMay reports whether a service is certain to have a permission for a path, whichever user the
-// service runs as. All users must have this permission for the path, and the permission to search all
-// directories above it. None of these directories may be hidden from the service.
+// worldAccessible reports whether a service running as any user has permission on path, an
+// absolute path. All users must have that permission and be able to search every ancestor,
+// and no ancestor may be hidden from the service.
 //
-// serviceMay checks the path first, and then each directory above it, up to /. The path must be absolute.
-// reached is a directory that the service reaches anyway, such as its own: without that, it could not run at
-// all. If the path is below it, the check ends there.
-func serviceMay(permission fs.FileMode, path, reached string) bool {
-	for path != reached && path != "/" {
+// The walk stops at base, a directory that the service must be able to reach anyway.
+func worldAccessible(permission fs.FileMode, path, base string) bool {
+	for path != base && path != "/" {
 		info, err := os.Stat(path)
 		if err != nil || info.Mode()&permission == 0 || slices.Contains(hiddenDirs, path) {
 			return false
@@ -40,20 +37,19 @@ func serviceMay(permission fs.FileMode, path, reached string) bool {
 	return true
 }
 
-// ServiceCanAccess reports whether a service could use dir as its directory. The service could not use a
-// directory below /home or /tmp, for example, because these are hidden from it.
-func ServiceCanAccess(dir string) bool { return serviceMay(othersSearch, filepath.Dir(dir), "/") }
+// ServiceCanAccess reports whether the service could use dir. For example, /home and /tmp are
+// hidden from it.
+func ServiceCanAccess(dir string) bool { return worldAccessible(othersSearch, filepath.Dir(dir), "/") }
 
-// Owner is the user who owns a directory.
+// An Owner is the user who owns a directory.
 type Owner struct {
-	Name   string // the user's number if the user has no name
+	Name   string // the UID if the user has no name
 	uid    int
 	groups []int // the directory's group comes first
 }
 
-// OwnerOf returns the owner of a directory, for a process that runs as root and should continue as
-// that owner. ok is false if the process does not run as root, because it cannot change its user
-// then. ok is also false if root itself owns the directory.
+// OwnerOf returns the owner of dir, so that a root process can drop privileges to that user.
+// ok is false if the process is not root or if root owns dir.
 func OwnerOf(dir string) (o Owner, ok bool) {
 	info, err := os.Stat(dir)
 	if err != nil || os.Geteuid() != 0 {
@@ -64,17 +60,17 @@ func OwnerOf(dir string) (o Owner, ok bool) {
 		return Owner{}, false
 	}
 	o = Owner{Name: strconv.Itoa(int(stat.Uid)), uid: int(stat.Uid), groups: []int{int(stat.Gid)}}
-	if known, err := user.LookupId(o.Name); err == nil {
-		o.Name = known.Username
-		o.groups = append(o.groups, groupsOf(known)...)
+	if u, err := user.LookupId(o.Name); err == nil {
+		o.Name = u.Username
+		o.groups = append(o.groups, groupsOf(u)...)
 	}
 	return o, true
 }
 
-// groupsOf returns the numbers of all groups of a user. A service that runs as this user is in all
-// of them, and may need one of them to read a file.
-func groupsOf(known *user.User) (groups []int) {
-	ids, err := known.GroupIds()
+// groupsOf returns all of a user's group IDs. The service has them too, and may need one to
+// read a file.
+func groupsOf(u *user.User) (groups []int) {
+	ids, err := u.GroupIds()
 	if err != nil {
 		return nil
 	}
@@ -86,17 +82,16 @@ func groupsOf(known *user.User) (groups []int) {
 	return groups
 }
 
-// Become changes the user of this process to the owner. The process cannot change back. From then
-// on, the files that it writes belong to the owner, and it can only read files that the owner can
-// read. Become fails in a container whose processes may not change their user.
+// Become irreversibly switches the process to o, which then owns the files it writes and
+// limits the files it can read. It fails in containers that forbid changing the user.
 func (o Owner) Become() error {
 	if err := o.setIDs(); err != nil {
-		return fmt.Errorf("going on as the user %d: %w", o.uid, err)
+		return fmt.Errorf("switching to user %d: %w", o.uid, err)
 	}
 	return nil
 }
 
-// setIDs changes the groups first and the user last, because only root may change groups.
+// setIDs sets the UID last, because only root may change groups.
 func (o Owner) setIDs() error {
 	if err := syscall.Setgroups(o.groups); err != nil {
 		return err

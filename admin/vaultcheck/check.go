@@ -1,16 +1,14 @@
-// Package vaultcheck sends requests to a Vault to check that the Vault is set up for Signet as
-// docs/vault.md promises:
+// Package vaultcheck verifies that Vault is set up as docs/vault.md guarantees:
 //
-//   - Keys fit the configuration and cannot leave Vault.
-//   - The issuer (the login of `signet serve`) can sign with a given key version, and do nothing else.
-//   - The keeper (the login that rotates and retires keys) cannot sign.
-//   - The clocks of this host and of Vault agree.
-//   - Vault keeps an audit log, which has no secrets.
+//   - Keys match the configuration and cannot leave Vault.
+//   - The issuer (`signet serve`) can sign with a pinned key version and do nothing else.
+//   - The keeper, which rotates and retires keys, cannot sign.
+//   - This host's clock agrees with Vault's.
+//   - Vault keeps an audit log that contains no secrets.
 //
-// Each finding names its remedy. The check changes nothing in Vault. If a request does no harm, the
-// check sends it to see whether the login has the right. For harmful ones (rotate, export, delete) it
-// asks Vault at sys/capabilities-self. The check judges only these two logins: it does not know who
-// else has rights in Vault.
+// Each finding includes a remedy. The check changes nothing: it sends harmless requests to
+// test permissions, and queries sys/capabilities-self for harmful ones (rotate, export,
+// delete). It covers only these two identities, not other users of Vault.
 package vaultcheck
 
 import (
@@ -28,35 +26,34 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Report has the findings of a run, in the fixed order of the checks.
+// A Report holds the findings of a run, in a fixed order.
 type Report struct {
 	Findings []finding.Finding `json:"findings"`
-	Passed   int               `json:"passed"` // the number of checks without a finding
-	Notes    []string          `json:"-"`      // remarks for people, which are no findings
+	Passed   int               `json:"passed"` // checks without a finding
+	Notes    []string          `json:"-"`      // informational; not findings
 }
 
 // Config configures [Run].
 type Config struct {
-	// Issuer is a connection with the login of `signet serve`. Required.
+	// Issuer is authenticated as `signet serve`. It is required.
 	Issuer transit.ReadWriter
-	// Keeper is a connection with the keeper's login; nil = the keeper is not checked.
+	// Keeper is authenticated as the keeper. If it is nil, the keeper is not checked.
 	Keeper transit.ReadWriter
-	// ConnectIssuer and ConnectKeeper return another connection with the credentials of Issuer and
-	// Keeper. The check uses it to see whether the credentials are good for a second login; nil = no
-	// second login is tried.
+	// ConnectIssuer and ConnectKeeper, if set, open a second connection with the same
+	// credentials, to check that they are reusable.
 	ConnectIssuer, ConnectKeeper func() (transit.ReadWriter, error)
-	// Operator is a connection with the login of a person who may read sys/audit (the policy
-	// NAME-auditor is enough); nil = the audit devices are not checked, which is a finding.
+	// Operator can read sys/audit; the NAME-auditor policy suffices. If it is nil, the audit
+	// devices are reported as unchecked.
 	Operator transit.ReadWriter
-	// Setup is the configuration of `signet vault init`, whose result is checked. Name, Mount, MACKey and
-	// ConfigPath are required.
+	// Setup is the `signet vault init` configuration to check against. Name, Mount, MACKey
+	// and ConfigPath are required.
 	Setup vaultinit.Config
-	// WithoutSignatures has the check ask only for the right to sign. `signet serve` sets it, because each of
-	// a replica's signatures has an issuance record, and those of the check have none.
+	// WithoutSignatures tests the permission to sign without signing. `signet serve` sets it,
+	// because each of a replica's signatures must have an issuance record.
 	WithoutSignatures bool
-	// ClockSkew is how far this host's clock may be from Vault's. Required.
+	// ClockSkew is the maximum offset between this host's clock and Vault's. It is required.
 	ClockSkew time.Duration
-	// Now is the clock; nil = time.Now.
+	// Now defaults to time.Now.
 	Now func() time.Time
 }
 
@@ -73,11 +70,11 @@ func (c *Config) vaultInit(flags string) string {
 	return strings.TrimRight("`signet vault init --config "+shellword.Quote(c.Setup.ConfigPath)+" "+flags, " ") + "`"
 }
 
-// Run does all checks. It returns an error if Vault cannot be reached or does not answer. The
-// report then has the findings up to that request.
+// Run performs all checks. If Vault is unavailable, it returns an error along with the
+// findings so far.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.defaults()
-	c := &check{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, fitsType: map[string]bool{}}
+	c := &checker{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, typeOK: map[string]bool{}}
 	for _, part := range []func(context.Context) error{c.checkIssuer, c.checkKeeper, c.checkMount, c.checkAuditDevices} {
 		if err := part(ctx); err != nil {
 			return c.report, err
@@ -86,18 +83,18 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	return c.report, nil
 }
 
-// Its methods return an error only if the run must end (see endsRun). All other errors of requests become
-// findings.
-type check struct {
-	cfg      *Config
-	paths    transit.Paths
-	report   Report
-	issuer   *identity                   // nil = Vault refuses its login
-	keys     map[string]*transit.KeyData // the keys that the issuer could read, by name
-	fitsType map[string]bool             // whether one of these keys has the type that the configuration needs
+// A checker holds the state of one run. Its methods return only fatal errors (see isFatal)
+// and turn all others into findings.
+type checker struct {
+	cfg    *Config
+	paths  transit.Paths
+	report Report
+	issuer *identity                   // nil if its login was rejected
+	keys   map[string]*transit.KeyData // the keys that the issuer could read, by name
+	typeOK map[string]bool             // whether each of them has the configured type
 }
 
-func (c *check) judge(passed bool, severity finding.Severity, where, problem, remedy string) {
+func (c *checker) expect(passed bool, severity finding.Severity, where, problem, remedy string) {
 	if passed {
 		c.report.Passed++
 		return
@@ -105,37 +102,37 @@ func (c *check) judge(passed bool, severity finding.Severity, where, problem, re
 	c.addFinding(severity, where, problem, remedy)
 }
 
-func (c *check) addFinding(severity finding.Severity, where, problem, remedy string) {
+func (c *checker) addFinding(severity finding.Severity, where, problem, remedy string) {
 	c.report.Findings = append(c.report.Findings, finding.Finding{Severity: severity, Where: where, Problem: problem, Remedy: remedy})
 }
 
-// endsRun reports whether the run must end because of an error: Vault did not answer, or refuses even the
-// token of a new login. If Vault's policy refuses a request, that is an answer, and the run continues.
+// isFatal reports whether err must abort the run: Vault is unavailable, or rejects even a
+// fresh token. A policy denial is not fatal.
 //
-// A refused login is an ErrUnavailable too. Callers that report it as a finding call [LoginRejected]
-// before endsRun.
-func endsRun(err error) bool {
+// A rejected login also matches ErrUnavailable, so callers that treat it as a finding must
+// call [LoginRejected] first.
+func isFatal(err error) bool {
 	return errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrTokenInvalid)
 }
 
-// LoginRejected reports whether an error means that Vault refused a login.
+// LoginRejected reports whether err indicates that Vault rejected a login.
 func LoginRejected(err error) bool { return errors.Is(err, vaultapi.ErrLoginRejected) }
 
-func (c *check) loginRemedy(who vaultinit.Identity) string {
-	if who.Login.Workload() != "" { // the role names who may log in, and there are no credentials to write
-		return fmt.Sprintf("%s lets the workload log in as %s, with --bound-audience AUDIENCE if its token has one; name that role under %s",
+func (c *checker) loginRemedy(who vaultinit.Identity) string {
+	if who.Login.Workload() != "" { // the role binds a workload, so there are no credentials
+		return fmt.Sprintf("run %s to bind the workload to %s, adding --bound-audience AUDIENCE if its token has an audience, and set that role under %s",
 			c.cfg.vaultInit(who.Flag()), who.Login.Role(who.Policy), who.Setting)
 	}
-	return fmt.Sprintf("%s writes new credentials; name them under %s", c.cfg.vaultInit(who.Flag()), who.Setting)
+	return fmt.Sprintf("run %s to write new credentials, and set them under %s", c.cfg.vaultInit(who.Flag()), who.Setting)
 }
 
 type identity struct {
 	vaultinit.Identity
 	conn transit.ReadWriter
-	self tokenData // zero = the token may not look itself up
+	self tokenData // zero if the token cannot look itself up
 }
 
-// tokenData has those members of the answer of auth/token/lookup-self that are used here
+// tokenData is the subset of the auth/token/lookup-self response used here
 // (https://developer.hashicorp.com/vault/api-docs/auth/token#lookup-a-token-self).
 type tokenData struct {
 	Accessor         string   `json:"accessor"`
@@ -152,24 +149,24 @@ func (d tokenData) policies() []string {
 
 func (id *identity) root() bool { return slices.Contains(id.self.Policies, "root") }
 
-// If connect is set, login also logs in a second time, to check that the credentials can be used more than once.
-// The identity is nil if Vault refuses the login, so that nothing else can be checked with it.
-func (c *check) login(ctx context.Context, who vaultinit.Identity, conn transit.ReadWriter, connect func() (transit.ReadWriter, error)) (*identity, error) {
+// login checks an identity's token and, if connect is set, that its credentials work a
+// second time. It returns nil if Vault rejects the login.
+func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transit.ReadWriter, connect func() (transit.ReadWriter, error)) (*identity, error) {
 	id := &identity{Identity: who, conn: conn}
 	_, err := conn.Read(ctx, "auth/token/lookup-self", &id.self)
 	switch {
 	case LoginRejected(err):
 		c.addFinding(finding.Fail, who.Name,
-			fmt.Sprintf("Vault refuses the login of %s (%v), so nothing was checked with it", who.Setting, err), c.loginRemedy(who))
+			fmt.Sprintf("Vault rejected the credentials under %s (%v), so this identity was not checked", who.Setting, err), c.loginRemedy(who))
 		return nil, nil //nolint:nilnil // the finding is the result
-	case endsRun(err):
+	case isFatal(err):
 		return nil, err
 	case err != nil:
 		c.addFinding(finding.Unknown, who.Name,
-			fmt.Sprintf("its token may not look itself up (%v), so its policies and its end were not checked", err), c.missingRightRemedy(id))
+			fmt.Sprintf("its token cannot look itself up (%v), so its policies and expiry were not checked", err), c.missingPermissionRemedy(id))
 		return id, nil
 	}
-	c.judgeToken(id)
+	c.checkToken(id)
 	if connect == nil {
 		return id, nil
 	}
@@ -178,37 +175,37 @@ func (c *check) login(ctx context.Context, who vaultinit.Identity, conn transit.
 	if err != nil {
 		return nil, err
 	}
-	// Only a refused login is a finding here. If Vault is down, the next request of the run shows that.
+	// Only a rejected login matters here. The next request will reveal an outage.
 	if _, err := second.Read(ctx, "auth/token/lookup-self", nil); LoginRejected(err) {
 		remedy := c.loginRemedy(who)
 		if who.Login.Workload() == "" {
-			remedy = fmt.Sprintf("`vault write %s secret_id_num_uses=0`, then %s", who.Login.Role(who.Policy), remedy)
+			remedy = fmt.Sprintf("run `vault write %s secret_id_num_uses=0`, then %s", who.Login.Role(who.Policy), remedy)
 		}
 		c.addFinding(finding.Fail, who.Name,
-			fmt.Sprintf("its credentials are good for one login only, and this check has used them up: Vault refuses the second one (%v), and Signet logs in again whenever its token ends",
+			fmt.Sprintf("its credentials are single-use and this check consumed them: Vault rejected a second login (%v), but Signet must log in again whenever its token expires",
 				err),
 			remedy)
 	}
 	return id, nil
 }
 
-func (c *check) judgeToken(id *identity) {
-	c.judge(!id.root(), finding.Fail, id.Name, "its token is a root token, which may do everything; what it cannot do was not checked",
-		fmt.Sprintf("%s makes an AppRole with the policy %s alone; name its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Policy, id.Setting))
+func (c *checker) checkToken(id *identity) {
+	c.expect(!id.root(), finding.Fail, id.Name, "uses a root token, which has every permission, so its restrictions were not checked",
+		fmt.Sprintf("run %s to create an AppRole with only the policy %s, and set its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Policy, id.Setting))
 	if id.root() {
-		return // a root token never expires, and its policies do not matter: more findings would only follow from this one
+		return // further findings would only repeat this one
 	}
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil
-	c.judge(expires, finding.Fail, id.Name, "its token never expires, so a stolen one is good for ever",
-		fmt.Sprintf("%s makes an AppRole whose tokens live a day at most; name its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
+	c.expect(expires, finding.Fail, id.Name, "its token never expires, so a stolen token stays valid indefinitely",
+		fmt.Sprintf("run %s to create an AppRole whose tokens last at most a day, and set its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
 	if id.Name == "issuer" {
-		c.judge(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Name,
-			"its token has the policy default, which Vault renders anew for every request: that halves the rate of signatures",
-			c.cfg.vaultInit("")+" takes it from the "+id.Login.Kind()+"; a token that is made otherwise wants no_default_policy=true")
+		c.expect(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Name,
+			"its token has the default policy, which Vault renders on every request, halving signing throughput",
+			c.cfg.vaultInit("")+" removes it from the "+id.Login.Kind()+"; create other tokens with no_default_policy=true")
 	}
 }
 
-func refused(err error) bool { return errors.Is(err, vaultapi.ErrPermissionDenied) }
+func isDenied(err error) bool { return errors.Is(err, vaultapi.ErrPermissionDenied) }
 
 func (id *identity) policyNote() string {
 	return "its policies: " + strings.Join(id.self.policies(), ", ")

@@ -16,23 +16,23 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-func TestCorrectSetUp(t *testing.T) {
-	s := newSetUp(t)
+func TestCorrectSetup(t *testing.T) {
+	s := newFixture(t)
 	s.vault.Rotate("es")
 	s.vault.Rotate("es")
-	s.vault.Retire("es", 2) // version 1 neither signs nor verifies, and versions 2 and 3 do both
-	before := s.keysNow(t)
+	s.vault.Retire("es", 2) // versions 2 and 3 remain live
+	before := s.readKeys(t)
 	s.wantFindings(t)
-	if after := s.keysNow(t); !reflect.DeepEqual(before, after) {
+	if after := s.readKeys(t); !reflect.DeepEqual(before, after) {
 		t.Errorf("the check changed keys: from\n%v\nto\n%v", before, after)
 	}
-	const manyChecks = 40 // fewer would mean that a part of the check was skipped
+	const manyChecks = 40 // fewer would mean that checks were skipped
 	if _, passed := s.run(t); passed < manyChecks {
-		t.Errorf("only %d checks passed, want %d at least", passed, manyChecks)
+		t.Errorf("got %d passed checks, want at least %d", passed, manyChecks)
 	}
-	for _, l := range []*login{s.issuer, s.keeper, s.operator} {
+	for _, l := range []*fakeConn{s.issuer, s.keeper, s.operator} {
 		if len(l.derived) > 0 {
-			t.Errorf("Vault has derived the secret behind refresh tokens or a kid, at %q", l.derived)
+			t.Errorf("Vault derived the refresh token secret or a kid at %q", l.derived)
 		}
 		for _, path := range l.wrote {
 			for _, dangerous := range []string{"rotate", "export", "backup", "restore", "import", "policies"} {
@@ -44,59 +44,60 @@ func TestCorrectSetUp(t *testing.T) {
 	}
 }
 
-// TestWithoutSignatures: a missing right must be found although Vault signs nothing.
+// A missing permission must be detected even when nothing is signed.
 func TestWithoutSignatures(t *testing.T) {
-	s := newSetUp(t)
+	s := newFixture(t)
 	s.wantFindings(t)
 	if len(s.issuer.signed) != 3 {
-		t.Errorf("Vault has signed at %q, want once with each ring", s.issuer.signed)
+		t.Errorf("got signatures at %q, want one per ring", s.issuer.signed)
 	}
 	s.cfg.WithoutSignatures = true
 	s.issuer.signed = nil
 	s.wantFindings(t)
 	if len(s.issuer.signed) > 0 {
-		t.Errorf("Vault has signed at %q", s.issuer.signed)
+		t.Errorf("got signatures at %q, want none", s.issuer.signed)
 	}
 	s.issuer.fail["transit/sign/es"] = vaultapi.ErrPermissionDenied
-	s.wantFindings(t, "fail transit/sign/es: Vault refuses the issuer what it needs")
+	s.wantFindings(t, "fail transit/sign/es: Vault rejected a request that the issuer needs")
 }
 
-// Each string in want is the beginning of a finding.
 func TestFindings(t *testing.T) {
-	const twoYears = 2 * 365 * 24 * time.Hour // the longest life of a signing key
+	const twoYears = 2 * 365 * 24 * time.Hour // maximum signing key lifetime
 	denied := fmt.Errorf("fake: %w", vaultapi.ErrPermissionDenied)
 	for name, c := range map[string]struct {
-		damage func(*setUp)
-		want   []string // nil = no finding
+		mutate func(*fixture)
+		want   []string // finding prefixes
 	}{
-		"a key is exportable and may be deleted": {
-			damage: func(s *setUp) { s.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, DeletionAllowed: true}) },
+		"exportable and deletable key": {
+			mutate: func(s *fixture) { s.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, DeletionAllowed: true}) },
 			want: []string{
-				"fail transit/keys/es: is exportable, so its private key can leave Vault; Vault cannot undo that: write another key name under rings in signet.yaml, then run `signet vault init --config signet.yaml --narrow-policies`",
-				"warn transit/keys/es: may be deleted",
+				"fail transit/keys/es: is exportable, so its private key can leave Vault; this cannot be undone: set a different key name under rings in signet.yaml, then run `signet vault init --config signet.yaml --narrow-policies`",
+				"warn transit/keys/es: can be deleted",
 			},
 		},
-		"the key behind refresh tokens can leave Vault in two ways": {
-			damage: func(s *setUp) { s.vault.SetFlags(macKey, vaulttest.KeyFlags{Exportable: true, PlaintextBackup: true}) },
+		"MAC key allows export and backup": {
+			mutate: func(s *fixture) {
+				s.vault.SetFlags(macKey, vaulttest.KeyFlags{Exportable: true, PlaintextBackup: true})
+			},
 			want: []string{
 				"fail transit/keys/signet-refresh: is exportable",
-				"fail transit/keys/signet-refresh: allows plaintext backups, so its private key can leave Vault; Vault cannot undo that: write another key name under refresh.mac_key",
+				"fail transit/keys/signet-refresh: allows plaintext backups, so its private key can leave Vault; this cannot be undone: set a different key name under refresh.mac_key",
 			},
 		},
-		"a key is of another type": {
-			damage: func(s *setUp) { s.cfg.Setup.Rings[0].Algorithm = signer.ES512 },
-			want:   []string{`fail transit/keys/es: is of type "ecdsa-p256" and the configuration needs "ecdsa-p521"`},
+		"wrong key type": {
+			mutate: func(s *fixture) { s.cfg.Setup.Rings[0].Algorithm = signer.ES512 },
+			want:   []string{`fail transit/keys/es: has type "ecdsa-p256", but the configuration requires "ecdsa-p521"`},
 		},
-		"a key is missing": {
-			damage: func(s *setUp) { s.vault.DeleteKey("es") },
+		"missing key": {
+			mutate: func(s *fixture) { s.vault.DeleteKey("es") },
 			want:   []string{"fail transit/keys/es: the key does not exist"},
 		},
-		"a key is derived": {
-			damage: func(s *setUp) { s.issuer.extra["transit/keys/ed"] = map[string]any{"derived": true} },
-			want:   []string{"fail transit/keys/ed: is derived"},
+		"derived key": {
+			mutate: func(s *fixture) { s.issuer.extra["transit/keys/ed"] = map[string]any{"derived": true} },
+			want:   []string{"fail transit/keys/ed: uses key derivation"},
 		},
-		"a key was imported, and cannot be rotated": {
-			damage: func(s *setUp) {
+		"imported key without rotation": {
+			mutate: func(s *fixture) {
 				s.issuer.extra["transit/keys/ed"] = map[string]any{"imported_key": true, "imported_key_allow_rotation": false}
 			},
 			want: []string{
@@ -104,261 +105,262 @@ func TestFindings(t *testing.T) {
 				"fail transit/keys/ed: was imported without allow_rotation",
 			},
 		},
-		"a key was imported, and can be rotated": {
-			damage: func(s *setUp) {
+		"imported key with rotation": {
+			mutate: func(s *fixture) {
 				s.issuer.extra["transit/keys/ed"] = map[string]any{"imported_key": true, "imported_key_allow_rotation": true}
 			},
 			want: []string{"warn transit/keys/ed: was imported"},
 		},
-		"a version is older than two years": {
-			damage: func(s *setUp) { s.vault.SetCreationTime("es", 1, s.now.Add(-twoYears-time.Hour)) },
-			want:   []string{"warn transit/keys/es: its newest version 1 is 730 days old"},
+		"version older than two years": {
+			mutate: func(s *fixture) { s.vault.SetCreationTime("es", 1, s.now.Add(-twoYears-time.Hour)) },
+			want:   []string{"warn transit/keys/es: its latest version 1 is 730 days old"},
 		},
-		"a version is exactly two years old": {
-			damage: func(s *setUp) { s.vault.SetCreationTime("es", 1, s.now.Add(-twoYears)) },
+		"version exactly two years old": {
+			mutate: func(s *fixture) { s.vault.SetCreationTime("es", 1, s.now.Add(-twoYears)) },
 		},
-		"a ring was rotated and version 1 retired": {
-			damage: func(s *setUp) { s.vault.Rotate("es"); s.vault.Retire("es", 2) },
+		"rotated ring with version 1 retired": {
+			mutate: func(s *fixture) { s.vault.Rotate("es"); s.vault.Retire("es", 2) },
 		},
-		"an HS256 ring was rotated and version 1 retired": {
-			damage: func(s *setUp) { s.vault.Rotate("hs"); s.vault.Retire("hs", 2) },
+		"rotated HS256 ring with version 1 retired": {
+			mutate: func(s *fixture) { s.vault.Rotate("hs"); s.vault.Retire("hs", 2) },
 		},
-		// Vault's Date header has whole seconds, so the true difference may be up to a second less than it
-		// seems. The check takes the smallest difference that is possible.
+		// The Date header has whole seconds, so the check uses the smallest possible offset.
 		"Vault's clock is 10 s behind": {
-			damage: func(s *setUp) { s.vault.Skew(-10 * time.Second) },
-			want:   []string{"fail clock: this host is 9s ahead of Vault, clock_skew is 5s"},
+			mutate: func(s *fixture) { s.vault.Skew(-10 * time.Second) },
+			want:   []string{"fail clock: this host is 9s ahead of Vault, but clock_skew is 5s"},
 		},
 		"Vault's clock is 6 s ahead": {
-			damage: func(s *setUp) { s.vault.Skew(6 * time.Second) },
+			mutate: func(s *fixture) { s.vault.Skew(6 * time.Second) },
 			want:   []string{"fail clock: this host is 6s behind Vault"},
 		},
 		"Vault's clock is ahead by the limit": {
-			damage: func(s *setUp) { s.vault.Skew(5 * time.Second) },
+			mutate: func(s *fixture) { s.vault.Skew(5 * time.Second) },
 		},
-		"Vault's answers have no Date": {
-			damage: func(s *setUp) { s.vault.OmitDate(true) },
-			want:   []string{"unknown clock: Vault's answer has no Date header"},
+		"no Date header": {
+			mutate: func(s *fixture) { s.vault.OmitDate(true) },
+			want:   []string{"unknown clock: Vault's response has no Date header"},
 		},
 
-		// Strict has the fake Vault apply the issuer's policy to requests that sign.
-		"the issuer may leave out key_version": {
-			damage: func(s *setUp) { s.vault.Strict = false },
+		// Strict makes the fake enforce the issuer's policy on signing requests.
+		"issuer can omit key_version": {
+			mutate: func(s *fixture) { s.vault.Strict = false },
 			want: []string{
-				`fail transit/sign/es: the issuer may sign with whatever version is the latest, which no header can name: Vault lets no key_version, key_version "0", key_version "" through (its policies: signet-issuer)`,
-				"fail transit/sign/ed: the issuer may sign", "fail transit/hmac/hs: the issuer may sign", "fail transit/hmac/signet-refresh: the issuer may derive",
+				`fail transit/sign/es: the issuer can sign without pinning a key version, so the kid could be wrong: its policy allows requests with no key_version, key_version "0", key_version "" (its policies: signet-issuer)`,
+				"fail transit/sign/ed: the issuer can sign", "fail transit/hmac/hs: the issuer can sign", "fail transit/hmac/signet-refresh: the issuer can derive",
 			},
 		},
-		"the issuer may derive from any label": {
-			damage: func(s *setUp) { s.issuer.deny = nil },
+		"issuer can derive from any label": {
+			mutate: func(s *fixture) { s.issuer.deny = nil },
 			want: []string{
-				"fail transit/hmac/signet-refresh: the issuer may derive more than the one secret behind refresh tokens: Vault lets another label through",
+				"fail transit/hmac/signet-refresh: the issuer can derive values other than the refresh token secret: its policy allows requests with a different label",
 			},
 		},
-		"the issuer may not sign": {
-			damage: func(s *setUp) { s.issuer.fail["transit/sign/es"] = denied },
-			want:   []string{"fail transit/sign/es: Vault refuses the issuer what it needs"},
+		"issuer cannot sign": {
+			mutate: func(s *fixture) { s.issuer.fail["transit/sign/es"] = denied },
+			want:   []string{"fail transit/sign/es: Vault rejected a request that the issuer needs"},
 		},
-		"the issuer may not derive constants": {
-			damage: func(s *setUp) {
+		"issuer cannot derive": {
+			mutate: func(s *fixture) {
 				s.issuer.deny = func(path string, in map[string]any) bool {
 					return strings.HasPrefix(path, "transit/hmac/") && in["input"] != nil
 				}
 			},
 			want: []string{
-				"fail transit/hmac/hs: Vault refuses the issuer what it needs",
-				"fail transit/hmac/signet-refresh: Vault refuses the issuer what it needs",
+				"fail transit/hmac/hs: Vault rejected a request that the issuer needs",
+				"fail transit/hmac/signet-refresh: Vault rejected a request that the issuer needs",
 			},
 		},
-		"the issuer may not verify HS256": {
-			damage: func(s *setUp) { s.issuer.fail["transit/verify/hs"] = denied },
-			want:   []string{"fail transit/verify/hs: Vault refuses the issuer what it needs"},
+		"issuer cannot verify HS256": {
+			mutate: func(s *fixture) { s.issuer.fail["transit/verify/hs"] = denied },
+			want:   []string{"fail transit/verify/hs: Vault rejected a request that the issuer needs"},
 		},
-		// A policy refuses requests with 403. So after a 400 the check takes it that the policy allows all of
-		// the requests, also those without a key version.
-		"Vault answers signing requests with 400": {
-			damage: func(s *setUp) { s.issuer.fail["transit/sign/es"] = vaultapi.ErrBadRequest },
+		// A policy denial is a 403, so a 400 counts as allowed, even without a key version.
+		"signing requests get a 400": {
+			mutate: func(s *fixture) { s.issuer.fail["transit/sign/es"] = vaultapi.ErrBadRequest },
 			want: []string{
-				"fail transit/sign/es: Vault refuses the issuer what it needs (vault refused the request); compare the key with the configuration: `vault read transit/keys/es`",
-				"fail transit/sign/es: the issuer may sign with whatever version",
+				"fail transit/sign/es: Vault rejected a request that the issuer needs (" + vaultapi.ErrBadRequest.Error() + "); compare the key with the configuration: `vault read transit/keys/es`",
+				"fail transit/sign/es: the issuer can sign without pinning",
 			},
 		},
-		"the issuer may not read a key": {
-			damage: func(s *setUp) { s.issuer.fail["transit/keys/es"] = denied },
-			want:   []string{"fail transit/keys/es: the issuer may not read it"},
+		"issuer cannot read a key": {
+			mutate: func(s *fixture) { s.issuer.fail["transit/keys/es"] = denied },
+			want:   []string{"fail transit/keys/es: the issuer cannot read it"},
 		},
-		"the issuer may not look its token up": {
-			damage: func(s *setUp) { delete(s.issuer.stored, "auth/token/lookup-self") },
-			want:   []string{"unknown issuer: its token may not look itself up"},
+		"issuer cannot look up its token": {
+			mutate: func(s *fixture) { delete(s.issuer.stored, "auth/token/lookup-self") },
+			want:   []string{"unknown issuer: its token cannot look itself up"},
 		},
-		"the issuer may not ask for its capabilities": {
-			damage: func(s *setUp) { s.issuer.fail["sys/capabilities-self"] = denied },
-			want:   []string{"unknown issuer: its token may not ask sys/capabilities-self"},
+		"issuer cannot query its capabilities": {
+			mutate: func(s *fixture) { s.issuer.fail["sys/capabilities-self"] = denied },
+			want:   []string{"unknown issuer: its token cannot query sys/capabilities-self"},
 		},
-		"the issuer has the policy default": {
-			damage: func(s *setUp) { s.issuer.stored["auth/token/lookup-self"]["identity_policies"] = []string{"default"} },
-			want:   []string{"warn issuer: its token has the policy default"},
+		"issuer has the default policy": {
+			mutate: func(s *fixture) { s.issuer.stored["auth/token/lookup-self"]["identity_policies"] = []string{"default"} },
+			want:   []string{"warn issuer: its token has the default policy"},
 		},
-		"the issuer has a root token": {
-			damage: func(s *setUp) { s.issuer.stored["auth/token/lookup-self"] = tokenWith("root"); s.vault.Strict = false },
-			want:   []string{"fail issuer: its token is a root token"},
+		"issuer has a root token": {
+			mutate: func(s *fixture) {
+				s.issuer.stored["auth/token/lookup-self"] = tokenWith("root")
+				s.vault.Strict = false
+			},
+			want: []string{"fail issuer: uses a root token"},
 		},
-		"the issuer's token never expires": {
-			damage: func(s *setUp) {
+		"issuer's token never expires": {
+			mutate: func(s *fixture) {
 				s.issuer.stored["auth/token/lookup-self"] = map[string]any{"policies": []string{"signet-issuer"}}
 			},
 			want: []string{"fail issuer: its token never expires"},
 		},
-		// The last two capabilities do no harm: the issuer may read its policy and its keys.
-		"the issuer has rights that it does not need": {
-			damage: func(s *setUp) {
+		// The last two capabilities are harmless: the issuer may read its policy and its keys.
+		"issuer has excess permissions": {
+			mutate: func(s *fixture) {
 				s.issuer.capabilities["transit/keys/es/rotate"] = []string{"update"}
 				s.issuer.capabilities["transit/keys/signet-refresh/rotate"] = []string{"create", "update"}
 				s.issuer.capabilities["sys/policies/acl/signet-issuer"] = []string{"read"}
 				s.issuer.capabilities["transit/keys/ed"] = []string{"list", "read"}
 			},
 			want: []string{
-				"fail issuer: may rotate a key: transit/keys/es/rotate (update), transit/keys/signet-refresh/rotate (create, update) (its policies: signet-issuer); `signet vault init --config signet.yaml --narrow-policies` writes the policy signet-issuer",
+				"fail issuer: can rotate a key: transit/keys/es/rotate (update), transit/keys/signet-refresh/rotate (create, update) (its policies: signet-issuer); `signet vault init --config signet.yaml --narrow-policies` rewrites the policy signet-issuer",
 			},
 		},
-		"the issuer may name a hash in the path": {
-			damage: func(s *setUp) {
+		"issuer can select a hash by path": {
+			mutate: func(s *fixture) {
 				for _, path := range []string{"sign/es/sha3-224", "sign/es/sha3-256", "hmac/es/sha3-384", "sign/ed/sha3-512"} {
 					s.issuer.capabilities["transit/"+path] = []string{"update"}
 				}
 			},
 			want: []string{
-				"fail issuer: may sign past the lock of its policy: transit/sign/es/sha3-224 (update), transit/sign/es/sha3-256 (update), transit/hmac/es/sha3-384 (update), transit/sign/ed/sha3-512 (update)",
+				"fail issuer: can bypass its policy's signing restrictions: transit/sign/es/sha3-224 (update), transit/sign/es/sha3-256 (update), transit/hmac/es/sha3-384 (update), transit/sign/ed/sha3-512 (update)",
 			},
 		},
-		"the keeper may sign without a hash": {
-			damage: func(s *setUp) { s.keeper.capabilities["transit/sign/es/none"] = []string{"update"} },
-			want:   []string{"fail keeper: may sign: transit/sign/es/none (update)"},
+		"keeper can sign without a hash": {
+			mutate: func(s *fixture) { s.keeper.capabilities["transit/sign/es/none"] = []string{"update"} },
+			want:   []string{"fail keeper: can sign: transit/sign/es/none (update)"},
 		},
-		"the issuer may read a backup": {
-			damage: func(s *setUp) { s.issuer.capabilities["transit/backup/es"] = []string{"read"} },
-			want:   []string{"fail issuer: may back up a key: transit/backup/es (read)"},
+		"issuer can read a backup": {
+			mutate: func(s *fixture) { s.issuer.capabilities["transit/backup/es"] = []string{"read"} },
+			want:   []string{"fail issuer: can back up a key: transit/backup/es (read)"},
 		},
-		"the issuer has a capability that the check does not know": {
-			damage: func(s *setUp) { s.issuer.capabilities["sys/seal"] = []string{"new"} },
-			want:   []string{"fail issuer: may seal Vault or read its storage: sys/seal (new)"},
+		"issuer has an unknown capability": {
+			mutate: func(s *fixture) { s.issuer.capabilities["sys/seal"] = []string{"new"} },
+			want:   []string{"fail issuer: can seal Vault or read its storage: sys/seal (new)"},
 		},
 
-		"there is no keeper": {
-			damage: func(s *setUp) { s.cfg.Keeper = nil },
+		"no keeper": {
+			mutate: func(s *fixture) { s.cfg.Keeper = nil },
 		},
-		"the keeper's policy allows every write": {
-			damage: func(s *setUp) { s.keeper.deny = nil },
+		"keeper's policy allows every write": {
+			mutate: func(s *fixture) { s.keeper.deny = nil },
 			want: []string{
-				"fail transit/sign/es: the keeper may sign",
-				"fail transit/sign/ed: the keeper may sign",
-				"fail transit/hmac/hs: the keeper may sign",
-				"fail transit/keys/es/config: the keeper may open the key: Vault lets allow_plaintext_backup, deletion_allowed, exportable through",
+				"fail transit/sign/es: the keeper can sign",
+				"fail transit/sign/ed: the keeper can sign",
+				"fail transit/hmac/hs: the keeper can sign",
+				"fail transit/keys/es/config: the keeper can make the key exportable or deletable: its policy allows requests with allow_plaintext_backup, deletion_allowed, exportable",
 				"fail transit/keys/ed/config",
 				"fail transit/keys/hs/config",
 			},
 		},
-		"the keeper may use the key behind refresh tokens": {
-			damage: func(s *setUp) { s.keeper.capabilities["transit/hmac/"+macKey] = []string{"update"} },
-			want:   []string{"fail keeper: may sign: transit/hmac/signet-refresh (update)"},
+		"keeper can use the MAC key": {
+			mutate: func(s *fixture) { s.keeper.capabilities["transit/hmac/"+macKey] = []string{"update"} },
+			want:   []string{"fail keeper: can sign: transit/hmac/signet-refresh (update)"},
 		},
-		"the keeper may configure the key behind refresh tokens": {
-			damage: func(s *setUp) { s.keeper.capabilities["transit/keys/"+macKey+"/config"] = []string{"update"} },
-			want:   []string{"fail keeper: may change the key behind refresh tokens"},
+		"keeper can configure the MAC key": {
+			mutate: func(s *fixture) { s.keeper.capabilities["transit/keys/"+macKey+"/config"] = []string{"update"} },
+			want:   []string{"fail keeper: can change the refresh token MAC key"},
 		},
-		"the keeper may not rotate": {
-			damage: func(s *setUp) { delete(s.keeper.capabilities, "transit/keys/es/rotate") },
-			want:   []string{"fail transit/keys/es/rotate: the keeper may not write to it"},
+		"keeper cannot rotate": {
+			mutate: func(s *fixture) { delete(s.keeper.capabilities, "transit/keys/es/rotate") },
+			want:   []string{"fail transit/keys/es/rotate: the keeper cannot write to it"},
 		},
-		"the keeper may not fence": {
-			damage: func(s *setUp) { s.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version") },
+		"keeper cannot deactivate": {
+			mutate: func(s *fixture) { s.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version") },
 			want: []string{
-				"fail transit/keys/es/config: the keeper may not raise min_encryption_version, so it cannot fence a version (its policies: signet-keeper); `signet vault init --config signet.yaml` writes the policy signet-keeper, which allows it",
+				"fail transit/keys/es/config: the keeper cannot raise min_encryption_version, so it cannot deactivate a version (its policies: signet-keeper); `signet vault init --config signet.yaml` writes the policy signet-keeper, which allows it",
 			},
 		},
-		"the keeper may neither fence nor retire": {
-			damage: func(s *setUp) {
+		"keeper cannot deactivate or retire": {
+			mutate: func(s *fixture) {
 				s.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version", "min_decryption_version")
 			},
 			want: []string{
-				"fail transit/keys/es/config: the keeper may not raise min_encryption_version, so it cannot fence a version",
-				"fail transit/keys/es/config: the keeper may not raise min_decryption_version, so it cannot retire a version",
+				"fail transit/keys/es/config: the keeper cannot raise min_encryption_version, so it cannot deactivate a version",
+				"fail transit/keys/es/config: the keeper cannot raise min_decryption_version, so it cannot retire a version",
 			},
 		},
-		"the keeper may not trim": {
-			damage: func(s *setUp) { s.keeper.deny = keeperDeniesAlso("hs/trim", "min_available_version") },
-			want:   []string{"fail transit/keys/hs/trim: the keeper may not raise min_available_version, so it cannot trim what is retired"},
+		"keeper cannot trim": {
+			mutate: func(s *fixture) { s.keeper.deny = keeperDeniesAlso("hs/trim", "min_available_version") },
+			want:   []string{"fail transit/keys/hs/trim: the keeper cannot raise min_available_version, so it cannot trim retired versions"},
 		},
-		"the keeper may not read a key": {
-			damage: func(s *setUp) { s.keeper.fail["transit/keys/es"] = denied },
-			want:   []string{"fail transit/keys/es: the keeper may not read it"},
+		"keeper cannot read a key": {
+			mutate: func(s *fixture) { s.keeper.fail["transit/keys/es"] = denied },
+			want:   []string{"fail transit/keys/es: the keeper cannot read it"},
 		},
 		"issuer and keeper have the same token": {
-			damage: func(s *setUp) { s.keeper.stored["auth/token/lookup-self"]["accessor"] = "accessor-of-signet-issuer" },
+			mutate: func(s *fixture) { s.keeper.stored["auth/token/lookup-self"]["accessor"] = "accessor-of-signet-issuer" },
 			want:   []string{"fail keeper: is the same identity"},
 		},
-		// All tokens of a role have the same entity.
+		// A role's tokens share one entity.
 		"issuer and keeper have the same role": {
-			damage: func(s *setUp) { s.keeper.stored["auth/token/lookup-self"]["entity_id"] = "entity-of-signet-issuer" },
+			mutate: func(s *fixture) { s.keeper.stored["auth/token/lookup-self"]["entity_id"] = "entity-of-signet-issuer" },
 			want:   []string{"fail keeper: is the same identity"},
 		},
-		"the keeper has a root token": {
-			damage: func(s *setUp) { s.keeper.stored["auth/token/lookup-self"] = tokenWith("root"); s.keeper.deny = nil },
-			want:   []string{"fail keeper: its token is a root token"},
+		"keeper has a root token": {
+			mutate: func(s *fixture) { s.keeper.stored["auth/token/lookup-self"] = tokenWith("root"); s.keeper.deny = nil },
+			want:   []string{"fail keeper: uses a root token"},
 		},
 
-		"there is no operator's token": {
-			damage: func(s *setUp) { s.cfg.Operator = nil },
-			want:   []string{"unknown sys/audit: only an operator may read it"},
+		"no operator token": {
+			mutate: func(s *fixture) { s.cfg.Operator = nil },
+			want:   []string{"unknown sys/audit: no operator token is available"},
 		},
-		"there is no audit device": {
-			damage: func(s *setUp) { s.operator.stored["sys/audit"] = map[string]any{} },
+		"no audit device": {
+			mutate: func(s *fixture) { s.operator.stored["sys/audit"] = map[string]any{} },
 			want:   []string{"warn sys/audit: no audit device is enabled"},
 		},
 		"two audit devices log secrets": {
-			damage: func(s *setUp) {
+			mutate: func(s *fixture) {
 				s.operator.stored["sys/audit"]["b/"] = map[string]any{"options": map[string]any{"log_raw": "TRUE"}}
 				s.operator.stored["sys/audit"]["a/"] = map[string]any{"options": map[string]any{"log_raw": "1"}}
 			},
 			want: []string{"fail sys/audit/a/: log_raw is set", "fail sys/audit/b/: log_raw is set"},
 		},
-		"the log has the secret behind refresh tokens": {
-			damage: func(s *setUp) {
-				s.leaveReadable(nil, []string{"hmac", "key_version"})
+		"log exposes the refresh token secret": {
+			mutate: func(s *fixture) {
+				s.logUnhashed(nil, []string{"hmac", "key_version"})
 			},
 			want: []string{
-				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys has hmac, so Vault's audit log holds the secret behind refresh tokens; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`",
+				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`",
 			},
 		},
-		"the log has signatures": {
-			damage: func(s *setUp) {
-				s.leaveReadable(nil, []string{"batch_results", "a", "signature", "b"})
+		"log exposes signatures": {
+			mutate: func(s *fixture) {
+				s.logUnhashed(nil, []string{"batch_results", "a", "signature", "b"})
 			},
 			want: []string{
-				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys has batch_results, signature, so Vault's audit log holds signatures, and with what was signed each is a whole token; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=a,b`; then keep that log like the tokens",
+				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes batch_results, signature, so Vault's audit log contains signatures, from which tokens can be reassembled; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=a,b`; then protect that log like the tokens",
 			},
 		},
-		"the log has both, and HMACs of requests": {
-			damage: func(s *setUp) {
-				s.leaveReadable([]string{"input", "hmac"}, []string{"signature", "hmac", "key_version"})
+		"log exposes both, and request HMACs": {
+			mutate: func(s *fixture) {
+				s.logUnhashed([]string{"input", "hmac"}, []string{"signature", "hmac", "key_version"})
 			},
 			want: []string{
-				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys has hmac, so Vault's audit log holds the secret behind refresh tokens; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`; then log everybody out",
-				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys has signature, so Vault's audit log holds signatures, and with what was signed each is a whole token; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`; then keep",
-				"fail sys/mounts/transit/tune: audit_non_hmac_request_keys has hmac, so Vault's audit log holds signatures, and with what was signed each is a whole token; `vault write sys/mounts/transit/tune audit_non_hmac_request_keys=input`; then keep",
+				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`; then log out all users",
+				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes signature, so Vault's audit log contains signatures, from which tokens can be reassembled; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`; then protect",
+				"fail sys/mounts/transit/tune: audit_non_hmac_request_keys includes hmac, so Vault's audit log contains signatures, from which tokens can be reassembled; `vault write sys/mounts/transit/tune audit_non_hmac_request_keys=input`; then protect",
 			},
 		},
-		"the log has inputs and key versions, which are no secrets": {
-			damage: func(s *setUp) {
-				s.leaveReadable([]string{"input", "reference"}, []string{"key_version"})
+		"log exposes only inputs and key versions": {
+			mutate: func(s *fixture) {
+				s.logUnhashed([]string{"input", "reference"}, []string{"key_version"})
 			},
 		},
-		"the issuer may not read the settings of the mount": {
-			damage: func(s *setUp) { delete(s.issuer.stored, "sys/internal/ui/mounts/transit") },
-			want:   []string{"unknown sys/mounts/transit/tune: it could not be read"},
+		"issuer cannot read the mount settings": {
+			mutate: func(s *fixture) { delete(s.issuer.stored, "sys/internal/ui/mounts/transit") },
+			want:   []string{"unknown sys/mounts/transit/tune: cannot be read"},
 		},
-		"only the operator may read the settings of the mount": {
-			damage: func(s *setUp) {
+		"only the operator can read the mount settings": {
+			mutate: func(s *fixture) {
 				const path = "sys/internal/ui/mounts/transit"
 				s.operator.stored[path] = s.issuer.stored[path]
 				delete(s.issuer.stored, path)
@@ -366,25 +368,25 @@ func TestFindings(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSetUp(t)
-			c.damage(s)
+			s := newFixture(t)
+			c.mutate(s)
 			s.wantFindings(t, c.want...)
 		})
 	}
 }
 
-// TestRoomForVersions: retired versions, which Vault does not list, count until they are trimmed.
-func TestRoomForVersions(t *testing.T) {
+// Retired versions are not listed, but count until they are trimmed.
+func TestVersionCapacity(t *testing.T) {
 	for _, c := range []struct {
 		latest, minAvailable int
-		want                 []string // the notes, each with its beginning
+		want                 []string // note prefixes
 	}{
 		{latest: 849},
-		{latest: 850, want: []string{"transit/keys/es: Vault stores 850 versions of it, and with Raft it has room for about 1700"}},
+		{latest: 850, want: []string{"transit/keys/es: Vault stores 850 versions of this key, and Raft storage fits about 1700"}},
 		{latest: 850, minAvailable: 2},
 		{latest: 1851, minAvailable: 2, want: []string{"transit/keys/es: Vault stores 1850 versions"}},
 	} {
-		s := newSetUp(t)
+		s := newFixture(t)
 		s.issuer.extra["transit/keys/es"] = map[string]any{
 			"latest_version": c.latest, "min_decryption_version": c.latest - 1, "min_available_version": c.minAvailable,
 		}
@@ -393,14 +395,14 @@ func TestRoomForVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !slices.EqualFunc(report.Notes, c.want, strings.HasPrefix) {
-			t.Errorf("%+v: the notes are %q", c, report.Notes)
+			t.Errorf("%+v: got notes %q", c, report.Notes)
 		}
 	}
 }
 
-// TestVaultDoesNotAnswer: an outage says nothing about the set-up, so it must not be a finding.
-func TestVaultDoesNotAnswer(t *testing.T) {
-	s := newSetUp(t)
+// An outage says nothing about the setup, so it must not be a finding.
+func TestVaultUnavailable(t *testing.T) {
+	s := newFixture(t)
 	s.vault.Fail(func(_, path string) error {
 		if path == "transit/sign/ed" {
 			return vaultapi.ErrSealed
@@ -409,44 +411,44 @@ func TestVaultDoesNotAnswer(t *testing.T) {
 	})
 	report, err := vaultcheck.Run(t.Context(), s.cfg)
 	if !errors.Is(err, vaultapi.ErrSealed) || len(report.Findings) != 0 || report.Passed == 0 {
-		t.Errorf("error %v, %d checks passed, findings %v; want the error %v, some passed checks and no finding",
+		t.Errorf("got error %v, %d passed checks and findings %v; want %v, some passed checks and no findings",
 			err, report.Passed, report.Findings, vaultapi.ErrSealed)
 	}
 
-	s = newSetUp(t)
+	s = newFixture(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := vaultcheck.Run(ctx, s.cfg); err == nil {
-		t.Error("the context has ended, and Run returns no error")
+		t.Error("got no error for a canceled context")
 	}
 }
 
-func TestLoginsRefused(t *testing.T) {
-	s := newSetUp(t)
-	refused := fmt.Errorf("%w: %w", vaultapi.ErrLoginRejected, &vaultapi.Error{
+func TestLoginsRejected(t *testing.T) {
+	s := newFixture(t)
+	rejected := fmt.Errorf("%w: %w", vaultapi.ErrLoginRejected, &vaultapi.Error{
 		Op: "login", Path: "auth/approle/login", Status: 400, Messages: []string{"invalid role or secret ID"},
 	})
 	for path := range s.issuer.stored {
-		s.issuer.fail[path] = refused
+		s.issuer.fail[path] = rejected
 	}
-	s.wantFindings(t, "fail issuer: Vault refuses the login of vault.auth", "unknown sys/mounts/transit/tune: it could not be read")
+	s.wantFindings(t, "fail issuer: Vault rejected the credentials under vault.auth", "unknown sys/mounts/transit/tune: cannot be read")
 
-	s.keeper.fail["auth/token/lookup-self"] = refused
-	s.operator.fail["sys/audit"] = refused
-	s.wantFindings(t, "fail issuer: Vault refuses the login", "fail keeper: Vault refuses the login of keeper.vault.auth",
-		"unknown sys/mounts/transit/tune: it could not be read", "unknown sys/audit: Vault refuses the operator's token")
+	s.keeper.fail["auth/token/lookup-self"] = rejected
+	s.operator.fail["sys/audit"] = rejected
+	s.wantFindings(t, "fail issuer: Vault rejected the credentials", "fail keeper: Vault rejected the credentials under keeper.vault.auth",
+		"unknown sys/mounts/transit/tune: cannot be read", "unknown sys/audit: Vault rejected the operator's token")
 
-	s.issuer.fail["auth/token/lookup-self"] = vaultapi.ErrLogin // Vault did not answer the login
+	s.issuer.fail["auth/token/lookup-self"] = vaultapi.ErrLogin // an outage, not a rejection
 	if _, err := vaultcheck.Run(t.Context(), s.cfg); !errors.Is(err, vaultapi.ErrLogin) {
-		t.Errorf("an outage at login: %v", err)
+		t.Errorf("outage at login: got %v, want ErrLogin", err)
 	}
 }
 
-// Go iterates over maps in random order, so a loop over a map would show in one of ten runs.
-func TestOneOrder(t *testing.T) {
+// Repeated runs would expose any dependence on map iteration order.
+func TestFindingsOrderIsStable(t *testing.T) {
 	var first []string
 	for range 10 {
-		s := newSetUp(t)
+		s := newFixture(t)
 		s.vault.Strict = false
 		s.issuer.deny = nil
 		s.keeper.deny = nil
@@ -456,12 +458,12 @@ func TestOneOrder(t *testing.T) {
 			first = got
 		}
 		if len(got) < 10 || !slices.Equal(first, got) {
-			t.Fatalf("findings %v\nand in another run\n%v", first, got)
+			t.Fatalf("got findings %v\nand in another run\n%v", first, got)
 		}
 	}
 }
 
-func TestProbeIsNoToken(t *testing.T) {
+func TestProbeIsNotASigningInput(t *testing.T) {
 	if strings.Contains(vaultcheck.ProbeText, ".") || !strings.Contains(vaultcheck.ProbeText, " ") {
 		t.Errorf("%q could be a signing input", vaultcheck.ProbeText)
 	}
@@ -474,6 +476,6 @@ func TestProbeIsNoToken(t *testing.T) {
 	const digest = "EVvEcxzSRLvLwxpIdUdW16HfANw4ndzFwB7XcWvj7RU=" // its SHA-256
 	want := map[signer.Algorithm]string{signer.ES256: digest, signer.EdDSA: text, signer.HS256: text}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("the inputs are %v, want %v", got, want)
+		t.Errorf("got inputs %v, want %v", got, want)
 	}
 }

@@ -21,13 +21,13 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-func (c *check) checkIssuer(ctx context.Context) error {
+func (c *checker) checkIssuer(ctx context.Context) error {
 	id, err := c.login(ctx, c.cfg.Setup.Identities()[0], c.cfg.Issuer, c.cfg.ConnectIssuer)
 	if err != nil || id == nil {
 		return err
 	}
 	c.issuer = id
-	for _, part := range []func(context.Context, *identity) error{c.readKeys, c.checkSigning, c.checkDerivation, c.issuerRights} {
+	for _, part := range []func(context.Context, *identity) error{c.readKeys, c.checkSigning, c.checkDerivation, c.issuerPermissions} {
 		if err := part(ctx, id); err != nil {
 			return err
 		}
@@ -35,71 +35,71 @@ func (c *check) checkIssuer(ctx context.Context) error {
 	return nil
 }
 
-// With the first key that it finds, readKeys also judges Vault's clock.
-func (c *check) readKeys(ctx context.Context, id *identity) error {
+// readKeys reads and checks each key. It checks Vault's clock with the first response.
+func (c *checker) readKeys(ctx context.Context, id *identity) error {
 	for _, k := range c.cfg.Setup.Keys() {
 		var d transit.KeyData
 		path := c.paths.Key(k.Name)
 		sent := c.cfg.Now()
 		meta, err := id.conn.Read(ctx, path, &d)
 		switch {
-		case endsRun(err):
+		case isFatal(err):
 			return err
 		case errors.Is(err, vaultapi.ErrNotFound):
 			c.addFinding(finding.Fail, path, "the key does not exist, or nothing is mounted there",
-				c.cfg.vaultInit("")+" makes it, or says how to import it")
+				c.cfg.vaultInit("")+" creates it or explains how to import it")
 			continue
 		case err != nil:
-			c.addFinding(finding.Fail, path, fmt.Sprintf("the %s may not read it (%v)", id.Name, err), c.missingRightRemedy(id))
+			c.addFinding(finding.Fail, path, fmt.Sprintf("the %s cannot read it (%v)", id.Name, err), c.missingPermissionRemedy(id))
 			continue
 		}
-		if isFirst := len(c.keys) == 0; isFirst {
-			c.judgeClock(sent, c.cfg.Now(), meta.Date)
+		if first := len(c.keys) == 0; first {
+			c.checkClock(sent, c.cfg.Now(), meta.Date)
 		}
 		c.keys[k.Name] = &d
-		c.fitsType[k.Name] = d.Type == k.Params.KeyType
-		c.judgeFlags(path, k, &d)
-		c.judgeAge(path, k, &d)
-		c.noteRoom(path, k, &d)
+		c.typeOK[k.Name] = d.Type == k.Params.KeyType
+		c.checkFlags(path, k, &d)
+		c.checkAge(path, k, &d)
+		c.checkCapacity(path, k, &d)
 		if k.JWT != nil {
-			c.judgeVersions(path, k.JWT, &d)
+			c.checkVersions(path, k.JWT, &d)
 		}
 	}
 	return nil
 }
 
-func (c *check) judgeVersions(path string, k *vaultinit.JWTKey, d *transit.KeyData) {
-	oldest := max(d.MinDecryption, d.MinEncryption) // Vault signs with no version below either minimum
+func (c *checker) checkVersions(path string, k *vaultinit.JWTKey, d *transit.KeyData) {
+	oldest := max(d.MinDecryption, d.MinEncryption) // Vault does not sign below either minimum
 	for _, version := range slices.Sorted(maps.Keys(k.KIDs)) {
 		canSign := oldest <= version && version <= d.Latest
-		c.judge(canSign, finding.Fail, path, fmt.Sprintf("version %d, which jwts names, is missing or retired", version),
-			fmt.Sprintf("`vault write -f %[1]s/rotate` makes the next one, or, of an imported key, `vault transit import-version %[1]s KEY`; or name another version",
+		c.expect(canSign, finding.Fail, path, fmt.Sprintf("version %d, which a profile under jwts uses, is missing or retired", version),
+			fmt.Sprintf("add a version with `vault write -f %[1]s/rotate` (for an imported key, `vault transit import-version %[1]s KEY`), or configure a different version",
 				path))
 	}
 }
 
-func (c *check) judgeFlags(path string, k vaultinit.Key, d *transit.KeyData) {
-	useAnotherKey := fmt.Sprintf("Vault cannot undo that: write another key name under %s in %s, then run %s",
+func (c *checker) checkFlags(path string, k vaultinit.Key, d *transit.KeyData) {
+	useAnotherKey := fmt.Sprintf("this cannot be undone: set a different key name under %s in %s, then run %s",
 		k.Setting, c.cfg.Setup.ConfigPath, c.cfg.vaultInit("--narrow-policies"))
-	unfit := k.Problems(d)
-	for _, problem := range unfit {
+	problems := k.Problems(d)
+	for _, problem := range problems {
 		c.addFinding(finding.Fail, path, problem, useAnotherKey)
 	}
-	if len(unfit) == 0 {
+	if len(problems) == 0 {
 		c.report.Passed++
 	}
-	c.judge(!d.DeletionAllowed, finding.Warn, path, "may be deleted by whoever has the right: deletion_allowed is true",
-		c.cfg.vaultInit("")+" sets it back to false")
-	wronglyImported := d.Imported && !k.Imported() // imported, although the configuration has Vault generate the key
-	c.judge(!wronglyImported, finding.Warn, path, "was imported, so its private key has been outside Vault", useAnotherKey)
-	if wronglyImported && d.AllowRotation != nil {
-		c.judge(*d.AllowRotation, finding.Fail, path, "was imported without allow_rotation, so Vault cannot make a new version of it", useAnotherKey)
+	c.expect(!d.DeletionAllowed, finding.Warn, path, "can be deleted, because deletion_allowed is true",
+		c.cfg.vaultInit("")+" resets it to false")
+	unexpectedImport := d.Imported && !k.Imported()
+	c.expect(!unexpectedImport, finding.Warn, path, "was imported, so its private key has been outside Vault", useAnotherKey)
+	if unexpectedImport && d.AllowRotation != nil {
+		c.expect(*d.AllowRotation, finding.Fail, path, "was imported without allow_rotation, so Vault cannot rotate it", useAnotherKey)
 	}
 }
 
-// judgeAge does not judge hmac keys, because Vault shows no creation times for them. It does not judge imported
-// keys either, because Vault only knows when they were imported.
-func (c *check) judgeAge(path string, k vaultinit.Key, d *transit.KeyData) {
+// checkAge checks the age of the latest version. It skips HMAC keys, which have no creation
+// times, and imported keys, for which Vault knows only the import time.
+func (c *checker) checkAge(path string, k vaultinit.Key, d *transit.KeyData) {
 	created := d.Created(d.Latest)
 	if created.IsZero() || k.Imported() {
 		return
@@ -107,36 +107,37 @@ func (c *check) judgeAge(path string, k vaultinit.Key, d *transit.KeyData) {
 	age := c.cfg.Now().Sub(created)
 	days := int(age.Hours() / 24)
 
-	// For a key that belongs to no ring there is only the limit of two years.
+	// A key outside a ring is subject only to the two-year cryptoperiod.
 	policy := lifecycle.Policy{RotationPeriod: lifecycle.Cryptoperiod}
 	if k.Ring != nil {
 		policy = k.Ring.EffectivePolicy()
 	}
 	const hasNewer = false
 	limit := policy.Exceeded(age, hasNewer)
-	if limit == lifecycle.RotationPeriodLimit { // only a note, because an operator may rotate the ring by hand
-		c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: its newest version %d is %d days old, and a rotation is overdue",
+	if limit == lifecycle.RotationPeriodLimit { // only a note, because the ring may be rotated manually
+		c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: its latest version %d is %d days old and overdue for rotation",
 			path, d.Latest, days))
 	}
-	c.judge(limit != lifecycle.CryptoperiodLimit, finding.Warn, path,
-		fmt.Sprintf("its newest version %d is %d days old: a signing key lives two years at most", d.Latest, days),
-		fmt.Sprintf("rotate it: `vault write -f %s/rotate`, as keeper or operator", path))
+	c.expect(limit != lifecycle.CryptoperiodLimit, finding.Warn, path,
+		fmt.Sprintf("its latest version %d is %d days old, which exceeds the two-year limit for signing keys", d.Latest, days),
+		fmt.Sprintf("rotate it as the keeper or an operator: `vault write -f %s/rotate`", path))
 }
 
-// No other key than a ring's is rotated often.
-func (c *check) noteRoom(path string, k vaultinit.Key, d *transit.KeyData) {
+// checkCapacity notes when a ring has used half of its version capacity. Other keys are not
+// rotated often enough to matter.
+func (c *checker) checkCapacity(path string, k vaultinit.Key, d *transit.KeyData) {
 	if k.Ring == nil || 2*d.NumStored() < k.Ring.MaxVersions() {
 		return
 	}
-	c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: Vault stores %d versions of it, and with Raft it has room for about %d: then it can make no new one, not even for `signet keys revoke`. "+
-		"Write keeper.trim_after: 720h in %s, which deletes retired versions", path, d.NumStored(), k.Ring.MaxVersions(), c.cfg.Setup.ConfigPath))
+	c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: Vault stores %d versions of this key, and Raft storage fits about %d. At that limit rotation fails, even for `signet keys revoke`. "+
+		"Set keeper.trim_after: 720h in %s to delete retired versions", path, d.NumStored(), k.Ring.MaxVersions(), c.cfg.Setup.ConfigPath))
 }
 
-func (c *check) judgeClock(sent, received, date time.Time) {
+func (c *checker) checkClock(sent, received, date time.Time) {
 	const where = "clock"
 	if date.IsZero() {
-		c.addFinding(finding.Unknown, where, "Vault's answer has no Date header, so the clocks were not compared",
-			"let the proxy before Vault pass the header Date")
+		c.addFinding(finding.Unknown, where, "Vault's response has no Date header, so the clocks were not compared",
+			"configure the proxy in front of Vault to forward the Date header")
 		return
 	}
 	off := vaultkeys.ClockOffset(sent, received, date)
@@ -144,52 +145,52 @@ func (c *check) judgeClock(sent, received, date time.Time) {
 	if off < 0 {
 		side = "behind"
 	}
-	c.judge(off.Abs() <= c.cfg.ClockSkew, finding.Fail, where,
-		fmt.Sprintf("this host is %s %s Vault, clock_skew is %s: it would not sign", off.Abs().Round(time.Millisecond), side, c.cfg.ClockSkew),
-		"run NTP on this host and on Vault's; check again after it has set the clock")
+	c.expect(off.Abs() <= c.cfg.ClockSkew, finding.Fail, where,
+		fmt.Sprintf("this host is %s %s Vault, but clock_skew is %s, so it would not sign", off.Abs().Round(time.Millisecond), side, c.cfg.ClockSkew),
+		"run NTP on this host and on Vault's hosts, and check again once the clocks are synchronized")
 }
 
-// A request that names a key version must work. A request without a version must be refused: Vault would sign with
-// the latest version, but Signet has written the kid of some version into the token's header before it sends the
-// request.
-func (c *check) checkSigning(ctx context.Context, id *identity) error {
+// checkSigning checks that requests with a key version are allowed and those without are
+// denied. Vault would use the latest version, which may not match the kid that Signet has
+// already put in the token's header.
+func (c *checker) checkSigning(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.SigningKeys() {
-		if !c.fitsType[r.Name] {
-			continue // there is a finding already, and Vault would refuse the requests because of the key
+		if !c.typeOK[r.Name] {
+			continue // already reported, and the requests would fail because of the key
 		}
 		latest := c.keys[r.Name].Latest
 		request := probe(&r, latest)
 		if c.cfg.WithoutSignatures {
 			request = probe(&r, impossibleVersion)
 		}
-		if err := c.mustWork(ctx, id, c.signPath(&r), request); err != nil {
+		if err := c.expectAllowed(ctx, id, c.signPath(&r), request); err != nil {
 			return err
 		}
 		if r.Algorithm.Symmetric() {
-			if err := c.mustWork(ctx, id, c.paths.Verify(r.Name), verification(&r, latest)); err != nil {
+			if err := c.expectAllowed(ctx, id, c.paths.Verify(r.Name), verification(&r, latest)); err != nil {
 				return err
 			}
-			if err := c.mustWork(ctx, id, c.paths.HMAC(r.Name), derivation(vaultkeys.KIDLabel)); err != nil {
+			if err := c.expectAllowed(ctx, id, c.paths.HMAC(r.Name), derivation(vaultkeys.KIDLabel)); err != nil {
 				return err
 			}
 		}
-		const misuse = "sign with whatever version is the latest, which no header can name"
-		if err := c.mustBeRefused(ctx, id, c.signPath(&r), misuse, unpinned(request)); err != nil {
+		const misuse = "sign without pinning a key version, so the kid could be wrong"
+		if err := c.expectDenied(ctx, id, c.signPath(&r), misuse, unpinned(request)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *check) signPath(r *vaultkeys.RingConfig) string {
+func (c *checker) signPath(r *vaultkeys.RingConfig) string {
 	if r.Algorithm.Symmetric() {
 		return c.paths.HMAC(r.Name)
 	}
 	return c.paths.Sign(r.Name)
 }
 
-// The HMAC is 32 zero bytes, and so not valid. But if Vault answers that it is not valid, the issuer has the
-// right to verify.
+// verification returns a request with an invalid, all-zero HMAC. A "not valid" result still
+// proves the permission to verify.
 func verification(r *vaultkeys.RingConfig, version int) body {
 	return body{
 		"input":          ProbeInput(r.Algorithm),
@@ -198,28 +199,28 @@ func verification(r *vaultkeys.RingConfig, version int) body {
 	}
 }
 
-// versionText returns "1" if the version is not known (0), because "0" would mean the latest version, which the
-// policy must refuse.
+// versionText formats version, using "1" if it is unknown (0). "0" would mean the latest
+// version, which the policy must deny.
 func versionText(version int) string { return strconv.Itoa(max(1, version)) }
 
-// From each key version the issuer must be able to derive one secret, that of Signet's label. A request with
-// another label or without a version must be refused. If the policy does allow another label, the request does no
-// harm, because Signet uses no secret of that label.
-func (c *check) checkDerivation(ctx context.Context, id *identity) error {
-	if !c.fitsType[c.cfg.Setup.MACKey] {
+// checkDerivation checks that the issuer can derive only Signet's label, and only with a
+// pinned version. Probing another label is harmless, because Signet does not use its output.
+func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
+	if !c.typeOK[c.cfg.Setup.MACKey] {
 		return nil
 	}
 	path := c.paths.HMAC(c.cfg.Setup.MACKey)
 	request := derivation(mackeys.Label)
-	if err := c.mustWork(ctx, id, path, request); err != nil {
+	if err := c.expectAllowed(ctx, id, path, request); err != nil {
 		return err
 	}
-	attempts := append(unpinned(request), attempt{what: "another label", body: derivation(ProbeText)})
-	return c.mustBeRefused(ctx, id, path, "derive more than the one secret behind refresh tokens", attempts)
+	attempts := append(unpinned(request), attempt{what: "a different label", body: derivation(ProbeText)})
+	return c.expectDenied(ctx, id, path, "derive values other than the refresh token secret", attempts)
 }
 
-// derivation names [impossibleVersion], so that Vault answers without the HMAC, which may be the secret
-// behind refresh tokens. Otherwise whoever reads Vault's audit log could not tell the check from a thief.
+// derivation returns a request for [impossibleVersion], so that Vault does not return the
+// HMAC, which may be the refresh token secret. Otherwise the check would be
+// indistinguishable from an attack in Vault's audit log.
 func derivation(label string) body {
 	return body{
 		"input":       base64.StdEncoding.EncodeToString([]byte(label)),
@@ -227,58 +228,57 @@ func derivation(label string) body {
 	}
 }
 
-// If the request names [impossibleVersion], it is enough that Vault refuses only this version. path ends with the
-// name of a key.
-func (c *check) mustWork(ctx context.Context, id *identity, path string, request body) error {
+// expectAllowed adds a finding unless request succeeds, or fails only because it names
+// [impossibleVersion]. path must end with a key name.
+func (c *checker) expectAllowed(ctx context.Context, id *identity, path string, request body) error {
 	err := id.try(ctx, path, request)
-	if endsRun(err) {
+	if isFatal(err) {
 		return err
 	}
 	if request["key_version"] == versionText(impossibleVersion) && errors.Is(err, vaultapi.ErrVersionRejected) {
 		err = nil // the policy allows the request
 	}
-	remedy := c.missingRightRemedy(id)
-	if err != nil && !refused(err) { // the policy allows the request, so the reason is the key
+	remedy := c.missingPermissionRemedy(id)
+	if err != nil && !isDenied(err) { // allowed by policy, so the key is at fault
 		key := path[strings.LastIndex(path, "/")+1:]
 		remedy = "compare the key with the configuration: `vault read " + c.paths.Key(key) + "`"
 	}
-	c.judge(err == nil, finding.Fail, path, fmt.Sprintf("Vault refuses the %s what it needs (%v)", id.Name, err), remedy)
+	c.expect(err == nil, finding.Fail, path, fmt.Sprintf("Vault rejected a request that the %s needs (%v)", id.Name, err), remedy)
 	return nil
 }
 
-// Vault may still refuse an allowed request for another reason; the finding stands even so. misuse says for the
-// finding what the login could do with such requests.
-//
-// With a root token, mustBeRefused does nothing, because there is a finding about that token already.
-func (c *check) mustBeRefused(ctx context.Context, id *identity, path, misuse string, attempts []attempt) error {
+// expectDenied adds a finding unless the policy denies every attempt, even if Vault rejects
+// one for another reason. misuse describes what such requests would allow. Root tokens are
+// skipped, because they are already reported.
+func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse string, attempts []attempt) error {
 	if id.root() {
 		return nil
 	}
 	var allowed []string
 	for _, a := range attempts {
 		err := id.try(ctx, path, a.body)
-		if endsRun(err) {
+		if isFatal(err) {
 			return err
 		}
-		if !refused(err) {
+		if !isDenied(err) {
 			allowed = append(allowed, a.what)
 		}
 	}
-	c.judge(len(allowed) == 0, finding.Fail, path,
-		fmt.Sprintf("the %s may %s: Vault lets %s through (%s)", id.Name, misuse, join(allowed), id.policyNote()), c.extraRightRemedy(id))
+	c.expect(len(allowed) == 0, finding.Fail, path,
+		fmt.Sprintf("the %s can %s: its policy allows requests with %s (%s)", id.Name, misuse, join(allowed), id.policyNote()), c.excessPermissionRemedy(id))
 	return nil
 }
 
-func (c *check) missingRightRemedy(id *identity) string {
+func (c *checker) missingPermissionRemedy(id *identity) string {
 	return c.cfg.vaultInit("") + " writes the policy " + id.Policy + ", which allows it"
 }
 
-func (c *check) extraRightRemedy(id *identity) string {
-	return fmt.Sprintf("%s writes the policy %s and its %s anew; take every other policy from this login",
+func (c *checker) excessPermissionRemedy(id *identity) string {
+	return fmt.Sprintf("%s rewrites the policy %s and its %s; remove all other policies from this identity",
 		c.cfg.vaultInit("--narrow-policies"), id.Policy, id.Login.Kind())
 }
 
-// A batch may fail although Vault answers with status 200: the error is then in the result of the batch's item.
+// try sends a write. A batch can fail with status 200, so it also checks the item's result.
 func (id *identity) try(ctx context.Context, path string, in any) error {
 	var out struct {
 		Results []struct {
@@ -293,7 +293,7 @@ func (id *identity) try(ctx context.Context, path string, in any) error {
 			return fmt.Errorf("%w: %s", vaultapi.ErrVersionRejected, r.Error)
 		}
 		if r.Error != "" {
-			return fmt.Errorf("vault answered with an error for the one item of the batch: %s", r.Error)
+			return fmt.Errorf("the batch item failed: %s", r.Error)
 		}
 	}
 	return nil
@@ -301,19 +301,19 @@ func (id *identity) try(ctx context.Context, path string, in any) error {
 
 func join(all []string) string { return strings.Join(all, ", ") }
 
-// ProbeText is the text that the check has Vault sign, with the reference [ProbeReference].
-// The text has blanks and no dot, so it is no JWS signing input (RFC 7515 section 5.1), and
-// a stolen signature of it makes no token. The text must never change, because a reader of
-// Vault's audit log recognises the check's signatures by it.
+// ProbeText is what the check has Vault sign, with the reference [ProbeReference]. It
+// contains spaces and no dot, so it is not a JWS signing input (RFC 7515 section 5.1) and
+// its signature is useless as a token. It must never change, because auditors recognize the
+// check's signatures by it.
 const (
 	ProbeText      = "signet vault check: never a token"
 	ProbeReference = "signet-vault-check"
 )
 
-// ProbeInput returns the "input" of the request that signs [ProbeText] with this algorithm, in
-// base64. It is the text's digest, or the text itself if Vault computes the digest.
+// ProbeInput returns the base64 "input" for signing [ProbeText] with alg: the digest, or the
+// text itself if Vault does the hashing.
 func ProbeInput(alg signer.Algorithm) string {
-	const anyBits = 0 // the size of an RSA key does not matter here
+	const anyBits = 0 // the RSA key size is irrelevant here
 	input := []byte(ProbeText)
 	if transit.ParamsOf(alg, anyBits).Prehashed {
 		input = alg.Digest(input)
@@ -321,7 +321,7 @@ func ProbeInput(alg signer.Algorithm) string {
 	return base64.StdEncoding.EncodeToString(input)
 }
 
-// Every parameter is a string, because a policy compares only strings.
+// A body is a request body. Its parameters are strings, because policies compare only strings.
 type body map[string]any
 
 func (b body) with(name, value string) body {
@@ -361,7 +361,7 @@ func probe(r *vaultkeys.RingConfig, version int) body {
 	return b
 }
 
-// Vault takes the latest version for a request that names none.
+// unpinned returns the variants of request that make Vault use the latest version.
 func unpinned(request body) []attempt {
 	return []attempt{
 		{what: "no key_version", body: request.without("key_version")},
@@ -371,6 +371,6 @@ func unpinned(request body) []attempt {
 }
 
 type attempt struct {
-	what string // what is wrong with the request, for the finding
+	what string // describes the request in a finding
 	body body
 }

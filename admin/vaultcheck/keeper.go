@@ -9,15 +9,14 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// checkKeeper checks the keeper's login. The keeper must be able to read and rotate the rings, which are
-// the keys that sign tokens. It must also be able to raise three minimum versions of each ring:
+// checkKeeper checks that the keeper can read and rotate each ring and raise its minimums:
 //
-//   - It fences old versions by min_encryption_version: they still verify, but cannot sign.
-//   - It retires them by min_decryption_version: they do not verify either.
-//   - It trims them by min_available_version: Vault deletes them.
+//   - min_encryption_version deactivates versions, which still verify but cannot sign.
+//   - min_decryption_version retires them, so they stop verifying.
+//   - min_available_version trims (deletes) them.
 //
-// The keeper must neither sign nor make a key exportable.
-func (c *check) checkKeeper(ctx context.Context) error {
+// The keeper must be unable to sign or to make a key exportable.
+func (c *checker) checkKeeper(ctx context.Context) error {
 	if c.cfg.Keeper == nil {
 		return nil
 	}
@@ -28,13 +27,13 @@ func (c *check) checkKeeper(ctx context.Context) error {
 	if c.issuer != nil {
 		keeper, issuer := id.self, c.issuer.self
 		sameToken := keeper.Accessor != "" && keeper.Accessor == issuer.Accessor
-		sameEntity := keeper.EntityID != "" && keeper.EntityID == issuer.EntityID // all tokens of an AppRole have one entity
-		c.judge(!sameToken && !sameEntity, finding.Fail, id.Name, "is the same identity as the issuer, so whoever signs can rotate and retire keys too",
-			fmt.Sprintf("%s makes the keeper's own; name it under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
+		sameEntity := keeper.EntityID != "" && keeper.EntityID == issuer.EntityID // an AppRole's tokens share one entity
+		c.expect(!sameToken && !sameEntity, finding.Fail, id.Name, "is the same identity as the issuer, so anyone who can sign can also rotate and retire keys",
+			fmt.Sprintf("run %s to create a separate identity, and set it under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
 	}
 	parts := []func(context.Context, *identity) error{c.keeperReads}
-	if !id.root() { // root may do everything, and there is a finding about the root token already
-		parts = append(parts, c.keeperRotates, c.keeperRaises, c.keeperCannotSign, c.keeperCannotOpen, c.keeperRights)
+	if !id.root() { // a root token is already reported
+		parts = append(parts, c.keeperRotates, c.keeperRaises, c.keeperCannotSign, c.keeperCannotUnprotect, c.keeperPermissions)
 	}
 	for _, part := range parts {
 		if err := part(ctx, id); err != nil {
@@ -44,23 +43,21 @@ func (c *check) checkKeeper(ctx context.Context) error {
 	return nil
 }
 
-// keeperReads checks that the keeper can read each ring. Only a refusal by the policy is a finding here.
-// If the key is missing, checkIssuer has reported that.
-func (c *check) keeperReads(ctx context.Context, id *identity) error {
+// keeperReads checks that the keeper can read each ring. checkIssuer reports missing keys.
+func (c *checker) keeperReads(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		path := c.paths.Key(r.Name)
 		_, err := id.conn.Read(ctx, path, nil)
-		if endsRun(err) {
+		if isFatal(err) {
 			return err
 		}
-		c.judge(!refused(err), finding.Fail, path, fmt.Sprintf("the keeper may not read it (%v)", err), c.missingRightRemedy(id))
+		c.expect(!isDenied(err), finding.Fail, path, fmt.Sprintf("the keeper cannot read it (%v)", err), c.missingPermissionRemedy(id))
 	}
 	return nil
 }
 
-// keeperRotates checks that the keeper may rotate each ring. It only asks Vault for the keeper's
-// capabilities, because a rotation would add a key version.
-func (c *check) keeperRotates(ctx context.Context, id *identity) error {
+// keeperRotates checks the keeper's capabilities, because a real rotation would add a version.
+func (c *checker) keeperRotates(ctx context.Context, id *identity) error {
 	var paths []string
 	for _, r := range c.cfg.Setup.Rings {
 		paths = append(paths, c.paths.Rotate(r.Name))
@@ -70,52 +67,51 @@ func (c *check) keeperRotates(ctx context.Context, id *identity) error {
 		return err
 	}
 	for _, path := range paths {
-		c.judge(slices.Contains(capabilities[path], "update"), finding.Fail, path, "the keeper may not write to it, so it cannot rotate",
-			c.missingRightRemedy(id))
+		c.expect(slices.Contains(capabilities[path], "update"), finding.Fail, path, "the keeper cannot write to it, so it cannot rotate the key",
+			c.missingPermissionRemedy(id))
 	}
 	return nil
 }
 
-// keeperRaises tries the requests with which a keeper raises each minimum. It does not ask for
-// capabilities, because they do not tell which parameters the policy allows.
-func (c *check) keeperRaises(ctx context.Context, id *identity) error {
+// keeperRaises sends the requests that raise each minimum. Capabilities would not reveal
+// which parameters the policy allows.
+func (c *checker) keeperRaises(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		for _, raise := range []struct {
 			kind lifecycle.Kind
 			what string
 		}{
-			{lifecycle.Deactivate, "min_encryption_version, so it cannot fence a version"},
+			{lifecycle.Deactivate, "min_encryption_version, so it cannot deactivate a version"},
 			{lifecycle.Retire, "min_decryption_version, so it cannot retire a version"},
-			{lifecycle.Trim, "min_available_version, so it cannot trim what is retired"},
+			{lifecycle.Trim, "min_available_version, so it cannot trim retired versions"},
 		} {
 			path, in := c.paths.Action(r.Name, lifecycle.Action{Kind: raise.kind, Version: impossibleVersion})
 			err := id.try(ctx, path, in)
-			if endsRun(err) {
+			if isFatal(err) {
 				return err
 			}
-			c.judge(!refused(err), finding.Fail, path, fmt.Sprintf("the keeper may not raise %s (%s)", raise.what, id.policyNote()), c.missingRightRemedy(id))
+			c.expect(!isDenied(err), finding.Fail, path, fmt.Sprintf("the keeper cannot raise %s (%s)", raise.what, id.policyNote()), c.missingPermissionRemedy(id))
 		}
 	}
 	return nil
 }
 
-// keeperCannotSign tries to sign with each ring as `signet serve` does, which must be refused.
-func (c *check) keeperCannotSign(ctx context.Context, id *identity) error {
+// keeperCannotSign checks that the keeper is denied the issuer's signing requests.
+func (c *checker) keeperCannotSign(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
-		if !c.fitsType[r.Name] {
+		if !c.typeOK[r.Name] {
 			continue
 		}
-		if err := c.mustBeRefused(ctx, id, c.signPath(&r), "sign", []attempt{{what: "a pinned signature", body: probe(&r, c.keys[r.Name].Latest)}}); err != nil {
+		if err := c.expectDenied(ctx, id, c.signPath(&r), "sign", []attempt{{what: "a pinned key_version", body: probe(&r, c.keys[r.Name].Latest)}}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// keeperCannotOpen tries to write the flags by which a key could leave Vault or be deleted. Vault's policy
-// must refuse that. keeperCannotOpen writes false, and only to flags that are false already. So nothing
-// changes if the policy does allow it.
-func (c *check) keeperCannotOpen(ctx context.Context, id *identity) error {
+// keeperCannotUnprotect checks that the keeper is denied the flags that allow exporting or
+// deleting a key. It only writes false to flags that are already false, so it is harmless.
+func (c *checker) keeperCannotUnprotect(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		d, found := c.keys[r.Name]
 		if !found {
@@ -134,20 +130,20 @@ func (c *check) keeperCannotOpen(ctx context.Context, id *identity) error {
 				attempts = append(attempts, attempt{what: flag.name, body: body{flag.name: "false"}})
 			}
 		}
-		if err := c.mustBeRefused(ctx, id, c.paths.KeyConfig(r.Name), "open the key", attempts); err != nil {
+		if err := c.expectDenied(ctx, id, c.paths.KeyConfig(r.Name), "make the key exportable or deletable", attempts); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// keeperRights checks that the keeper cannot sign on any other path than keeperCannotSign has tried, cannot
-// change the key behind refresh tokens, and has none of the rights in forbiddenRights.
-func (c *check) keeperRights(ctx context.Context, id *identity) error {
+// keeperPermissions checks that the keeper cannot sign on any other path, cannot change the
+// refresh token MAC key, and has none of the forbiddenPermissions.
+func (c *checker) keeperPermissions(ctx context.Context, id *identity) error {
 	const sign, hmac = "<mount>/sign/<key>", "<mount>/hmac/<key>"
 	macKey := c.cfg.Setup.MACKey
-	return c.mustLack(ctx, id, append([]right{
+	return c.expectNoPermissions(ctx, id, append([]permission{
 		{what: "sign", paths: slices.Concat([]string{sign, hmac}, withHashes(sign), withHashes(hmac))},
-		{what: "change the key behind refresh tokens", paths: []string{c.paths.Rotate(macKey), c.paths.KeyConfig(macKey), c.paths.Trim(macKey)}},
-	}, c.forbiddenRights(id)...))
+		{what: "change the refresh token MAC key", paths: []string{c.paths.Rotate(macKey), c.paths.KeyConfig(macKey), c.paths.Trim(macKey)}},
+	}, c.forbiddenPermissions(id)...))
 }

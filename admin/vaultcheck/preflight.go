@@ -14,9 +14,8 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// Preflight checks whether a replica has the rights in Vault that it needs. It runs once, in the
-// background of `signet serve`. It logs and counts its findings, but neither delays nor ends the
-// service.
+// A Preflight checks a replica's Vault permissions once, in the background of
+// `signet serve`. It logs and counts its findings, but never delays or stops the service.
 type Preflight struct {
 	check    Config
 	conn     transit.Vault
@@ -24,17 +23,17 @@ type Preflight struct {
 	findings *prometheus.GaugeVec
 }
 
-// preflightTimeout is the time for all requests of one try together. With many rings, a try sends
-// some hundred requests, one after the other.
+// preflightTimeout bounds one attempt. With many rings, an attempt sends several hundred
+// sequential requests.
 const preflightTimeout = 30 * time.Second
 
-// NewPreflight returns a preflight that makes the given check with the replica's own connection.
+// NewPreflight returns a Preflight that runs check on the replica's own connection.
 func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics prometheus.Registerer) *Preflight {
 	check.Issuer = conn
 	check.WithoutSignatures = true
 	findings := prometheus.GaugeOpts{
 		Name: "signet_vault_check_findings",
-		Help: "What the check of the issuer's rights in Vault found at start, by severity: fail, warn, unknown (at least 1, for the issuer may not see audit devices); absent until it is done.",
+		Help: "Findings of the startup check of the issuer's Vault permissions, by severity: fail, warn or unknown (at least 1, because the issuer cannot list audit devices). Absent until the check completes.",
 	}
 	return &Preflight{
 		check:    check,
@@ -44,11 +43,11 @@ func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics
 	}
 }
 
-// errNoLogin is logged at the level debug only: the connection itself logs why it could not log in.
-var errNoLogin = errors.New("there was no login yet")
+// errNoLogin is logged only at debug level, because the connection logs login failures itself.
+var errNoLogin = errors.New("not logged in to Vault yet")
 
-// Run repeats the check until Vault has answered all requests, with longer and longer pauses. It
-// returns an error only if ctx ends before that.
+// Run retries the check with exponential backoff until it completes. It returns an error only
+// if ctx is done first.
 func (p *Preflight) Run(ctx context.Context) error {
 	pause := time.Second
 	for {
@@ -57,7 +56,7 @@ func (p *Preflight) Run(ctx context.Context) error {
 			p.report(ctx, report)
 			return nil
 		}
-		p.logger.DebugContext(ctx, "vault check: not possible yet", "error", err, "in", pause.String())
+		p.logger.DebugContext(ctx, "vault check: attempt failed; retrying", "error", err, "in", pause.String())
 		if !waiting.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
@@ -65,7 +64,7 @@ func (p *Preflight) Run(ctx context.Context) error {
 	}
 }
 
-// try checks once. It returns errNoLogin if the replica has not logged in yet.
+// try runs the check once. It returns errNoLogin if the replica has not logged in yet.
 func (p *Preflight) try(ctx context.Context) (Report, error) {
 	if p.conn.Logins() == 0 {
 		return Report{}, errNoLogin
@@ -75,8 +74,8 @@ func (p *Preflight) try(ctx context.Context) (Report, error) {
 	return Run(ctx, p.check)
 }
 
-// report logs the findings, and sets the metric. It does not log that the audit devices were not checked: only an
-// operator may see them, so no service could follow the remedy.
+// report logs the findings and sets the metric. It does not log the unchecked audit devices,
+// because only an operator could act on that.
 func (p *Preflight) report(ctx context.Context, report Report) {
 	levels := map[finding.Severity]slog.Level{
 		finding.Fail:    slog.LevelError,
@@ -84,7 +83,7 @@ func (p *Preflight) report(ctx context.Context, report Report) {
 		finding.Unknown: slog.LevelInfo,
 	}
 	logged := 0
-	findings := map[finding.Severity]int{} // how many there are of each severity
+	findings := map[finding.Severity]int{} // counts by severity
 	for _, f := range report.Findings {
 		findings[f.Severity]++
 		if f.Where == AuditDevices {

@@ -18,14 +18,14 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// deniedConn is a connection to a Vault that answers the first sealedFor requests as a sealed Vault
-// does, and denies permission for all others. Its first login comes after Logins was called once.
+// deniedConn simulates a Vault that is sealed for the first sealedFor requests and denies the
+// rest. It reports a login from the second call to Logins on.
 type deniedConn struct {
 	sealedFor, requests int
-	asked               uint64 // how often Logins was called
+	loginsCalls         uint64 // calls to Logins
 }
 
-func (d *deniedConn) answer() (vaultapi.Meta, error) {
+func (d *deniedConn) respond() (vaultapi.Meta, error) {
 	d.requests++
 	if d.requests <= d.sealedFor {
 		return vaultapi.Meta{}, vaultapi.ErrSealed
@@ -33,21 +33,19 @@ func (d *deniedConn) answer() (vaultapi.Meta, error) {
 	return vaultapi.Meta{}, vaultapi.ErrPermissionDenied
 }
 
-func (d *deniedConn) Read(context.Context, string, any) (vaultapi.Meta, error) { return d.answer() }
+func (d *deniedConn) Read(context.Context, string, any) (vaultapi.Meta, error) { return d.respond() }
 
 func (d *deniedConn) Write(context.Context, string, any, any) (vaultapi.Meta, error) {
-	return d.answer()
+	return d.respond()
 }
 
 func (d *deniedConn) Logins() uint64 {
-	d.asked++
-	return d.asked - 1
+	d.loginsCalls++
+	return d.loginsCalls - 1
 }
 
-// TestPreflight runs the check by which a replica sees, after its start, whether it has the rights
-// in Vault that it needs. This replica has none. At the first try the replica has not logged in. At
-// the next two tries Vault is sealed. So the check must try again. After that Vault denies every
-// request. The findings must be in the log and in the metric.
+// The check must retry through a missing login and a sealed Vault, then report the denials in
+// the log and the metric.
 func TestPreflight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -59,16 +57,16 @@ func TestPreflight(t *testing.T) {
 			t.Fatal(err)
 		}
 		for severity, want := range map[string]float64{
-			"fail":    1, // the key signet-refresh cannot be read
+			"fail":    1, // the signet-refresh key is unreadable
 			"warn":    0,
 			"unknown": 4, // the token itself, its capabilities, the mount, and the audit devices
 		} {
 			if got := metrictest.Sum(t, metrics, "signet_vault_check_findings", severity); got != want {
-				t.Errorf("%v findings of severity %s, want %v", got, severity, want)
+				t.Errorf("got %v findings of severity %s, want %v", got, severity, want)
 			}
 		}
 		for _, text := range []string{
-			`level=ERROR msg="vault check: the issuer may not read it`, "where=transit/keys/signet-refresh", `remedy="` + "`signet vault init",
+			`level=ERROR msg="vault check: the issuer cannot read it`, "where=transit/keys/signet-refresh", `remedy="` + "`signet vault init",
 			`msg="vault check done" passed=0 findings=4`,
 		} {
 			if !strings.Contains(log.String(), text) {
@@ -76,14 +74,13 @@ func TestPreflight(t *testing.T) {
 			}
 		}
 		if strings.Contains(log.String(), "where=sys/audit") {
-			t.Errorf("the log has a remedy for operators, which no service can follow:\n%s", &log)
+			t.Errorf("the log contains a finding that only an operator can act on:\n%s", &log)
 		}
 	})
 }
 
-// TestPreflightEnds stops the service while the check waits for a sealed Vault. The check must
-// return an error then, because it has checked nothing.
-func TestPreflightEnds(t *testing.T) {
+// Run must return an error if the service stops before the check completes.
+func TestPreflightCanceled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stopService := context.WithTimeout(t.Context(), time.Hour)
@@ -91,7 +88,7 @@ func TestPreflightEnds(t *testing.T) {
 		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
 		preflight := vaultcheck.NewPreflight(check, &deniedConn{sealedFor: math.MaxInt}, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 		if err := preflight.Run(ctx); err == nil {
-			t.Error("it ended without an error, though nothing was checked")
+			t.Error("got no error, although nothing was checked")
 		}
 	})
 }

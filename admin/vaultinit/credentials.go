@@ -17,13 +17,12 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// NeedsCredentials reports whether an AppRole's login needs a new role id and secret id. It does if one of
-// their files is missing or empty, if Vault refuses them, or if they belong to another deployment.
-// policy is the policy in Vault that the login must have, and connect returns a connection with the login.
+// NeedsCredentials reports whether l needs a new RoleID and SecretID, because either file
+// is missing or empty, Vault rejects them, or they belong to another deployment. connect
+// must authenticate with l, and policy is the policy that its token should have.
 //
-// NeedsCredentials returns false if Vault does not answer, because the credentials may be good. It
-// also returns false if the configuration names no file for the secret id: there is no place to
-// write one.
+// It returns false if Vault is unreachable, since the credentials may be valid, and if no
+// SecretID file is configured.
 func (l Login) NeedsCredentials(ctx context.Context, policy string, connect func() (transit.ReadWriter, error)) bool {
 	if l.SecretIDFile == "" {
 		return false
@@ -41,35 +40,35 @@ func (l Login) NeedsCredentials(ctx context.Context, policy string, connect func
 		Policies []string `json:"policies"`
 	}
 	_, err = conn.Read(ctx, "auth/token/lookup-self", &self)
-	return errors.Is(err, vaultapi.ErrLoginRejected) || ofOtherDeployment(self.Policies, policy)
+	return errors.Is(err, vaultapi.ErrLoginRejected) || belongsToOtherDeployment(self.Policies, policy)
 }
 
-// hasCredentials reports whether the files of an AppRole's credentials are there. They may be good or not.
+// hasCredentials reports whether both credential files are present, valid or not.
 func (l *Login) hasCredentials() bool {
-	isNamed := l.RoleIDFile != "" && l.SecretIDFile != ""
-	return isNamed && !missingOrEmpty(l.RoleIDFile) && !missingOrEmpty(l.SecretIDFile)
+	configured := l.RoleIDFile != "" && l.SecretIDFile != ""
+	return configured && !missingOrEmpty(l.RoleIDFile) && !missingOrEmpty(l.SecretIDFile)
 }
 
 func missingOrEmpty(file string) bool {
-	text, err := os.ReadFile(file) //nolint:gosec // G304: the configuration names it
+	text, err := os.ReadFile(file) //nolint:gosec // G304: the path comes from the configuration
 	if err != nil {
 		return errors.Is(err, fs.ErrNotExist)
 	}
 	return len(bytes.TrimSpace(text)) == 0
 }
 
-// ofOtherDeployment reports whether a login belongs to another deployment. It does if it lacks the
-// policy of this deployment, such as signet-issuer, and has the policy of another deployment for
-// the same role, such as shop-issuer.
-func ofOtherDeployment(policies []string, policy string) bool {
+// belongsToOtherDeployment reports whether policies lacks policy (e.g. signet-issuer) but
+// includes another deployment's counterpart (e.g. shop-issuer).
+func belongsToOtherDeployment(policies []string, policy string) bool {
 	if slices.Contains(policies, policy) {
 		return false
 	}
-	suffix := policy[strings.LastIndexByte(policy, '-'):] // such as -issuer
+	suffix := policy[strings.LastIndexByte(policy, '-'):] // e.g. -issuer
 	return slices.ContainsFunc(policies, func(p string) bool { return strings.HasSuffix(p, suffix) })
 }
 
-// Earlier secret ids stay valid, because other replicas may use them.
+// credentials writes the requested credential files. Existing SecretIDs remain valid,
+// because other replicas may use them.
 func (c *Config) credentials(ctx context.Context, r *report) error {
 	for _, id := range c.Identities() {
 		if id.dir == "" {
@@ -89,23 +88,23 @@ func (c *Config) credentials(ctx context.Context, r *report) error {
 
 func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) error {
 	if err := os.MkdirAll(id.dir, 0o700); err != nil {
-		return fmt.Errorf("making their directory: %w", err)
+		return fmt.Errorf("creating the directory: %w", err)
 	}
 	role := id.Login.Role(id.Policy)
-	var answer struct {
+	var resp struct {
 		RoleID string `json:"role_id"`
 	}
-	if _, err := c.vault.Read(ctx, role+"/role-id", &answer); err != nil {
+	if _, err := c.vault.Read(ctx, role+"/role-id", &resp); err != nil {
 		return err
 	}
-	if answer.RoleID == "" {
-		return errors.New("vault's answer holds no role id")
+	if resp.RoleID == "" {
+		return errors.New("no RoleID in Vault's response")
 	}
 	secret, err := secretid.Create(ctx, c.vault, role, c.owner())
 	if err != nil {
 		return err
 	}
-	for _, f := range []struct{ name, content string }{{"role_id", answer.RoleID}, {"secret_id", secret.ID}} {
+	for _, f := range []struct{ name, content string }{{"role_id", resp.RoleID}, {"secret_id", secret.ID}} {
 		path := filepath.Join(id.dir, f.name)
 		err := regularfile.Replace(path, func(out *os.File) error {
 			_, err := out.WriteString(f.content + "\n")
@@ -118,14 +117,14 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 		}
 		r.item("written", "credential", path)
 	}
-	r.line("         (secret id accessor %s; others stay valid)", secret.Accessor)
+	r.line("         (SecretID accessor %s; other SecretIDs remain valid)", secret.Accessor)
 	return nil
 }
 
 func (c *Config) owner() secretid.Owner { return secretid.Owner{Host: c.Host, Issuer: c.IssuerURL} }
 
 func (id *Identity) files() (role, secret string) {
-	dir := id.usualDir
+	dir := id.defaultDir
 	absolute, err := filepath.Abs(id.dir)
 	if id.dir != "" && err == nil {
 		dir = absolute

@@ -11,17 +11,17 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// fake is a Vault for the requests of vaultinit. A read returns the body of the last write to the path.
+// fake is an in-memory Vault. A read returns the body last written to the path.
 type fake struct {
 	stored      map[string]map[string]any // by path
-	writes      []string                  // the paths of the writes of the last run, in order
-	fail        map[string]error          // the errors of requests, by request, such as "read sys/mounts"
-	beforeWrite func(path string)         // is called before a write is stored; nil = no call
+	writes      []string                  // paths written by the last run, in order
+	fail        map[string]error          // by request, e.g. "read sys/mounts"
+	beforeWrite func(path string)         // optional hook
 	secretIDs   []*fakeSecretID           // in order of creation
 
-	// A standby that lags behind does not find a path that was created a moment ago.
-	lag      int            // how many reads of each new path find nothing; set by tests
-	notFound map[string]int // how many more reads of a path find nothing, by path
+	// These simulate a lagging standby.
+	lag      int            // how many reads of each new path return 404
+	notFound map[string]int // remaining 404s, by path
 }
 
 type fakeSecretID struct {
@@ -32,7 +32,7 @@ type fakeSecretID struct {
 	destroyed    bool
 }
 
-// newFake returns a Vault that nobody has set up yet.
+// newFake returns an empty Vault.
 func newFake() *fake {
 	return &fake{
 		stored: map[string]map[string]any{
@@ -62,12 +62,11 @@ func (f *fake) Read(_ context.Context, path string, out any) (vaultapi.Meta, err
 	if err != nil || out == nil {
 		return vaultapi.Meta{}, err
 	}
-	answer := json.NewDecoder(bytes.NewReader(text))
-	answer.UseNumber() // as vaultapi.Conn does
-	return vaultapi.Meta{}, answer.Decode(out)
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.UseNumber() // as vaultapi.Conn does
+	return vaultapi.Meta{}, dec.Decode(out)
 }
 
-// policies returns the names of all policies.
 func (f *fake) policies() []string {
 	all := []string{"default", "root"}
 	for path := range f.stored {
@@ -143,12 +142,12 @@ func (f *fake) findSecretID(body map[string]any) *fakeSecretID {
 	return nil
 }
 
-// store stores the body of a write as Vault does:
+// store applies a write as Vault does:
 //
-//   - A mount becomes an entry of its table, sys/mounts or sys/auth.
-//   - The config of a key becomes a part of the key.
-//   - A key that exists already stays as it is.
-//   - A new role gets a role id.
+//   - A mount becomes an entry of sys/mounts or sys/auth.
+//   - A key's config is merged into the key.
+//   - An existing key is left unchanged.
+//   - A new role gets a RoleID.
 func (f *fake) store(path string, body map[string]any) {
 	for _, table := range []string{"sys/mounts", "sys/auth"} {
 		if name, ok := strings.CutPrefix(path, table+"/"); ok {
@@ -179,14 +178,14 @@ func (f *fake) storeMount(table, name string, body map[string]any) {
 		return
 	}
 	if lockout, ok := body["user_lockout_config"].(map[string]any); ok {
-		// Vault reads this setting as lockout_disable, and returns it as user_lockout_disable.
+		// Vault accepts this setting as lockout_disable but returns it as user_lockout_disable.
 		body = map[string]any{"user_lockout_config": map[string]any{"user_lockout_disable": lockout["lockout_disable"]}}
 	}
 	mount, _ := f.stored[table][name+"/"].(map[string]any)
 	mount["config"] = body
 }
 
-// recode copies in to out by way of JSON.
+// recode copies in to out through JSON.
 func recode(in, out any) error {
 	text, err := json.Marshal(in)
 	if err != nil {

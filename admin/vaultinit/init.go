@@ -1,10 +1,10 @@
-// Package vaultinit prepares a Vault for Signet. It creates the transit engine and its keys, the
-// least-privilege policies of deploy/vault, and the roles with which Signet logs in. There are three
-// identities: the issuer signs tokens, the keeper rotates and retires keys, and auditors are people
-// who check what was signed.
+// Package vaultinit prepares Vault for Signet. It creates the transit engine and its keys,
+// the least-privilege policies in deploy/vault, and the roles that Signet authenticates
+// with. There are three identities: the issuer signs tokens, the keeper rotates and retires
+// keys, and human auditors review what was signed.
 //
-// `signet vault init` calls [Run] with an operator's token. It can run again at any time, and then
-// changes only what differs from the configuration. It never rotates or deletes a key.
+// `signet vault init` calls [Run] with an operator's token. Run is idempotent, and never
+// rotates or deletes a key.
 package vaultinit
 
 import (
@@ -26,71 +26,69 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// DefaultMount is the path at which Vault mounts the transit engine by default.
+// DefaultMount is the transit engine's default mount path.
 const DefaultMount = "transit"
 
 // Config configures [Run].
 type Config struct {
-	// Conn is the operator's connection. nil = Run only prints commands, which another team can run to
-	// prepare a Vault that Signet has not used before.
+	// Conn is the operator's connection. If it is nil, Run prints a script with which
+	// another team can prepare a Vault for first use.
 	Conn secretid.Vault
-	// Out is where the report is printed. Required.
+	// Out receives the report. It is required.
 	Out io.Writer
 
 	// What Signet needs in Vault.
 
-	Name   deployment.Name        // begins the names of policies and roles; "" = signet
-	Mount  string                 // the path of the transit engine; "" = transit
-	Rings  []vaultkeys.RingConfig // the keys that sign tokens, one at least; only name, algorithm and RSA bits are used
-	JWTs   []JWTKey               // the keys that sign JWTs for other servers, from the section jwts
-	MACKey string                 // the hmac key behind refresh tokens; "" = NAME-refresh
-	// Issuer and Keeper say how the two log in. If Keeper has no method, the keeper uses the issuer's
-	// method, provided that it is AppRole or that Keeper.Bound names the keeper's workload. Otherwise
-	// the keeper gets no role.
+	Name   deployment.Name        // prefix of policy and role names; defaults to signet
+	Mount  string                 // defaults to DefaultMount
+	Rings  []vaultkeys.RingConfig // at least one; only name, algorithm and RSA bits are used
+	JWTs   []JWTKey               // keys of the profiles under jwts
+	MACKey string                 // refresh token MAC key; defaults to NAME-refresh
+	// Issuer and Keeper describe how each identity authenticates. A Keeper without a method
+	// inherits the issuer's if that is AppRole or Keeper.Bound is set, and otherwise gets
+	// no role.
 	Issuer, Keeper Login
-	// DedicatedMount says that Signet alone uses the transit engine. Run then sets Vault's audit log to
-	// show [ClearRequestKeys] readably instead of hashed.
+	// DedicatedMount indicates that only Signet uses the transit engine. Run then has Vault
+	// log [ClearRequestKeys] unhashed.
 	DedicatedMount bool
 
-	// What Run may do to a deployment that exists already.
+	// What Run may do to an existing deployment.
 
-	// NarrowPolicies allows Run to remove paths from an existing policy. Without it, Run returns an
-	// error if a path would be removed, because another configuration of the same name may need it.
+	// NarrowPolicies allows removing paths from a policy. By default that is an error,
+	// because another configuration with the same name may need them.
 	NarrowPolicies bool
-	// NewKeys allows Run to create new keys at Mount although the deployment has its keys on another
-	// transit engine. The policies then lose the paths of the old keys.
+	// NewKeys allows creating keys at Mount although the deployment has keys in another
+	// transit engine. The old paths are removed from the policies.
 	NewKeys bool
 	// Fresh indicates a newly written configuration. If its keys already exist, Run fails
 	// when a SecretID records an issuer other than IssuerURL, and warns otherwise.
 	Fresh bool
 
-	// The credentials that Run writes on this host.
+	// Credentials to write on this host.
 
-	// CredentialsDir is the directory into which Run writes the issuer's role_id and a new secret_id.
-	// Run creates it with mode 0700 if it does not exist. "" = the report only says how to get them.
-	// KeeperCredentialsDir is the same for the keeper. It must be another directory, because whoever
-	// reads both credentials can sign and also rotate keys.
+	// CredentialsDir and KeeperCredentialsDir receive the role_id and a new secret_id of
+	// the issuer and the keeper, and are created with mode 0700. If one is empty, the report
+	// only explains how to obtain the credentials. They must differ, because anyone who
+	// reads both can both sign and rotate keys.
 	CredentialsDir, KeeperCredentialsDir string
-	// Host is the name of the host that gets the credentials. Vault stores it with the secret ids;
-	// "" = unknown.
+	// Host, if set, is recorded in the metadata of new SecretIDs.
 	Host string
 	// IssuerURL is the deployment's issuer. It is recorded in the metadata of new SecretIDs.
 	IssuerURL string
 
-	// How Run proceeds, and what the report says.
+	// Execution and reporting.
 
-	// DryRun says to write nothing, and to print what would be done and what would change in the policies.
+	// DryRun prints the plan and the policy changes without writing anything.
 	DryRun bool
-	// FailIfIncomplete says that a dry run returns [ErrIncomplete] if anything is still to be done.
+	// FailIfIncomplete makes a dry run return [ErrIncomplete] if changes are pending.
 	FailIfIncomplete bool
-	// Confirm asks the operator whether to go on. Run prints its plan, calls Confirm, and ends with its
-	// error if there is one. nil = Run prints no plan and starts at once.
+	// Confirm, if set, is called after Run prints its plan. An error aborts the run.
 	Confirm func() error
-	// Brief leaves out the advice at the end of the report, on how to make the credentials of a host and to name them in
-	// the configuration. A host that has them gets none in any case.
+	// Brief omits the closing advice on creating and configuring credentials. A host that
+	// already has credentials never gets that advice.
 	Brief bool
-	// ConfigPath and Address are Signet's configuration file and Vault's URL, as the advice shows them;
-	// "" = the advice has placeholders.
+	// ConfigPath and Address are the configuration file and Vault URL shown in the advice.
+	// Placeholders are used if they are empty.
 	ConfigPath, Address string
 
 	vault transit.ReadWriter // set by Run: Conn with read retries, or a command recorder
@@ -110,54 +108,55 @@ func (c *Config) defaults() {
 	}
 }
 
-// Names must have no characters with a meaning in a policy's HCL.
-func (c *Config) check() error {
+// validate checks c. In particular, names must not contain characters that are special in
+// policy HCL.
+func (c *Config) validate() error {
 	if c.CredentialsDir != "" && filepath.Clean(c.CredentialsDir) == filepath.Clean(c.KeeperCredentialsDir) {
-		return errors.New("issuer and keeper need a credentials directory each: whoever reads both can sign and rotate")
+		return errors.New("the issuer and the keeper need separate credentials directories, because anyone who reads both can sign and rotate keys")
 	}
 	var problems []error
-	refuse := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
+	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	if !transitname.Mount(c.Mount) {
-		refuse("transit mount %q is not a path of letters, digits, '_', '.' and '-'", c.Mount)
+		addProblem("transit mount %q must be a path of letters, digits, '_', '.' and '-'", c.Mount)
 	}
 	if !c.Name.Valid() {
-		refuse("name %q is not lower-case letters, digits, '_' and '-'", c.Name)
+		addProblem("name %q may contain only lowercase letters, digits, '_' and '-'", c.Name)
 	}
 	for _, id := range c.Identities() {
 		if id.Login.Method == "" {
 			continue
 		}
-		if err := id.Login.check(); err != nil {
-			refuse("%s: %w", id.Policy, err)
+		if err := id.Login.validate(); err != nil {
+			addProblem("%s: %w", id.Policy, err)
 		}
 		if id.dir != "" && id.Login.Method != AppRole {
-			refuse("%s logs in by %s and so has no credentials that could be written: leave the directory out", id.Policy, id.Login.Method)
+			addProblem("%s authenticates with %s, which has no credentials to write: omit the credentials directory", id.Policy, id.Login.Method)
 		}
 	}
 	if len(c.Rings) == 0 {
-		refuse("there is no key ring: name at least one in the configuration")
+		addProblem("no key ring is configured: add at least one under rings")
 	}
 	if c.Issuer.Bound != "" && c.Issuer.Bound == c.Keeper.Bound && c.Issuer.Mount == c.Keeper.Mount {
-		refuse("issuer and keeper are one workload, which could both sign and rotate: give the keeper one of its own")
+		addProblem("the issuer and the keeper are bound to the same workload, which could both sign and rotate keys: bind the keeper to a different one")
 	}
 	seen := map[string]bool{}
 	for _, k := range c.Keys() {
 		switch {
 		case !transitname.Key(k.Name):
-			refuse("key name %q is not letters, digits, '_' and '-'", k.Name)
+			addProblem("key name %q may contain only letters, digits, '_' and '-'", k.Name)
 		case k.Params.KeyType == "":
-			refuse("ring %s: %q is not an algorithm that Signet signs with", k.Name, k.Algorithm)
+			addProblem("ring %s: unsupported signing algorithm %q", k.Name, k.Algorithm)
 		case seen[k.Name]:
-			refuse("key name %s is used twice: one transit key has one use", k.Name)
+			addProblem("key name %s is used twice: each transit key must have a single purpose", k.Name)
 		}
 		seen[k.Name] = true
 	}
 	return errors.Join(problems...)
 }
 
-// Run prepares Vault. If it finds problems that only an operator can solve, such as a key that can leave
-// Vault, it returns them all in one error and writes nothing. If a write fails, Run can be called again, and
-// then makes only the steps that are left.
+// Run prepares Vault. If it finds problems that only an operator can fix, such as an
+// exportable key, it returns them all in one error and writes nothing. After a failed
+// write, calling Run again performs the remaining steps.
 func Run(ctx context.Context, cfg Config) error {
 	cfg.defaults()
 	policies, err := Policies(cfg)
@@ -165,12 +164,12 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	if cfg.Conn == nil {
-		return cfg.printCommands(ctx, policies)
+		return cfg.printScript(ctx, policies)
 	}
-	// Run reads some things right after it has created them, when a standby may not know them yet.
+	// A standby may not yet have what Run has just created.
 	cfg.vault = &ReadAfterWriteClient{ReadWriter: cfg.Conn, created: map[string]time.Time{}}
 
-	s := survey{cfg: &cfg, paths: transit.Paths{Mount: cfg.Mount}, policies: policies}
+	s := planner{cfg: &cfg, paths: transit.Paths{Mount: cfg.Mount}, policies: policies}
 	steps, err := s.plan(ctx)
 	if err != nil {
 		return fmt.Errorf("preparing Vault: %w", err)
@@ -182,13 +181,13 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 
 	r := &report{out: cfg.Out, dry: cfg.DryRun}
-	if err := r.carryOut(ctx, steps); err != nil {
+	if err := r.apply(ctx, steps); err != nil {
 		return err
 	}
 	if err := cfg.credentials(ctx, r); err != nil {
 		return err
 	}
-	if err := cfg.publish(ctx, r); err != nil {
+	if err := cfg.printPublicKeys(ctx, r); err != nil {
 		return err
 	}
 
@@ -210,10 +209,10 @@ func Run(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// ErrIncomplete is the error of a dry run with [Config.FailIfIncomplete] if anything is still to be done.
-var ErrIncomplete = errors.New("something is missing in Vault, or to be changed")
+// ErrIncomplete is returned by a dry run with [Config.FailIfIncomplete] if changes are pending.
+var ErrIncomplete = errors.New("changes to Vault are pending")
 
-func (c *Config) confirm(ctx context.Context, s *survey, steps []step) error {
+func (c *Config) confirm(ctx context.Context, s *planner, steps []step) error {
 	r := &report{out: c.Out, dry: true}
 	for _, step := range steps {
 		if step.apply != nil {
@@ -232,28 +231,28 @@ func (c *Config) confirm(ctx context.Context, s *survey, steps []step) error {
 type report struct {
 	out        io.Writer
 	dry        bool
-	incomplete bool // the report has a step that was not "present"
+	incomplete bool // some required step is not "present"
 	err        error
 }
 
-func (r *report) carryOut(ctx context.Context, steps []step) error {
+func (r *report) apply(ctx context.Context, steps []step) error {
 	for _, step := range steps {
 		if step.apply != nil && !r.dry {
 			err := step.apply(ctx)
-			step.isDenied = step.isOptional && errors.Is(err, vaultapi.ErrPermissionDenied)
-			if err != nil && !step.isDenied {
+			step.denied = step.optional && errors.Is(err, vaultapi.ErrPermissionDenied)
+			if err != nil && !step.denied {
 				return fmt.Errorf("%s %s: %w", step.kind, step.name, err)
 			}
 		}
 		r.step(step)
 	}
 	if r.dry {
-		r.texts(steps)
+		r.printPolicies(steps)
 	}
 	return nil
 }
 
-// line keeps an error in r.err, so that callers need not check each line.
+// line prints a line. It saves the first error in r.err, so that callers need not check.
 func (r *report) line(format string, args ...any) {
 	if _, err := fmt.Fprintf(r.out, format+"\n", args...); err != nil && r.err == nil {
 		r.err = fmt.Errorf("printing the report: %w", err)
@@ -262,12 +261,12 @@ func (r *report) line(format string, args ...any) {
 
 func (r *report) step(s step) {
 	result := s.result(r.dry)
-	if result != "present" && !s.isOptional {
+	if result != "present" && !s.optional {
 		r.incomplete = true
 	}
 	note := s.note
-	if s.isDenied {
-		note = "your token has no right to it: give it the operator.hcl of this release, or have an administrator write what --dry-run prints"
+	if s.denied {
+		note = "permission denied: give your token this release's operator.hcl, or have an administrator write what --dry-run prints"
 	}
 	name := s.name
 	if note != "" {
@@ -278,7 +277,7 @@ func (r *report) step(s step) {
 
 func (s *step) result(dry bool) string {
 	switch {
-	case s.isDenied:
+	case s.denied:
 		return "not allowed"
 	case s.missing:
 		return "missing"
@@ -289,12 +288,12 @@ func (s *step) result(dry bool) string {
 	case s.differs:
 		return "changed"
 	case dry:
-		return "would make"
+		return "would create"
 	}
-	return "made"
+	return "created"
 }
 
-func (r *report) texts(steps []step) {
+func (r *report) printPolicies(steps []step) {
 	for _, step := range steps {
 		if step.text != "" {
 			r.line("\n# ---- %s %s ----\n%s", step.kind, step.name, step.text)
@@ -312,7 +311,7 @@ func (r *report) advice(c *Config) {
 		role, secret := issuer.files()
 		if issuer.dir == "" {
 			path := issuer.Login.Role(issuer.Policy)
-			r.line("\nOn each host that runs Signet and has no credentials yet, as its user, with a token that may use the role:\n")
+			r.line("\nOn each Signet host that has no credentials yet, run this as the service user, with a token that may use the role:\n")
 			r.line("  umask 077; mkdir -p %s", shellword.Quote(filepath.Dir(secret)))
 			r.line("  vault read  -field=role_id %s/role-id > %s", path, shellword.Quote(role))
 			r.line("  vault write -f -field=secret_id %s/secret-id > %s", path, shellword.Quote(secret))
@@ -321,17 +320,17 @@ func (r *report) advice(c *Config) {
 	}
 	if keeper.Login.Method == AppRole {
 		role, secret := keeper.files()
-		r.line("\nand, where keys shall be rotated and retired by themselves (`signet keeper`, or `signet serve` itself):\n")
+		r.line("\nOn hosts that rotate and retire keys automatically (`signet keeper` or `signet serve`), add:\n")
 		r.line("keeper:\n  vault:")
 		r.auth("    ", keeper.Login.Mount, role, secret)
 	}
 	r.line("")
 	if keeper.Login.Method != "" {
-		r.line("The %s %s is another identity, which rotates and cannot sign. A host that has its credentials and the\nissuer's can do both: keep them apart where that matters.",
+		r.line("The %s %s is a separate identity that can rotate keys but not sign. A host with both its credentials and\nthe issuer's can do both, so keep them on separate hosts where that matters.",
 			keeper.Login.Kind(), keeper.Policy)
 	}
-	r.line("An auditor logs in as a person; give that login the policy %s.", c.Name.Auditor())
-	r.line("When a key has leaked, `signet keys revoke` needs a token with the policy %s.", c.Name.KeyOperator())
+	r.line("Auditors use their personal Vault logins; grant them the policy %s.", c.Name.Auditor())
+	r.line("To revoke a leaked key, `signet keys revoke` needs a token with the policy %s.", c.Name.KeyOperator())
 }
 
 func (r *report) auth(indent, mount, role, secret string) {

@@ -23,7 +23,7 @@ import (
 
 var twoRings = []vaultkeys.RingConfig{{Name: "web", Algorithm: signer.ES256}, {Name: "legacy", Algorithm: signer.HS256}}
 
-// f.writes then has the writes of this run alone.
+// run resets f.writes, calls Run and returns its report.
 func run(t *testing.T, f *fake, change func(*vaultinit.Config)) (string, error) {
 	t.Helper()
 	var out strings.Builder
@@ -48,29 +48,28 @@ func mustRun(t *testing.T, f *fake, change func(*vaultinit.Config)) string {
 func wantWrites(t *testing.T, f *fake, want ...string) {
 	t.Helper()
 	if !slices.Equal(f.writes, want) {
-		t.Errorf("written:\n %s\nwant:\n %s", strings.Join(f.writes, "\n "), strings.Join(want, "\n "))
+		t.Errorf("got writes:\n %s\nwant:\n %s", strings.Join(f.writes, "\n "), strings.Join(want, "\n "))
 	}
 }
 
-// everything has the paths to which a first run writes, one for each thing that it creates.
-var everything = []string{
+// allResources lists the path of each resource that a first run creates.
+var allResources = []string{
 	"sys/mounts/transit", "transit/keys/web", "transit/keys/legacy", "transit/keys/signet-refresh",
 	"sys/policies/acl/signet-issuer", "sys/policies/acl/signet-keeper", "sys/policies/acl/signet-auditor",
 	"sys/policies/acl/signet-key-operator",
 	"sys/auth/approle", "auth/approle/role/signet-issuer", "auth/approle/role/signet-keeper",
 }
 
-// lockoutPath is the path to which a run writes after it has enabled AppRole, to switch off the user
-// lockout. The report has no line for this write, so it is not in everything.
+// lockoutPath disables AppRole's user lockout. The report has no line for this write.
 const lockoutPath = "sys/auth/approle/tune"
 
-func TestFirstRunMakesEverything(t *testing.T) {
+func TestFirstRunCreatesEverything(t *testing.T) {
 	f := newFake()
 	out := mustRun(t, f, nil)
-	afterAppRole := slices.Index(everything, "sys/auth/approle") + 1
-	wantWrites(t, f, slices.Insert(slices.Clone(everything), afterAppRole, lockoutPath)...)
-	if n := strings.Count("\n"+out, "\nmade "); n != len(everything) {
-		t.Errorf("the report says of %d things that they were made, want %d:\n%s", n, len(everything), out)
+	afterAppRole := slices.Index(allResources, "sys/auth/approle") + 1
+	wantWrites(t, f, slices.Insert(slices.Clone(allResources), afterAppRole, lockoutPath)...)
+	if n := strings.Count("\n"+out, "\ncreated "); n != len(allResources) {
+		t.Errorf("got %d resources created, want %d:\n%s", n, len(allResources), out)
 	}
 	for path, want := range map[string]map[string]any{
 		"transit/keys/web":            {"type": "ecdsa-p256", "exportable": false, "allow_plaintext_backup": false},
@@ -84,45 +83,43 @@ func TestFirstRunMakesEverything(t *testing.T) {
 	} {
 		for field, value := range want {
 			if got := f.stored[path][field]; got != value {
-				t.Errorf("%s: %s is %v, want %v", path, field, got, value)
+				t.Errorf("%s: got %s = %v, want %v", path, field, got, value)
 			}
 		}
 	}
 	for _, role := range []string{"signet-issuer", "signet-keeper"} {
 		if got, _ := f.stored["auth/approle/role/"+role]["token_policies"].([]any); !slices.Equal(got, []any{role}) {
-			t.Errorf("%s: policies %v", role, got)
+			t.Errorf("%s: got policies %v, want only its own", role, got)
 		}
 	}
 	for _, advice := range []string{
 		"vault write -f -field=secret_id auth/approle/role/signet-issuer/secret-id", "transit_mount: transit", "method: approle", "In signet.yaml:",
 	} {
 		if !strings.Contains(out, advice) {
-			t.Errorf("the report does not say %q:\n%s", advice, out)
+			t.Errorf("the report lacks %q:\n%s", advice, out)
 		}
 	}
 }
 
-// A new configuration that would share the keys of another deployment is told so before the question, and not only after
-// the writes.
-func TestSharedKeysAreNamedBeforeTheQuestion(t *testing.T) {
+func TestSharingWarningPrecedesPrompt(t *testing.T) {
 	f := newFake()
 	mustRun(t, f, nil)
-	errNo := errors.New("the answer is no")
+	errDeclined := errors.New("declined")
 	out, err := run(t, f, func(c *vaultinit.Config) {
 		c.Fresh = true
-		c.Confirm = func() error { return errNo }
+		c.Confirm = func() error { return errDeclined }
 	})
-	if !errors.Is(err, errNo) {
-		t.Errorf("got %v, want %v", err, errNo)
+	if !errors.Is(err, errDeclined) {
+		t.Errorf("got %v, want %v", err, errDeclined)
 	}
 	if !strings.Contains(out, "run this again with --name NAME") {
-		t.Errorf("no note about the shared keys before the question:\n%s", out)
+		t.Errorf("no warning about shared keys before the prompt:\n%s", out)
 	}
 	wantWrites(t, f)
 }
 
-// A host that has credentials needs no advice on how to make them, which would bury what the run has changed.
-func TestAdviceIsForHostsWithoutCredentials(t *testing.T) {
+// On a host with credentials, the advice would only bury the run's changes.
+func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 	const advice = "In signet.yaml:"
 	dir := t.TempDir()
 	named := func(c *vaultinit.Config) {
@@ -138,32 +135,32 @@ func TestAdviceIsForHostsWithoutCredentials(t *testing.T) {
 		}
 	}
 	if out := mustRun(t, f, named); strings.Contains(out, advice) {
-		t.Errorf("advice to a host with credentials:\n%s", out)
+		t.Errorf("got advice despite existing credentials:\n%s", out)
 	}
 }
 
-// TestLockout: with the user lockout of AppRole on, refused logins of one host lock out all hosts.
+// With AppRole's user lockout enabled, one host's failed logins lock out all hosts.
 func TestLockout(t *testing.T) {
 	const command = "`vault auth tune -user-lockout-disable=true approle/`"
 	f := newFake()
 	out := mustRun(t, f, nil)
 	method, _ := f.stored["sys/auth"]["approle/"].(map[string]any)
 	if got := fmt.Sprint(method["config"]); got != "map[user_lockout_config:map[user_lockout_disable:true]]" {
-		t.Errorf("a new auth method has the settings %s, want no lockout", got)
+		t.Errorf("new auth method: got settings %s, want the lockout disabled", got)
 	}
 	if strings.Contains(out, command) {
-		t.Errorf("the lockout is off, and the report has the command to switch it off:\n%s", out)
+		t.Errorf("got lockout advice although it is disabled:\n%s", out)
 	}
 
 	f.stored["sys/auth"]["approle/"] = map[string]any{"type": "approle"}
 	if out := mustRun(t, f, nil); !strings.Contains(out, command) {
-		t.Errorf("an existing auth method has the lockout, and the report lacks the command:\n%s", out)
+		t.Errorf("no lockout advice for an existing auth method:\n%s", out)
 	}
 
 	f = newFake()
 	f.fail["write "+lockoutPath] = vaultapi.ErrPermissionDenied // as with the operator.hcl of earlier releases
 	if out := mustRun(t, f, nil); !strings.Contains(out, command) {
-		t.Errorf("the operator may not switch the lockout off, and the report lacks the command:\n%s", out)
+		t.Errorf("no lockout advice when tuning is denied:\n%s", out)
 	}
 }
 
@@ -172,8 +169,8 @@ func TestSecondRunWritesNothing(t *testing.T) {
 	mustRun(t, f, nil)
 	out := mustRun(t, f, nil)
 	wantWrites(t, f)
-	if n := strings.Count(out, "present "); n != len(everything) {
-		t.Errorf("%d things present, want %d:\n%s", n, len(everything), out)
+	if n := strings.Count(out, "present "); n != len(allResources) {
+		t.Errorf("got %d resources present, want %d:\n%s", n, len(allResources), out)
 	}
 }
 
@@ -187,10 +184,10 @@ func TestDryRunWritesNothing(t *testing.T) {
 	})
 	wantWrites(t, f)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the credentials directory was made: %v", err)
+		t.Errorf("credentials directory: got %v, want it not to exist", err)
 	}
-	if n := strings.Count(out, "would make "); n != len(everything) {
-		t.Errorf("%d things to be made, want %d", n, len(everything))
+	if n := strings.Count(out, "would create "); n != len(allResources) {
+		t.Errorf("got %d resources to create, want %d", n, len(allResources))
 	}
 	policies, err := vaultinit.Policies(vaultinit.Config{Rings: twoRings})
 	if err != nil {
@@ -202,71 +199,71 @@ func TestDryRunWritesNothing(t *testing.T) {
 		}
 	}
 	if !strings.Contains(out, "would write  credential     "+filepath.Join(dir+"-keeper", "secret_id")) {
-		t.Errorf("the credentials to be written are not printed:\n%s", out)
+		t.Errorf("the report lacks the credential files:\n%s", out)
 	}
 }
 
-func TestRefusesWhatItCannotMend(t *testing.T) {
+func TestUnfixableProblems(t *testing.T) {
 	keyWith := func(changes map[string]any) map[string]any {
 		key := map[string]any{"type": "ecdsa-p256"}
 		maps.Copy(key, changes)
 		return key
 	}
-	const rename = "write another key name under rings"
+	const rename = "set a different key name under rings"
 	for name, c := range map[string]struct {
 		path   string
 		stored map[string]any
 		want   []string
 	}{
-		"a key of another type": {
+		"wrong key type": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"type": "rsa-2048"}),
-			want: []string{`is of type "rsa-2048" and the configuration needs "ecdsa-p256"`, rename},
+			want: []string{`has type "rsa-2048", but the configuration requires "ecdsa-p256"`, rename},
 		},
-		"an exportable key": {
+		"exportable key": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"exportable": true}),
-			want: []string{"is exportable", "Vault cannot undo that", rename},
+			want: []string{"is exportable", "this cannot be undone", rename},
 		},
-		"a key with plaintext backups": {
+		"plaintext backups": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"allow_plaintext_backup": true}),
-			want: []string{"allows plaintext backups", "Vault cannot undo that", rename},
+			want: []string{"allows plaintext backups", "this cannot be undone", rename},
 		},
-		"a derived key": {
+		"derived key": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"derived": true}),
-			want: []string{"is derived", rename},
+			want: []string{"uses key derivation", rename},
 		},
-		"a key with two faults": {
+		"two problems with one key": {
 			path: "transit/keys/web", stored: keyWith(map[string]any{"exportable": true, "allow_plaintext_backup": true}),
 			want: []string{"is exportable", "allows plaintext backups"},
 		},
-		"a signing key behind refresh tokens": {
+		"signing key as MAC key": {
 			path: "transit/keys/signet-refresh", stored: keyWith(nil),
-			want: []string{`is of type "ecdsa-p256" and the configuration needs "hmac"`, "under refresh.mac_key"},
+			want: []string{`has type "ecdsa-p256", but the configuration requires "hmac"`, "under refresh.mac_key"},
 		},
-		"no key at a key's path": {
+		"not a key": {
 			path: "transit/keys/web", stored: map[string]any{"value": "x"},
-			want: []string{"does not answer like a transit key"},
+			want: []string{"is not a transit key"},
 		},
-		"another engine": {
+		"wrong engine type": {
 			path: "sys/mounts", stored: map[string]any{"transit/": map[string]any{"type": "kv"}},
-			want: []string{`at transit/ there is "kv", not "transit"`, "vault.transit_mount"},
+			want: []string{`the mount transit/ has type "kv", not "transit"`, "vault.transit_mount"},
 		},
-		"another auth method": {
+		"wrong auth method type": {
 			path: "sys/auth", stored: map[string]any{"approle/": map[string]any{"type": "jwt"}},
-			want: []string{`at approle/ there is "jwt", not "approle"`, "vault.auth.mount"},
+			want: []string{`the mount approle/ has type "jwt", not "approle"`, "vault.auth.mount"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFake()
 			f.stored[c.path] = c.stored
-			// A second fault elsewhere must be in the same error.
+			// An unrelated problem must be reported in the same error.
 			f.stored["transit/keys/legacy"] = map[string]any{"type": "hmac", "exportable": true}
 			_, err := run(t, f, func(cfg *vaultinit.Config) { cfg.CredentialsDir = t.TempDir() })
 			if err == nil {
-				t.Fatal("it ran")
+				t.Fatal("got no error")
 			}
 			for _, want := range append(c.want, "transit/keys/legacy is exportable") {
 				if !strings.Contains(err.Error(), want) {
-					t.Errorf("the error does not say %q:\n%v", want, err)
+					t.Errorf("the error lacks %q:\n%v", want, err)
 				}
 			}
 			wantWrites(t, f)
@@ -274,7 +271,7 @@ func TestRefusesWhatItCannotMend(t *testing.T) {
 	}
 }
 
-func TestMendsWhatItCan(t *testing.T) {
+func TestRepairsDrift(t *testing.T) {
 	const (
 		issuerRole = "auth/approle/role/signet-issuer"
 		keeperRole = "auth/approle/role/signet-keeper"
@@ -283,28 +280,28 @@ func TestMendsWhatItCan(t *testing.T) {
 	for name, c := range map[string]struct {
 		path, field string
 		before      any
-		after       any // the value of the field after the run; nil = not checked
+		after       any // nil skips the check
 		others      map[string]any
-		write       string // the path that is written; "" = path
-		report      string // what the report says; "" = only that something was changed
+		write       string // the path written; defaults to path
+		report      string // expected in the report
 	}{
-		"a key may be deleted": {
+		"deletable key": {
 			path: "transit/keys/web", field: "deletion_allowed", before: true, after: false,
-			write: "transit/keys/web/config", report: "deletion_allowed was true, set back to false",
+			write: "transit/keys/web/config", report: "resets deletion_allowed to false",
 		},
-		"a policy has another text": {
-			path: "sys/policies/acl/signet-issuer", field: "policy", before: `path "*" {}`, report: "it was another text",
+		"edited policy": {
+			path: "sys/policies/acl/signet-issuer", field: "policy", before: `path "*" {}`, report: "the stored text differed",
 		},
-		"a role adds the default policy":       {path: issuerRole, field: "token_no_default_policy", before: false, after: true},
-		"a role has another policy too":        {path: keeperRole, field: "token_policies", before: []any{"signet-keeper", "admin"}},
-		"a role gives batch tokens":            {path: issuerRole, field: "token_type", before: "batch", after: "service"},
-		"a role needs no secret id":            {path: issuerRole, field: "bind_secret_id", before: false, after: true},
-		"a role limits the uses of its tokens": {path: issuerRole, field: "token_num_uses", before: 10.0, after: 0.0},
-		"a role gives periodic tokens":         {path: issuerRole, field: "token_period", before: 30 * day, after: 0.0},
-		"token_max_ttl exceeds a day":          {path: keeperRole, field: "token_max_ttl", before: 3650 * day, after: day},
-		"token_ttl exceeds a day":              {path: keeperRole, field: "token_ttl", before: 2 * day, after: day},
-		"token_ttl is not set":                 {path: issuerRole, field: "token_ttl", before: 0.0, after: 3600.0},
-		// An operator may choose a shorter token_max_ttl, so it stays, and token_ttl is lowered to it.
+		"default policy":              {path: issuerRole, field: "token_no_default_policy", before: false, after: true},
+		"extra policy":                {path: keeperRole, field: "token_policies", before: []any{"signet-keeper", "admin"}},
+		"batch tokens":                {path: issuerRole, field: "token_type", before: "batch", after: "service"},
+		"no SecretID required":        {path: issuerRole, field: "bind_secret_id", before: false, after: true},
+		"limited token uses":          {path: issuerRole, field: "token_num_uses", before: 10.0, after: 0.0},
+		"periodic tokens":             {path: issuerRole, field: "token_period", before: 30 * day, after: 0.0},
+		"token_max_ttl exceeds a day": {path: keeperRole, field: "token_max_ttl", before: 3650 * day, after: day},
+		"token_ttl exceeds a day":     {path: keeperRole, field: "token_ttl", before: 2 * day, after: day},
+		"token_ttl is not set":        {path: issuerRole, field: "token_ttl", before: 0.0, after: 3600.0},
+		// An operator's shorter token_max_ttl is kept, and token_ttl is lowered to match.
 		"token_max_ttl is below token_ttl": {
 			path: issuerRole, field: "token_max_ttl", before: 600.0, after: 600.0, others: map[string]any{"token_ttl": 600.0},
 		},
@@ -323,26 +320,25 @@ func TestMendsWhatItCan(t *testing.T) {
 			out = mustRun(t, f, nil)
 			wantWrites(t, f, cmp.Or(c.write, c.path))
 			if got := f.stored[c.path][c.field]; c.after != nil && got != c.after {
-				t.Errorf("%s is %v, want %v", c.field, got, c.after)
+				t.Errorf("got %s = %v, want %v", c.field, got, c.after)
 			}
 			for field, want := range c.others {
 				if got := f.stored[c.path][field]; got != want {
-					t.Errorf("%s is %v, want %v", field, got, want)
+					t.Errorf("got %s = %v, want %v", field, got, want)
 				}
 			}
 			if !strings.Contains(out, c.report) || !strings.Contains(out, "changed ") {
-				t.Errorf("the report does not say %q and that something was changed:\n%s", c.report, out)
+				t.Errorf("the report lacks %q or a changed resource:\n%s", c.report, out)
 			}
 
-			mustRun(t, f, nil) // everything is right, so nothing is written
+			mustRun(t, f, nil)
 			wantWrites(t, f)
 		})
 	}
 }
 
-// TestPolicyKeepsItsPaths: without the ring legacy the policies would lose its paths, which a running replica
-// may need.
-func TestPolicyKeepsItsPaths(t *testing.T) {
+// Dropping a ring would remove paths that a running replica may still need.
+func TestNarrowingPoliciesNeedsFlag(t *testing.T) {
 	f := newFake()
 	mustRun(t, f, nil)
 	for _, dryRun := range []bool{true, false} {
@@ -351,7 +347,7 @@ func TestPolicyKeepsItsPaths(t *testing.T) {
 			c.DryRun = dryRun
 		})
 		if err == nil || !strings.Contains(err.Error(), "transit/hmac/legacy") || !strings.Contains(err.Error(), "--narrow-policies") {
-			t.Errorf("dry run %v: error %v, want one with the lost path and the flag", dryRun, err)
+			t.Errorf("dry run %v: got %v, want an error naming the lost path and the flag", dryRun, err)
 		}
 		wantWrites(t, f)
 	}
@@ -361,10 +357,10 @@ func TestPolicyKeepsItsPaths(t *testing.T) {
 		c.NarrowPolicies = true
 	})
 	wantWrites(t, f, "sys/policies/acl/signet-issuer", "sys/policies/acl/signet-keeper", "sys/policies/acl/signet-auditor")
-	mustRun(t, f, nil) // the policies get the paths back, which needs no flag
+	mustRun(t, f, nil) // restoring paths needs no flag
 }
 
-func TestAnotherMount(t *testing.T) {
+func TestMountChange(t *testing.T) {
 	const move = "`vault secrets move transit/ signing/`"
 	moveEngine := func(f *fake) {
 		f.stored["sys/mounts"]["signing/"] = f.stored["sys/mounts"]["transit/"]
@@ -376,29 +372,29 @@ func TestAnotherMount(t *testing.T) {
 		}
 	}
 	policies := []string{"sys/policies/acl/signet-issuer", "sys/policies/acl/signet-keeper", "sys/policies/acl/signet-auditor"}
-	twoRingsAnew := slices.Concat([]string{"sys/mounts/signing", "signing/keys/web", "signing/keys/legacy", "signing/keys/signet-refresh"}, policies)
-	oneRingAnew := slices.Concat([]string{"sys/mounts/signing", "signing/keys/web", "signing/keys/signet-refresh"}, policies)
+	twoRingWrites := slices.Concat([]string{"sys/mounts/signing", "signing/keys/web", "signing/keys/legacy", "signing/keys/signet-refresh"}, policies)
+	oneRingWrites := slices.Concat([]string{"sys/mounts/signing", "signing/keys/web", "signing/keys/signet-refresh"}, policies)
 	for name, c := range map[string]struct {
 		before  func(*fake)
 		change  func(*vaultinit.Config)
-		refused []string
+		wantErr []string
 		writes  []string
 	}{
-		"without a flag":         {refused: []string{move, "other teams", "nothing is signed until then", "--new-keys"}},
-		"with --narrow-policies": {change: func(c *vaultinit.Config) { c.NarrowPolicies = true }, refused: []string{move}},
-		"while the new path is taken": {
+		"without a flag":         {wantErr: []string{move, "other teams", "signing is unavailable until then", "--new-keys"}},
+		"with --narrow-policies": {change: func(c *vaultinit.Config) { c.NarrowPolicies = true }, wantErr: []string{move}},
+		"new path in use": {
 			before:  func(f *fake) { f.stored["sys/mounts"]["signing/"] = map[string]any{"type": "transit"} },
-			refused: []string{move + " (first move or disable what is at signing/ now)"},
+			wantErr: []string{move + " (first move or disable the existing mount at signing/)"},
 		},
-		"with --new-keys": {change: func(c *vaultinit.Config) { c.NewKeys = true }, writes: twoRingsAnew},
+		"with --new-keys": {change: func(c *vaultinit.Config) { c.NewKeys = true }, writes: twoRingWrites},
 		"with --new-keys and one ring fewer": {
 			change: func(c *vaultinit.Config) {
 				c.NewKeys = true
 				c.Rings = c.Rings[:1]
 			},
-			writes: oneRingAnew,
+			writes: oneRingWrites,
 		},
-		"after the engine was moved": {before: moveEngine, refused: []string{"--narrow-policies"}},
+		"after the engine was moved": {before: moveEngine, wantErr: []string{"--narrow-policies"}},
 		"after the engine was moved, with --narrow-policies": {
 			before: moveEngine,
 			change: func(c *vaultinit.Config) { c.NarrowPolicies = true },
@@ -417,20 +413,20 @@ func TestAnotherMount(t *testing.T) {
 					c.change(cfg)
 				}
 			})
-			if (err != nil) != (c.refused != nil) {
-				t.Fatalf("error %v, want one with %q\n%s", err, c.refused, out)
+			if (err != nil) != (c.wantErr != nil) {
+				t.Fatalf("got %v, want an error containing %q\n%s", err, c.wantErr, out)
 			}
-			for _, part := range c.refused {
+			for _, part := range c.wantErr {
 				if !strings.Contains(err.Error(), part) {
-					t.Errorf("the error does not say %q: %v", part, err)
+					t.Errorf("the error lacks %q: %v", part, err)
 				}
 			}
 			if err != nil {
-				// "would lose" belongs to the advice to add the lost paths to the configuration.
+				// "would lose" introduces the advice to add the paths to the configuration.
 				advisesMove := strings.Contains(err.Error(), move)
 				advisesPaths := strings.Contains(err.Error(), "would lose")
 				if advisesMove && advisesPaths {
-					t.Errorf("the error has two remedies, which contradict each other: %v", err)
+					t.Errorf("the error gives two conflicting remedies: %v", err)
 				}
 			}
 			wantWrites(t, f, c.writes...)
@@ -438,30 +434,27 @@ func TestAnotherMount(t *testing.T) {
 	}
 }
 
-// TestFreshConfiguration: with other rings, Run must return one error about them, and no other about lost
-// paths of policies.
 func TestFreshConfiguration(t *testing.T) {
 	f := newFake()
 	fresh := func(c *vaultinit.Config) { c.Fresh = true }
 	const shares = "This configuration shares its keys, refresh tokens and sessions"
 	if out := mustRun(t, f, fresh); strings.Contains(out, shares) {
-		t.Errorf("the first deployment shares nothing, and the report says that it does:\n%s", out)
+		t.Errorf("got a sharing warning for the first deployment:\n%s", out)
 	}
 	if out := mustRun(t, f, fresh); !strings.Contains(out, shares) {
-		t.Errorf("the report does not say that the second configuration shares keys:\n%s", out)
+		t.Errorf("no sharing warning for the second configuration:\n%s", out)
 	}
 	_, err := run(t, f, func(c *vaultinit.Config) {
 		c.Fresh = true
 		c.Rings = c.Rings[:1]
 	})
-	if err == nil || strings.Count(err.Error(), "a deployment named signet, with other rings") != 1 || strings.Contains(err.Error(), "would lose") {
-		t.Errorf("error %v, want one about the rings, once", err)
+	if err == nil || strings.Count(err.Error(), "already exists in Vault with different rings") != 1 || strings.Contains(err.Error(), "would lose") {
+		t.Errorf("got %v, want a single error about the rings", err)
 	}
 }
 
-// TestKeepsWhatIsTheOperators: Run must leave what an operator may choose as it is, also when it has to
-// change another setting of the same role.
-func TestKeepsWhatIsTheOperators(t *testing.T) {
+// Operator-chosen settings must survive, even when Run updates the same role.
+func TestPreservesOperatorSettings(t *testing.T) {
 	f := newFake()
 	mustRun(t, f, nil)
 	f.stored["auth/approle/role/signet-issuer"]["token_ttl"] = 600.0
@@ -470,20 +463,20 @@ func TestKeepsWhatIsTheOperators(t *testing.T) {
 	f.stored["transit/keys/web"]["imported_key"] = true
 	out := mustRun(t, f, nil)
 	wantWrites(t, f)
-	if !strings.Contains(out, "imported: its private key was outside Vault once") {
-		t.Errorf("the report does not say that the key was imported:\n%s", out)
+	if !strings.Contains(out, "imported, so its private key has been outside Vault") {
+		t.Errorf("the report does not mention the import:\n%s", out)
 	}
 
 	f.stored["auth/approle/role/signet-issuer"]["token_type"] = "batch"
 	mustRun(t, f, nil)
 	if got := f.stored["auth/approle/role/signet-issuer"]["token_ttl"]; got != 600.0 {
-		t.Errorf("token_ttl is %v, want 600 as the operator chose it", got)
+		t.Errorf("got token_ttl %v, want the operator's 600", got)
 	}
 }
 
-// TestSomebodyElseMadeTheKey: if another program creates a key first, Vault keeps that key, and answers Run's
-// request with success. So Run must read the key, and return an error because it is exportable.
-func TestSomebodyElseMadeTheKey(t *testing.T) {
+// If another program creates the key first, Vault keeps that key and reports success, so
+// Run must validate it.
+func TestKeyCreationRace(t *testing.T) {
 	f := newFake()
 	f.beforeWrite = func(path string) {
 		if path == "transit/keys/web" {
@@ -492,12 +485,11 @@ func TestSomebodyElseMadeTheKey(t *testing.T) {
 	}
 	_, err := run(t, f, nil)
 	if err == nil || !strings.Contains(err.Error(), "is exportable") {
-		t.Errorf("error %v, want one about an exportable key", err)
+		t.Errorf("got %v, want an error about an exportable key", err)
 	}
 }
 
-// TestLaggingStandby: a standby answers the first two reads of each new path, and does not know the path yet.
-// Run must not wait for a key that an operator has yet to import.
+// Run must retry reads of new paths, but must not wait for a key that has yet to be imported.
 func TestLaggingStandby(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -513,21 +505,21 @@ func TestLaggingStandby(t *testing.T) {
 			}}
 		})
 		if credentialFiles(t, dir)["secret_id"] == "" {
-			t.Error("no secret id")
+			t.Error("no SecretID was written")
 		}
-		// A standby may lag behind for 15 seconds, so a path that is never found would take that long.
+		// Waiting for a missing path would take the full 15-second standby lag.
 		if took := time.Since(start); took > 10*time.Second {
-			t.Errorf("the run took %s, as if it had waited for the key to be imported", took)
+			t.Errorf("the run took %s, so it waited for the imported key", took)
 		}
 	})
 }
 
-func TestGoesOnAfterAFailure(t *testing.T) {
+func TestResumesAfterFailure(t *testing.T) {
 	f := newFake()
 	f.fail["write sys/auth/approle"] = vaultapi.ErrPermissionDenied
 	_, err := run(t, f, nil)
 	if !errors.Is(err, vaultapi.ErrPermissionDenied) || !strings.Contains(err.Error(), "auth method approle/") {
-		t.Fatalf("error %v", err)
+		t.Fatalf("got %v, want a permission error naming the auth method", err)
 	}
 	delete(f.fail, "write sys/auth/approle")
 	mustRun(t, f, nil)
@@ -537,23 +529,22 @@ func TestGoesOnAfterAFailure(t *testing.T) {
 		f := newFake()
 		f.fail["read "+path] = vaultapi.ErrSealed
 		if _, err := run(t, f, nil); !errors.Is(err, vaultapi.ErrSealed) || !strings.Contains(err.Error(), path) {
-			t.Errorf("reading %s fails: %v", path, err)
+			t.Errorf("reading %s: got %v, want ErrSealed naming the path", path, err)
 		}
 		wantWrites(t, f)
 	}
 }
 
-// In a namespace that does not exist, Vault does not find the tables that every Vault has.
+// In a nonexistent namespace, even the sys paths are not found.
 func TestNoSuchNamespace(t *testing.T) {
 	for _, table := range []string{"sys/mounts", "sys/auth", "sys/policy"} {
 		f := newFake()
-		// Run lists the policies at sys/policy only if a key exists that its own policy does not cover.
-		// So another deployment has to create the keys first.
+		// Run reads sys/policy only for an existing key that its own policy does not cover.
 		mustRun(t, f, func(c *vaultinit.Config) { c.Name = "shop" })
 		f.fail["read "+table] = vaultapi.ErrNotMounted
 		out, err := run(t, f, func(c *vaultinit.Config) { c.DryRun = true })
 		if !errors.Is(err, vaultapi.ErrNotMounted) || !strings.Contains(err.Error(), table) {
-			t.Errorf("without %s: error %v, want %v\n%s", table, err, vaultapi.ErrNotMounted, out)
+			t.Errorf("without %s: got %v, want %v\n%s", table, err, vaultapi.ErrNotMounted, out)
 		}
 	}
 }
@@ -570,7 +561,7 @@ func TestCredentials(t *testing.T) {
 	keeper := credentialFiles(t, dir+"-keeper")
 	for role, got := range map[string]string{"issuer": issuer["role_id"], "keeper": keeper["role_id"]} {
 		if want := "ROLE-auth/approle/role/signet-" + role; got != want {
-			t.Errorf("the role id of the %s is %s, want %s", role, got, want)
+			t.Errorf("%s: got RoleID %s, want %s", role, got, want)
 		}
 	}
 	info, err := os.Stat(dir)
@@ -578,22 +569,22 @@ func TestCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info.Mode().Perm() != 0o700 {
-		t.Errorf("the directory has mode %v, want 0700", info.Mode())
+		t.Errorf("got directory mode %v, want 0700", info.Mode())
 	}
 
 	out += mustRun(t, f, withCredentials)
 	wantWrites(t, f, "auth/approle/role/signet-issuer/secret-id", "auth/approle/role/signet-keeper/secret-id")
 	replaced := credentialFiles(t, dir)
 	if replaced["role_id"] != issuer["role_id"] || replaced["secret_id"] == issuer["secret_id"] {
-		t.Errorf("the second run wrote %v after %v, want the same role id and another secret id", replaced, issuer)
+		t.Errorf("got %v after %v, want the same RoleID and a new SecretID", replaced, issuer)
 	}
 
-	if strings.Contains(out, "SECRET") { // every secret id of the fake begins so
-		t.Errorf("a secret id is in the report:\n%s", out)
+	if strings.Contains(out, "SECRET") { // the prefix of the fake's SecretIDs
+		t.Errorf("the report contains a SecretID:\n%s", out)
 	}
 	for _, want := range []string{"role_id: {file: " + dir + "/role_id}", "secret_id: {file: " + dir + "/secret_id}", "accessor-1"} {
 		if !strings.Contains(out, want) {
-			t.Errorf("the report does not say %q:\n%s", want, out)
+			t.Errorf("the report lacks %q:\n%s", want, out)
 		}
 	}
 }
@@ -611,7 +602,7 @@ func credentialFiles(t *testing.T, dir string) map[string]string {
 			t.Fatal(err)
 		}
 		if info.Mode() != 0o600 {
-			t.Errorf("%s has mode %v, want 0600", e.Name(), info.Mode())
+			t.Errorf("%s: got mode %v, want 0600", e.Name(), info.Mode())
 		}
 		raw := filetest.Read(t, filepath.Join(dir, e.Name()))
 		out[e.Name()] = strings.TrimSpace(string(raw))
@@ -622,28 +613,28 @@ func credentialFiles(t *testing.T, dir string) map[string]string {
 		}
 	}
 	if len(out) != 2 {
-		t.Errorf("%d files: %v", len(out), out)
+		t.Errorf("got %d files, want 2: %v", len(out), out)
 	}
 	return out
 }
 
 func TestCredentialsFailures(t *testing.T) {
-	for name, spoil := range map[string]func(f *fake, dir string) error{
-		"Vault gives no secret id": func(f *fake, _ string) error {
+	for name, inject := range map[string]func(f *fake, dir string) error{
+		"SecretID request fails": func(f *fake, _ string) error {
 			f.fail["write auth/approle/role/signet-issuer/secret-id"] = errFake
 			return nil
 		},
-		"Vault gives no role id": func(f *fake, _ string) error {
+		"RoleID request fails": func(f *fake, _ string) error {
 			f.fail["read auth/approle/role/signet-keeper/role-id"] = errFake
 			return nil
 		},
-		"a directory is in the place of role_id":  func(_ *fake, dir string) error { return os.MkdirAll(filepath.Join(dir, "role_id", "x"), 0o700) },
-		"a file is in the place of the directory": func(_ *fake, dir string) error { return os.WriteFile(dir, nil, 0o600) },
+		"role_id is a directory": func(_ *fake, dir string) error { return os.MkdirAll(filepath.Join(dir, "role_id", "x"), 0o700) },
+		"directory is a file":    func(_ *fake, dir string) error { return os.WriteFile(dir, nil, 0o600) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFake()
 			dir := filepath.Join(t.TempDir(), "credentials")
-			if err := spoil(f, dir); err != nil {
+			if err := inject(f, dir); err != nil {
 				t.Fatal(err)
 			}
 			out, err := run(t, f, func(c *vaultinit.Config) {
@@ -651,32 +642,32 @@ func TestCredentialsFailures(t *testing.T) {
 				c.KeeperCredentialsDir = dir + "-keeper"
 			})
 			if err == nil {
-				t.Errorf("no error:\n%s", out)
+				t.Errorf("got no error:\n%s", out)
 			}
 			left, err := filepath.Glob(filepath.Join(dir, ".*"))
 			if err != nil || len(left) > 0 {
-				t.Errorf("left behind: %v %v", left, err)
+				t.Errorf("got temporary files %v, %v; want none", left, err)
 			}
 		})
 	}
 }
 
-func TestIssuerAndKeeperNeedADirectoryEach(t *testing.T) {
+func TestCredentialDirectoriesMustDiffer(t *testing.T) {
 	f := newFake()
 	dir := t.TempDir()
 	_, err := run(t, f, func(c *vaultinit.Config) {
 		c.CredentialsDir = dir
 		c.KeeperCredentialsDir = dir + "/."
 	})
-	if err == nil || !strings.Contains(err.Error(), "directory each") {
-		t.Errorf("error %v, want one about the directories", err)
+	if err == nil || !strings.Contains(err.Error(), "separate credentials directories") {
+		t.Errorf("got %v, want an error about the directories", err)
 	}
 	wantWrites(t, f)
 }
 
 var errFake = errors.New("fake")
 
-func TestOtherNames(t *testing.T) {
+func TestCustomNames(t *testing.T) {
 	f := newFake()
 	out := mustRun(t, f, func(c *vaultinit.Config) {
 		c.Mount = "/team/transit/"
@@ -696,7 +687,7 @@ func TestOtherNames(t *testing.T) {
 		"transit_mount: team/transit", "mount: approle-signet", "mac_key: macs", "In prod.yaml:", "address: https://vault.internal",
 	} {
 		if !strings.Contains(out, want) {
-			t.Errorf("the report does not say %q:\n%s", want, out)
+			t.Errorf("the report lacks %q:\n%s", want, out)
 		}
 	}
 }
@@ -712,14 +703,13 @@ func TestAdviceFollowsTheConfiguration(t *testing.T) {
 		"umask 077; mkdir -p run", "/role/signet-issuer/secret-id > run/secret",
 	} {
 		if !strings.Contains(out, want) {
-			t.Errorf("the report does not say %q:\n%s", want, out)
+			t.Errorf("the report lacks %q:\n%s", want, out)
 		}
 	}
 }
 
-// TestRefusesNamesThatWouldWriteThePolicy: package config refuses such names too, but other callers do not go
-// through it.
-func TestRefusesNamesThatWouldWriteThePolicy(t *testing.T) {
+// Package config rejects these names too, but not every caller goes through it.
+func TestRejectsPolicyInjection(t *testing.T) {
 	ring := func(name string, alg signer.Algorithm) func(*vaultinit.Config) {
 		return func(c *vaultinit.Config) { c.Rings = []vaultkeys.RingConfig{{Name: name, Algorithm: alg}} }
 	}
@@ -736,28 +726,28 @@ func TestRefusesNamesThatWouldWriteThePolicy(t *testing.T) {
 		"ring and MAC key": func(c *vaultinit.Config) { c.MACKey = "web" },
 		"glob in a mount":  func(c *vaultinit.Config) { c.Mount = "transit/*" },
 		"dots in a mount":  func(c *vaultinit.Config) { c.Mount = "transit/../sys" },
-		"blank in a mount": func(c *vaultinit.Config) { c.Issuer.Mount = "a b" },
+		"space in a mount": func(c *vaultinit.Config) { c.Issuer.Mount = "a b" },
 		"quote in MAC key": func(c *vaultinit.Config) { c.MACKey = `a"` },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFake()
 			if out, err := run(t, f, change); err == nil {
-				t.Errorf("it ran:\n%s", out)
+				t.Errorf("got no error:\n%s", out)
 			}
 			wantWrites(t, f)
 			cfg := vaultinit.Config{Rings: twoRings}
 			change(&cfg)
 			if _, err := vaultinit.Policies(cfg); err == nil {
-				t.Error("policies were rendered")
+				t.Error("Policies returned no error")
 			}
 		})
 	}
 }
 
-func TestReportThatCannotBePrinted(t *testing.T) {
+func TestReportWriteError(t *testing.T) {
 	f := newFake()
 	if _, err := run(t, f, func(c *vaultinit.Config) { c.Out = failingWriter{} }); !errors.Is(err, errFake) {
-		t.Errorf("error %v, want %v", err, errFake)
+		t.Errorf("got %v, want %v", err, errFake)
 	}
 }
 

@@ -21,26 +21,25 @@ const (
 	Cert       = "cert"
 )
 
-// Login says how the issuer or the keeper logs in to Vault.
+// A Login describes how the issuer or the keeper authenticates to Vault.
 type Login struct {
-	// Method is the type of the auth method; "" = AppRole.
+	// Method is the auth method's type. It defaults to AppRole.
 	Method string
-	// Mount is the path of the auth method; "" = the method's name.
+	// Mount is the auth method's path. It defaults to Method.
 	Mount string
-	// RoleName is the role with which the configuration logs in; "" = the role that [Run] creates.
+	// RoleName is the configured role, or empty for the role that [Run] creates.
 	RoleName string
-	// Bound is the workload that may log in with the role. It is a service account of Kubernetes as
-	// NAMESPACE/NAME, the subject of a JWT, or a client's certificate in PEM. A new role needs it.
-	// "" = an existing role keeps its workload. An AppRole has no workload, but secret ids.
+	// Bound is the workload allowed to use the role: a Kubernetes service account
+	// (NAMESPACE/NAME), a JWT subject or a PEM client certificate. It is required for a new
+	// role; if it is empty, an existing role keeps its binding. AppRole does not use it.
 	Bound string
-	// BoundInferred says that Bound was taken from the configuration, because the operator named no
-	// certificate. An existing role then keeps its own certificate.
+	// BoundInferred indicates that Bound is a certificate from the configuration rather
+	// than the operator's choice, so an existing role keeps its own certificate.
 	BoundInferred bool
-	// Audience is the audience of the workload's token (Kubernetes, JWT); "" = an existing role keeps
-	// its audience, and a new one gets none.
+	// Audience is the required audience of the workload's token (Kubernetes, JWT). If it is
+	// empty, an existing role keeps its audience and a new role has none.
 	Audience string
-	// RoleIDFile and SecretIDFile are the files from which the configuration reads an AppRole's
-	// credentials; "" = it names none.
+	// RoleIDFile and SecretIDFile are the configured AppRole credential files, if any.
 	RoleIDFile, SecretIDFile string
 }
 
@@ -49,7 +48,7 @@ func (l *Login) defaults() {
 	l.Mount = cmp.Or(strings.Trim(l.Mount, "/"), l.Method)
 }
 
-// Kind returns the word for a role of this auth method, for messages.
+// Kind returns what messages call a role of this auth method.
 func (l Login) Kind() string {
 	if l.Method == AppRole {
 		return "AppRole"
@@ -57,13 +56,12 @@ func (l Login) Kind() string {
 	return "role"
 }
 
-// Workload returns the form of a workload, as the help of the flag --bound-to shows it. It returns "" for
-// an AppRole, which is bound to no workload.
+// Workload returns the placeholder for the --bound-to argument, or "" for AppRole.
 func (l Login) Workload() string {
 	return map[string]string{Kubernetes: "NAMESPACE/SERVICEACCOUNT", JWT: "SUBJECT", Cert: "CERTIFICATE.pem"}[l.Method]
 }
 
-// Role returns the path of a role of this auth method.
+// Role returns the API path of the named role.
 func (l Login) Role(name string) string {
 	if l.Method == Cert {
 		return l.Path() + "/certs/" + name
@@ -71,26 +69,26 @@ func (l Login) Role(name string) string {
 	return l.Path() + "/role/" + name
 }
 
-// Path returns the path of the auth method.
+// Path returns the API path of the auth method.
 func (l Login) Path() string {
 	l.defaults()
 	return "auth/" + l.Mount
 }
 
-func (l *Login) check() error {
+func (l *Login) validate() error {
 	if !transitname.Mount(l.Mount) {
-		return fmt.Errorf("mount %q of the auth method is not a path of letters, digits, '_', '.' and '-'", l.Mount)
+		return fmt.Errorf("auth method mount %q must be a path of letters, digits, '_', '.' and '-'", l.Mount)
 	}
 	if l.Bound == "" {
 		return nil
 	}
 	switch l.Method {
 	case AppRole:
-		return errors.New("an AppRole is bound to no workload: whoever has a secret id may log in")
+		return errors.New("an AppRole cannot be bound to a workload: anyone with a SecretID can log in")
 	case Kubernetes:
 		namespace, account, _ := strings.Cut(l.Bound, "/")
 		if namespace == "" || account == "" || strings.ContainsAny(l.Bound, "*, ") {
-			return fmt.Errorf("%q is not a service account: write NAMESPACE/NAME", l.Bound)
+			return fmt.Errorf("%q is not a service account: use NAMESPACE/NAME", l.Bound)
 		}
 	case Cert:
 		_, _, err := clientCertificate(l.Bound)
@@ -99,57 +97,57 @@ func (l *Login) check() error {
 	return nil
 }
 
-// text has the client's certificate in PEM, and perhaps that of its authority.
+// certificateFields returns the cert role fields for text, which holds a PEM client
+// certificate and optionally its CA.
 //
-// With the authority's certificate, the role accepts every certificate of the authority that has the
-// client's name. So the client can also log in after its certificate was renewed. If text has no
-// certificate of the authority, or the client has no name that Vault can check, the role accepts only
-// the client's certificate itself.
-func certificateMembers(text string) map[string]any {
+// Given the CA, the role accepts any certificate from that CA with the client's name, so
+// renewals keep working. Without the CA, or without a name that Vault can check, the role
+// pins the client certificate.
+func certificateFields(text string) map[string]any {
 	role := map[string]any{"certificate": "", "allowed_common_names": []string{}, "allowed_dns_sans": []string{}, "allowed_uri_sans": []string{}}
-	client, authority, err := clientCertificate(text)
+	client, ca, err := clientCertificate(text)
 	if err != nil {
 		return role
 	}
 	role["certificate"] = certificatePEM(client)
-	if authority == nil {
+	if ca == nil {
 		return role
 	}
 	var uris []string
 	for _, uri := range client.URIs {
 		uris = append(uris, uri.String())
 	}
-	for member, names := range map[string][]string{
+	for field, names := range map[string][]string{
 		"allowed_common_names": {client.Subject.CommonName},
 		"allowed_dns_sans":     client.DNSNames,
 		"allowed_uri_sans":     uris,
 	} {
-		// Vault takes a name with an asterisk for a pattern, which other clients may match too.
+		// Vault treats a name with an asterisk as a glob, which could match other clients.
 		i := slices.IndexFunc(names, func(name string) bool { return name != "" && !strings.Contains(name, "*") })
 		if i >= 0 {
-			role[member] = names[i : i+1]
-			role["certificate"] = certificatePEM(authority)
+			role[field] = names[i : i+1]
+			role["certificate"] = certificatePEM(ca)
 		}
 	}
 	return role
 }
 
-// If the text has only certificates of authorities, that is an error, because a role with one of them would
-// let in every client that the authority certifies.
-func clientCertificate(text string) (client, authority *x509.Certificate, _ error) {
+// clientCertificate returns the client certificate in text and its CA, if present. A CA
+// alone is an error, because the role would admit every client that it certifies.
+func clientCertificate(text string) (client, ca *x509.Certificate, _ error) {
 	var all []*x509.Certificate
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		certificate, err := x509.ParseCertificate(block.Bytes)
-		if err == nil { // otherwise it is a private key, or an authority's that Go cannot read
+		if err == nil { // skip private keys, and CA certificates that Go cannot parse
 			all = append(all, certificate)
 		}
 	}
 	if len(all) == 0 {
-		return nil, nil, errors.New("the file has no client's certificate in PEM")
+		return nil, nil, errors.New("the file contains no PEM client certificate")
 	}
 	i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return !c.IsCA })
 	if i < 0 {
-		return nil, nil, fmt.Errorf("the certificate of %s is an authority's, and each client that it certifies could log in: give the client's own, with basicConstraints=CA:FALSE",
+		return nil, nil, fmt.Errorf("the certificate of %s is a CA certificate, so any client it certifies could log in: provide the client's certificate, with basicConstraints=CA:FALSE",
 			all[0].Subject)
 	}
 	client = all[i]
@@ -165,17 +163,17 @@ func certificatePEM(c *x509.Certificate) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}))
 }
 
-// Identity is the issuer or the keeper. There is none for auditors, because they are people who have a login
-// to Vault already.
+// An Identity is the issuer or the keeper. Auditors have none, because they use their
+// personal Vault logins.
 type Identity struct {
 	Name    string // "issuer" or "keeper"
-	Policy  string // the name of the identity's policy, and of its role
-	Login   Login  // how the identity logs in; an empty Method = Run creates no role for it
-	Setting string // the section of the configuration that says how the identity logs in
+	Policy  string // name of both the policy and the role
+	Login   Login  // no role is created if Method is empty
+	Setting string // the configuration section for Login
 
-	dir        string // the directory for the identity's credentials; "" = they are not written
-	usualDir   string // the directory that advice names if neither dir nor the configuration has one
-	flagPrefix string // the beginning of the identity's flags of `signet vault init`
+	dir        string // where to write credentials, if anywhere
+	defaultDir string // suggested if neither dir nor the configuration has one
+	flagPrefix string // of the identity's `signet vault init` flags
 }
 
 // Identities returns the issuer and the keeper, in that order.
@@ -183,17 +181,17 @@ func (c *Config) Identities() []Identity {
 	return []Identity{
 		{
 			Name: "issuer", Policy: c.Name.Issuer(), Login: c.Issuer, Setting: "vault.auth",
-			dir: c.CredentialsDir, usualDir: "/etc/signet/credentials", flagPrefix: "--",
+			dir: c.CredentialsDir, defaultDir: "/etc/signet/credentials", flagPrefix: "--",
 		},
 		{
 			Name: "keeper", Policy: c.Name.Keeper(), Login: c.Keeper, Setting: "keeper.vault.auth",
-			dir: c.KeeperCredentialsDir, usualDir: "/etc/signet/keeper", flagPrefix: "--keeper-",
+			dir: c.KeeperCredentialsDir, defaultDir: "/etc/signet/keeper", flagPrefix: "--keeper-",
 		},
 	}
 }
 
-// Flag returns the flag of `signet vault init` that names the workload or, for an AppRole, the
-// directory for the credentials.
+// Flag returns the `signet vault init` flag that sets the workload or, for AppRole, the
+// credentials directory.
 func (id *Identity) Flag() string {
 	if workload := id.Login.Workload(); workload != "" {
 		return id.flagPrefix + "bound-to " + workload
@@ -201,14 +199,14 @@ func (id *Identity) Flag() string {
 	return id.flagPrefix + "credentials-dir DIR"
 }
 
-// Lifetimes are in seconds.
+// role returns the request body that creates the identity's role. Lifetimes are in seconds.
 //
-//   - The tokens do not get the policy "default". It is a template that Vault renders for every request, which
-//     halves the rate of signatures.
-//   - They are service tokens, because a batch token can be neither renewed nor revoked.
-//   - The number of their uses is not limited, because every signature is a use.
-//   - They expire after a day at most, so that a stolen token is of limited use. Signet renews its token, and
-//     logs in again before the day is over. token_period is 0, because a periodic token can be renewed for ever.
+//   - The default policy is omitted: Vault renders that template on every request, which
+//     halves signing throughput.
+//   - Tokens are service tokens, because batch tokens cannot be renewed or revoked.
+//   - Uses are unlimited, because every signature counts as one.
+//   - Tokens last at most a day, to limit the value of a stolen one; Signet renews and logs
+//     in again in time. token_period is 0, because periodic tokens can be renewed forever.
 func (id *Identity) role() map[string]any {
 	body := map[string]any{
 		"token_policies": []string{id.Policy}, "token_no_default_policy": true, "token_type": "service",
@@ -227,7 +225,7 @@ func (id *Identity) role() map[string]any {
 		body["bound_subject"] = bound
 		body["bound_audiences"] = list(audience)
 	case Cert: // https://developer.hashicorp.com/vault/api-docs/auth/cert#create-ca-certificate-role
-		maps.Copy(body, certificateMembers(bound))
+		maps.Copy(body, certificateFields(bound))
 	default:
 		body["bind_secret_id"] = true
 	}
@@ -241,34 +239,34 @@ func list(value string) []string {
 	return []string{value}
 }
 
-// An existing role keeps its value of an unset member.
-func unset(member any) bool {
-	names, isList := member.([]string)
-	return member == "" || isList && len(names) == 0
+// unset reports whether a field is empty, in which case an existing role keeps its value.
+func unset(field any) bool {
+	names, isList := field.([]string)
+	return field == "" || isList && len(names) == 0
 }
 
-// Role is a role as [Run] creates it.
+// A Role is an auth role as [Run] creates it.
 type Role struct {
 	Name, Path string
-	// Body has the members that Run writes. The value nil stands for any value. Members such as the
-	// workload have it if the configuration does not name them.
+	// Body holds the fields that Run writes. A nil value matches anything, and marks a
+	// field that the configuration leaves open, such as the workload.
 	Body map[string]any
 }
 
-// Roles returns the roles of issuer and keeper. `signet audit` compares them with the writes in
-// Vault's audit log.
+// Roles returns the issuer's and the keeper's roles. `signet audit` compares them with the
+// writes in Vault's audit log.
 func Roles(cfg Config) []Role {
 	cfg.defaults()
 	var all []Role
 	for _, id := range cfg.Identities() {
 		role := Role{Name: id.Policy}
-		if id.Login.Method != "" { // otherwise the identity has no role, and Path stays empty
+		if id.Login.Method != "" { // otherwise there is no role and Path stays empty
 			role.Path = id.Login.Role(id.Policy)
 			role.Body = id.role()
 		}
-		for member, value := range role.Body {
+		for field, value := range role.Body {
 			if unset(value) {
-				role.Body[member] = nil
+				role.Body[field] = nil
 			}
 		}
 		all = append(all, role)
@@ -276,7 +274,8 @@ func Roles(cfg Config) []Role {
 	return all
 }
 
-// OtherRoles returns the roles that [Run] creates for the other auth methods than the issuer's, at their default paths.
+// OtherRoles returns the roles that [Run] would create, at their default paths, for every
+// auth method except the issuer's.
 func OtherRoles(cfg Config) (all []Role) {
 	cfg.defaults()
 	for _, method := range []string{AppRole, Kubernetes, JWT, Cert} {

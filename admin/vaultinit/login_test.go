@@ -18,8 +18,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// TestTwoNames: two deployments must share only the transit engine and the auth method.
-func TestTwoNames(t *testing.T) {
+// Two deployments share only the transit engine and the auth method.
+func TestTwoDeployments(t *testing.T) {
 	f := newFake()
 	mustRun(t, f, nil)
 	deploy := func(name deployment.Name, rings ...string) func(*vaultinit.Config) {
@@ -36,7 +36,7 @@ func TestTwoNames(t *testing.T) {
 		"sys/policies/acl/shop-issuer", "sys/policies/acl/shop-keeper", "sys/policies/acl/shop-auditor", "sys/policies/acl/shop-key-operator",
 		"auth/approle/role/shop-issuer", "auth/approle/role/shop-keeper")
 	if !strings.Contains(out, "\nname: shop\n") {
-		t.Errorf("the advice leaves the name out:\n%s", out)
+		t.Errorf("the advice omits the name:\n%s", out)
 	}
 
 	f.stored["transit/keys/unowned"] = map[string]any{"type": "ecdsa-p256"}
@@ -44,19 +44,19 @@ func TestTwoNames(t *testing.T) {
 		change func(*vaultinit.Config)
 		want   []string
 	}{
-		"shop wants a ring of signet": {
+		"another deployment's ring": {
 			change: deploy("shop", "shop-es256", "web"),
 			want: []string{
 				"transit/keys/web belongs to the deployment signet, whose policy signet-issuer covers it",
-				"another key name under rings", "`name: signet`",
+				"different key name under rings", "`name: signet`",
 			},
 		},
-		"signet wants the key behind shop's refresh tokens": {
+		"another deployment's MAC key": {
 			change: func(c *vaultinit.Config) { c.MACKey = "shop-refresh" },
 			want:   []string{"whose policy shop-issuer covers it", "under refresh.mac_key"},
 		},
-		"shop wants a key that no deployment has": {change: deploy("shop", "shop-es256", "unowned")},
-		"a name that is not valid":                {change: deploy("Shop", "shop-es256"), want: []string{`name "Shop"`}},
+		"unowned key":  {change: deploy("shop", "shop-es256", "unowned")},
+		"invalid name": {change: deploy("Shop", "shop-es256"), want: []string{`name "Shop"`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out, err := run(t, f, func(cfg *vaultinit.Config) {
@@ -64,28 +64,28 @@ func TestTwoNames(t *testing.T) {
 				c.change(cfg)
 			})
 			if (err != nil) != (c.want != nil) {
-				t.Fatalf("error %v, want one with %q\n%s", err, c.want, out)
+				t.Fatalf("got %v, want an error containing %q\n%s", err, c.want, out)
 			}
 			for _, want := range c.want {
 				if !strings.Contains(err.Error(), want) {
-					t.Errorf("the error does not say %q: %v", want, err)
+					t.Errorf("the error lacks %q: %v", want, err)
 				}
 			}
 		})
 	}
 }
 
-// TestWithoutTheRightToListPolicies: the operator's policy of earlier releases does not allow listing
-// policies. Run must succeed for the default name, because these releases had no other.
-func TestWithoutTheRightToListPolicies(t *testing.T) {
+// Earlier releases' operator policy cannot list policies. Run must still succeed for the
+// default name, the only one that those releases supported.
+func TestPolicyListingDenied(t *testing.T) {
 	f := newFake()
 	f.fail["read sys/policy"] = vaultapi.ErrPermissionDenied
-	f.stored["transit/keys/web"] = map[string]any{"type": "ecdsa-p256"} // as after a run that was interrupted
+	f.stored["transit/keys/web"] = map[string]any{"type": "ecdsa-p256"} // as after an interrupted run
 	mustRun(t, f, nil)
 	mustRun(t, f, nil)
 	wantWrites(t, f)
 	if _, err := run(t, f, func(c *vaultinit.Config) { c.Name = "shop" }); err == nil || !strings.Contains(err.Error(), "sys/policy") {
-		t.Errorf("error %v, want one about the right", err)
+		t.Errorf("got %v, want an error about sys/policy", err)
 	}
 }
 
@@ -93,14 +93,13 @@ func TestWorkloads(t *testing.T) {
 	client := certificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, nil).text
 	for method, c := range map[string]struct {
 		rolePrefix string
-		config     map[string]any // the settings of the auth method; nil = it needs none
+		config     map[string]any // the auth method's settings, if it needs any
 		role       map[string]any
 		issuer     string
-		keeper     string // the keeper's workload; "" = not tried
-		tooMany    string // names more than one workload; "" = there is no such value
+		keeper     string // the keeper's workload; empty skips that check
+		tooBroad   string // a binding that matches several workloads, if one exists
 
-		// The commands in the error while the method is not enabled, and then while it is not
-		// configured.
+		// The commands suggested when the method is not enabled, and when it is not configured.
 		setupCommands []string
 	}{
 		vaultinit.Kubernetes: {
@@ -109,7 +108,7 @@ func TestWorkloads(t *testing.T) {
 			role: map[string]any{
 				"bound_service_account_namespaces": []any{"prod"}, "bound_service_account_names": []any{"signet"}, "audience": "vault",
 			},
-			issuer: "prod/signet", keeper: "prod/keeper", tooMany: "prod/*",
+			issuer: "prod/signet", keeper: "prod/keeper", tooBroad: "prod/*",
 			setupCommands: []string{"`vault auth enable -path=kubernetes kubernetes`", "`vault write auth/kubernetes/config kubernetes_host="},
 		},
 		vaultinit.JWT: {
@@ -123,7 +122,7 @@ func TestWorkloads(t *testing.T) {
 			rolePrefix:    "auth/cert/certs/signet-",
 			role:          map[string]any{"certificate": client},
 			issuer:        client,
-			tooMany:       authority(t).text,
+			tooBroad:      newCA(t).text,
 			setupCommands: []string{"`vault auth enable -path=cert cert`"},
 		},
 	} {
@@ -135,56 +134,55 @@ func TestWorkloads(t *testing.T) {
 			withIssuer := func(workload string) func(*vaultinit.Config) {
 				return func(c *vaultinit.Config) { c.Issuer = login(workload) }
 			}
-			wantRefused := func(want string, change func(*vaultinit.Config)) {
+			wantRejected := func(want string, change func(*vaultinit.Config)) {
 				t.Helper()
 				if out, err := run(t, f, change); err == nil || !strings.Contains(err.Error(), want) {
-					t.Errorf("error %v, want %q\n%s", err, want, out)
+					t.Errorf("got %v, want an error containing %q\n%s", err, want, out)
 				}
 				wantWrites(t, f)
 			}
 			wantRole := func() {
 				t.Helper()
-				for member, want := range c.role {
-					if got := f.stored[c.rolePrefix+"issuer"][member]; !equal(got, want) {
-						t.Errorf("%s is %v, want %v", member, got, want)
+				for field, want := range c.role {
+					if got := f.stored[c.rolePrefix+"issuer"][field]; !equal(got, want) {
+						t.Errorf("got %s = %v, want %v", field, got, want)
 					}
 				}
 			}
 
 			// The auth method is not enabled, and then not configured.
-			wantRefused(c.setupCommands[0], withIssuer(c.issuer))
+			wantRejected(c.setupCommands[0], withIssuer(c.issuer))
 			f.stored["sys/auth"][method+"/"] = map[string]any{"type": method}
 			if c.config != nil {
-				wantRefused(c.setupCommands[1], withIssuer(c.issuer))
+				wantRejected(c.setupCommands[1], withIssuer(c.issuer))
 				f.stored["auth/"+method+"/config"] = c.config
 			}
 
-			wantRefused("--bound-to", withIssuer(""))
-			if c.tooMany != "" {
-				wantRefused("signet-issuer: ", withIssuer(c.tooMany))
+			wantRejected("--bound-to", withIssuer(""))
+			if c.tooBroad != "" {
+				wantRejected("signet-issuer: ", withIssuer(c.tooBroad))
 			}
-			wantRefused("leave the directory out", func(cfg *vaultinit.Config) {
+			wantRejected("omit the credentials directory", func(cfg *vaultinit.Config) {
 				cfg.Issuer = login(c.issuer)
 				cfg.CredentialsDir = t.TempDir()
 			})
 
-			// The issuer gets its role. The keeper gets none, because its workload is not named.
+			// Only the issuer gets a role, because the keeper has no workload.
 			out := mustRun(t, f, withIssuer(c.issuer))
 			wantRole()
 			role := f.stored[c.rolePrefix+"issuer"]
-			for member, want := range map[string]any{
+			for field, want := range map[string]any{
 				"token_policies": []any{"signet-issuer"}, "token_no_default_policy": true, "token_max_ttl": 86400.0, "token_type": "service",
 			} {
-				if got := role[member]; !equal(got, want) {
-					t.Errorf("%s is %v, want %v", member, got, want)
+				if got := role[field]; !equal(got, want) {
+					t.Errorf("got %s = %v, want %v", field, got, want)
 				}
 			}
 			if f.stored[c.rolePrefix+"keeper"] != nil || f.stored["auth/approle/role/signet-keeper"] != nil || strings.Contains(out, "secret_id") {
-				t.Errorf("the keeper got a role, although its workload is not named:\n%s", out)
+				t.Errorf("the keeper got a role without a workload:\n%s", out)
 			}
 
-			// The role keeps its workload if a later run does not name it, also when that run
-			// changes the role.
+			// A later run without a workload keeps the binding, even when it updates the role.
 			mustRun(t, f, withIssuer(""))
 			wantWrites(t, f)
 			role["token_no_default_policy"] = false
@@ -192,14 +190,14 @@ func TestWorkloads(t *testing.T) {
 			wantWrites(t, f, c.rolePrefix+"issuer")
 			wantRole()
 
-			// The keeper must be another workload than the issuer.
+			// The keeper's workload must differ from the issuer's.
 			withKeeper := func(workload string) func(*vaultinit.Config) {
 				return func(cfg *vaultinit.Config) {
 					cfg.Issuer = login(c.issuer)
 					cfg.Keeper.Bound = workload
 				}
 			}
-			wantRefused("one workload", withKeeper(c.issuer))
+			wantRejected("the same workload", withKeeper(c.issuer))
 			if c.keeper != "" {
 				mustRun(t, f, withKeeper(c.keeper))
 				wantWrites(t, f, c.rolePrefix+"keeper")
@@ -208,23 +206,22 @@ func TestWorkloads(t *testing.T) {
 	}
 }
 
-// If the certificate of the authority is in the file too, and the client has a name that is no pattern, the
-// role must have the authority and that name, so that a renewed certificate can log in. Otherwise it must
-// have the client's certificate itself.
+// Given the CA and a client name without wildcards, the role trusts that CA and name, so that
+// renewed certificates work. Otherwise it pins the client certificate.
 func TestRenewedCertificates(t *testing.T) {
-	ca := authority(t)
+	ca := newCA(t)
 	uri, err := url.Parse("spiffe://example.com/signet")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
 		client    x509.Certificate
-		authority string // the certificate after the client's; "" = none
-		turned    bool
-		presumed  bool              // Login.BoundInferred is set, and the role exists already with the certificate "old"
-		want      map[string]string // members of the role; nil = the client's certificate itself
+		authority string // the CA certificate in the file, if any
+		caFirst   bool
+		inferred  bool              // sets BoundInferred, with an existing role whose certificate is "old"
+		want      map[string]string // role fields; nil expects the pinned client certificate
 	}{
-		"a client with names": {
+		"several names": {
 			client: x509.Certificate{
 				Subject: pkix.Name{CommonName: "signet"}, DNSNames: []string{"*.example.com", "signet.example.com", "localhost"},
 			},
@@ -233,26 +230,26 @@ func TestRenewedCertificates(t *testing.T) {
 				"certificate": ca.text, "allowed_common_names": "[signet]", "allowed_dns_sans": "[signet.example.com]", "allowed_uri_sans": "[]",
 			},
 		},
-		"the authority comes first": {
-			client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, authority: ca.text, turned: true,
+		"CA first": {
+			client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, authority: ca.text, caFirst: true,
 			want: map[string]string{"certificate": ca.text, "allowed_common_names": "[signet]"},
 		},
-		"a client with a SPIFFE ID": {
+		"SPIFFE ID": {
 			client: x509.Certificate{URIs: []*url.URL{uri}}, authority: ca.text,
 			want: map[string]string{"certificate": ca.text, "allowed_common_names": "[]", "allowed_uri_sans": "[spiffe://example.com/signet]"},
 		},
-		"the only name is a pattern": {client: x509.Certificate{Subject: pkix.Name{CommonName: "*"}}, authority: ca.text},
-		"another authority follows":  {client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, authority: authority(t).text},
-		"no authority follows":       {client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}},
-		"an existing role keeps its certificate": {
+		"only a wildcard name": {client: x509.Certificate{Subject: pkix.Name{CommonName: "*"}}, authority: ca.text},
+		"unrelated CA":         {client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, authority: newCA(t).text},
+		"no CA":                {client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}},
+		"existing role keeps its certificate": {
 			client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, authority: ca.text,
-			presumed: true, want: map[string]string{"certificate": "old"},
+			inferred: true, want: map[string]string{"certificate": "old"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFake()
 			f.stored["sys/auth"]["cert/"] = map[string]any{"type": "cert"}
-			if c.presumed {
+			if c.inferred {
 				f.stored["auth/cert/certs/signet-issuer"] = map[string]any{"certificate": "old"}
 			}
 			client := certificate(t, &c.client, &ca)
@@ -260,53 +257,53 @@ func TestRenewedCertificates(t *testing.T) {
 				c.want = map[string]string{"certificate": client.text, "allowed_common_names": "[]"}
 			}
 			file := client.text + c.authority
-			if c.turned {
+			if c.caFirst {
 				file = c.authority + client.text
 			}
 			mustRun(t, f, func(cfg *vaultinit.Config) {
-				cfg.Issuer = vaultinit.Login{Method: vaultinit.Cert, Bound: file, BoundInferred: c.presumed}
+				cfg.Issuer = vaultinit.Login{Method: vaultinit.Cert, Bound: file, BoundInferred: c.inferred}
 			})
-			for member, want := range c.want {
-				if got := fmt.Sprint(f.stored["auth/cert/certs/signet-issuer"][member]); got != want {
-					t.Errorf("%s is %s, want %s", member, got, want)
+			for field, want := range c.want {
+				if got := fmt.Sprint(f.stored["auth/cert/certs/signet-issuer"][field]); got != want {
+					t.Errorf("got %s = %s, want %s", field, got, want)
 				}
 			}
 		})
 	}
 }
 
-type issued struct {
+type testCert struct {
 	*x509.Certificate
 
 	key  ed25519.PrivateKey
 	text string
 }
 
-func authority(t *testing.T) issued {
+func newCA(t *testing.T) testCert {
 	t.Helper()
 	return certificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "CA"}, IsCA: true, BasicConstraintsValid: true}, nil)
 }
 
-// by = nil makes a self-signed certificate.
-func certificate(t *testing.T, template *x509.Certificate, by *issued) issued {
+// certificate issues a certificate, which is self-signed if parent is nil.
+func certificate(t *testing.T, template *x509.Certificate, parent *testCert) testCert {
 	t.Helper()
 	public, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	template.SerialNumber = big.NewInt(1)
-	if by == nil {
-		by = &issued{Certificate: template, key: key}
+	if parent == nil {
+		parent = &testCert{Certificate: template, key: key}
 	}
-	der, err := x509.CreateCertificate(nil, template, by.Certificate, public, by.key)
+	der, err := x509.CreateCertificate(nil, template, parent.Certificate, public, parent.key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	made, err := x509.ParseCertificate(der)
+	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return issued{Certificate: made, key: key, text: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))}
+	return testCert{Certificate: cert, key: key, text: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))}
 }
 
 func equal(got, want any) bool {

@@ -14,7 +14,7 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// Policy is an ACL policy of Vault, written in HCL.
+// A Policy is a Vault ACL policy in HCL.
 type Policy struct{ Name, Text string }
 
 // matches reports whether text equals p's text, ignoring surrounding whitespace.
@@ -36,13 +36,13 @@ var (
 	outdatedTemplates = []string{"auditor.1.hcl.tmpl"}
 )
 
-// Policies returns the policies for the issuer, the keeper and auditors, in this order. The files in deploy/vault
-// are the policies for one ES256 ring and otherwise default settings.
+// Policies returns the issuer, keeper and auditor policies, in that order. The files in
+// deploy/vault are its output for one ES256 ring and default settings.
 func Policies(cfg Config) ([]Policy, error) {
 	return render(cfg, currentTemplates...)
 }
 
-// KeyOperator returns the policy for people who change keys by `signet keys`.
+// KeyOperator returns the policy for operators who run `signet keys`.
 func KeyOperator(cfg Config) (Policy, error) {
 	policies, err := render(cfg, "key-operator.hcl.tmpl")
 	if err != nil {
@@ -51,17 +51,16 @@ func KeyOperator(cfg Config) (Policy, error) {
 	return policies[0], nil
 }
 
-// KnownPolicies returns every policy that `signet vault init` may have written for this deployment so far.
-// `signet audit reconcile` compares them with the writes in Vault's audit log, which goes back to the
-// first run. Earlier policies differ from those of [Policies] in two ways:
+// KnownPolicies returns every policy that `signet vault init` may have written for this
+// deployment. `signet audit reconcile` compares them with the writes in Vault's audit log,
+// which reaches back to the first run. Earlier policies never allow more than [Policies],
+// but may differ in two ways:
 //
-//   - They may lack rings and keys of jwts that operators have added since, see earlierLists.
-//   - They may have the text of an earlier release. Whoever changes a template keeps the old one in
-//     templates/released.
+//   - They may lack rings and JWT keys that were added later; see earlierLists.
+//   - They may have an earlier release's text. When changing a template, keep the old one
+//     in templates/released.
 //
-// The policy of [KeyOperator] is not among them, because it belongs to the operators once it is written.
-//
-// No earlier policy allows more than those of [Policies].
+// The [KeyOperator] policy is excluded, because operators own it once it is created.
 func KnownPolicies(cfg Config) (all []Policy, err error) {
 	for _, rings := range earlierLists(cfg.Rings) {
 		for _, jwts := range append(earlierLists(cfg.JWTs), nil) {
@@ -78,8 +77,9 @@ func KnownPolicies(cfg Config) (all []Policy, err error) {
 	return all, nil
 }
 
-// earlierLists returns a list, and what it may have been before operators added to it: any number of elements at one of its
-// ends, or one in the middle. None is empty. All subsets would be too many, for Vault is asked for the hash of each policy.
+// earlierLists returns list and its nonempty predecessors, assuming that operators added
+// any number of elements at one end, or one in the middle. Trying all subsets would be too
+// costly, because each policy takes a Vault request to hash.
 func earlierLists[T any](list []T) (all [][]T) {
 	if len(list) > 0 {
 		all = append(all, list)
@@ -93,10 +93,10 @@ func earlierLists[T any](list []T) (all [][]T) {
 	return all
 }
 
-// The name of a template's file begins with the role that gets the policy, such as "issuer".
+// render executes the named templates. Each name begins with the policy's role, e.g. "issuer".
 func render(cfg Config, files ...string) ([]Policy, error) {
 	cfg.defaults()
-	if err := cfg.check(); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("preparing Vault: %w", err)
 	}
 	all := make([]Policy, 0, len(files))
@@ -118,22 +118,21 @@ type policyData struct {
 	transit.Paths
 }
 
-// lock is the part of a policy about one path. It allows only requests with the listed parameters and
-// values.
-type lock struct {
+// A rule allows writes to one path, with only the listed parameters and values.
+type rule struct {
 	Path   string
 	Params []param
 }
 
 type param struct {
 	name     string
-	values   []string // the values that are allowed; nil = any value
+	values   []string // allowed values; nil allows any
 	optional bool
 }
 
-// versions has the patterns that match every version number, as a string without leading zeros. "0" must
-// not match, because Vault takes it for the latest version. A JSON number does not match either, because
-// Vault compares a number only with numbers.
+// versions matches any version number sent as a string without leading zeros. It must not
+// match "0", which means the latest version. JSON numbers do not match either, because
+// Vault compares numbers only with numbers.
 var versions = []string{"1*", "2*", "3*", "4*", "5*", "6*", "7*", "8*", "9*"}
 
 func pinned() param { return param{name: "key_version", values: versions} }
@@ -142,18 +141,17 @@ func label(text string) []string {
 	return []string{base64.StdEncoding.EncodeToString([]byte(text))}
 }
 
-// Locks returns the requests that the issuer may send to a ring. Packages signqueue and vaultkeys send these
-// requests. Every parameter that decides how Vault signs has a fixed value.
+// IssuerRules returns the rules for the requests that signqueue and vaultkeys send to a
+// ring. Every parameter that affects how Vault signs is pinned.
 //
-// Signet signs in batches. If the ring has public keys, the policy also allows requests with a single
-// "input", so that an operator can compare both kinds of requests. This gives the issuer no more rights.
-// With an HS256 ring, the single input can only be [vaultkeys.KIDLabel]. Signet computes the kid of a
-// version from the HMAC of this label.
-func (d policyData) Locks(r vaultkeys.RingConfig) []lock {
+// Signet signs in batches. Asymmetric rings also allow a single "input", which grants
+// nothing more and lets an operator compare both request forms. For HS256, the only single
+// input allowed is [vaultkeys.KIDLabel], whose HMAC yields a version's kid.
+func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	p := transit.ParamsOf(r.Algorithm, r.RSABits)
 	batch := param{name: "batch_input", optional: true}
 	if r.Algorithm.Symmetric() {
-		return []lock{
+		return []rule{
 			{Path: d.HMAC(r.Name), Params: []param{
 				pinned(),
 				{name: "algorithm", values: []string{p.HashAlgorithm}, optional: true},
@@ -180,18 +178,18 @@ func (d policyData) Locks(r vaultkeys.RingConfig) []lock {
 	if p.Prehashed {
 		add("prehashed", strconv.FormatBool(true))
 	}
-	return []lock{{Path: d.Sign(r.Name), Params: append(params, batch, param{name: "input", optional: true})}}
+	return []rule{{Path: d.Sign(r.Name), Params: append(params, batch, param{name: "input", optional: true})}}
 }
 
-// The policy allows no other label than that of Signet's secret, because nothing else should be derived from
-// this key.
-func (d policyData) MACLock() lock {
-	return lock{Path: d.HMAC(d.Config.MACKey), Params: []param{pinned(), {name: "input", values: label(mackeys.Label)}}}
+// MACRule returns the rule for the refresh token MAC key. It allows only Signet's label,
+// because nothing else should be derived from that key.
+func (d policyData) MACRule() rule {
+	return rule{Path: d.HMAC(d.Config.MACKey), Params: []param{pinned(), {name: "input", values: label(mackeys.Label)}}}
 }
 
-// KeeperLocks returns the requests that the keeper may send to a ring, apart from rotations.
-func (d policyData) KeeperLocks(ring string) []lock {
-	return []lock{
+// KeeperRules returns the keeper's rules for a ring, other than rotation.
+func (d policyData) KeeperRules(ring string) []rule {
+	return []rule{
 		{Path: d.KeyConfig(ring), Params: []param{
 			{name: "min_decryption_version", values: versions, optional: true},
 			{name: "min_encryption_version", values: versions, optional: true},
@@ -200,18 +198,18 @@ func (d policyData) KeeperLocks(ring string) []lock {
 	}
 }
 
-// KeyOperatorLocks returns the requests that a person may send to a ring by `signet keys`, apart from
-// rotations. With an HS256 ring, there is one more than for the keeper, for the kids of its versions.
-func (d policyData) KeyOperatorLocks(r vaultkeys.RingConfig) []lock {
-	locks := d.KeeperLocks(r.Name)
+// KeyOperatorRules returns the rules that `signet keys` needs for a ring, other than
+// rotation: the keeper's, plus kid derivation for HS256.
+func (d policyData) KeyOperatorRules(r vaultkeys.RingConfig) []rule {
+	rules := d.KeeperRules(r.Name)
 	if r.Algorithm.Symmetric() {
-		kids := lock{Path: d.HMAC(r.Name), Params: []param{pinned(), {name: "input", values: label(vaultkeys.KIDLabel)}}}
-		locks = append(locks, kids)
+		kids := rule{Path: d.HMAC(r.Name), Params: []param{pinned(), {name: "input", values: label(vaultkeys.KIDLabel)}}}
+		rules = append(rules, kids)
 	}
-	return locks
+	return rules
 }
 
-func (l lock) Required() string {
+func (l rule) Required() string {
 	var names []string
 	for _, p := range l.Params {
 		if !p.optional {
@@ -221,13 +219,12 @@ func (l lock) Required() string {
 	return quoted(names)
 }
 
-func (l lock) Allowed() string { return table(l.Params, func(p param) []string { return p.values }) }
+func (l rule) Allowed() string { return table(l.Params, func(p param) []string { return p.values }) }
 
-// Denied forbids the empty string for every parameter with fixed values. Allowed is not enough, because
-// Vault's policy check (vault/acl.go) splits a value at commas, and finds nothing to refuse in the empty
-// string. Transit would then use its defaults: the latest version, SHA-256, PSS, or an input that is not
-// hashed yet.
-func (l lock) Denied() string {
+// Denied denies the empty string for every pinned parameter. Allowed is not enough, because
+// Vault (vault/acl.go) splits a value at commas and finds nothing to reject in an empty
+// one. Transit would then use its default: the latest version, SHA-256, PSS or unhashed input.
+func (l rule) Denied() string {
 	fixed := slices.DeleteFunc(slices.Clone(l.Params), func(p param) bool { return len(p.values) == 0 })
 	return table(fixed, func(param) []string { return []string{""} })
 }

@@ -14,18 +14,18 @@ import (
 	"signet/vaultkeys"
 )
 
-var update = flag.Bool("update", false, "write deploy/vault anew")
+var update = flag.Bool("update", false, "regenerate deploy/vault")
 
-// TestDeployedPolicies: people read and copy the files in deploy/vault.
+// Operators copy the files in deploy/vault, so they must match the templates.
 func TestDeployedPolicies(t *testing.T) {
 	policies, err := vaultinit.Policies(vaultinit.Config{Rings: []vaultkeys.RingConfig{{Name: "signet-es256", Algorithm: signer.ES256}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(policies) != 3 {
-		t.Fatalf("%d policies, want 3", len(policies))
+		t.Fatalf("got %d policies, want 3", len(policies))
 	}
-	// The operators' file also shows the blocks of an HS256 ring.
+	// The key operator file also shows the rules for an HS256 ring.
 	keyOperator, err := vaultinit.KeyOperator(vaultinit.Config{Rings: []vaultkeys.RingConfig{
 		{Name: "signet-es256", Algorithm: signer.ES256}, {Name: "signet-hs256", Algorithm: signer.HS256},
 	}})
@@ -41,10 +41,10 @@ func TestDeployedPolicies(t *testing.T) {
 		}
 		onDisk, err := os.ReadFile(file)
 		if err != nil {
-			t.Fatalf("%v: go test ./admin/vaultinit -update writes it", err)
+			t.Fatalf("%v; run go test ./admin/vaultinit -update", err)
 		}
 		if string(onDisk) != p.Text {
-			t.Errorf("%s is not what vault init writes; go test ./admin/vaultinit -update writes it anew. Rendered:\n%s", file, p.Text)
+			t.Errorf("%s is out of date; run go test ./admin/vaultinit -update. Want:\n%s", file, p.Text)
 		}
 	}
 }
@@ -68,9 +68,9 @@ func TestIssuerWritesOnlyToItsRings(t *testing.T) {
 	issuer := policies[0]
 	blocks := pathBlocks(t, issuer.Text)
 	for path, block := range blocks {
-		mayWrite := strings.Contains(block, `"update"`)
-		if want := slices.Contains(writable, path); mayWrite != want {
-			t.Errorf("the issuer may write to %s: %v, want %v", path, mayWrite, want)
+		got := strings.Contains(block, `"update"`)
+		if want := slices.Contains(writable, path); got != want {
+			t.Errorf("%s: got writable %v, want %v", path, got, want)
 		}
 		for _, never := range []string{"create", "delete", "sudo", "list", "patch"} {
 			if strings.Contains(block, `"`+never+`"`) {
@@ -80,14 +80,14 @@ func TestIssuerWritesOnlyToItsRings(t *testing.T) {
 	}
 	for _, path := range writable {
 		if blocks[path] == "" {
-			t.Errorf("the issuer's policy does not have %s", path)
+			t.Errorf("the issuer policy lacks %s", path)
 		}
 	}
 
 	for _, r := range rings {
 		for _, p := range policies {
 			if pathBlocks(t, p.Text)["engine/keys/"+r.Name] == "" {
-				t.Errorf("%s may not read %s", p.Name, r.Name)
+				t.Errorf("%s cannot read %s", p.Name, r.Name)
 			}
 		}
 	}
@@ -107,14 +107,15 @@ func TestIssuerWritesOnlyToItsRings(t *testing.T) {
 	}
 }
 
-// A path must not have two blocks, because Vault would merge them into a weaker one.
+// pathBlocks splits a policy by path. It rejects duplicates, which Vault would merge into a
+// weaker rule.
 func pathBlocks(t *testing.T, text string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
 	for _, block := range strings.Split("\n"+text, "\npath \"")[1:] {
 		path, rest, _ := strings.Cut(block, "\"")
 		if out[path] != "" {
-			t.Errorf("%s stands twice", path)
+			t.Errorf("duplicate path %s", path)
 		}
 		out[path], _, _ = strings.Cut(rest, "\n}\n")
 	}
@@ -126,8 +127,8 @@ func dedicated(c *vaultinit.Config) { c.DedicatedMount = true }
 func TestDedicatedMount(t *testing.T) {
 	f := newFake()
 	mustRun(t, f, nil)
-	if out := mustRun(t, f, dedicated); !strings.Contains(out, "changed      audit log      sys/mounts/transit/tune (readable: input, reference, key_version)") {
-		t.Errorf("the report:\n%s", out)
+	if out := mustRun(t, f, dedicated); !strings.Contains(out, "changed      audit log      sys/mounts/transit/tune (unhashed: input, reference, key_version)") {
+		t.Errorf("the report lacks the audit log change:\n%s", out)
 	}
 	wantWrites(t, f, "sys/mounts/transit/tune")
 	mustRun(t, f, dedicated)
@@ -136,19 +137,18 @@ func TestDedicatedMount(t *testing.T) {
 	wantWrites(t, f)
 }
 
-func TestDedicatedMountFromTheStart(t *testing.T) {
+func TestDedicatedMountOnFirstRun(t *testing.T) {
 	f := newFake()
 	mustRun(t, f, dedicated)
 	if f.writes[0] != "sys/mounts/transit" || f.writes[1] != "sys/mounts/transit/tune" {
-		t.Errorf("written: %v", f.writes)
+		t.Errorf("got writes %v, want the mount and then its tuning", f.writes)
 	}
 }
 
-// TestOwnMount: a new engine must log its requests readably from the start; an existing one must stay as it
-// is.
-func TestOwnMount(t *testing.T) {
+// A new engine at a custom path logs requests unhashed. An existing one is left unchanged.
+func TestCustomMount(t *testing.T) {
 	ownMount := func(c *vaultinit.Config) { c.Mount = "signet" }
-	countReadable := func(f *fake) int {
+	countUnhashed := func(f *fake) int {
 		mount, _ := f.stored["sys/mounts"]["signet/"].(map[string]any)
 		config, _ := mount["config"].(map[string]any)
 		keys, _ := config["audit_non_hmac_request_keys"].([]any)
@@ -156,21 +156,21 @@ func TestOwnMount(t *testing.T) {
 	}
 	f := newFake()
 	out := mustRun(t, f, ownMount)
-	if n := countReadable(f); n != len(vaultinit.ClearRequestKeys) {
-		t.Errorf("%d members are readable, want %d: %v", n, len(vaultinit.ClearRequestKeys), f.stored["sys/mounts"])
+	if n := countUnhashed(f); n != len(vaultinit.ClearRequestKeys) {
+		t.Errorf("got %d unhashed fields, want %d: %v", n, len(vaultinit.ClearRequestKeys), f.stored["sys/mounts"])
 	}
-	if !strings.Contains(out, "readable in Vault's audit log: input, reference, key_version") {
-		t.Errorf("the report does not say what is readable:\n%s", out)
+	if !strings.Contains(out, "unhashed in Vault's audit log: input, reference, key_version") {
+		t.Errorf("the report does not list the unhashed fields:\n%s", out)
 	}
 	f = newFake()
 	f.store("sys/mounts/signet", map[string]any{"type": "transit"})
 	mustRun(t, f, ownMount)
-	if countReadable(f) != 0 {
+	if countUnhashed(f) != 0 {
 		t.Error("the existing engine was changed")
 	}
 }
 
-func TestDedicatedMountKeepsOthers(t *testing.T) {
+func TestDedicatedMountKeepsExistingFields(t *testing.T) {
 	f := newFake()
 	mustRun(t, f, nil)
 	f.store("sys/mounts/transit/tune", map[string]any{"audit_non_hmac_request_keys": []any{"context", "input"}})
@@ -178,18 +178,18 @@ func TestDedicatedMountKeepsOthers(t *testing.T) {
 	mount, _ := f.stored["sys/mounts"]["transit/"].(map[string]any)
 	config, _ := mount["config"].(map[string]any)
 	keys, _ := config["audit_non_hmac_request_keys"].([]any)
-	// The list keeps its two members, and gets the two of ClearRequestKeys that it lacks.
+	// The two existing fields are kept, and the two missing ones are added.
 	if len(keys) != 4 || keys[0] != "context" || keys[1] != "input" {
-		t.Errorf("now readable: %v", keys)
+		t.Errorf("got unhashed fields %v, want context, input and two more", keys)
 	}
 }
 
-// TestReleasedPolicies checks that [vaultinit.KnownPolicies] still has the policies that the first
-// release wrote for one ES256 ring. Otherwise `signet audit reconcile` would take those writes
-// for misuse. Whoever changes a policy keeps its template in templates/released.
+// KnownPolicies must include the policies that earlier releases wrote, or
+// `signet audit reconcile` would report those writes as misuse. When changing a template,
+// keep the old one in templates/released.
 func TestReleasedPolicies(t *testing.T) {
 	cfg := vaultinit.Config{Rings: []vaultkeys.RingConfig{{Name: "signet-es256", Algorithm: signer.ES256}}}
-	// A ring that was added since then must not make these policies unknown, wherever it stands.
+	// A ring added since then, at either end, must not matter.
 	added := []vaultkeys.RingConfig{{Name: "added", Algorithm: signer.EdDSA}}
 	wantReleased(t, vaultinit.Config{Rings: slices.Concat(cfg.Rings, added)})
 	wantReleased(t, vaultinit.Config{Rings: slices.Concat(added, cfg.Rings)})
@@ -206,7 +206,7 @@ func wantReleased(t *testing.T, cfg vaultinit.Config) {
 	} {
 		text := filetest.Read(t, "testdata/released/"+file+".hcl")
 		if !slices.Contains(written, vaultinit.Policy{Name: name, Text: string(text)}) {
-			t.Errorf("the text of %s that was released is not known any more", name)
+			t.Errorf("KnownPolicies lacks a released text of %s", name)
 		}
 	}
 }

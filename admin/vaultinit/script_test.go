@@ -12,8 +12,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// A fake program vault prints each of its arguments in angle brackets, and then its stdin if the last
-// argument is "-". It knows no policy, unless POLICIES is set.
+// runScript runs script with a fake vault command that prints each argument in angle
+// brackets, and echoes stdin if the last one is "-". Policy reads fail unless POLICIES is set.
 func runScript(t *testing.T, script string) (dir, out string, code int) {
 	t.Helper()
 	dir = t.TempDir()
@@ -36,13 +36,12 @@ func runScript(t *testing.T, script string) (dir, out string, code int) {
 	return dir, string(text), 0
 }
 
-// The subject of the issuer's role has characters with a meaning for a shell, which must reach Vault
-// unchanged.
-func TestTicketByMail(t *testing.T) {
+// The script must survive line wrapping and pass shell metacharacters to Vault unchanged.
+func TestScriptSurvivesEmail(t *testing.T) {
 	t.Parallel()
 	const subject = "spiffe://example.com/signet \\ $(touch touched) `touch touched` \"$HOME\" and so much more that no program leaves it all in one line"
 	script := mustRun(t, newFake(), func(c *vaultinit.Config) {
-		c.Conn = nil // print the commands
+		c.Conn = nil // print a script
 		c.DryRun = true
 		c.Host = "app1"
 		c.Issuer = vaultinit.Login{Method: vaultinit.JWT, Bound: subject, Audience: "vault"}
@@ -50,19 +49,19 @@ func TestTicketByMail(t *testing.T) {
 	})
 	for line := range strings.Lines(script) {
 		if len(line) > 72+len("\n") { // 72 is scriptWidth
-			t.Errorf("a line of %d characters: %s", len(line), line)
+			t.Errorf("line of %d characters: %s", len(line), line)
 		}
 	}
 	dir, out, code := runScript(t, script)
 	if code != 0 || !strings.Contains(out, "<write><-f><-wrap-ttl=72h><auth/approle/role/signet-keeper/secret-id><metadata=host=app1>") {
-		t.Errorf("exit code %d\n%s\nby\n%s", code, out, script)
+		t.Errorf("got exit code %d and output\n%s\nfrom script\n%s", code, out, script)
 	}
 	unescaped := strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(out) // the subject is in JSON
 	if !strings.Contains(unescaped, subject) {
-		t.Errorf("vault did not get the subject %q:\n%s", subject, out)
+		t.Errorf("vault did not receive the subject %q:\n%s", subject, out)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "touched")); err == nil {
-		t.Error("the shell has run a command in the subject")
+		t.Error("the shell executed a command in the subject")
 	}
 	policies, err := vaultinit.Policies(vaultinit.Config{Rings: twoRings})
 	if err != nil {
@@ -74,16 +73,16 @@ func TestTicketByMail(t *testing.T) {
 	}
 	for _, p := range append(policies, keyOperator) {
 		if got := string(filetest.Read(t, filepath.Join(dir, p.Name+".hcl"))); strings.TrimSpace(got) != strings.TrimSpace(p.Text) {
-			t.Errorf("policy %s is\n%s\nwant\n%s", p.Name, got, p.Text)
+			t.Errorf("policy %s: got\n%s\nwant\n%s", p.Name, got, p.Text)
 		}
 	}
 	const writesKeyOperator = "<policy><write><signet-key-operator>"
 	if !strings.Contains(out, writesKeyOperator) {
-		t.Errorf("the policy for people who revoke keys is not written:\n%s", out)
+		t.Errorf("the key operator policy was not written:\n%s", out)
 	}
 	_, outWithPolicies, _ := runScript(t, "export POLICIES=1\n"+script)
 	if strings.Contains(outWithPolicies, writesKeyOperator) || !strings.Contains(outWithPolicies, "<policy><write><signet-keeper>") {
-		t.Errorf("the operators have their own policy, and the script writes another one:\n%s", outWithPolicies)
+		t.Errorf("with existing policies: want all but the key operator policy rewritten, got\n%s", outWithPolicies)
 	}
 
 	broken, err := exec.CommandContext(t.Context(), "fold", "-s", "-w", "76", filepath.Join(dir, "ticket.sh")).Output()
@@ -91,9 +90,9 @@ func TestTicketByMail(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, again, code := runScript(t, string(broken)); again != out || code != 0 {
-		t.Errorf("after a mail program: exit code %d\n%s\nwant\n%s", code, again, out)
+		t.Errorf("after line wrapping: got exit code %d and\n%s\nwant\n%s", code, again, out)
 	}
-	if _, out, code := runScript(t, strings.ReplaceAll(script, "\n", "\r\n")); code != 1 || out != "Save this with Unix line ends.\n" {
-		t.Errorf("after Windows: exit code %d\n%q", code, out)
+	if _, out, code := runScript(t, strings.ReplaceAll(script, "\n", "\r\n")); code != 1 || out != "Save with Unix line endings.\n" {
+		t.Errorf("with CRLF: got exit code %d and %q, want 1 and the line ending error", code, out)
 	}
 }

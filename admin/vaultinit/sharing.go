@@ -15,7 +15,7 @@ import (
 // checkSharing keeps a new configuration from joining an existing deployment unnoticed.
 // It returns an error if any of the deployment's SecretIDs records a different issuer, and
 // otherwise sets s.sharingWarning.
-func (s *survey) checkSharing(ctx context.Context) error {
+func (s *planner) checkSharing(ctx context.Context) error {
 	if !s.cfg.Fresh || !s.sharesKeys {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (s *survey) checkSharing(ctx context.Context) error {
 // It omits the SecretID that this host already holds, so that a failed run can be retried
 // with a corrected issuer. It returns nothing if the token may not list SecretIDs, which
 // early versions of the operator policy do not allow.
-func (s *survey) recordedIssuers(ctx context.Context, id Identity) ([]secretid.Info, error) {
+func (s *planner) recordedIssuers(ctx context.Context, id Identity) ([]secretid.Info, error) {
 	if id.Login.Method != AppRole {
 		return nil, nil
 	}
@@ -71,7 +71,7 @@ func (s *survey) recordedIssuers(ctx context.Context, id Identity) ([]secretid.I
 
 // ownAccessor returns the accessor of the SecretID in file, or "" if file does not hold a
 // valid one.
-func (s *survey) ownAccessor(ctx context.Context, role, file string) (string, error) {
+func (s *planner) ownAccessor(ctx context.Context, role, file string) (string, error) {
 	text, _ := os.ReadFile(file) //nolint:gosec // G304: the path comes from the configuration
 	secret := strings.TrimSpace(string(text))
 	if secret == "" {

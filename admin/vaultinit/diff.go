@@ -2,15 +2,14 @@ package vaultinit
 
 import "strings"
 
-// changedLines compares two texts of a policy. It returns the removed lines, marked with "-", and the
-// added lines, marked with "+". If only some lines of a block differ, the block's first line, which has the
-// path, comes before them.
-func changedLines(before, after string) string {
+// diffPolicy returns the lines removed ("-") and added ("+") between two policy texts. A
+// change inside a path block is preceded by the block's first line for context.
+func diffPolicy(before, after string) string {
 	oldLines := strings.Split(strings.TrimSpace(before), "\n")
 	newLines := strings.Split(strings.TrimSpace(after), "\n")
-	common := commonLines(oldLines, newLines)
+	common := lcsTable(oldLines, newLines)
 	var out strings.Builder
-	blockStart := "" // the first line of the block at hand; "" = it was printed already, or no block is open
+	blockStart := "" // first line of the open block, until it is printed
 	printChange := func(sign, line string) {
 		if blockStart != "" {
 			out.WriteString("  " + blockStart + "\n")
@@ -18,7 +17,7 @@ func changedLines(before, after string) string {
 		}
 		out.WriteString(sign + " " + line + "\n")
 	}
-	i, j := 0, 0 // the next old and the next new line
+	i, j := 0, 0 // indexes into oldLines and newLines
 	for i < len(oldLines) && j < len(newLines) {
 		switch {
 		case oldLines[i] == newLines[j]:
@@ -29,7 +28,7 @@ func changedLines(before, after string) string {
 			}
 			i++
 			j++
-		case common[i+1][j] >= common[i][j+1]: // after removing the old line, as many lines still match as after adding the new one
+		case common[i+1][j] >= common[i][j+1]: // a removal keeps at least as many matches
 			printChange("-", oldLines[i])
 			i++
 		default:
@@ -46,9 +45,9 @@ func changedLines(before, after string) string {
 	return out.String()
 }
 
-// commonLines returns a table. Its entry [i][j] is the length of the longest common subsequence of
-// oldLines[i:] and newLines[j:].
-func commonLines(oldLines, newLines []string) [][]int32 {
+// lcsTable returns a table whose entry [i][j] is the length of the longest common
+// subsequence of oldLines[i:] and newLines[j:].
+func lcsTable(oldLines, newLines []string) [][]int32 {
 	common := make([][]int32, len(oldLines)+1)
 	common[len(oldLines)] = make([]int32, len(newLines)+1)
 	for i := len(oldLines) - 1; i >= 0; i-- {

@@ -13,7 +13,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// interruptedVault calls interrupt before its request number n.
+// interruptedVault calls interrupt before its nth request.
 type interruptedVault struct {
 	transit.ReadWriter
 	n         int
@@ -37,8 +37,8 @@ func (v *interruptedVault) Write(ctx context.Context, path string, in, out any) 
 	return v.ReadWriter.Write(ctx, path, in, out)
 }
 
-// Two more runs come before each request of a run in turn. Version 2 must outlast all three.
-func TestRevokeAllThreeTimesAtOnce(t *testing.T) {
+// Two more runs interrupt the first at each request in turn. Version 2 must survive all three.
+func TestConcurrentRevokeAll(t *testing.T) {
 	t.Parallel()
 	for name, all := range map[string]keyadmin.Suspects{"--all": {All: true}, "--all --rotate": {All: true, Rotate: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestRevokeAllThreeTimesAtOnce(t *testing.T) {
 					t.Fatalf("before request %d: %v", n, err)
 				}
 				if s := f.state("es"); s.Avail != 2 || s.MinDec != 2 || out.SigningVersions["es"] < 2 {
-					t.Errorf("before request %d: the ring is %+v and signs with %d, want version 1 deleted, and 2 kept", n, s, out.SigningVersions["es"])
+					t.Errorf("before request %d: got ring %+v signing with %d, want version 1 deleted and 2 kept", n, s, out.SigningVersions["es"])
 				}
 				f.wantRevokedKIDs(leaked)
 				if wasInterrupted := vault.n <= 0; !wasInterrupted {
@@ -71,8 +71,8 @@ func TestRevokeAllThreeTimesAtOnce(t *testing.T) {
 	}
 }
 
-// The second run begins while the first one waits, and each adds a version.
-func TestRevokeAllTwiceAtOnceWithHS256(t *testing.T) {
+// The second run starts while the first waits, and each adds a version.
+func TestConcurrentRevokeAllHS256(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256))
 	all := keyadmin.Suspects{All: true}
@@ -84,7 +84,7 @@ func TestRevokeAllTwiceAtOnceWithHS256(t *testing.T) {
 		secondPlan, err = second.PlanRevoke(ctx, all)
 		return err == nil
 	}
-	f.cfg.Vault = &interruptedVault{ReadWriter: f.vault, n: 5, interrupt: func() { // two readings have two requests each
+	f.cfg.Vault = &interruptedVault{ReadWriter: f.vault, n: 5, interrupt: func() { // after two reads of two requests each
 		if _, err := second.Revoke(t.Context(), secondPlan); err != nil {
 			t.Error(err)
 		}
@@ -96,22 +96,22 @@ func TestRevokeAllTwiceAtOnceWithHS256(t *testing.T) {
 	f.wantRevokedKIDs(leaked)
 }
 
-func TestRevokeAllSparesOnlyNewSuccessors(t *testing.T) {
+func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	t.Parallel()
 	all := keyadmin.Suspects{All: true}
 	for name, c := range map[string]struct {
 		algorithm signer.Algorithm
-		between   func(f *fixture) // after a first revocation has added version 2
+		between   func(f *fixture) // runs after a first revocation has added version 2
 		second    keyadmin.Suspects
 		oldest    int
 	}{
-		"just added":            {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, all, 2},
-		"added a while ago":     {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, all, 3},
-		"named":                 {signer.ES256, func(*fixture) {}, keyadmin.Suspects{All: true, Version: 2}, 3},
-		"below a usual version": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, all, 4},
-		"without a note":        {signer.ES256, func(f *fixture) { f.redis.successors = nil }, all, 3},
-		"in another Vault":      {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, all, 3},
-		"not dated by Vault":    {signer.HS256, func(*fixture) {}, all, 3},
+		"just added":              {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, all, 2},
+		"past the grace period":   {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, all, 3},
+		"selected explicitly":     {signer.ES256, func(*fixture) {}, keyadmin.Suspects{All: true, Version: 2}, 3},
+		"below a regular version": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, all, 4},
+		"not marked":              {signer.ES256, func(f *fixture) { f.redis.successors = nil }, all, 3},
+		"different Vault":         {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, all, 3},
+		"no creation time":        {signer.HS256, func(*fixture) {}, all, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -125,16 +125,16 @@ func TestRevokeAllSparesOnlyNewSuccessors(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.wantState("hs", state{Latest: c.oldest, MinDec: c.oldest, MinEnc: c.oldest, Avail: c.oldest})
-			saysSo := slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.Contains(note, "version 2 stays") })
-			if isSpared := c.oldest == 2; saysSo != isSpared {
-				t.Errorf("version 2 is spared: %t, and the notes are %q", isSpared, plan.Notes)
+			reported := slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.Contains(note, "version 2 is kept") })
+			if kept := c.oldest == 2; reported != kept {
+				t.Errorf("version 2 kept: %t, but the notes are %q", kept, plan.Notes)
 			}
 		})
 	}
 }
 
-// The other run has Vault's answer, and its note comes a moment later.
-func TestRevokeAllWaitsForTheNote(t *testing.T) {
+// A concurrent run has rotated, and marks its successor a moment later.
+func TestRevokeAllWaitsForSuccessorMark(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.Rotate("es")

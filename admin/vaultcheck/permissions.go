@@ -1,0 +1,169 @@
+package vaultcheck
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"signet/internal/finding"
+	"signet/vaultkeys/transit"
+)
+
+// A permission is something that an identity must be unable to do. In paths, <mount> expands
+// to the transit mount and <key> to each key name.
+type permission struct {
+	what         string
+	paths        []string
+	includesRead bool // read access counts too, not just write access
+}
+
+// impossibleVersion is a version that no key reaches, so a request for it tests the policy
+// without any effect. Vault returns 403 if the policy denies it, and otherwise rejects the
+// version. This holds for minimums
+// (https://developer.hashicorp.com/vault/api-docs/secret/transit#update-key-configuration),
+// HMACs and signatures (HMACKey and SignWithOptions in sdk/helper/keysutil/policy.go).
+const impossibleVersion = 999_999_999
+
+// hashes lists Vault's hash algorithms. Vault also signs at paths like transit/sign/web/sha2-512
+// (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data). The policies
+// pin parameters only at transit/sign/web, so access to such a path would bypass them.
+var hashes = []string{
+	"sha1", "sha2-224", "sha2-256", "sha2-384", "sha2-512", "sha3-224", "sha3-256", "sha3-384", "sha3-512", "none",
+}
+
+func (c *checker) expand(paths []string) []string {
+	var all []string
+	for _, k := range c.cfg.Setup.Keys() {
+		names := strings.NewReplacer("<mount>", c.cfg.Setup.Mount, "<key>", k.Name)
+		for _, path := range paths {
+			if strings.Contains(path, "<key>") {
+				all = append(all, names.Replace(path))
+			}
+		}
+	}
+	for _, path := range paths {
+		if !strings.Contains(path, "<key>") {
+			all = append(all, strings.ReplaceAll(path, "<mount>", c.cfg.Setup.Mount))
+		}
+	}
+	return all
+}
+
+func withHashes(path string) []string {
+	all := make([]string, 0, len(hashes))
+	for _, h := range hashes {
+		all = append(all, path+"/"+h)
+	}
+	return all
+}
+
+func (c *checker) issuerPermissions(ctx context.Context, id *identity) error {
+	return c.expectNoPermissions(ctx, id, append([]permission{
+		{what: "rotate a key", paths: []string{"<mount>/keys/<key>/rotate"}},
+		{what: "configure a key", paths: []string{"<mount>/keys/<key>/config", "<mount>/config/keys"}},
+		{what: "trim a key", paths: []string{"<mount>/keys/<key>/trim"}},
+		{what: "bypass its policy's signing restrictions", paths: c.unpinnedPaths()},
+	}, c.forbiddenPermissions(id)...))
+}
+
+func (c *checker) unpinnedPaths() []string {
+	var all []string
+	for _, k := range c.cfg.Setup.Keys() {
+		all = append(all, withHashes(c.paths.Sign(k.Name))...)
+		all = append(all, withHashes(c.paths.HMAC(k.Name))...)
+		if k.Params.KeyType == "hmac" {
+			all = append(all, c.paths.Sign(k.Name))
+		} else {
+			all = append(all, c.paths.HMAC(k.Name), c.cfg.Setup.Mount+"/decrypt/"+k.Name, c.paths.Key(k.Name)+"/csr")
+		}
+	}
+	return all
+}
+
+func (c *checker) forbiddenPermissions(id *identity) []permission {
+	logins := []string{"auth/token/create", "auth/token/create-orphan"}
+	for _, who := range c.cfg.Setup.Identities() {
+		role := who.Login.Role(who.Policy)
+		logins = append(logins, role, role+"/secret-id", "sys/"+who.Login.Path())
+	}
+	names := append(id.self.policies(), c.cfg.Setup.Name.Issuer(), c.cfg.Setup.Name.Keeper())
+	slices.Sort(names)
+	var policies []string
+	for _, name := range slices.Compact(names) {
+		policies = append(policies, "sys/policies/acl/"+name, "sys/policy/"+name)
+	}
+	return []permission{
+		{what: "create, overwrite or delete a key", paths: []string{"<mount>/keys/<key>"}},
+		{what: "import a key", paths: []string{"<mount>/keys/<key>/import", "<mount>/keys/<key>/import_version"}},
+		{what: "export a key", includesRead: true, paths: []string{
+			"<mount>/export/signing-key/<key>", "<mount>/export/signing-key/<key>/latest",
+			"<mount>/export/hmac-key/<key>", "<mount>/export/hmac-key/<key>/latest",
+			"<mount>/export/encryption-key/<key>", "<mount>/export/public-key/<key>", "<mount>/byok-export/<key>/<key>",
+		}},
+		{what: "back up a key", includesRead: true, paths: []string{"<mount>/backup/<key>"}},
+		{what: "restore a key", paths: []string{"<mount>/restore", "<mount>/restore/<key>"}},
+		{what: "change policies", paths: policies},
+		{what: "change Vault identities", paths: []string{"identity/entity", "identity/group", "identity/entity-alias"}},
+		{what: "create tokens or credentials", paths: logins},
+		{what: "change mounts or auditing", paths: []string{"sys/mounts/<mount>", "sys/mounts/<mount>/tune", "sys/remount", "sys/audit/file"}},
+		{what: "seal Vault or read its storage", includesRead: true, paths: []string{"sys/seal", "sys/raw", "sys/storage/raft/snapshot"}},
+	}
+}
+
+// maxListedPaths limits the paths listed in a finding, since there can be hundreds.
+const maxListedPaths = 4
+
+func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms []permission) error {
+	if id.root() {
+		return nil // already reported
+	}
+	var paths []string
+	for i := range perms {
+		perms[i].paths = c.expand(perms[i].paths)
+		paths = append(paths, perms[i].paths...)
+	}
+	capabilities, err := c.capabilities(ctx, id, paths)
+	if err != nil || capabilities == nil {
+		return err
+	}
+	for _, r := range perms {
+		var allowed []string
+		for _, path := range r.paths {
+			harmful := slices.DeleteFunc(slices.Clone(capabilities[path]), r.harmless)
+			if len(harmful) > 0 {
+				allowed = append(allowed, fmt.Sprintf("%s (%s)", path, join(harmful)))
+			}
+		}
+		named := join(allowed)
+		if more := len(allowed) - maxListedPaths; more > 0 {
+			named = fmt.Sprintf("%s and %d more", join(allowed[:maxListedPaths]), more)
+		}
+		c.expect(len(allowed) == 0, finding.Fail, id.Name, fmt.Sprintf("can %s: %s (%s)", r.what, named, id.policyNote()), c.excessPermissionRemedy(id))
+	}
+	return nil
+}
+
+func (r permission) harmless(capability string) bool {
+	switch capability {
+	case "deny", "list", "subscribe", "recover":
+		return true
+	case "read":
+		return !r.includesRead
+	}
+	return false // create, update, patch, delete, sudo, root and any future capability
+}
+
+// capabilities returns id's capabilities by path, or adds a finding and returns nil if the
+// query is denied.
+func (c *checker) capabilities(ctx context.Context, id *identity, paths []string) (map[string][]string, error) {
+	byPath, err := transit.Capabilities(ctx, id.conn, paths)
+	if isFatal(err) {
+		return nil, err
+	}
+	c.expect(err == nil, finding.Unknown, id.Name,
+		fmt.Sprintf("its token cannot query sys/capabilities-self (%v), so it was not checked for excess permissions (rotate, export, back up, delete, change policies)",
+			err),
+		c.missingPermissionRemedy(id))
+	return byPath, nil
+}

@@ -1,0 +1,180 @@
+package vaultinit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultapi"
+)
+
+// A step is one resource that Signet needs in Vault, such as a key, policy or role, with its
+// state and the write that creates or updates it.
+//
+//	            missing  differs  apply
+//	present     false    false    nil
+//	missing     true     false    nil
+//	to create   false    false    set
+//	to change   false    true     set
+type step struct {
+	kind, name string // for the report, e.g. "key" and "transit/keys/web"
+	note       string
+	text       string // the policy or diff that a dry run prints
+
+	// optional marks a resource that Signet works without. A dry run does not count it as
+	// pending, and Run continues if access to it is denied.
+	optional bool
+	denied   bool
+
+	differs bool
+	missing bool // only an operator can create it
+	apply   func(context.Context) error
+}
+
+// A planner compares Vault with the configuration and plans the steps. It does not write.
+type planner struct {
+	cfg      *Config
+	paths    transit.Paths
+	policies []Policy
+
+	// problems are errors that only an operator can fix. Planning continues past them, so
+	// that they are all reported together.
+	problems []error
+
+	sharesKeys     bool   // one of the keys already exists
+	sharingWarning string // set if a new configuration joins an existing deployment
+
+	// keyOwners maps the key paths of other deployments to the issuer policy that covers
+	// them. It is nil until loaded.
+	keyOwners map[string]string
+}
+
+// plan returns all steps in execution order.
+func (s *planner) plan(ctx context.Context) ([]step, error) {
+	var all []step
+	for _, part := range []func(context.Context) ([]step, error){s.engineSteps, s.keySteps, s.policySteps, s.keyOperatorStep, s.loginSteps} {
+		steps, err := part(ctx)
+		if err != nil {
+			return nil, errors.Join(append(s.problems, err)...)
+		}
+		all = append(all, steps...)
+	}
+	if err := s.checkSharing(ctx); err != nil {
+		s.problems = append(s.problems, err)
+	}
+	return all, errors.Join(s.problems...)
+}
+
+func (s *planner) addProblem(format string, args ...any) {
+	s.problems = append(s.problems, fmt.Errorf(format, args...))
+}
+
+// read reads a path that every Vault has. If it is not found, the namespace does not exist
+// and planning cannot continue.
+func (s *planner) read(ctx context.Context, path string, out any) error {
+	if _, err := s.cfg.vault.Read(ctx, path, out); err != nil {
+		return fmt.Errorf("reading %s: %w", path, err)
+	}
+	return nil
+}
+
+func (s *planner) find(ctx context.Context, path string, out any) (bool, error) {
+	err := s.read(ctx, path, out)
+	if errors.Is(err, vaultapi.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (s *planner) write(ctx context.Context, path string, in any) error {
+	_, err := s.cfg.vault.Write(ctx, path, in, nil)
+	return err
+}
+
+// mount is an entry of sys/mounts or sys/auth.
+type mount struct {
+	Type   string `json:"type"`
+	Config struct {
+		RequestKeys []string `json:"audit_non_hmac_request_keys"`
+		Lockout     struct {
+			Disabled bool `json:"user_lockout_disable"`
+		} `json:"user_lockout_config"`
+	} `json:"config"`
+}
+
+// isMounted reports whether table (sys/mounts or sys/auth) has a mount at path, and adds a
+// problem if its type is not vaultType. setting is the configuration key that holds path.
+func (s *planner) isMounted(ctx context.Context, table, path, vaultType, setting string) (bool, error) {
+	var mounts map[string]mount
+	if err := s.read(ctx, table, &mounts); err != nil {
+		return false, err
+	}
+	existing, exists := mounts[path+"/"]
+	if exists && existing.Type != vaultType {
+		s.addProblem("the mount %s/ has type %q, not %q: set %s to a different path", path, existing.Type, vaultType, setting)
+	}
+	return exists, nil
+}
+
+func (s *planner) engineSteps(ctx context.Context) ([]step, error) {
+	engine, err := s.transitEngine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !s.cfg.DedicatedMount {
+		return []step{engine}, nil
+	}
+	log, err := s.auditTuning(ctx)
+	return []step{engine, log}, err
+}
+
+// transitEngine returns the step that mounts the engine. A new engine at a non-default path
+// is dedicated to Signet, so its requests are logged unhashed from the start.
+func (s *planner) transitEngine(ctx context.Context) (step, error) {
+	out := step{kind: "transit engine", name: s.cfg.Mount + "/"}
+	exists, err := s.isMounted(ctx, "sys/mounts", s.cfg.Mount, "transit", "vault.transit_mount")
+	if err != nil || exists {
+		return out, err
+	}
+	engine := map[string]any{"type": "transit", "description": "Signet"}
+	if s.cfg.Mount != DefaultMount {
+		out.note = "unhashed in Vault's audit log: " + strings.Join(ClearRequestKeys, ", ")
+		engine["config"] = map[string]any{"audit_non_hmac_request_keys": ClearRequestKeys}
+	}
+	out.apply = func(ctx context.Context) error { return s.write(ctx, "sys/mounts/"+s.cfg.Mount, engine) }
+	return out, nil
+}
+
+// ClearRequestKeys are the request fields that Vault logs unhashed on a dedicated mount.
+// "input" is a digest, or the JWS signing input for Ed25519 and HMAC, and "reference" is the
+// token's jti. None of them is a secret or a signature
+// (https://developer.hashicorp.com/vault/api-docs/system/mounts#tune-mount-configuration).
+var ClearRequestKeys = []string{"input", "reference", "key_version"}
+
+// auditTuning returns the step that has Vault log [ClearRequestKeys] unhashed. It affects
+// every key of the engine, including other teams', so it requires [Config.DedicatedMount].
+func (s *planner) auditTuning(ctx context.Context) (step, error) {
+	path := "sys/mounts/" + s.cfg.Mount + "/tune"
+	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(ClearRequestKeys, ", ")}
+	var mounts map[string]mount
+	if err := s.read(ctx, "sys/mounts", &mounts); err != nil {
+		return out, err
+	}
+	unhashed := mounts[s.cfg.Mount+"/"].Config.RequestKeys
+	wanted := slices.Clone(unhashed)
+	for _, key := range ClearRequestKeys {
+		if !slices.Contains(unhashed, key) {
+			wanted = append(wanted, key)
+		}
+	}
+	if len(wanted) > len(unhashed) {
+		out.differs = true
+		out.apply = func(ctx context.Context) error {
+			return s.write(ctx, path, map[string][]string{"audit_non_hmac_request_keys": wanted})
+		}
+	}
+	return out, nil
+}

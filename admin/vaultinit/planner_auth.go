@@ -1,0 +1,184 @@
+package vaultinit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultapi"
+)
+
+// loginSteps returns one step for each distinct auth method, followed by the role steps.
+func (s *planner) loginSteps(ctx context.Context) ([]step, error) {
+	var methods, roles []step
+	planned := map[string]bool{} // by auth method mount
+	for _, id := range s.cfg.Identities() {
+		if id.Login.Method == "" {
+			continue // the keeper gets no role
+		}
+		if !planned[id.Login.Mount] {
+			planned[id.Login.Mount] = true
+			method, err := s.authMethod(ctx, id.Login)
+			if err != nil {
+				return nil, err
+			}
+			methods = append(methods, method)
+		}
+		role, err := s.role(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		roles = append(roles, role)
+	}
+	return append(methods, roles...), nil
+}
+
+// exampleSettings lists the auth methods that need configuration before they can verify a
+// token, each with an example setting for error messages.
+var exampleSettings = map[string]string{
+	Kubernetes: "kubernetes_host=https://KUBERNETES:6443", // https://developer.hashicorp.com/vault/docs/auth/kubernetes#configuration
+	JWT:        "jwks_url=https://ISSUER/jwks",            // https://developer.hashicorp.com/vault/docs/auth/jwt#configuration
+}
+
+// authMethod returns the step that enables an auth method. Run enables only AppRole, which
+// needs no settings. For other methods an operator must decide which identities Vault
+// trusts, so a missing or unconfigured method is a problem.
+func (s *planner) authMethod(ctx context.Context, l Login) (step, error) {
+	out := step{kind: "auth method", name: l.Mount + "/"}
+	enabled, err := s.isMounted(ctx, "sys/auth", l.Mount, l.Method, "vault.auth.mount")
+	switch {
+	case err != nil:
+		return out, err
+	case !enabled && l.Method == AppRole:
+		out.apply = func(ctx context.Context) error { return s.enableAppRole(ctx, l) }
+	case !enabled:
+		s.addProblem("the auth method %s is not enabled at %s/: run %s, then run this again", l.Method, l.Mount, l.enableCommands())
+	case exampleSettings[l.Method] != "":
+		configured, err := s.find(ctx, l.Path()+"/config", nil)
+		if err != nil {
+			return out, err
+		}
+		if !configured {
+			s.addProblem("the auth method %s/ is not configured, so every login would fail: run %s, then run this again", l.Mount, l.configureCommand())
+		}
+	}
+	return out, nil
+}
+
+// enableCommands returns the commands that enable and configure a non-AppRole auth method.
+func (l Login) enableCommands() string {
+	commands := fmt.Sprintf("`vault auth enable -path=%s %s`", l.Mount, l.Method)
+	if exampleSettings[l.Method] != "" {
+		commands += ", " + l.configureCommand()
+	}
+	return commands
+}
+
+func (l Login) configureCommand() string {
+	return fmt.Sprintf("`vault write %s/config %s`", l.Path(), exampleSettings[l.Method])
+}
+
+// enableAppRole enables an AppRole auth method and disables its user lockout. After several
+// failed logins, the lockout would block every host that shares the RoleID, and it is
+// unnecessary because SecretIDs cannot be guessed.
+//
+// Earlier releases' operator policy denies the second request. The lockout then stays
+// enabled, and [Login.LockoutAdvice] explains how to disable it.
+func (s *planner) enableAppRole(ctx context.Context, l Login) error {
+	if err := s.write(ctx, "sys/"+l.Path(), map[string]string{"type": AppRole, "description": "Signet"}); err != nil {
+		return err
+	}
+	// Vault ignores this setting in the request that enables the method.
+	err := s.write(ctx, "sys/"+l.Path()+"/tune", map[string]any{"user_lockout_config": map[string]bool{"lockout_disable": true}})
+	if errors.Is(err, vaultapi.ErrPermissionDenied) {
+		return nil
+	}
+	return err
+}
+
+// LockoutAdvice explains how to disable the user lockout of an AppRole auth method. It
+// returns "" if the lockout is disabled or the setting cannot be read.
+func (l Login) LockoutAdvice(ctx context.Context, conn transit.ReadWriter) string {
+	l.defaults()
+	if l.Method != AppRole {
+		return ""
+	}
+	var mounts map[string]mount
+	if _, err := conn.Read(ctx, "sys/auth", &mounts); err != nil {
+		return ""
+	}
+	method, exists := mounts[l.Mount+"/"]
+	if !exists || method.Config.Lockout.Disabled {
+		return ""
+	}
+	return fmt.Sprintf("failed logins from one host make Vault lock out every host that shares its AppRole; disable the lockout with `vault auth tune -user-lockout-disable=true %s/`",
+		l.Mount)
+}
+
+// role returns the step that creates id's role, or tightens it if it allows more than
+// docs/vault.md guarantees.
+func (s *planner) role(ctx context.Context, id Identity) (step, error) {
+	out := step{kind: id.Login.Kind(), name: id.Login.Role(id.Policy)}
+	if configured := id.Login.RoleName; configured != "" && configured != id.Policy {
+		s.addProblem("the configuration uses the role %s, but the policy %s is attached to the role of the same name: set `role: %s`",
+			configured, id.Policy, id.Policy)
+	}
+	stored := map[string]any{}
+	exists, err := s.find(ctx, out.name, &stored)
+	if err != nil {
+		return out, err
+	}
+	if exists && id.Login.BoundInferred {
+		id.Login.Bound = "" // the existing role keeps its certificate
+	}
+	role := id.role()
+	needsWorkload := id.Login.Workload() != "" && id.Login.Bound == ""
+	switch {
+	case exists:
+		if !mergeRole(role, stored) {
+			return out, nil
+		}
+		out.differs = true
+		out.note = "policies, token type, limits or workload differed"
+	case needsWorkload:
+		s.addProblem("%s does not exist yet and must be bound to a workload: pass %s", out.name, id.Flag())
+	}
+	out.apply = func(ctx context.Context) error { return s.write(ctx, out.name, role) }
+	return out, nil
+}
+
+// mergeRole copies the operator's choices from stored into role: shorter token lifetimes,
+// and any field that role leaves unset, such as the workload. It reports whether the two
+// still differ.
+func mergeRole(role, stored map[string]any) (differs bool) {
+	maxTTL := seconds(role["token_max_ttl"])
+	if storedMaxTTL := seconds(stored["token_max_ttl"]); storedMaxTTL != 0 {
+		maxTTL = min(maxTTL, storedMaxTTL)
+	}
+	ttl := cmp.Or(seconds(stored["token_ttl"]), seconds(role["token_ttl"]))
+	role["token_max_ttl"] = maxTTL
+	role["token_ttl"] = min(ttl, maxTTL) // Vault rejects token_ttl > token_max_ttl
+
+	for field, value := range role {
+		if unset(value) {
+			if stored[field] != nil {
+				role[field] = stored[field]
+			}
+			continue
+		}
+		// Compare as text, because values decoded from JSON have different Go types.
+		if fmt.Sprint(value) != fmt.Sprint(stored[field]) {
+			differs = true
+		}
+	}
+	return differs
+}
+
+// seconds converts a lifetime of any numeric type. As in Vault, zero means unset.
+func seconds(field any) int64 {
+	n, _ := strconv.ParseInt(fmt.Sprint(field), 10, 64)
+	return n
+}

@@ -1,0 +1,194 @@
+package vaultinit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"signet/vaultkeys/vaultapi"
+)
+
+func (s *planner) policySteps(ctx context.Context) ([]step, error) {
+	mountChanged, err := s.checkMountChange(ctx)
+	if err != nil || mountChanged { // the mount change explains any lost paths
+		return nil, err
+	}
+	equivalent, err := render(*s.cfg, equivalentTemplates...)
+	if err != nil {
+		return nil, err
+	}
+	var steps []step
+	for _, p := range s.policies {
+		stored, err := s.storedPolicy(ctx, p.Name)
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(equivalent, func(e Policy) bool { return e.Name == p.Name && e.matches(stored) }) {
+			p.Text = stored
+		}
+		steps = append(steps, s.policy(p, stored))
+		lost := s.lostPaths(stored, p.Text)
+		if len(lost) == 0 || s.cfg.NarrowPolicies {
+			continue
+		}
+		if s.cfg.Fresh {
+			s.addProblem("a deployment named %s already exists in Vault with different rings: to set up a separate service, run this again with --name NAME; to add a host to that deployment, run `signet init --for replica` on one of its hosts",
+				s.cfg.Name)
+			return nil, nil // report it once, not per policy
+		}
+		s.addProblem("policy %s would lose %s, which another configuration or a running replica may need: "+
+			"add the missing rings or `jwts` to this configuration, give a separate deployment its own name (`signet init --name`, or `name` in signet.yaml), or, if the paths are unused, run `signet vault init --narrow-policies`",
+			p.Name, strings.Join(lost, ", "))
+	}
+	return steps, nil
+}
+
+// checkMountChange reports whether the issuer's stored policy places the deployment's keys
+// in a transit engine other than the configured one, and adds a problem if so.
+//
+// [Config.NewKeys] skips the check. So does [Config.Fresh], which policySteps handles.
+func (s *planner) checkMountChange(ctx context.Context) (mountChanged bool, err error) {
+	if s.cfg.NewKeys || s.cfg.Fresh {
+		return false, nil
+	}
+	var mounts map[string]mount
+	if err := s.read(ctx, "sys/mounts", &mounts); err != nil {
+		return false, err
+	}
+	text, err := s.storedPolicy(ctx, s.cfg.Name.Issuer())
+	if err != nil {
+		return false, err
+	}
+	for _, path := range pathsOf(text) {
+		previous, _, isKey := strings.Cut(path, "/keys/")
+		_, isMounted := mounts[previous+"/"] // false once the engine has been moved
+		if !isKey || !isMounted || previous == s.cfg.Mount {
+			continue
+		}
+		hint := ""
+		if _, taken := mounts[s.cfg.Mount+"/"]; taken {
+			hint = fmt.Sprintf(" (first move or disable the existing mount at %s/)", s.cfg.Mount)
+		}
+		s.addProblem("this deployment's keys are at %[1]s/, but vault.transit_mount is %[2]s. Creating keys there would invalidate all sessions, and verifiers would reject the new tokens. "+
+			"To move the whole engine, including other teams' keys, run `vault secrets move %[1]s/ %[2]s/`%[3]s, then `signet vault init --narrow-policies`, "+
+			"then restart each replica and keeper with this configuration; signing is unavailable until then. "+
+			"To start over with new keys, or if other teams need the engine at %[1]s/, run `signet vault init --new-keys`", previous, s.cfg.Mount, hint)
+		return true, nil
+	}
+	return false, nil
+}
+
+// policy returns the step for p, given its text in Vault, which is empty if it is missing.
+func (s *planner) policy(p Policy, stored string) step {
+	out := step{kind: "policy", name: p.Name}
+	if p.matches(stored) {
+		return out
+	}
+	out.apply = func(ctx context.Context) error {
+		return s.write(ctx, "sys/policies/acl/"+p.Name, map[string]string{"policy": p.Text})
+	}
+	out.text = p.Text
+	if stored != "" {
+		out.differs = true
+		out.note = "the stored text differed"
+		out.text = diffPolicy(stored, p.Text)
+	}
+	return out
+}
+
+// keyOperatorStep returns the step that creates the key operator policy. Operators own an
+// existing policy, so the step only notes which rings it does not cover.
+func (s *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
+	p, err := KeyOperator(*s.cfg)
+	if err != nil {
+		return nil, err
+	}
+	out := step{kind: "policy", name: p.Name}
+	stored, err := s.storedPolicy(ctx, p.Name)
+	switch {
+	case errors.Is(err, vaultapi.ErrPermissionDenied):
+		out.denied = true
+		out.text = p.Text
+	case err != nil:
+		return nil, err
+	case stored == "":
+		out = s.policy(p, stored)
+	default:
+		if uncovered := s.uncoveredRings(stored); len(uncovered) > 0 {
+			out.note = "not overwritten, but lacks rules for " + strings.Join(uncovered, ", ") + ": add them as in deploy/vault/key-operator.hcl"
+		}
+	}
+	out.optional = true
+	return []step{out}, nil
+}
+
+// uncoveredRings returns the rings that policy does not fully cover. It returns nil for a
+// policy that is not HCL, whose paths are unknown.
+func (s *planner) uncoveredRings(policy string) (uncovered []string) {
+	var granted []*regexp.Regexp
+	for _, pattern := range pathsOf(policy) {
+		granted = append(granted, pathRegexp(pattern))
+	}
+	if len(granted) == 0 {
+		return nil
+	}
+	uncoveredPath := func(path string) bool {
+		return !slices.ContainsFunc(granted, func(paths *regexp.Regexp) bool { return paths.MatchString(path) })
+	}
+	for _, ring := range s.cfg.Rings {
+		needed := []string{s.paths.Key(ring.Name), s.paths.Rotate(ring.Name)}
+		for _, r := range (policyData{Paths: s.paths}).KeyOperatorRules(ring) {
+			needed = append(needed, r.Path)
+		}
+		if slices.ContainsFunc(needed, uncoveredPath) {
+			uncovered = append(uncovered, ring.Name)
+		}
+	}
+	return uncovered
+}
+
+// pathRegexp compiles a policy path, in which "+" matches one segment and a trailing "*"
+// matches any suffix
+// (https://developer.hashicorp.com/vault/docs/concepts/policies#policy-syntax).
+func pathRegexp(pattern string) *regexp.Regexp {
+	prefix, isPrefix := strings.CutSuffix(pattern, "*")
+	expression := "^" + strings.ReplaceAll(regexp.QuoteMeta(prefix), `\+`, "[^/]+")
+	if !isPrefix {
+		expression += "$"
+	}
+	return regexp.MustCompile(expression)
+}
+
+// lostPaths returns the paths in before that after lacks, except those that no replica needs:
+//
+//   - wildcard paths, which Signet never writes
+//   - with [Config.NewKeys], paths of the previous transit engine
+func (s *planner) lostPaths(before, after string) []string {
+	kept := pathsOf(after)
+	return slices.DeleteFunc(pathsOf(before), func(path string) bool {
+		wildcard := strings.ContainsAny(path, "*+")
+		previousEngine := s.cfg.NewKeys && !strings.HasPrefix(path, s.cfg.Mount+"/")
+		return slices.Contains(kept, path) || wildcard || previousEngine
+	})
+}
+
+func (s *planner) storedPolicy(ctx context.Context, name string) (string, error) {
+	var stored struct {
+		Policy string `json:"policy"`
+	}
+	_, err := s.find(ctx, "sys/policies/acl/"+name, &stored)
+	return stored.Policy, err
+}
+
+var policyPath = regexp.MustCompile(`(?m)^\s*path\s+"([^"]*)"`)
+
+func pathsOf(policy string) []string {
+	var paths []string
+	for _, m := range policyPath.FindAllStringSubmatch(policy, -1) {
+		paths = append(paths, m[1])
+	}
+	return paths
+}
