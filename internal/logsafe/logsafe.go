@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// secretPrefix matches the prefix of a client secret (sgc_) or refresh token (sgr_).
-	secretPrefix = `(sg[cr]_)`
-	// secretBody matches the rest of a complete secret, at least 43 characters. Requiring
+	// prefixPattern matches the prefix of a client secret (sgc_) or refresh token (sgr_).
+	prefixPattern = `(sg[cr]_)`
+	// bodyPattern matches the rest of a complete secret, at least 43 characters. Requiring
 	// 40 of them rules out a chance match inside a base64url SHA-256 hash, such as a kid
 	// or a record's prev.
-	secretBody = `[\w-]{40,}`
-	masked     = "${1}..."
+	bodyPattern = `[\w-]{40,}`
+	masked      = "${1}..."
 )
 
 var (
-	completeSecret = regexp.MustCompile(secretPrefix + secretBody)
+	completeSecret = regexp.MustCompile(prefixPattern + bodyPattern)
 	partialSecret  = regexp.MustCompile(`(sgc_|\bsgr_)[\w-]+`) // \b spares names such as msgr_bot
 )
 
