@@ -7,9 +7,8 @@ import (
 	"signet/issuer"
 )
 
-// TestBoundTokens: the client login gets a token that is bound to a key. Only clients that use DPoP
-// themselves learn that the token is active, and may exchange it. To others a copied token must be
-// worth nothing.
+// Only clients that use DPoP may introspect or exchange a key-bound token, so that a
+// stolen token is useless elsewhere.
 func TestBoundTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -24,20 +23,20 @@ func TestBoundTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	if key := h.claims(bound.AccessToken).BoundKey; key != caller.BoundKey || bound.TokenType != "DPoP" {
-		t.Errorf("the token is bound to %q, and its type is %s", key, bound.TokenType)
+		t.Errorf("got bound key %q and type %s, want the caller's key and DPoP", key, bound.TokenType)
 	}
 
 	exchange := issuer.TokenRequest{Token: bound.AccessToken}
 	_, err = h.Token(t.Context(), h.caller("shop"), clients.GrantTokenExchange, exchange)
 	h.wantCode(t, err, issuer.InvalidRequest)
 	if h.isActive("shop", bound.AccessToken) {
-		t.Error("a client without DPoP learns that the token is active")
+		t.Error("token is active for a client without DPoP")
 	}
 
 	h.changePolicy("shop", func(e *clients.Entry) { e.DPoP = true })
 	found := h.introspect("shop", bound.AccessToken)
 	if found == nil || found.TokenType != "DPoP" || found.Claims.BoundKey != caller.BoundKey {
-		t.Errorf("a client with DPoP learns %+v", found)
+		t.Errorf("introspection with DPoP = %+v, want an active bound token", found)
 	}
 	shop := h.caller("shop")
 	shop.BoundKey = "key of shop"
@@ -46,6 +45,6 @@ func TestBoundTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	if key := h.claims(exchanged.AccessToken).BoundKey; key != shop.BoundKey {
-		t.Errorf("the new token is bound to %q, want the key of the service", key)
+		t.Errorf("exchanged token is bound to %q, want the service's key", key)
 	}
 }

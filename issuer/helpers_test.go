@@ -34,33 +34,33 @@ const (
 	billing   = "https://billing.example.com"
 
 	defaultTTL = 5 * time.Minute
-	loginTTL   = 2 * time.Minute // the life of the client login's tokens, see policies
+	loginTTL   = 2 * time.Minute // TTL in the login client's policy
 	skew       = 5 * time.Second
 	grace      = 30 * time.Second
 	idle       = time.Hour
 	absolute   = 4 * time.Hour
 )
 
-// harness is an Issuer with real parts: real signatures, a Redis in this process, and a clients
-// file. All of them have the same clock, which only advance moves.
+// A harness is an Issuer with real signatures, an in-process Redis and a clients file, all
+// sharing a fake clock.
 type harness struct {
 	*issuer.Issuer
 
 	t        *testing.T
 	signer   *signer.Signer
-	holder   *signertest.Fake // the keys, in place of Vault
+	backend  *signertest.Fake // replaces Vault
 	redis    *miniredis.Miniredis
-	address  string // of redis; redis.Addr is empty after a test has stopped the server
+	address  string // saved because redis.Addr is empty once the server stops
 	macKeys  *refreshtest.Keys
 	store    *refresh.Store
 	registry *clients.Registry
 	metrics  *prometheus.Registry
-	ready    bool // what Config.Ready returns
+	ready    bool // returned by Config.Ready
 
 	entries     map[string]clients.Entry // the clients file, by client ID
 	clientsPath string
 
-	mu  sync.Mutex // guards the field now
+	mu  sync.Mutex // guards now
 	now time.Time
 }
 
@@ -68,13 +68,13 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 	t.Helper()
 	h := &harness{
 		t: t, ready: true, redis: miniredis.RunT(t), macKeys: refreshtest.NewKeys(), metrics: prometheus.NewRegistry(),
-		holder: signertest.New(
+		backend: signertest.New(
 			signertest.Ring{Name: "main"},
 			signertest.Ring{Name: "fast", Algorithm: signer.EdDSA},
 			signertest.Ring{Name: "mac", Algorithm: signer.HS256},
 		),
 		entries: policies(), clientsPath: filepath.Join(t.TempDir(), "clients.yaml"),
-		// Not at the beginning of a second, because dates in tokens are rounded down.
+		// Start mid-second to exercise the truncation of token timestamps.
 		now: time.Date(2030, 1, 2, 3, 4, 5, 600e6, time.UTC),
 	}
 	h.redis.SetTime(h.now)
@@ -102,7 +102,7 @@ func newHarness(t *testing.T, changes ...func(*issuer.Config)) *harness {
 			return refresh.SessionPolicy{Idle: idle, Grace: grace}
 		},
 	})
-	h.signer = signer.New(signer.Config{Keys: h.holder, Backend: h.holder, Issuer: issuerURL, ClockSkew: skew, Now: h.clock})
+	h.signer = signer.New(signer.Config{Keys: h.backend, Backend: h.backend, Issuer: issuerURL, ClockSkew: skew, Now: h.clock})
 	cfg := issuer.Config{
 		Signer: h.signer, Sessions: h.store, Denylist: redisstate.New(redisstate.StateConfig{Redis: redisClient}).Denied, Clients: h.registry,
 		MaxTTLs: maxTTLs, DefaultRing: "main", DefaultTTL: defaultTTL, SessionTTL: absolute, ClockSkew: skew,
@@ -125,17 +125,15 @@ func policies() map[string]clients.Entry {
 			Scopes: []string{"profile", "mail", "orders:*"}, Claims: []string{"tenant", "roles"},
 			TTL: loginTTL, Ring: "main", Introspect: true, Sessions: "own",
 		},
-		// The client wide may choose any ring. Its policy allows every subject, even those that are
-		// the ID of a client, which the issuer must refuse.
+		// wide may use any ring and any subject. The issuer must still reject client IDs.
 		"wide": {
 			Grants: []string{"issue", "client_credentials"}, Subjects: []string{"*"}, Audiences: []string{api},
 		},
-		// The client phone may present a used refresh token again for hours, see PolicyFor in
-		// newHarness.
+		// phone has a grace period of hours; see PolicyFor in newHarness.
 		"phone": {Grants: []string{"issue", "refresh_token"}, Subjects: []string{"user:*"}, Audiences: []string{api}},
 		"admin": {Sessions: "all"},
 		"mac":   {Grants: []string{"client_credentials"}, Audiences: []string{api}, Ring: "mac"},
-		// The audience of gateway is spelled with a slash, and that of the others without one.
+		// Only gateway spells its audience with a trailing slash.
 		"gateway": {Grants: []string{"client_credentials"}, Audiences: []string{billing + "/"}, Introspect: true},
 		"rival": {
 			Grants: []string{"issue", "refresh_token"}, Subjects: []string{"user:*"}, Audiences: []string{"https://rival.example.com"},
@@ -177,7 +175,7 @@ func (h *harness) caller(id string) *issuer.Caller {
 	h.t.Helper()
 	client, ok := h.registry.Lookup(id)
 	if !ok {
-		h.t.Fatalf("there is no client %s", id)
+		h.t.Fatalf("unknown client %s", id)
 	}
 	return &issuer.Caller{Client: client, Record: audit.Record{ClientID: id, Auth: "client_secret_post", Remote: "10.0.0.1", TraceID: "trace"}}
 }
@@ -246,7 +244,7 @@ func (h *harness) claims(token string) signer.Claims {
 	return verified.Claims
 }
 
-// nil = the token is not active for the client.
+// introspect returns nil if the token is inactive for the client.
 func (h *harness) introspect(clientID, token string) *issuer.Introspection {
 	h.t.Helper()
 	found, err := h.Introspect(h.t.Context(), h.caller(clientID), token)
@@ -265,7 +263,7 @@ func (h *harness) redisDump() string { return h.redis.Dump() }
 
 func (h *harness) lastSignature() signer.Request {
 	h.t.Helper()
-	requests := h.holder.Requests()
+	requests := h.backend.Requests()
 	if len(requests) == 0 {
 		h.t.Fatal("nothing was signed")
 	}
@@ -277,8 +275,8 @@ func (h *harness) wantCode(t *testing.T, err error, want issuer.Code) {
 	_ = h.wantError(t, err, want)
 }
 
-// wantError also checks the rules for every such error: it has a description without secrets, and only Unavailable
-// has a RetryAfter.
+// wantError checks err's code and the invariants of every Error: it has a description free
+// of secrets, and RetryAfter is set only for Unavailable.
 func (h *harness) wantError(t *testing.T, err error, want issuer.Code) *issuer.Error {
 	t.Helper()
 	e, ok := errors.AsType[*issuer.Error](err)
@@ -289,11 +287,11 @@ func (h *harness) wantError(t *testing.T, err error, want issuer.Code) *issuer.E
 		t.Errorf("%s has no description", e.Code)
 	}
 	if hasRetryAfter := e.RetryAfter > 0; hasRetryAfter != (e.Code == issuer.Unavailable) {
-		t.Errorf("%s has RetryAfter %v; only %s must have one", e.Code, e.RetryAfter, issuer.Unavailable)
+		t.Errorf("%s has RetryAfter %v, want it set only for %s", e.Code, e.RetryAfter, issuer.Unavailable)
 	}
-	for _, secret := range []string{"sgr_", "eyJ", h.address} { // refresh tokens, JWTs, Redis' address
+	for _, secret := range []string{"sgr_", "eyJ", h.address} { // refresh tokens, JWTs, the Redis address
 		if strings.Contains(e.Description, secret) {
-			t.Errorf("the description reveals %q: %s", secret, e.Description)
+			t.Errorf("description leaks %q: %s", secret, e.Description)
 		}
 	}
 	return e
@@ -304,14 +302,14 @@ func (h *harness) issued(grant, ring string) float64 {
 	return metrictest.Sum(h.t, h.metrics, "signet_tokens_issued_total", grant, ring)
 }
 
-func (h *harness) refused(useCase string, code issuer.Code) float64 {
+func (h *harness) rejected(operation string, code issuer.Code) float64 {
 	h.t.Helper()
-	return metrictest.Sum(h.t, h.metrics, "signet_requests_refused_total", useCase, string(code))
+	return metrictest.Sum(h.t, h.metrics, "signet_requests_refused_total", operation, string(code))
 }
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
-// The details in errBroken that no client may see.
+// Details in errBroken that must not reach clients.
 const (
 	vaultHost  = "10.0.0.7"
 	vaultToken = "hvs.SECRET"
@@ -319,7 +317,7 @@ const (
 
 var errBroken = errors.New("connection reset by " + vaultHost + ":8200, " + vaultToken)
 
-func cancelledContext(t *testing.T) context.Context {
+func canceledContext(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

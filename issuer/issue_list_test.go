@@ -19,7 +19,7 @@ import (
 	"signet/signer"
 )
 
-// requestsForUsers returns requests for tokens of user:0, user:1 and so on.
+// requestsForUsers returns n requests, for user:0, user:1 and so on.
 func requestsForUsers(n int) []issuer.IssueRequest {
 	requests := make([]issuer.IssueRequest, n)
 	for i := range requests {
@@ -28,16 +28,14 @@ func requestsForUsers(n int) []issuer.IssueRequest {
 	return requests
 }
 
-// TestIssueList: some requests of a list are refused, the others get tokens. Each result is what
-// the request would get alone, and is counted alone. The results are in the order of the
-// requests.
+// Each request in a list is handled and counted as if it were sent alone.
 func TestIssueList(t *testing.T) {
 	t.Parallel()
 	usage := &keyUsage{}
 	h := newHarness(t, func(c *issuer.Config) { c.Usage = usage })
 	tests := []struct {
 		request issuer.IssueRequest
-		want    issuer.Code // "" = a token
+		want    issuer.Code // empty for success
 	}{
 		{request: issuer.IssueRequest{Subject: "user:alice", Scope: "profile", TTL: time.Minute}},
 		{request: issuer.IssueRequest{Subject: "admin:root"}, want: issuer.AccessDenied},
@@ -55,15 +53,14 @@ func TestIssueList(t *testing.T) {
 	}
 	results, err := h.IssueList(t.Context(), h.caller("login"), requests)
 	if err != nil || len(results) != len(requests) {
-		t.Fatalf("%d results, %v; want %d", len(results), err, len(requests))
+		t.Fatalf("got %d results, %v; want %d", len(results), err, len(requests))
 	}
 
-	// In the table above, four requests get a token, and two are refused with InvalidRequest.
 	if n := h.issued("issue", "main"); n != 4 {
-		t.Errorf("%v tokens were counted, want 4", n)
+		t.Errorf("counted %v tokens, want 4", n)
 	}
-	if n := h.refused("issue", issuer.InvalidRequest); n != 2 {
-		t.Errorf("%v refusals with %s were counted, want 2", n, issuer.InvalidRequest)
+	if n := h.rejected("issue", issuer.InvalidRequest); n != 2 {
+		t.Errorf("counted %v %s rejections, want 2", n, issuer.InvalidRequest)
 	}
 	usage.want(t, []string{"main", "main", "main", "main"}, nil) // the ring of each issued token
 
@@ -72,11 +69,11 @@ func TestIssueList(t *testing.T) {
 		request := requests[i]
 		if want := tests[i].want; want != "" {
 			if r.Response != nil {
-				t.Errorf("request %d: answer %+v, want none", i, r.Response)
+				t.Errorf("request %d: got response %+v, want none", i, r.Response)
 			}
 			_, alone := h.Issue(t.Context(), h.caller("login"), request)
 			if got := h.wantError(t, r.Err, want); got.Error() != alone.Error() {
-				t.Errorf("request %d: error %v, alone %v", i, got, alone)
+				t.Errorf("request %d: got error %v, want %v as from Issue", i, got, alone)
 			}
 			continue
 		}
@@ -85,63 +82,59 @@ func TestIssueList(t *testing.T) {
 		}
 		claims := h.claims(r.Response.AccessToken)
 		if claims.Subject != request.Subject || len(claims.Custom) != len(request.Claims) {
-			t.Errorf("request %d: claims %+v, want those of %+v", i, claims, request)
+			t.Errorf("request %d: claims %+v do not match %+v", i, claims, request)
 		}
 		if jtis[claims.ID] {
-			t.Errorf("request %d: another token has the same jti", i)
+			t.Errorf("request %d: duplicate jti", i)
 		}
 		jtis[claims.ID] = true
 		hasSession := r.Response.RefreshToken != "" && claims.SessionID != ""
 		if hasSession != request.Refresh {
-			t.Errorf("request %d: it has a session: %t, want %t", i, hasSession, request.Refresh)
+			t.Errorf("request %d: has session = %t, want %t", i, hasSession, request.Refresh)
 		}
 	}
 
-	// The first request has a ttl of a minute, and the third one opens a session.
-	if life := results[0].Response.ExpiresIn; life != seconds(time.Minute) {
-		t.Errorf("the first token lives for %d seconds, want 60", life)
+	// The first request sets a TTL, and the third starts a session.
+	if ttl := results[0].Response.ExpiresIn; ttl != seconds(time.Minute) {
+		t.Errorf("expires_in = %d, want 60", ttl)
 	}
 	h.mustRefresh(results[2].Response.RefreshToken)
 }
 
-// TestIssueListWithoutRequests: an empty list has an empty result.
-func TestIssueListWithoutRequests(t *testing.T) {
+func TestIssueListEmpty(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	if results, err := h.IssueList(t.Context(), h.caller("login"), nil); err != nil || len(results) != 0 {
-		t.Errorf("%d results, %v; want none", len(results), err)
+		t.Errorf("got %d results, %v; want none", len(results), err)
 	}
 }
 
-// TestIssueListWithoutGrant: a client without the grant gets one error for the whole list, which
-// is counted once.
+// A missing grant fails the whole list and is counted once.
 func TestIssueListWithoutGrant(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	_, err := h.IssueList(t.Context(), h.caller("orders"), requestsForUsers(3))
 	h.wantCode(t, err, issuer.UnauthorizedClient)
-	if n := h.refused("issue", issuer.UnauthorizedClient); n != 1 {
-		t.Errorf("%v refusals were counted, want 1", n)
+	if n := h.rejected("issue", issuer.UnauthorizedClient); n != 1 {
+		t.Errorf("counted %v rejections, want 1", n)
 	}
-	if n := h.holder.SignCalls(); n != 0 {
-		t.Errorf("%d signatures, want none", n)
+	if n := h.backend.SignCalls(); n != 0 {
+		t.Errorf("got %d signatures, want none", n)
 	}
 }
 
-// TestIssueListWidth: at most ListConcurrency requests of a list are signed at the same time. This
-// number is reached.
-func TestIssueListWidth(t *testing.T) {
+func TestIssueListConcurrencyLimit(t *testing.T) {
 	t.Parallel()
-	const width = 4
-	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = width })
-	var begun, inFlight, maxInFlight atomic.Int64
-	var firstRequests sync.WaitGroup // as many as may be signed at the same time
-	firstRequests.Add(width)
-	h.holder.OnSign(func(context.Context, *signer.Request) error {
+	const limit = 4
+	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = limit })
+	var started, inFlight, maxInFlight atomic.Int64
+	var firstRequests sync.WaitGroup // the first limit requests
+	firstRequests.Add(limit)
+	h.backend.OnSign(func(context.Context, *signer.Request) error {
 		raiseTo(&maxInFlight, inFlight.Add(1))
 		defer inFlight.Add(-1)
-		if begun.Add(1) <= width {
-			// The first requests wait for each other, so all of them are signed at the same time.
+		if started.Add(1) <= limit {
+			// Block until the concurrency limit is reached.
 			firstRequests.Done()
 			firstRequests.Wait()
 		}
@@ -156,15 +149,15 @@ func TestIssueListWidth(t *testing.T) {
 			t.Fatalf("request %d: %v", i, r.Err)
 		}
 		if got, want := h.claims(r.Response.AccessToken).Subject, fmt.Sprintf("user:%d", i); got != want {
-			t.Errorf("request %d: a token for %s, want %s", i, got, want)
+			t.Errorf("request %d: subject = %s, want %s", i, got, want)
 		}
 	}
-	if n := maxInFlight.Load(); n != width {
-		t.Errorf("up to %d requests were signed at the same time, want %d", n, width)
+	if n := maxInFlight.Load(); n != limit {
+		t.Errorf("peak concurrency = %d, want %d", n, limit)
 	}
 }
 
-// raiseTo sets a maximum to n, unless the maximum is larger already.
+// raiseTo atomically sets maximum to n if n is larger.
 func raiseTo(maximum *atomic.Int64, n int64) {
 	for {
 		old := maximum.Load()
@@ -174,13 +167,12 @@ func raiseTo(maximum *atomic.Int64, n int64) {
 	}
 }
 
-// TestIssueListDeadline: Vault signs two tokens of a list and hangs at the third, until the
-// deadline passes. The client gets the two tokens, and Unavailable for all other requests.
+// If Vault hangs until the deadline, the client still gets the tokens already signed.
 func TestIssueListDeadline(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = 1 })
-	h.holder.OnSign(func(ctx context.Context, _ *signer.Request) error {
-		if h.holder.SignCalls() > 2 {
+	h.backend.OnSign(func(ctx context.Context, _ *signer.Request) error {
+		if h.backend.SignCalls() > 2 {
 			<-ctx.Done()
 		}
 		return nil
@@ -199,23 +191,22 @@ func TestIssueListDeadline(t *testing.T) {
 	}
 }
 
-// TestIssueListForACallerWhoIsGone: the caller closes the connection while the third token of a
-// list is signed. After that, no token is signed. For each of the first two tokens, a record says
-// that nobody got it, and neither of them is counted.
-func TestIssueListForACallerWhoIsGone(t *testing.T) {
+// If the client disconnects, signing stops, and tokens already signed are recorded as
+// undelivered and not counted.
+func TestIssueListCanceled(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Recorder{}
+	recorder := &schematest.Recorder{}
 	usage := &keyUsage{}
 	h := newHarness(t, func(c *issuer.Config) {
 		c.ListConcurrency = 1
-		c.Emit = notes.Emit
+		c.Emit = recorder.Emit
 		c.Usage = usage
 	})
-	ctx, leave := context.WithCancel(t.Context())
-	defer leave()
-	h.holder.OnSign(func(context.Context, *signer.Request) error {
-		if h.holder.SignCalls() == 3 {
-			leave()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	h.backend.OnSign(func(context.Context, *signer.Request) error {
+		if h.backend.SignCalls() == 3 {
+			cancel()
 		}
 		return nil
 	})
@@ -224,37 +215,36 @@ func TestIssueListForACallerWhoIsGone(t *testing.T) {
 	results, err := h.IssueList(ctx, h.caller("login"), requests)
 	h.wantCode(t, err, issuer.Unavailable)
 	if results != nil {
-		t.Errorf("results %+v, want none", results)
+		t.Errorf("got results %+v, want none", results)
 	}
 
-	got := notes.Take(t)
+	got := recorder.Take(t)
 	if len(got) != 2 {
-		t.Fatalf("records %+v, want two", got)
+		t.Fatalf("got records %+v, want 2", got)
 	}
 	for i, r := range got {
 		wantRecord(t, r, audit.Record{
-			Event: audit.EventUndelivered, JTI: h.holder.Requests()[i].Record.JTI, ClientID: "login",
+			Event: audit.EventUndelivered, JTI: h.backend.Requests()[i].Record.JTI, ClientID: "login",
 			Subject: requests[i].Subject, Reason: "temporarily_unavailable",
 		})
 		if hasSession := r.SID != ""; hasSession != requests[i].Refresh {
-			t.Errorf("record %d has the sid %q, want one: %t", i, r.SID, requests[i].Refresh)
+			t.Errorf("record %d: sid = %q, want non-empty = %t", i, r.SID, requests[i].Refresh)
 		}
 	}
 
 	if n := h.issued("issue", "main"); n != 0 {
-		t.Errorf("%v tokens were counted, want none", n)
+		t.Errorf("counted %v tokens, want none", n)
 	}
 	usage.want(t, nil, nil)
 }
 
-// TestIssueListSessionLost: Redis cannot store the session of the second request. Only that
-// request fails, and a record says that nobody got its access token.
-func TestIssueListSessionLost(t *testing.T) {
+// A failure to store a session affects only that request.
+func TestIssueListSessionStoreFailure(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Recorder{}
+	recorder := &schematest.Recorder{}
 	h := newHarness(t, func(c *issuer.Config) {
-		c.Emit = notes.Emit
-		c.Sessions = &failingSessions{Sessions: c.Sessions, isDown: true}
+		c.Emit = recorder.Emit
+		c.Sessions = &failingSessions{Sessions: c.Sessions, down: true}
 	})
 	requests := requestsForUsers(3)
 	requests[1].Refresh = true
@@ -265,40 +255,37 @@ func TestIssueListSessionLost(t *testing.T) {
 	h.wantCode(t, results[1].Err, issuer.Unavailable)
 	h.claims(results[0].Response.AccessToken)
 	h.claims(results[2].Response.AccessToken)
-	wantWithheld(t, notes, audit.Record{Subject: "user:1", Reason: "temporarily_unavailable"})
+	wantUndelivered(t, recorder, audit.Record{Subject: "user:1", Reason: "temporarily_unavailable"})
 }
 
-// panickingSessions is a store of sessions. While hasBug is set, it panics instead of opening or
-// refreshing a session.
+// panickingSessions panics in Create and Commit while panics is set.
 type panickingSessions struct {
 	issuer.Sessions
 
-	hasBug bool
+	panics bool
 }
 
 func (p *panickingSessions) Create(ctx context.Context, f refresh.Family, s refresh.Session) (string, refresh.Session, error) {
-	if p.hasBug {
+	if p.panics {
 		panic("a bug")
 	}
 	return p.Sessions.Create(ctx, f, s)
 }
 
 func (p *panickingSessions) Commit(ctx context.Context, a *refresh.Attempt) (string, refresh.Session, error) {
-	if p.hasBug {
+	if p.panics {
 		panic("a bug")
 	}
 	return p.Sessions.Commit(ctx, a)
 }
 
-// TestIssueListSurvivesAPanic: the second request of a list panics after its access token was
-// signed. The panic must not end the process. The other requests succeed, and a record says that
-// nobody got that token.
-func TestIssueListSurvivesAPanic(t *testing.T) {
+// A panic after signing fails only that request and records its token as undelivered.
+func TestIssueListRecoversFromPanic(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Recorder{}
+	recorder := &schematest.Recorder{}
 	h := newHarness(t, func(c *issuer.Config) {
-		c.Emit = notes.Emit
-		c.Sessions = &panickingSessions{Sessions: c.Sessions, hasBug: true}
+		c.Emit = recorder.Emit
+		c.Sessions = &panickingSessions{Sessions: c.Sessions, panics: true}
 	})
 	requests := requestsForUsers(3)
 	requests[1].Refresh = true
@@ -308,28 +295,27 @@ func TestIssueListSurvivesAPanic(t *testing.T) {
 	}
 	h.wantCode(t, results[1].Err, issuer.ServerError)
 	if !errors.Is(results[1].Err, issuer.ErrPanic) || !strings.Contains(results[1].Err.Error(), "a bug") {
-		t.Errorf("got %v, want ErrPanic with the text of the panic", results[1].Err)
+		t.Errorf("got %v, want ErrPanic with the panic value", results[1].Err)
 	}
 	h.claims(results[0].Response.AccessToken)
 	h.claims(results[2].Response.AccessToken)
-	wantWithheld(t, notes, audit.Record{Subject: "user:1", Reason: "server_error"})
+	wantUndelivered(t, recorder, audit.Record{Subject: "user:1", Reason: "server_error"})
 }
 
-// TestPanicAfterTheSignature: a single request panics after its access token was signed. The panic
-// reaches the caller of the Issuer, which is the HTTP server, and a record says that nobody got the
-// token.
-func TestPanicAfterTheSignature(t *testing.T) {
+// Outside a list, a panic propagates to the HTTP server, but the signed token is still
+// recorded as undelivered.
+func TestPanicAfterSigning(t *testing.T) {
 	t.Parallel()
-	notes := &schematest.Recorder{}
+	recorder := &schematest.Recorder{}
 	sessions := &panickingSessions{}
 	h := newHarness(t, func(c *issuer.Config) {
 		sessions.Sessions = c.Sessions
 		c.Sessions = sessions
-		c.Emit = notes.Emit
+		c.Emit = recorder.Emit
 	})
 	login := h.login()
-	sessions.hasBug = true
-	for name, ask := range map[string]func() (*issuer.Response, error){
+	sessions.panics = true
+	for name, call := range map[string]func() (*issuer.Response, error){
 		"issue": func() (*issuer.Response, error) {
 			return h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice", Refresh: true})
 		},
@@ -338,24 +324,23 @@ func TestPanicAfterTheSignature(t *testing.T) {
 		func() {
 			defer func() {
 				if p := recover(); p != "a bug" {
-					t.Errorf("%s: the panic was %v, want that of the store", name, p)
+					t.Errorf("%s: recovered %v, want the store's panic", name, p)
 				}
 			}()
-			response, err := ask()
+			response, err := call()
 			t.Errorf("%s: returned %+v, %v; want a panic", name, response, err)
 		}()
-		wantWithheld(t, notes, audit.Record{Subject: "user:alice", Reason: "server_error"})
+		wantUndelivered(t, recorder, audit.Record{Subject: "user:alice", Reason: "server_error"})
 	}
 }
 
-// TestIssueListOfAChangedClient: the client's policy changes while the second token of a list is signed. The client
-// gets the first token only.
-func TestIssueListOfAChangedClient(t *testing.T) {
+// If the client's policy changes mid-list, only tokens signed earlier are delivered.
+func TestIssueListClientChanged(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, func(c *issuer.Config) { c.ListConcurrency = 1 })
 	caller := h.caller("login")
-	h.holder.OnSign(func(context.Context, *signer.Request) error {
-		if h.holder.SignCalls() == 2 {
+	h.backend.OnSign(func(context.Context, *signer.Request) error {
+		if h.backend.SignCalls() == 2 {
 			h.changePolicy("login", func(e *clients.Entry) { e.Subjects = []string{"nobody"} })
 		}
 		return nil
@@ -366,7 +351,7 @@ func TestIssueListOfAChangedClient(t *testing.T) {
 	}
 	for i, want := range []error{nil, issuer.ErrClientChanged, issuer.ErrClientChanged} {
 		if !errors.Is(results[i].Err, want) {
-			t.Errorf("request %d: %v, want %v", i, results[i].Err, want)
+			t.Errorf("request %d: got %v, want %v", i, results[i].Err, want)
 		}
 	}
 }

@@ -23,15 +23,14 @@ import (
 func TestClientCredentials(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	// By default a token of the client orders has these scopes. The policy also contains orders:*, which
-	// is a pattern: the client may ask for a scope that matches it, such as orders:7.
+	// The default scope excludes the pattern orders:*, whose matches must be requested.
 	const ordersScope = "billing:read billing:write"
 	for name, test := range map[string]struct {
 		client       string
 		request      issuer.TokenRequest
 		wantScope    string
 		wantAudience []string
-		wantRing     string // "" = main
+		wantRing     string // defaults to main
 	}{
 		"defaults": {
 			client:    "orders",
@@ -41,16 +40,16 @@ func TestClientCredentials(t *testing.T) {
 			client: "orders", request: issuer.TokenRequest{Scope: "orders:7", Audience: []string{api, billing}},
 			wantScope: "orders:7", wantAudience: []string{api, billing},
 		},
-		"an audience requested twice": {
+		"duplicate audience": {
 			client: "orders", request: issuer.TokenRequest{Audience: []string{api, api}},
 			wantScope: ordersScope, wantAudience: []string{api},
 		},
-		"a scope requested twice": {
+		"duplicate scope": {
 			client: "orders", request: issuer.TokenRequest{Scope: "billing:read billing:read"},
 			wantScope: "billing:read", wantAudience: []string{billing},
 		},
-		"a policy without scopes":    {client: "wide", wantAudience: []string{api}},
-		"a policy with its own ring": {client: "mac", wantAudience: []string{api}, wantRing: "mac"},
+		"policy without scopes": {client: "wide", wantAudience: []string{api}},
+		"policy with a ring":    {client: "mac", wantAudience: []string{api}, wantRing: "mac"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ring := cmp.Or(test.wantRing, "main")
@@ -60,13 +59,13 @@ func TestClientCredentials(t *testing.T) {
 				t.Fatal(err)
 			}
 			if response.TokenType != "Bearer" || response.ExpiresIn != seconds(defaultTTL) {
-				t.Errorf("answer %+v, want a Bearer token for %v", response, defaultTTL)
+				t.Errorf("got %+v, want a Bearer token valid for %v", response, defaultTTL)
 			}
 			if response.Scope != test.wantScope {
-				t.Errorf("scope %q in the answer, want %q", response.Scope, test.wantScope)
+				t.Errorf("response scope = %q, want %q", response.Scope, test.wantScope)
 			}
 			if response.RefreshToken != "" {
-				t.Error("the answer has a refresh token")
+				t.Error("unexpected refresh token")
 			}
 
 			claims := h.claims(response.AccessToken)
@@ -88,16 +87,16 @@ func TestClientCredentials(t *testing.T) {
 				t.Errorf("signed with ring %s, record %+v; want ring %s, and the client and jti in the record", request.Key.Ring, request.Record, ring)
 			}
 			if issued := h.issued("client_credentials", ring) - issuedBefore; issued != 1 {
-				t.Errorf("%v tokens were counted, want 1", issued)
+				t.Errorf("counted %v tokens, want 1", issued)
 			}
 		})
 	}
 	if dump := h.redisDump(); dump != "" {
-		t.Errorf("Redis has something, want nothing:\n%s", dump)
+		t.Errorf("unexpected data in Redis:\n%s", dump)
 	}
 }
 
-func TestClientCredentialsRefuses(t *testing.T) {
+func TestClientCredentialsRejectsInvalidRequests(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	for name, test := range map[string]struct {
@@ -105,37 +104,37 @@ func TestClientCredentialsRefuses(t *testing.T) {
 		request issuer.TokenRequest
 		want    issuer.Code
 	}{
-		"a grant not allowed":      {"login", issuer.TokenRequest{}, issuer.UnauthorizedClient},
-		"a scope not allowed":      {"orders", issuer.TokenRequest{Scope: "admin"}, issuer.InvalidScope},
-		"one scope of two":         {"orders", issuer.TokenRequest{Scope: "billing:read admin"}, issuer.InvalidScope},
-		"the policy's pattern":     {"orders", issuer.TokenRequest{Scope: "orders:*"}, issuer.InvalidScope},
-		"* matches no colon":       {"orders", issuer.TokenRequest{Scope: "orders:a:b"}, issuer.InvalidScope},
-		"a malformed scope":        {"orders", issuer.TokenRequest{Scope: "billing:read\x00"}, issuer.InvalidScope},
-		"a policy without scopes":  {"mac", issuer.TokenRequest{Scope: "a"}, issuer.InvalidScope},
-		"an audience not allowed":  {"orders", issuer.TokenRequest{Audience: []string{"https://evil.example.com"}}, issuer.InvalidTarget},
-		"one audience of two":      {"orders", issuer.TokenRequest{Audience: []string{api, "x"}}, issuer.InvalidTarget},
-		"the audience in capitals": {"orders", issuer.TokenRequest{Audience: []string{strings.ToUpper(api)}}, issuer.InvalidTarget},
-		"empty audience":           {"orders", issuer.TokenRequest{Audience: []string{""}}, issuer.InvalidTarget},
+		"grant not allowed":           {"login", issuer.TokenRequest{}, issuer.UnauthorizedClient},
+		"scope not allowed":           {"orders", issuer.TokenRequest{Scope: "admin"}, issuer.InvalidScope},
+		"second scope not allowed":    {"orders", issuer.TokenRequest{Scope: "billing:read admin"}, issuer.InvalidScope},
+		"literal pattern":             {"orders", issuer.TokenRequest{Scope: "orders:*"}, issuer.InvalidScope},
+		"* does not match a colon":    {"orders", issuer.TokenRequest{Scope: "orders:a:b"}, issuer.InvalidScope},
+		"malformed scope":             {"orders", issuer.TokenRequest{Scope: "billing:read\x00"}, issuer.InvalidScope},
+		"policy without scopes":       {"mac", issuer.TokenRequest{Scope: "a"}, issuer.InvalidScope},
+		"audience not allowed":        {"orders", issuer.TokenRequest{Audience: []string{"https://evil.example.com"}}, issuer.InvalidTarget},
+		"second audience not allowed": {"orders", issuer.TokenRequest{Audience: []string{api, "x"}}, issuer.InvalidTarget},
+		"uppercase audience":          {"orders", issuer.TokenRequest{Audience: []string{strings.ToUpper(api)}}, issuer.InvalidTarget},
+		"empty audience":              {"orders", issuer.TokenRequest{Audience: []string{""}}, issuer.InvalidTarget},
 	} {
 		t.Run(name, func(t *testing.T) {
-			refusedBefore := h.refused("client_credentials", test.want)
+			rejectedBefore := h.rejected("client_credentials", test.want)
 			response, err := h.Token(t.Context(), h.caller(test.client), clients.GrantClientCredentials, test.request)
 			h.wantCode(t, err, test.want)
 			if response != nil {
-				t.Errorf("answer %+v, want none", response)
+				t.Errorf("got response %+v, want none", response)
 			}
-			if n := h.holder.SignCalls(); n != 0 {
-				t.Errorf("%d signatures, want none", n)
+			if n := h.backend.SignCalls(); n != 0 {
+				t.Errorf("got %d signatures, want none", n)
 			}
-			if refused := h.refused("client_credentials", test.want) - refusedBefore; refused != 1 {
-				t.Errorf("%v refusals were counted, want 1", refused)
+			if rejected := h.rejected("client_credentials", test.want) - rejectedBefore; rejected != 1 {
+				t.Errorf("counted %v rejections, want 1", rejected)
 			}
 		})
 	}
 }
 
-// longestTenant is the longest text that the claim tenant may have if it is the only custom claim. The
-// limit MaxClaimsSize counts the claim's name and its value in JSON, with the quotes.
+// longestTenant is the longest tenant claim that fits in MaxClaimsSize, which counts the
+// name and the quoted JSON value.
 var longestTenant = strings.Repeat("x", clients.MaxClaimsSize-len("tenant")-len(`""`))
 
 func TestIssue(t *testing.T) {
@@ -144,24 +143,22 @@ func TestIssue(t *testing.T) {
 	custom := map[string]json.RawMessage{"tenant": json.RawMessage(`"acme"`), "roles": json.RawMessage(`["a",{"b":1}]`)}
 	largest := map[string]json.RawMessage{"tenant": json.RawMessage(`"` + longestTenant + `"`)}
 
-	// The policy of the client login has a ttl and a ring. The client may ask for a shorter life, but
-	// not for a longer one or for another ring.
+	// login's policy sets a TTL and a ring, so it may only request a shorter TTL.
 	const loginScope = "profile mail"
 	for name, test := range map[string]struct {
 		request   issuer.IssueRequest
-		wantScope string        // "" = loginScope
-		wantTTL   time.Duration // 0 = loginTTL
+		wantScope string        // defaults to loginScope
+		wantTTL   time.Duration // defaults to loginTTL
 	}{
-		"defaults":                  {},
-		"custom claims":             {request: issuer.IssueRequest{Claims: custom}},
-		"the largest custom claims": {request: issuer.IssueRequest{Claims: largest}},
-		"a scope":                   {request: issuer.IssueRequest{Scope: "orders:7"}, wantScope: "orders:7"},
-		"the shortest ttl":          {request: issuer.IssueRequest{TTL: time.Second}, wantTTL: time.Second},
-		"the longest ttl":           {request: issuer.IssueRequest{TTL: loginTTL}, wantTTL: loginTTL},
-		"the policy's ring by name": {request: issuer.IssueRequest{Ring: "main"}},
-		// The dates iat and exp are rounded down to whole seconds. The clock of the harness stands at 5.6
-		// seconds, so iat is 5. The token expires 1.5 seconds later, at 7.1, so exp is 7. That makes 2 seconds.
-		"a ttl with a fraction": {request: issuer.IssueRequest{TTL: 1500 * time.Millisecond}, wantTTL: 2 * time.Second},
+		"defaults":              {},
+		"custom claims":         {request: issuer.IssueRequest{Claims: custom}},
+		"largest custom claims": {request: issuer.IssueRequest{Claims: largest}},
+		"explicit scope":        {request: issuer.IssueRequest{Scope: "orders:7"}, wantScope: "orders:7"},
+		"minimum ttl":           {request: issuer.IssueRequest{TTL: time.Second}, wantTTL: time.Second},
+		"maximum ttl":           {request: issuer.IssueRequest{TTL: loginTTL}, wantTTL: loginTTL},
+		"explicit ring":         {request: issuer.IssueRequest{Ring: "main"}},
+		// The clock is at 5.6s and the token expires at 7.1s, which truncate to 5 and 7.
+		"fractional ttl": {request: issuer.IssueRequest{TTL: 1500 * time.Millisecond}, wantTTL: 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			test.request.Subject = "user:alice"
@@ -171,19 +168,18 @@ func TestIssue(t *testing.T) {
 		})
 	}
 
-	// The policy of the client wide has neither a ttl nor a ring. So the client may choose any ring,
-	// and any life up to the ring's limit.
+	// wide's policy sets neither, so it may request any ring and any TTL up to that ring's limit.
 	for name, test := range map[string]struct {
 		request  issuer.IssueRequest
-		wantTTL  time.Duration // 0 = defaultTTL
-		wantRing string        // "" = main
+		wantTTL  time.Duration // defaults to defaultTTL
+		wantRing string        // defaults to main
 	}{
-		"the default ring":                {},
-		"the longest ttl of a ring":       {request: issuer.IssueRequest{TTL: time.Hour}, wantTTL: time.Hour},
-		"another ring":                    {request: issuer.IssueRequest{Ring: "fast"}, wantRing: "fast"},
-		"the longest ttl of another ring": {request: issuer.IssueRequest{Ring: "fast", TTL: 10 * time.Minute}, wantTTL: 10 * time.Minute, wantRing: "fast"},
-		// No subject may be the ID of a client. Case counts in IDs, so Orders is not the client orders.
-		"a client's ID in another case": {request: issuer.IssueRequest{Subject: "Orders"}},
+		"default ring":               {},
+		"default ring's maximum ttl": {request: issuer.IssueRequest{TTL: time.Hour}, wantTTL: time.Hour},
+		"another ring":               {request: issuer.IssueRequest{Ring: "fast"}, wantRing: "fast"},
+		"another ring's maximum ttl": {request: issuer.IssueRequest{Ring: "fast", TTL: 10 * time.Minute}, wantTTL: 10 * time.Minute, wantRing: "fast"},
+		// Client IDs are case-sensitive, so Orders is a valid subject.
+		"client ID in different case": {request: issuer.IssueRequest{Subject: "Orders"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			test.request.Subject = cmp.Or(test.request.Subject, "alice")
@@ -193,7 +189,7 @@ func TestIssue(t *testing.T) {
 		})
 	}
 	if dump := h.redisDump(); dump != "" {
-		t.Errorf("Redis has something, though no session was asked for:\n%s", dump)
+		t.Errorf("unexpected data in Redis:\n%s", dump)
 	}
 }
 
@@ -210,20 +206,20 @@ func (h *harness) checkIssue(t *testing.T, clientID string, request issuer.Issue
 		t.Fatal(err)
 	}
 	if response.Scope != want.scope || response.ExpiresIn != seconds(want.ttl) {
-		t.Errorf("answer %+v, want scope %q and %v", response, want.scope, want.ttl)
+		t.Errorf("got %+v, want scope %q and %v", response, want.scope, want.ttl)
 	}
 	if response.RefreshToken != "" || response.RefreshExpiresIn != 0 {
-		t.Errorf("answer %+v, want no refresh token", response)
+		t.Errorf("got %+v, want no refresh token", response)
 	}
 	claims := h.claims(response.AccessToken)
 	if claims.Subject != request.Subject || claims.ClientID != clientID || claims.Scope != want.scope || claims.SessionID != "" {
 		t.Errorf("claims %+v, want subject %s, client %s, scope %q and no session", claims, request.Subject, clientID, want.scope)
 	}
 	if ttl := claims.Expiry.Sub(claims.IssuedAt); ttl != want.ttl {
-		t.Errorf("the token lives for %v, want %v", ttl, want.ttl)
+		t.Errorf("token lifetime = %v, want %v", ttl, want.ttl)
 	}
-	isSame := func(a, b json.RawMessage) bool { return string(a) == string(b) }
-	if !maps.EqualFunc(claims.Custom, request.Claims, isSame) {
+	equal := func(a, b json.RawMessage) bool { return string(a) == string(b) }
+	if !maps.EqualFunc(claims.Custom, request.Claims, equal) {
 		t.Errorf("custom claims %s, want %s", claims.Custom, request.Claims)
 	}
 	if ring := h.lastSignature().Key.Ring; ring != want.ring {
@@ -231,63 +227,63 @@ func (h *harness) checkIssue(t *testing.T, clientID string, request issuer.Issue
 	}
 }
 
-func TestIssueRefuses(t *testing.T) {
+func TestIssueRejectsInvalidRequests(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	claim := func(name, value string) issuer.IssueRequest {
 		return issuer.IssueRequest{Claims: map[string]json.RawMessage{name: json.RawMessage(value)}}
 	}
-	type refusal struct {
+	type testCase struct {
 		client  string
-		request issuer.IssueRequest // if its Subject is "", the test asks for user:alice
+		request issuer.IssueRequest // Subject defaults to user:alice
 		want    issuer.Code
 	}
-	const noSubject = "none" // if the Subject in the table is noSubject, the test sends none
-	table := map[string]refusal{
-		"no grant issue":                   {"orders", issuer.IssueRequest{}, issuer.UnauthorizedClient},
-		"no grant refresh_token":           {"wide", issuer.IssueRequest{Subject: "alice", Refresh: true}, issuer.UnauthorizedClient},
-		"no subject":                       {"wide", issuer.IssueRequest{Subject: noSubject}, issuer.InvalidRequest},
-		"subject not allowed":              {"login", issuer.IssueRequest{Subject: "admin:alice"}, issuer.AccessDenied},
-		"* matches no colon":               {"login", issuer.IssueRequest{Subject: "user:a:b"}, issuer.AccessDenied},
-		"subject is a pattern":             {"login", issuer.IssueRequest{Subject: "user:*"}, issuer.AccessDenied},
-		"subject is a client":              {"wide", issuer.IssueRequest{Subject: "orders"}, issuer.AccessDenied},
-		"subject is the client itself":     {"wide", issuer.IssueRequest{Subject: "wide"}, issuer.AccessDenied},
-		"subject with NUL":                 {"login", issuer.IssueRequest{Subject: "user:a\x00"}, issuer.AccessDenied},
-		"subject not UTF-8":                {"login", issuer.IssueRequest{Subject: "user:\xff"}, issuer.AccessDenied},
-		"subject too long":                 {"login", issuer.IssueRequest{Subject: "user:" + strings.Repeat("a", 251)}, issuer.AccessDenied},
-		"scope not allowed":                {"login", issuer.IssueRequest{Scope: "admin"}, issuer.InvalidScope},
-		"audience not allowed":             {"login", issuer.IssueRequest{Audience: []string{"https://evil.example.com"}}, issuer.InvalidTarget},
-		"empty audience":                   {"login", issuer.IssueRequest{Audience: []string{""}}, issuer.InvalidTarget},
-		"claim not allowed":                {"login", claim("department", `"x"`), issuer.AccessDenied},
-		"policy without claims":            {"wide", issuer.IssueRequest{Subject: "alice", Claims: claim("tenant", `1`).Claims}, issuer.AccessDenied},
-		"claim without name":               {"login", claim("", `1`), issuer.InvalidRequest},
-		"claim in capitals":                {"login", claim("Tenant", `1`), issuer.AccessDenied},
-		"claim repeats a name":             {"login", claim("tenant", `{"a":1,"a":2}`), issuer.InvalidRequest},
-		"claim is not JSON":                {"login", claim("tenant", `{`), issuer.InvalidRequest},
-		"claim too deep":                   {"login", claim("tenant", strings.Repeat("[", 20)+strings.Repeat("]", 20)), issuer.InvalidRequest},
-		"half a surrogate pair in a claim": {"login", claim("tenant", `"\ud800"`), issuer.InvalidRequest},
-		"number in a claim too large":      {"login", claim("tenant", `[-1e999999]`), issuer.InvalidRequest},
-		"claims too large":                 {"login", claim("tenant", `"`+longestTenant+`x"`), issuer.InvalidRequest},
-		"claim name too large":             {"login", claim(strings.Repeat("x", clients.MaxClaimsSize), `1`), issuer.InvalidRequest},
-		"ttl over the policy":              {"login", issuer.IssueRequest{TTL: loginTTL + 1}, issuer.InvalidRequest},
-		"ttl over the ring":                {"wide", issuer.IssueRequest{Subject: "alice", TTL: time.Hour + 1}, issuer.InvalidRequest},
-		"ttl over another ring":            {"wide", issuer.IssueRequest{Subject: "alice", Ring: "fast", TTL: 11 * time.Minute}, issuer.InvalidRequest},
-		"ttl under a second":               {"login", issuer.IssueRequest{TTL: time.Second - 1}, issuer.InvalidRequest},
-		"ttl negative":                     {"login", issuer.IssueRequest{TTL: -time.Minute}, issuer.InvalidRequest},
-		"another ring":                     {"login", issuer.IssueRequest{Ring: "fast"}, issuer.AccessDenied},
-		"no ring of ours":                  {"wide", issuer.IssueRequest{Subject: "alice", Ring: "other"}, issuer.AccessDenied},
+	const noSubject = "none" // sentinel for an empty Subject
+	table := map[string]testCase{
+		"without issue grant":          {"orders", issuer.IssueRequest{}, issuer.UnauthorizedClient},
+		"without refresh_token grant":  {"wide", issuer.IssueRequest{Subject: "alice", Refresh: true}, issuer.UnauthorizedClient},
+		"no subject":                   {"wide", issuer.IssueRequest{Subject: noSubject}, issuer.InvalidRequest},
+		"subject not allowed":          {"login", issuer.IssueRequest{Subject: "admin:alice"}, issuer.AccessDenied},
+		"* does not match a colon":     {"login", issuer.IssueRequest{Subject: "user:a:b"}, issuer.AccessDenied},
+		"subject is a pattern":         {"login", issuer.IssueRequest{Subject: "user:*"}, issuer.AccessDenied},
+		"subject is a client":          {"wide", issuer.IssueRequest{Subject: "orders"}, issuer.AccessDenied},
+		"subject is the client itself": {"wide", issuer.IssueRequest{Subject: "wide"}, issuer.AccessDenied},
+		"subject with NUL":             {"login", issuer.IssueRequest{Subject: "user:a\x00"}, issuer.AccessDenied},
+		"subject not UTF-8":            {"login", issuer.IssueRequest{Subject: "user:\xff"}, issuer.AccessDenied},
+		"subject too long":             {"login", issuer.IssueRequest{Subject: "user:" + strings.Repeat("a", 251)}, issuer.AccessDenied},
+		"scope not allowed":            {"login", issuer.IssueRequest{Scope: "admin"}, issuer.InvalidScope},
+		"audience not allowed":         {"login", issuer.IssueRequest{Audience: []string{"https://evil.example.com"}}, issuer.InvalidTarget},
+		"empty audience":               {"login", issuer.IssueRequest{Audience: []string{""}}, issuer.InvalidTarget},
+		"claim not allowed":            {"login", claim("department", `"x"`), issuer.AccessDenied},
+		"policy without claims":        {"wide", issuer.IssueRequest{Subject: "alice", Claims: claim("tenant", `1`).Claims}, issuer.AccessDenied},
+		"claim without name":           {"login", claim("", `1`), issuer.InvalidRequest},
+		"capitalized claim":            {"login", claim("Tenant", `1`), issuer.AccessDenied},
+		"duplicate member in claim":    {"login", claim("tenant", `{"a":1,"a":2}`), issuer.InvalidRequest},
+		"claim is not JSON":            {"login", claim("tenant", `{`), issuer.InvalidRequest},
+		"claim too deep":               {"login", claim("tenant", strings.Repeat("[", 20)+strings.Repeat("]", 20)), issuer.InvalidRequest},
+		"lone surrogate in claim":      {"login", claim("tenant", `"\ud800"`), issuer.InvalidRequest},
+		"number in a claim too large":  {"login", claim("tenant", `[-1e999999]`), issuer.InvalidRequest},
+		"claims too large":             {"login", claim("tenant", `"`+longestTenant+`x"`), issuer.InvalidRequest},
+		"claim name too large":         {"login", claim(strings.Repeat("x", clients.MaxClaimsSize), `1`), issuer.InvalidRequest},
+		"ttl exceeds policy":           {"login", issuer.IssueRequest{TTL: loginTTL + 1}, issuer.InvalidRequest},
+		"ttl exceeds default ring":     {"wide", issuer.IssueRequest{Subject: "alice", TTL: time.Hour + 1}, issuer.InvalidRequest},
+		"ttl exceeds requested ring":   {"wide", issuer.IssueRequest{Subject: "alice", Ring: "fast", TTL: 11 * time.Minute}, issuer.InvalidRequest},
+		"ttl under a second":           {"login", issuer.IssueRequest{TTL: time.Second - 1}, issuer.InvalidRequest},
+		"ttl negative":                 {"login", issuer.IssueRequest{TTL: -time.Minute}, issuer.InvalidRequest},
+		"another ring":                 {"login", issuer.IssueRequest{Ring: "fast"}, issuer.AccessDenied},
+		"unknown ring":                 {"wide", issuer.IssueRequest{Subject: "alice", Ring: "other"}, issuer.AccessDenied},
 	}
-	// Only Signet may set registered claims. They are refused as malformed, before the policy is checked.
+	// Registered claims are rejected as malformed before the policy is consulted.
 	for _, name := range []string{
 		"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "client_id", "scope", "sid", "auth_time",
 		"act", "may_act", "cnf", "azp", "status", "Exp", "SUB", "AUTH_TIME",
 	} {
-		table["registered "+name] = refusal{"login", claim(name, `1`), issuer.InvalidRequest}
+		table["registered "+name] = testCase{"login", claim(name, `1`), issuer.InvalidRequest}
 	}
-	// No clients file can allow these names either: TestRegisteredClaims in package clients checks that. So
-	// they are refused like all claims that the policy does not allow.
+	// No policy can allow these names (see TestRegisteredClaims in package clients), so they
+	// are denied like any other unlisted claim.
 	for _, name := range []string{"typ", "alg", "kid", "active", "token_type", "Active"} {
-		table["only for introspection or headers: "+name] = refusal{"login", claim(name, `1`), issuer.AccessDenied}
+		table["introspection or header member "+name] = testCase{"login", claim(name, `1`), issuer.AccessDenied}
 	}
 	for name, test := range table {
 		t.Run(name, func(t *testing.T) {
@@ -300,20 +296,19 @@ func TestIssueRefuses(t *testing.T) {
 			response, err := h.Issue(t.Context(), h.caller(test.client), test.request)
 			h.wantCode(t, err, test.want)
 			if response != nil {
-				t.Errorf("answer %+v, want none", response)
+				t.Errorf("got response %+v, want none", response)
 			}
-			if n := h.holder.SignCalls(); n != 0 {
-				t.Errorf("%d signatures, want none", n)
+			if n := h.backend.SignCalls(); n != 0 {
+				t.Errorf("got %d signatures, want none", n)
 			}
 			if dump := h.redisDump(); dump != "" {
-				t.Errorf("stored:\n%s", dump)
+				t.Errorf("unexpected data in Redis:\n%s", dump)
 			}
 		})
 	}
 }
 
-// TestCleanLabel has the names that people give to their phones, and texts that a terminal would obey.
-func TestCleanLabel(t *testing.T) {
+func TestSanitizeLabel(t *testing.T) {
 	t.Parallel()
 	const userAgent = "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/142.0.0.0 Safari/537.36"
 	for label, want := range map[string]string{
@@ -333,7 +328,7 @@ func TestCleanLabel(t *testing.T) {
 		"\x00":                                       "",
 	} {
 		if got := issuer.SanitizeLabel(label); got != want {
-			t.Errorf("%q became %q, want %q", label, got, want)
+			t.Errorf("SanitizeLabel(%q) = %q, want %q", label, got, want)
 		}
 	}
 }
@@ -341,22 +336,22 @@ func TestCleanLabel(t *testing.T) {
 func TestIssueWithSession(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	isSigned := false
+	signed := false
 	storedAtSigning := ""
-	h.holder.OnSign(func(context.Context, *signer.Request) error {
-		isSigned = true
+	h.backend.OnSign(func(context.Context, *signer.Request) error {
+		signed = true
 		storedAtSigning = h.redisDump()
 		return nil
 	})
 	response := h.openSession("login", issuer.IssueRequest{Subject: "user:alice", Scope: "profile", Audience: []string{api, billing}, Label: "Anna's\nphone"})
-	if !isSigned {
-		t.Error("the function of OnSign was not called")
+	if !signed {
+		t.Error("OnSign hook was not called")
 	}
 	if storedAtSigning != "" {
-		t.Errorf("this was stored before the token was signed:\n%s", storedAtSigning)
+		t.Errorf("data stored before signing:\n%s", storedAtSigning)
 	}
 	if response.ExpiresIn != seconds(loginTTL) || response.RefreshExpiresIn != seconds(idle) {
-		t.Errorf("answer %+v, want an access token for %v and a refresh token for %v", response, loginTTL, idle)
+		t.Errorf("got %+v, want an access token for %v and a refresh token for %v", response, loginTTL, idle)
 	}
 	claims := h.claims(response.AccessToken)
 	if want := h.clock().Truncate(time.Second); !claims.AuthTime.Equal(want) {
@@ -368,38 +363,38 @@ func TestIssueWithSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	if session.SID != claims.SessionID {
-		t.Errorf("the session is %s, and the access token has the sid %s", session.SID, claims.SessionID)
+		t.Errorf("session SID %s does not match the token's sid %s", session.SID, claims.SessionID)
 	}
 	if session.ClientID != "login" || session.Subject != "user:alice" || session.Label != "Anna's phone" {
-		t.Errorf("session %+v, want client login, subject user:alice and the label in one line", session)
+		t.Errorf("got session %+v, want client login, subject user:alice and a single-line label", session)
 	}
 	if session.Scope != "profile" || !slices.Equal(session.Audience, []string{api, billing}) {
 		t.Errorf("session %+v, want the requested scope and audience", session)
 	}
 	if end := h.clock().Add(absolute).Truncate(time.Millisecond); !session.ExpiresAt.Equal(end) {
-		t.Errorf("the session ends at %v, want %v", session.ExpiresAt, end)
+		t.Errorf("session expires at %v, want %v", session.ExpiresAt, end)
 	}
 	if next := h.openSession("login", issuer.IssueRequest{Subject: "user:alice"}); h.claims(next.AccessToken).SessionID == claims.SessionID {
-		t.Error("two logins have the same session")
+		t.Error("two logins share a session")
 	}
 }
 
 func TestIssueWithoutVault(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		cause error // wraps errBroken, a message of Vault that contains vaultHost and vaultToken
+		cause error // wraps errBroken, which contains vaultHost and vaultToken
 		want  issuer.Code
 	}{
 		"unavailable": {fmt.Errorf("%w: %w", signer.ErrUnavailable, errBroken), issuer.Unavailable},
 		"overloaded":  {fmt.Errorf("%w: %w", signer.ErrOverloaded, errBroken), issuer.Unavailable},
-		"timeout":     {fmt.Errorf("asking: %w: %w", context.DeadlineExceeded, errBroken), issuer.Unavailable},
+		"timeout":     {fmt.Errorf("signing: %w: %w", context.DeadlineExceeded, errBroken), issuer.Unavailable},
 		"unknown":     {errBroken, issuer.ServerError},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t)
-			h.holder.FailBackend(test.cause)
-			for useCase, ask := range map[string]func() (*issuer.Response, error){
+			h.backend.FailBackend(test.cause)
+			for operation, call := range map[string]func() (*issuer.Response, error){
 				"client_credentials": func() (*issuer.Response, error) {
 					return h.Token(t.Context(), h.caller("orders"), clients.GrantClientCredentials, issuer.TokenRequest{})
 				},
@@ -407,20 +402,20 @@ func TestIssueWithoutVault(t *testing.T) {
 					return h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice", Refresh: true})
 				},
 			} {
-				response, err := ask()
+				response, err := call()
 				e := h.wantError(t, err, test.want)
 				if response != nil {
-					t.Errorf("%s: answer %+v, want none", useCase, response)
+					t.Errorf("%s: got response %+v, want none", operation, response)
 				}
 				if strings.Contains(e.Description, vaultHost) || strings.Contains(e.Description, vaultToken) {
-					t.Errorf("%s: the description repeats Vault's error message: %s", useCase, e.Description)
+					t.Errorf("%s: description leaks Vault's error: %s", operation, e.Description)
 				}
 				if !strings.Contains(e.Error(), vaultHost) {
-					t.Errorf("%s: the error for the log lacks the cause: %v", useCase, e)
+					t.Errorf("%s: logged error lacks the cause: %v", operation, e)
 				}
 			}
 			if dump := h.redisDump(); dump != "" {
-				t.Errorf("a session was stored whose refresh token nobody has:\n%s", dump)
+				t.Errorf("orphaned session in Redis:\n%s", dump)
 			}
 		})
 	}
@@ -433,7 +428,7 @@ func TestIssueWithoutRedis(t *testing.T) {
 	_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice", Refresh: true})
 	h.wantCode(t, err, issuer.Unavailable)
 	if n := h.issued("issue", "main"); n != 0 {
-		t.Errorf("%v tokens were counted that nobody got", n)
+		t.Errorf("counted %v undelivered tokens, want none", n)
 	}
 	if _, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:alice"}); err != nil {
 		t.Errorf("without a session: %v", err)
@@ -449,12 +444,12 @@ func TestIssueWithoutMACKeys(t *testing.T) {
 	h.wantCode(t, err, issuer.Unavailable)
 }
 
-// The error is Unavailable, and not ServerError, because no operator needs to look into it.
-func TestIssueForACallerWhoIsGone(t *testing.T) {
+// Cancellation is Unavailable rather than ServerError because it needs no investigation.
+func TestIssueCanceled(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	h.holder.OnSign(func(ctx context.Context, _ *signer.Request) error { return ctx.Err() })
-	_, err := h.Token(cancelledContext(t), h.caller("orders"), clients.GrantClientCredentials, issuer.TokenRequest{})
+	h.backend.OnSign(func(ctx context.Context, _ *signer.Request) error { return ctx.Err() })
+	_, err := h.Token(canceledContext(t), h.caller("orders"), clients.GrantClientCredentials, issuer.TokenRequest{})
 	h.wantCode(t, err, issuer.Unavailable)
 }
 
@@ -472,14 +467,14 @@ func TestSubjectBecomesAClient(t *testing.T) {
 	h.wantCode(t, err, issuer.AccessDenied)
 }
 
-// signsThen calls after when Vault has signed.
-type signsThen struct {
+// hookedSigner calls after, if set, when Sign returns.
+type hookedSigner struct {
 	issuer.Signer
 
 	after func()
 }
 
-func (s *signsThen) Sign(ctx context.Context, ring string, c signer.Claims, r audit.Record) (signer.Token, error) {
+func (s *hookedSigner) Sign(ctx context.Context, ring string, c signer.Claims, r audit.Record) (signer.Token, error) {
 	token, err := s.Signer.Sign(ctx, ring, c, r)
 	if s.after != nil {
 		s.after()
@@ -487,16 +482,16 @@ func (s *signsThen) Sign(ctx context.Context, ring string, c signer.Claims, r au
 	return token, err
 }
 
-// TestClientChangedMeanwhile: the operator replaces a client's secret while its request waits for Vault or Redis. The
-// request must leave nothing, and use up nothing.
-func TestClientChangedMeanwhile(t *testing.T) {
+// If a client's secret is rotated while its request waits for Vault or Redis, the request
+// must neither store a session nor consume a refresh token.
+func TestClientChangedInFlight(t *testing.T) {
 	t.Parallel()
-	vault, redis := &signsThen{}, &interrupted{}
+	vault, redis := &hookedSigner{}, &hookedSessions{}
 	h := newHarness(t, func(c *issuer.Config) {
 		vault.Signer, redis.Sessions = c.Signer, c.Sessions
 		c.Signer, c.Sessions = vault, redis
 	})
-	replaceSecret := func() { h.changePolicy("login", func(*clients.Entry) {}) } // each write of the file has new secrets
+	replaceSecret := func() { h.changePolicy("login", func(*clients.Entry) {}) } // every write generates new secrets
 	issue := func(opensSession bool) error {
 		_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:bob", Refresh: opensSession})
 		return err
@@ -513,7 +508,7 @@ func TestClientChangedMeanwhile(t *testing.T) {
 	h.wantCode(t, issue(true), issuer.Unavailable)
 	listed, _, err := h.store.List(t.Context(), refresh.ListRequest{Owner: refresh.Owner{Subject: "user:bob"}})
 	if err != nil || len(listed) != 0 {
-		t.Errorf("sessions %+v, %v", listed, err)
+		t.Errorf("got sessions %+v, %v; want none", listed, err)
 	}
 
 	vault.after = func() {
@@ -522,6 +517,6 @@ func TestClientChangedMeanwhile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h.advance(time.Minute) // beyond the grace
+	h.advance(time.Minute) // past the grace period
 	h.mustRefresh(refreshToken)
 }

@@ -8,19 +8,19 @@ import (
 	"signet/signer"
 )
 
-// JWTResponse is the answer of [Issuer.JWT].
+// A JWTResponse is the result of [Issuer.JWT].
 type JWTResponse struct {
 	JWT string `json:"jwt"`
-	// ExpiresIn is the life of the JWT, in seconds.
+	// ExpiresIn is the JWT's lifetime in seconds.
 	ExpiresIn int64 `json:"expires_in"`
 }
 
-// JWT returns a JWT by which the client authenticates at another server. The profile describes
-// it, and the client's policy must list the profile.
+// JWT returns a JWT that authenticates the client to a third-party service. The client's
+// policy must list the named profile.
 func (i *Issuer) JWT(ctx context.Context, caller *Caller, profile string) (*JWTResponse, error) {
 	response, err := i.jwt(ctx, caller, profile)
 	if err != nil {
-		return nil, i.metrics.refusal("jwt", err)
+		return nil, i.metrics.reject("jwt", err)
 	}
 	return response, nil
 }
@@ -28,7 +28,7 @@ func (i *Issuer) JWT(ctx context.Context, caller *Caller, profile string) (*JWTR
 func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResponse, error) {
 	index := slices.IndexFunc(i.cfg.Profiles, func(p signer.Profile) bool { return p.Name == name })
 	if index < 0 || !slices.Contains(caller.JWTs, name) {
-		return nil, Reject(AccessDenied, "this client may not have this JWT: the operator of Signet can add its name to the client's jwts")
+		return nil, Reject(AccessDenied, "this client may not request this JWT; a Signet operator can add its name to the client's jwts")
 	}
 	profile := i.cfg.Profiles[index]
 	id := newTokenID()
@@ -40,7 +40,7 @@ func (i *Issuer) jwt(ctx context.Context, caller *Caller, name string) (*JWTResp
 		return nil, err
 	}
 	if !i.cfg.Clients.IsUnchanged(caller.Client) { // as in sign
-		i.withheld(caller, signer.Token{Claims: signer.Claims{ID: id, Subject: caller.ID}}, ErrClientChanged)
+		i.recordUndelivered(caller, signer.Token{Claims: signer.Claims{ID: id, Subject: caller.ID}}, ErrClientChanged)
 		return nil, ErrClientChanged
 	}
 	return &JWTResponse{JWT: jwt, ExpiresIn: int64(profile.TTL / time.Second)}, nil

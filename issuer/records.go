@@ -5,9 +5,9 @@ import (
 	"signet/signer"
 )
 
-// withheld records that no client got a signed token, because of err. Vault's audit log contains the
-// signature, so without this record an auditor would count the token as one that a client got.
-func (i *Issuer) withheld(caller *Caller, token signer.Token, err error) {
+// recordUndelivered records that err kept a signed token from reaching the client.
+// Otherwise an auditor would see the signature in Vault's audit log and assume delivery.
+func (i *Issuer) recordUndelivered(caller *Caller, token signer.Token, err error) {
 	r := caller.Record
 	r.Event = audit.EventUndelivered
 	r.JTI = token.Claims.ID
@@ -17,10 +17,9 @@ func (i *Issuer) withheld(caller *Caller, token signer.Token, err error) {
 	i.cfg.Emit(r)
 }
 
-// revoked records that a token or some sessions were ended. The caller has written into r which token
-// or sessions. If err is not nil, it is unknown whether they were ended, and the record says that this
-// was not confirmed.
-func (i *Issuer) revoked(r audit.Record, err error) {
+// recordRevocation records the revocation of the token or sessions identified by r. A
+// non-nil err means that the outcome is unknown, so the record is marked unconfirmed.
+func (i *Issuer) recordRevocation(r audit.Record, err error) {
 	r.Event = audit.EventRevoked
 	if err != nil {
 		r.Reason = "not confirmed: " + string(asError(err).Code)

@@ -7,17 +7,15 @@ import (
 	"signet/refresh"
 )
 
-// wantEnded ends the test unless a use case has ended this many sessions without an error.
-func (h *harness) wantEnded(n int, err error, want int) {
+func (h *harness) wantRevokedCount(n int, err error, want int) {
 	h.t.Helper()
 	if err != nil || n != want {
-		h.t.Fatalf("%d sessions were ended, %v; want %d", n, err, want)
+		h.t.Fatalf("revoked %d sessions, %v; want %d", n, err, want)
 	}
 }
 
-// TestListAndEndSessions: user:alice has a session at each of the clients login and rival. Which
-// of the two another client can list and end depends on the right "sessions" in its policy: all,
-// own or none. The name of each case begins with this right.
+// user:alice has sessions with login and rival. Each case name starts with the caller's
+// sessions permission: all, own or none.
 func TestListAndEndSessions(t *testing.T) {
 	t.Parallel()
 	alice := refresh.Owner{Subject: "user:alice"}
@@ -25,7 +23,7 @@ func TestListAndEndSessions(t *testing.T) {
 		client   string
 		owner    refresh.Owner
 		want     int         // sessions
-		wantCode issuer.Code // "" = no error
+		wantCode issuer.Code // empty for success
 	}{
 		"all: a subject":                   {client: "admin", owner: alice, want: 2},
 		"all: a client":                    {client: "admin", owner: refresh.Owner{ClientID: "rival"}, want: 1},
@@ -51,7 +49,7 @@ func TestListAndEndSessions(t *testing.T) {
 				_, _, endErr := h.EndSessions(t.Context(), h.caller(test.client), test.owner)
 				h.wantCode(t, endErr, test.wantCode)
 				if h.redisDump() != before {
-					t.Error("a refused request changed something in Redis")
+					t.Error("rejected request modified Redis")
 				}
 				return
 			}
@@ -59,68 +57,65 @@ func TestListAndEndSessions(t *testing.T) {
 				t.Fatal(listErr)
 			}
 			if len(list) != test.want || next != "" {
-				t.Fatalf("%d sessions and cursor %q, want %d on a single page", len(list), next, test.want)
+				t.Fatalf("got %d sessions and cursor %q, want %d on a single page", len(list), next, test.want)
 			}
 			n, _, err := h.EndSessions(t.Context(), h.caller(test.client), test.owner)
-			h.wantEnded(n, err, test.want)
+			h.wantRevokedCount(n, err, test.want)
 			left, _, err := h.ListSessions(t.Context(), h.caller("admin"), refresh.ListRequest{Owner: alice})
 			if err != nil || len(left) != 2-test.want {
-				t.Errorf("%d sessions are left, %v; want %d", len(left), err, 2-test.want)
+				t.Errorf("got %d remaining sessions, %v; want %d", len(left), err, 2-test.want)
 			}
 		})
 	}
 }
 
-// TestEndSessionsOfAClient: the client orders has a token of its own, which belongs to no session.
-// When all sessions of orders are ended, this token ends too.
-func TestEndSessionsOfAClient(t *testing.T) {
+// Revoking a client's sessions also revokes its tokens that have no session.
+func TestEndSessionsRevokesClientTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	token := h.clientToken("orders", issuer.TokenRequest{})
 	if !h.isActive("gateway", token) {
-		t.Fatal("the token is inactive from the start")
+		t.Fatal("token is inactive before revocation")
 	}
 	n, _, err := h.EndSessions(t.Context(), h.caller("admin"), refresh.Owner{ClientID: "orders"})
-	h.wantEnded(n, err, 0)
+	h.wantRevokedCount(n, err, 0)
 	if h.isActive("gateway", token) {
 		t.Error("the client's token is still active")
 	}
 }
 
-// TestEndSession: user:alice has a session at the client login and one at the client rival. A
-// request ends a session only if the client may end it, if it belongs to the subject that the
-// request names, and if it has not ended yet. Otherwise the request succeeds and ends nothing. Only
-// a client without any right to end sessions gets an error.
+// EndSession is a no-op for another client's session, a mismatched subject or a session
+// already revoked. Only a client with no sessions permission gets an error.
 func TestEndSession(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	logins := h.login()
-	rivals := h.openSession("rival", issuer.IssueRequest{Subject: "user:alice"})
-	loginsSID := h.claims(logins.AccessToken).SessionID
-	rivalsSID := h.claims(rivals.AccessToken).SessionID
+	loginTokens := h.login()
+	rivalTokens := h.openSession("rival", issuer.IssueRequest{Subject: "user:alice"})
+	loginSID := h.claims(loginTokens.AccessToken).SessionID
+	rivalSID := h.claims(rivalTokens.AccessToken).SessionID
 
-	_, err := h.EndSession(t.Context(), h.caller("rival"), rivalsSID, "")
+	_, err := h.EndSession(t.Context(), h.caller("rival"), rivalSID, "")
 	h.wantCode(t, err, issuer.AccessDenied)
 	for _, request := range []struct {
 		by, sid, subject string
-		want             int // sessions that are ended
+		want             int // sessions revoked
 	}{
-		{by: "login", sid: rivalsSID, want: 0},
+		{by: "login", sid: rivalSID, want: 0},
 		{by: "login", sid: "nonsense", want: 0},
-		{by: "login", sid: loginsSID, subject: "user:bob", want: 0},
-		{by: "login", sid: loginsSID, subject: "user:alice", want: 1},
-		{by: "login", sid: loginsSID, want: 0}, // it has ended already
-		{by: "admin", sid: rivalsSID, subject: "user:bob", want: 0},
-		{by: "admin", sid: rivalsSID, want: 1},
-		{by: "admin", sid: rivalsSID, want: 0}, // it has ended already
+		{by: "login", sid: loginSID, subject: "user:bob", want: 0},
+		{by: "login", sid: loginSID, subject: "user:alice", want: 1},
+		{by: "login", sid: loginSID, want: 0}, // already revoked
+		{by: "admin", sid: rivalSID, subject: "user:bob", want: 0},
+		{by: "admin", sid: rivalSID, want: 1},
+		{by: "admin", sid: rivalSID, want: 0}, // already revoked
 	} {
 		n, err := h.EndSession(t.Context(), h.caller(request.by), request.sid, request.subject)
-		h.wantEnded(n, err, request.want)
+		h.wantRevokedCount(n, err, request.want)
 	}
-	if h.isActive("login", logins.AccessToken) {
-		t.Error("an access token is active after its session was ended")
+	if h.isActive("login", loginTokens.AccessToken) {
+		t.Error("access token is active after its session was revoked")
 	}
-	if h.isActive("rival", rivals.RefreshToken) {
-		t.Error("a refresh token is active after its session was ended")
+	if h.isActive("rival", rivalTokens.RefreshToken) {
+		t.Error("refresh token is active after its session was revoked")
 	}
 }

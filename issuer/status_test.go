@@ -17,27 +17,23 @@ import (
 	"signet/signer"
 )
 
-// The policies of the clients, such as login and gateway, are in helpers_test.go. So are the constants,
-// such as api and skew.
-
-// TestIntrospectAccessTokens: an access token is active for the client that got it, and for the
-// clients that are its audience. For every other client it is inactive.
+// An access token is active only for the client it was issued to and for its audiences.
 func TestIntrospectAccessTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	// The client login has the audiences api and billing, and gateway has billing. rival has neither.
-	logins := h.openSession("login", issuer.IssueRequest{
+	// login has the audiences api and billing, gateway has billing, and rival has neither.
+	loginToken := h.openSession("login", issuer.IssueRequest{
 		Subject: "user:alice", Scope: "profile", Audience: []string{api, billing},
 		Claims: map[string]json.RawMessage{"tenant": json.RawMessage(`"acme"`)},
 	}).AccessToken
 	ordersForBilling := h.clientToken("orders", issuer.TokenRequest{})
 	ordersForAPI := h.clientToken("orders", issuer.TokenRequest{Audience: []string{api}})
 
-	found := h.introspect("login", logins)
+	found := h.introspect("login", loginToken)
 	if found == nil || found.TokenType != "Bearer" {
 		t.Fatalf("got %+v, want an active Bearer token", found)
 	}
-	if want := h.claims(logins); !reflect.DeepEqual(found.Claims, want) {
+	if want := h.claims(loginToken); !reflect.DeepEqual(found.Claims, want) {
 		t.Errorf("claims\n got %+v\nwant %+v", found.Claims, want)
 	}
 
@@ -48,18 +44,18 @@ func TestIntrospectAccessTokens(t *testing.T) {
 		client, token string
 		wantActive    bool
 	}{
-		"login: its own token":                {"login", logins, true},
-		"gateway: its own token":              {"gateway", h.clientToken("gateway", issuer.TokenRequest{}), true},
-		"gateway: a token of login":           {"gateway", logins, true},
-		"gateway: orders' token for billing":  {"gateway", ordersForBilling, true},
-		"login: orders' token for api":        {"login", ordersForAPI, true},
-		"gateway: orders' token for api":      {"gateway", ordersForAPI, false},
-		"rival: a token of login":             {"rival", logins, false},
-		"no text":                             {"login", "", false},
-		"no JWT":                              {"login", "a.b.c", false},
-		"not even UTF-8":                      {"login", "\x00\xff", false},
-		"the last character missing":          {"login", logins[:len(logins)-1], false},
-		"with the signature of another token": {"login", withSignatureOf(logins, ordersForAPI), false},
+		"login: its own token":               {"login", loginToken, true},
+		"gateway: its own token":             {"gateway", h.clientToken("gateway", issuer.TokenRequest{}), true},
+		"gateway: login's token":             {"gateway", loginToken, true},
+		"gateway: orders' token for billing": {"gateway", ordersForBilling, true},
+		"login: orders' token for api":       {"login", ordersForAPI, true},
+		"gateway: orders' token for api":     {"gateway", ordersForAPI, false},
+		"rival: login's token":               {"rival", loginToken, false},
+		"empty":                              {"login", "", false},
+		"not a JWT":                          {"login", "a.b.c", false},
+		"invalid UTF-8":                      {"login", "\x00\xff", false},
+		"truncated":                          {"login", loginToken[:len(loginToken)-1], false},
+		"another token's signature":          {"login", withSignatureOf(loginToken, ordersForAPI), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := h.isActive(test.client, test.token); got != test.wantActive {
@@ -71,9 +67,8 @@ func TestIntrospectAccessTokens(t *testing.T) {
 	h.wantCode(t, err, issuer.AccessDenied) // its policy does not allow introspection
 }
 
-// TestIntrospectEndedAccessTokens: a token becomes inactive when it expires, when its key is
-// retired, and when its session is revoked.
-func TestIntrospectEndedAccessTokens(t *testing.T) {
+// A token becomes inactive on expiry, key retirement or session revocation.
+func TestIntrospectInactiveAccessTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	token := h.clientToken("orders", issuer.TokenRequest{})
@@ -90,9 +85,9 @@ func TestIntrospectEndedAccessTokens(t *testing.T) {
 
 	token = h.clientToken("orders", issuer.TokenRequest{})
 	wantActive("a new token", true)
-	h.holder.Rotate("main")
+	h.backend.Rotate("main")
 	wantActive("after a rotation", true)
-	h.holder.Retire("main", 1) // the version that signed the token
+	h.backend.Retire("main", 1) // the version that signed the token
 	wantActive("after its key was retired", false)
 
 	login := h.login()
@@ -107,9 +102,8 @@ func TestIntrospectEndedAccessTokens(t *testing.T) {
 	}
 }
 
-// TestIntrospectRefreshTokens: only the client that got a refresh token learns about its session.
-// Introspection changes nothing in Redis. In particular, a used refresh token may be introspected,
-// while presenting it for a refresh could end the session as a reuse.
+// Only a refresh token's owner may introspect it. Introspection is read-only, so
+// introspecting a used token does not trigger reuse detection.
 func TestIntrospectRefreshTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -126,19 +120,19 @@ func TestIntrospectRefreshTokens(t *testing.T) {
 		client, token string
 		wantActive    bool
 	}{
-		"its own":                           {"login", second.RefreshToken, true},
-		"its own, used within the grace":    {"login", first.RefreshToken, true},
-		"of another client":                 {"rival", second.RefreshToken, false},
-		"of another client, for its API":    {"gateway", second.RefreshToken, false},
-		"by a client without introspection": {"orders", second.RefreshToken, false},
-		"the last character changed":        {"login", second.RefreshToken[:refresh.TokenLength-1] + "!", false},
-		"only the prefix":                   {"login", "sgr_", false},
+		"current token":                  {"login", second.RefreshToken, true},
+		"used token within grace period": {"login", first.RefreshToken, true},
+		"another client":                 {"rival", second.RefreshToken, false},
+		"audience of the session":        {"gateway", second.RefreshToken, false},
+		"client without introspect":      {"orders", second.RefreshToken, false},
+		"last character changed":         {"login", second.RefreshToken[:refresh.TokenLength-1] + "!", false},
+		"prefix only":                    {"login", "sgr_", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := h.redisDump()
 			found := h.introspect(test.client, test.token)
 			if after := h.redisDump(); after != before {
-				t.Errorf("the introspection has changed something in Redis:\n%s", after)
+				t.Errorf("introspection modified Redis:\n%s", after)
 			}
 			if isActive := found != nil; isActive != test.wantActive {
 				t.Fatalf("got %+v, want active = %t", found, test.wantActive)
@@ -159,13 +153,12 @@ func TestIntrospectRefreshTokens(t *testing.T) {
 	h.mustRefresh(third.RefreshToken)
 	h.advance(idle)
 	if h.isActive("login", third.RefreshToken) {
-		t.Error("a token is active after its session has ended")
+		t.Error("token is active after its session expired")
 	}
 }
 
-// TestIntrospectDuringAnOutage: while Redis, the secrets of refresh tokens or the public keys
-// cannot be read, nobody knows whether a token is active. So the answer is Unavailable.
-func TestIntrospectDuringAnOutage(t *testing.T) {
+// Without Redis, the MAC keys or the public keys, a token's status is unknown.
+func TestIntrospectDuringOutage(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	login := h.login()
@@ -176,23 +169,23 @@ func TestIntrospectDuringAnOutage(t *testing.T) {
 			found, err := h.Introspect(t.Context(), h.caller("login"), token)
 			h.wantCode(t, err, issuer.Unavailable)
 			if found != nil {
-				t.Errorf("got %+v with the error", found)
+				t.Errorf("got %+v along with an error", found)
 			}
 		}
 	}
 
 	h.redis.SetError("LOADING Redis is loading the dataset in memory")
 	wantUnavailable(login.AccessToken, login.RefreshToken, withoutSession)
-	if h.isActive("login", "a.b.c") { // this is no JWT, and inactive whatever Redis has
-		t.Error("a text that is no JWT is active")
+	if h.isActive("login", "a.b.c") { // needs no Redis lookup
+		t.Error("malformed token is active")
 	}
 	h.redis.SetError("")
 
 	h.macKeys.Down(true)
-	wantUnavailable(login.AccessToken, login.RefreshToken) // the record of the session has a MAC, too
+	wantUnavailable(login.AccessToken, login.RefreshToken) // session records have a MAC too
 	h.macKeys.Down(false)
 
-	h.ready = false // the public keys have not been read
+	h.ready = false // public keys not loaded
 	wantUnavailable(withoutSession)
 	h.ready = true
 
@@ -200,18 +193,16 @@ func TestIntrospectDuringAnOutage(t *testing.T) {
 	wantUnavailable(login.AccessToken, login.RefreshToken, withoutSession)
 }
 
-// TestIntrospectHS256: only Vault can check an HS256 token. So during an outage of Vault, the
-// introspection and the revocation of such a token return Unavailable. Tokens of other algorithms
-// are checked without Vault.
+// Only HS256 tokens need Vault for verification, so only they are affected by an outage.
 func TestIntrospectHS256(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	token := h.clientToken("mac", issuer.TokenRequest{})
 	otherToken := h.clientToken("orders", issuer.TokenRequest{Audience: []string{api}})
 	if !h.isActive("login", token) {
-		t.Fatal("the token is inactive while Vault works")
+		t.Fatal("token is inactive before the outage")
 	}
-	h.holder.FailBackend(fmt.Errorf("%w: %w", signer.ErrUnavailable, errBroken))
+	h.backend.FailBackend(fmt.Errorf("%w: %w", signer.ErrUnavailable, errBroken))
 	_, err := h.Introspect(t.Context(), h.caller("login"), token)
 	h.wantCode(t, err, issuer.Unavailable)
 	h.wantCode(t, h.Revoke(t.Context(), h.caller("mac"), token), issuer.Unavailable)
@@ -220,14 +211,14 @@ func TestIntrospectHS256(t *testing.T) {
 	}
 }
 
-// TestRevokeAccessTokens: a revoked access token is inactive until no replica accepts it any
-// more. Other tokens of its client and of its session stay active.
+// A revoked access token stays denied until it has expired on every replica. Other tokens
+// of the same client or session are unaffected.
 func TestRevokeAccessTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	token := h.clientToken("orders", issuer.TokenRequest{})
 	otherToken := h.clientToken("orders", issuer.TokenRequest{})
-	for range 2 { // a client may repeat its request
+	for range 2 { // revocation is idempotent
 		if err := h.Revoke(t.Context(), h.caller("orders"), token); err != nil {
 			t.Fatal(err)
 		}
@@ -236,50 +227,48 @@ func TestRevokeAccessTokens(t *testing.T) {
 		t.Error("the revoked token is active")
 	}
 	if !h.isActive("gateway", otherToken) {
-		t.Error("another token of the client is inactive")
+		t.Error("the client's other token is inactive")
 	}
 
-	// The jti is stored until every replica refuses the token as expired. That takes three times the
-	// clock skew after the token's exp, see jws.RetentionAfterExpiry.
+	// Every replica rejects the token by exp plus three times the clock skew; see
+	// jws.RetentionAfterExpiry.
 	claims := h.claims(token)
 	want := claims.Expiry.Add(3 * skew).Sub(claims.IssuedAt)
 	if got := h.redis.TTL("signet:jti:" + claims.ID); got < want || got > want+time.Millisecond {
-		t.Errorf("the jti is stored for %v, want %v", got, want)
+		t.Errorf("denylist TTL = %v, want %v", got, want)
 	}
 	h.advance(claims.Expiry.Add(skew).Sub(h.clock()) - time.Millisecond)
 	if h.isActive("gateway", token) {
-		t.Error("the revoked token is active just before it has expired for every clock")
+		t.Error("revoked token is active just before exp plus the clock skew")
 	}
 
-	// Revoking an access token of a session does not end the session.
+	// Revoking an access token does not revoke its session.
 	login := h.login()
 	if err := h.Revoke(t.Context(), h.caller("login"), login.AccessToken); err != nil {
 		t.Fatal(err)
 	}
 	if h.isActive("login", login.AccessToken) {
-		t.Error("the revoked access token of a session is active")
+		t.Error("revoked session access token is active")
 	}
 	if !h.isActive("login", login.RefreshToken) {
-		t.Error("the session has ended with one of its access tokens")
+		t.Error("revoking an access token revoked its session")
 	}
 }
 
-// TestRevokeWhatIsNotItsOwn: a client asks to revoke a token of another client, or a text that is
-// no token. The request succeeds and changes nothing.
-func TestRevokeWhatIsNotItsOwn(t *testing.T) {
+func TestRevokeIgnoresForeignAndInvalidTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	login := h.login()
 	before := h.redisDump()
 	for name, token := range map[string]string{
-		"an access token of login":  login.AccessToken,
-		"a refresh token of login":  login.RefreshToken,
-		"no text":                   "",
-		"a word":                    "nonsense",
-		"no JWT":                    "a.b.c",
-		"the prefix":                "sgr_",
-		"an invented refresh token": "sgr_" + strings.Repeat("A", refresh.TokenLength-len("sgr_")),
-		"a changed signature":       login.AccessToken[:len(login.AccessToken)-4] + "AAAA",
+		"login's access token":  login.AccessToken,
+		"login's refresh token": login.RefreshToken,
+		"empty":                 "",
+		"arbitrary string":      "nonsense",
+		"not a JWT":             "a.b.c",
+		"prefix only":           "sgr_",
+		"forged refresh token":  "sgr_" + strings.Repeat("A", refresh.TokenLength-len("sgr_")),
+		"tampered signature":    login.AccessToken[:len(login.AccessToken)-4] + "AAAA",
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, client := range []string{"rival", "gateway", "orders"} {
@@ -290,16 +279,15 @@ func TestRevokeWhatIsNotItsOwn(t *testing.T) {
 		})
 	}
 	if after := h.redisDump(); after != before {
-		t.Errorf("something in Redis has changed:\n%s", after)
+		t.Errorf("Redis contents changed:\n%s", after)
 	}
 	if !h.isActive("login", login.AccessToken) || !h.isActive("login", login.RefreshToken) {
-		t.Error("another client has revoked a token of login")
+		t.Error("another client revoked login's token")
 	}
 }
 
-// TestRevokeDuringAnOutage: while the public keys, Redis or the secrets of refresh tokens cannot
-// be read, Revoke returns Unavailable. It must not report success for a token that stays active.
-func TestRevokeDuringAnOutage(t *testing.T) {
+// Revoke must not report success for a token that stays active.
+func TestRevokeDuringOutage(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	login := h.login()
@@ -312,7 +300,7 @@ func TestRevokeDuringAnOutage(t *testing.T) {
 		}
 	}
 
-	h.ready = false // the public keys have not been read
+	h.ready = false // public keys not loaded
 	wantUnavailable(login.AccessToken)
 	h.ready = true
 
@@ -325,18 +313,15 @@ func TestRevokeDuringAnOutage(t *testing.T) {
 	h.macKeys.Down(false)
 
 	if !h.isActive("login", login.AccessToken) || !h.isActive("login", login.RefreshToken) {
-		t.Error("a token was revoked, though the answer was Unavailable")
+		t.Error("token was revoked despite an Unavailable error")
 	}
 	h.redis.Close()
 	wantUnavailable(login.AccessToken, login.RefreshToken)
-	if n := h.refused("revoke", issuer.Unavailable); n != float64(requests) {
-		t.Errorf("%v refusals were counted, want %d", n, requests)
+	if n := h.rejected("revoke", issuer.Unavailable); n != float64(requests) {
+		t.Errorf("counted %v rejections, want %d", n, requests)
 	}
 }
 
-// TestVerify: a gateway may let a request pass if its token is active, for the gateway's API, and
-// has all of the demanded scope. Otherwise Verify returns the error for the client, and no
-// claims.
 func TestVerify(t *testing.T) {
 	t.Parallel()
 	usage := &keyUsage{}
@@ -348,27 +333,27 @@ func TestVerify(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, test := range map[string]struct {
-		token    string // "" = the access token in login
-		audience string // "" = api
+		token    string // defaults to login.AccessToken
+		audience string // defaults to api
 		scope    []string
-		want     issuer.Code // "" = the request may pass
+		want     issuer.Code // empty for success
 	}{
-		"one of its audiences":       {audience: api},
-		"the other one":              {audience: billing},
-		"the same with a slash":      {audience: api + "/"},
-		"another audience":           {audience: "https://rival.example.com", want: issuer.InvalidToken},
-		"the beginning of one":       {audience: "https://api.example", want: issuer.InvalidToken},
-		"another audience and scope": {audience: "x", scope: []string{"orders:write"}, want: issuer.InvalidToken},
+		"first audience":           {audience: api},
+		"second audience":          {audience: billing},
+		"trailing slash":           {audience: api + "/"},
+		"wrong audience":           {audience: "https://rival.example.com", want: issuer.InvalidToken},
+		"audience prefix":          {audience: "https://api.example", want: issuer.InvalidToken},
+		"wrong audience and scope": {audience: "x", scope: []string{"orders:write"}, want: issuer.InvalidToken},
 
-		"all its scope":            {scope: []string{"orders:read", "profile", "mail"}},
-		"a scope that it lacks":    {scope: []string{"profile", "orders:write"}, want: issuer.InsufficientScope},
-		"the beginning of a scope": {scope: []string{"orders"}, want: issuer.InsufficientScope},
-		"no scope, none demanded":  {token: withoutScope},
-		"no scope, one demanded":   {token: withoutScope, scope: []string{"profile"}, want: issuer.InsufficientScope},
+		"full scope":              {scope: []string{"orders:read", "profile", "mail"}},
+		"missing scope":           {scope: []string{"profile", "orders:write"}, want: issuer.InsufficientScope},
+		"scope prefix":            {scope: []string{"orders"}, want: issuer.InsufficientScope},
+		"no scope, none required": {token: withoutScope},
+		"no scope, one required":  {token: withoutScope, scope: []string{"profile"}, want: issuer.InsufficientScope},
 
-		"a refresh token": {token: login.RefreshToken, want: issuer.InvalidToken},
-		"a revoked token": {token: revoked, want: issuer.InvalidToken},
-		"no JWT":          {token: "a.b.c", want: issuer.InvalidToken},
+		"refresh token": {token: login.RefreshToken, want: issuer.InvalidToken},
+		"revoked token": {token: revoked, want: issuer.InvalidToken},
+		"not a JWT":     {token: "a.b.c", want: issuer.InvalidToken},
 	} {
 		request := issuer.VerifyRequest{
 			Token: cmp.Or(test.token, login.AccessToken), Audience: cmp.Or(test.audience, api), Scope: test.scope,
@@ -378,23 +363,22 @@ func TestVerify(t *testing.T) {
 	wantVerified(t, h, "no token", issuer.VerifyRequest{Audience: api}, issuer.InvalidToken)
 	wantVerified(t, h, "no audience", issuer.VerifyRequest{Token: login.AccessToken}, issuer.InvalidToken)
 
-	if n := h.refused("verify", issuer.InsufficientScope); n != 3 { // one for each such case in the table
-		t.Errorf("%v refusals with %s were counted, want 3", n, issuer.InsufficientScope)
+	if n := h.rejected("verify", issuer.InsufficientScope); n != 3 { // one for each such case in the table
+		t.Errorf("counted %v %s rejections, want 3", n, issuer.InsufficientScope)
 	}
 	if !slices.Contains(usage.introspected, "mac") || !slices.Contains(usage.introspected, "main") {
-		t.Errorf("questions were counted for the rings %v, want mac and main among them", usage.introspected)
+		t.Errorf("introspections counted for rings %v, want mac and main included", usage.introspected)
 	}
-	// Vault's time is shared out by client ID. Gateways have no client ID, so all of them share one
-	// that belongs to no client.
-	for _, request := range h.holder.MACRequests() {
+	// Vault's capacity is divided by client ID, so gateways share an ID that no client has.
+	for _, request := range h.backend.MACRequests() {
 		id := request.Record.ClientID
 		if _, isClient := h.registry.Lookup(id); id == "" || isClient {
-			t.Errorf("Vault was asked on the account of %q, want that of all gateways", id)
+			t.Errorf("Vault request attributed to %q, want the shared gateway ID", id)
 		}
 	}
 }
 
-// wantVerified checks that Verify returns claims, or the wanted error and no claims.
+// wantVerified checks that Verify returns either claims or the error code want.
 func wantVerified(t *testing.T, h *harness, name string, request issuer.VerifyRequest, want issuer.Code) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
@@ -407,26 +391,25 @@ func wantVerified(t *testing.T, h *harness, name string, request issuer.VerifyRe
 		}
 		h.wantCode(t, err, want)
 		if claims.Subject != "" {
-			t.Errorf("claims came with the error: %+v", claims)
+			t.Errorf("got claims along with an error: %+v", claims)
 		}
 	})
 }
 
-// TestVaultIsAskedForOwnTokensOnly: only Vault can check an HS256 token. Signet asks Vault only if
-// the token concerns the client that introspects or revokes it. The request to Vault names that
-// client.
-func TestVaultIsAskedForOwnTokensOnly(t *testing.T) {
+// An HS256 token reaches Vault only if the calling client may introspect or revoke it, and
+// the Vault request is attributed to that client.
+func TestUnrelatedTokensDoNotReachVault(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	token := h.clientToken("mac", issuer.TokenRequest{}) // for the audience api, which the client login is
+	token := h.clientToken("mac", issuer.TokenRequest{}) // for api, one of login's audiences
 	if h.isActive("gateway", token) {
-		t.Error("the token is active for a client that it does not concern")
+		t.Error("token is active for an unrelated client")
 	}
 	if err := h.Revoke(t.Context(), h.caller("login"), token); err != nil {
 		t.Errorf("revoking another client's token: %v", err)
 	}
-	if n := h.holder.VerifyMACCalls(); n != 0 {
-		t.Errorf("Vault was asked %d times, want not at all", n)
+	if n := h.backend.VerifyMACCalls(); n != 0 {
+		t.Errorf("got %d Vault requests, want none", n)
 	}
 
 	if !h.isActive("login", token) {
@@ -438,19 +421,19 @@ func TestVaultIsAskedForOwnTokensOnly(t *testing.T) {
 	if h.isActive("login", token) {
 		t.Error("the token is active after its revocation")
 	}
-	var askers []string
-	for _, request := range h.holder.MACRequests() {
-		askers = append(askers, request.Record.ClientID)
+	var clientIDs []string
+	for _, request := range h.backend.MACRequests() {
+		clientIDs = append(clientIDs, request.Record.ClientID)
 	}
-	if want := []string{"login", "mac", "login"}; !slices.Equal(askers, want) {
-		t.Errorf("Vault was asked on the account of %q, want %q", askers, want)
+	if want := []string{"login", "mac", "login"}; !slices.Equal(clientIDs, want) {
+		t.Errorf("Vault requests attributed to %q, want %q", clientIDs, want)
 	}
 }
 
-// keyUsage is an issuer.Usage that stores the ring of the key for each call.
+// keyUsage is an issuer.Usage that records the ring of each call.
 type keyUsage struct {
 	mu                   sync.Mutex
-	issued, introspected []string // names of rings, in the order of the calls
+	issued, introspected []string // ring names in call order
 }
 
 func (u *keyUsage) Issued(key signer.Key) {
@@ -472,8 +455,6 @@ func (u *keyUsage) want(t *testing.T, issued, introspected []string) {
 	}
 }
 
-// TestUsage: the use of a key is counted for each token that a client gets, by any grant, and for
-// each introspection of a token that the key has signed.
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	usage := &keyUsage{}
@@ -496,18 +477,17 @@ func TestUsage(t *testing.T) {
 	introspected := []string{"mac", "fast", "main"}
 	usage.want(t, issued, introspected)
 
-	// These introspections are not counted: of texts without a good signature, of a refresh token,
-	// and of a token that does not concern the client.
+	// Not counted: invalid tokens, refresh tokens, and tokens unrelated to the client.
 	forged := fast.AccessToken[:len(fast.AccessToken)-8] + "AAAAAAAA"
 	for _, token := range []string{"", "a.b.c", forged, refreshed.RefreshToken} {
 		h.introspect("login", token)
 	}
 	if h.isActive("gateway", fast.AccessToken) {
-		t.Fatal("a token is active for a client that it does not concern")
+		t.Fatal("token is active for an unrelated client")
 	}
 	usage.want(t, issued, introspected)
 
-	// The introspection of a revoked token is counted, because somebody still uses the token.
+	// A revoked token is counted because it is still in use.
 	if err := h.Revoke(t.Context(), h.caller("mac"), macToken); err != nil {
 		t.Fatal(err)
 	}
@@ -517,14 +497,14 @@ func TestUsage(t *testing.T) {
 	introspected = append(introspected, "mac")
 	usage.want(t, issued, introspected)
 
-	// No client gets a token for a session that has ended, nor while Vault is down.
+	// Failed requests are not counted.
 	h.advance(idle)
 	if _, err := h.refresh("login", refreshed.RefreshToken); err == nil {
-		t.Fatal("a session was refreshed after its end")
+		t.Fatal("expired session was refreshed")
 	}
-	h.holder.FailBackend(signer.ErrUnavailable)
+	h.backend.FailBackend(signer.ErrUnavailable)
 	if _, err := h.Token(t.Context(), h.caller("mac"), clients.GrantClientCredentials, issuer.TokenRequest{}); err == nil {
-		t.Fatal("a token was signed while Vault is down")
+		t.Fatal("token was signed while Vault was down")
 	}
 	usage.want(t, issued, introspected)
 }
