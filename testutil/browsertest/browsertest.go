@@ -1,9 +1,8 @@
-// Package browsertest checks pages in a headless Chromium: that nothing overlaps or
-// is cut off, on a narrow and on a wide screen, in light and dark colours and on paper,
-// and that a page runs no script and loads nothing.
+// Package browsertest renders pages in headless Chromium and checks that nothing overlaps
+// or is clipped on narrow and wide screens, in light and dark mode, and in print. Pages
+// must not run scripts or load resources.
 //
-// It is for tests only. If SIGNET_SCREENSHOTS names a directory, the screenshots are
-// kept there.
+// Set SIGNET_SCREENSHOTS to a directory to keep the screenshots.
 package browsertest
 
 import (
@@ -30,29 +29,28 @@ import (
 	"signet/testutil/realtest"
 )
 
-// Page is a page to check.
+// A Page is an HTML document to check.
 type Page struct {
 	Name  string
 	HTML  []byte
-	Plots int // how many plots it must have
+	Plots int // expected number of plots
 }
 
-// The widths of screens, and of a sheet of A4 without its margins, in CSS pixels.
+// Viewport widths in CSS pixels. paper is A4 without margins.
 const (
 	phone   = 400
 	desktop = 1400
 	paper   = 718
 )
 
-// view is a medium on which a page is checked.
 type view struct {
 	width  int64
-	colour string // light or dark for a screen, print for paper
+	scheme string // light, dark or print
 }
 
 var views = []view{{phone, "light"}, {phone, "dark"}, {desktop, "light"}, {desktop, "dark"}, {paper, "print"}}
 
-// Check checks pages on every medium, and fails the test for each fault.
+// Check renders pages in every view and reports each defect as a test error.
 func Check(t *testing.T, pages ...Page) {
 	t.Helper()
 	b := start(t, pages)
@@ -68,27 +66,27 @@ func Check(t *testing.T, pages ...Page) {
 		t.Errorf("the browser reported %q", b.messages)
 	}
 	for _, url := range b.requests {
-		if !strings.HasPrefix(url, b.url+"/") && url != "data:," { // data:, is the empty icon of a page
+		if !strings.HasPrefix(url, b.url+"/") && url != "data:," { // data:, is an empty favicon
 			t.Errorf("a page loaded %s", url)
 		}
 	}
 	if len(b.requests) < len(views)*len(pages) { // each view loads the page
-		t.Errorf("the browser reported %d requests for %d pages: it does not report all", len(b.requests), len(pages))
+		t.Errorf("browser reported only %d requests for %d pages", len(b.requests), len(pages))
 	}
 }
 
-// browser is a Chromium, and the server that has the pages.
+// A browser is a Chromium instance and the server hosting the pages.
 type browser struct {
 	*testing.T
 	ctx context.Context //nolint:containedctx // chromedp keeps the browser in it
-	url string          // of the server
+	url string          // server URL
 
-	mu       sync.Mutex // guards what follows
-	messages []string   // from the console and from dialogs, and errors: a correct page has none
-	requests []string   // the URLs that the pages loaded
+	mu       sync.Mutex // guards the fields below
+	messages []string   // console output, dialogs and errors; should stay empty
+	requests []string   // requested URLs
 }
 
-// Start starts a browser. The result is a context for chromedp, which ends with the test.
+// Start starts a browser for the duration of the test and returns its chromedp context.
 func Start(t *testing.T) context.Context {
 	t.Helper()
 	var program string
@@ -113,7 +111,7 @@ func Start(t *testing.T) context.Context {
 	return ctx
 }
 
-// start starts a browser and the server that has the pages. They end with the test.
+// start serves pages and starts a browser for the duration of the test.
 func start(t *testing.T, pages []Page) *browser {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -126,7 +124,7 @@ func start(t *testing.T, pages []Page) *browser {
 	t.Cleanup(server.Close)
 	ctx := Start(t)
 	b := &browser{T: t, ctx: ctx, url: server.URL}
-	if err := chromedp.Listen(ctx, b.note); err != nil {
+	if err := chromedp.Listen(ctx, b.recordEvent); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := chromedp.Call(ctx, network.Enable, network.EnableParams{}); err != nil {
@@ -135,8 +133,8 @@ func start(t *testing.T, pages []Page) *browser {
 	return b
 }
 
-// note stores the messages and requests that the browser reports.
-func (b *browser) note(event any) {
+// recordEvent collects the browser's messages and requests.
+func (b *browser) recordEvent(event any) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch e := event.(type) {
@@ -153,27 +151,26 @@ func (b *browser) note(event any) {
 	}
 }
 
-// box is the place of an element, in pixels of the page.
+// A box is an element's bounding box in page pixels.
 type box struct{ Left, Top, Right, Bottom float64 }
 
 // overlaps reports whether two boxes overlap by more than half a pixel.
 func (b *box) overlaps(o *box) bool {
-	const allowed = 0.5
-	return b.Left < o.Right-allowed && o.Left < b.Right-allowed && b.Top < o.Bottom-allowed && o.Top < b.Bottom-allowed
+	const tolerance = 0.5
+	return b.Left < o.Right-tolerance && o.Left < b.Right-tolerance && b.Top < o.Bottom-tolerance && o.Top < b.Bottom-tolerance
 }
 
-// sticksOutOf reports whether a part of box b is outside of box o. Parts of letters may be outside by up to
-// a pixel.
-func (b *box) sticksOutOf(o *box) bool {
-	const allowed = 1
-	return b.Left < o.Left-allowed || b.Right > o.Right+allowed || b.Top < o.Top-allowed || b.Bottom > o.Bottom+allowed
+// overflows reports whether b extends beyond o, allowing one pixel for glyph overhang.
+func (b *box) overflows(o *box) bool {
+	const tolerance = 1
+	return b.Left < o.Left-tolerance || b.Right > o.Right+tolerance || b.Top < o.Top-tolerance || b.Bottom > o.Bottom+tolerance
 }
 
 type plotBox struct {
 	ID     string
 	Box    box
 	Labels []labelBox
-	Marks  int // how many bars can be seen
+	Marks  int // number of visible bars
 }
 
 type labelBox struct {
@@ -190,13 +187,12 @@ const measure = `(() => {
   }));
 })()`
 
-// checkLayout opens a page on a medium. It checks that the page is not too wide, that it has one h1 and
-// all plots, and each plot by checkPlot.
+// checkLayout checks that p fits v's width and has one h1 and the expected plots.
 func (b *browser) checkLayout(p *Page, v view) {
 	b.Helper()
-	name := fmt.Sprintf("%s-%d-%s", p.Name, v.width, v.colour)
-	media := emulation.SetEmulatedMediaParams{Media: "screen", Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: v.colour}}}
-	if v.colour == "print" {
+	name := fmt.Sprintf("%s-%d-%s", p.Name, v.width, v.scheme)
+	media := emulation.SetEmulatedMediaParams{Media: "screen", Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: v.scheme}}}
+	if v.scheme == "print" {
 		media = emulation.SetEmulatedMediaParams{Media: "print"}
 	}
 	if _, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, media); err != nil {
@@ -208,15 +204,15 @@ func (b *browser) checkLayout(p *Page, v view) {
 	plots := run(b, chromedp.Evaluate[[]plotBox](measure))
 	width := run(b, chromedp.Evaluate[int64](`document.documentElement.scrollWidth`))
 	headings := run(b, chromedp.Evaluate[int64](`document.querySelectorAll("h1").length`))
-	b.save(name+".png", run(b, chromedp.FullScreenshot(100))) // 100 = PNG
+	b.save(name+".png", run(b, chromedp.FullScreenshot(100))) // quality 100 selects PNG
 	if width > v.width {
 		b.Errorf("%s: the page is %d pixels wide", name, width)
 	}
 	if headings != 1 {
-		b.Errorf("%s: the page has %d elements h1", name, headings)
+		b.Errorf("%s: got %d h1 elements, want 1", name, headings)
 	}
 	if len(plots) != p.Plots {
-		b.Errorf("%s: %d plots instead of %d", name, len(plots), p.Plots)
+		b.Errorf("%s: got %d plots, want %d", name, len(plots), p.Plots)
 	}
 	for i := range plots {
 		b.checkPlot(name, &plots[i], float64(v.width))
@@ -233,22 +229,22 @@ func run[T any](b *browser, a chromedp.Action[T]) T {
 	return result
 }
 
-// checkPlot checks that a plot is on the page and not empty, and that each label is in the plot and
-// on no other.
+// checkPlot checks that a plot is non-empty and within the page, and that its labels
+// neither overflow nor overlap.
 func (b *browser) checkPlot(name string, p *plotBox, pageWidth float64) {
 	b.Helper()
-	isEmpty := p.Box.Right <= p.Box.Left || p.Box.Bottom <= p.Box.Top
-	leavesPage := p.Box.Left < 0 || math.Floor(p.Box.Right) > pageWidth
-	if isEmpty || leavesPage {
-		b.Errorf("%s: plot %s stands at %+v", name, p.ID, p.Box)
+	empty := p.Box.Right <= p.Box.Left || p.Box.Bottom <= p.Box.Top
+	offPage := p.Box.Left < 0 || math.Floor(p.Box.Right) > pageWidth
+	if empty || offPage {
+		b.Errorf("%s: plot %s is empty or off the page: %+v", name, p.ID, p.Box)
 	}
 	if p.Marks == 0 || len(p.Labels) == 0 {
 		b.Errorf("%s: plot %s has %d marks and %d labels", name, p.ID, p.Marks, len(p.Labels))
 	}
 	for i := range p.Labels {
 		label := &p.Labels[i]
-		if label.Box.sticksOutOf(&p.Box) {
-			b.Errorf("%s: plot %s: %q at %+v leaves %+v", name, p.ID, label.Text, label.Box, p.Box)
+		if label.Box.overflows(&p.Box) {
+			b.Errorf("%s: plot %s: %q at %+v overflows %+v", name, p.ID, label.Text, label.Box, p.Box)
 		}
 		for j := range i {
 			if other := &p.Labels[j]; label.Box.overlaps(&other.Box) {
@@ -258,14 +254,14 @@ func (b *browser) checkPlot(name string, p *plotBox, pageWidth float64) {
 	}
 }
 
-// headings is a script that returns the lines that must not be the last ones of a sheet of paper.
+// headings is a script that returns the lines that must not end a printed page.
 const headings = `[...document.querySelectorAll("h1, h2, caption, thead tr")].map(e => [...e.childNodes].map(n => n.textContent).join(" "))`
 
-// checkPrint checks that no sheet of the printed page ends with a heading. It needs pdftotext.
+// checkPrint checks that no printed page ends with a heading. It requires pdftotext.
 func (b *browser) checkPrint(p *Page) {
 	b.Helper()
 	program := realtest.NeedProgram(b, "poppler-utils", "pdftotext")
-	// The size of A4 is in inches.
+	// A4, in inches.
 	result, err := chromedp.Call(b.ctx, page.PrintToPDF, page.PrintToPDFParams{PrintBackground: new(true), PaperWidth: 8.27, PaperHeight: 11.69})
 	if err != nil {
 		b.Fatal(err)
@@ -289,8 +285,7 @@ func (b *browser) checkPrint(p *Page) {
 	}
 }
 
-// save writes a file to the directory of the screenshots, or to a temporary one, and returns its
-// path.
+// save writes a file to SIGNET_SCREENSHOTS or a temporary directory and returns its path.
 func (b *browser) save(name string, content []byte) string {
 	b.Helper()
 	dir := os.Getenv("SIGNET_SCREENSHOTS")

@@ -1,4 +1,4 @@
-// Package clocktest has a clock that moves only when a test advances it.
+// Package clocktest provides a fake clock for tests.
 package clocktest
 
 import (
@@ -8,16 +8,16 @@ import (
 	"unsafe"
 )
 
-// Clock is a clock that tests advance. It is safe for concurrent use.
+// A Clock moves only when told to. It is safe for concurrent use.
 type Clock struct {
 	mu sync.Mutex
 	at time.Time
 }
 
-// New returns a clock that shows the given time.
+// New returns a clock set to at.
 func New(at time.Time) *Clock { return &Clock{at: at} }
 
-// Now returns the time that the clock shows.
+// Now returns the clock's current time.
 func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -31,9 +31,9 @@ func (c *Clock) Advance(d time.Duration) {
 	c.at = c.at.Add(d)
 }
 
-// StepWall sets the wall clock forward by d, or back if d is negative, while the monotonic clock goes on. This is
-// what a machine's clock shows after NTP has set it, and after the machine has slept. The clock must have
-// begun with a time that has a monotonic reading: that of time.Now outside of package synctest.
+// StepWall moves the wall clock by d without moving the monotonic clock, as happens after
+// an NTP step or a suspend. The clock's initial time must have a monotonic reading, such
+// as from time.Now outside a synctest bubble.
 func (c *Clock) StepWall(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -41,12 +41,12 @@ func (c *Clock) StepWall(d time.Duration) {
 	if !hasMonotonic {
 		panic("the clock has no monotonic reading")
 	}
-	// Add moves both readings, and package time has no function that moves only one.
+	// Add moves both readings, and package time has no way to move just one.
 	c.at = c.at.Add(d)
 	(*timeFields)(unsafe.Pointer(&c.at)).monotonic -= int64(d)
 }
 
-// timeFields has the fields of a time.Time that has a monotonic reading.
+// timeFields mirrors the layout of a time.Time with a monotonic reading.
 type timeFields struct {
 	wall      uint64
 	monotonic int64 // in nanoseconds

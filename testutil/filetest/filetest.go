@@ -1,4 +1,4 @@
-// Package filetest writes and reads files in tests. If that fails, the test fails and ends.
+// Package filetest reads and writes files in tests, failing the test on any error.
 package filetest
 
 import (
@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// New writes a file into a new directory, and returns the file's path. The directory is deleted when the
-// test ends.
+// New writes a file in a new temporary directory and returns its path.
 func New[T ~string | ~[]byte](tb testing.TB, name string, content T) string {
 	tb.Helper()
 	path := filepath.Join(tb.TempDir(), name)

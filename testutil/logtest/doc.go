@@ -1,2 +1,2 @@
-// Package logtest collects a log in memory. A test can read it while others still write.
+// Package logtest captures logs so that tests can read them while they are being written.
 package logtest

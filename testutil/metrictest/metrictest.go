@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Sum adds up the series of a counter or gauge. If label values are given, it adds only series
-// that have all of them, under whichever label names. It returns 0 if there is no such series.
+// Sum returns the total of the counter or gauge series that have all of the given label
+// values, regardless of label name. It returns 0 if none match.
 func Sum(tb testing.TB, from prometheus.Gatherer, name string, values ...string) (sum float64) {
 	tb.Helper()
 	families, err := from.Gather()
@@ -27,7 +27,7 @@ func Sum(tb testing.TB, from prometheus.Gatherer, name string, values ...string)
 			}
 			isMissing := func(value string) bool { return !has[value] }
 			if !slices.ContainsFunc(values, isMissing) {
-				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue() // one of the two is 0
+				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue() // at least one is zero
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-// Package pemtest makes certificates and public keys for tests, in PEM.
+// Package pemtest generates PEM-encoded certificates and keys for tests.
 package pemtest
 
 import (
@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-// Pair returns a self-signed certificate and its private key, for servers and clients. The
-// certificate is valid for 127.0.0.1 and for the given names, some of which may be IP addresses. There
-// must be at least one name.
+// Pair returns a self-signed client and server certificate and its private key. The
+// certificate covers 127.0.0.1 and names, which must list at least one host name or IP
+// address.
 func Pair(tb testing.TB, names ...string) (cert, key string) {
 	tb.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -33,7 +33,7 @@ func Pair(tb testing.TB, names ...string) (cert, key string) {
 		KeyUsage:     x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 
-		// It is its own authority.
+		// The certificate is its own CA.
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 	}
@@ -57,7 +57,7 @@ func encode(blockType string, der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: blockType, Bytes: der}))
 }
 
-// Public returns a public key as a PEM block "PUBLIC KEY".
+// Public encodes key as a "PUBLIC KEY" PEM block.
 func Public(tb testing.TB, key any) string {
 	tb.Helper()
 	der, err := x509.MarshalPKIXPublicKey(key)

@@ -1,5 +1,5 @@
-// Package polltest waits in tests until a condition holds. That is faster and safer than a sleep
-// of fixed length.
+// Package polltest lets tests poll for a condition, which is faster and more reliable than
+// sleeping.
 package polltest
 
 import (
@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Until waits until holds returns true. If that takes longer than within, Until prints the given logs and
-// ends the test with the message "not within 5s: CONDITION".
-func Until(tb testing.TB, within time.Duration, condition string, holds func() bool, logs ...fmt.Stringer) {
+// Until polls until done returns true. On timeout, it prints logs and fails the test with
+// a message that includes condition.
+func Until(tb testing.TB, timeout time.Duration, condition string, done func() bool, logs ...fmt.Stringer) {
 	tb.Helper()
-	deadline := time.Now().Add(within)
+	deadline := time.Now().Add(timeout)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for !holds() {
+	for !done() {
 		if time.Now().After(deadline) {
 			for _, log := range logs {
 				tb.Log(log)
 			}
-			tb.Fatalf("not within %s: %s", within, condition)
+			tb.Fatalf("condition not met within %s: %s", timeout, condition)
 		}
 		<-tick.C
 	}

@@ -11,8 +11,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// fakeTest is a test that records whether it was skipped or failed. Skipf and Fatalf end the goroutine
-// that calls them, as those of a real test do.
+// fakeTest records whether it was skipped or failed. As with testing.T, Skipf and Fatalf
+// exit the calling goroutine.
 type fakeTest struct {
 	testing.TB
 
@@ -31,25 +31,23 @@ func (t *fakeTest) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// TestNeed: a test needs openssl. Whether it runs, is skipped or fails depends on -short, on
-// SIGNET_TEST_STRICT, and on whether openssl was found.
 func TestNeed(t *testing.T) {
 	short := flag.Lookup("test.short").Value
 	before := short.String()
 	t.Cleanup(func() { _ = short.Set(before) })
 	for _, c := range []struct {
-		short, strict string // the flag and the variable
+		short, strict string // values of -short and SIGNET_TEST_STRICT
 		found         bool
-		want          string // the beginning of the outcome
+		want          string // prefix of the outcome
 	}{
 		{short: "false", strict: "", found: true, want: "runs"},
 		{short: "false", strict: "1", found: true, want: "runs"},
 		{short: "false", strict: "", found: false, want: "skipped: needs openssl"},
-		{short: "false", strict: "1", found: false, want: "failed: SIGNET_TEST_STRICT=1 demands openssl"},
-		{short: "true", strict: "", found: true, want: "skipped: needs openssl: run it without -short"},
-		{short: "true", strict: "", found: false, want: "skipped: needs openssl: run it without -short"},
-		{short: "true", strict: "1", found: true, want: "failed: SIGNET_TEST_STRICT=1 leaves nothing out"},
-		{short: "true", strict: "1", found: false, want: "failed: SIGNET_TEST_STRICT=1 leaves nothing out"},
+		{short: "false", strict: "1", found: false, want: "failed: SIGNET_TEST_STRICT=1 requires openssl"},
+		{short: "true", strict: "", found: true, want: "skipped: needs openssl; run without -short"},
+		{short: "true", strict: "", found: false, want: "skipped: needs openssl; run without -short"},
+		{short: "true", strict: "1", found: true, want: "failed: SIGNET_TEST_STRICT=1 forbids skipping"},
+		{short: "true", strict: "1", found: false, want: "failed: SIGNET_TEST_STRICT=1 forbids skipping"},
 	} {
 		t.Setenv("SIGNET_TEST_STRICT", c.strict)
 		if err := short.Set(c.short); err != nil {
@@ -57,28 +55,27 @@ func TestNeed(t *testing.T) {
 		}
 		got := outcome(t, func(fake testing.TB) { realtest.Need(fake, c.found, "openssl") })
 		if !strings.HasPrefix(got, c.want) {
-			t.Errorf("-short=%s, strict %q, found %t: %s, want %s", c.short, c.strict, c.found, got, c.want)
+			t.Errorf("-short=%s, strict %q, found %t: got %s, want %s", c.short, c.strict, c.found, got, c.want)
 		}
 	}
 }
 
-// outcome runs a test that asks for a program, and returns whether it was skipped, failed or "runs". The test
-// has a goroutine of its own, because Skipf and Fatalf end the goroutine.
-func outcome(t *testing.T, ask func(fake testing.TB)) string {
+// outcome reports how test ended. It runs test in a new goroutine because Skipf and Fatalf
+// call Goexit.
+func outcome(t *testing.T, test func(fake testing.TB)) string {
 	t.Helper()
 	fake := &fakeTest{TB: t}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		ask(fake)
+		test(fake)
 		fake.outcome = "runs"
 	}()
 	<-done
 	return fake.outcome
 }
 
-// TestNeedProgram asks for programs, and for libraries that a program must load. What this machine lacks must
-// skip the test, and the reason must name the package.
+// A missing program or library skips the test with a message naming the package.
 func TestNeedProgram(t *testing.T) {
 	t.Setenv("SIGNET_TEST_STRICT", "")
 	realtest.Use(t, "sh")
@@ -96,10 +93,10 @@ func TestNeedProgram(t *testing.T) {
 			path = realtest.NeedProgram(fake, "PACKAGE", c.program[0], c.program[1:]...)
 		})
 		if got != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 		if got == "runs" && filepath.Base(path) != "sh" {
-			t.Errorf("%s: the path is %q", name, path)
+			t.Errorf("%s: path = %q, want sh", name, path)
 		}
 	}
 }

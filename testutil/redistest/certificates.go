@@ -7,11 +7,11 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// PEMFiles contains the paths of three PEM files: a certificate authority, a certificate and its key.
+// PEMFiles holds the paths of a CA certificate, a certificate and its key.
 type PEMFiles struct{ CA, Cert, Key string }
 
-// Certificates writes the files of a certificate for redis.test and 127.0.0.1, which servers and
-// clients can use. The certificate is self-signed, so CA and Cert are the same file.
+// Certificates writes a client and server certificate for redis.test and 127.0.0.1. It is
+// self-signed, so CA and Cert are the same file.
 func Certificates(t testing.TB) PEMFiles {
 	t.Helper()
 	cert, key := pemtest.Pair(t, "redis.test")

@@ -12,24 +12,24 @@ import (
 	"signet/testutil/polltest"
 )
 
-const slots = 16384 // the number of hash slots in every Redis Cluster
+const slots = 16384 // hash slots in a Redis Cluster
 
 // ClusterConfig describes a cluster to start.
 type ClusterConfig struct {
-	Masters  int // the number of masters
-	Replicas int // the number of replicas of each master
-	// Config is the text of each node's configuration file, see StartConfigured; "" = plain TCP.
+	Masters  int
+	Replicas int // per master
+	// Config is each node's configuration, as for StartConfigured. It defaults to plain TCP.
 	Config string
-	// Admin returns a client with all rights on the node at an address; nil = plain TCP without a user.
+	// Admin returns a fully privileged client for addr. It defaults to unauthenticated TCP.
 	Admin func(addr string) *redis.Client
 }
 
-// Node is a node of a cluster.
+// A Node is a member of a cluster.
 type Node struct {
 	*Process
 
-	ID    string        // the id of the node in the cluster
-	Admin *redis.Client // a client with all rights on this node
+	ID    string        // cluster node ID
+	Admin *redis.Client // fully privileged client
 }
 
 // Cluster is a Redis Cluster.
@@ -42,8 +42,8 @@ type Cluster struct {
 // Nodes returns all masters and replicas.
 func (c *Cluster) Nodes() []*Node { return slices.Concat(c.Masters, slices.Concat(c.Replicas...)) }
 
-// StartCluster starts a cluster, and returns when all nodes agree on its state. The slots are divided
-// equally among the masters, in ascending order: the first master gets the lowest slots.
+// StartCluster starts a cluster and waits for its nodes to converge. Slots are divided
+// evenly among the masters in ascending order.
 func StartCluster(t testing.TB, c ClusterConfig) *Cluster {
 	t.Helper()
 	if c.Admin == nil {
@@ -58,14 +58,14 @@ func StartCluster(t testing.TB, c ClusterConfig) *Cluster {
 	for i, master := range cluster.Masters {
 		firstSlot, lastSlot := i*slots/c.Masters, (i+1)*slots/c.Masters-1
 		must(t, master.Admin.ClusterAddSlotsRange(t.Context(), firstSlot, lastSlot).Err())
-		firstReplica := c.Masters + i*c.Replicas // all contains the masters first
+		firstReplica := c.Masters + i*c.Replicas // masters come first
 		replicas := all[firstReplica : firstReplica+c.Replicas]
 		for _, replica := range replicas {
 			must(t, replica.Admin.ClusterReplicate(t.Context(), master.ID).Err())
 		}
 		cluster.Replicas = append(cluster.Replicas, replicas)
 	}
-	polltest.Until(t, time.Minute, "the nodes agree", func() bool {
+	polltest.Until(t, time.Minute, "the cluster has converged", func() bool {
 		for _, n := range all {
 			if !n.isReady(t, c.Masters) {
 				return false
@@ -76,7 +76,7 @@ func StartCluster(t testing.TB, c ClusterConfig) *Cluster {
 	return cluster
 }
 
-// startNode starts a server in cluster mode that belongs to no cluster yet.
+// startNode starts a cluster-enabled server that has not joined a cluster.
 func startNode(t testing.TB, c ClusterConfig) *Node {
 	t.Helper()
 	if c.Config == "" {
@@ -85,8 +85,7 @@ func startNode(t testing.TB, c ClusterConfig) *Node {
 	p := StartConfigured(t, c.Config,
 		"--cluster-enabled", "yes", "--cluster-port", FreePort(t), "--cluster-announce-ip", "127.0.0.1",
 		"--repl-diskless-sync-delay", "0", "--cluster-allow-replica-migration", "no",
-		// After this time, in ms, a replica takes the place of a master that does not answer. It is so
-		// long that this never happens because the machine is busy, or because a test halts a master.
+		// Long enough (in ms) that neither a busy machine nor a suspended master causes a failover.
 		"--cluster-node-timeout", "60000")
 	admin := c.Admin(p.Addr)
 	t.Cleanup(func() { _ = admin.Close() })
@@ -95,16 +94,16 @@ func startNode(t testing.TB, c ClusterConfig) *Node {
 	return &Node{Process: p, Admin: admin, ID: id}
 }
 
-// join connects the nodes to one cluster.
+// join forms a cluster from the nodes.
 func join(t testing.TB, all []*Node) {
 	t.Helper()
 	for i, n := range all {
-		// Each node needs an epoch of its own: if two nodes claim the same slot, the higher epoch wins.
+		// Epochs must be distinct, because the higher one wins when two nodes claim a slot.
 		must(t, n.Admin.Do(t.Context(), "CLUSTER", "SET-CONFIG-EPOCH", i+1).Err())
 		bus := n.Admin.ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]
 		must(t, all[0].Admin.Do(t.Context(), "CLUSTER", "MEET", "127.0.0.1", n.Port, bus).Err())
 	}
-	polltest.Until(t, time.Minute, "every node knows every node", func() bool {
+	polltest.Until(t, time.Minute, "all nodes are connected", func() bool {
 		for _, n := range all {
 			known := n.Admin.ClusterNodes(t.Context()).Val()
 			if strings.Count(known, " connected") != len(all) || strings.Contains(known, "handshake") {
@@ -115,8 +114,8 @@ func join(t testing.TB, all []*Node) {
 	})
 }
 
-// isReady reports whether the node knows of this number of masters, which together serve all slots. A
-// replica must also be connected to its master.
+// isReady reports whether n sees all slots served by the given number of masters and, if n
+// is a replica, is connected to its master.
 func (n *Node) isReady(t testing.TB, masters int) bool {
 	t.Helper()
 	state := n.Admin.ClusterInfo(t.Context()).Val()
@@ -127,8 +126,8 @@ func (n *Node) isReady(t testing.TB, masters int) bool {
 	return strings.Contains(replication, "role:master") || strings.Contains(replication, "master_link_status:up")
 }
 
-// Isolate configures the cluster so that a test can halt one node without an effect on the others: the
-// other masters still serve their slots, and no replica takes the place of the halted master.
+// Isolate lets a test suspend one node without affecting the rest: the other masters keep
+// serving their slots and no failover occurs.
 func (c *Cluster) Isolate(t testing.TB) {
 	t.Helper()
 	for _, n := range c.Nodes() {
@@ -138,8 +137,7 @@ func (c *Cluster) Isolate(t testing.TB) {
 	}
 }
 
-// Owner returns the slot of a key, and the index in Masters of the node to which StartCluster has
-// assigned the slot.
+// Owner returns key's slot and the index of the master that StartCluster assigned it to.
 func (c *Cluster) Owner(t testing.TB, key string) (master int, slot int64) {
 	t.Helper()
 	slot, err := c.Masters[0].Admin.ClusterKeySlot(t.Context(), key).Result()
@@ -151,9 +149,8 @@ func (c *Cluster) Owner(t testing.TB, key string) (master int, slot int64) {
 	return master, slot
 }
 
-// BeginMigration begins to move a slot from one node to another, and moves the keys in the slot. Until Arrive is
-// called, clients still send their commands to the old node. It answers with an ASK redirection if it
-// does not have the key.
+// BeginMigration starts migrating a slot and moves its keys. Until FinishMigration, clients
+// still contact the old node, which returns an ASK redirection for keys it lacks.
 func (c *Cluster) BeginMigration(t testing.TB, slot int64, from, to *Node) {
 	t.Helper()
 	to.setSlot(t, slot, "IMPORTING", from.ID)
@@ -168,7 +165,7 @@ func (c *Cluster) BeginMigration(t testing.TB, slot int64, from, to *Node) {
 	}
 }
 
-// FinishMigration finishes the move that Leave began. The slot then belongs to the new node.
+// FinishMigration assigns a migrating slot to its new node.
 func (c *Cluster) FinishMigration(t testing.TB, slot int64, to *Node) {
 	t.Helper()
 	to.setSlot(t, slot, "NODE", to.ID)
@@ -182,7 +179,6 @@ func (n *Node) setSlot(t testing.TB, slot int64, args ...any) {
 	must(t, n.Admin.Do(t.Context(), append([]any{"CLUSTER", "SETSLOT", slot}, args...)...).Err())
 }
 
-// must fails the test on an error.
 func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {

@@ -16,16 +16,16 @@ import (
 	"signet/testutil/realtest"
 )
 
-// Process is a running redis-server, which ends with the test.
+// A Process is a redis-server that runs until the test ends.
 type Process struct {
 	Addr string // 127.0.0.1:PORT
 	Port string
-	Dir  string // the directory with its data and configuration file; "" if StartProcess started it
+	Dir  string // data and configuration directory; empty after StartProcess
 
 	cmd *exec.Cmd
 }
 
-// StartProcess starts a server as Start does, and returns it as a Process, which the test can halt.
+// StartProcess is like Start but returns a Process that the test can control.
 func StartProcess(t testing.TB, args ...string) *Process {
 	t.Helper()
 	path := redisServer(t)
@@ -40,9 +40,9 @@ func StartProcess(t testing.TB, args ...string) *Process {
 	return launch(t, port, path, allArgs...)
 }
 
-// StartConfigured starts a server with a configuration file. With the argument --sentinel it starts a
-// Redis Sentinel. config is the text of the file, in which PORT is replaced by the port of the server,
-// and DIR by a directory that is deleted after the test.
+// StartConfigured starts a server, or a Sentinel if args has --sentinel, with config as its
+// configuration file. PORT and DIR in config are replaced with the server's port and a
+// temporary directory.
 func StartConfigured(t testing.TB, config string, args ...string) *Process {
 	t.Helper()
 	path := redisServer(t)
@@ -58,8 +58,7 @@ func StartConfigured(t testing.TB, config string, args ...string) *Process {
 	return p
 }
 
-// Stop ends the server with SIGTERM, so that it saves its data first. It returns when the server
-// has ended.
+// Stop sends SIGTERM, so that the server saves its data, and waits for it to exit.
 func (p *Process) Stop(t testing.TB) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -68,9 +67,8 @@ func (p *Process) Stop(t testing.TB) {
 	_ = p.cmd.Wait() // a Sentinel exits with an error after SIGTERM
 }
 
-// Restart starts the server again after Stop. The server must be one of StartConfigured. It reads
-// the same configuration file, including any changes that it has written there itself, as a Sentinel
-// does.
+// Restart restarts a stopped server created by StartConfigured. It reuses the configuration
+// file, including any changes that the server wrote to it, as Sentinels do.
 func (p *Process) Restart(t testing.TB, args ...string) {
 	t.Helper()
 	file := filepath.Join(p.Dir, configFile)
@@ -80,14 +78,14 @@ func (p *Process) Restart(t testing.TB, args ...string) {
 
 const configFile = "redis.conf"
 
-// redisServer returns the path of the program redis-server. If it is not installed, the test is skipped,
-// or fails if SIGNET_TEST_STRICT is set.
+// redisServer returns the path of redis-server, skipping or failing the test if it is
+// missing.
 func redisServer(t testing.TB) string {
 	t.Helper()
 	return realtest.NeedProgram(t, "redis-server", "redis-server")
 }
 
-// launch starts redis-server, and returns when its log says that it is ready.
+// launch starts redis-server and waits for it to log that it is ready.
 func launch(t testing.TB, port, path string, args ...string) *Process {
 	t.Helper()
 	p := &Process{Addr: "127.0.0.1:" + port, Port: port, cmd: exec.CommandContext(t.Context(), path, args...)}
@@ -95,7 +93,7 @@ func launch(t testing.TB, port, path string, args ...string) *Process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.cmd.Stderr = p.cmd.Stdout // errors in the configuration are written there
+	p.cmd.Stderr = p.cmd.Stdout // configuration errors go to stderr
 	if err := p.cmd.Start(); err != nil {
 		t.Fatalf("starting redis-server: %v", err)
 	}
@@ -108,20 +106,20 @@ func launch(t testing.TB, port, path string, args ...string) *Process {
 	for lines.Scan() {
 		line := lines.Text()
 		log.WriteString(line + "\n")
-		isReady := strings.Contains(line, "Ready to accept connections")
-		isSentinelReady := strings.Contains(line, "Sentinel ID is")
-		if isReady || isSentinelReady {
-			// Read the rest of the log, too: otherwise the server blocks when the pipe is full.
+		ready := strings.Contains(line, "Ready to accept connections")
+		sentinelReady := strings.Contains(line, "Sentinel ID is")
+		if ready || sentinelReady {
+			// Drain the log so that the server does not block on a full pipe.
 			go func() { _, _ = io.Copy(io.Discard, out) }()
 			return p
 		}
 	}
-	t.Fatalf("redis-server ended before it was ready:\n%s", log.String())
+	t.Fatalf("redis-server exited before it was ready:\n%s", log.String())
 	return nil
 }
 
-// Suspend suspends the server with SIGSTOP. As on a machine that hangs, its connections stay open, and it
-// answers nothing. Halt returns when the process has stopped. Resume continues it.
+// Suspend sends SIGSTOP and waits for the process to stop. Like a hung machine, the server
+// keeps its connections open but does not respond.
 func (p *Process) Suspend(t testing.TB) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -132,18 +130,18 @@ func (p *Process) Suspend(t testing.TB) {
 	defer tick.Stop()
 	for {
 		text, err := os.ReadFile(stat)
-		if err != nil { // a system without /proc cannot tell: trust the signal
+		if err != nil { // without /proc, assume that the signal worked
 			return
 		}
-		isStopped := strings.Contains(string(text), ") T ") // the state after the name, see proc(5)
-		if isStopped {
+		stopped := strings.Contains(string(text), ") T ") // the state follows the name; see proc(5)
+		if stopped {
 			return
 		}
 		<-tick.C
 	}
 }
 
-// Resume continues the server after Halt.
+// Resume continues a suspended server.
 func (p *Process) Resume(t testing.TB) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {

@@ -1,9 +1,8 @@
-// Package redistest starts real Redis servers for tests, with the program redis-server. If this
-// program is not installed, the test is skipped, or fails if SIGNET_TEST_STRICT is set. With -short
-// the test is always skipped.
+// Package redistest starts real Redis servers for tests. Tests are skipped under -short or
+// if redis-server is not installed, unless SIGNET_TEST_STRICT is set.
 //
-// For integration tests see package integration: it has servers that many tests share, servers in
-// containers, and a substitute for machines without redis-server.
+// Package integration provides shared servers, containers, and a fallback for machines
+// without redis-server.
 package redistest
 
 import (
@@ -21,9 +20,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// Server returns the address of a server that other tests may use at the same time: the one in
-// SIGNET_TEST_REDIS_ADDR. If this variable is empty, Server starts a new server like Start. A test that
-// needs a server for itself must call Start.
+// Server returns SIGNET_TEST_REDIS_ADDR, a server that other tests may share, or calls
+// Start if it is unset. Tests that need a dedicated server must call Start.
 func Server(t testing.TB) string {
 	t.Helper()
 	if addr := os.Getenv("SIGNET_TEST_REDIS_ADDR"); addr != "" {
@@ -33,23 +31,22 @@ func Server(t testing.TB) string {
 	return Start(t)
 }
 
-// Start starts a server for this test alone, and returns its address. The server ends with the test,
-// and writes no data to disk.
+// Start starts a dedicated server without persistence for the duration of the test and
+// returns its address.
 //
-// args are arguments of redis-server, in which PORT is replaced by the port of the server, for example
-// in "--tls-port", "PORT". If no argument is PORT, the server uses the port for plain TCP.
+// args are passed to redis-server with PORT replaced by the server's port, as in
+// "--tls-port", "PORT". If no argument is PORT, the port serves plain TCP.
 func Start(t testing.TB, args ...string) string {
 	t.Helper()
 	return StartProcess(t, args...).Addr
 }
 
-// usedPorts contains the ports that FreePort has returned, so that it returns none of them again.
+// usedPorts keeps FreePort from returning a port twice.
 var usedPorts sync.Map
 
-// FreePort returns a TCP port of this machine on which nothing listens.
-//
-// The port is below 32,768, because Linux uses the ports from there on for outgoing connections. Tests
-// open thousands of those, and one of them might take the port before the server listens on it.
+// FreePort returns an unused local TCP port. It stays below Linux's ephemeral range (32768
+// and up), where one of the tests' thousands of outgoing connections could take the port
+// before the server binds it.
 func FreePort(t testing.TB) string {
 	t.Helper()
 	const (
@@ -60,7 +57,7 @@ func FreePort(t testing.TB) string {
 	var lastErr error
 	for range attempts {
 		port := strconv.Itoa(lowest + rand.IntN(highest-lowest+1))
-		listener, err := net.Listen("tcp", "127.0.0.1:"+port) //nolint:noctx // closed at once
+		listener, err := net.Listen("tcp", "127.0.0.1:"+port) //nolint:noctx // closed immediately
 		if err != nil {
 			lastErr = err
 			continue
@@ -74,7 +71,7 @@ func FreePort(t testing.TB) string {
 	return ""
 }
 
-// Open returns a client with the options that Signet uses. The client is closed when the test ends.
+// Open returns a client configured like Signet's and closes it when the test ends.
 func Open(t testing.TB, c redisstate.Config) redis.UniversalClient {
 	t.Helper()
 	client, err := redisstate.Open(c)
@@ -85,17 +82,17 @@ func Open(t testing.TB, c redisstate.Config) redis.UniversalClient {
 	return client
 }
 
-// Now returns the time by the server's clock.
+// Now returns the server's current time.
 func Now(t testing.TB, client redis.UniversalClient) time.Time {
 	t.Helper()
 	now, err := client.Time(t.Context()).Result()
 	if err != nil {
-		t.Fatalf("asking redis for the time: %v", err)
+		t.Fatalf("reading Redis time: %v", err)
 	}
 	return now
 }
 
-// Wait waits until the duration d has passed by the server's clock.
+// Wait blocks until d has elapsed on the server's clock.
 func Wait(t testing.TB, client redis.UniversalClient, d time.Duration) {
 	t.Helper()
 	until := Now(t, client).Add(d)

@@ -9,8 +9,6 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestServer: the server answers, and Wait does not return before the duration has passed by the
-// server's clock.
 func TestServer(t *testing.T) {
 	t.Parallel()
 	addr := redistest.Server(t)
