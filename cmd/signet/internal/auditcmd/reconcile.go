@@ -60,7 +60,8 @@ func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any has no records")
 }
 
-// expandSeen expands the patterns in --seen. It checks the files now because they are read last.
+// expandSeen expands the patterns in --seen. It checks the files now because they are read
+// last.
 func (o *comparisonOptions) expandSeen() (err error) {
 	o.seen, err = expandGlobs("seen", o.seen)
 	if err != nil {
@@ -180,7 +181,8 @@ func runReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (e
 	return verdictError(result.Summary.Verdict)
 }
 
-// reconcileConfig expects the policies, roles and keys that `signet vault init` creates for cfg.
+// reconcileConfig expects the policies, roles and keys that `signet vault init` creates for
+// cfg.
 func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Config) (*reconcile.Config, error) {
 	empty := cmd.Flags().Changed("replicas") && len(o.replicas) == 0
 	if empty || slices.Contains(o.replicas, "") {
@@ -246,8 +248,8 @@ func readAccepted(path string) (accepted map[string]reconcile.Acceptance, file *
 	return reconcile.ParseAccepted(string(text)), &logmerge.File{File: path, SHA256: hex.EncodeToString(hash[:])}, nil
 }
 
-// configFile returns the configuration's path and hash, so that readers can compare it with their own.
-// It returns nil if there is no file.
+// configFile returns the configuration's path and hash, so that readers can compare it with
+// their own. It returns nil if there is no file.
 func configFile(cfg *config.Config) *logmerge.File {
 	if cfg.Path() == "" {
 		return nil
@@ -255,7 +257,8 @@ func configFile(cfg *config.Config) *logmerge.File {
 	return &logmerge.File{File: cfg.Path(), SHA256: cfg.SHA256()}
 }
 
-// reconcileProgress returns a callback that prints each stage's progress and rate. Stages may overlap.
+// reconcileProgress returns a callback that prints each stage's progress and rate. Stages
+// may overlap.
 func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	progress := cli.Progress{Out: out}
 	type start struct {
@@ -290,8 +293,8 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	}
 }
 
-// runComparison reconciles the logs with a more eager garbage collector. Most memory stays live until
-// the end, and with Go's default setting, garbage could double it.
+// runComparison reconciles the logs with a more eager garbage collector. Most memory stays
+// live until the end, and with Go's default setting, garbage could double it.
 func runComparison(cmd *cobra.Command, c *reconcile.Config) (*reconcile.Result, error) {
 	before := debug.SetGCPercent(50) // the default is 100
 	defer debug.SetGCPercent(before)

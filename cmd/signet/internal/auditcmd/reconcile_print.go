@@ -9,8 +9,8 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// writeComparison prints up to limit timeline rows and the summary. If all is set, it also lists every
-// finding with its request IDs.
+// writeComparison prints up to limit timeline rows and the summary. If all is set, it also
+// lists every finding with its request IDs.
 func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
 	if len(r.Findings) > 0 {
 		rows := reconcile.Timeline(r.Findings)
@@ -132,7 +132,8 @@ func numberOrEmpty(n int) string {
 	return fmt.Sprint(n)
 }
 
-// writeSummary reports signatures over [reconcile.Key.FixedInputs] as "for checks and derivation labels".
+// writeSummary reports signatures over [reconcile.Key.FixedInputs] as "for checks and
+// derivation labels".
 func writeSummary(t cli.Table, r *reconcile.Result) {
 	s := &r.Summary
 	t.Row(&s.Coverage)

@@ -27,8 +27,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// auditFixture is a working directory with a configuration, one replica's issuance records and Vault's
-// audit log. The logs start with five tokens, signed ten seconds apart.
+// auditFixture is a working directory with a configuration, one replica's issuance records
+// and Vault's audit log. The logs start with five tokens, signed ten seconds apart.
 type auditFixture struct {
 	t       *testing.T
 	dir     string
@@ -136,7 +136,8 @@ func (f *auditFixture) writeLogs() {
 	f.writeFile("audit.log", f.vaultLog.String())
 }
 
-// reconcile runs `signet audit reconcile`, and checks its exit code and that it leaves no temporary files.
+// reconcile runs `signet audit reconcile`, and checks its exit code and that it leaves no
+// temporary files.
 func (f *auditFixture) reconcile(wantCode int, args ...string) (stdout, stderr string) {
 	f.t.Helper()
 	f.writeLogs()
@@ -149,7 +150,8 @@ func (f *auditFixture) reconcile(wantCode int, args ...string) (stdout, stderr s
 	return stdout, stderr
 }
 
-// A signature without a record is a finding, unless its request ID is accepted or --until excludes it.
+// A signature without a record is a finding, unless its request ID is accepted or --until
+// excludes it.
 func TestAuditReconcile(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	stdout, stderr := f.reconcile(clitest.ExitOK)
@@ -217,8 +219,8 @@ func TestReplicasFlag(t *testing.T) {
 	}
 }
 
-// For stolen credentials, the advice is a command that revokes only that host's SecretID. The host name is
-// chosen by the SecretID's creator, so it must be shell-quoted.
+// For stolen credentials, the advice is a command that revokes only that host's SecretID.
+// The host name is chosen by the SecretID's creator, so it must be shell-quoted.
 func TestRevocationAdvice(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	for _, host := range []string{"app1", "a'; reboot #"} {
@@ -249,7 +251,8 @@ func TestAcceptFile(t *testing.T) {
 	clitest.WantContains(t, stderr, "note: no line in the --accept file matches a finding ID")
 }
 
-// --records defaults to audit.file and its rotated files, but not to records2, which only shares a prefix.
+// --records defaults to audit.file and its rotated files, but not to records2, which only
+// shares a prefix.
 func TestAuditFindsRecords(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeLogs()
@@ -271,7 +274,8 @@ func TestAuditFindsRecords(t *testing.T) {
 	}
 }
 
-// reportComparison runs a report, checks the hashes of its three sources, and returns its comparison.
+// reportComparison runs a report, checks the hashes of its three sources, and returns its
+// comparison.
 func (f *auditFixture) reportComparison(wantCode int) report.Comparison {
 	f.t.Helper()
 	stdout, _ := signet.Run(f.t, wantCode, "audit", "report", "--vault-log", "audit.log", "--format", "json")
@@ -309,7 +313,8 @@ func TestReportReconcilesHashedLogOnRequest(t *testing.T) {
 	clitest.WantContains(t, stdout, `"verdict": "clean"`)
 }
 
-// Findings from one identity and address collapse into one row, and only 100 rows are shown without --all.
+// Findings from one identity and address collapse into one row, and only 100 rows are shown
+// without --all.
 func TestTimeline(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	for range 103 {
@@ -334,8 +339,9 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
-// In a hashed log, only Vault can tell whether a lone unrecorded signature came from `signet vault check`.
-// Each audit device has its own salt, so the command must use the one that wrote the log.
+// In a hashed log, only Vault can tell whether a lone unrecorded signature came from
+// `signet vault check`. Each audit device has its own salt, so the command must use the one
+// that wrote the log.
 func TestAuditReconcileHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
@@ -354,8 +360,8 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 	clitest.WantContains(t, stdout, "policy signet-auditor")
 }
 
-// hashingVault serves sys/audit-hash at VAULT_ADDR. Only logDevice returns the hashes that vaultlogtest
-// writes, and the device "forbidden" is denied.
+// hashingVault serves sys/audit-hash at VAULT_ADDR. Only logDevice returns the hashes that
+// vaultlogtest writes, and the device "forbidden" is denied.
 func hashingVault(t *testing.T, logDevice string) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -384,8 +390,9 @@ func hashingVault(t *testing.T, logDevice string) {
 	t.Setenv("VAULT_ADDR", server.URL)
 }
 
-// TestNightlyReconcile runs the packaged timer's command at 03:00 on March 3. It must cover only March 2, and
-// be inconclusive if the logs end before that day does. The fixture's tokens are from March 1.
+// TestNightlyReconcile runs the packaged timer's command at 03:00 on March 3. It must cover
+// only March 2, and be inconclusive if the logs end before that day does. The fixture's
+// tokens are from March 1.
 func TestNightlyReconcile(t *testing.T) {
 	unit := string(filetest.Read(t, "../../../../deploy/package/signet-audit-reconcile.service"))
 	_, rest, _ := strings.Cut(unit, "ExecStart=/usr/bin/signet audit reconcile --config /etc/signet/signet.yaml ")
@@ -416,8 +423,8 @@ func TestNightlyReconcile(t *testing.T) {
 	})
 }
 
-// Importing a third-party JWT key is not a finding if the configuration says "imported: true". Only the
-// first of the two JWTs has a record.
+// Importing a third-party JWT key is not a finding if the configuration says "imported:
+// true". Only the first of the two JWTs has a record.
 func TestAuditThirdPartyJWTs(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeFile("signet.yaml", string(filetest.Read(t, "signet.yaml"))+
@@ -565,8 +572,8 @@ func TestTruncatedFindings(t *testing.T) {
 	clitest.WantContains(t, out.String(), "and 3 more export findings, counted but not listed")
 }
 
-// Each stage's rate is measured from its own start: hashing reaches 2100 values after 12 seconds, or 175/s.
-// A stage's first report has no rate.
+// Each stage's rate is measured from its own start: hashing reaches 2100 values after 12
+// seconds, or 175/s. A stage's first report has no rate.
 func TestReconcileProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

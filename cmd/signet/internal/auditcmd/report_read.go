@@ -21,8 +21,8 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// buildReport reads and reconciles the logs, and reads the key state from Vault. A hashed log is
-// reconciled only on request, because scripts rely on the exit code.
+// buildReport reads and reconciles the logs, and reads the key state from Vault. A hashed
+// log is reconciled only on request, because scripts rely on the exit code.
 func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	cfg, err := config.Load(o.configPath)
 	if err != nil {
@@ -66,8 +66,8 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	return r, cmd.Context().Err()
 }
 
-// compare reconciles the logs. Without --reconcile, logs that cannot be compared are not an error; the
-// report gives the reason instead.
+// compare reconciles the logs. Without --reconcile, logs that cannot be compared are not an
+// error; the report gives the reason instead.
 func (o *reportOptions) compare(cmd *cobra.Command, reconcileCfg *reconcile.Config) (report.Comparison, error) {
 	result, err := runComparison(cmd, reconcileCfg)
 	if err == nil {
@@ -123,8 +123,8 @@ func (o *reportOptions) sourceFiles() (files []report.SourceFile) {
 	return files
 }
 
-// addHash records a file's size and SHA-256, so that an auditor can identify it later. It ignores data
-// that is appended while hashing.
+// addHash records a file's size and SHA-256, so that an auditor can identify it later. It
+// ignores data that is appended while hashing.
 func addHash(source *report.SourceFile) error {
 	info, err := os.Stat(source.File)
 	if err != nil || !info.Mode().IsRegular() {
@@ -142,8 +142,8 @@ func addHash(source *report.SourceFile) error {
 	return err
 }
 
-// readKeys passes the state of the rings and of others, the non-ring keys, to collector. For a key that
-// cannot be read, the report falls back to the origin and ages in Vault's log.
+// readKeys passes the state of the rings and of others, the non-ring keys, to collector. For
+// a key that cannot be read, the report falls back to the origin and ages in Vault's log.
 func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.Key, collector *report.Collector) {
 	cfg := login.Config
 	if err := login.Connect(ctx, 0); err != nil {

@@ -17,7 +17,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// newRecordsFile writes the records of a replica that started an hour ago, issued one token and stopped.
+// newRecordsFile writes the records of a replica that started an hour ago, issued one token
+// and stopped.
 func newRecordsFile(t *testing.T) (path string, records *recordstest.Chain) {
 	t.Helper()
 	records = &recordstest.Chain{Replica: "signet-0"}
@@ -216,8 +217,8 @@ func TestAuditReportProtectsInputs(t *testing.T) {
 	}
 }
 
-// The sixth token belongs to a process that died. Its values look like spreadsheet formulas, so the CSV must
-// escape them.
+// The sixth token belongs to a process that died. Its values look like spreadsheet formulas,
+// so the CSV must escape them.
 func TestAuditTokens(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.addRecord(audit.Record{

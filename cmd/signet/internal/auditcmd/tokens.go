@@ -145,7 +145,8 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	return nil
 }
 
-// matches applies the cheap filters. Those that need the fully decoded record are in matchesFully.
+// matches applies the cheap filters. Those that need the fully decoded record are in
+// matchesFully.
 func (o *tokensOptions) matches(r *records.Record) bool {
 	if o.ring != "" && string(r.Ring) != o.ring {
 		return false
@@ -166,8 +167,8 @@ func (o *tokensOptions) matchesFully(r *audit.Record) bool {
 	return hasSubject && hasAudience
 }
 
-// tokenWriter returns functions that print one token and finish the output, or nil for an unknown
-// format. It streams, because there may be millions of tokens.
+// tokenWriter returns functions that print one token and finish the output, or nil for an
+// unknown format. It streams, because there may be millions of tokens.
 func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcome string), end func()) {
 	columns := []string{"time", "jti", "client", "subject", "audience", "ring", "key_version", "expires", "outcome"}
 	switch format {

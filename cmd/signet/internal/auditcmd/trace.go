@@ -168,7 +168,8 @@ func traceError(report *trace.Report) error {
 
 var errNoAuditorToken = errors.New("no Vault token: set VAULT_TOKEN to a token with the signet-auditor policy (NAME-auditor if signet.yaml sets `name`), or run `vault login`, which writes ~/.vault-token")
 
-// openAsAuditor is like [cli.OperatorLogin.Open], but names the auditor policy if there is no token.
+// openAsAuditor is like [cli.OperatorLogin.Open], but names the auditor policy if there is
+// no token.
 func openAsAuditor(l *cli.OperatorLogin, timeout time.Duration) (*vaultapi.Conn, error) {
 	conn, err := l.Open(timeout)
 	if errors.Is(err, cli.ErrNoOperatorToken) {
@@ -177,7 +178,8 @@ func openAsAuditor(l *cli.OperatorLogin, timeout time.Duration) (*vaultapi.Conn,
 	return conn, err
 }
 
-// traceHasher connects to Vault lazily, so that tracing an unhashed log needs no Vault address or token.
+// traceHasher connects to Vault lazily, so that tracing an unhashed log needs no Vault
+// address or token.
 type traceHasher struct {
 	login  *cli.OperatorLogin
 	device string
@@ -201,8 +203,8 @@ func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error
 	return hashes, err
 }
 
-// keySource returns the source of the verification keys: --jwks if set, and otherwise Vault. It returns
-// nil if there is neither that flag nor a configured ring.
+// keySource returns the source of the verification keys: --jwks if set, and otherwise Vault.
+// It returns nil if there is neither that flag nor a configured ring.
 func (o *traceOptions) keySource(login *cli.OperatorLogin) (trace.KeySource, error) {
 	if o.jwks == "" {
 		return vaultKeySource(login), nil
@@ -273,8 +275,8 @@ const (
 	maxTokens = 20
 )
 
-// readSubjects extracts the tokens or jti to trace. Errors never quote the input, which may hold a valid
-// token.
+// readSubjects extracts the tokens or jti to trace. Errors never quote the input, which may
+// hold a valid token.
 func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error) {
 	text := o.subject
 	fromStdin := text == logscan.Stdin
@@ -303,8 +305,8 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	return subjects, nil
 }
 
-// loadConfig falls back to a configuration with just the default mount if --config is not set and no
-// file is readable, because an auditor may have only the logs.
+// loadConfig falls back to a configuration with just the default mount if --config is not
+// set and no file is readable, because an auditor may have only the logs.
 func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	cfg, err := config.Load(o.configPath)
 	if cmd.Flags().Changed("config") {

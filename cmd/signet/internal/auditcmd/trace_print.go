@@ -12,7 +12,8 @@ import (
 	"signet/refresh"
 )
 
-// writeTrace prints a report as blocks separated by empty rows, each with its own column widths.
+// writeTrace prints a report as blocks separated by empty rows, each with its own column
+// widths.
 func writeTrace(t cli.Table, r *trace.Report) {
 	verdict, reasons := traceVerdict(r)
 	t.Row(verdict)
@@ -100,8 +101,8 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	return "NOT FOUND: the given Vault log has no signature for " + subject, nil
 }
 
-// signedFor returns a clause that names the role and address that requested the signature, and why that
-// was not Signet. It returns "" if the log has no role.
+// signedFor returns a clause that names the role and address that requested the signature,
+// and why that was not Signet. It returns "" if the log has no role.
 func signedFor(r *trace.Report) string {
 	for _, s := range r.OwnSignatures(trace.ResultSigned) {
 		if s.Role == "" {
@@ -116,10 +117,11 @@ func signedFor(r *trace.Report) string {
 	return ""
 }
 
-// describeEnd returns a clause for the first event that invalidated the token, or "" if there is none.
+// describeEnd returns a clause for the first event that invalidated the token, or "" if
+// there is none.
 //
-// An event before issuance revoked only the session. It is mentioned as well, because no token should be
-// issued for a revoked session.
+// An event before issuance revoked only the session. It is mentioned as well, because no
+// token should be issued for a revoked session.
 func describeEnd(r *trace.Report) string {
 	var issued time.Time // zero without a record, so that every event counts
 	// A retried signature has several records; use the last.
@@ -252,7 +254,8 @@ func writeRecord(t cli.Table, r *trace.Record) {
 	t.Row()
 }
 
-// writeLineage prints one row per token in the session. The SESSION column shows each record's time.
+// writeLineage prints one row per token in the session. The SESSION column shows each
+// record's time.
 func writeLineage(t cli.Table, steps []trace.Step) {
 	if len(steps) == 0 {
 		return
@@ -271,7 +274,8 @@ func writeLineage(t cli.Table, steps []trace.Step) {
 	t.Row()
 }
 
-// grantOf returns the token's grant, plus the login if it came from an external identity provider.
+// grantOf returns the token's grant, plus the login if it came from an external identity
+// provider.
 func grantOf(r *trace.Record) string {
 	if r.FromIssuer == "" {
 		return r.Grant

@@ -28,8 +28,9 @@ import (
 	"signet/testutil/realtest"
 )
 
-// traceFixture is a token with its Vault log entry and issuance record. EdDSA signs the message rather than
-// a digest, so both logs contain the whole token except its signature, which the command must not print.
+// traceFixture is a token with its Vault log entry and issuance record. EdDSA signs the
+// message rather than a digest, so both logs contain the whole token except its signature,
+// which the command must not print.
 type traceFixture struct {
 	t          *testing.T
 	dir        string
@@ -72,7 +73,8 @@ func newTraceFixture(t *testing.T, unhashed []string) *traceFixture {
 	}
 }
 
-// trace runs `signet audit trace`, and checks its exit code and that it does not print the token.
+// trace runs `signet audit trace`, and checks its exit code and that it does not print the
+// token.
 func (f *traceFixture) trace(wantCode int, stdin string, args ...string) (stdout, stderr string) {
 	f.t.Helper()
 	f.setStdin(stdin)
@@ -159,8 +161,8 @@ func TestAuditTrace(t *testing.T) {
 	}
 }
 
-// If the issuing replica's records are missing, the verdict must not accuse anyone. It names the replicas
-// whose records were given.
+// If the issuing replica's records are missing, the verdict must not accuse anyone. It names
+// the replicas whose records were given.
 func TestTraceMissingReplicaRecords(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // signing time
@@ -188,7 +190,8 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	}
 }
 
-// A token whose header and claims are in Vault's log is still not genuine if its signature was replaced.
+// A token whose header and claims are in Vault's log is still not genuine if its signature
+// was replaced.
 func TestTraceChangedSignature(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	public, private, err := ed25519.GenerateKey(nil)
@@ -260,8 +263,8 @@ func TestAuditTraceUsageErrors(t *testing.T) {
 	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--config", filepath.Join(f.dir, "missing.yaml"))
 }
 
-// The fallback to /etc/signet/signet.yaml must not change the exit code, which scripts rely on, even though
-// this host's records do not include the token.
+// The fallback to /etc/signet/signet.yaml must not change the exit code, which scripts rely
+// on, even though this host's records do not include the token.
 func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})

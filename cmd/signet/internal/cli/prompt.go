@@ -69,9 +69,9 @@ func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, 
 	return nil
 }
 
-// ReadLine reads a line and trims the surrounding whitespace. It returns errNotConfirmed as soon
-// as ctx is done. Terminal reads cannot be interrupted, so the read runs in a goroutine that
-// may outlive the call.
+// ReadLine reads a line and trims the surrounding whitespace. It returns errNotConfirmed as
+// soon as ctx is done. Terminal reads cannot be interrupted, so the read runs in a goroutine
+// that may outlive the call.
 func ReadLine(ctx context.Context, in *bufio.Reader) (string, error) {
 	text, err := waiting.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
 	if ctx.Err() != nil { // nothing may start after Ctrl-C, even if a line was read

@@ -53,7 +53,8 @@ func New() *cobra.Command {
 	return cmd
 }
 
-// keysOptions holds the flags of list, rotate, retire and trim. list uses only --config and --ring.
+// keysOptions holds the flags of list, rotate, retire and trim. list uses only --config and
+// --ring.
 type keysOptions struct {
 	cli.PlanOptions
 	configPath string
@@ -165,8 +166,8 @@ func (k *keys) notes(all []string) {
 	}
 }
 
-// explain turns an invalid ring or version into a usage error, and adds the required policy to a
-// permission error.
+// explain turns an invalid ring or version into a usage error, and adds the required policy
+// to a permission error.
 func (k *keys) explain(err error) error {
 	switch {
 	case errors.Is(err, keyadmin.ErrInvalidArgument):
@@ -177,15 +178,16 @@ func (k *keys) explain(err error) error {
 	return err
 }
 
-// policy describes the Vault policy that `signet keys` needs. A handwritten one may omit a ring.
+// policy describes the Vault policy that `signet keys` needs. A handwritten one may omit a
+// ring.
 func (k *keys) policy() string {
 	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates it; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
 }
 
 type planFunc func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
 
-// change prints a plan, asks for confirmation, applies the plan and prints the ring. A plan that
-// fails a safety check requires --force.
+// change prints a plan, asks for confirmation, applies the plan and prints the ring. A plan
+// that fails a safety check requires --force.
 func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, o.configPath)
@@ -242,7 +244,8 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
 	return k.printRing(ctx, plan.Ring)
 }
 
-// retryHint returns a clause that says when to run the command again, or "" if there is no need.
+// retryHint returns a clause that says when to run the command again, or "" if there is no
+// need.
 func retryHint(p *keyadmin.Plan) string {
 	if p.RetryAt.IsZero() {
 		return ""

@@ -225,8 +225,8 @@ func TestKeysUsageErrors(t *testing.T) {
 	}
 }
 
-// A dry run must not write to Vault or Redis. Version 2 can sign, because it is 50 hours old and
-// the default publish_delay is 24 hours.
+// A dry run must not write to Vault or Redis. Version 2 can sign, because it is 50 hours old
+// and the default publish_delay is 24 hours.
 func TestKeysDryRun(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Rotate("es")
@@ -320,8 +320,8 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "2"}, "cannot check your token's permissions")
 }
 
-// runPrintedCommands runs the retry commands from a failed revocation and expects them to succeed.
-// It returns the commands and the output of the last one.
+// runPrintedCommands runs the retry commands from a failed revocation and expects them to
+// succeed. It returns the commands and the output of the last one.
 func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 	t.Helper()
 	_, commands, _ = strings.Cut(stderr, "to finish the revocation, run:")
@@ -334,8 +334,8 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 }
 
 // After a partial failure of Redis or Vault, the printed commands alone must finish the
-// revocation: every suspect kid ends up on the revoked list and in the revoked_kids snippet, and
-// no ring gains more than one version.
+// revocation: every suspect kid ends up on the revoked list and in the revoked_kids snippet,
+// and no ring gains more than one version.
 //
 // Both rings have versions 1 and 2. Version 1 of hs is deactivated, so Vault cannot derive its
 // kid and only Redis knows it.
@@ -408,10 +408,12 @@ func TestKeysRevokeRetry(t *testing.T) {
 	}
 }
 
-// The second site's Redis is down. The first run deletes the versions in Vault, so the later runs
-// find nothing there, yet the commands that each run prints must update the second site.
+// The second site's Redis is down. The first run deletes the versions in Vault, so the later
+// runs find nothing there, yet the commands that each run prints must update the second
+// site.
 //
-// The first site's revoked list contains a shell injection, which must not reach those commands.
+// The first site's revoked list contains a shell injection, which must not reach those
+// commands.
 func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	const forged = "x; reboot"
 	f := newKeysFixture(t) // provides the second site's Redis
@@ -441,9 +443,9 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	}
 }
 
-// A leftover VAULT_ADDR points at another Vault. The signing kid lands on the configured revoked
-// list without a replacement version, so the command must fail and print the command to run
-// against the configured Vault.
+// A leftover VAULT_ADDR points at another Vault. The signing kid lands on the configured
+// revoked list without a replacement version, so the command must fail and print the command
+// to run against the configured Vault.
 func TestKeysRevokeAtAnotherVault(t *testing.T) {
 	f := newKeysFixture(t)
 	signing := f.kids(t)["es"][1]
@@ -457,8 +459,8 @@ func TestKeysRevokeAtAnotherVault(t *testing.T) {
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signing}, "Version 2 signs now")
 }
 
-// Operators paste the output of a failed revocation, so a shell injection stored as a kid in Redis
-// must not be printed.
+// Operators paste the output of a failed revocation, so a shell injection stored as a kid in
+// Redis must not be printed.
 func TestKeysRevokeForgedKID(t *testing.T) {
 	const forged = "x; reboot"
 	f := newKeysFixture(t)

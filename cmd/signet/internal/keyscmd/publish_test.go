@@ -31,8 +31,9 @@ type publisher struct {
 	out    string // value of --out
 }
 
-// newPublisher starts a server with the given keys. In-process tests may change p.set later. Tests
-// that run signet as a subprocess must pass the keys here, to avoid a data race with the server.
+// newPublisher starts a server with the given keys. In-process tests may change p.set later.
+// Tests that run signet as a subprocess must pass the keys here, to avoid a data race with
+// the server.
 func newPublisher(t *testing.T, keys ...jose.JSONWebKey) *publisher {
 	t.Helper()
 	p := &publisher{issuer: "https://tokens.example.com/eu", status: http.StatusOK, out: t.TempDir(), set: jose.JSONWebKeySet{Keys: keys}}
@@ -221,7 +222,8 @@ func TestPublishUntrustedCertificate(t *testing.T) {
 	clitest.WantContains(t, stderr, "pass the PEM file of its CA with --ca-cert")
 }
 
-// Even under a hardened umask, a web server running as another user must be able to read the files.
+// Even under a hardened umask, a web server running as another user must be able to read the
+// files.
 func TestPublishUnderUmask(t *testing.T) {
 	es, _ := clitest.NewJWKs(t)
 	p := newPublisher(t, es)

@@ -87,8 +87,8 @@ func newRevokeCommand() *cobra.Command {
 	return cmd
 }
 
-// runRevoke plans, confirms and applies a revocation. It changes keys in the first site's Vault;
-// at the other sites it only updates the revoked lists in Redis.
+// runRevoke plans, confirms and applies a revocation. It changes keys in the first site's
+// Vault; at the other sites it only updates the revoked lists in Redis.
 func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sites []string) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, sites[0], sites[1:]...)
@@ -141,8 +141,8 @@ func (k *keys) noteMissingPermissions(ctx context.Context, plan *keyadmin.Revoca
 	}
 }
 
-// revoke applies a revocation at all sites. It then prints the remaining manual steps or, after a
-// failure, the commands that finish the revocation.
+// revoke applies a revocation at all sites. It then prints the remaining manual steps or,
+// after a failure, the commands that finish the revocation.
 func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keyadmin.Suspects, sites []string) error {
 	ctx := cmd.Context()
 	done, err := k.operator.Revoke(ctx, plan)
@@ -174,8 +174,9 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keya
 	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, done.Remaining, " --yes"))
 }
 
-// checkUnlisted fails if VAULT_ADDR points at another Vault that does not have a revoked kid. The
-// kid may be the signing key in the configured Vault, where no replacement was created.
+// checkUnlisted fails if VAULT_ADDR points at another Vault that does not have a revoked
+// kid. The kid may be the signing key in the configured Vault, where no replacement was
+// created.
 func (k *keys) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted
 	if len(kids) == 0 || !k.login.AddressOverridden() {

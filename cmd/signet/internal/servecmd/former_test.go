@@ -21,9 +21,10 @@ import (
 // TestFormerIssuer checks that a replica publishes a former issuer's key, with its certificate
 // thumbprints, alongside its own key, and records the published keys.
 //
-// It then uses the published JWKS as the former issuer's file, as if an operator had downloaded
-// it after the address already pointed to Signet. Each key must still be published once, even
-// while Vault is sealed. The replica must warn about its own key and drop it when it is revoked.
+// It then uses the published JWKS as the former issuer's file, as if an operator had
+// downloaded it after the address already pointed to Signet. Each key must still be
+// published once, even while Vault is sealed. The replica must warn about its own key and
+// drop it when it is revoked.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	_, former := clitest.NewJWKs(t)

@@ -9,8 +9,8 @@ import (
 	"signet/cmd/signet/internal/clitest"
 )
 
-// A standalone keeper becomes ready once it has read the rings, and serves no keys. Rotation and
-// retirement are tested in package keeper.
+// A standalone keeper becomes ready once it has read the rings, and serves no keys. Rotation
+// and retirement are tested in package keeper.
 func TestKeeper(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)

@@ -190,8 +190,8 @@ func TestServeCheck(t *testing.T) {
 	}
 }
 
-// YAML converts some numbers, such as an ID with leading zeros, which it reads as octal. That is
-// only a warning, because an existing installation may rely on the converted value.
+// YAML converts some numbers, such as an ID with leading zeros, which it reads as octal.
+// That is only a warning, because an existing installation may rely on the converted value.
 func TestCheckWarnsAboutConvertedNumbers(t *testing.T) {
 	t.Parallel()
 	for claims, wantWarning := range map[string]string{
@@ -218,8 +218,9 @@ func TestCheckWarnsAboutConvertedNumbers(t *testing.T) {
 	}
 }
 
-// Many verifiers cache a JWKS for 15 minutes. A shorter publish_delay is only a warning, because
-// existing installations use such values. HS256 rings are exempt, as they publish no keys.
+// Many verifiers cache a JWKS for 15 minutes. A shorter publish_delay is only a warning,
+// because existing installations use such values. HS256 rings are exempt, as they publish no
+// keys.
 func TestCheckWarnsAboutShortPublishDelay(t *testing.T) {
 	t.Parallel()
 	// These settings make a publish_delay of 10s valid.

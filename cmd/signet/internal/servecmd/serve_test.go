@@ -168,7 +168,8 @@ func (r *runningReplica) token() (code int, err error) {
 	return r.do(http.MethodPost, "http://"+r.public+"/oauth2/token", url.Values{"grant_type": {"client_credentials"}})
 }
 
-// do sends a request and returns the status code. Form requests authenticate as client "orders".
+// do sends a request and returns the status code. Form requests authenticate as client
+// "orders".
 func (r *runningReplica) do(method, target string, form url.Values) (code int, err error) {
 	request, err := http.NewRequestWithContext(context.Background(), method, target, strings.NewReader(form.Encode()))
 	if err != nil {
@@ -272,8 +273,8 @@ func blockSigning(fake *vaulttest.Fake) (started <-chan struct{}, release func()
 	return first, func() { close(proceed) }
 }
 
-// If ca_cert does not match Vault's certificate, the log names the setting, and replacing the file
-// fixes the replica without a restart.
+// If ca_cert does not match Vault's certificate, the log names the setting, and replacing
+// the file fixes the replica without a restart.
 func TestServeReloadsVaultCA(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
@@ -461,7 +462,8 @@ func TestSecondSignal(t *testing.T) {
 	}
 }
 
-// The replica keeps retrying during a Vault outage, but logs the outage and its remedy only once.
+// The replica keeps retrying during a Vault outage, but logs the outage and its remedy only
+// once.
 func TestServeLogsOutageOnce(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int32

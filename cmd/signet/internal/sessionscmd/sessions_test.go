@@ -84,8 +84,8 @@ func (f *sessionsFixture) sessions(wantCode int, args ...string) (stdout, stderr
 	return signet.Run(f.t, wantCode, append(args, "--config", f.config)...)
 }
 
-// Unlike `signet serve`, the session commands must outlast the configured Redis timeout. Both read
-// sessions with ZRANGE.
+// Unlike `signet serve`, the session commands must outlast the configured Redis timeout.
+// Both read sessions with ZRANGE.
 func TestSessionsToleratesSlowRedis(t *testing.T) {
 	f := newSessionsFixture(t)
 	f.login("user:alice", "login", "")
@@ -160,8 +160,9 @@ func TestSessionsList(t *testing.T) {
 	}
 }
 
-// Every revocation except a dry run appends to an intact hash chain in audit.file + ".commands".
-// If that file is not writable, the command still succeeds and prints the record.
+// Every revocation except a dry run appends to an intact hash chain in audit.file +
+// ".commands". If that file is not writable, the command still succeeds and prints the
+// record.
 func TestRevokeWritesAuditRecords(t *testing.T) {
 	f := newSessionsFixture(t)
 	dir := filepath.Join(t.TempDir(), "records")

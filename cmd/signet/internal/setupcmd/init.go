@@ -98,8 +98,8 @@ func NewInit() *cobra.Command {
 	return cmd
 }
 
-// runInit validates the flags and dispatches on --for, --dry-run and --ticket. Without those, it
-// installs Signet.
+// runInit validates the flags and dispatches on --for, --dry-run and --ticket. Without
+// those, it installs Signet.
 func runInit(cmd *cobra.Command, o *initOptions) error {
 	if cmd.Flags().Changed("name") && o.Name == "" {
 		return cli.Usagef("--name is empty: omit it to use the default, %s", deployment.Default)
@@ -147,8 +147,9 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 	return o.install(cmd, cfg, newFiles)
 }
 
-// loadOrGenerate loads the signet.yaml at path. If there is none, it generates a configuration and
-// returns the files to write. Here and below, newFiles is nil if signet.yaml already existed.
+// loadOrGenerate loads the signet.yaml at path. If there is none, it generates a
+// configuration and returns the files to write. Here and below, newFiles is nil if
+// signet.yaml already existed.
 func (o *initOptions) loadOrGenerate(cmd *cobra.Command, path string) (cfg *config.Config, newFiles setup.Files, err error) {
 	_, err = os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -167,7 +168,8 @@ func (o *initOptions) loadOrGenerate(cmd *cobra.Command, path string) (cfg *conf
 	return cfg, nil, nil
 }
 
-// ignoredSettings returns the flags and variables that an existing signet.yaml makes ineffective.
+// ignoredSettings returns the flags and variables that an existing signet.yaml makes
+// ineffective.
 func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (ignored []string) {
 	for _, s := range o.settings() {
 		if cmd.Flags().Changed(s.flag) {
@@ -183,7 +185,8 @@ func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (i
 	return ignored
 }
 
-// generateConfig builds a configuration from the flags, the environment and, on a terminal, prompts.
+// generateConfig builds a configuration from the flags, the environment and, on a terminal,
+// prompts.
 func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
 	o.Vault = cmp.Or(o.Vault, os.Getenv("VAULT_ADDR"))
 	if stdin := cmd.InOrStdin(); cli.IsTerminal(stdin) {
@@ -211,9 +214,9 @@ func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.C
 	return cfg, newFiles, nil
 }
 
-// checkRedisPassword fails if Redis rejects REDIS_PASSWORD. It runs before signet.yaml is written,
-// because the next run would keep that file and ignore the variable. Other Redis problems are left
-// for the final check to report.
+// checkRedisPassword fails if Redis rejects REDIS_PASSWORD. It runs before signet.yaml is
+// written, because the next run would keep that file and ignore the variable. Other Redis
+// problems are left for the final check to report.
 func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config) error {
 	r := cfg.Redis
 	r.Password = config.Secret{}
@@ -242,8 +245,8 @@ func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config
 	return fmt.Errorf("redis at %s rejected REDIS_PASSWORD; nothing was written: correct the password, or set the user with --redis USER@HOST:PORT: %w", r.Addresses[0], err)
 }
 
-// prepareProcess checks for the operator's Vault token and, when running as root, switches to the
-// directory's owner.
+// prepareProcess checks for the operator's Vault token and, when running as root, switches
+// to the directory's owner.
 func (o *initOptions) prepareProcess() error {
 	token, _, err := cli.OperatorToken()
 	if err != nil && !o.ticket { // --ticket does not contact Vault
@@ -265,8 +268,8 @@ func (o *initOptions) prepareProcess() error {
 	return owner.Become()
 }
 
-// preview prints the new signet.yaml, if any, and the Vault plan. Without a Vault token it prints a
-// script instead of the plan.
+// preview prints the new signet.yaml, if any, and the Vault plan. Without a Vault token it
+// prints a script instead of the plan.
 func (o *initOptions) preview(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	if newFiles != nil {
 		cmd.Printf("# ---- %s ----\n%s\n", cfg.Path(), newFiles["signet.yaml"])
@@ -277,8 +280,9 @@ func (o *initOptions) preview(cmd *cobra.Command, cfg *config.Config, newFiles s
 	return o.prepareVault(cmd, cfg, newFiles)
 }
 
-// writeTicket writes the directory without Vault credentials and prints the script that creates
-// them. All other output goes to stderr, so that stdout can be sent to the team that runs Vault.
+// writeTicket writes the directory without Vault credentials and prints the script that
+// creates them. All other output goes to stderr, so that stdout can be sent to the team that
+// runs Vault.
 func (o *initOptions) writeTicket(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	script := cmd.OutOrStdout()
 	cmd.SetOut(cmd.ErrOrStderr())
@@ -361,8 +365,8 @@ func printListeners(cmd *cobra.Command, cfg *config.Config) {
 	}
 }
 
-// removeConfiguration removes newFiles after a failure in Vault. Otherwise the next run would keep
-// this signet.yaml and ignore corrected flags.
+// removeConfiguration removes newFiles after a failure in Vault. Otherwise the next run
+// would keep this signet.yaml and ignore corrected flags.
 func (o *initOptions) removeConfiguration(cmd *cobra.Command, path string, newFiles setup.Files) error {
 	if newFiles == nil {
 		return nil
@@ -381,8 +385,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// writeFirstClient creates the clients file with one client, and prints and returns its secret. It
-// returns "" if the file already exists.
+// writeFirstClient creates the clients file with one client, and prints and returns its
+// secret. It returns "" if the file already exists.
 func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (secret string, err error) {
 	file := cfg.Clients.File
 	if exists(file) {
@@ -404,8 +408,8 @@ func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (
 	return secret, err
 }
 
-// printNextSteps prints the commands that start Signet, request a token and add a host. secret is
-// empty if the clients file already existed.
+// printNextSteps prints the commands that start Signet, request a token and add a host.
+// secret is empty if the clients file already existed.
 func (o *initOptions) printNextSteps(cmd *cobra.Command, cfg *config.Config, secret string) {
 	_, port, _ := net.SplitHostPort(cfg.Listen.Address) // validated by package config
 	credentials := "ID:SECRET"

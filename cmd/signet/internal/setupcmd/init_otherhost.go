@@ -21,9 +21,9 @@ const (
 	roleKeeper  = "keeper"
 )
 
-// packOtherHost writes a tar archive for another host to stdout. It contains the signet.yaml at
-// path, the files that it refers to, and a new SecretID. With --ticket, it prints how to request
-// the SecretID instead.
+// packOtherHost writes a tar archive for another host to stdout. It contains the signet.yaml
+// at path, the files that it refers to, and a new SecretID. With --ticket, it prints how to
+// request the SecretID instead.
 func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	out := cmd.OutOrStdout()
 	if o.dryRun || cli.IsTerminal(cli.Stdout(cmd)) {
@@ -43,8 +43,8 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
-	// The SecretID file must be inside the directory. Otherwise the archive would overwrite this
-	// host's SecretID.
+	// The SecretID file must be inside the directory. Otherwise the archive would overwrite
+	// this host's SecretID.
 	secretFile, err := filepath.Rel(o.Dir, role.auth.SecretID.File)
 	if err != nil || !filepath.IsLocal(secretFile) {
 		return cli.Usagef("--for requires the secret_id file to be in the directory of %s: set `secret_id: {file: credentials/secret_id}`", path)
@@ -93,8 +93,8 @@ func (o *initOptions) otherConfiguration(path string) (cfg *config.Config, text 
 	return cfg, text, nil
 }
 
-// filesForOtherHost returns signet.yaml and the files it refers to. A replica also gets the clients
-// file and its key files.
+// filesForOtherHost returns signet.yaml and the files it refers to. A replica also gets the
+// clients file and its key files.
 func filesForOtherHost(role *appRole, text []byte) (setup.Files, error) {
 	if role.cfg.Keeper != nil {
 		return setup.ForOtherHost(role.cfg, role.auth, text, nil)

@@ -30,8 +30,8 @@ func TestInitWithoutTerminal(t *testing.T) {
 	}
 }
 
-// With an existing signet.yaml, init must report an ignored REDIS_PASSWORD unless the configuration
-// resolves to the same password.
+// With an existing signet.yaml, init must report an ignored REDIS_PASSWORD unless the
+// configuration resolves to the same password.
 func TestInitIgnoresRedisPassword(t *testing.T) {
 	for name, c := range map[string]struct {
 		redis       string // redis section of signet.yaml
@@ -58,8 +58,8 @@ func TestInitIgnoresRedisPassword(t *testing.T) {
 	}
 }
 
-// If Redis rejects the password, init must name REDIS_PASSWORD and write nothing, so that the next
-// run picks up the variable.
+// If Redis rejects the password, init must name REDIS_PASSWORD and write nothing, so that
+// the next run picks up the variable.
 func TestInitRedisPasswordErrors(t *testing.T) {
 	unreachable := "http://" + clitest.ClosedAddr(t)
 	clearInitEnvironment(t)
@@ -81,7 +81,8 @@ func TestInitRedisPasswordErrors(t *testing.T) {
 	}
 }
 
-// Like a real run, a dry run must use the Vault and namespace in signet.yaml, not the environment's.
+// Like a real run, a dry run must use the Vault and namespace in signet.yaml, not the
+// environment's.
 func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clearInitEnvironment(t)
 	address, _ := clitest.FakeVault(t, 0) // namespace "team"
@@ -94,8 +95,8 @@ func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clitest.WantContains(t, stdout, "transit/keys/signet-es256")
 }
 
-// --for must fail if the SecretID file is outside the directory, because the archive would overwrite
-// this host's SecretID.
+// --for must fail if the SecretID file is outside the directory, because the archive would
+// overwrite this host's SecretID.
 func TestInitForReplicaProtectsLocalSecretID(t *testing.T) {
 	clearInitEnvironment(t)
 	t.Setenv("VAULT_TOKEN", "x")

@@ -45,7 +45,8 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 	}
 	vault := cfg.Vault
 	if o.dryRun {
-		// The new signet.yaml may refer to a copy of the CA file, which a dry run does not write.
+		// The new signet.yaml may refer to a copy of the CA file, which a dry run does not
+		// write.
 		vault.CACert = cmp.Or(os.Getenv("VAULT_CACERT"), vault.CACert)
 	}
 	return vaultInit(cli.AsOperatorAt(cmd, cfg, vault), v, 0)
@@ -61,8 +62,8 @@ func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, poli
 	return login.NeedsCredentials(cmd.Context(), policy, func() (transit.ReadWriter, error) { return open(auth) })
 }
 
-// checkResult checks Vault and Redis and prints the findings. It returns [cli.ErrFound] if any of
-// them prevents Signet from working.
+// checkResult checks Vault and Redis and prints the findings. It returns [cli.ErrFound] if
+// any of them prevents Signet from working.
 func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error {
 	cmd.Println()
 	report, err := checkVault(cli.AsOperatorAt(cmd, cfg, cfg.Vault), justPrepared(true))

@@ -133,8 +133,9 @@ func (f workloadFlags) apply(o *vaultinit.Config, cfg *config.Config) error {
 
 // setWorkload binds a role to flag, the value of --bound-to or --keeper-bound-to.
 //
-// For cert auth, flag is the path of a certificate. It defaults to the configured certificate if
-// that file exists here. The default applies only to a new role; an existing role keeps its own.
+// For cert auth, flag is the path of a certificate. It defaults to the configured
+// certificate if that file exists here. The default applies only to a new role; an existing
+// role keeps its own.
 func setWorkload(l *vaultinit.Login, flag string, a *config.Auth) error {
 	if a.Method != config.AuthCert {
 		l.Bound = flag
@@ -152,8 +153,9 @@ func setWorkload(l *vaultinit.Login, flag string, a *config.Auth) error {
 	return nil
 }
 
-// vaultInit implements `signet vault init` and records the attempt, unless it is a dry run. A dry
-// run prints a script instead of a plan if the token is missing or denied, or Vault is unavailable.
+// vaultInit implements `signet vault init` and records the attempt, unless it is a dry run.
+// A dry run prints a script instead of a plan if the token is missing or denied, or Vault is
+// unavailable.
 func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration) error {
 	ctx := login.Cmd.Context()
 	o.Out = login.Cmd.OutOrStdout()

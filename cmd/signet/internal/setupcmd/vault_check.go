@@ -92,9 +92,9 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 	return report, err
 }
 
-// reportViolations turns the violations in err into findings, since a configuration error is not a
-// failure of the command. It adds a finding, with problem and remedy, that Vault was not checked.
-// Any other error is returned unchanged.
+// reportViolations turns the violations in err into findings, since a configuration error is
+// not a failure of the command. It adds a finding, with problem and remedy, that Vault was
+// not checked. Any other error is returned unchanged.
 func reportViolations(err error, problem, remedy string) (vaultcheck.Report, error) {
 	invalid, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
@@ -104,13 +104,13 @@ func reportViolations(err error, problem, remedy string) (vaultcheck.Report, err
 	return vaultcheck.Report{Findings: append(invalid.Findings(), vaultSkipped)}, nil
 }
 
-// justPrepared reports whether this process has just configured Vault. Standby nodes may not have
-// the new keys yet, so the check then retries when something is missing.
+// justPrepared reports whether this process has just configured Vault. Standby nodes may not
+// have the new keys yet, so the check then retries when something is missing.
 type justPrepared bool
 
-// checkVault checks Vault with Signet's credentials and then revokes the resulting tokens. With an
-// operator's token it also runs the checks that need one. The report's notes cover Vault's version
-// and user lockout, which should be disabled for AppRoles.
+// checkVault checks Vault with Signet's credentials and then revokes the resulting tokens.
+// With an operator's token it also runs the checks that need one. The report's notes cover
+// Vault's version and user lockout, which should be disabled for AppRoles.
 func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
 	open, end := cli.ServiceLogins(login.Cmd, cfg.Vault)
@@ -166,9 +166,9 @@ func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultchec
 	return report, nil
 }
 
-// secretIDExpiryNotes returns a note if the SecretID configured at setting expires soon. This is not
-// a finding, because some roles issue SecretIDs that last only a few days. expiry is zero for a
-// SecretID that never expires.
+// secretIDExpiryNotes returns a note if the SecretID configured at setting expires soon.
+// This is not a finding, because some roles issue SecretIDs that last only a few days.
+// expiry is zero for a SecretID that never expires.
 func secretIDExpiryNotes(setting, command string, expiry, now time.Time) (notes []string) {
 	if !vaultapi.SecretIDExpiresSoon(expiry, now) {
 		return nil

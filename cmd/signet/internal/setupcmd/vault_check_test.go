@@ -36,7 +36,8 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 		"publish_delay too short": {
 			files: map[string]string{"signet.yaml": shortDelay, "token": "x"},
 			wantFindings: []string{
-				// 1h5m20s is jwks_max_age 5m + stale_if_error 1h + refresh_interval 10s + 2 * clock_skew 5s.
+				// 1h5m20s is jwks_max_age 5m + stale_if_error 1h + refresh_interval 10s + 2
+				// * clock_skew 5s.
 				"signet.yaml:4: rings[0].publish_delay: 10m is shorter than a verifier may keep an old key set", "write publish_delay: 1h5m20s or more",
 				"unknown  vault: not checked, because the configuration is invalid", "0 checks passed, ",
 			},

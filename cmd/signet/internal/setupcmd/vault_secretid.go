@@ -131,8 +131,8 @@ func (r *appRole) file() (string, error) {
 	return target, nil
 }
 
-// write replaces file with the value that secretID returns. It keeps the old file if Vault rejects
-// a login with the new SecretID.
+// write replaces file with the value that secretID returns. It keeps the old file if Vault
+// rejects a login with the new SecretID.
 //
 // A wrapping token can be used only once, so write reserves disk space before calling secretID.
 func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string, error)) error {
@@ -176,8 +176,9 @@ func overwrite(f *os.File, text string) error {
 	return errors.Join(err, f.Truncate(int64(len(text))), f.Sync())
 }
 
-// checkLogin logs in with secretIDFile and this host's RoleID, and fails if Vault rejects them. It
-// returns nil if it cannot tell, because Vault is unavailable or there is no RoleID yet.
+// checkLogin logs in with secretIDFile and this host's RoleID, and fails if Vault rejects
+// them. It returns nil if it cannot tell, because Vault is unavailable or there is no RoleID
+// yet.
 func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	if _, err := r.auth.RoleID.Read(); err != nil {
 		return nil
@@ -198,8 +199,8 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 		r.auth.SecretID, r.cfg.Vault.Address, r.auth.RoleID, r.path, shellword.Quote(r.cfg.Path()), r.identity.Flag(), r.identity.Setting, err)
 }
 
-// ownAccessor returns the accessor of this host's SecretID, or "" if there is no SecretID or Vault
-// does not know it.
+// ownAccessor returns the accessor of this host's SecretID, or "" if there is no SecretID or
+// Vault does not know it.
 func (r *appRole) ownAccessor(ctx context.Context) (string, error) {
 	secret, err := r.auth.SecretID.Read()
 	if errors.Is(err, fs.ErrPermission) {
@@ -211,8 +212,8 @@ func (r *appRole) ownAccessor(ctx context.Context) (string, error) {
 	return secretid.AccessorOf(ctx, r.login.Conn, r.path, secret)
 }
 
-// hostName returns the name to record with this host's SecretIDs. The name is optional, so errors
-// are ignored.
+// hostName returns the name to record with this host's SecretIDs. The name is optional, so
+// errors are ignored.
 func hostName() string {
 	name, _ := os.Hostname()
 	return name

@@ -111,8 +111,8 @@ func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	return nil
 }
 
-// destroyAfter revokes a SecretID that a failure left unused, and returns failure. If the revocation
-// fails too, the error includes the accessor so that the user can revoke it.
+// destroyAfter revokes a SecretID that a failure left unused, and returns failure. If the
+// revocation fails too, the error includes the accessor so that the user can revoke it.
 func (r *appRole) destroyAfter(ctx context.Context, failure error, accessor string) error {
 	if err := secretid.Destroy(ctx, r.login.Conn, r.path, accessor); err != nil {
 		return fmt.Errorf("%w; the new SecretID with accessor %s is still valid: %w", failure, accessor, err)

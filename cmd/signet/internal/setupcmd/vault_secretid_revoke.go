@@ -99,7 +99,8 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	return err
 }
 
-// planText summarizes the revocation below the table of selected SecretIDs. ids is their number.
+// planText summarizes the revocation below the table of selected SecretIDs. ids is their
+// number.
 func (o *secretIDRevocation) planText(role string, ids int) string {
 	switch {
 	case ids == 0:
@@ -111,8 +112,8 @@ func (o *secretIDRevocation) planText(role string, ids int) string {
 	}
 }
 
-// lockedOutHosts returns the hosts that lose their last SecretID when ids are revoked and others
-// remain. It skips SecretIDs without a host name, whose users are unknown.
+// lockedOutHosts returns the hosts that lose their last SecretID when ids are revoked and
+// others remain. It skips SecretIDs without a host name, whose users are unknown.
 func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	for _, id := range ids {
 		host := id.Host()
@@ -124,8 +125,8 @@ func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	return hosts
 }
 
-// selectIDs splits the role's SecretIDs into those that the flags select and the others. It fails if
-// this host's SecretID is selected, or if an accessor or the host matches nothing.
+// selectIDs splits the role's SecretIDs into those that the flags select and the others. It
+// fails if this host's SecretID is selected, or if an accessor or the host matches nothing.
 func (o *secretIDRevocation) selectIDs(ctx context.Context, r *appRole) (ids, others []secretid.Info, err error) {
 	if o.host == "" && len(o.accessors) == 0 {
 		return nil, nil, nil
@@ -161,7 +162,8 @@ func (o *secretIDRevocation) selectIDs(ctx context.Context, r *appRole) (ids, ot
 	return ids, others, nil
 }
 
-// revoke revokes the SecretIDs before the tokens, so that a host cannot log in again in between.
+// revoke revokes the SecretIDs before the tokens, so that a host cannot log in again in
+// between.
 func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secretid.Info) error {
 	ctx := cmd.Context()
 	for _, id := range ids {
@@ -179,8 +181,8 @@ func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secret
 	return nil
 }
 
-// revokeTokens revokes the tokens obtained with ids, or all of the role's tokens with --logins, and
-// returns their number.
+// revokeTokens revokes the tokens obtained with ids, or all of the role's tokens with
+// --logins, and returns their number.
 func (o *secretIDRevocation) revokeTokens(cmd *cobra.Command, r *appRole, ids []secretid.Info) (revoked int, err error) {
 	ctx := cmd.Context()
 	progress := cli.Progress{Out: cmd.ErrOrStderr()}

@@ -11,8 +11,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The plan must name the hosts that lose their last SecretID, and print a shell-safe command to fix
-// that. app2 has one SecretID and app3 has two.
+// The plan must name the hosts that lose their last SecretID, and print a shell-safe command
+// to fix that. app2 has one SecretID and app3 has two.
 func TestRevokeWarnsAboutLockedOutHosts(t *testing.T) {
 	hosts := map[string]string{"a2": "app2", "a3": "app3", "b3": "app3"} // by accessor
 	const role = "/v1/auth/approle/role/signet-issuer/"
@@ -64,8 +64,8 @@ redis: {tls: {}}
 	}
 }
 
-// After a role is recreated, Vault rejects new SecretIDs with the old RoleID. The error must name the
-// command that also writes a new RoleID.
+// After a role is recreated, Vault rejects new SecretIDs with the old RoleID. The error must
+// name the command that also writes a new RoleID.
 func TestNewSecretIDForRecreatedRole(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/auth/approle/login" {

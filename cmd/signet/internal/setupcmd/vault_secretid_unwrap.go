@@ -68,8 +68,9 @@ func newSecretIDUnwrapCommand() *cobra.Command {
 // vaultToken matches a Vault token, with an optional namespace ID suffix.
 var vaultToken = regexp.MustCompile(`\b(?:hvs|s)\.[\w-]{20,}(?:\.\w+)?`)
 
-// readVaultToken returns the first Vault token in the input, skipping other lines such as those that
-// `vault write -wrap-ttl` prints. It falls back to the first line. From a terminal it reads one line.
+// readVaultToken returns the first Vault token in the input, skipping other lines such as
+// those that `vault write -wrap-ttl` prints. It falls back to the first line. From a
+// terminal it reads one line.
 func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 	buffered := bufio.NewReader(io.LimitReader(in, 64<<10))
 	first := ""

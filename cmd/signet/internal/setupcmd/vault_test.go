@@ -16,7 +16,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// A key that several JWT profiles share must appear once, with the distinct kids of each version.
+// A key that several JWT profiles share must appear once, with the distinct kids of each
+// version.
 func TestProfilesThatShareAKey(t *testing.T) {
 	t.Parallel()
 	cfg := &config.Config{JWTs: []signer.Profile{
@@ -91,9 +92,9 @@ redis: {tls: {}}
 	return signet.Run(t, wantCode, append([]string{"vault", "init", "--config", path, "--dry-run"}, flags...)...)
 }
 
-// Environment variables override ~/.vault-token and the configuration, but the printed signet.yaml
-// snippet keeps the configured address. The "wrong namespace" case of TestVaultInitErrors shows that
-// VAULT_NAMESPACE takes precedence.
+// Environment variables override ~/.vault-token and the configuration, but the printed
+// signet.yaml snippet keeps the configured address. The "wrong namespace" case of
+// TestVaultInitErrors shows that VAULT_NAMESPACE takes precedence.
 func TestVaultInitEnvironmentPrecedence(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, env := range map[string]vaultInitEnv{
@@ -168,7 +169,8 @@ func TestVaultInitNeedsAToken(t *testing.T) {
 	clitest.WantContains(t, stdout, "vault write transit/keys/signet-es256 ")
 }
 
-// --exit-code tells a pipeline whether Vault needs changes, which cannot be known without a token.
+// --exit-code tells a pipeline whether Vault needs changes, which cannot be known without a
+// token.
 func TestVaultInitExitCode(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, c := range map[string]struct {
@@ -203,8 +205,8 @@ func TestVaultInitWaits(t *testing.T) {
 	clitest.WantContains(t, stdout, "would make")
 }
 
-// With cert auth, roles are bound to the certificates' contents rather than their paths, even for a
-// replica's configuration, which has no keeper section.
+// With cert auth, roles are bound to the certificates' contents rather than their paths,
+// even for a replica's configuration, which has no keeper section.
 func TestCertificateBindings(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"issuer.pem": "issuer cert", "keeper.pem": "keeper cert"})

@@ -163,8 +163,8 @@ func retryAfter(failures int) time.Duration {
 	return longest - rand.N(longest/2) //nolint:gosec // G404: jitter
 }
 
-// A tokenRequest describes the token to request. The workload authenticates with a client secret
-// if secretFile is set, and with an assertion otherwise.
+// A tokenRequest describes the token to request. The workload authenticates with a client
+// secret if secretFile is set, and with an assertion otherwise.
 type tokenRequest struct {
 	issuer, caCert string
 
@@ -322,7 +322,8 @@ func (o *tokenRequest) form(credential string) url.Values {
 	return form
 }
 
-// hasAudience reports whether issuer is the JWT's only audience, as Signet requires of assertions.
+// hasAudience reports whether issuer is the JWT's only audience, as Signet requires of
+// assertions.
 func hasAudience(text, issuer string) bool {
 	token, err := jws.Parse(text)
 	if err != nil {
@@ -333,8 +334,8 @@ func hasAudience(text, issuer string) bool {
 	return len(audience) == 1 && strings.TrimRight(audience[0], "/") == strings.TrimRight(issuer, "/")
 }
 
-// readResponse parses a response from the token endpoint (RFC 6749 sections 5.1 and 5.2) or from
-// the JWT endpoint, whose errors follow RFC 9457.
+// readResponse parses a response from the token endpoint (RFC 6749 sections 5.1 and 5.2) or
+// from the JWT endpoint, whose errors follow RFC 9457.
 func readResponse(endpoint string, status int, body []byte) (token string, ttl time.Duration, err error) {
 	var response struct {
 		AccessToken string `json:"access_token"` // token endpoint

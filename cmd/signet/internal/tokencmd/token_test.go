@@ -34,8 +34,8 @@ func newTokenEndpoint(t *testing.T, handler http.HandlerFunc) string {
 	return server.URL
 }
 
-// A secret is sent in the Authorization header, and an assertion in the form. Each case's want is
-// "user:password form".
+// A secret is sent in the Authorization header, and an assertion in the form. Each case's
+// want is "user:password form".
 func TestTokenClientAuthentication(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken + "\n", "secret": "s%c:ret\n"})
@@ -192,8 +192,8 @@ func TestTokenErrors(t *testing.T) {
 	}
 }
 
-// The default assertion file usually holds a token for the Kubernetes API server. It is sent only
-// if Signet is its sole audience; otherwise the error explains how to project a token.
+// The default assertion file usually holds a token for the Kubernetes API server. It is sent
+// only if Signet is its sole audience; otherwise the error explains how to project a token.
 func TestTokenDefaultAssertionAudience(t *testing.T) {
 	t.Parallel()
 	var received atomic.Int64
@@ -253,8 +253,8 @@ func TestTokenCustomCA(t *testing.T) {
 	}
 }
 
-// Requests 1, 3 and 4 fail. The file must get token 2, keep it through the failures, and then get
-// tokens 5 and 6. A signal stops the command with exit code 0.
+// Requests 1, 3 and 4 fail. The file must get token 2, keep it through the failures, and
+// then get tokens 5 and 6. A signal stops the command with exit code 0.
 func TestTokenFile(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
@@ -325,7 +325,8 @@ func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 	}, stderr)
 }
 
-// Before the first token, a rejection or an unwritable file is fatal, because retrying would not help.
+// Before the first token, a rejection or an unwritable file is fatal, because retrying would
+// not help.
 func TestTokenFileInitialFailure(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
