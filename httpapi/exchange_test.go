@@ -70,7 +70,7 @@ func TestFederatedUserRejected(t *testing.T) {
 		// These clients have no users rules.
 		"untrusted ID token":       {"login", exchange(foreignToken, "id_token"), 400, "invalid_request", addIssuer},
 		"untrusted access token":   {"gateway", exchange(foreignToken, "access_token"), 400, "invalid_request", addIssuer},
-		"without the grant":        {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the grant"},
+		"without the grant":        {"orders", exchange(foreignToken, "access_token"), 400, "unauthorized_client", "may not use the token_exchange grant"},
 		"jwt-bearer without users": {"login", []string{"grant_type", jwtGrant, "assertion", "user alice"}, 400, "unsupported_grant_type", "send the assertion without other credentials"},
 		"malformed token":          {"gateway", exchange("x", "access_token"), 400, "invalid_request", "not active"},
 	} {

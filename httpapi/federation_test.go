@@ -226,11 +226,11 @@ func TestFederationScenarios(t *testing.T) {
 	t.Parallel()
 	for name, run := range map[string]func(*userServer){
 		"replayed ID token": func(s *userServer) {
-			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 20*time.Minute, nil), true), 400, "invalid_request", "let the user log in again")
+			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 20*time.Minute, nil), true), 400, "invalid_request", "the user must log in again")
 			fresh := s.okta.idToken("alice", time.Minute, nil)
 			s.logIn("portal", fresh)
-			s.wantErrorText(s.exchange("portal", fresh, true), 400, "invalid_request", "was used before")
-			s.wantErrorText(s.exchange("both", fresh, true), 400, "invalid_request", "was used before")
+			s.wantErrorText(s.exchange("portal", fresh, true), 400, "invalid_request", "has already been used")
+			s.wantErrorText(s.exchange("both", fresh, true), 400, "invalid_request", "has already been used")
 		},
 		"same sub at two issuers": func(s *userServer) {
 			atOkta, first := s.logIn("both", s.okta.idToken("alice", time.Minute, nil))
@@ -265,7 +265,7 @@ func TestFederationScenarios(t *testing.T) {
 				s.t.Fatalf("unexpected status %d: %s", w.Code, w.Body)
 			}
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
-			s.wantErrorText(s.exchange("portal", old, false), 400, "invalid_request", "was revoked here")
+			s.wantErrorText(s.exchange("portal", old, false), 400, "invalid_request", "was revoked in Signet")
 		},
 		"token for another application": func(s *userServer) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("alice", 0, map[string]any{"aud": "wiki"}), false), 400, "invalid_request", "aud must be portal, got")
@@ -275,7 +275,7 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service's token")
 		},
 		"subject equals a client ID": func(s *userServer) {
-			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders"}), false), 400, "invalid_request", "the id of a client")
+			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders"}), false), 400, "invalid_request", "must not be a client ID")
 		},
 		"unverified email": func(s *userServer) {
 			claims := map[string]any{"email": "ceo@example.com", "email_verified": false}
