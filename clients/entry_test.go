@@ -320,8 +320,8 @@ func TestPrintedSecret(t *testing.T) {
 		before, after string
 		line          int
 	}{
-		"the whole output":           {before: "clients:\n  - id: a\nClient secret, shown only now:\n\n  ", after: "\n\n  - id: b\n", line: 5},
-		"the whole output, Windows":  {before: "clients:\r\n  - id: a\r\nClient secret, shown only now:\r\n\r\n  ", after: "\r\n\r\n  - id: b\r\n", line: 5},
+		"the whole output":           {before: "clients:\n  - id: a\nClient secret (shown only once):\n\n  ", after: "\n\n  - id: b\n", line: 5},
+		"the whole output, Windows":  {before: "clients:\r\n  - id: a\r\nClient secret (shown only once):\r\n\r\n  ", after: "\r\n\r\n  - id: b\r\n", line: 5},
 		"in the first line":          {after: "\nclients: []\n", line: 1},
 		"before several empty lines": {before: "clients:\n  - id: a\n", after: "\n\n\n\n  - id: b\n", line: 3},
 		"after several empty lines":  {before: "clients:\n  - id: a\n\n\n\n", after: "\n  - id: b\n", line: 6},
