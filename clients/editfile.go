@@ -71,8 +71,8 @@ func FindDuplicate(path, id string) (string, error) {
 			continue
 		}
 		root := doc.Root()
-		hasClientList := root.Has("clients") && !root.IsMap("clients") // in signet.yaml, clients is a mapping
-		if !hasClientList && !root.Has("issuers") {
+		clientList := root.Has("clients") && !root.IsMap("clients") // in signet.yaml, clients is a mapping
+		if !clientList && !root.Has("issuers") {
 			return "", nil
 		}
 		hasID := func(client *strictyaml.Map) bool { return client.String("id", "") == id }

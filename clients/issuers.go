@@ -200,8 +200,8 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 		TokenFile: regularfile.Resolve(p.path, source.String("token_file", "")),
 	}
 	if s.File == "" && s.URL == "" {
-		hasOnlyCA := s.CACert != "" && s.TokenFile == ""
-		if hasOnlyCA && discovery != "" {
+		onlyCA := s.CACert != "" && s.TokenFile == ""
+		if onlyCA && discovery != "" {
 			s.Discovery = discovery
 			return s
 		}

@@ -318,9 +318,9 @@ func TestTyposCauseNoLockout(t *testing.T) {
 		rejected++
 		now, started := accessOf(running.Registry), startReplica(t, dir, text)
 		maps.DeleteFunc(lost, func(a access, _ bool) bool {
-			hasValidIssuer := a.id == "" && len(started.Issuers("https://ci")) > 0
+			validIssuer := a.id == "" && len(started.Issuers("https://ci")) > 0
 			damaged := !isIntact(a.credential, text)
-			return now[a] || damaged || hasValidIssuer || slices.Contains(started.IDs(), a.id)
+			return now[a] || damaged || validIssuer || slices.Contains(started.IDs(), a.id)
 		})
 		if len(lost) > 0 {
 			if failed++; failed <= 3 {
