@@ -153,7 +153,7 @@ func TestRevokeReusedNumber(t *testing.T) {
 	f.wantRevokedKIDs(kid, unknownKID)
 	notes := strings.Join(p.Notes, "\n")
 	for _, want := range []string{
-		"kid " + kid + " of version 1 is from Redis' notes, not from Vault",
+		"kid " + kid + " of version 1 is from the kids recorded in Redis, not from Vault",
 		"kid " + unknownKID + " of version 1 is from an earlier revocation in Redis, not from Vault",
 	} {
 		if !strings.Contains(notes, want) {
