@@ -11,16 +11,15 @@ import (
 	"signet/internal/tlsutil"
 )
 
-// fileCheck is a check of a secret or a certificate to which a setting refers.
+// A fileCheck verifies that the secret or certificate a setting refers to is usable.
 type fileCheck struct {
-	at     strictyaml.Position // the place of the setting
+	at     strictyaml.Position
 	remedy string
-	check  func() error // reads the secret or the certificate, and returns an error if it is unusable
+	check  func() error
 }
 
-// CheckFiles reads every secret and every certificate to which the configuration refers. It returns a
-// [*strictyaml.Error] with a violation for each unusable one; nil if all are usable. It does not store
-// what it reads.
+// CheckFiles reads every secret and certificate that the configuration refers to, without
+// retaining them. If any is unusable, it returns a [*strictyaml.Error] listing them all.
 func (c *Config) CheckFiles() error {
 	var violations []finding.Finding
 	for _, f := range c.fileChecks {
@@ -31,8 +30,7 @@ func (c *Config) CheckFiles() error {
 	return strictyaml.NewError(c.path, violations)
 }
 
-// path reads a setting that is the path of a file; def is the default. A relative path begins at the
-// directory of the configuration file.
+// path reads a path setting, resolving it relative to the configuration file's directory.
 func (l *loader) path(m *strictyaml.Map, key, def string) string {
 	path := regularfile.Resolve(l.cfg.path, m.String(key, def))
 	if path != "" {
@@ -45,8 +43,7 @@ func (l *loader) path(m *strictyaml.Map, key, def string) string {
 // credentials and certificates. They need not exist.
 func (c *Config) Files() []string { return c.files }
 
-// secretPath reads a setting that is the path of a file with a secret; def is the default. If def is
-// empty, the setting is required.
+// secretPath reads the path of a secret file. The setting is required if def is empty.
 func (l *loader) secretPath(m *strictyaml.Map, key, def string) string {
 	if def == "" {
 		m.Required(key, "PATH")
@@ -56,8 +53,8 @@ func (l *loader) secretPath(m *strictyaml.Map, key, def string) string {
 	return path
 }
 
-// addSecretCheck adds a check for CheckFiles. The secret must be readable. It must not begin like JSON,
-// because Vault and Vault Agent can write a whole answer, in JSON, in place of the secret alone.
+// addSecretCheck makes CheckFiles verify that s is readable and does not look like JSON.
+// Vault and Vault Agent can write a whole JSON response instead of the bare secret.
 func (l *loader) addSecretCheck(m *strictyaml.Map, key string, s Secret) {
 	check := func() error {
 		text, err := s.Read()
@@ -66,42 +63,40 @@ func (l *loader) addSecretCheck(m *strictyaml.Map, key string, s Secret) {
 		}
 		isPassword := strings.HasSuffix(key, "password") // a password may begin with a brace
 		if strings.HasPrefix(text, "{") && !isPassword {
-			return fmt.Errorf("%s has JSON, and the bare text is needed: a sink of Vault Agent writes that without wrap_ttl, `vault` with -field", s)
+			return fmt.Errorf("%s contains JSON instead of the bare secret: remove wrap_ttl from the Vault Agent sink, or run `vault` with -field", s)
 		}
 		return nil
 	}
-	l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At(key), remedy: "provide it, readable for this user", check: check})
+	l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At(key), remedy: "provide the secret and make it readable by this user", check: check})
 }
 
-const remedyForPEM = "provide PEM files that fit, readable for this user"
+const pemRemedy = "provide valid, matching PEM files that this user can read"
 
-// authority reads the setting ca_cert, the path of a PEM file with the authorities to trust; "" if it is
-// not set.
-func (l *loader) authority(m *strictyaml.Map) string {
+// caCert reads the optional ca_cert setting, the path of a PEM CA bundle.
+func (l *loader) caCert(m *strictyaml.Map) string {
 	path := l.path(m, "ca_cert", "")
 	if path == "" {
 		return ""
 	}
 	check := func() error {
 		if _, err := tlsutil.LoadCAs(path); err != nil {
-			return fmt.Errorf("loading the authorities: %w", err)
+			return fmt.Errorf("loading CA certificates: %w", err)
 		}
 		return nil
 	}
-	l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At("ca_cert"), remedy: remedyForPEM, check: check})
+	l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At("ca_cert"), remedy: pemRemedy, check: check})
 	return path
 }
 
-// certificate reads the settings cert and key, the paths of a certificate and its private key; "" if they
-// are not set. It refuses one without the other.
+// certificate reads the optional cert and key settings, which must appear together.
 func (l *loader) certificate(m *strictyaml.Map) (cert, key string) {
 	cert = l.path(m, "cert", "")
 	key = l.path(m, "key", "")
 	switch {
 	case cert != "" && key == "":
-		m.Reject("cert", "stands without key", "give both files, or neither")
+		m.Reject("cert", "is set without key", "set both cert and key, or neither")
 	case cert == "" && key != "":
-		m.Reject("key", "stands without cert", "give both files, or neither")
+		m.Reject("key", "is set without cert", "set both cert and key, or neither")
 	case cert != "":
 		check := func() error {
 			if _, err := tlsutil.LoadPair(cert, key); err != nil {
@@ -109,7 +104,7 @@ func (l *loader) certificate(m *strictyaml.Map) (cert, key string) {
 			}
 			return nil
 		}
-		l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At("cert"), remedy: remedyForPEM, check: check})
+		l.cfg.fileChecks = append(l.cfg.fileChecks, fileCheck{at: m.At("cert"), remedy: pemRemedy, check: check})
 		l.cfg.certificates = append(l.cfg.certificates, certificateFiles{at: m.At("cert"), cert: cert, key: key})
 	}
 	return cert, key

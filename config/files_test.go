@@ -15,9 +15,8 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// TestCheckFiles loads a configuration with the paths of certificates, keys and a token. Only some of these
-// files exist, and some have wrong contents. CheckFiles must report exactly the settings whose files cannot
-// be used. A certificate and its key are loaded together, so a problem with either is reported at cert.
+// A certificate and its key are loaded together, so a problem with either is reported at
+// cert.
 func TestCheckFiles(t *testing.T) {
 	t.Parallel()
 	type files map[string]string // contents by name
@@ -31,24 +30,24 @@ redis: {tls: {ca_cert: cert, cert: cert, key: key}}
 	const withoutCertificates = head + `vault: {address: "https://vault.example.com", auth: {method: token_file, token_file: token}}
 redis: {tls: {}}
 `
-	// In this configuration, ca_cert is the path of a private key and not of a certificate.
-	authorityIsKey := strings.ReplaceAll(withCertificates, "ca_cert: cert", "ca_cert: key")
+	// Point ca_cert at a private key.
+	caIsKey := strings.ReplaceAll(withCertificates, "ca_cert: cert", "ca_cert: key")
 	allCertificates := []string{"listen.tls.cert:3", "vault.ca_cert:4", "redis.tls.ca_cert:5", "redis.tls.cert:5"}
 	cert, key := pemtest.Pair(t, "a")
-	_, otherKey := pemtest.Pair(t, "a") // does not fit cert
+	_, otherKey := pemtest.Pair(t, "a") // does not match cert
 	for name, test := range map[string]struct {
 		yaml  string
-		files files    // the files that exist, besides a good token
-		want  []string // the field and the line of each violation
+		files files    // in addition to a valid token
+		want  []string // field:line of each violation
 	}{
-		"good files":                {yaml: withCertificates, files: files{"cert": cert, "key": key}},
-		"no certificates are named": {yaml: withoutCertificates},
-		"the files are missing":     {yaml: withCertificates, want: allCertificates},
-		"the files are not PEM":     {yaml: withCertificates, files: files{"cert": "x", "key": "x"}, want: allCertificates},
-		"the key is another's":      {yaml: withCertificates, files: files{"cert": cert, "key": otherKey}, want: []string{"listen.tls.cert:3", "redis.tls.cert:5"}},
-		"the key is missing":        {yaml: withCertificates, files: files{"cert": cert}, want: []string{"listen.tls.cert:3", "redis.tls.cert:5"}},
-		"the authority is a key":    {yaml: authorityIsKey, files: files{"cert": cert, "key": key}, want: []string{"vault.ca_cert:4", "redis.tls.ca_cert:5"}},
-		"the token is empty":        {yaml: withCertificates, files: files{"cert": cert, "key": key, "token": ""}, want: []string{"vault.auth.token_file:4"}},
+		"valid files":      {yaml: withCertificates, files: files{"cert": cert, "key": key}},
+		"no certificates":  {yaml: withoutCertificates},
+		"missing files":    {yaml: withCertificates, want: allCertificates},
+		"not PEM":          {yaml: withCertificates, files: files{"cert": "x", "key": "x"}, want: allCertificates},
+		"mismatched key":   {yaml: withCertificates, files: files{"cert": cert, "key": otherKey}, want: []string{"listen.tls.cert:3", "redis.tls.cert:5"}},
+		"missing key":      {yaml: withCertificates, files: files{"cert": cert}, want: []string{"listen.tls.cert:3", "redis.tls.cert:5"}},
+		"CA file is a key": {yaml: caIsKey, files: files{"cert": cert, "key": key}, want: []string{"vault.ca_cert:4", "redis.tls.ca_cert:5"}},
+		"empty token":      {yaml: withCertificates, files: files{"cert": cert, "key": key, "token": ""}, want: []string{"vault.auth.token_file:4"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -62,32 +61,31 @@ redis: {tls: {}}
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := places(t, c.CheckFiles())
+			got := locations(t, c.CheckFiles())
 			slices.Sort(got)
-			want := slices.Sorted(slices.Values(test.want)) // a copy, because some cases share one list
+			want := slices.Sorted(slices.Values(test.want)) // copy: cases share a slice
 			if !slices.Equal(got, want) {
-				t.Errorf("violations of %v, want %v", got, want)
+				t.Errorf("got violations at %v, want %v", got, want)
 			}
 		})
 	}
 }
 
-// places returns the field and the line of each violation in an error of CheckFiles, such as
-// listen.tls.cert:3. It returns nil for a nil error.
-func places(t *testing.T, err error) []string {
+// locations returns the field:line of each violation in err, which may be nil.
+func locations(t *testing.T, err error) []string {
 	t.Helper()
 	if err == nil {
 		return nil
 	}
-	refused, ok := errors.AsType[*strictyaml.Error](err)
+	invalid, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
-		t.Fatalf("error %v, want *strictyaml.Error", err)
+		t.Fatalf("got error %v, want *strictyaml.Error", err)
 	}
 	var all []string
-	for _, v := range refused.Violations {
+	for _, v := range invalid.Violations {
 		all = append(all, fmt.Sprintf("%s:%d", v.Where, v.Line))
 		if v.Problem == "" || v.Remedy == "" {
-			t.Errorf("incomplete: %+v", v)
+			t.Errorf("incomplete violation: %+v", v)
 		}
 	}
 	return all

@@ -13,8 +13,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// Members of JWKs. The keys are those of RFC 7515 appendix A.3, RFC 7517 appendix A.1 and RFC 8037 appendix
-// A.2.
+// JWK members from RFC 7515 appendix A.3, RFC 7517 appendix A.1 and RFC 8037 appendix A.2.
 const (
 	ecKey  = `"kty":"EC","crv":"P-256","x":"f83OJ3D2xF1Bg8vub9tLe1gHMzV76e8Tus9uPHvRVEU","y":"x_FEzRu9m36HLN_tue659LNpXW6pCyStikYjKIWI5a0"`
 	rsaKey = `"kty":"RSA","e":"AQAB","n":"0vx7agoebGcQSuuPiLJXZptN9nndrQmbXEps2aiAFbWhM78LhWx4cbbfAAtVT86zwu1RK7aPFFxuhDR1L6tSoc_BJECPebWKRXjBZCiFV4n3oknjhMs` +
@@ -22,14 +21,14 @@ const (
 		`D08qNLyrdkt-bFTWhAI4vMQFh6WeZu0fM4lFd2NcRwr3XPksINHaQ-G_xBniIqbw0Ls1jF44-csFCur-kEgU8awapJzKnqDKgw"`
 	edKey = `"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"`
 
-	// keycloakSet has a key for encryption and one for signatures, in the form in which Keycloak publishes
-	// them. The certificates are cut off.
+	// keycloakSet is a Keycloak JWKS with an encryption key and a signing key. The
+	// certificates are truncated.
 	keycloakSet = `{"keys":[` +
 		`{"kid":"Uj8kEiVz","alg":"RSA-OAEP","use":"enc",` + rsaKey + `,"x5c":["MIICmzCCAYMCBgGO"],"x5t":"tUcTw0bM8ciX","x5t#S256":"eF-XsrHWa6gw8"},` +
 		`{"kid":"V3rRzf_j","alg":"RS256","use":"sig",` + rsaKey + `,"x5c":["MIICmzCCAYMCBgGO"],"x5t":"tUcTw0bM8ciX","x5t#S256":"eF-XsrHWa6gw8"}]}`
 )
 
-// utf16File returns a text as PowerShell writes it with >.
+// utf16File encodes text as PowerShell's > operator does.
 func utf16File(text string) string {
 	file := []byte{0xff, 0xfe}
 	for _, unit := range utf16.Encode([]rune(text)) {
@@ -38,8 +37,6 @@ func utf16File(text string) string {
 	return string(file)
 }
 
-// TestFormerKeys reads files with a former issuer's keys, as people save them. Each must be read, or refused
-// with an error that names the cause.
 func TestFormerKeys(t *testing.T) {
 	t.Parallel()
 	set := func(keys ...string) string { return `{"keys":[{` + strings.Join(keys, "},{") + `}]}` }
@@ -48,40 +45,40 @@ func TestFormerKeys(t *testing.T) {
 	const pem = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=\n-----END PUBLIC KEY-----\n"
 	for name, test := range map[string]struct {
 		text      string
-		want      []string // the kid and the algorithm of each key
+		want      []string // kid and algorithm of each key
 		wantError string
 	}{
-		"a key":                      {text: good, want: []string{"2021 key ES256"}},
-		"a byte order mark":          {text: "\ufeff" + good + "\r\n", want: []string{"2021 key ES256"}},
-		"Keycloak's set":             {text: keycloakSet, want: []string{"V3rRzf_j RS256"}},
-		"both names of EdDSA":        {text: set(`"kid":"a","alg":"EdDSA",`+edKey, `"kid":"b","alg":"Ed25519",`+edKey), want: []string{"a EdDSA", "b Ed25519"}},
-		"UAA's set":                  {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(pem) + `,` + edKey), want: []string{"a EdDSA"}},
-		"null for what is not set":   {text: set(`"kid":"a","alg":"ES256","use":null,"d":null,"k":null,"x5t":null,` + ecKey), want: []string{"a ES256"}},
-		"a coordinate cut off":       {text: set(`"kid":"a","alg":"ES256",`+ecKey, `"kid":"b","alg":"ES256",`+ecKey[:len(ecKey)-8]+`"`), wantError: `has the key "b", which cannot verify signatures by "ES256"`},
-		"a private key in value":     {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantError: "has a private key"},
-		"no kid":                     {text: set(`"alg":"ES256",` + ecKey), want: []string{" ES256"}},
-		"UTF-16":                     {text: utf16File(good), wantError: "is UTF-16, as PowerShell writes files"},
-		"PEM":                        {text: pem, wantError: "has PEM or a single key, and a JWK set is needed"},
-		"a JWK":                      {text: "{" + ecKey + "}", wantError: "has PEM or a single key, and a JWK set is needed"},
-		"a private key in PEM":       {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantError: "has a private key"},
-		"a private key":              {text: set(`"kid":"a","alg":"ES256","d":"jpsQnnGQmL-YBIffH1136cspYG6-0iY7X1fCE9-E9LI",` + ecKey), wantError: "has a private key"},
-		"a secret":                   {text: set(`"kid":"a","alg":"HS256","kty":"oct","k":"c2VjcmV0"`), wantError: `has the secret key "a"`},
-		"one for encryption":         {text: set(`"kid":"a","use":"enc","d":"AA",` + rsaKey), wantError: "has a private key"},
-		"no alg":                     {text: set(`"kid":"a",` + ecKey), wantError: `has the key "a" without an algorithm`},
-		"the type for alg":           {text: set(`"kid":"a","alg":"EC",` + ecKey), wantError: `has the key "a" without an algorithm`},
-		"an algorithm of other keys": {text: set(`"kid":"a","alg":"RS256",` + ecKey), wantError: `has the key "a", which cannot verify signatures by "RS256"`},
-		"a short RSA key":            {text: set(`"kid":"a","alg":"RS256","kty":"RSA","e":"AQAB","n":"0vx7agoebGcQ"`), wantError: "it must be RSA of at least 2048 bits"},
-		"only keys for encryption":   {text: set(`"use":"enc",` + rsaKey), wantError: "has no key for signatures"},
-		"an empty set":               {text: `{"keys":[]}`, wantError: "has no key for signatures"},
-		"the discovery document":     {text: `{"issuer":"https://tokens.example.com"}`, wantError: "is neither a JWK set nor"},
-		"a web page":                 {text: "<html>", wantError: "is neither a JWK set nor"},
-		"nothing":                    {text: "", wantError: "is neither a JWK set nor"},
+		"a key":                  {text: good, want: []string{"2021 key ES256"}},
+		"a byte order mark":      {text: "\ufeff" + good + "\r\n", want: []string{"2021 key ES256"}},
+		"Keycloak's set":         {text: keycloakSet, want: []string{"V3rRzf_j RS256"}},
+		"both names of EdDSA":    {text: set(`"kid":"a","alg":"EdDSA",`+edKey, `"kid":"b","alg":"Ed25519",`+edKey), want: []string{"a EdDSA", "b Ed25519"}},
+		"UAA's set":              {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(pem) + `,` + edKey), want: []string{"a EdDSA"}},
+		"null members":           {text: set(`"kid":"a","alg":"ES256","use":null,"d":null,"k":null,"x5t":null,` + ecKey), want: []string{"a ES256"}},
+		"truncated coordinate":   {text: set(`"kid":"a","alg":"ES256",`+ecKey, `"kid":"b","alg":"ES256",`+ecKey[:len(ecKey)-8]+`"`), wantError: `contains the key "b", which cannot verify "ES256" signatures`},
+		"a private key in value": {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantError: "contains a private key"},
+		"no kid":                 {text: set(`"alg":"ES256",` + ecKey), want: []string{" ES256"}},
+		"UTF-16":                 {text: utf16File(good), wantError: "is encoded as UTF-16"},
+		"PEM":                    {text: pem, wantError: "contains PEM or a single key instead of a JWKS"},
+		"a JWK":                  {text: "{" + ecKey + "}", wantError: "contains PEM or a single key instead of a JWKS"},
+		"a private key in PEM":   {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantError: "contains a private key"},
+		"a private key":          {text: set(`"kid":"a","alg":"ES256","d":"jpsQnnGQmL-YBIffH1136cspYG6-0iY7X1fCE9-E9LI",` + ecKey), wantError: "contains a private key"},
+		"a secret":               {text: set(`"kid":"a","alg":"HS256","kty":"oct","k":"c2VjcmV0"`), wantError: `contains the symmetric key "a"`},
+		"private encryption key": {text: set(`"kid":"a","use":"enc","d":"AA",` + rsaKey), wantError: "contains a private key"},
+		"no alg":                 {text: set(`"kid":"a",` + ecKey), wantError: `contains the key "a" without an algorithm`},
+		"kty as alg":             {text: set(`"kid":"a","alg":"EC",` + ecKey), wantError: `contains the key "a" without an algorithm`},
+		"alg does not match key": {text: set(`"kid":"a","alg":"RS256",` + ecKey), wantError: `contains the key "a", which cannot verify "RS256" signatures`},
+		"a short RSA key":        {text: set(`"kid":"a","alg":"RS256","kty":"RSA","e":"AQAB","n":"0vx7agoebGcQ"`), wantError: "keys must be RSA (at least 2048 bits)"},
+		"only encryption keys":   {text: set(`"use":"enc",` + rsaKey), wantError: "contains no signing keys"},
+		"an empty set":           {text: `{"keys":[]}`, wantError: "contains no signing keys"},
+		"the discovery document": {text: `{"issuer":"https://tokens.example.com"}`, wantError: "is neither a JWKS nor"},
+		"a web page":             {text: "<html>", wantError: "is neither a JWKS nor"},
+		"empty file":             {text: "", wantError: "is neither a JWKS nor"},
 	} {
 		former := config.Former{File: filetest.New(t, "former.json", test.text), Until: time.Now().Add(time.Hour)}
 		keys, err := former.Keys(time.Now())
 		if test.wantError != "" {
 			if err == nil || !strings.Contains(err.Error(), test.wantError) {
-				t.Errorf("%s: error %v, want %q", name, err, test.wantError)
+				t.Errorf("%s: got error %v, want %q", name, err, test.wantError)
 			}
 			continue
 		}
@@ -90,27 +87,26 @@ func TestFormerKeys(t *testing.T) {
 			got = append(got, k.KID+" "+string(k.Algorithm))
 		}
 		if err != nil || !slices.Equal(got, test.want) {
-			t.Errorf("%s: keys %q, %v; want %q", name, got, err, test.want)
+			t.Errorf("%s: got keys %q, %v; want %q", name, got, err, test.want)
 		}
 	}
 }
 
-// TestFormerWarnings loads configurations with a former issuer, and compares the warnings and the violations
-// of the file. After the end, a missing file is no violation.
+// A missing file is a violation only before keys.former.until.
 func TestFormerWarnings(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	for name, test := range map[string]struct {
-		left       time.Duration // until the end
-		file       string        // "" = missing
-		warning    string        // "" = none
+		left       time.Duration // time remaining
+		file       string        // missing if empty
+		warning    string
 		violations []string
 	}{
 		"good":          {left: day, file: keycloakSet},
-		"over":          {left: -day, warning: "is over, so the former issuer's keys are not published"},
+		"expired":       {left: -day, warning: "has passed, so the former issuer's keys are not published"},
 		"too long":      {left: 120*day + time.Hour, file: keycloakSet, warning: "is 120 days away"},
-		"without a kid": {left: day, file: `{"keys":[{"alg":"ES256",` + ecKey + `}]}`, warning: "has a key without kid"},
-		"one kid twice": {left: day, file: `{"keys":[{"kid":"a","alg":"ES256",` + ecKey + `},{"kid":"a","alg":"ES256",` + ecKey + `}]}`, warning: `has two keys with the kid "a"`},
+		"without a kid": {left: day, file: `{"keys":[{"alg":"ES256",` + ecKey + `}]}`, warning: "contains a key without a kid"},
+		"duplicate kid": {left: day, file: `{"keys":[{"kid":"a","alg":"ES256",` + ecKey + `},{"kid":"a","alg":"ES256",` + ecKey + `}]}`, warning: `contains two keys with kid "a"`},
 		"missing":       {left: day, violations: []string{"keys.former.file:5"}},
 	} {
 		dir := t.TempDir()
@@ -130,12 +126,12 @@ keys: {former: {file: former.json, until: `+time.Now().Add(test.left).Format(tim
 		warnings := c.Warnings()
 		switch {
 		case test.warning == "" && len(warnings) > 0:
-			t.Errorf("%s: warnings %+v", name, warnings)
+			t.Errorf("%s: unexpected warnings: %+v", name, warnings)
 		case test.warning != "" && (len(warnings) != 1 || !strings.Contains(warnings[0].Problem, test.warning)):
-			t.Errorf("%s: warnings %+v, want %q", name, warnings, test.warning)
+			t.Errorf("%s: got warnings %+v, want %q", name, warnings, test.warning)
 		}
-		if got := places(t, c.CheckFiles()); !slices.Equal(got, test.violations) {
-			t.Errorf("%s: violations of %v, want %v", name, got, test.violations)
+		if got := locations(t, c.CheckFiles()); !slices.Equal(got, test.violations) {
+			t.Errorf("%s: got violations at %v, want %v", name, got, test.violations)
 		}
 	}
 }

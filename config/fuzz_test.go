@@ -9,9 +9,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// FuzzParse parses files of any text. Parse must not panic. If it refuses a file, each violation must be
-// complete. If it accepts a file, the configuration must have an issuer, a ring and a login to Vault, and no
-// token may live longer than its ring allows.
+// FuzzParse checks that Parse never panics, reports complete violations, and accepts only
+// configurations with an issuer, a ring, Vault credentials and a ttl within max_ttl.
 func FuzzParse(f *testing.F) {
 	files, err := filepath.Glob("testdata/*/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -36,10 +35,10 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if c.Issuer == "" || len(c.Rings) == 0 || c.Vault.Auth.Method == "" {
-			t.Fatalf("accepted without issuer, ring or login: %+v", c)
+			t.Fatalf("accepted without an issuer, ring or auth method: %+v", c)
 		}
 		if maxTTL := c.Rings[0].Policy.MaxTTL; c.Tokens.TTL > maxTTL {
-			t.Fatalf("accepted: tokens live for %s, longer than max_ttl %s", c.Tokens.TTL, maxTTL)
+			t.Fatalf("accepted ttl %s, which exceeds max_ttl %s", c.Tokens.TTL, maxTTL)
 		}
 	})
 }

@@ -16,17 +16,16 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// times are the settings that the guards compare, with the names of the configuration file.
-type times struct {
-	publishDelay, maxTTL, rotationPeriod, retireMargin time.Duration // of the only ring
-	refreshInterval, jwksMaxAge, staleIfError          time.Duration // of keys
-	clockSkew                                          time.Duration // of keys
-	ttl                                                time.Duration // of tokens
+// durations holds the settings that the guards compare.
+type durations struct {
+	publishDelay, maxTTL, rotationPeriod, retireMargin time.Duration // rings[0]
+	refreshInterval, jwksMaxAge, staleIfError          time.Duration // keys
+	clockSkew                                          time.Duration // keys
+	ttl                                                time.Duration // tokens
 }
 
-// safe reports whether the times keep all rules of docs/configuration.md#guards, and whether tokens live no
-// longer than max_ttl.
-func (s times) safe() bool {
+// safe reports whether s satisfies docs/configuration.md#guards and ttl is within max_ttl.
+func (s durations) safe() bool {
 	return s.publishDelay >= s.jwksMaxAge+s.staleIfError+s.refreshInterval+2*s.clockSkew &&
 		s.publishDelay >= 4*s.refreshInterval &&
 		s.rotationPeriod > s.publishDelay+s.maxTTL &&
@@ -34,16 +33,15 @@ func (s times) safe() bool {
 		s.ttl <= s.maxTTL
 }
 
-// TestGuardsHoldInEveryAcceptedFile draws random times and loads a configuration with them. Load must accept
-// it if and only if the times are safe. If Load refuses it, the test changes the times as the remedies say.
-// That must lead to a configuration that Load accepts.
+// Load must accept random durations if and only if they are safe, and applying its
+// remedies must lead to a valid configuration.
 func TestGuardsHoldInEveryAcceptedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "signet.yaml")
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(name string, maxSeconds int) time.Duration {
 			return time.Duration(rapid.IntRange(1, maxSeconds).Draw(t, name)) * time.Second
 		}
-		s := times{
+		s := durations{
 			publishDelay: draw("publish_delay", 4000), maxTTL: draw("max_ttl", 4000),
 			rotationPeriod: draw("rotation_period", 9000), retireMargin: draw("retire_margin", 60),
 			refreshInterval: draw("refresh_interval", 60), jwksMaxAge: draw("jwks_max_age", 600),
@@ -54,35 +52,33 @@ func TestGuardsHoldInEveryAcceptedFile(t *testing.T) {
 		if (err == nil) != s.safe() {
 			t.Fatalf("safe: %t, error: %v", s.safe(), err)
 		}
-		// Following one remedy may break another guard: a longer publish_delay needs a longer rotation_period.
-		// So the remedies may have to be followed several times.
+		// One remedy may trip another guard (a longer publish_delay needs a longer
+		// rotation_period), so allow several rounds.
 		const rounds = 3
 		for range rounds {
 			if err == nil {
 				return
 			}
-			s.follow(t, err)
+			s.applyRemedies(t, err)
 			err = load(t, path, s)
 		}
 		if err != nil {
-			t.Fatalf("after %d rounds of following the remedies: %v", rounds, err)
+			t.Fatalf("still invalid after %d rounds of remedies: %v", rounds, err)
 		}
 	})
 }
 
-// TestFullKeyWarning checks that a configuration is warned of if its keeper makes so many versions of a key that Vault
-// has no room for them after some years.
-func TestFullKeyWarning(t *testing.T) {
+func TestKeyCapacityWarning(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		ring, keeper string
-		want         string // a part of the warning; "" = none
+		want         string // substring of the warning, if any
 	}{
-		"the defaults":                    {ring: "{name: a}", keeper: keeperLogin},
-		"the longest period":              {ring: "{name: a, algorithm: HS256, rotation_period: 17520h}", keeper: keeperLogin},
-		"a rotation a day, RSA 4096":      {ring: "{name: a, algorithm: RS256, rsa_bits: 4096, rotation_period: 26h}", keeper: keeperLogin, want: "after about 4 months"},
-		"a rotation a day, ES256":         {ring: "{name: a, rotation_period: 25h10m}", keeper: keeperLogin, want: "after about 58 months"},
-		"a rotation a day, with trimming": {ring: "{name: a, rotation_period: 26h}", keeper: "trim_after: 720h, " + keeperLogin},
+		"the defaults":                 {ring: "{name: a}", keeper: keeperAuth},
+		"the longest period":           {ring: "{name: a, algorithm: HS256, rotation_period: 17520h}", keeper: keeperAuth},
+		"daily rotation, RSA 4096":     {ring: "{name: a, algorithm: RS256, rsa_bits: 4096, rotation_period: 26h}", keeper: keeperAuth, want: "after about 4 months"},
+		"daily rotation, ES256":        {ring: "{name: a, rotation_period: 25h10m}", keeper: keeperAuth, want: "after about 58 months"},
+		"daily rotation with trimming": {ring: "{name: a, rotation_period: 26h}", keeper: "trim_after: 720h, " + keeperAuth},
 	} {
 		path := filepath.Join(t.TempDir(), "signet.yaml")
 		c, err := config.Parse(path, []byte(`issuer: http://localhost
@@ -99,15 +95,15 @@ keeper: {`+test.keeper+`}
 			continue
 		}
 		if len(warnings) != 1 || warnings[0].Where != "keeper.trim_after" || test.want == "" || !strings.Contains(warnings[0].Problem, test.want) {
-			t.Errorf("%s: the warnings are %+v, want %q", name, warnings, test.want)
+			t.Errorf("%s: got warnings %+v, want %q", name, warnings, test.want)
 		}
 	}
 }
 
-const keeperLogin = `vault: {auth: {method: token, token: {env: Y}}}`
+const keeperAuth = `vault: {auth: {method: token, token: {env: Y}}}`
 
-// load writes a configuration with the times to path, loads it, and returns the error of Load.
-func load(t *rapid.T, path string, s times) error {
+// load writes a configuration with s to path and returns the error from Load.
+func load(t *rapid.T, path string, s durations) error {
 	text := fmt.Sprintf(`issuer: http://localhost
 vault: {address: "https://v", auth: {method: token, token: {env: X}}}
 redis: {insecure: true}
@@ -122,19 +118,19 @@ tokens: {ttl: %v}
 	return err
 }
 
-// The two forms of remedies that suggest a time.
+// The two forms of remedy that suggest a duration.
 var (
-	// suggestedValue matches remedies such as "write retire_margin: 23s or more".
-	suggestedValue = regexp.MustCompile(`write (publish_delay|retire_margin|ttl): (\S+) or (?:more|less)`)
-	// suggestedPeriod matches remedies such as "write a rotation_period above 25h, such as 50h".
-	suggestedPeriod = regexp.MustCompile(`write a rotation_period above \S+, such as (\S+)$`)
+	// suggestedValue matches "set retire_margin to 23s or more".
+	suggestedValue = regexp.MustCompile(`set (publish_delay|retire_margin|ttl) to (\S+) or (?:more|less)`)
+	// suggestedPeriod matches "set rotation_period above 25h, such as 50h".
+	suggestedPeriod = regexp.MustCompile(`set rotation_period above \S+, such as (\S+)$`)
 )
 
-// follow changes the times as the remedies in an error say.
-func (s *times) follow(t *rapid.T, err error) {
+// applyRemedies updates s with the values that err suggests.
+func (s *durations) applyRemedies(t *rapid.T, err error) {
 	all, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
-		t.Fatalf("error %v, want *strictyaml.Error", err)
+		t.Fatalf("got error %v, want *strictyaml.Error", err)
 	}
 	for _, v := range all.Violations {
 		if m := suggestedPeriod.FindStringSubmatch(v.Remedy); m != nil {
@@ -161,28 +157,28 @@ func (s *times) follow(t *rapid.T, err error) {
 func parseDuration(t *rapid.T, text string) time.Duration {
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		t.Fatalf("a remedy has a bad duration: %v", err)
+		t.Fatalf("invalid duration in remedy: %v", err)
 	}
 	return d
 }
 
-func TestPlainHTTP(t *testing.T) {
+func TestPlainHTTPWarning(t *testing.T) {
 	t.Parallel()
 	const https = "https://tokens.example.com"
 	for name, c := range map[string]struct {
 		issuer string
 		listen config.Listen
-		want   string // a part of the note; "" = there is none
+		want   string // substring of the warning, if any
 	}{
-		"all addresses":     {issuer: https, listen: config.Listen{Address: ":8080"}, want: "plain HTTP on :8080"},
-		"one address":       {issuer: https, listen: config.Listen{Address: "10.0.0.7:80"}, want: "plain HTTP on 10.0.0.7:80"},
-		"this machine only": {issuer: https, listen: config.Listen{Address: "[::1]:8080"}},
-		"with TLS":          {issuer: https, listen: config.Listen{Address: ":8443", TLS: config.ServerTLS{Cert: "a.pem", Key: "b.pem"}}},
-		"an http issuer":    {issuer: "http://localhost:8080", listen: config.Listen{Address: ":8080"}},
+		"all addresses":  {issuer: https, listen: config.Listen{Address: ":8080"}, want: "plain HTTP on :8080"},
+		"one address":    {issuer: https, listen: config.Listen{Address: "10.0.0.7:80"}, want: "plain HTTP on 10.0.0.7:80"},
+		"loopback":       {issuer: https, listen: config.Listen{Address: "[::1]:8080"}},
+		"with TLS":       {issuer: https, listen: config.Listen{Address: ":8443", TLS: config.ServerTLS{Cert: "a.pem", Key: "b.pem"}}},
+		"an http issuer": {issuer: "http://localhost:8080", listen: config.Listen{Address: ":8080"}},
 	} {
 		cfg := config.Config{Issuer: c.issuer, Listen: c.listen}
 		if got := cfg.PlainHTTPWarning(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-			t.Errorf("%s: the note is %q, want %q", name, got, c.want)
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -14,13 +14,13 @@ import (
 	"signet/signer"
 )
 
-// jwts reads the profiles of JWTs for other servers, such as GitHub. A profile has all claims of its JWTs,
-// except for exp, iat and jti, which Signet sets. Clients cannot add claims.
+// jwts reads the JWT profiles for third-party services such as GitHub. A profile fixes
+// every claim except exp, iat and jti, which Signet sets. Clients cannot add claims.
 func (l *loader) jwts(root *strictyaml.Map) (all []signer.Profile) {
 	for _, m := range root.Maps("jwts") {
 		profile := l.jwt(m)
 		for _, earlier := range all {
-			compareProfiles(m, profile, earlier)
+			checkProfileConflict(m, profile, earlier)
 		}
 		all = append(all, profile)
 	}
@@ -38,20 +38,19 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	}
 	p.Algorithm, p.RSABits = algorithm(m)
 	if p.Algorithm.Symmetric() {
-		m.Reject("algorithm", "HS256 would need a secret that the other server has too", "use ES256 or RS256, and give the other server the public key")
+		m.Reject("algorithm", "HS256 would require sharing a secret with the third party", "use ES256 or RS256, and give the third party the public key")
 	}
 	if p.Name != "" && !transitname.Key(p.Name) {
-		// Clients get a JWT at a URL that ends in the profile's name.
-		m.Reject("name", strictyaml.Quote(p.Name)+" cannot end a URL", "use letters, digits, _ and -, at most 128, with - only inside")
+		// The name is the last segment of the profile's URL.
+		m.Reject("name", strictyaml.Quote(p.Name)+" is not a valid URL path segment", "use up to 128 letters, digits, _ and -, with no leading or trailing -")
 	}
 	if p.Key != "" {
 		checkTransitName(m, "key", p.Key)
 	}
-	// A profile must not use a key of Signet's own tokens. Otherwise a JWT for another server could pass as
-	// a token of Signet.
+	// A JWT signed with one of Signet's own keys could pass as a Signet token.
 	isRing := slices.Contains(l.cfg.RingNames(), p.Key)
 	if isRing || p.Key == l.cfg.Refresh.MACKey {
-		m.Reject("key", strictyaml.Quote(p.Key)+" signs or seals Signet's own tokens", "name a transit key that is for this alone")
+		m.Reject("key", strictyaml.Quote(p.Key)+" signs or authenticates Signet's own tokens", "use a dedicated transit key")
 	}
 	p.KID, p.Header = jwtHeader(m.Map("header"))
 	p.Claims = jwtClaims(m, l.cfg.Issuer)
@@ -59,73 +58,73 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	l.cfg.changedNumbers = append(l.cfg.changedNumbers, m.Map("claims").ChangedNumbers()...)
 	const maxSize = 4 << 10 // bytes
 	if len(p.Header)+len(p.Claims) > maxSize {
-		m.Reject("claims", "are, with the header, larger than 4 KiB", "write only what the other server asks for")
+		m.Reject("claims", "exceed 4 KiB together with the header", "include only what the third party requires")
 	}
 	return p
 }
 
-// compareProfiles refuses profile p if it has the same name as the other profile. It also refuses p if both
-// use the same key, but with different algorithms, sizes or origins. m is the mapping of p.
-func compareProfiles(m *strictyaml.Map, p, other signer.Profile) {
+// checkProfileConflict rejects p, which was read from m, if it has the same name as other
+// or describes the same key differently.
+func checkProfileConflict(m *strictyaml.Map, p, other signer.Profile) {
 	if other.Name == p.Name && p.Name != "" {
-		m.Reject("name", strictyaml.Quote(p.Name)+" is taken by another profile", "give each profile a name of its own")
+		m.Reject("name", strictyaml.Quote(p.Name)+" is already used by another profile", "give each profile a unique name")
 	}
 	sameKind := other.Algorithm == p.Algorithm && other.RSABits == p.RSABits && other.Imported == p.Imported
 	if other.Key == p.Key && !sameKind {
-		m.Reject("key", "profile "+strictyaml.Quote(other.Name)+" uses this key with another algorithm, size or origin", "write the same in both, or name another key")
+		m.Reject("key", "profile "+strictyaml.Quote(other.Name)+" uses this key with a different algorithm, rsa_bits or imported setting", "use the same settings in both profiles, or a different key")
 	}
 }
 
-// jwtHeader reads the members of a JWT's header. It returns them as a JSON object, and the kid also by
-// itself. typ is JWT by default. alg is not among the members, because Signet sets it.
+// jwtHeader returns a profile's kid and its header as a JSON object. typ defaults to JWT.
+// The header excludes alg, which Signet sets.
 func jwtHeader(m *strictyaml.Map) (kid, header string) {
 	members := fixedMembers(m, "alg", "b64", "crit")
-	maps.DeleteFunc(members, func(_ string, value json.RawMessage) bool { return string(value) == "null" }) // not set
-	kid = textMember(m, members, "kid")
-	textMember(m, members, "typ") // only checks typ
+	maps.DeleteFunc(members, func(_ string, value json.RawMessage) bool { return string(value) == "null" }) // null means unset
+	kid = stringMember(m, members, "kid")
+	stringMember(m, members, "typ") // validation only
 	if members["typ"] == nil {
 		members["typ"] = json.RawMessage(`"JWT"`)
 	}
 	return kid, object(members)
 }
 
-// textMember returns the value of a header's member, which must be a text, as RFC 7515 section 4.1 demands
-// for kid and typ. It returns "" if there is no such member, and refuses other values.
-func textMember(m *strictyaml.Map, members map[string]json.RawMessage, name string) string {
-	value, isGiven := members[name]
-	if !isGiven {
+// stringMember returns a header member, or "" if it is absent. It rejects non-strings, as
+// RFC 7515 section 4.1 requires for kid and typ.
+func stringMember(m *strictyaml.Map, members map[string]json.RawMessage, name string) string {
+	value, present := members[name]
+	if !present {
 		return ""
 	}
 	var text string
 	if err := json.Unmarshal(value, &text); err != nil {
-		m.Reject(name, "is not a text", "write it in quotes")
+		m.Reject(name, "is not a string", "put it in quotes")
 	}
 	return text
 }
 
 func jwtClaims(m *strictyaml.Map, issuer string) string {
 	members := fixedMembers(m.Map("claims"), "exp", "iat", "jti", "nbf")
-	isRefused := m.Has("claims") && !m.IsMap("claims") // m.Map has refused claims that are not a mapping
-	if len(members) == 0 && !isRefused {
-		m.Reject("claims", "there is none", "write what the other server asks for, such as `claims: {iss: Iv23liABC}`")
+	rejected := m.Has("claims") && !m.IsMap("claims") // already reported by m.Map
+	if len(members) == 0 && !rejected {
+		m.Reject("claims", "at least one claim is required", "set the claims that the third party requires, such as `claims: {iss: Iv23liABC}`")
 	}
 	var iss string
-	_ = json.Unmarshal(members["iss"], &iss) // fails if iss is a number, which GitHub accepts; iss is then ""
-	isOwnIssuer := strings.TrimRight(iss, "/") == strings.TrimRight(issuer, "/")
-	if iss != "" && isOwnIssuer {
-		m.Map("claims").Reject("iss", "is this service's own issuer, whose tokens only the rings sign", "write the name that the other server knows the client by")
+	_ = json.Unmarshal(members["iss"], &iss) // GitHub accepts a numeric iss, which leaves iss empty
+	ownIssuer := strings.TrimRight(iss, "/") == strings.TrimRight(issuer, "/")
+	if iss != "" && ownIssuer {
+		m.Map("claims").Reject("iss", "is Signet's own issuer, which is reserved for tokens signed by the key rings", "use the client's identifier at the third party")
 	}
 	return object(members)
 }
 
-// fixedMembers returns the entries of a mapping as members of a JSON object. It refuses entries with a
-// reserved name, in lower or upper case: Signet sets these members itself, or never.
+// fixedMembers returns the entries of m as JSON members. It rejects reserved names in any
+// case, because Signet either sets or forbids those members.
 func fixedMembers(m *strictyaml.Map, reserved ...string) map[string]json.RawMessage {
 	members := map[string]json.RawMessage{}
 	_ = json.Unmarshal([]byte(m.JSON()), &members) // cannot fail: m.JSON returns an object
 	for name := range members {
 		if i := slices.IndexFunc(reserved, func(r string) bool { return strings.EqualFold(r, name) }); i >= 0 {
-			m.Reject(name, fmt.Sprintf("%s cannot be chosen", reserved[i]), "remove it: Signet sets alg, exp, iat and jti itself, and no nbf, b64 or crit")
+			m.Reject(name, fmt.Sprintf("%s is reserved", reserved[i]), "remove it: Signet sets alg, exp, iat and jti, and does not allow nbf, b64 or crit")
 		}
 	}
 	return members

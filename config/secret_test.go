@@ -12,7 +12,6 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestSecretRead reads secrets from files and environment variables. No error may repeat the secret.
 func TestSecretRead(t *testing.T) {
 	file := func(content string) config.Secret { return config.Secret{File: filetest.New(t, "secret", content)} }
 	dir := t.TempDir()
@@ -35,7 +34,7 @@ func TestSecretRead(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		secret config.Secret
-		want   string // a part of the error
+		want   string // substring of the error
 	}{
 		"empty file":                {file(""), "is empty"},
 		"only line breaks":          {file("\n\n"), "is empty"},
@@ -53,17 +52,16 @@ func TestSecretRead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, err := c.secret.Read()
 			if got != "" || err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Fatalf("got %q, %v, want an error with %q", got, err, c.want)
+				t.Fatalf("got %q, %v, want an error containing %q", got, err, c.want)
 			}
 			if strings.Contains(err.Error(), "s3cret") {
-				t.Errorf("the error repeats the secret: %v", err)
+				t.Errorf("error leaks the secret: %v", err)
 			}
 		})
 	}
 }
 
-// pipe returns a secret whose file is a named pipe. No program writes to the pipe, so reading it would never
-// end.
+// pipe returns a Secret backed by a named pipe with no writer, which blocks any reader.
 func pipe(t *testing.T) config.Secret {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "pipe")
@@ -73,16 +71,14 @@ func pipe(t *testing.T) config.Secret {
 	return config.Secret{File: path}
 }
 
-// TestLoadRefusesAPipe loads a configuration from a named pipe. Load must refuse it, and not wait for ever for
-// a program that writes to the pipe.
-func TestLoadRefusesAPipe(t *testing.T) {
+func TestLoadRejectsNamedPipe(t *testing.T) {
 	if _, err := config.Load(pipe(t).File); err == nil || !strings.Contains(err.Error(), "is a named pipe") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want a named pipe error", err)
 	}
 }
 
-// TestCheckFilesReportsAll checks a configuration whose files are all missing, and whose environment variable
-// is empty. CheckFiles must report all settings that name a secret or a certificate, in the order of the file.
+// With every file missing and the variable empty, CheckFiles reports each secret and
+// certificate setting in file order.
 func TestCheckFilesReportsAll(t *testing.T) {
 	c, err := config.Load("testdata/good/full.yaml")
 	if err != nil {
@@ -91,7 +87,7 @@ func TestCheckFilesReportsAll(t *testing.T) {
 	t.Setenv("SIGNET_SECRET_ID", "")
 	var all *strictyaml.Error
 	if err := c.CheckFiles(); !errors.As(err, &all) {
-		t.Fatalf("error %v, want *strictyaml.Error", err)
+		t.Fatalf("got error %v, want *strictyaml.Error", err)
 	}
 	want := []string{
 		"listen.tls.cert", "vault.ca_cert", "vault.auth.role_id", "vault.auth.secret_id",
@@ -99,11 +95,11 @@ func TestCheckFilesReportsAll(t *testing.T) {
 		"redis.password", "redis.sentinel_password", "redis.tls.ca_cert", "redis.tls.cert",
 	}
 	if len(all.Violations) != len(want) {
-		t.Fatalf("violations %+v, want %v", all.Violations, want)
+		t.Fatalf("got violations %+v, want %v", all.Violations, want)
 	}
 	for i, v := range all.Violations {
 		if v.Where != want[i] || v.Line == 0 || v.Remedy == "" {
-			t.Errorf("violation %+v, want %s with its line", v, want[i])
+			t.Errorf("got violation %+v, want %s with a line and a remedy", v, want[i])
 		}
 	}
 }

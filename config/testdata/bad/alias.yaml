@@ -1,4 +1,4 @@
-#! 8 | redis.tls | an alias that stands for no list or text above it | `key: value`
+#! 8 | redis.tls | an alias that does not refer to an earlier list or string | `key: value`
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,5 +1,5 @@
 #! 10 | audit.fsync | sometimes | one of
-#! 10 | audit.replica | printable | leave it out
+#! 10 | audit.replica | printable | omit it
 #! 10 | audit.dir | unknown | file
 issuer: https://tokens.example.com
 vault:

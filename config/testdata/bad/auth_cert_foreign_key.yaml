@@ -1,4 +1,4 @@
-#! 5 | vault.auth.jwt_file | belongs to method kubernetes or jwt, not to cert | remove it
+#! 5 | vault.auth.jwt_file | applies to method kubernetes or jwt, not to cert | remove it
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 6 | vault.auth.method | needs an https address | vault.address
+#! 6 | vault.auth.method | requires an https Vault address | vault.address
 issuer: https://tokens.example.com
 vault:
   address: http://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 5 | vault.auth.role_id | belongs to method approle | remove it
+#! 5 | vault.auth.role_id | applies to method approle | remove it
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 5 | vault.auth.method | "userpass" is not a way to log in | approle, token_file or token
+#! 5 | vault.auth.method | "userpass" is not a supported auth method | approle, token_file or token
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

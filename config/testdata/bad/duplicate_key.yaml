@@ -1,4 +1,4 @@
-#! 10 | tokens | given twice, first in line 9 | keep one
+#! 10 | tokens | duplicate key, first set on line 9 | remove the duplicate
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 11 | tokens.ttl | given twice | keep one
+#! 11 | tokens.ttl | duplicate key | remove the duplicate
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

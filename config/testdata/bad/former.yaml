@@ -1,5 +1,5 @@
-#! 9 | keys.former.until | "next year" is not a time | write it as in RFC 3339
-#! 9 | keys.former.file | is missing | write `file: former.json`
+#! 9 | keys.former.until | "next year" is not a timestamp | use RFC 3339
+#! 9 | keys.former.file | is missing | set `file: former.json`
 issuer: https://tokens.example.com
 vault: {address: "https://vault.example.com", auth: {method: token_file, token_file: token}}
 redis: {tls: {}}

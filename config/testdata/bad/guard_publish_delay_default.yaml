@@ -1,4 +1,4 @@
-#! 7 | rings[0].publish_delay | 24h is shorter | write publish_delay: 24h5m20s
+#! 7 | rings[0].publish_delay | 24h is shorter | set publish_delay to 24h5m20s
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 2 | issuer | http on a host other than this machine | write an https URL
+#! 2 | issuer | http with a non-loopback host | use an https URL
 issuer: http://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 2 | issuer | no host | write an https URL
+#! 2 | issuer | no host | use an https URL
 issuer: https:///path
 vault:
   address: https://vault.example.com:8200

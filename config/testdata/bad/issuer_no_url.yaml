@@ -1,4 +1,4 @@
-#! 2 | issuer | not a URL | write an https URL
+#! 2 | issuer | not a URL | use an https URL
 issuer: "https://[::1"
 vault:
   address: https://vault.example.com:8200

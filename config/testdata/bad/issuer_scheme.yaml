@@ -1,4 +1,4 @@
-#! 2 | issuer | not an https URL | write an https URL
+#! 2 | issuer | not an https URL | use an https URL
 issuer: ftp://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 2 | issuer | white space | write an https URL
+#! 2 | issuer | whitespace | use an https URL
 issuer: "https://tokens.example.com "
 vault:
   address: https://vault.example.com:8200

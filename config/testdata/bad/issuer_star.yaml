@@ -1,4 +1,4 @@
-#! 2 | issuer | has a * in its path | write an https URL
+#! 2 | issuer | has a * in its path | use an https URL
 issuer: https://tokens.example.com/a*b
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 2 | issuer | user name | write an https URL
+#! 2 | issuer | username | use an https URL
 issuer: https://me:pw@tokens.example.com
 vault:
   address: https://vault.example.com:8200

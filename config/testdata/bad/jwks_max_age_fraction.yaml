@@ -1,4 +1,4 @@
-#! 9 | keys.jwks_max_age | 1.5s is not a whole number | write 2s
+#! 9 | keys.jwks_max_age | 1.5s is not a whole number | use 2s
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 10 | keeper.vault.auth | login of vault.auth | credentials of its own
+#! 10 | keeper.vault.auth | same as vault.auth | its own credentials
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

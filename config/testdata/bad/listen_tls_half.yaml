@@ -1,4 +1,4 @@
-#! 9 | listen.tls.cert | stands without key | both files
+#! 9 | listen.tls.cert | is set without key | both cert and key
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

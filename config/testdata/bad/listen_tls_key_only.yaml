@@ -1,4 +1,4 @@
-#! 9 | listen.tls.key | stands without cert | both files
+#! 9 | listen.tls.key | is set without cert | both cert and key
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

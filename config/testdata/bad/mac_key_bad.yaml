@@ -1,4 +1,4 @@
-#! 9 | refresh.mac_key | cannot name a transit key | letters, digits
+#! 9 | refresh.mac_key | not a valid transit key name | letters, digits
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

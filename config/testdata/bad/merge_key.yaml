@@ -1,4 +1,4 @@
-#! 10 | tokens | not a plain word | not supported
+#! 10 | tokens | not a plain string | not supported
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

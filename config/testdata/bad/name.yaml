@@ -1,4 +1,4 @@
-#! 2 | name | "Shop:eu" cannot begin the names of keys, policies and roles | lower-case
+#! 2 | name | "Shop:eu" is not a valid prefix for key, policy and role names | lowercase
 name: "Shop:eu"
 issuer: https://tokens.example.com
 vault:

@@ -1,4 +1,4 @@
-#! 6 | rings | a mapping where a list | rings: [...]
+#! 6 | rings | expected a list, got a mapping | rings: [...]
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

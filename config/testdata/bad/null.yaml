@@ -1,22 +1,22 @@
-#! 21 | listen.tls.cert | is null | write the value
-#! 21 | listen.tls.key | is null | write the value
-#! 26 | rings[0].max_ttl | is null | write the value
-#! 26 | rings[0].rotation_period | is null | write the value
-#! 27 | redis.tls | is null | write the value
-#! 28 | tokens.ttl | is null | write the value
-#! 29 | keys.require_revoked_list | is null | write the value
-#! 29 | keys.revoked_kids | is null | write the value
-#! 30 | signing.verify | is null | write the value
-#! 31 | refresh.grace | is null | write the value
-#! 31 | refresh.idle | is null | write the value
-#! 31 | refresh.absolute | is null | write the value
-#! 31 | refresh.replicas_ack | is null | write the value
-#! 32 | audit.fsync | is null | write the value
-#! 33 | jwts[0].ttl | is null | write the value
-#! 34 | name | has nothing | write a text
+#! 21 | listen.tls.cert | is null | set a value
+#! 21 | listen.tls.key | is null | set a value
+#! 26 | rings[0].max_ttl | is null | set a value
+#! 26 | rings[0].rotation_period | is null | set a value
+#! 27 | redis.tls | is null | set a value
+#! 28 | tokens.ttl | is null | set a value
+#! 29 | keys.require_revoked_list | is null | set a value
+#! 29 | keys.revoked_kids | is null | set a value
+#! 30 | signing.verify | is null | set a value
+#! 31 | refresh.grace | is null | set a value
+#! 31 | refresh.idle | is null | set a value
+#! 31 | refresh.absolute | is null | set a value
+#! 31 | refresh.replicas_ack | is null | set a value
+#! 32 | audit.fsync | is null | set a value
+#! 33 | jwts[0].ttl | is null | set a value
+#! 34 | name | got no value | use a string
 #! 24 | vault.auth.secret_id | is missing | {file: PATH}
 
-# The default of each of these protects less than another value. For the others null would mean that they are not set.
+# null is rejected where the default is not the safest value. Elsewhere it means unset.
 issuer: https://tokens.example.com
 listen: {address: null, tls: {cert: null, key: ~}}
 vault:

@@ -1,4 +1,4 @@
-#! 7 | rings[0].name | a number where a text | quotes
+#! 7 | rings[0].name | expected a string, got a number | quotes
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

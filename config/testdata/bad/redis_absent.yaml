@@ -1,4 +1,4 @@
-#! 1 | redis.tls | clear text | insecure: true
+#! 1 | redis.tls | unencrypted | insecure: true
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 8 | redis.addresses[0] | has a mapping | in quotes
+#! 8 | redis.addresses[0] | got a mapping | quote it
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

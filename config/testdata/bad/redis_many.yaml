@@ -1,4 +1,4 @@
-#! 8 | redis.addresses | without saying what | cluster: true
+#! 8 | redis.addresses | require cluster or Sentinel mode | cluster: true
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 8 | redis.master_name | a list where a text | write a text
+#! 8 | redis.master_name | expected a string, got a list | use a string
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

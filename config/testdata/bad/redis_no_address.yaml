@@ -1,4 +1,4 @@
-#! 8 | redis.addresses | no address | addresses: [
+#! 8 | redis.addresses | at least one address | addresses: [
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 8 | redis.tls | clear text | tls: {}
+#! 8 | redis.tls | unencrypted | tls: {}
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

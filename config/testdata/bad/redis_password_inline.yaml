@@ -1,4 +1,4 @@
-#! 8 | redis.password | a secret may not stand | {env: NAME}
+#! 8 | redis.password | inline secrets are not allowed | {env: NAME}
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

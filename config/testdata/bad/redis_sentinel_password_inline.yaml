@@ -1,4 +1,4 @@
-#! 8 | redis.sentinel_password | a secret may not stand | {file: PATH}
+#! 8 | redis.sentinel_password | inline secrets are not allowed | {file: PATH}
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,5 +1,5 @@
-#! 11 | redis.sentinel_username | there is none | write master_name
-#! 12 | redis.sentinel_password | there is none | write master_name
+#! 11 | redis.sentinel_username | only to Sentinel | set master_name
+#! 12 | redis.sentinel_password | only to Sentinel | set master_name
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

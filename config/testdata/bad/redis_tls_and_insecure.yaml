@@ -1,4 +1,4 @@
-#! 8 | redis.insecure | contradicts tls | remove one
+#! 8 | redis.insecure | conflicts with tls | remove one
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 8 | redis.tls.cert | without key | both files
+#! 8 | redis.tls.cert | without key | both cert and key
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

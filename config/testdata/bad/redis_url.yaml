@@ -1,4 +1,4 @@
-#! 8 | redis.addresses[0] | is a URL | keys of their own
+#! 8 | redis.addresses[0] | is a URL | separate settings
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

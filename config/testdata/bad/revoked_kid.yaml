@@ -1,4 +1,4 @@
-#! 11 | keys.revoked_kids[0] | is not a key id | 43 characters
+#! 11 | keys.revoked_kids[0] | is not a valid kid | 43 characters
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

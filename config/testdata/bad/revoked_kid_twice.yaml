@@ -1,4 +1,4 @@
-#! 12 | keys.revoked_kids[1] | listed twice | keep one
+#! 12 | keys.revoked_kids[1] | listed twice | remove the duplicate
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 7 | rings[0].algorithm | "none" is not an algorithm | use one of ES256
+#! 7 | rings[0].algorithm | "none" is not a supported signing algorithm | use one of ES256
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

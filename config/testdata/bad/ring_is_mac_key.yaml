@@ -1,4 +1,4 @@
-#! 1 | refresh.mac_key | the name of a key ring | give the ring another name
+#! 1 | refresh.mac_key | the name of a key ring | rename the ring
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

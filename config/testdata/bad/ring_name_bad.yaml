@@ -1,4 +1,4 @@
-#! 7 | rings[0].name | "a/b" cannot name | letters, digits
+#! 7 | rings[0].name | "a/b" is not a valid transit key name | letters, digits
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

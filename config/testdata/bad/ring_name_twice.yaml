@@ -1,4 +1,4 @@
-#! 8 | rings[1].name | taken by the ring in line 7 | of its own
+#! 8 | rings[1].name | already used by the ring on line 7 | its own transit key
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

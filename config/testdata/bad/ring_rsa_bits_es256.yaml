@@ -1,4 +1,4 @@
-#! 7 | rings[0].rsa_bits | no meaning for ES256 | remove it
+#! 7 | rings[0].rsa_bits | does not apply to ES256 | remove it
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

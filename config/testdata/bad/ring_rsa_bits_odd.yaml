@@ -1,4 +1,4 @@
-#! 7 | rings[0].rsa_bits | no RSA keys of 2560 | 2048, 3072 or 4096
+#! 7 | rings[0].rsa_bits | does not support 2560-bit | 2048, 3072 or 4096
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

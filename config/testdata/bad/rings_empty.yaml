@@ -1,4 +1,4 @@
-#! 6 | rings | no key ring | rings: [{name:
+#! 6 | rings | at least one key ring | rings: [{name:
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

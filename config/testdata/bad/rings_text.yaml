@@ -1,4 +1,4 @@
-#! 6 | rings[0] | has a text where settings are needed | key: value
+#! 6 | rings[0] | expected a mapping, got a string | key: value
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

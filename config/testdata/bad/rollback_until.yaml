@@ -1,4 +1,4 @@
-#! 9 | refresh.accept_rollback_until | "tomorrow" is not a time | RFC 3339
+#! 9 | refresh.accept_rollback_until | "tomorrow" is not a timestamp | RFC 3339
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 5 | vault.auth.token | a secret may not stand | {file: PATH}
+#! 5 | vault.auth.token | inline secrets are not allowed | {file: PATH}
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

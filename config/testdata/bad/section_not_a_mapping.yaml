@@ -1,4 +1,4 @@
-#! 9 | tokens | a text where settings | key: value
+#! 9 | tokens | expected a mapping, got a string | key: value
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 9 | tokens | nothing where settings | key: value
+#! 9 | tokens | expected a mapping, got no value | key: value
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

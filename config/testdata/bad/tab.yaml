@@ -1,4 +1,4 @@
-#! 10 | | not YAML | correct the syntax
+#! 10 | | invalid YAML | check this line
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

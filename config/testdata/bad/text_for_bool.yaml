@@ -1,4 +1,4 @@
-#! 8 | redis.cluster | a text where true or false | without quotes
+#! 8 | redis.cluster | expected true or false, got a string | without quotes
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-#! 3 | listen.trusted_proxies[1] | neither an address nor a network | 10.0.0.0/8
+#! 3 | listen.trusted_proxies[1] | not an IP address or CIDR range | 10.0.0.0/8
 issuer: https://tokens.example.com
 listen: {trusted_proxies: [10.0.0.7, proxy.example.com]}
 vault:

@@ -1,4 +1,4 @@
-#! 10 | | more than one YAML document | keep one
+#! 10 | | more than one YAML document | use a single document
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

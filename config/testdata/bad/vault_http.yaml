@@ -1,4 +1,4 @@
-#! 4 | vault.address | clear text | insecure: true
+#! 4 | vault.address | unencrypted | insecure: true
 issuer: https://tokens.example.com
 vault:
   address: http://vault.example.com:8200

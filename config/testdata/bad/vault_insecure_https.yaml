@@ -1,4 +1,4 @@
-#! 5 | vault.insecure | no use with an https | remove it
+#! 5 | vault.insecure | no effect with an https | remove it
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

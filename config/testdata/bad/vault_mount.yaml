@@ -1,4 +1,4 @@
-#! 5 | vault.transit_mount | "/transit/" is not the path | without leading or trailing slash
+#! 5 | vault.transit_mount | "/transit/" is not a valid mount path | without leading or trailing slash
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200

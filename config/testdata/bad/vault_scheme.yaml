@@ -1,4 +1,4 @@
-#! 4 | vault.address | neither https nor http | scheme, host and port
+#! 4 | vault.address | must use https or http | scheme, host and port
 issuer: https://tokens.example.com
 vault:
   address: unix://vault

@@ -1,4 +1,4 @@
-#! 4 | vault.address | has /ui | leave out /ui
+#! 4 | vault.address | web UI | remove /ui
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200/ui/vault/secrets

@@ -1,4 +1,4 @@
-#! 4 | vault.address | not the address of a Vault | scheme, host and port
+#! 4 | vault.address | not a valid Vault address | scheme, host and port
 issuer: https://tokens.example.com
 vault:
   address: https://root:s3cret@vault.example.com

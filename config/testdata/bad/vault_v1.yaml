@@ -1,4 +1,4 @@
-#! 4 | vault.address | ends in /v1 | leave /v1 out
+#! 4 | vault.address | ends in /v1 | remove /v1
 issuer: https://tokens.example.com
 vault:
   address: https://vault.example.com:8200/v1/

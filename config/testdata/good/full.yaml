@@ -1,4 +1,4 @@
-# Every key that this version knows.
+# Sets every supported key.
 name: shop
 issuer: https://tokens.example.com/tenant/
 listen:

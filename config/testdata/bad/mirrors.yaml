@@ -1,6 +1,6 @@
-#! 12 | keys.copies[0] | below `issuer` | its own store
-#! 13 | keys.copies[1] | not an https URL | its own store
-#! 14 | keys.copies[2] | not an https URL | its own store
+#! 12 | keys.copies[0] | under the issuer URL | origin URL
+#! 13 | keys.copies[1] | not an https URL | origin URL
+#! 14 | keys.copies[2] | not an https URL | origin URL
 issuer: https://tokens.example.com/tenant
 vault:
   address: https://vault.example.com:8200
