@@ -29,25 +29,24 @@ func testClient(audience string) string {
 `, audience)
 }
 
-// keys is the URL of signet's own public keys.
-func (s settings) clientsFile(keys string) (string, error) {
+// clientsFile returns the clients file to give signet. jwksURL is signet's own JWKS.
+func (s settings) clientsFile(jwksURL string) (string, error) {
 	if s.clients == "" {
-		return s.withIDsAsSecrets("clients.yaml", []byte(testClient(s.audience)), keys)
+		return s.withIDsAsSecrets("clients.yaml", []byte(testClient(s.audience)), jwksURL)
 	}
 	text, err := regularfile.Read(s.clients, strictyaml.MaxSize)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w; in a container, mount the file, with the right to read it for everybody", clientsVariable.name, err)
+		return "", fmt.Errorf("%s: %w; in a container, mount the file and make it world-readable", clientsVariable.name, err)
 	}
-	return s.withIDsAsSecrets(s.clients, text, keys)
+	return s.withIDsAsSecrets(s.clients, text, jwksURL)
 }
 
-// withIDsAsSecrets returns the text of a clients file in which each client's id is its secret, in place of
-// everything by which it proves itself in production. Of the issuers, only those are left whose users a client may
-// bring. Their keys are those at the URL keys, so signet asks nobody else.
+// withIDsAsSecrets rewrites a clients file so that each client authenticates with its ID as
+// the secret instead of its production credentials. It keeps only the issuers of federated
+// users and points them at jwksURL, so signet contacts no external host.
 //
-// Each client begins in the same line as before. So messages of signet about a client name the line of the
-// file at path.
-func (s settings) withIDsAsSecrets(path string, text []byte, keys string) (string, error) {
+// Each client stays on its original line, so signet's messages match the file at path.
+func (s settings) withIDsAsSecrets(path string, text []byte, jwksURL string) (string, error) {
 	doc := strictyaml.Parse(text)
 	issuers := doc.Root().Maps("issuers")
 	var b strings.Builder
@@ -65,10 +64,10 @@ func (s settings) withIDsAsSecrets(path string, text []byte, keys string) (strin
 			delete(client, key)
 		}
 		client["secrets"] = []string{clients.Hash(id)}
-		begins := m.At("").Line // there is no such key, so this is the line of the client
-		b.WriteString(strings.Repeat("\n", begins-line))
-		line = begins
-		b.WriteString(flow(client))
+		startLine := m.At("").Line // a missing key yields the client's own line
+		b.WriteString(strings.Repeat("\n", startLine-line))
+		line = startLine
+		b.WriteString(flowItem(client))
 		for _, item := range m.Maps("users") {
 			rule, err := membersOf(path, item)
 			if err != nil {
@@ -84,8 +83,8 @@ func (s settings) withIDsAsSecrets(path string, text []byte, keys string) (strin
 			return "", err
 		}
 		if hasUsers[issuer["name"]] {
-			issuer["jwks"] = map[string]string{"url": keys}
-			b.WriteString(flow(issuer))
+			issuer["jwks"] = map[string]string{"url": jwksURL}
+			b.WriteString(flowItem(issuer))
 		}
 	}
 	b.WriteString("]\n")
@@ -99,9 +98,9 @@ func membersOf(path string, item *strictyaml.Map) (members map[string]any, err e
 	return members, nil
 }
 
-// flow returns an item of a list in YAML.
-func flow(members map[string]any) string {
-	text, _ := json.Marshal(members) // cannot fail: the values were JSON before
+// flowItem formats members as an item of a YAML flow sequence.
+func flowItem(members map[string]any) string {
+	text, _ := json.Marshal(members) // cannot fail: the values came from JSON
 	return string(text) + ", "
 }
 
@@ -114,12 +113,12 @@ func (s settings) checkRing(client *strictyaml.Map) {
 	for _, r := range s.rings {
 		all = append(all, fmt.Sprintf("%s=%s", r.name, r.algorithm))
 	}
-	client.Reject("ring", "there is no ring "+strictyaml.Quote(name),
-		fmt.Sprintf("add it, with its algorithm in your signet.yaml: %s=%s,%s=ALGORITHM", ringsVariable.name, strings.Join(all, ","), name))
+	client.Reject("ring", "unknown ring "+strictyaml.Quote(name),
+		fmt.Sprintf("add it with the algorithm from your signet.yaml: %s=%s,%s=ALGORITHM", ringsVariable.name, strings.Join(all, ","), name))
 }
 
-// openClients returns an error if signet would refuse a client, though signet itself starts without such a
-// client.
+// openClients loads the clients file. Unlike signet, which skips invalid clients, it fails
+// on them.
 func (s settings) openClients(cfg *config.Config) (*clients.Registry, error) {
 	registry, err := clients.Open(clients.Config{
 		Path:        cfg.Clients.File,
@@ -132,14 +131,14 @@ func (s settings) openClients(cfg *config.Config) (*clients.Registry, error) {
 	if err == nil {
 		err = errors.Join(registry.Errors()...)
 	}
-	refused, ok := errors.AsType[*clients.Error](err)
+	invalid, ok := errors.AsType[*clients.Error](err)
 	if !ok {
 		return registry, err
 	}
-	if s.clients == "" { // of the client test, only the audience can be wrong
-		first := refused.Violations[0]
+	if s.clients == "" { // only the audience of the built-in client can be invalid
+		first := invalid.Violations[0]
 		return nil, fmt.Errorf("%s=%s: %s; %s", audienceVariable.name, s.audience, first.Problem, first.Remedy)
 	}
-	refused.Path = s.clients // signet reads a changed copy, whose lines are the same
-	return nil, fmt.Errorf("%s: %w", clientsVariable.name, refused)
+	invalid.Path = s.clients // the rewritten copy has the same line numbers
+	return nil, fmt.Errorf("%s: %w", clientsVariable.name, invalid)
 }

@@ -22,16 +22,16 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// jwts answers POST /dev/jwt: it signs any header and claims with the keys of signet.
-type jwts struct {
+// jwtHandler serves POST /dev/jwt, which signs any header and claims with signet's keys.
+type jwtHandler struct {
 	issuer, audience string
 	registry         *clients.Registry
 	vault            *vaulttest.Fake
 	queue            *signqueue.Queue
-	keys             map[string]signer.Key // by ring; "" = the first ring's
+	keys             map[string]signer.Key // by ring name; "" is the default ring
 }
 
-func newJWTs(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, audience string, registry *clients.Registry) (*jwts, error) {
+func newJWTHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, audience string, registry *clients.Registry) (*jwtHandler, error) {
 	rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
 		Vault:           vault,
 		Rings:           cfg.Rings,
@@ -43,7 +43,7 @@ func newJWTs(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, aud
 	if err := rings.Load(ctx); err != nil {
 		return nil, err
 	}
-	j := &jwts{
+	j := &jwtHandler{
 		issuer:   cfg.Issuer,
 		audience: audience,
 		registry: registry,
@@ -66,34 +66,34 @@ func newJWTs(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, aud
 	return j, nil
 }
 
-// The members of Header and Claims replace those of a good token; null removes one. If Claims have the iss of
-// an issuer whose users a client may bring, that is the ID token of such a user, and otherwise an access
+// A jwtRequest overrides the header and claims of a valid token; null removes a member. The
+// token is an ID token if iss names an issuer of federated users, and otherwise an access
 // token.
 type jwtRequest struct {
 	Header, Claims map[string]json.RawMessage
 	Ring           string
-	// WrongKey has another key sign than the one that the header names.
+	// WrongKey signs with a key other than the one named in the header.
 	WrongKey bool `json:"wrong_key"`
 }
 
 const maxBody = 1 << 20
 
-func (j *jwts) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (j *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		http.Error(w, "use POST, as `curl -d '{}'` does", http.StatusMethodNotAllowed)
+		http.Error(w, "use POST, for example with `curl -d '{}'`", http.StatusMethodNotAllowed)
 		return
 	}
 	var req jwtRequest
 	body := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
 	body.DisallowUnknownFields()
-	if err := body.Decode(&req); err != nil && !errors.Is(err, io.EOF) { // without a body, it is a good access token
-		http.Error(w, `write {"claims": {...}, "header": {...}, "ring": "...", "wrong_key": true}, each of them optional: `+err.Error(), http.StatusBadRequest)
+	if err := body.Decode(&req); err != nil && !errors.Is(err, io.EOF) { // an empty body requests a valid access token
+		http.Error(w, `expected {"claims": {...}, "header": {...}, "ring": "...", "wrong_key": true}, all optional: `+err.Error(), http.StatusBadRequest)
 		return
 	}
 	key, ok := j.keys[req.Ring]
 	if !ok {
-		http.Error(w, fmt.Sprintf("there is no ring %q: add it to %s", req.Ring, ringsVariable.name), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("unknown ring %q: add it to %s", req.Ring, ringsVariable.name), http.StatusBadRequest)
 		return
 	}
 	jwt, err := j.sign(r.Context(), key, req)
@@ -102,16 +102,16 @@ func (j *jwts) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(map[string]string{"jwt": jwt}) // an error means that the caller has left
+	_ = json.NewEncoder(w).Encode(map[string]string{"jwt": jwt}) // fails only if the caller disconnected
 }
 
-func (j *jwts) sign(ctx context.Context, key signer.Key, req jwtRequest) (string, error) {
-	goodHeader, goodClaims := j.goodToken(key, req.Claims["iss"])
-	header, err := encode(goodHeader, req.Header)
+func (j *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (string, error) {
+	baseHeader, baseClaims := j.validToken(key, req.Claims["iss"])
+	header, err := encode(baseHeader, req.Header)
 	if err != nil {
 		return "", err
 	}
-	claims, err := encode(goodClaims, req.Claims)
+	claims, err := encode(baseClaims, req.Claims)
 	if err != nil {
 		return "", err
 	}
@@ -127,8 +127,9 @@ func (j *jwts) sign(ctx context.Context, key signer.Key, req jwtRequest) (string
 	return input + "." + base64.RawURLEncoding.EncodeToString(signature), nil
 }
 
-// iss is the requested issuer in JSON; nil = Signet.
-func (j *jwts) goodToken(key signer.Key, iss json.RawMessage) (header, claims map[string]any) {
+// validToken returns the default header and claims for iss, a JSON value. A nil iss means
+// Signet.
+func (j *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, claims map[string]any) {
 	now := time.Now()
 	header = map[string]any{"alg": key.Algorithm, "kid": key.KID, "typ": "at+jwt"}
 	claims = map[string]any{
@@ -136,7 +137,7 @@ func (j *jwts) goodToken(key signer.Key, iss json.RawMessage) (header, claims ma
 		"iat": now.Unix(), "nbf": now.Unix() - 5, "exp": now.Add(config.DefaultTTL).Unix(),
 	}
 	requested := ""
-	_ = json.Unmarshal(iss, &requested) // stays "" if there is none, or if it is no text
+	_ = json.Unmarshal(iss, &requested) // stays empty if iss is absent or not a string
 	var rules []clients.UserRule
 	for _, id := range j.registry.IDs() {
 		if c, ok := j.registry.Lookup(id); ok {
@@ -147,19 +148,19 @@ func (j *jwts) goodToken(key signer.Key, iss json.RawMessage) (header, claims ma
 		return header, claims
 	}
 	header["typ"] = "JWT"
-	delete(claims, "client_id") // users have none
+	delete(claims, "client_id") // not an ID token claim
 	claims["sub"] = "alice"
 	claims["auth_time"] = now.Unix()
 	var audiences []string
 	for _, rule := range rules {
 		audiences = append(audiences, cmp.Or(rule.Audience, j.issuer))
 	}
-	claims["aud"] = audiences // so that each of the clients may bring the user
+	claims["aud"] = audiences // so that any of these clients can exchange it
 	return header, claims
 }
 
-// newKey makes a key that signet does not know.
-func (j *jwts) newKey(algorithm signer.Algorithm) signer.Key {
+// newKey creates a key that signet does not know.
+func (j *jwtHandler) newKey(algorithm signer.Algorithm) signer.Key {
 	r := ring{name: "wrong-" + rand.Text(), algorithm: algorithm}
 	j.vault.CreateKey(r.name, r.keyType())
 	return signer.Key{Ring: r.name, Version: 1, Algorithm: algorithm, Public: j.vault.Public(r.name, 1)}

@@ -20,20 +20,19 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// serve serves Signet's API and POST /dev/jwt until ctx ends, or until a part of it fails.
-//
-// The port is open from the start. Requests that come before signet can sign are not refused: they wait.
+// serve serves Signet's API and POST /dev/jwt until ctx is done or a component fails. The
+// port opens immediately, and early requests wait until signet can sign.
 func (p program) serve(ctx context.Context, s settings) error {
-	_, _ = fmt.Fprintln(p.stdout, "signet-dev is for tests only: its keys are worth nothing, and the secret of each client is its id")
+	_, _ = fmt.Fprintln(p.stdout, "signet-dev is for tests only: never trust its keys; each client's secret is its ID")
 	public, err := listenPublic(ctx, s.addresses)
 	if err != nil {
 		return fmt.Errorf("%w: change the port in %s, or the address in %s", err, issuerVariable.name, hostVariable.name)
 	}
 	dir, err := os.MkdirTemp("", "signet-dev-")
 	if err != nil {
-		return fmt.Errorf("making a directory for signet's configuration: %w", err)
+		return fmt.Errorf("creating a directory for signet's configuration: %w", err)
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // what is left has no secrets
+	defer os.RemoveAll(dir) //nolint:errcheck // leftovers contain no secrets
 
 	vault := newVault(s.rings)
 	vaultListener, err := listen(ctx, anyPort)
@@ -42,7 +41,7 @@ func (p program) serve(ctx context.Context, s settings) error {
 	}
 	redis := miniredis.NewMiniRedis()
 	if err := redis.StartAddr(anyPort); err != nil {
-		return fmt.Errorf("starting the redis in memory: %w", err)
+		return fmt.Errorf("starting the in-memory Redis: %w", err)
 	}
 	defer redis.Close()
 	cfg, err := s.writeConfig(ctx, dir, vaultListener.Addr().String(), redis.Addr())
@@ -50,36 +49,36 @@ func (p program) serve(ctx context.Context, s settings) error {
 		return err
 	}
 
-	// When a part ends, ctx ends with its error, and with ctx the other parts.
-	ctx, end := context.WithCancelCause(ctx)
-	var parts sync.WaitGroup
-	parts.Go(func() { end(serveHTTP(ctx, vaultListener, vault)) })
-	parts.Go(func() { expireKeys(ctx, redis) })
-	parts.Go(func() { end(p.runSignet(ctx, cfg.Path(), s.logLevel)) })
-	parts.Go(func() {
+	// The first component to exit cancels the others with its error.
+	ctx, cancel := context.WithCancelCause(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { cancel(serveHTTP(ctx, vaultListener, vault)) })
+	wg.Go(func() { expireKeys(ctx, redis) })
+	wg.Go(func() { cancel(p.runSignet(ctx, cfg.Path(), s.logLevel)) })
+	wg.Go(func() {
 		handler, err := p.publicHandler(ctx, cfg, vault, s)
 		if err != nil {
-			end(err)
+			cancel(err)
 			return
 		}
 		for _, l := range public {
-			parts.Go(func() { end(serveHTTP(ctx, l, handler)) })
+			wg.Go(func() { cancel(serveHTTP(ctx, l, handler)) })
 		}
 	})
-	parts.Wait()
+	wg.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
 		return err
 	}
-	return nil // a signal has ended the program
+	return nil // stopped by a signal
 }
 
-// publicHandler waits until signet can sign.
+// publicHandler returns the public port's handler once signet can sign.
 func (p program) publicHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, s settings) (http.Handler, error) {
 	registry, err := s.openClients(cfg)
 	if err != nil {
 		return nil, err
 	}
-	jwts, err := newJWTs(ctx, cfg, vault, s.audience, registry)
+	jwts, err := newJWTHandler(ctx, cfg, vault, s.audience, registry)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +105,7 @@ func newVault(rings []ring) *vaulttest.Fake {
 	return vault
 }
 
-// expireKeys has the keys of a miniredis expire as time passes, until ctx ends. By itself miniredis keeps them.
+// expireKeys advances miniredis's clock until ctx is done. Its keys never expire otherwise.
 func expireKeys(ctx context.Context, redis *miniredis.Miniredis) {
 	last := time.Now()
 	for waiting.Sleep(ctx, 100*time.Millisecond) {
@@ -116,19 +115,20 @@ func expireKeys(ctx context.Context, redis *miniredis.Miniredis) {
 	}
 }
 
-// anyPort has the system choose a port that only this machine can reach.
+// anyPort selects an ephemeral loopback port.
 const anyPort = "127.0.0.1:0"
 
 func listen(ctx context.Context, address string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 }
 
-// Only the first address must exist: the second is ::1, which a machine without IPv6 lacks.
+// listenPublic listens on addresses. Only the first must be available: the second is ::1,
+// which requires IPv6.
 func listenPublic(ctx context.Context, addresses []string) (listeners []net.Listener, err error) {
 	for i, address := range addresses {
 		l, err := listen(ctx, address)
-		isLacking := errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT)
-		if i > 0 && isLacking {
+		unavailable := errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT)
+		if i > 0 && unavailable {
 			continue
 		}
 		if err != nil {
@@ -147,7 +147,7 @@ func freeAddress(ctx context.Context) (string, error) {
 	return l.Addr().String(), l.Close()
 }
 
-// serveHTTP serves until ctx ends, which is no error.
+// serveHTTP serves until ctx is done, and then returns nil.
 func serveHTTP(ctx context.Context, l net.Listener, handler http.Handler) error {
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
@@ -167,21 +167,22 @@ func waitUntilOK(ctx context.Context, url string) {
 	}
 }
 
-// direct ignores HTTP_PROXY, which Docker may set in each container. No proxy reaches these addresses.
-var direct = &http.Client{Transport: &http.Transport{}, Timeout: 5 * time.Second}
+// directClient ignores HTTP_PROXY, which Docker may set in every container. A proxy cannot
+// reach these addresses.
+var directClient = &http.Client{Transport: &http.Transport{}, Timeout: 5 * time.Second}
 
 func getOK(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return err
 	}
-	answer, err := direct.Do(req)
+	resp, err := directClient.Do(req)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = answer.Body.Close() }()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers %s", url, answer.Status)
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s returned %s", url, resp.Status)
 	}
 	return nil
 }

@@ -17,8 +17,8 @@ import (
 	"signet/config"
 )
 
-// loginVariable has what signet logs in with. The fake Vault takes anything.
-const loginVariable = "SIGNET_DEV_LOGIN"
+// tokenVariable holds signet's Vault token. The fake Vault accepts any value.
+const tokenVariable = "SIGNET_DEV_LOGIN"
 
 func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*config.Config, error) {
 	public, err := freeAddress(ctx)
@@ -37,10 +37,10 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	fmt.Fprintf(&b, "issuer: %q\n", s.issuer)
 	fmt.Fprintf(&b, "listen: {address: %q, drain: 0s}\n", public)
 	fmt.Fprintf(&b, "ops: {address: %q}\n", ops)
-	fmt.Fprintf(&b, "vault: {address: %q, insecure: true, auth: {method: token, token: {env: %s}}}\n", "http://"+vault, loginVariable)
+	fmt.Fprintf(&b, "vault: {address: %q, insecure: true, auth: {method: token, token: {env: %s}}}\n", "http://"+vault, tokenVariable)
 	fmt.Fprintf(&b, "redis: {addresses: [%q], insecure: true, timeout: 1s}\n", redis)
 	b.WriteString("rings:\n")
-	for _, r := range s.rings { // with the longest max_ttl, so that a client may have any ttl
+	for _, r := range s.rings { // the maximum max_ttl allows any client ttl
 		fmt.Fprintf(&b, "  - {name: %q, algorithm: %q, max_ttl: 12h}\n", r.name, r.algorithm)
 	}
 	path := filepath.Join(dir, "signet.yaml")
@@ -52,22 +52,22 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	}
 	cfg, err := config.Load(path)
 	if err != nil {
-		return nil, fmt.Errorf("signet refuses what the variables say: %w", err)
+		return nil, fmt.Errorf("the environment variables produce an invalid configuration: %w", err)
 	}
 	_, err = s.openClients(cfg)
 	return cfg, err
 }
 
-// runSignet runs `signet serve` until ctx ends, which is no error. Its standard output, which has the issuance
-// records, is lost.
+// runSignet runs `signet serve` until ctx is done, and then returns nil. It discards the
+// issuance records on standard output.
 func (p program) runSignet(ctx context.Context, configPath, logLevel string) error {
-	cmd := exec.CommandContext(ctx, p.signet, "serve", "--config", configPath, "--log-level", logLevel) //nolint:gosec // G204: the program beside this one
-	cmd.Env = append(os.Environ(), loginVariable+"=any")
+	cmd := exec.CommandContext(ctx, p.signet, "serve", "--config", configPath, "--log-level", logLevel) //nolint:gosec // G204: the binary next to this one
+	cmd.Env = append(os.Environ(), tokenVariable+"=any")
 	cmd.Stderr = &signetLog{out: p.stderr}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
-	// The kernel kills signet if this process is killed. It would also do so if the thread that started
-	// signet ended (prctl(2)), so this thread must last as long as signet.
+	// Kill signet if this process dies. Pdeathsig also fires when the starting thread exits
+	// (prctl(2)), so pin that thread while signet runs.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -75,16 +75,16 @@ func (p program) runSignet(ctx context.Context, configPath, logLevel string) err
 	if ctx.Err() != nil {
 		return nil
 	}
-	return fmt.Errorf("signet has ended: %w", err)
+	return fmt.Errorf("signet exited: %w", err)
 }
 
-// signetLog passes on the log of signet, without its warnings about the Vault and the Redis of signet-dev.
+// signetLog forwards signet's log, dropping warnings about the fake Vault and Redis.
 type signetLog struct {
 	out  io.Writer
-	line []byte // the beginning of a line whose end has not come yet
+	line []byte // incomplete line
 }
 
-var aboutFakes = regexp.MustCompile(`"msg":"(vault check: |redis: |no keeper is running)`)
+var fakeBackendWarning = regexp.MustCompile(`"msg":"(vault check: |redis: |no keeper is running)`)
 
 func (l *signetLog) Write(text []byte) (int, error) {
 	for part := range bytes.Lines(text) {
@@ -92,7 +92,7 @@ func (l *signetLog) Write(text []byte) (int, error) {
 		if !bytes.HasSuffix(part, []byte("\n")) {
 			break
 		}
-		if !aboutFakes.Match(l.line) {
+		if !fakeBackendWarning.Match(l.line) {
 			if _, err := l.out.Write(l.line); err != nil {
 				return 0, err
 			}

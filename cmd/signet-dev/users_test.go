@@ -21,7 +21,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The tests in this file have a portal whose users log in at Okta, by the code of docs/users.md.
+// These tests run the example in docs/users.md: a portal whose users log in with Okta.
 
 // logIn returns the user's tokens, which refresh themselves. Call your APIs by oauth2.NewClient(ctx, tokens).
 func logIn(ctx context.Context, idToken string) (oauth2.TokenSource, error) {
@@ -49,12 +49,12 @@ func usersPage(t *testing.T, language string) string {
 	page := string(filetest.Read(t, "../../docs/users.md"))
 	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(page)
 	if block == nil {
-		t.Fatalf("docs/users.md has no code in %s", language)
+		t.Fatalf("docs/users.md has no %s code block", language)
 	}
 	return block[1]
 }
 
-// The portal's tokens are so short-lived that it refreshes them before each request.
+// startPortal uses a TTL so short that the portal refreshes before every request.
 func startPortal(t *testing.T) *instance {
 	t.Helper()
 	clients := usersPage(t, "yaml")
@@ -67,7 +67,7 @@ func (i *instance) idToken(issuer string) string {
 	return i.text(status, members, "jwt")
 }
 
-// redirect sends all requests to the servers that have the place of the hosts in their URLs.
+// redirect is a RoundTripper that maps hostnames to test server URLs.
 type redirect map[string]string
 
 func (r redirect) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -85,7 +85,7 @@ func TestPortal(t *testing.T) {
 	code := string(filetest.Read(t, "users_test.go"))
 	onPage := usersPage(t, "go")
 	if _, function, _ := strings.Cut(onPage, "\n)\n\n"); function == "" || !strings.Contains(code, function) {
-		t.Errorf("docs/users.md has another function than this test:\n%s", function)
+		t.Errorf("the function in docs/users.md differs from this test's:\n%s", function)
 	}
 
 	var tokens []string
@@ -96,7 +96,7 @@ func TestPortal(t *testing.T) {
 	t.Setenv("SIGNET_CLIENT_SECRET", "portal")
 	ctx := context.WithValue(t.Context(), oauth2.HTTPClient, &http.Client{Transport: redirect{"tokens.example.com": i.issuer, "api.example.com": api.URL}})
 	if _, err := logIn(ctx, i.idToken("https://kubernetes.example.com")); err == nil {
-		t.Error("an issuer without users opens a session")
+		t.Error("login succeeded with an issuer that has no user rule")
 	}
 	source, err := logIn(ctx, i.idToken("https://acme.okta.com"))
 	if err != nil {
@@ -108,11 +108,11 @@ func TestPortal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer, err := client.Do(req)
+		resp, err := client.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = answer.Body.Close()
+		_ = resp.Body.Close()
 	}
 	if len(tokens) != 2 || tokens[0] == tokens[1] {
 		t.Fatalf("the API got %q, want two tokens", tokens)
@@ -123,11 +123,11 @@ func TestPortal(t *testing.T) {
 	}
 	var claims jwt.Claims
 	if err := token.UnsafeClaimsWithoutVerification(&claims); err != nil || claims.Subject != "okta:00u1" {
-		t.Errorf("claims %+v, %v", claims, err)
+		t.Errorf("unexpected claims %+v, %v", claims, err)
 	}
 }
 
-func TestCommandsForUsers(t *testing.T) {
+func TestDocumentedUserCommands(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
 	i := startPortal(t)
@@ -135,8 +135,8 @@ func TestCommandsForUsers(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", strings.ReplaceAll(commands, "http://localhost:8080", i.issuer))
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
-	answer, err := cmd.Output()
-	if err != nil || !strings.Contains(string(answer), `"refresh_token":"sgr_`) {
-		t.Errorf("%v: %s%s", err, answer, &errs)
+	out, err := cmd.Output()
+	if err != nil || !strings.Contains(string(out), `"refresh_token":"sgr_`) {
+		t.Errorf("%v: %s%s", err, out, &errs)
 	}
 }
