@@ -1,4 +1,4 @@
-// Package background runs the parts of a process that work beside each other until it ends.
+// Package background runs a process's long-lived tasks.
 package background
 
 import (
@@ -9,32 +9,32 @@ import (
 	"time"
 )
 
-// endTimeout is how long the end of the process waits for the parts.
-const endTimeout = 5 * time.Second
+// shutdownTimeout bounds how long Wait blocks.
+const shutdownTimeout = 5 * time.Second
 
-// Group runs the parts of a process, and knows the names of those that are running.
+// A Group runs named tasks and tracks which are still running.
 type Group struct {
 	failed chan error
-	group  sync.WaitGroup
+	wg     sync.WaitGroup
 
 	mu      sync.Mutex
 	running []string
 }
 
-// New returns a Work without parts.
+// New returns an empty Group.
 func New() *Group { return &Group{failed: make(chan error, 1)} }
 
-// Spawn starts a part in the background. If the part returns an error before ctx ends, the process
-// ends with that error: see Failed.
-func (w *Group) Spawn(ctx context.Context, name string, part func(context.Context) error) {
+// Spawn runs task in a goroutine. An error returned before ctx is done is fatal to the
+// process and is delivered on Failed.
+func (w *Group) Spawn(ctx context.Context, name string, task func(context.Context) error) {
 	w.mu.Lock()
 	w.running = append(w.running, name)
 	w.mu.Unlock()
-	w.group.Go(func() {
-		if err := part(ctx); err != nil && ctx.Err() == nil {
+	w.wg.Go(func() {
+		if err := task(ctx); err != nil && ctx.Err() == nil {
 			select {
 			case w.failed <- err:
-			default: // another part failed before
+			default: // another task failed first
 			}
 		}
 		w.mu.Lock()
@@ -44,23 +44,22 @@ func (w *Group) Spawn(ctx context.Context, name string, part func(context.Contex
 	})
 }
 
-// Failed gets the first error with which a part ended before its context did.
+// Failed returns a channel that receives the first fatal task error.
 func (w *Group) Failed() <-chan error { return w.failed }
 
-// Wait waits until all parts have ended, but no longer than endTimeout, because a part may hang,
-// for example on a network file system. After that time it logs the names of the parts that are
-// still running.
+// Wait waits for all tasks to return. A task may hang, for example on a network file
+// system, so after shutdownTimeout Wait logs the remaining tasks and gives up.
 func (w *Group) Wait(ctx context.Context, logger *slog.Logger) {
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		w.group.Wait()
-		close(ended)
+		w.wg.Wait()
+		close(done)
 	}()
 	select {
-	case <-ended:
-	case <-time.After(endTimeout):
+	case <-done:
+	case <-time.After(shutdownTimeout):
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		logger.WarnContext(ctx, "some background work did not end in time", "parts", w.running)
+		logger.WarnContext(ctx, "timed out waiting for background tasks to stop", "parts", w.running)
 	}
 }

@@ -1,21 +1,21 @@
-// Package deployment derives names in Vault and Redis from the name of a deployment. So several
-// deployments can share a Vault and a Redis.
+// Package deployment derives Vault and Redis names from a deployment's name, so that
+// several deployments can share a Vault and a Redis.
 package deployment
 
 import "regexp"
 
-// Name is the name of a deployment, the setting `name`.
+// Name is the value of the name setting.
 type Name string
 
-// Default is the name if none is configured. Every release before 0.2.0 uses it.
+// Default is used if no name is configured, and by every release before 0.2.0.
 const Default Name = "signet"
 
-// valid allows only lower case, because Vault ignores the case in names of policies and roles
-// (https://developer.hashicorp.com/vault/api-docs/system/policies). It allows no ':', which ends
-// the prefix in Redis, and no braces, which choose a key's slot in a Redis Cluster.
+// valid excludes uppercase, because Vault policy and role names are case-insensitive
+// (https://developer.hashicorp.com/vault/api-docs/system/policies). It also excludes ':',
+// which terminates the Redis prefix, and braces, which select a Redis Cluster slot.
 var valid = regexp.MustCompile(`^[a-z0-9]([a-z0-9_-]{0,62}[a-z0-9])?$`)
 
-// Valid reports whether names of keys, policies and roles can begin with n.
+// Valid reports whether n can prefix key, policy and role names.
 func (n Name) Valid() bool { return valid.MatchString(string(n)) }
 
 // Issuer returns the name of the replicas' policy and role.
@@ -27,14 +27,14 @@ func (n Name) Keeper() string { return string(n) + "-keeper" }
 // Auditor returns the name of the auditors' policy.
 func (n Name) Auditor() string { return string(n) + "-auditor" }
 
-// KeyOperator returns the name of the policy for people who change keys by `signet keys`.
+// KeyOperator returns the name of the policy for operators who run `signet keys`.
 func (n Name) KeyOperator() string { return string(n) + "-key-operator" }
 
-// MACKey returns the name of the transit key behind refresh tokens, if none is configured.
+// MACKey returns the default name of the refresh token MAC key.
 func (n Name) MACKey() string { return string(n) + "-refresh" }
 
 // Ring returns the name of the key ring that `signet init` creates.
 func (n Name) Ring() string { return string(n) + "-es256" }
 
-// RedisPrefix returns the beginning of every key in Redis.
+// RedisPrefix returns the prefix of every Redis key.
 func (n Name) RedisPrefix() string { return string(n) + ":" }

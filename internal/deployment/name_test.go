@@ -8,8 +8,7 @@ import (
 	"signet/internal/transitname"
 )
 
-// TestValid: names have up to 64 characters, and the names of transit keys that are derived from
-// valid ones are valid, too.
+// The transit key names derived from a valid name must also be valid.
 func TestValid(t *testing.T) {
 	t.Parallel()
 	const maxLen = 64
@@ -21,7 +20,7 @@ func TestValid(t *testing.T) {
 		}
 		for _, key := range []string{name.MACKey(), name.Ring()} {
 			if !transitname.Key(key) {
-				t.Errorf("%q: %q is no name of a transit key", name, key)
+				t.Errorf("%q: %q is not a valid transit key name", name, key)
 			}
 		}
 	}
@@ -29,7 +28,7 @@ func TestValid(t *testing.T) {
 		"", "Shop", "a-", "-a", "a:b", "a.b", "a/b", "a b", "a*", "{a}", "a\n", "ä", deployment.Name(strings.Repeat("a", maxLen+1)),
 	} {
 		if name.Valid() {
-			t.Errorf("%q is valid", name)
+			t.Errorf("%q is valid, want invalid", name)
 		}
 	}
 }

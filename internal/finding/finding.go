@@ -1,5 +1,5 @@
-// Package finding has the type in which Signet reports problems: those of its configuration files, of Vault
-// and of Redis, and the alarms about its keys.
+// Package finding defines how Signet reports key alarms and problems with its
+// configuration, Vault and Redis.
 package finding
 
 import (
@@ -7,30 +7,30 @@ import (
 	"strconv"
 )
 
-// Severity says how bad a finding is.
+// Severity classifies a finding.
 type Severity string
 
-// The severities.
+// Severity levels.
 const (
-	Fail    Severity = "fail"    // Signet cannot work like this, or a promise of docs/vault.md does not hold
+	Fail    Severity = "fail"    // Signet cannot work, or a guarantee in docs/vault.md does not hold
 	Warn    Severity = "warn"    // Signet works, but something is at risk
-	Unknown Severity = "unknown" // the check could not be made
+	Unknown Severity = "unknown" // the check could not run
 )
 
-// Finding is one problem, or one check that could not be made.
+// A Finding is a problem, or a check that could not run.
 type Finding struct {
 	Severity Severity `json:"severity"`
-	// Where names the place of the problem: a setting such as rings[0].publish_delay, a path in Vault, a
-	// login, a ring, or a server. "" = the whole file.
+	// Where locates the problem: a setting such as rings[0].publish_delay, a Vault path or
+	// identity, a ring, or a server. It is empty for a whole file.
 	Where string `json:"where"`
-	// Line is the line of a setting in its file, from 1; 0 = no line applies. [Finding.In] writes it into Where.
+	// Line is the setting's 1-based line number, or zero. [Finding.In] folds it into Where.
 	Line    int    `json:"-"`
 	Problem string `json:"problem"`
-	// Remedy has its commands between backticks.
+	// Remedy says what to do, with commands in backticks.
 	Remedy string `json:"remedy"`
 }
 
-// In returns a finding about a setting with the file and the line in Where, such as "signet.yaml:12: issuer".
+// In returns f with the file and line prepended to Where, as in "signet.yaml:12: issuer".
 func (f Finding) In(file string) Finding {
 	where := file
 	if f.Line > 0 {
@@ -44,7 +44,7 @@ func (f Finding) In(file string) Finding {
 	return f
 }
 
-// Text returns the finding in one line, without its severity.
+// Text formats f as one line, without its severity.
 func (f Finding) Text() string {
 	text := f.Where + ": " + f.Problem
 	if f.Remedy != "" {

@@ -1,10 +1,9 @@
-// Package grouped formats whole numbers for people, in tables and plots.
+// Package grouped formats integers with digit grouping.
 package grouped
 
 import "strconv"
 
-// Thousands returns a number with commas between groups of three digits, such as 12,000. The
-// number must not be negative.
+// Thousands formats n, which must not be negative, with commas, as in 12,000.
 func Thousands[N int | uint64](n N) string {
 	text := strconv.FormatUint(uint64(n), 10)
 	for i := len(text) - 3; i > 0; i -= 3 {

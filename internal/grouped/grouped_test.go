@@ -14,7 +14,7 @@ func TestThousands(t *testing.T) {
 		math.MaxUint64: "18,446,744,073,709,551,615",
 	} {
 		if got := grouped.Thousands(n); got != want {
-			t.Errorf("%d is %q, want %q", n, got, want)
+			t.Errorf("Thousands(%d) = %q, want %q", n, got, want)
 		}
 	}
 }

@@ -8,22 +8,22 @@ import (
 	"signet/internal/grouped"
 )
 
-// Columns are periods of the same length, drawn side by side.
+// Columns is a sequence of equal time periods, drawn side by side.
 type Columns struct {
-	Starts []time.Time   // when each period begins, ascending
-	Length time.Duration // of a period
-	// ShortLayout and LongLayout are the layouts (see [time.Layout]) in which a start is written
-	// below a plot and in a table.
+	Starts []time.Time // when each period begins, ascending
+	Length time.Duration
+	// ShortLayout and LongLayout format start times for axis labels and tables,
+	// respectively. See [time.Layout].
 	ShortLayout, LongLayout string
 }
 
 // MaxColumns is how many columns fit on a narrow screen.
 const MaxColumns = 96
 
-// Name returns the start of a column as text, in the long layout.
+// Name formats the start of column i with LongLayout.
 func (c *Columns) Name(i int) string { return c.Starts[i].Format(c.LongLayout) }
 
-// Index returns the column that a time is in, or the nearest one if it is in none.
+// Index returns the column containing t, or the nearest one.
 func (c *Columns) Index(t time.Time) int {
 	return min(max(int(t.Sub(c.Starts[0])/c.Length), 0), len(c.Starts)-1)
 }
@@ -31,32 +31,31 @@ func (c *Columns) Index(t time.Time) int {
 // width returns the width of a column, in percent of the plot.
 func (c *Columns) width() float64 { return (100 - gutter) / float64(len(c.Starts)) }
 
-// middle returns the position of a column's middle, in percent of the plot.
-func (c *Columns) middle(i int) float64 { return gutter + (float64(i)+0.5)*c.width() }
+// center returns the x position of column i's center, in percent of the plot.
+func (c *Columns) center(i int) float64 { return gutter + (float64(i)+0.5)*c.width() }
 
 // Limits for the bars, in percent of the plot's width.
 const (
-	widestBar = 5.0
-	widestGap = 0.4 // between the bars of two columns
+	maxBarWidth = 5.0
+	maxGap      = 0.4 // between the bars of two columns
 )
 
-// gapShare is the part of a column that is left free as the gap, if that is narrower than widestGap.
+// gapShare is the fraction of a column used as the gap, up to maxGap.
 const gapShare = 0.15
 
-// bar returns the position and the width of a column's bar. The width is limited, so that a plot of
-// two columns is not filled by huge blocks.
+// bar returns the position and width of column i's bar. The width is capped so that a plot
+// with few columns does not turn into huge blocks.
 func (c *Columns) bar(i int) (x, width string) {
-	gap := min(c.width()*gapShare, widestGap)
-	barWidth := min(c.width()-gap, widestBar)
-	return percent(c.middle(i) - barWidth/2), percent(barWidth)
+	gap := min(c.width()*gapShare, maxGap)
+	barWidth := min(c.width()-gap, maxBarWidth)
+	return percent(c.center(i) - barWidth/2), percent(barWidth)
 }
 
-// datesHeight is the room for the dates below a plot.
+// datesHeight is the space for the date labels below a plot.
 const datesHeight = 24
 
-// addDates writes the starts of columns below a plot, as many as fit. For up to three columns it
-// writes all starts. For more it writes the first and the last one, and from seven columns on also
-// that in the middle. y is the vertical position of the text.
+// addDates labels the time axis at height y. Up to three columns are all labeled. Beyond
+// that it labels the first and last, plus the middle one if there are at least seven.
 func (p *Plot) addDates(c *Columns, y int) {
 	addDate := func(i int, x, anchor string) {
 		p.Texts = append(p.Texts, Text{X: x, Y: y, Anchor: anchor, Class: "soft", Text: c.Starts[i].Format(c.ShortLayout)})
@@ -64,19 +63,19 @@ func (p *Plot) addDates(c *Columns, y int) {
 	n := len(c.Starts)
 	if n <= 3 {
 		for i := range n {
-			addDate(i, percent(c.middle(i)), "middle")
+			addDate(i, percent(c.center(i)), "middle")
 		}
 		return
 	}
 	addDate(0, percent(gutter), "start")
 	if n >= 7 {
 		middle := (n - 1) / 2
-		addDate(middle, percent(c.middle(middle)), "middle")
+		addDate(middle, percent(c.center(middle)), "middle")
 	}
 	addDate(n-1, "100%", "end")
 }
 
-// Series has a number for each column. Its class is its colour.
+// A Series has one value per column. Class selects its color.
 type Series struct {
 	Name, Class string
 	Sums        []uint64
@@ -90,8 +89,8 @@ func (s *Series) Total() (total uint64) {
 	return total
 }
 
-// activeRange returns a text such as ", from 10:00 to 12:00", with the first and the last column
-// whose number is not 0. It is empty if all numbers are 0.
+// activeRange describes the span of nonzero columns, as in ", from 10:00 to 12:00". It
+// returns "" if there are none.
 func (s *Series) activeRange(c *Columns) string {
 	first, last := -1, -1
 	for i, n := range s.Sums {
@@ -109,7 +108,7 @@ func (s *Series) activeRange(c *Columns) string {
 	return ", from " + c.Name(first) + " to " + c.Name(last)
 }
 
-// sum adds up several series, for each column.
+// sum adds the series column by column.
 func (c *Columns) sum(name string, all []Series) Series {
 	sum := Series{Name: name, Sums: make([]uint64, len(c.Starts))}
 	for _, s := range all {
@@ -120,19 +119,18 @@ func (c *Columns) sum(name string, all []Series) Series {
 	return sum
 }
 
-// Stack draws a stacked bar chart: each column has the bars of all series, one upon the other, with
-// the first series at the bottom. unit and units are the singular and the plural of what is
-// counted.
+// Stack draws a stacked bar chart with the first series at the bottom. unit and units are
+// the singular and plural of what is counted.
 func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plot {
-	const top, bottom = 14, 214 // the vertical positions between which the columns are drawn
+	const top, bottom = 14, 214 // vertical extent of the bars
 	p := &Plot{ID: id, Title: title, Height: bottom + datesHeight}
-	var words []string
+	var desc []string
 	for _, s := range all {
-		words = append(words, s.Name+": "+Plural(s.Total(), unit, units)+s.activeRange(c))
+		desc = append(desc, s.Name+": "+Plural(s.Total(), unit, units)+s.activeRange(c))
 	}
-	p.Desc = sentence(words)
+	p.Desc = sentence(desc)
 	axisEnd := nextRound(max(1, slices.Max(c.sum("all", all).Sums)))
-	drawn := make([]float64, len(c.Starts)) // how high each column is so far
+	drawn := make([]float64, len(c.Starts)) // height of each stack so far
 	for _, s := range all {
 		for i, n := range s.Sums {
 			if n == 0 {
@@ -152,8 +150,8 @@ func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plo
 	return p
 }
 
-// Strips draws each series in a row of its own. Each row has its own scale, so that a series with
-// small numbers can be read next to one with large numbers.
+// Strips draws each series in its own row with its own scale, so that small series stay
+// readable next to large ones.
 func (c *Columns) Strips(id, title string, all []Series) *Plot {
 	const (
 		rowHeight   = 66
@@ -161,7 +159,7 @@ func (c *Columns) Strips(id, title string, all []Series) *Plot {
 		barHeight   = 34
 	)
 	p := &Plot{ID: id, Title: title, Height: rowHeight*len(all) + datesHeight}
-	var words []string
+	var desc []string
 	for row, s := range all {
 		top := row * rowHeight
 		bottom := top + titleHeight + barHeight
@@ -171,7 +169,7 @@ func (c *Columns) Strips(id, title string, all []Series) *Plot {
 				continue
 			}
 			x, width := c.bar(i)
-			height := max(2, float64(n)/float64(highest)*barHeight) // at least 2 pixels, to be seen
+			height := max(2, float64(n)/float64(highest)*barHeight) // keep tiny bars visible
 			p.Rects = append(p.Rects, Rect{
 				X: x, W: width, Y: pixels(float64(bottom) - height), H: pixels(height), Class: "mark " + s.Class,
 				Tip: c.Name(i) + ": " + grouped.Thousands(n),
@@ -181,19 +179,18 @@ func (c *Columns) Strips(id, title string, all []Series) *Plot {
 		p.Texts = append(p.Texts,
 			Text{X: "0", Y: top + 13, Anchor: "start", Class: "name", Text: s.Name},
 			Text{X: "100%", Y: top + 13, Anchor: "end", Class: "soft", Text: grouped.Thousands(total)})
-		if total > 0 { // write the highest number to the left of the bars
+		if total > 0 { // label the maximum
 			p.Texts = append(p.Texts, Text{X: percent(gutter - 1), Y: bottom - barHeight + 8, Anchor: "end", Class: "soft", Text: short(twoDigits(highest))})
 		}
-		words = append(words, s.Name+": "+grouped.Thousands(total)+s.activeRange(c))
+		desc = append(desc, s.Name+": "+grouped.Thousands(total)+s.activeRange(c))
 	}
 	p.addDates(c, p.Height-6)
-	p.Desc = sentence(words)
+	p.Desc = sentence(desc)
 	return p
 }
 
-// Table returns the numbers of a plot as a table. It has a row for each column of the plot, and a
-// column for each series. Only the last five series have a column of their own. Earlier series are
-// added up in a column "older". If sum is true, the last column has the sum of all series.
+// Table tabulates a plot, with a row per period and a column for each of the last five
+// series. Earlier series are combined as "older". If sum is set, a total column is added.
 func (c *Columns) Table(caption string, all []Series, sum bool) Table {
 	const ownColumns = 5
 	older := max(0, len(all)-ownColumns)
@@ -219,9 +216,8 @@ func (c *Columns) Table(caption string, all []Series, sum bool) Table {
 	return t
 }
 
-// Color returns the class of a key version. Versions that follow each other have different
-// colours.
+// Color returns the CSS class for a key version. Consecutive versions differ in color.
 func Color(version int) string {
-	const colours = 5 // c0 to c4 in plot.css
-	return "c" + strconv.Itoa(version%colours)
+	const colors = 5 // c0 to c4 in plot.css
+	return "c" + strconv.Itoa(version%colors)
 }

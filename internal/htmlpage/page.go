@@ -1,9 +1,9 @@
-// Package htmlpage draws HTML pages with plots in SVG. A page needs nothing else: no script, no
-// font and no image from anywhere. It can be read on a screen of any width, light or dark, on
-// paper, and aloud.
+// Package htmlpage renders self-contained HTML pages with SVG plots and no scripts,
+// external fonts or images. Pages are responsive and support dark mode, printing and
+// screen readers.
 //
-// The template escapes all text. But text that other people chose, such as client ids, may still
-// have invisible or misleading characters. The caller must pass such text through [Display] first.
+// The template escapes all text, but untrusted strings such as client IDs may still contain
+// invisible or misleading characters. Callers must pass them through [Display].
 package htmlpage
 
 import (
@@ -18,7 +18,7 @@ import (
 //go:embed page.gohtml
 var source string
 
-// The style sheet: plot.css has the colours and the plots, page.css the rest.
+// plot.css styles the colors and plots, and page.css everything else.
 var (
 	//go:embed page.css
 	pageStyle string
@@ -29,7 +29,7 @@ var (
 var (
 	templates = template.Must(template.New("page").Parse(source))
 	style     = plotStyle + pageStyle
-	// policy is the Content-Security-Policy. It allows only this style sheet, and loads nothing.
+	// policy is a Content-Security-Policy that allows only the inline style sheet.
 	policy = func() string {
 		hash := sha256.Sum256([]byte(style))
 		return "default-src 'none'; style-src 'sha256-" + base64.StdEncoding.EncodeToString(hash[:]) + "'; img-src data:; base-uri 'none'; form-action 'none'"
@@ -44,11 +44,11 @@ type Page struct {
 	Sections       []Section
 }
 
-// Alarm is a message that must be seen first.
+// An Alarm is a banner at the top of the page.
 type Alarm struct {
 	ID, Title, Text string
-	Commands        []string // to run; they stand behind the text
-	Table           *Table   // nil = none
+	Commands        []string // shown after the text
+	Table           *Table   // optional
 }
 
 // Section is a part of a page. Only ID and Title are required.
@@ -60,17 +60,17 @@ type Section struct {
 	Legend    []LegendEntry
 	Plot      *Plot
 	Tables    []Table
-	Wide      bool    // the tables stand below the plot, and not beside it
-	Small     []Table // stand side by side, below all else
+	Wide      bool    // place the tables below the plot instead of beside it
+	Small     []Table // shown side by side at the end
 }
 
-// Card is one figure of a summary. Its class is its colour: good, warn, bad or "".
+// A Card is one figure in a summary. Class selects its color: good, warn, bad or "".
 type Card struct {
 	Name, Value, Class string
 	Details            []string
 }
 
-// LegendEntry says what a colour stands for.
+// A LegendEntry explains a color.
 type LegendEntry struct{ Class, Text string }
 
 // Write writes the page as HTML.

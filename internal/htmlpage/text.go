@@ -10,10 +10,9 @@ import (
 	"signet/internal/grouped"
 )
 
-// Display returns text that other people chose in a form that cannot mislead a reader of the page.
-// It writes characters that are invisible, or that change the direction of writing, as \u and their
-// number. It keeps only two accents on a letter, because more would cover other lines. It cuts the
-// text after about limit characters.
+// Display makes untrusted text safe to show. It writes invisible and bidirectional control
+// characters as \u escapes, keeps at most two combining marks per letter so that they
+// cannot cover other lines, and truncates after about limit characters.
 func Display(text string, limit int) string {
 	var b strings.Builder
 	written, accents := 0, 0
@@ -41,16 +40,16 @@ func Display(text string, limit int) string {
 	return b.String()
 }
 
-// fontSize is the size of the letters in plots, in pixels.
+// fontSize is the font size in plots, in pixels.
 const fontSize = 12.0
 
-// fitWidth returns text as Display does, shortened to a width in pixels. The width of the letters
-// depends on the browser's font, so fitWidth can only estimate it.
+// fitWidth is like Display but truncates to a width in pixels. The width is an estimate,
+// because it depends on the browser's font.
 func fitWidth(text string, pixels float64) string {
 	var b strings.Builder
 	for _, r := range Display(text, 200) {
 		pixels -= widthOf(r)
-		if pixels < fontSize { // the ellipsis would not fit behind it
+		if pixels < fontSize { // leave space for the ellipsis
 			return b.String() + "…"
 		}
 		b.WriteRune(r)
@@ -66,7 +65,7 @@ func widthOf(r rune) float64 {
 		return 1.1 * fontSize
 	case strings.ContainsRune("MWmw@%—…", r), unicode.IsUpper(r):
 		return 0.9 * fontSize
-	case unicode.Is(unicode.M, r): // an accent on the letter before
+	case unicode.Is(unicode.M, r): // combining mark
 		return 0
 	case r <= lastLatin:
 		return 0.6 * fontSize
@@ -74,7 +73,7 @@ func widthOf(r rune) float64 {
 	return 0.8 * fontSize
 }
 
-// Plural returns a number with its noun, such as "1 token" or "2 tokens".
+// Plural formats n with its noun, as in "1 token" or "2 tokens".
 func Plural[N int | uint64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -82,7 +81,7 @@ func Plural[N int | uint64](n N, one, many string) string {
 	return grouped.Thousands(n) + " " + many
 }
 
-// Timestamp returns a time in UTC, to the second; "unknown" for the zero time.
+// Timestamp formats t in UTC to the second, or returns "unknown" if t is zero.
 func Timestamp(t time.Time) string {
 	if t.IsZero() {
 		return "unknown"
@@ -90,8 +89,7 @@ func Timestamp(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04:05")
 }
 
-// Age returns a duration as text, such as "49 days". It uses the largest unit of which the duration
-// has at least two, so it writes 47 hours and not 1 day.
+// Age formats d in the largest unit that gives at least two: "47 hours", not "1 day".
 func Age(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
@@ -105,29 +103,29 @@ func Age(d time.Duration) string {
 	}
 }
 
-// Table is a table of a page.
+// A Table is a captioned HTML table.
 type Table struct {
 	Caption string
 	Head    []Column
 	Rows    [][]Field // the first field of a row is its heading
-	Note    string    // stands below the table
+	Note    string    // shown below the table
 }
 
 // Column is the heading of a column.
 type Column struct {
 	Name   string
-	Number bool // the column has numbers
+	Number bool // numeric column
 }
 
-// Field is one cell. Its class is a colour (good, warn or bad), "whole" if the text must stay on
-// one line, or "".
+// A Field is a table cell. Class is a color (good, warn or bad), "whole" to prevent
+// wrapping, or "".
 type Field struct {
 	Text   string
 	Number bool
 	Class  string
 }
 
-// TextColumns returns the headings of columns with text.
+// TextColumns returns headings for text columns.
 func TextColumns(names ...string) []Column {
 	out := make([]Column, len(names))
 	for i, n := range names {
@@ -136,7 +134,7 @@ func TextColumns(names ...string) []Column {
 	return out
 }
 
-// NumberColumns returns the headings of columns with numbers.
+// NumberColumns returns headings for numeric columns.
 func NumberColumns(names ...string) []Column {
 	out := TextColumns(names...)
 	for i := range out {
@@ -145,16 +143,16 @@ func NumberColumns(names ...string) []Column {
 	return out
 }
 
-// Plain returns a field with text.
+// Plain returns a text field.
 func Plain(s string) Field { return Field{Text: s} }
 
-// Number returns a field with a number.
+// Number returns a numeric field.
 func Number[N int | uint64](n N) Field { return Field{Text: grouped.Thousands(n), Number: true} }
 
-// At returns a field with a time.
+// At returns a timestamp field.
 func At(t time.Time) Field { return Field{Text: Timestamp(t), Class: "whole"} }
 
-// Classes returns the classes of the field for the style sheet.
+// Classes returns the field's CSS classes.
 func (f Field) Classes() string {
 	if f.Number {
 		return strings.TrimSpace("number " + f.Class)

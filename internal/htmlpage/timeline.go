@@ -8,13 +8,12 @@ import (
 	"time"
 )
 
-// Timeline has rows of bars over time, and numbered events above them. The time is not to scale:
-// the distance between two events grows with the logarithm of the hours between them, so that an
-// hour stays visible beside a quarter of a year.
+// A Timeline shows rows of bars over time, with numbered events above them. The distance
+// between events is logarithmic, so that an hour stays visible next to three months.
 type Timeline struct {
 	ID, Title, Desc string
-	// Width is the smallest width of the plot on a screen, in pixels. Texts that do not fit into
-	// their bars then are left out.
+	// Width is the minimum rendered width in pixels. Labels that would not fit their bars
+	// at this width are omitted.
 	Width    int
 	From, To time.Time
 	Now      time.Time
@@ -22,24 +21,24 @@ type Timeline struct {
 	Rows     []Row
 }
 
-// Event is a moment with a number. A table beside the plot explains the number.
+// An Event is a numbered point in time, explained in an accompanying table.
 type Event struct {
 	At     time.Time
 	Number int
 }
 
-// Row has bars in one line, with its name above them.
+// A Row is a labeled line of bars.
 type Row struct {
 	Name string
 	Bars []Bar
 }
 
-// Bar is a period of time in a row. The part outside the timeline is not drawn.
+// A Bar is a period in a row. It is clipped to the timeline.
 type Bar struct {
 	From, To time.Time
 	Class    string
-	Text     string // stands in the bar, if it fits
-	Tip      string // shown while the mouse is over the bar
+	Text     string // drawn inside the bar if it fits
+	Tip      string // tooltip
 }
 
 // Plot draws the timeline.
@@ -51,7 +50,7 @@ func (l *Timeline) Plot() *Plot {
 		barHeight  = 24
 		rowHeight  = nameHeight + barHeight + 4
 		linesTop   = top - 4
-		letter     = 8 // the width of a letter
+		charWidth  = 8 // character width
 	)
 	p := &Plot{ID: l.ID, Title: l.Title, Desc: l.Desc}
 	scale := l.scale()
@@ -62,20 +61,20 @@ func (l *Timeline) Plot() *Plot {
 		for _, b := range r.Bars {
 			from, to := scale.position(b.From), scale.position(b.To)
 			width := to - from
-			if width < 0.05 { // percent: the bar would be invisible, or is outside the timeline
+			if width < 0.05 { // invisible, or outside the timeline
 				continue
 			}
 			p.Rects = append(p.Rects, Rect{
 				X: percent(from), W: percent(width), Y: strconv.Itoa(barTop), H: strconv.Itoa(barHeight), Class: "mark " + b.Class, Tip: b.Tip,
 			})
 			widthInPixels := width / 100 * float64(l.Width)
-			if b.Text != "" && widthInPixels > float64(letter*len(b.Text)) {
+			if b.Text != "" && widthInPixels > float64(charWidth*len(b.Text)) {
 				p.Texts = append(p.Texts, Text{X: percent((from + to) / 2), Y: barTop + barHeight/2 + 4, Anchor: "middle", Text: b.Text})
 			}
 		}
 	}
 	bottom := top + len(l.Rows)*rowHeight
-	p.Height = bottom + 16 // with room for the word "now"
+	p.Height = bottom + 16 // includes the "now" label
 	now := percent(scale.position(l.Now))
 	p.Lines = append(p.Lines, Line{X1: now, X2: now, Y1: linesTop, Y2: bottom, Class: "now"})
 	p.Texts = append(p.Texts, Text{X: now, Y: bottom + 12, Anchor: "middle", Class: "now", Text: "now"})
@@ -88,8 +87,7 @@ func (l *Timeline) Plot() *Plot {
 	return p
 }
 
-// scale says where a moment is drawn. It has the horizontal positions of some moments, ascending.
-// Between two of them, positions are proportional to the time.
+// A scale maps times to x positions by linear interpolation between ascending points.
 type scale []scalePoint
 
 type scalePoint struct {
@@ -97,7 +95,7 @@ type scalePoint struct {
 	x  float64 // in percent
 }
 
-// margin is the room at both ends, for half of an event's dot, in percent.
+// margin leaves space for half an event dot at each end, in percent.
 const margin = 3.5
 
 // scale returns positions for the events, for Now, and for the ends of the timeline.
@@ -110,21 +108,20 @@ func (l *Timeline) scale() scale {
 	slices.SortFunc(s, func(a, b scalePoint) int { return a.at.Compare(b.at) })
 	s = slices.CompactFunc(s, func(a, b scalePoint) bool { return a.at.Equal(b.at) })
 
-	// First compute positions in any unit. The 1 keeps moments apart that are close together.
+	// Lay out in arbitrary units. Adding 1 separates points that are close in time.
 	for i := 1; i < len(s); i++ {
 		hours := s[i].at.Sub(s[i-1].at).Hours()
 		s[i].x = s[i-1].x + 1 + math.Log10(1+hours)
 	}
-	// Then turn them into percent.
-	length := cmp.Or(s[len(s)-1].x, 1) // with a single moment, the length is 0
+	// Normalize to percentages.
+	length := cmp.Or(s[len(s)-1].x, 1) // a single point has zero length
 	for i := range s {
 		s[i].x = margin + (100-2*margin)*s[i].x/length
 	}
 	return s
 }
 
-// position returns the position of a moment, in percent. A moment outside the scale gets the
-// position of the nearer end.
+// position returns the x position of at in percent, clamped to the scale.
 func (s scale) position(at time.Time) float64 {
 	i, found := slices.BinarySearchFunc(s, at, func(p scalePoint, at time.Time) int { return p.at.Compare(at) })
 	switch {

@@ -1,6 +1,5 @@
-// Package logbuffer collects lines of a log and writes several at once. Writing each line alone
-// would cost a system call for each request, one after the other under a lock. With many requests
-// that is a tenth of the cost of a token.
+// Package logbuffer batches log writes. Unbuffered logging makes one system call per
+// request under a lock, which under load is a tenth of the cost of issuing a token.
 package logbuffer
 
 import (
@@ -13,32 +12,31 @@ import (
 	"signet/internal/logsafe"
 )
 
-// Writer collects the lines that are written to it, and writes them together to another writer. It
-// is safe for concurrent use.
+// A Writer buffers lines for another writer. It is safe for concurrent use.
 type Writer struct {
 	to      io.Writer
 	maxWait time.Duration
 
 	mu    sync.Mutex
-	lines []byte      // held back
-	timer *time.Timer // flushes when the first of them has waited for maxWait
+	lines []byte
+	timer *time.Timer // flushes maxWait after the first buffered line
 }
 
-// maxHeld is the number of bytes at which lines are written without waiting any longer.
-const maxHeld = 32 << 10
+// flushThreshold is the buffer size, in bytes, that triggers an immediate flush.
+const flushThreshold = 32 << 10
 
-// New returns a Writer that holds each line back for at most maxWait. Lines that were passed in
-// one call of Write always stay together.
+// New returns a Writer that buffers each line for at most maxWait. The data of one Write
+// call is never split.
 func New(to io.Writer, maxWait time.Duration) *Writer {
-	const longLine = 4 << 10 // room for the line that exceeds maxHeld
-	w := &Writer{to: to, maxWait: maxWait, lines: make([]byte, 0, maxHeld+longLine)}
+	const longLine = 4 << 10 // headroom for the line that crosses flushThreshold
+	w := &Writer{to: to, maxWait: maxWait, lines: make([]byte, 0, flushThreshold+longLine)}
 	w.timer = time.AfterFunc(maxWait, w.Flush)
 	w.timer.Stop() // Write starts it
 	return w
 }
 
-// Write adds a line to those that are held back. It never returns an error: the lines are written
-// later, and a caller that logs could not do anything about a failure.
+// Write buffers line. It never fails: the real write happens later, and a logger could not
+// act on the error anyway.
 func (w *Writer) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -46,20 +44,20 @@ func (w *Writer) Write(line []byte) (int, error) {
 		w.timer.Reset(w.maxWait)
 	}
 	w.lines = append(w.lines, line...)
-	if len(w.lines) >= maxHeld {
+	if len(w.lines) >= flushThreshold {
 		w.flush()
 	}
 	return len(line), nil
 }
 
-// Flush writes all lines that are held back.
+// Flush writes all buffered lines.
 func (w *Writer) Flush() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.flush()
 }
 
-// flush is Flush for a caller that holds the lock.
+// flush implements Flush. mu must be held.
 func (w *Writer) flush() {
 	if len(w.lines) == 0 {
 		return
@@ -76,9 +74,9 @@ type handler struct {
 	canWait func(*slog.Record) bool
 }
 
-// JSON returns a handler that writes records from a level on as JSON lines. canWait reports
-// whether a record may be held back. Any other record is written at once, with all lines before
-// it: the process may end right after it.
+// JSON returns a handler that writes JSON lines at or above level. canWait reports whether
+// a record may be buffered. Any other record flushes w, because the process may be about to
+// exit.
 func JSON(w *Writer, level slog.Leveler, canWait func(*slog.Record) bool) slog.Handler {
 	return &handler{Handler: slog.NewJSONHandler(sanitizer{w}, &slog.HandlerOptions{Level: level}), writer: w, canWait: canWait}
 }
@@ -100,12 +98,12 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	return err //nolint:wrapcheck // it is a slog.Handler
 }
 
-// WithAttrs returns a handler that adds attributes, and flushes as h does.
+// WithAttrs implements [slog.Handler].
 func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return &handler{Handler: h.Handler.WithAttrs(attrs), writer: h.writer, canWait: h.canWait}
 }
 
-// WithGroup returns a handler that adds a group, and flushes as h does.
+// WithGroup implements [slog.Handler].
 func (h *handler) WithGroup(name string) slog.Handler {
 	return &handler{Handler: h.Handler.WithGroup(name), writer: h.writer, canWait: h.canWait}
 }

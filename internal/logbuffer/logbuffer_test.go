@@ -13,7 +13,7 @@ import (
 	"signet/internal/logbuffer"
 )
 
-// recorder is an io.Writer that keeps the text of each write.
+// A recorder records each write separately.
 type recorder struct {
 	mu    sync.Mutex
 	texts []string
@@ -35,15 +35,15 @@ func (r *recorder) writes() []string {
 func wantWrites(t *testing.T, r *recorder, want ...string) {
 	t.Helper()
 	if got := r.writes(); !slices.Equal(got, want) {
-		t.Errorf("writes %q, want %q", got, want)
+		t.Errorf("got writes %q, want %q", got, want)
 	}
 }
 
 const maxWait = 10 * time.Millisecond
 
-// TestLinesShareAWrite: three lines are held back for exactly maxWait, and then written at once.
-// The wait of the next line begins anew.
-func TestLinesShareAWrite(t *testing.T) {
+// Lines are buffered for exactly maxWait and written together. The next line restarts the
+// timer.
+func TestLinesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder
 		w := logbuffer.New(&r, maxWait)
@@ -66,9 +66,8 @@ func TestLinesShareAWrite(t *testing.T) {
 	})
 }
 
-// TestManyLinesDoNotWait: 100 lines of 1000 bytes are written as soon as 32 KiB are held back, and
-// not after an hour. Every write has whole lines.
-func TestManyLinesDoNotWait(t *testing.T) {
+// A full buffer is flushed without waiting for the timer, at a line boundary.
+func TestFullBufferFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder
 		w := logbuffer.New(&r, time.Hour)
@@ -76,17 +75,16 @@ func TestManyLinesDoNotWait(t *testing.T) {
 		for range 100 {
 			_, _ = w.Write([]byte(line))
 		}
-		full := strings.Repeat(line, 33) // the first number of lines with 32 KiB or more
+		full := strings.Repeat(line, 33) // fewest lines that reach 32 KiB
 		wantWrites(t, &r, full, full, full)
 		w.Flush()
 		wantWrites(t, &r, full, full, full, line)
-		time.Sleep(time.Hour) // until the timer has ended
+		time.Sleep(time.Hour) // let the timer fire
 	})
 }
 
-// TestImportantRecordsDoNotWait: a record that can wait is held back. The next one cannot, so both
-// are written at once. Handlers with attributes and groups do the same.
-func TestImportantRecordsDoNotWait(t *testing.T) {
+// An important record also flushes the records before it, even through derived handlers.
+func TestImportantRecordFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder
 		canWait := func(record *slog.Record) bool { return record.Message == "can wait" }
@@ -98,19 +96,18 @@ func TestImportantRecordsDoNotWait(t *testing.T) {
 		log.Info("important")
 		got := r.writes()
 		if len(got) != 1 || strings.Count(got[0], "\n") != 2 {
-			t.Fatalf("writes %q, want one with two lines", got)
+			t.Fatalf("got writes %q, want one with two lines", got)
 		}
 		for _, want := range []string{`"msg":"can wait","a":1,"g":{"n":1}`, `"msg":"important"`} {
 			if !strings.Contains(got[0], want) {
-				t.Errorf("write %q, want %q in it", got[0], want)
+				t.Errorf("got write %q, want it to contain %q", got[0], want)
 			}
 		}
-		time.Sleep(maxWait) // until the timer has ended
+		time.Sleep(maxWait) // let the timer fire
 	})
 }
 
-// TestConcurrentWrites: eight goroutines write 1000 numbered lines each. All lines are written
-// whole, and those of each goroutine in their order.
+// Lines stay intact, and each goroutine's lines stay in order.
 func TestConcurrentWrites(t *testing.T) {
 	const writers, linesEach = 8, 1000
 	var r recorder
@@ -132,13 +129,13 @@ func TestConcurrentWrites(t *testing.T) {
 			t.Fatalf("line %q: %v", line, err)
 		}
 		if n != next[writer] {
-			t.Fatalf("line %q, want number %d", line, next[writer])
+			t.Fatalf("got line %q, want number %d", line, next[writer])
 		}
 		next[writer]++
 	}
 	for writer, n := range next {
 		if n != linesEach {
-			t.Errorf("writer %d: %d lines, want %d", writer, n, linesEach)
+			t.Errorf("writer %d: got %d lines, want %d", writer, n, linesEach)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package shellword writes texts into commands that people paste into a shell.
+// Package shellword quotes strings for commands that users paste into a shell.
 package shellword
 
 import (
@@ -6,11 +6,10 @@ import (
 	"strings"
 )
 
-// plain matches a text that has no character with a meaning for a shell.
+// plain matches strings without shell metacharacters.
 var plain = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-// Quote returns a text as one word of a command. It adds quotes only where they are needed, because most paths are
-// easier to read without them.
+// Quote returns text as a single shell word. For readability, it quotes only when needed.
 func Quote(text string) string {
 	if plain.MatchString(text) {
 		return text

@@ -14,11 +14,11 @@ func TestQuote(t *testing.T) {
 	} {
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", "printf %s "+shellword.Quote(text)).Output()
 		if err != nil || string(out) != text {
-			t.Errorf("%q becomes %q, error %v", text, out, err)
+			t.Errorf("%q round-tripped as %q, error %v", text, out, err)
 		}
 	}
 	const path = "/etc/signet/signet.yaml"
 	if got := shellword.Quote(path); got != path {
-		t.Errorf("%s has quotes without need: %s", path, got)
+		t.Errorf("Quote(%s) = %s, want it unquoted", path, got)
 	}
 }

@@ -1,10 +1,8 @@
-// Package tlsutil reads the PEM files that an operator names in a configuration: certificate
-// authorities to trust, and certificates with their keys. It also opens TLS connections that trust
-// these authorities ([Dialer]), requests documents over such connections ([Get]), and has the TLS of a
-// server ([ServerConfig]).
+// Package tlsutil loads CA bundles and key pairs from PEM files, and builds TLS clients
+// ([Dialer], [Get]) and servers ([ServerConfig]) from them.
 //
-// The package does not watch the files. Instead it reads the authorities again for each new connection, and the
-// certificate of a server if the last reading is some seconds old.
+// It does not watch the files. It rereads a CA bundle for each new connection, and a
+// server certificate at most every few seconds.
 package tlsutil
 
 import (
@@ -23,8 +21,8 @@ import (
 	"time"
 )
 
-// ReadPEM reads a PEM file. It removes the byte order mark that some editors write at the beginning,
-// because Go would not find the first certificate after such a mark.
+// ReadPEM reads a PEM file and strips a leading byte order mark, which would hide the
+// first block from encoding/pem.
 func ReadPEM(path string) ([]byte, error) {
 	f, err := os.Open(path) //nolint:gosec // G304: the operator names the file
 	if err != nil {
@@ -40,8 +38,8 @@ func ReadPEM(path string) ([]byte, error) {
 
 const maxPEMSize = 16 << 20
 
-// LoadCAs reads the certificate authorities in a PEM file. A file without any certificate is an
-// error, because with an empty list no connection would work.
+// LoadCAs reads a PEM CA bundle. A file without certificates is an error, because an
+// empty pool rejects every connection.
 func LoadCAs(path string) (*x509.CertPool, error) {
 	pem, err := ReadPEM(path)
 	if err != nil {
@@ -54,10 +52,9 @@ func LoadCAs(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// Dialer returns a function that opens TLS connections, for http.Transport and go-redis. Each
-// connection trusts the certificate authorities that are in caFile at that time, so an operator
-// can replace the file without a restart. If the file has become unusable, connections trust the
-// authorities that were last read from it. If caFile is "", they trust those of the system.
+// Dialer returns a TLS dial function for http.Transport and go-redis. It rereads caFile for
+// each connection, so the file can be replaced without a restart, and falls back to the
+// last valid contents. If caFile is empty, it uses the system roots.
 func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
 	if caFile == "" {
 		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext, nil
@@ -72,15 +69,15 @@ func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx con
 		if pool, err := LoadCAs(caFile); err == nil {
 			lastGood.Store(pool)
 		}
-		trusting := config.Clone()
-		trusting.RootCAs = lastGood.Load()
-		return (&tls.Dialer{NetDialer: dialer, Config: trusting}).DialContext(ctx, network, address)
+		connConfig := config.Clone()
+		connConfig.RootCAs = lastGood.Load()
+		return (&tls.Dialer{NetDialer: dialer, Config: connConfig}).DialContext(ctx, network, address)
 	}, nil
 }
 
-// NewClient returns an HTTP client for a single request with credentials. It trusts the
-// authorities in caFile, or, if that is "", those of the system. It follows no redirects, because
-// another server would get the credentials.
+// NewClient returns an HTTP client for a single authenticated request. It trusts caFile, or
+// the system roots if caFile is empty. It does not follow redirects, which could leak the
+// credentials.
 func NewClient(caFile string) (*http.Client, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if caFile != "" {
@@ -96,36 +93,35 @@ func NewClient(caFile string) (*http.Client, error) {
 	}, nil
 }
 
-// Remedy returns what to do about a server whose certificate was refused. trust is the remedy if its authority is
-// not known here. Remedy judges by the error's text, because the packages between have lost its type.
+// Remedy suggests a fix for a certificate verification error, returning trust for an
+// unknown CA. It matches crypto/x509's text, because intermediate packages lose the type.
 func Remedy(err error, trust string) string {
-	says := func(texts ...string) bool {
+	contains := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
 	}
 	switch {
-	case says("certificate has expired or is not yet valid"):
-		return "renew the server's certificate, or correct the clock of this machine"
-	case says("certificate is valid for", "certificate is not valid for any names", "cannot validate certificate for"):
-		return "use a name of the server that its certificate has"
+	case contains("certificate has expired or is not yet valid"):
+		return "renew the server's certificate, or correct the local clock"
+	case contains("certificate is valid for", "certificate is not valid for any names", "cannot validate certificate for"):
+		return "use a hostname that the server's certificate covers"
 	}
 	return trust
 }
 
-const maxDocument = 1 << 20
+const maxDocumentSize = 1 << 20
 
-// ResponseError is the error for an answer that is not the requested document. Clients may see the text of
-// this error, because the text only says what is wrong with the answer. Other errors may say how the
-// server is reached.
+// A ResponseError reports a response that is not the requested document. Its text is safe
+// to show to clients, unlike other errors, which may reveal how the server is reached.
 type ResponseError struct {
-	// Reason says what is wrong, such as "is answered with 502 Bad Gateway".
+	// Reason is a predicate such as "returned 502 Bad Gateway".
 	Reason string
 }
 
-// Error calls the document "it": callers name the document beside the error.
-func (b *ResponseError) Error() string { return "it " + b.Reason }
+// Error refers to the document as "it", so callers must name the document.
+func (e *ResponseError) Error() string { return "it " + e.Reason }
 
-// Get requests a small document from another server, such as its public keys. caFile is as for [NewClient].
-// bearer is a token to send; "" = none.
+// Get fetches a small document such as a JWKS. caFile is as for [NewClient]. If bearer is
+// not empty, it is sent as a bearer token.
 func Get(ctx context.Context, url, caFile, bearer string) ([]byte, error) {
 	client, err := NewClient(caFile)
 	if err != nil {
@@ -146,14 +142,14 @@ func Get(ctx context.Context, url, caFile, bearer string) ([]byte, error) {
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		return nil, &ResponseError{"is answered with " + response.Status}
+		return nil, &ResponseError{"returned " + response.Status}
 	}
-	text, err := io.ReadAll(io.LimitReader(response.Body, maxDocument+1))
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxDocumentSize+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(text) > maxDocument {
-		return nil, &ResponseError{fmt.Sprintf("is larger than %d bytes", maxDocument)}
+	if len(text) > maxDocumentSize {
+		return nil, &ResponseError{fmt.Sprintf("is larger than %d bytes", maxDocumentSize)}
 	}
 	return text, nil
 }

@@ -17,19 +17,17 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestLoad: Load finds the certificate in a file that begins with a byte order mark. A missing file
-// and one without certificates are errors.
-func TestLoad(t *testing.T) {
+func TestLoadCAs(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
 	path := filepath.Join(t.TempDir(), "ca.pem")
 	if _, err := tlsutil.LoadCAs(path); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("no file: %v, want %v", err, fs.ErrNotExist)
+		t.Errorf("missing file: got %v, want %v", err, fs.ErrNotExist)
 	}
 	filetest.Write(t, path, "no PEM\n")
 	if _, err := tlsutil.LoadCAs(path); err == nil || !strings.Contains(err.Error(), "no certificate in "+path) {
-		t.Errorf("a file without certificates: %v", err)
+		t.Errorf("file without certificates: got %v, want a no-certificate error", err)
 	}
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	filetest.Write(t, path, "\ufeff"+string(certificate))
@@ -38,13 +36,12 @@ func TestLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := len(pool.Subjects()); n != 1 { //nolint:staticcheck // SA1019: exact for a pool that is not the system's
-		t.Errorf("%d certificates in the pool, want 1", n)
+		t.Errorf("got %d certificates, want 1", n)
 	}
 }
 
-// TestDialer: a server has a certificate of the authority "right". A connection to the server succeeds
-// if the CA file contains this authority at that time. While the file contains no certificate,
-// connections trust the authority that was in the file before.
+// Each connection trusts the CA file's current contents, or the last valid ones if the file
+// holds no certificate.
 func TestDialer(t *testing.T) {
 	t.Parallel()
 	wrong, right := redistest.Certificates(t), redistest.Certificates(t)
@@ -59,7 +56,7 @@ func TestDialer(t *testing.T) {
 
 	caFile := filepath.Join(t.TempDir(), "ca.pem")
 	if _, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("no file: %v, want %v", err, fs.ErrNotExist)
+		t.Errorf("missing file: got %v, want %v", err, fs.ErrNotExist)
 	}
 	filetest.Write(t, caFile, filetest.Read(t, wrong.CA))
 	dial, err := tlsutil.Dialer(&net.Dialer{}, &tls.Config{}, caFile)
@@ -68,18 +65,18 @@ func TestDialer(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name     string
-		content  string // a file whose content is copied to caFile
+		content  string // file to copy to caFile
 		succeeds bool
 	}{
-		{name: "another authority", content: wrong.CA, succeeds: false},
-		{name: "the server's authority", content: right.CA, succeeds: true},
-		{name: "a key in place of a certificate", content: right.Key, succeeds: true},
-		{name: "the other authority again", content: wrong.CA, succeeds: false},
+		{name: "wrong CA", content: wrong.CA, succeeds: false},
+		{name: "server's CA", content: right.CA, succeeds: true},
+		{name: "key instead of a certificate", content: right.Key, succeeds: true},
+		{name: "wrong CA again", content: wrong.CA, succeeds: false},
 	} {
 		filetest.Write(t, caFile, filetest.Read(t, c.content))
 		conn, err := dial(t.Context(), "tcp", server.Listener.Addr().String())
 		if succeeds := err == nil; succeeds != c.succeeds {
-			t.Errorf("%s: %v, want that the connection succeeds: %v", c.name, err, c.succeeds)
+			t.Errorf("%s: got error %v, want success = %v", c.name, err, c.succeeds)
 		}
 		if err == nil {
 			_ = conn.Close()
@@ -87,14 +84,14 @@ func TestDialer(t *testing.T) {
 	}
 }
 
-// TestRemedy gives Remedy the errors of package x509. Only for an unknown authority may it advise to trust one.
+// Remedy suggests trusting a CA only for an unknown authority error.
 func TestRemedy(t *testing.T) {
 	t.Parallel()
 	certificate := &x509.Certificate{DNSNames: []string{"a.example.com"}}
 	for want, errs := range map[string][]error{
 		"name it": {x509.UnknownAuthorityError{}},
-		"renew the server's certificate, or correct the clock of this machine": {x509.CertificateInvalidError{Reason: x509.Expired}},
-		"use a name of the server that its certificate has": {
+		"renew the server's certificate, or correct the local clock": {x509.CertificateInvalidError{Reason: x509.Expired}},
+		"use a hostname that the server's certificate covers": {
 			x509.HostnameError{Certificate: certificate, Host: "b.example.com"},
 			x509.HostnameError{Certificate: certificate, Host: "127.0.0.1"},
 			x509.HostnameError{Certificate: &x509.Certificate{}, Host: "b.example.com"},
@@ -102,7 +99,7 @@ func TestRemedy(t *testing.T) {
 	} {
 		for _, err := range errs {
 			if got := tlsutil.Remedy(&tls.CertificateVerificationError{Err: err}, "name it"); got != want {
-				t.Errorf("%v: %q, want %q", err, got, want)
+				t.Errorf("%v: got %q, want %q", err, got, want)
 			}
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// LoadPair reads a certificate and its private key from PEM files. The file of the certificate may have others too, in
-// any order: those that signed it, and older ones of the same key.
+// LoadPair reads a certificate and its private key from PEM files. certFile may also
+// contain the chain and older certificates for the same key, in any order.
 func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 	certPEM, err := ReadPEM(certFile)
 	if err != nil {
@@ -23,25 +23,25 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	if hasPassphrase(keyPEM) {
-		return tls.Certificate{}, fmt.Errorf("the private key in %s has a passphrase, which `openssl pkey -in OLD -out NEW` removes", keyFile)
+		return tls.Certificate{}, fmt.Errorf("the private key in %s has a passphrase; remove it with `openssl pkey -in OLD -out NEW`", keyFile)
 	}
 	return sortedPair(certPEM, keyPEM)
 }
 
-// hasPassphrase reports whether the first private key, which is the one that Go would use, is encrypted.
+// hasPassphrase reports whether the first private key, which crypto/tls uses, is encrypted.
 func hasPassphrase(keyPEM []byte) bool {
 	for block, rest := pem.Decode(keyPEM); block != nil; block, rest = pem.Decode(rest) {
 		if strings.HasSuffix(block.Type, "PRIVATE KEY") {
-			isPKCS8 := block.Type == "ENCRYPTED PRIVATE KEY"                       // RFC 7468 section 11
-			isOlder := strings.HasSuffix(block.Headers["Proc-Type"], ",ENCRYPTED") // RFC 1421 section 4.6.1.1
-			return isPKCS8 || isOlder
+			pkcs8 := block.Type == "ENCRYPTED PRIVATE KEY"                        // RFC 7468 section 11
+			legacy := strings.HasSuffix(block.Headers["Proc-Type"], ",ENCRYPTED") // RFC 1421 section 4.6.1.1
+			return pkcs8 || legacy
 		}
 	}
 	return false
 }
 
-// sortedPair returns the certificate that fits the private key, followed by the others in the order in which they
-// signed each other. Some clients need that order (RFC 5246 section 7.4.2).
+// sortedPair returns the certificate matching the private key, with its chain in signing
+// order, which some clients require (RFC 5246 section 7.4.2).
 func sortedPair(certPEM, keyPEM []byte) (tls.Certificate, error) {
 	var all [][]byte
 	var best tls.Certificate
@@ -52,36 +52,36 @@ func sortedPair(certPEM, keyPEM []byte) (tls.Certificate, error) {
 		all = append(all, block.Bytes)
 		pair, err := tls.X509KeyPair(pem.EncodeToMemory(block), keyPEM)
 		if err != nil {
-			continue // a certificate of another key
+			continue // belongs to another key
 		}
-		if best.Leaf == nil || isBetter(pair.Leaf, best.Leaf) {
+		if best.Leaf == nil || preferLeaf(pair.Leaf, best.Leaf) {
 			best = pair
 		}
 	}
 	if best.Leaf == nil {
-		return tls.X509KeyPair(certPEM, keyPEM) // its error says what is wrong
+		return tls.X509KeyPair(certPEM, keyPEM) // for its descriptive error
 	}
 	best.Certificate = sortedChain(best.Leaf, all)
 	return best, nil
 }
 
-// isBetter reports whether a should be shown to others rather than b, if both fit the private key: the one that ends
-// last, but none that is not valid yet. One of an authority is only shown if there is no other, because some people
-// have made their authority and its first certificate with the same key.
-func isBetter(a, b *x509.Certificate) bool {
+// preferLeaf reports whether to present a rather than b when both match the key. It prefers
+// non-CA certificates, because some users reuse the CA's key for its first leaf, then those
+// whose validity has begun, then the later expiry.
+func preferLeaf(a, b *x509.Certificate) bool {
 	if a.IsCA != b.IsCA {
 		return b.IsCA
 	}
 	now := time.Now()
-	aBegan, bBegan := now.After(a.NotBefore), now.After(b.NotBefore)
-	if aBegan != bBegan {
-		return aBegan
+	aStarted, bStarted := now.After(a.NotBefore), now.After(b.NotBefore)
+	if aStarted != bStarted {
+		return aStarted
 	}
 	return a.NotAfter.After(b.NotAfter)
 }
 
-// sortedChain returns leaf, then those of the given certificates that signed it, then those that signed these, and so
-// on. The others come last, and are not left out: Go cannot check every signature, such as one with SHA-1.
+// sortedChain returns leaf followed by its issuers, breadth first. Remaining certificates
+// are appended rather than dropped, because Go cannot verify every signature (SHA-1, say).
 func sortedChain(leaf *x509.Certificate, certificates [][]byte) [][]byte {
 	chain := [][]byte{leaf.Raw}
 	others := slices.DeleteFunc(slices.Clone(certificates), func(der []byte) bool { return bytes.Equal(der, leaf.Raw) })

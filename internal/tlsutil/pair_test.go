@@ -20,28 +20,28 @@ import (
 func TestLoadPairSorts(t *testing.T) {
 	t.Parallel()
 	root := issue(t, template{name: "root", isCA: true}, nil)
-	middle := issue(t, template{name: "middle", isCA: true}, root)
-	leaf := issue(t, template{name: "leaf"}, middle)
-	longer := issue(t, template{name: "longer", key: leaf.key, lasts: 2 * time.Hour}, middle)
-	early := issue(t, template{name: "early", key: leaf.key, begins: time.Hour, lasts: 3 * time.Hour}, middle)
-	rootOfSameKey := issue(t, template{name: "root of the same key", key: leaf.key, isCA: true, lasts: 5 * time.Hour}, nil)
+	intermediate := issue(t, template{name: "middle", isCA: true}, root)
+	leaf := issue(t, template{name: "leaf"}, intermediate)
+	longer := issue(t, template{name: "longer", key: leaf.key, notAfter: 2 * time.Hour}, intermediate)
+	early := issue(t, template{name: "early", key: leaf.key, notBefore: time.Hour, notAfter: 3 * time.Hour}, intermediate)
+	rootOfSameKey := issue(t, template{name: "root of the same key", key: leaf.key, isCA: true, notAfter: 5 * time.Hour}, nil)
 	other := issue(t, template{name: "other", isCA: true}, nil)
 	unreadable := &issued{certificate: &x509.Certificate{Raw: []byte("x")}}
 	for _, c := range []struct {
-		what       string
+		name       string
 		file, want []*issued
 	}{
-		{"in order", []*issued{leaf, middle, root}, []*issued{leaf, middle, root}},
-		{"turned", []*issued{root, middle, leaf}, []*issued{leaf, middle, root}},
-		{"the leaf in the middle", []*issued{middle, leaf, root}, []*issued{leaf, middle, root}},
-		{"without its authority", []*issued{leaf}, []*issued{leaf}},
-		{"an authority that signed none", []*issued{other, leaf, middle}, []*issued{leaf, middle, other}},
-		{"one that Go cannot read", []*issued{leaf, unreadable, middle}, []*issued{leaf, middle, unreadable}},
-		{"twice", []*issued{leaf, leaf, middle}, []*issued{leaf, middle}},
-		{"renewed with the same key", []*issued{leaf, middle, longer}, []*issued{longer, middle, leaf}},
-		{"the renewed one is not valid yet", []*issued{leaf, early, middle}, []*issued{leaf, middle, early}},
-		{"the authority has the same key", []*issued{leaf, rootOfSameKey}, []*issued{leaf, rootOfSameKey}},
-		{"an authority by itself", []*issued{rootOfSameKey}, []*issued{rootOfSameKey}},
+		{"in order", []*issued{leaf, intermediate, root}, []*issued{leaf, intermediate, root}},
+		{"reversed", []*issued{root, intermediate, leaf}, []*issued{leaf, intermediate, root}},
+		{"the leaf in the middle", []*issued{intermediate, leaf, root}, []*issued{leaf, intermediate, root}},
+		{"leaf only", []*issued{leaf}, []*issued{leaf}},
+		{"unrelated CA", []*issued{other, leaf, intermediate}, []*issued{leaf, intermediate, other}},
+		{"unparsable certificate", []*issued{leaf, unreadable, intermediate}, []*issued{leaf, intermediate, unreadable}},
+		{"duplicate", []*issued{leaf, leaf, intermediate}, []*issued{leaf, intermediate}},
+		{"renewed with the same key", []*issued{leaf, intermediate, longer}, []*issued{longer, intermediate, leaf}},
+		{"renewal not yet valid", []*issued{leaf, early, intermediate}, []*issued{leaf, intermediate, early}},
+		{"CA with the same key", []*issued{leaf, rootOfSameKey}, []*issued{leaf, rootOfSameKey}},
+		{"CA only", []*issued{rootOfSameKey}, []*issued{rootOfSameKey}},
 	} {
 		var file strings.Builder
 		for _, i := range c.file {
@@ -49,7 +49,7 @@ func TestLoadPairSorts(t *testing.T) {
 		}
 		pair, err := tlsutil.LoadPair(filetest.New(t, "cert.pem", file.String()), filetest.New(t, "key.pem", leaf.keyPEM(t)))
 		if err != nil {
-			t.Errorf("%s: %v", c.what, err)
+			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
 		var want [][]byte
@@ -57,18 +57,18 @@ func TestLoadPairSorts(t *testing.T) {
 			want = append(want, i.certificate.Raw)
 		}
 		if !slices.EqualFunc(pair.Certificate, want, slices.Equal) {
-			t.Errorf("%s: the chain is %v, want %v", c.what, names(pair.Certificate), names(want))
+			t.Errorf("%s: got chain %v, want %v", c.name, names(pair.Certificate), names(want))
 		}
 		if !pair.Leaf.Equal(c.want[0].certificate) {
-			t.Errorf("%s: the leaf is %s", c.what, pair.Leaf.Subject.CommonName)
+			t.Errorf("%s: wrong leaf %s", c.name, pair.Leaf.Subject.CommonName)
 		}
 	}
 }
 
-func TestLoadPairRefuses(t *testing.T) {
+func TestLoadPairErrors(t *testing.T) {
 	t.Parallel()
 	leaf := issue(t, template{name: "leaf"}, nil)
-	const older = `-----BEGIN EC PRIVATE KEY-----
+	const legacyKey = `-----BEGIN EC PRIVATE KEY-----
 Proc-Type: 4,ENCRYPTED
 DEK-Info: AES-128-CBC,00112233445566778899AABBCCDDEEFF
 
@@ -76,31 +76,32 @@ eA==
 -----END EC PRIVATE KEY-----
 `
 	parameters := encode("EC PARAMETERS", []byte("x"))
-	for _, c := range []struct{ what, key, want string }{
+	for _, c := range []struct{ name, key, want string }{
 		{"PKCS #8", encode("ENCRYPTED PRIVATE KEY", []byte("x")), "has a passphrase"},
-		{"the older form", parameters + older, "has a passphrase"},
-		{"another's", issue(t, template{name: "other"}, nil).keyPEM(t), "private key does not match"},
+		{"legacy encryption", parameters + legacyKey, "has a passphrase"},
+		{"mismatched key", issue(t, template{name: "other"}, nil).keyPEM(t), "private key does not match"},
 		{"no key", parameters, "failed to find"},
 	} {
 		cert := filetest.New(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
 		_, err := tlsutil.LoadPair(cert, filetest.New(t, "key.pem", c.key))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", c.what, err, c.want)
+			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 	}
-	withAnother := leaf.keyPEM(t) + older // the first one is used
+	withAnother := leaf.keyPEM(t) + legacyKey // the first key is used
 	cert := filetest.New(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
 	if _, err := tlsutil.LoadPair(cert, filetest.New(t, "key.pem", withAnother)); err != nil {
-		t.Errorf("a key with a passphrase after the one that is used: %v", err)
+		t.Errorf("valid key followed by an encrypted one: %v", err)
 	}
 }
 
-// The certificate begins and ends after these times; 0 = an hour ago, and in an hour.
+// A template describes a test certificate. notBefore and notAfter are offsets from now and
+// default to -1h and 1h.
 type template struct {
-	name          string
-	key           *ecdsa.PrivateKey // nil = a new one
-	isCA          bool
-	begins, lasts time.Duration
+	name                string
+	key                 *ecdsa.PrivateKey // generated if nil
+	isCA                bool
+	notBefore, notAfter time.Duration
 }
 
 type issued struct {
@@ -108,7 +109,7 @@ type issued struct {
 	key         *ecdsa.PrivateKey
 }
 
-// authority = nil means that the certificate signs itself.
+// issue creates a certificate signed by authority, or self-signed if authority is nil.
 func issue(t *testing.T, c template, authority *issued) *issued {
 	t.Helper()
 	if c.key == nil {
@@ -118,15 +119,15 @@ func issue(t *testing.T, c template, authority *issued) *issued {
 		}
 		c.key = key
 	}
-	if c.begins == 0 {
-		c.begins = -time.Hour
+	if c.notBefore == 0 {
+		c.notBefore = -time.Hour
 	}
-	if c.lasts == 0 {
-		c.lasts = time.Hour
+	if c.notAfter == 0 {
+		c.notAfter = time.Hour
 	}
 	certificate := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: c.name}, IsCA: c.isCA, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(c.begins), NotAfter: time.Now().Add(c.lasts),
+		NotBefore: time.Now().Add(c.notBefore), NotAfter: time.Now().Add(c.notAfter),
 	}
 	signer := &issued{certificate: certificate, key: c.key}
 	if authority != nil {

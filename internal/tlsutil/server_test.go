@@ -13,9 +13,8 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// TestCertificateReload replaces the two files of a certificate one after the other, and then
-// damages and removes the certificate. Handshakes must get the last valid pair each time. While the
-// files cannot be used, the log must have one line for each cause, and not one for each handshake.
+// Handshakes always get the last valid pair, and reload failures are logged once per cause
+// rather than per handshake.
 func TestCertificateReload(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -24,7 +23,7 @@ func TestCertificateReload(t *testing.T) {
 	logger := slog.New(slog.NewTextHandler(&log, nil))
 	_, err := newCertificate(certFile, keyFile, logger)
 	if err == nil || !strings.Contains(err.Error(), certFile) {
-		t.Errorf("without files: %v", err)
+		t.Errorf("missing files: got %v, want an error naming the file", err)
 	}
 	cert1, key1 := pemtest.Pair(t, "one.example.com")
 	cert2, key2 := pemtest.Pair(t, "two.example.com")
@@ -41,10 +40,10 @@ func TestCertificateReload(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got.Leaf.Subject.CommonName != name {
-			t.Errorf("the certificate is for %s, want %s", got.Leaf.Subject.CommonName, name)
+			t.Errorf("got certificate for %s, want %s", got.Leaf.Subject.CommonName, name)
 		}
 	}
-	// wantNameWhenDue makes a handshake at a time when the files are to be read again.
+	// wantNameWhenDue is wantName with a reload due.
 	wantNameWhenDue := func(name string) {
 		t.Helper()
 		c.due.Store(0)
@@ -53,18 +52,17 @@ func TestCertificateReload(t *testing.T) {
 	wantName("one.example.com")
 	wantNameWhenDue("one.example.com")
 
-	// A renewal replaces the certificate first. Until the key is replaced too, they do not belong
-	// together.
+	// Mid-renewal, the new certificate does not match the old key.
 	filetest.Write(t, certFile, cert2)
 	wantName("one.example.com") // the files are not read at every handshake
 	wantNameWhenDue("one.example.com")
 	if !strings.Contains(log.String(), "level=ERROR") {
-		t.Errorf("a half-renewed pair is not in the log: %s", &log)
+		t.Errorf("mismatched pair was not logged: %s", &log)
 	}
 	filetest.Write(t, keyFile, key2)
 	wantNameWhenDue("two.example.com")
 
-	// The certificate is damaged, and then removed.
+	// Corrupt the certificate, then remove it.
 	filetest.Write(t, certFile, "")
 	wantNameWhenDue("two.example.com")
 	if err := os.Remove(certFile); err != nil {
@@ -74,7 +72,7 @@ func TestCertificateReload(t *testing.T) {
 	wantNameWhenDue("two.example.com")
 	wantNameWhenDue("two.example.com")
 	if n := strings.Count(log.String(), "level=ERROR"); n != 1 {
-		t.Errorf("%d lines about a missing file, want 1: %s", n, &log)
+		t.Errorf("got %d log lines about the missing file, want 1: %s", n, &log)
 	}
 
 	// A valid pair ends the outage.
@@ -88,6 +86,6 @@ func TestCertificateReload(t *testing.T) {
 	c.due.Store(time.Now().Add(time.Hour).UnixNano())
 	wantName("two.example.com")
 	if strings.Contains(log.String(), "PRIVATE KEY") {
-		t.Error("the key is in the log")
+		t.Error("log contains the private key")
 	}
 }

@@ -1,6 +1,6 @@
-// Package transitname says which names of transit keys and mounts Signet accepts. The accepted names
-// need no escaping in a path or a policy; Vault allows more. The configuration refuses all other names,
-// and so does package vaultinit, which writes names into policies.
+// Package transitname validates transit key names and mount paths. It is stricter than
+// Vault, so that valid names need no escaping in a URL or policy. Both config and
+// vaultinit, which writes names into policies, enforce it.
 package transitname
 
 import (
@@ -12,10 +12,10 @@ var (
 	mounts = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*(/[A-Za-z0-9_][A-Za-z0-9_.-]*)*$`)
 )
 
-// Key reports whether a transit key can have this name. The rule is that of Vault
-// (framework.GenericNameRegex) without the dot, and with at most 128 characters.
+// Key reports whether name is a valid transit key name. The rule is Vault's
+// framework.GenericNameRegex without dots and limited to 128 characters.
 func Key(name string) bool { return keys.MatchString(name) }
 
-// Mount reports whether an engine or auth method can be mounted at this path. The path has no
-// slash at its beginning or end.
+// Mount reports whether path is a valid mount path for a secrets engine or auth method.
+// Leading and trailing slashes are invalid.
 func Mount(path string) bool { return mounts.MatchString(path) }

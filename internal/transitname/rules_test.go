@@ -7,7 +7,6 @@ import (
 	"signet/internal/transitname"
 )
 
-// TestRules: which names are those of a transit key, and which are paths of a mount.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]struct{ key, mount bool }{

@@ -1,4 +1,4 @@
 package waiting
 
-// PauseBy is Pause with a clock.
-var PauseBy = pause
+// SleepWithClock is Sleep with an injected clock.
+var SleepWithClock = sleep

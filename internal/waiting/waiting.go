@@ -1,5 +1,5 @@
-// Package waiting has helpers for loops that run as long as the process: pauses that a context can end
-// early, work for whose result several callers wait, and the log of an outage.
+// Package waiting provides helpers for long-running loops: cancelable sleeps, shared
+// futures and outage logging.
 package waiting
 
 import (
@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Sleep waits for d. If ctx ends earlier, Pause returns false at once.
+// Sleep waits for d and returns true, or returns false as soon as ctx is done.
 //
-// Timers stand still while the machine sleeps. So Pause looks at the clock every second: if d has passed
-// during the sleep, Pause returns within a second after it.
-func Sleep(ctx context.Context, d time.Duration) bool { return pause(ctx, d, time.Now) }
+// Timers stop while the machine is suspended, so Sleep checks the clock every second. If d
+// elapses during a suspend, Sleep returns within a second of resuming.
+func Sleep(ctx context.Context, d time.Duration) bool { return sleep(ctx, d, time.Now) }
 
-func pause(ctx context.Context, d time.Duration, now func() time.Time) bool {
-	began := now()
+func sleep(ctx context.Context, d time.Duration, now func() time.Time) bool {
+	start := now()
 	for {
-		left := d - Elapsed(began, now())
+		left := d - Elapsed(start, now())
 		select {
 		case <-time.After(min(left, time.Second)):
 		case <-ctx.Done():
@@ -31,57 +31,53 @@ func pause(ctx context.Context, d time.Duration, now func() time.Time) bool {
 	}
 }
 
-// Elapsed returns the time between two readings of time.Now. It measures with the monotonic clock and with
-// the wall clock, and returns the longer time: the monotonic clock stands still while the machine sleeps,
-// and the wall clock may be set back.
+// Elapsed returns the time between two results of time.Now, as the larger of the monotonic
+// and wall clock differences. The monotonic clock stops during a suspend, and the wall
+// clock may be set back.
 func Elapsed(earlier, later time.Time) time.Duration {
 	monotonic := later.Sub(earlier)
 	wall := later.Round(0).Sub(earlier.Round(0)) // Round strips the monotonic reading
 	return max(monotonic, wall)
 }
 
-// Jitter returns an interval that is up to a fifth shorter, at random, so that replicas and
-// keepers do not all act at the same time. It never returns a longer one: the time until a key
-// version may retire is computed from these intervals.
+// Jitter shortens interval by a random amount of up to a fifth, to desynchronize replicas
+// and keepers. It never lengthens it, because key retirement times assume these intervals.
 func Jitter(interval time.Duration) time.Duration {
-	return interval - rand.N(max(1, interval/5)) //nolint:gosec // G404: spreads load, hides nothing
+	return interval - rand.N(max(1, interval/5)) //nolint:gosec // G404: not security-sensitive
 }
 
-// Outage logs when something begins to fail, and when it works again. It does not log each failed
-// attempt, so an outage that lasts a night gives two lines. Its methods may be called concurrently.
+// An Outage logs when an operation starts failing and when it recovers, rather than every
+// failed attempt. It is safe for concurrent use.
 type Outage struct {
-	// FailureMessage and Ends are the log's messages.
 	FailureMessage, RecoveryMessage string
-	// Severe logs the beginning as an error; otherwise it is a warning.
+	// Severe logs failures as errors instead of warnings.
 	Severe bool
 
-	mu        sync.Mutex
-	isFailing bool
-	cause     string
+	mu      sync.Mutex
+	failing bool
+	cause   string
 }
 
-// LogChange takes the outcome of an attempt, nil for a success. It logs the outcome if the outage begins
-// or ends with it. It ignores the outcome if ctx has ended: then the process is stopping, and the attempt
-// may have failed only because of that.
+// LogChange records the result of an attempt and logs it if it starts or ends an outage. It
+// does nothing once ctx is done, because shutdown may have caused the failure.
 func (o *Outage) LogChange(ctx context.Context, log *slog.Logger, err error) {
 	if ctx.Err() == nil {
 		o.LogCause(log, err, "")
 	}
 }
 
-// LogCause is like LogChange, and also takes the cause of a failure; "" = all failures have the same. If
-// the cause changes during an outage, LogCause logs that failure too.
+// LogCause is like LogChange but also logs a failure whose cause differs from the last one.
 func (o *Outage) LogCause(log *slog.Logger, err error, cause string) {
-	isFailing := err != nil
+	failing := err != nil
 	o.mu.Lock()
-	isNew := isFailing != o.isFailing || isFailing && cause != o.cause
-	o.isFailing = isFailing
+	changed := failing != o.failing || failing && cause != o.cause
+	o.failing = failing
 	o.cause = cause
 	o.mu.Unlock()
 
 	switch {
-	case !isNew:
-	case !isFailing:
+	case !changed:
+	case !failing:
 		log.Info(o.RecoveryMessage)
 	case o.Severe:
 		log.Error(o.FailureMessage, "error", err)
@@ -90,15 +86,15 @@ func (o *Outage) LogCause(log *slog.Logger, err error, cause string) {
 	}
 }
 
-// Future is a function that runs in the background, and its result.
+// A Future is the result of a function running in the background.
 type Future[T any] struct {
 	done   chan struct{} // closed when the fields below are set
 	result T
 	err    error
 }
 
-// Start runs a function in the background. It does not stop when a caller of Wait gives up,
-// because others may wait for the same result.
+// Start runs do in a goroutine. It keeps running if a caller of Wait gives up, because
+// others may share the result.
 func Start[T any](do func() (T, error)) *Future[T] {
 	w := &Future[T]{done: make(chan struct{})}
 	go func() {
@@ -108,7 +104,7 @@ func Start[T any](do func() (T, error)) *Future[T] {
 	return w
 }
 
-// IsDone reports whether the work has its result.
+// IsDone reports whether the result is available.
 func (w *Future[T]) IsDone() bool {
 	select {
 	case <-w.done:
@@ -118,13 +114,13 @@ func (w *Future[T]) IsDone() bool {
 	}
 }
 
-// Wait waits for the work and returns its result. If ctx ends earlier, the error is the cause of that.
+// Wait returns the result, or context.Cause(ctx) if ctx is done first.
 func (w *Future[T]) Wait(ctx context.Context) (result T, err error) {
 	select {
 	case <-w.done:
 	case <-ctx.Done():
 	}
-	if w.IsDone() { // also if ctx has ended too
+	if w.IsDone() { // prefer the result if both are ready
 		return w.result, w.err
 	}
 	return result, context.Cause(ctx)

@@ -15,101 +15,98 @@ import (
 	"signet/testutil/clocktest"
 )
 
-// TestPause: a pause of a second lasts a second, or until the context ends.
-func TestPause(t *testing.T) {
+func TestSleep(t *testing.T) {
 	for name, c := range map[string]struct {
-		timeout  time.Duration // of the context
-		wantTook time.Duration
-		wantFull bool // whether Pause must report that the whole pause is over
+		timeout       time.Duration // of the context
+		wantTook      time.Duration
+		wantCompleted bool // Sleep's result
 	}{
-		"the context ends after the pause":  {timeout: time.Minute, wantTook: time.Second, wantFull: true},
-		"the context ends during the pause": {timeout: time.Millisecond, wantTook: time.Millisecond, wantFull: false},
+		"completed": {timeout: time.Minute, wantTook: time.Second, wantCompleted: true},
+		"canceled":  {timeout: time.Millisecond, wantTook: time.Millisecond, wantCompleted: false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 			defer cancel()
-			began := time.Now()
-			full := waiting.Sleep(ctx, time.Second)
-			if took := time.Since(began); full != c.wantFull || took != c.wantTook {
-				t.Errorf("%s: %t after %v, want %t after %v", name, full, took, c.wantFull, c.wantTook)
+			start := time.Now()
+			completed := waiting.Sleep(ctx, time.Second)
+			if took := time.Since(start); completed != c.wantCompleted || took != c.wantTook {
+				t.Errorf("%s: got %t after %v, want %t after %v", name, completed, took, c.wantCompleted, c.wantTook)
 			}
 		})
 	}
 }
 
-// TestPauseDuringSleep: the machine sleeps during a pause of an hour. In the sleep the timers stand still, and
-// the wall clock does not. The pause ends within a second after the sleep, if the hour has passed by then.
-func TestPauseDuringSleep(t *testing.T) {
-	for _, c := range []struct{ sleep, wantTook time.Duration }{
-		{sleep: 2 * time.Hour, wantTook: time.Second},
-		{sleep: 20 * time.Minute, wantTook: 40 * time.Minute},
-		{sleep: -time.Hour, wantTook: time.Hour}, // the wall clock is set back
+// During a suspend, timers stop but the wall clock advances. Suspended time must count
+// toward the sleep.
+func TestSleepAcrossSuspend(t *testing.T) {
+	for _, c := range []struct{ suspend, wantTook time.Duration }{
+		{suspend: 2 * time.Hour, wantTook: time.Second},
+		{suspend: 20 * time.Minute, wantTook: 40 * time.Minute},
+		{suspend: -time.Hour, wantTook: time.Hour}, // the wall clock is set back
 	} {
 		clock := clocktest.New(time.Now())
 		before := clock.Now()
-		clock.StepWall(c.sleep)
+		clock.StepWall(c.suspend)
 		after := clock.Now()
 		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
+			start := time.Now()
 			now := func() time.Time {
-				passed := time.Since(began)
-				if passed == 0 { // the machine falls asleep only after the pause has begun
+				passed := time.Since(start)
+				if passed == 0 { // suspend only after Sleep has started
 					return before
 				}
 				return after.Add(passed)
 			}
-			if !waiting.PauseBy(t.Context(), time.Hour, now) {
-				t.Error("the pause was ended early")
+			if !waiting.SleepWithClock(t.Context(), time.Hour, now) {
+				t.Error("Sleep returned false")
 			}
-			if took := time.Since(began); took != c.wantTook {
-				t.Errorf("a sleep of %v: the pause took %v, want %v", c.sleep, took, c.wantTook)
+			if took := time.Since(start); took != c.wantTook {
+				t.Errorf("suspended for %v: Sleep took %v, want %v", c.suspend, took, c.wantTook)
 			}
 		})
 	}
 }
 
-// TestJitter: an interval gets shorter by a fifth at most, and never longer.
 func TestJitter(t *testing.T) {
 	t.Parallel()
 	for _, interval := range []time.Duration{0, 1, 4, time.Second, 720 * time.Hour} {
 		for range 100 {
 			if got := waiting.Jitter(interval); got > interval || got < interval-interval/5 {
-				t.Fatalf("%v became %v, want between %v and %v", interval, got, interval-interval/5, interval)
+				t.Fatalf("Jitter(%v) = %v, want between %v and %v", interval, got, interval-interval/5, interval)
 			}
 		}
 	}
 }
 
-// TestOutage: an outage gives two lines in the log, however long it lasts, and one more line for each
-// new cause. An attempt that fails because the process ends is not logged.
+// An outage logs its start, its end and each change of cause, but no failures at shutdown.
 func TestOutage(t *testing.T) {
 	t.Parallel()
-	ended, end := context.WithCancel(t.Context())
-	end()
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
 	for name, test := range map[string]struct {
 		severe bool
-		causes []string // of the attempts, "" for a success
+		causes []string // one per attempt; empty for a success
 		want   []string
 	}{
-		"one cause":  {causes: []string{"", "away", "away", "", ""}, want: []string{`level=WARN msg="it begins" error=away`, `level=INFO msg="it ends"`}},
-		"severe":     {severe: true, causes: []string{"away", "away"}, want: []string{`level=ERROR msg="it begins" error=away`}},
-		"two causes": {causes: []string{"away", "refused", "refused"}, want: []string{`level=WARN msg="it begins" error=away`, `level=WARN msg="it begins" error=refused`}},
+		"one cause":  {causes: []string{"", "timeout", "timeout", "", ""}, want: []string{`level=WARN msg=failing error=timeout`, `level=INFO msg=recovered`}},
+		"severe":     {severe: true, causes: []string{"timeout", "timeout"}, want: []string{`level=ERROR msg=failing error=timeout`}},
+		"two causes": {causes: []string{"timeout", "refused", "refused"}, want: []string{`level=WARN msg=failing error=timeout`, `level=WARN msg=failing error=refused`}},
 	} {
 		var text bytes.Buffer
 		log := slog.New(slog.NewTextHandler(&text, nil))
-		outage := waiting.Outage{FailureMessage: "it begins", RecoveryMessage: "it ends", Severe: test.severe}
+		outage := waiting.Outage{FailureMessage: "failing", RecoveryMessage: "recovered", Severe: test.severe}
 		for _, cause := range test.causes {
 			var err error
 			if cause != "" {
 				err = errors.New(cause)
 			}
 			outage.LogCause(log, err, cause)
-			// LogChange must log nothing, because its context has ended.
-			outage.LogChange(ended, log, errors.New("the process ends"))
+			// LogChange ignores attempts whose context is done.
+			outage.LogChange(canceled, log, errors.New("shutting down"))
 		}
 		var got []string
 		for line := range strings.Lines(text.String()) {
-			_, line, _ = strings.Cut(line, " ") // after the time
+			_, line, _ = strings.Cut(line, " ") // drop the timestamp
 			got = append(got, strings.TrimSpace(line))
 		}
 		if !slices.Equal(got, test.want) {
@@ -118,9 +115,8 @@ func TestOutage(t *testing.T) {
 	}
 }
 
-// TestWork: a caller whose context has ended gets no result. Others still get it, as often as they
-// ask.
-func TestWork(t *testing.T) {
+// Canceling one waiter does not affect the others, and the result can be read repeatedly.
+func TestFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := errors.New("failed")
 		work := waiting.Start(func() (int, error) {
@@ -130,10 +126,10 @@ func TestWork(t *testing.T) {
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
 		if got, err := work.Wait(canceled); got != 0 || !errors.Is(err, context.Canceled) {
-			t.Errorf("canceled: %d, %v, want 0, %v", got, err, context.Canceled)
+			t.Errorf("canceled: got %d, %v, want 0, %v", got, err, context.Canceled)
 		}
 		if work.IsDone() {
-			t.Error("the work is done before its function has returned")
+			t.Error("IsDone = true before the function returned")
 		}
 		for range 2 {
 			if got, err := work.Wait(t.Context()); got != 7 || !errors.Is(err, failed) {
@@ -141,7 +137,7 @@ func TestWork(t *testing.T) {
 			}
 		}
 		if !work.IsDone() {
-			t.Error("the work has a result, and is not done")
+			t.Error("IsDone = false after Wait returned the result")
 		}
 	})
 }

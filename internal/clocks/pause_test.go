@@ -1,0 +1,45 @@
+package clocks_test
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"signet/internal/clocks"
+)
+
+func TestPauseDetector(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var paused atomic.Int64 // a Duration that Run's timers do not see
+		s := clocks.NewPauseDetector(func() time.Time { return time.Now().Add(time.Duration(paused.Load())) })
+		resumes := 0
+		s.OnResume = func() { resumes++ }
+		go func() { _ = s.Run(t.Context()) }()
+		check := func(when string, want bool) {
+			t.Helper()
+			synctest.Wait()
+			if got := s.RecentlyResumed(); got != want {
+				t.Errorf("%s: got %v, want %v", when, got, want)
+			}
+		}
+		check("at the start", false)
+		time.Sleep(time.Hour)
+		check("after an hour without a request", false)
+		paused.Add(int64(time.Second))
+		check("after a 1s pause", false)
+		paused.Add(int64(2 * time.Second))
+		check("after a 2s pause", true)
+		time.Sleep(4 * time.Second)
+		check("4 s later", true)
+		time.Sleep(2 * time.Second)
+		check("6 s later", false)
+		paused.Add(int64(time.Minute))
+		time.Sleep(time.Second) // let Run detect this pause
+		check("after a 1m pause", true)
+		if resumes != 2 {
+			t.Errorf("OnResume called %d times, want 2", resumes)
+		}
+	})
+}
