@@ -1,13 +1,12 @@
-// Command devstack runs on one machine what a developer of Signet needs: a real Vault, a Redis, and
-// `signet serve`, which uses both.
+// Command devstack runs a local development stack: a real Vault, Redis and `signet serve`.
 //
-//	devstack run            runs all of them; this program is the Vault
-//	devstack server -dev    runs only the Vault, as `vault server -dev` would
-//	devstack redis          runs a Redis, for machines without redis-server
+//	devstack run            runs all three, with Vault in this process
+//	devstack server -dev    runs only Vault, like `vault server -dev`
+//	devstack redis          runs an embedded Redis, for machines without redis-server
 //
-// The program in run/, which `make run` calls, starts the same stack with a Vault that the machine
-// has already.
+// `make run` uses the command in run/, which starts the same stack with an installed Vault.
 //
-// The devstack is a module of its own because it links Vault's core, which is large and under the
-// Business Source License. The signet binary has none of it. Nothing here is fit for production.
+// The devstack is a separate module because it links Vault's core, which is large and under
+// the Business Source License. The signet binary contains none of it. Do not use the
+// devstack in production.
 package main

@@ -18,24 +18,24 @@ const usage = `usage: devstack [run] [-data DIR] [-algorithms LIST] [-rsa-bits N
        devstack server -dev [-dev-no-store-token] [-dev-root-token-id ID] [-dev-listen-address ADDR] [-storage DIR [-raft]] [-log-level LEVEL]
        devstack redis [-addr ADDR]
 
-Each command has -h.
+Run a command with -h for its flags.
 `
 
-// errUsage marks an error in the command line: the exit code is 2.
+// errUsage marks a usage error, which exits with code 2.
 var errUsage = errors.New("usage")
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the program at once, and its children with it
+	context.AfterFunc(ctx, stop) // a second Ctrl-C kills the program and its children
 	code := exitCode(run(ctx, os.Args[1:], os.Stdout, os.Stderr), os.Stderr)
 	stop()
 	os.Exit(code)
 }
 
-// run runs the command that the arguments begin with. Without one it is `devstack run`.
+// run dispatches to the subcommand in args, which defaults to "run".
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	// Scripts for the image hashicorp/vault may begin with `vault server -dev` or `server -dev`:
-	// its entrypoint accepts both.
+	// Like the hashicorp/vault image's entrypoint, accept both `vault server -dev` and
+	// `server -dev`.
 	if len(args) > 0 && args[0] == "vault" {
 		args = args[1:]
 	}
@@ -51,15 +51,15 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return runVault(ctx, args, stdout, stderr)
 	case "redis":
 		return runRedis(ctx, args, stdout, stderr)
-	case "plugin": // a Vault runs this command, see its API sys/plugins/catalog
+	case "plugin": // invoked by Vault; see sys/plugins/catalog
 		return vaultserver.ServePlugin(strings.Join(args, ""))
 	default:
-		return fmt.Errorf("%w: no command %q\n%s", errUsage, command, usage)
+		return fmt.Errorf("%w: unknown command %q\n%s", errUsage, command, usage)
 	}
 }
 
-// exitCode prints the error, and returns the exit code for it. The codes are those of signet:
-// 0 = success, 1 = failure, 2 = wrong usage.
+// exitCode prints err and returns the exit code that signet would use: 0 for success, 1 for
+// failure and 2 for a usage error.
 func exitCode(err error, stderr io.Writer) int {
 	switch {
 	case err == nil, errors.Is(err, flag.ErrHelp):
@@ -73,8 +73,8 @@ func exitCode(err error, stderr io.Writer) int {
 	}
 }
 
-// parseFlags parses the flags of a command. Any other argument is an error: it may be a flag
-// without its dash, which must not be ignored.
+// parseFlags parses args and rejects positional arguments, which may be flags missing their
+// dash.
 func parseFlags(flags *flag.FlagSet, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {

@@ -9,8 +9,7 @@ import (
 	"signet/devstack/stack"
 )
 
-// runRedis runs the embedded Redis, for machines without redis-server, until ctx ends. It can run
-// Lua scripts, and keeps its data in memory only.
+// runRedis runs the embedded in-memory Redis, which supports Lua scripts, until ctx is done.
 func runRedis(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("devstack redis", flag.ContinueOnError)
 	flags.SetOutput(stderr)

@@ -17,30 +17,29 @@ import (
 	"signet/devstack/vaultserver"
 )
 
-// runVault runs a Vault until ctx ends. It replaces `vault server -dev`, and has the same flags and
-// environment variables. It also prints the unseal key and the root token in the same form, because
-// tests search the output for them.
+// runVault runs Vault until ctx is done. It mimics the flags and environment variables of
+// `vault server -dev`, and its output of the unseal key and root token, which tests parse.
 func runVault(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("devstack server", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	dev := flags.Bool("dev", false, "required: this Vault is for development only")
-	rootToken := flags.String("dev-root-token-id", os.Getenv("VAULT_DEV_ROOT_TOKEN_ID"), "id of the root token; empty lets Vault choose (VAULT_DEV_ROOT_TOKEN_ID)")
+	rootToken := flags.String("dev-root-token-id", os.Getenv("VAULT_DEV_ROOT_TOKEN_ID"), "root token ID; generated if empty (VAULT_DEV_ROOT_TOKEN_ID)")
 	addr := flags.String("dev-listen-address", cmp.Or(os.Getenv("VAULT_DEV_LISTEN_ADDRESS"), "127.0.0.1:8200"), "address of the API (VAULT_DEV_LISTEN_ADDRESS)")
-	flags.Bool("dev-no-store-token", true, "accepted, for `vault server` has it: this Vault stores no token elsewhere")
+	flags.Bool("dev-no-store-token", true, "ignored; accepted for compatibility with vault server")
 	logLevel := flags.String("log-level", cmp.Or(os.Getenv("VAULT_LOG_LEVEL"), "warn"), "trace, debug, info, warn or error (VAULT_LOG_LEVEL)")
-	storage := flags.String("storage", "", "directory to keep data and unseal key in; empty keeps them in memory")
-	tlsAddr := flags.String("tls-address", "", "another address, where the API is served over https and clients may present certificates, as the auth method cert needs it")
-	certFile := flags.String("tls-cert", "", "PEM certificate of -tls-address")
-	keyFile := flags.String("tls-key", "", "PEM key of -tls-cert")
-	raft := flags.Bool("raft", false, "keep -storage by raft (integrated storage), so that snapshots can be taken and restored")
+	storage := flags.String("storage", "", "directory for data and the unseal key; in memory if empty")
+	tlsAddr := flags.String("tls-address", "", "additional HTTPS address that accepts client certificates, as the cert auth method requires")
+	certFile := flags.String("tls-cert", "", "PEM certificate for -tls-address")
+	keyFile := flags.String("tls-key", "", "PEM private key for -tls-cert")
+	raft := flags.Bool("raft", false, "use integrated storage (Raft) in -storage, which enables snapshots")
 	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
 	if *raft && *storage == "" {
-		return fmt.Errorf("%w: -raft needs -storage DIR", errUsage)
+		return fmt.Errorf("%w: -raft requires -storage DIR", errUsage)
 	}
 	if !*dev {
-		return fmt.Errorf("%w: only `server -dev`: this Vault is for development", errUsage)
+		return fmt.Errorf("%w: -dev is required; this Vault is for development only", errUsage)
 	}
 
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", *addr)
@@ -65,18 +64,18 @@ func runVault(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	_, _ = fmt.Fprintf(stdout, "==> Vault server started! Development mode: nothing here is safe.\n\n"+
+	_, _ = fmt.Fprintf(stdout, "==> Vault server started! Development mode; do not use in production.\n\n"+
 		"    $ export VAULT_ADDR='http://%s'\n\nUnseal Key: %s\nRoot Token: %s\n\nListening on %s\n",
 		listener.Addr(), server.UnsealKey, server.RootToken, listener.Addr())
 	return watchVault(ctx, server, stderr)
 }
 
-// listenTLS returns a listener for https. It asks clients for a certificate but does not verify it:
-// that is the task of Vault's auth method cert.
+// listenTLS returns a TLS listener that requests client certificates but leaves verifying
+// them to Vault's cert auth method.
 func listenTLS(addr, certFile, keyFile string) (net.Listener, error) {
 	certificate, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
-		return nil, fmt.Errorf("%w: -tls-address needs -tls-cert and -tls-key: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: -tls-address requires -tls-cert and -tls-key: %w", errUsage, err)
 	}
 	listener, err := tls.Listen("tcp", addr, &tls.Config{
 		Certificates: []tls.Certificate{certificate},
@@ -89,8 +88,8 @@ func listenTLS(addr, certFile, keyFile string) (net.Listener, error) {
 	return listener, nil
 }
 
-// watchVault waits until ctx ends, and then closes the server. At each SIGHUP it reopens the audit
-// logs, as Vault does, so that they can be rotated.
+// watchVault closes the server when ctx is done. Like Vault, it reopens the audit logs on
+// SIGHUP to support log rotation.
 func watchVault(ctx context.Context, server *vaultserver.Server, stderr io.Writer) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)

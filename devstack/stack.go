@@ -11,7 +11,7 @@ import (
 	"signet/devstack/vaultserver"
 )
 
-// runStack runs Vault, Redis and Signet until ctx ends. Vault runs in this process.
+// runStack runs an in-process Vault, Redis and Signet until ctx is done.
 func runStack(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cfg, err := stack.FromArgs(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
@@ -24,11 +24,11 @@ func runStack(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	return stack.Run(ctx, cfg)
 }
 
-// startVault starts a Vault in this process. It is the function for stack.Config.StartVault.
+// startVault implements stack.Config.StartVault with an in-process Vault.
 func startVault(ctx context.Context, cfg stack.VaultConfig) (stack.Vault, error) {
 	server, err := vaultserver.Start(ctx, vaultserver.Config{Listener: cfg.Listener, Storage: cfg.Storage, LogOutput: cfg.Log})
 	if err != nil {
 		return stack.Vault{}, err
 	}
-	return stack.Vault{What: "embedded", RootToken: server.RootToken, Failed: server.Failed(), Close: server.Close}, nil
+	return stack.Vault{Description: "embedded", RootToken: server.RootToken, Failed: server.Failed(), Close: server.Close}, nil
 }

@@ -1,7 +1,7 @@
-// Command run starts Signet with a Vault and a Redis; `make run` calls it. It uses a Vault that the
-// machine has already, because the devstack's own Vault takes minutes to compile. If the machine
-// has no Vault, the command builds bin/devstack and runs that program instead. It does the same if
-// the data is to be kept, because `vault server -dev` has its data in memory only.
+// Command run implements `make run`, which starts Signet with Vault and Redis. It prefers an
+// installed Vault, because the embedded one takes minutes to compile. It builds and runs
+// bin/devstack instead if there is none, or if data must persist, which `vault server -dev`
+// does not support.
 package main
 
 import (
@@ -27,15 +27,15 @@ func main() {
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the program at once, and its children with it
-	keepsData := cfg.Data != ""
-	if !keepsData {
+	context.AfterFunc(ctx, stop) // a second Ctrl-C kills the program and its children
+	persistent := cfg.Data != ""
+	if !persistent {
 		cfg.StartVault = stack.FindVault(ctx)
 	}
 	if cfg.StartVault != nil {
 		err = stack.Run(ctx, cfg)
 	} else {
-		err = buildAndRunDevstack(ctx, keepsData)
+		err = buildAndRunDevstack(ctx, persistent)
 	}
 	stop()
 	if err != nil {
@@ -44,23 +44,21 @@ func main() {
 	}
 }
 
-// buildAndRunDevstack builds bin/devstack, which has a Vault of its own, and replaces this process
-// with that program. The arguments stay the same.
-func buildAndRunDevstack(ctx context.Context, keepsData bool) error {
+// buildAndRunDevstack builds bin/devstack and execs it with the same arguments.
+func buildAndRunDevstack(ctx context.Context, persistent bool) error {
 	const path = "bin/devstack"
-	if _, err := os.Stat(path); err != nil && !keepsData {
-		fmt.Println("There is no `vault` on the PATH, and Docker has no image hashicorp/vault: the embedded Vault is built.\n" +
-			"The first time it is compiled, in 2 to 5 minutes. To avoid that press Ctrl-C and install Vault, or run `docker pull hashicorp/vault:1.21`.")
+	if _, err := os.Stat(path); err != nil && !persistent {
+		fmt.Println("Found neither `vault` on the PATH nor a hashicorp/vault Docker image; building the embedded Vault.\n" +
+			"The first build takes 2 to 5 minutes. To skip it, press Ctrl-C, then install Vault or run `docker pull hashicorp/vault:1.21`.")
 	}
 	build := exec.CommandContext(ctx, "make", "--no-print-directory", "devstack")
 	build.Stdout, build.Stderr = os.Stdout, os.Stderr
-	// If only make were stopped, the compiler would go on. So make and the compiler have a process
-	// group of their own, which is stopped as a whole.
+	// Use a process group so that cancellation stops the compiler as well as make.
 	build.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	build.Cancel = func() error { return syscall.Kill(-build.Process.Pid, syscall.SIGTERM) }
 	err := build.Run()
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // the user has stopped the build
+		return nil //nolint:nilerr // the user canceled the build
 	}
 	if err != nil {
 		return fmt.Errorf("building the embedded Vault: %w", err)

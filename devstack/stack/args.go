@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// FromArgs returns the Config for a command line and the environment variables SIGNET_*. The caller
+// FromArgs builds a Config from args and the SIGNET_* environment variables. The caller
 // must set StartVault.
 func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	cfg := Config{
@@ -22,14 +22,14 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	}
 	flags := flag.NewFlagSet("run", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.StringVar(&cfg.Data, "data", "", "directory to keep Vault's and Redis's state in, with the embedded Vault; empty keeps it in memory")
-	algorithms := flags.String("algorithms", "ES256", "a key ring for each, such as ES256,RS256,EdDSA,HS256; the first one's is the default")
-	flags.IntVar(&cfg.RSABits, "rsa-bits", 0, "size of the RSA keys: 2048 (default), 3072 or 4096")
-	flags.StringVar(&cfg.Signet, "signet", "bin/signet", "the signet binary")
+	flags.StringVar(&cfg.Data, "data", "", "directory for persistent Vault and Redis data (uses the embedded Vault); in memory if empty")
+	algorithms := flags.String("algorithms", "ES256", "comma-separated algorithms, one key ring each (e.g. ES256,RS256,EdDSA,HS256); the first is the default")
+	flags.IntVar(&cfg.RSABits, "rsa-bits", 0, "RSA key size: 2048 (default), 3072 or 4096")
+	flags.StringVar(&cfg.Signet, "signet", "bin/signet", "path to the signet binary")
 	if err := flags.Parse(args); err != nil {
 		return Config{}, err
 	}
-	if flags.NArg() > 0 { // perhaps a flag without its dash, which must not be ignored
+	if flags.NArg() > 0 { // possibly a flag missing its dash
 		return Config{}, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
 	cfg.Algorithms = strings.Split(*algorithms, ",")

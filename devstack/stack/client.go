@@ -11,26 +11,25 @@ import (
 	"strings"
 )
 
-// demoClient is the id of the only client in the stack's clients.yaml.
+// demoClient is the ID of the only client in the stack's clients.yaml.
 const demoClient = "demo"
 
-// newSecret returns a client secret of the form that `signet client new` makes: 256 random bits.
+// newSecret returns a random 256-bit secret in the format of `signet client new`.
 func newSecret() string {
 	raw := make([]byte, 32)
-	_, _ = rand.Read(raw) // never fails: crypto/rand ends the process instead
+	_, _ = rand.Read(raw) // never fails
 	return "sgc_" + base64.RawURLEncoding.EncodeToString(raw)
 }
 
-// hashSecret returns the hash of a client secret, as clients.yaml has it.
+// hashSecret hashes a client secret for clients.yaml.
 func hashSecret(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return "sha256:" + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// keptSecret returns the client secret in a file. If there is no such file, it creates a secret and
-// the file. So the secret stays the same after a restart, and scripts that have the secret still
-// work. If the path is empty, keptSecret returns a new secret.
-func keptSecret(path string) (string, error) {
+// loadOrCreateSecret returns the client secret stored at path, creating it if necessary, so
+// that scripts keep working across restarts. An empty path yields a new, unsaved secret.
+func loadOrCreateSecret(path string) (string, error) {
 	if path == "" {
 		return newSecret(), nil
 	}
@@ -43,13 +42,12 @@ func keptSecret(path string) (string, error) {
 	}
 	secret := newSecret()
 	if err := replaceFile(path, secret+"\n"); err != nil {
-		return "", fmt.Errorf("keeping the demo client's secret: %w", err)
+		return "", fmt.Errorf("saving the demo client's secret: %w", err)
 	}
 	return secret, nil
 }
 
-// replaceFile writes a file that only its owner can read. It writes a temporary file and renames
-// it, so that other programs never read a part of the content.
+// replaceFile atomically writes a file that only its owner can read.
 func replaceFile(path, content string) error {
 	temporary, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
 	if err != nil {

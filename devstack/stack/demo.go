@@ -2,8 +2,8 @@ package stack
 
 import "strings"
 
-// demo returns what the stack prints when it is ready: its addresses, and the first commands to
-// try. The commands need the variables of the env file, which the first of them reads.
+// demo returns the banner printed once the stack is ready: its addresses and some commands
+// to try.
 func demo(s *stack) string {
 	return strings.NewReplacer(
 		"{env}", quote(s.envPath()),
@@ -11,8 +11,8 @@ func demo(s *stack) string {
 		"{ops}", s.addr.ops,
 		"{vault}", s.addr.vault,
 		"{redis}", s.addr.redis,
-		"{redis-what}", s.redis.what,
-		"{vault-what}", s.vault.What,
+		"{redis-description}", s.redis.description,
+		"{vault-description}", s.vault.Description,
 		"{dir}", s.Dir,
 		"{audit}", s.vaultLog,
 	).Replace(demoText)
@@ -22,21 +22,21 @@ const demoText = `
 Signet is ready.
   API     http://{public}
   status  http://{ops}/status
-  Vault   http://{vault} ({vault-what}; its audit log: {audit})
-  Redis   {redis} ({redis-what})
+  Vault   http://{vault} ({vault-description}; audit log: {audit})
+  Redis   {redis} ({redis-description})
   logs    {dir}/*.log
 
 In another terminal:
 
   . {env}
 
-A token:
+Request a token:
   curl -sS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/oauth2/token" -d grant_type=client_credentials
 
-A new key, which is published at once and signs 10 seconds later:
+Rotate the key (the new version is published immediately and starts signing after 10 seconds):
   bin/signet keys rotate --config "$SIGNET_CONFIG" --ring "$SIGNET_RING" --yes
 
-10 seconds suit curl only: JWT libraries read keys again after up to 15 minutes, and refuse its tokens until then.
-Users, sessions, revocation and the audit: docs/tour.md
+The 10-second delay is for demos only: JWT libraries cache the JWKS for up to 15 minutes and reject the new key's tokens until they refresh it.
+For users, sessions, revocation and auditing, see docs/tour.md
 
 Ctrl-C stops everything.`

@@ -1,7 +1,7 @@
-// Package stack runs Signet on one machine with everything it needs: it starts Vault and Redis,
-// writes a demo configuration, runs `signet vault init` and `signet serve`, and ends all of them
-// together.
+// Package stack runs Signet and its dependencies on one machine. It starts Vault and Redis,
+// writes a demo configuration, runs `signet vault init` and `signet serve`, and stops them
+// all together.
 //
-// The caller passes a function that starts Vault, so that this package links no Vault. It does not
-// import Signet either, but runs the binary as a user would.
+// The caller supplies the function that starts Vault, so this package does not link Vault.
+// It does not import Signet either, but runs the binary as a user would.
 package stack

@@ -2,11 +2,10 @@ package stack
 
 import "strings"
 
-// variable is an environment variable in the env file, from which scripts read how to use the
-// stack.
+// A variable is an entry in the env file, which tells scripts how to reach the stack.
 type variable struct{ name, value string }
 
-// envFile returns the text of the env file: shell commands that export the variables.
+// envFile returns a shell script that exports variables.
 func envFile(variables []variable) string {
 	var b strings.Builder
 	for _, v := range variables {
@@ -15,6 +14,5 @@ func envFile(variables []variable) string {
 	return b.String()
 }
 
-// quote returns a text in single quotes, as one word of a shell command. Within single quotes a
-// shell takes every character as it is, except for the single quote.
+// quote quotes text as a single shell word.
 func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

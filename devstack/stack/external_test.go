@@ -9,14 +9,13 @@ import (
 	"signet/devstack/stack"
 )
 
-// TestFindVault looks for a Vault with an empty PATH, and then with a program vault that fails at
-// once. The stack must run that program, and its error must have the exit code and the output. The
-// tests of the package integration start a real Vault.
+// The stack runs the vault found on the PATH and reports its exit status and output. Package
+// integration covers a real Vault.
 func TestFindVault(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
 	if stack.FindVault(t.Context()) != nil {
-		t.Error("found a Vault, though the PATH has neither vault nor docker")
+		t.Error("found Vault with neither vault nor docker on the PATH")
 	}
 
 	script := "#!/bin/sh\necho \"no memory for $*\"\nexit 3\n"
@@ -28,13 +27,13 @@ func TestFindVault(t *testing.T) {
 	if r.StartVault == nil {
 		t.Fatal("did not find vault on the PATH")
 	}
-	err := r.start(t).awaitEnd(t)
+	err := r.start(t).awaitExit(t)
 	if err == nil {
-		t.Fatal("no error, though Vault failed")
+		t.Fatal("got no error from a failing Vault")
 	}
 	for _, want := range []string{"exit status 3", "no memory for server -dev -dev-no-store-token -dev-listen-address=127.0.0.1:"} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("the error is %q, want %q in it", err, want)
+			t.Errorf("got error %q, want it to contain %q", err, want)
 		}
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"time"
 )
 
-// TestEnvFileQuotes writes values to the env file that a shell would change if they were not
-// quoted.
 func TestEnvFileQuotes(t *testing.T) {
 	got := envFile([]variable{
 		{name: "A", value: "plain"},
@@ -20,32 +18,29 @@ func TestEnvFileQuotes(t *testing.T) {
 	}
 }
 
-// TestKeptSecret checks that the second call returns the secret of the first, and that only the
-// owner can read the file.
-func TestKeptSecret(t *testing.T) {
+func TestLoadOrCreateSecret(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "client-secret")
-	first, err := keptSecret(path)
+	first, err := loadOrCreateSecret(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := keptSecret(path)
+	second, err := loadOrCreateSecret(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if second != first {
-		t.Errorf("the second call returns %s, want the secret of the first, %s", second, first)
+		t.Errorf("second call returned %s, want %s", second, first)
 	}
 	info, err := os.Stat(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if info.Mode().Perm() != 0o600 {
-		t.Errorf("the file has the mode %s, want 0600", info.Mode())
+		t.Errorf("mode = %s, want 0600", info.Mode())
 	}
 }
 
-// TestMiniredisExpiresInRealTime sets a key that lives for half a second. It must expire while a
-// client sends commands, without a call of FastForward by the test.
+// Keys must expire as commands arrive, without the test calling FastForward.
 func TestMiniredisExpiresInRealTime(t *testing.T) {
 	m, err := StartMiniredis("127.0.0.1:0")
 	if err != nil {
@@ -59,7 +54,7 @@ func TestMiniredisExpiresInRealTime(t *testing.T) {
 	deadline := time.Now().Add(10 * time.Second)
 	for tick := time.NewTicker(20 * time.Millisecond); m.Exists("k"); <-tick.C {
 		if time.Now().After(deadline) {
-			t.Fatal("the key still exists after 10 s")
+			t.Fatal("key still exists after 10s")
 		}
 		if err := pingRedis(t.Context(), m.Addr()); err != nil {
 			t.Fatal(err)

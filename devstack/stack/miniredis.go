@@ -8,9 +8,8 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 )
 
-// StartMiniredis starts an embedded Redis at an address. In miniredis keys expire only when a
-// program calls FastForward. StartMiniredis makes the server do so before commands, so that keys
-// expire in real time.
+// StartMiniredis starts an embedded Redis on addr. Miniredis expires keys only on
+// FastForward, so a hook calls that before commands to make keys expire in real time.
 func StartMiniredis(addr string) (*miniredis.Miniredis, error) {
 	m := miniredis.NewMiniRedis()
 	if err := m.StartAddr(addr); err != nil {
@@ -19,29 +18,28 @@ func StartMiniredis(addr string) (*miniredis.Miniredis, error) {
 	c := clock{redis: m, forwarded: time.Now()}
 	m.Server().SetPreHook(func(*server.Peer, string, ...string) bool {
 		c.forward()
-		return false // the command is to be run as usual
+		return false // run the command as usual
 	})
 	return m, nil
 }
 
-// clock makes the time of a miniredis follow the real time.
+// A clock keeps miniredis in step with real time.
 type clock struct {
 	redis *miniredis.Miniredis
 
 	mu        sync.Mutex
-	forwarded time.Time     // when FastForward was last called
-	pause     time.Duration // how long to wait after forwarded before the next call of FastForward
+	forwarded time.Time     // time of the last FastForward
+	pause     time.Duration // minimum delay before the next one
 }
 
-// forward sets the time of miniredis to the real time. FastForward checks every key, which may take
-// long. So a call is followed by a pause of 20 times its length.
+// forward advances miniredis to the current time. FastForward scans every key, so calls are
+// spaced by 20 times their duration.
 func (c *clock) forward() {
-	// FastForward needs the lock of miniredis. A Lua script holds this lock while its own commands
-	// call forward, so FastForward would wait for ever. If the lock is held, forward does nothing,
-	// and a later command sets the time.
+	// FastForward needs the miniredis lock, which a Lua script holds while its commands call
+	// forward. To avoid a deadlock, leave the update to a later command if the lock is held.
 	//
-	// A script may take the lock after Unlock. Then FastForward waits only until the script has ended,
-	// because the script's own commands find the lock held and return here.
+	// If a script takes the lock after Unlock, FastForward only waits for it to finish,
+	// because the script's own commands return here.
 	if !c.redis.TryLock() {
 		return
 	}

@@ -13,9 +13,8 @@ import (
 	"time"
 )
 
-// awaitReady calls the probe until it succeeds, which means that the child is ready. It returns an
-// error if the child ends first. After the timeout it returns an error with the last error of the
-// probe.
+// awaitReady polls probe until it succeeds or the child exits. On timeout, it returns
+// probe's last error.
 func (c *child) awaitReady(ctx context.Context, timeout time.Duration, probe func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -28,10 +27,10 @@ func (c *child) awaitReady(ctx context.Context, timeout time.Duration, probe fun
 		}
 		select {
 		case <-c.done:
-			return c.endError()
+			return c.exitError()
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return fmt.Errorf("%s is not ready after %s: %w; the end of %s:\n%s", c.name, timeout, err, c.log, c.logEnd())
+				return fmt.Errorf("%s is not ready after %s: %w; last lines of %s:\n%s", c.name, timeout, err, c.log, c.logTail())
 			}
 			return context.Cause(ctx)
 		case <-tick.C:
@@ -39,8 +38,7 @@ func (c *child) awaitReady(ctx context.Context, timeout time.Duration, probe fun
 	}
 }
 
-// pingRedis returns an error unless Redis answers PING. It writes the one command in Redis'
-// protocol (RESP), for which no client library is needed.
+// pingRedis sends a PING in raw RESP, which avoids the need for a client library.
 func pingRedis(ctx context.Context, addr string) error {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -53,12 +51,12 @@ func pingRedis(ctx context.Context, addr string) error {
 	if _, err := io.WriteString(conn, "*1\r\n$4\r\nPING\r\n"); err != nil {
 		return fmt.Errorf("writing to redis: %w", err)
 	}
-	answer := make([]byte, 7)
-	if _, err := io.ReadFull(conn, answer); err != nil {
+	resp := make([]byte, 7)
+	if _, err := io.ReadFull(conn, resp); err != nil {
 		return fmt.Errorf("reading from redis: %w", err)
 	}
-	if string(answer) != "+PONG\r\n" {
-		return fmt.Errorf("redis answers PING with %q", answer) // such as -LOADING, while it reads its data
+	if string(resp) != "+PONG\r\n" {
+		return fmt.Errorf("unexpected PING response from redis: %q", resp) // e.g. -LOADING during startup
 	}
 	return nil
 }
@@ -73,8 +71,7 @@ func getOK(ctx context.Context, client *http.Client, target string) error {
 	return err
 }
 
-// getToken gets an access token from the Signet at a URL. That works only if Signet, Vault and
-// Redis work together.
+// getToken requests an access token from Signet as an end-to-end check of the stack.
 func getToken(ctx context.Context, client *http.Client, signetURL, clientID, secret string) error {
 	form := url.Values{"grant_type": {"client_credentials"}}.Encode()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, signetURL+"/oauth2/token", strings.NewReader(form))
@@ -87,31 +84,31 @@ func getToken(ctx context.Context, client *http.Client, signetURL, clientID, sec
 	if err != nil {
 		return err
 	}
-	var answer struct {
+	var resp struct {
 		AccessToken string `json:"access_token"`
 	}
-	if err := json.Unmarshal(raw, &answer); err != nil {
-		return fmt.Errorf("decoding the token endpoint's answer: %w", err)
+	if err := json.Unmarshal(raw, &resp); err != nil {
+		return fmt.Errorf("decoding the token response: %w", err)
 	}
-	if answer.AccessToken == "" {
-		return errors.New("the token endpoint answered 200 without a token")
+	if resp.AccessToken == "" {
+		return errors.New("the token endpoint returned 200 without a token")
 	}
 	return nil
 }
 
-// send sends a request and returns the body of the answer. Any status other than 200 is an error.
+// send returns the body of the response to req. Any status other than 200 is an error.
 func send(client *http.Client, req *http.Request) ([]byte, error) {
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("asking %s: %w", req.URL.Host, err)
+		return nil, fmt.Errorf("sending a request to %s: %w", req.URL.Host, err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
-		return nil, fmt.Errorf("reading the answer of %s: %w", req.URL.Host, err)
+		return nil, fmt.Errorf("reading the response from %s: %w", req.URL.Host, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s: %s", req.URL.Path, resp.Status, strings.TrimSpace(string(raw)))
+		return nil, fmt.Errorf("%s returned %s: %s", req.URL.Path, resp.Status, strings.TrimSpace(string(raw)))
 	}
 	return raw, nil
 }

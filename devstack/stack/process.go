@@ -13,41 +13,40 @@ import (
 	"time"
 )
 
-// stopTimeout is how long a child may take to end after SIGTERM. Then it gets SIGKILL.
+// stopTimeout is the grace period between SIGTERM and SIGKILL.
 const stopTimeout = 10 * time.Second
 
-// program says which program to run, with which arguments, environment and log.
+// A program describes a command to run.
 type program struct {
 	Name string // for messages
 	Path string
 	Args []string
-	Env  []string // nil = cleanEnv()
-	Log  string   // the file for its output
+	Env  []string // defaults to cleanEnv()
+	Log  string   // path of the output file
 }
 
-// child is a program that was started. The kernel kills it if this process ends first.
+// A child is a started program. The kernel kills it if this process exits first.
 type child struct {
 	name, log string
 	process   *os.Process
-	done      chan struct{} // closed when the program has ended
-	err       error         // the result of Wait, once done is closed
+	done      chan struct{} // closed when the program exits
+	err       error         // result of Wait; valid once done is closed
 }
 
-// start starts the program.
 func (p program) start() (*child, error) {
 	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("opening the log of %s: %w", p.Name, err)
 	}
-	cmd := exec.Command(p.Path, p.Args...) //nolint:gosec,noctx // the user's own programs; stop ends them with SIGTERM first
+	cmd := exec.Command(p.Path, p.Args...) //nolint:gosec,noctx // the user's own programs; stop sends SIGTERM first
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = p.Env
 	if cmd.Env == nil {
 		cmd.Env = cleanEnv()
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		// With a process group of its own the child does not get the SIGINT of Ctrl-C. This process
-		// gets it, and ends its children in order.
+		// A separate process group shields the child from Ctrl-C, so that this process can
+		// stop its children in order.
 		Setpgid:   true,
 		Pdeathsig: syscall.SIGKILL,
 	}
@@ -55,8 +54,8 @@ func (p program) start() (*child, error) {
 	started := make(chan error)
 	go func() {
 		defer func() { _ = log.Close() }()
-		// The kernel sends Pdeathsig when the thread that started the child ends, even if the
-		// process goes on (prctl(2)). So this thread must exist until the child has ended.
+		// Pdeathsig fires when the parent thread exits, not the process (prctl(2)), so this
+		// thread must outlive the child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -73,7 +72,7 @@ func (p program) start() (*child, error) {
 	return c, nil
 }
 
-// run runs the program to its end. An exit code other than 0 is an error.
+// run runs the program to completion. A nonzero exit status is an error.
 func (p program) run(ctx context.Context) error {
 	c, err := p.start()
 	if err != nil {
@@ -86,14 +85,14 @@ func (p program) run(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	if c.err != nil {
-		return c.endError()
+		return c.exitError()
 	}
 	return nil
 }
 
-// stop ends the child with SIGTERM. If that takes longer than stopTimeout, it sends SIGKILL.
+// stop sends SIGTERM, then SIGKILL after stopTimeout, and waits for the child to exit.
 func (c *child) stop() {
-	_ = c.process.Signal(syscall.SIGTERM) // an error means that it has ended
+	_ = c.process.Signal(syscall.SIGTERM) // fails only if the child has exited
 	timeout := time.NewTimer(stopTimeout)
 	defer timeout.Stop()
 	select {
@@ -104,38 +103,36 @@ func (c *child) stop() {
 	}
 }
 
-// endError returns an error that says how the child has ended, with the end of its log.
-func (c *child) endError() error {
-	how := "exit status 0"
+// exitError describes the child's exit, including the tail of its log.
+func (c *child) exitError() error {
+	status := "exit status 0"
 	if c.err != nil {
-		how = c.err.Error()
+		status = c.err.Error()
 	}
-	return fmt.Errorf("%s ended (%s); the end of %s:\n%s", c.name, how, c.log, c.logEnd())
+	return fmt.Errorf("%s exited (%s); last lines of %s:\n%s", c.name, status, c.log, c.logTail())
 }
 
-// logEnd returns the end of the child's log, for an error message.
-func (c *child) logEnd() string {
-	const longest = 4000 // bytes
+func (c *child) logTail() string {
+	const maxLength = 4000 // bytes
 	text, err := os.ReadFile(filepath.Clean(c.log))
 	if err != nil {
 		return err.Error()
 	}
 	text = bytes.TrimSpace(text)
-	if len(text) > longest {
-		text = text[len(text)-longest:]
+	if len(text) > maxLength {
+		text = text[len(text)-maxLength:]
 	}
 	return string(text)
 }
 
-// cleanEnv returns the environment of this process, and more variables. It leaves out the variables
-// of Vault and Signet in this environment, because the user may have set them for another Vault or
-// Signet.
-func cleanEnv(more ...string) []string {
+// cleanEnv returns the current environment plus extra. It drops VAULT_* and SIGNET_*, which
+// the user may have set for another deployment.
+func cleanEnv(extra ...string) []string {
 	var env []string
 	for _, variable := range os.Environ() {
 		if !strings.HasPrefix(variable, "VAULT_") && !strings.HasPrefix(variable, "SIGNET_") {
 			env = append(env, variable)
 		}
 	}
-	return append(env, more...)
+	return append(env, extra...)
 }

@@ -7,19 +7,18 @@ import (
 	"time"
 )
 
-// progress prints what the stack is doing.
+// progress prints name the stack is doing.
 type progress struct{ out io.Writer }
 
-func (p *progress) say(text string) { _, _ = fmt.Fprintln(p.out, text) }
+func (p *progress) println(text string) { _, _ = fmt.Fprintln(p.out, text) }
 
-// step runs a step of the start. It prints what the step does before it runs, since it may take a
-// while, and how long it took afterwards.
-func (p *progress) step(ctx context.Context, what string, run func(context.Context) error) error {
-	_, _ = fmt.Fprintf(p.out, "%s ... ", what)
+// step runs a startup step, printing its name before and its duration after.
+func (p *progress) step(ctx context.Context, name string, run func(context.Context) error) error {
+	_, _ = fmt.Fprintf(p.out, "%s ... ", name)
 	began := time.Now()
 	if err := run(ctx); err != nil {
-		p.say("failed")
-		return fmt.Errorf("%s: %w", what, err)
+		p.println("failed")
+		return fmt.Errorf("%s: %w", name, err)
 	}
 	_, _ = fmt.Fprintf(p.out, "%.1f s\n", time.Since(began).Seconds())
 	return nil

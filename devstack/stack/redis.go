@@ -13,14 +13,14 @@ import (
 	"github.com/alicebob/miniredis/v2"
 )
 
-var errNeedsRedis = errors.New("keeping data needs a real Redis: install redis-server, or run without --data")
+var errNeedsRedis = errors.New("persistent data requires a real Redis; install redis-server or run without --data")
 
-// redisServer is a running Redis: either a child process, or embedded in this process.
+// A redisServer is a running Redis, either a child process or embedded.
 type redisServer struct {
-	addr     string
-	what     string               // describes it to the user
-	child    *child               // nil if it is embedded
-	embedded *miniredis.Miniredis // nil if it is a child process
+	addr        string
+	description string               // shown to the user
+	child       *child               // nil if embedded
+	embedded    *miniredis.Miniredis // nil if a child process
 }
 
 func (r *redisServer) stop() {
@@ -31,24 +31,24 @@ func (r *redisServer) stop() {
 	r.embedded.Close()
 }
 
-// startRedis starts redis-server if it is installed, and the embedded Redis otherwise. The embedded
-// Redis cannot keep data, so with Config.Data redis-server is required.
+// startRedis starts redis-server if it is installed, or else the embedded Redis, which
+// cannot persist data and so is not allowed with Config.Data.
 func startRedis(ctx context.Context, cfg Config) (*redisServer, error) {
 	path, err := exec.LookPath(cfg.RedisServer)
-	isInstalled := err == nil
-	if !isInstalled && cfg.Data != "" {
+	installed := err == nil
+	if !installed && cfg.Data != "" {
 		return nil, errNeedsRedis
 	}
 	addr, err := findAddress(ctx, cfg.RedisPort, "SIGNET_REDIS_PORT")
 	if err != nil {
 		return nil, err
 	}
-	if !isInstalled {
+	if !installed {
 		embedded, err := StartMiniredis(addr)
 		if err != nil {
 			return nil, fmt.Errorf("starting the embedded redis: %w", err)
 		}
-		return &redisServer{addr: addr, embedded: embedded, what: "embedded (miniredis): install redis-server for a real one"}, nil
+		return &redisServer{addr: addr, embedded: embedded, description: "embedded miniredis; install redis-server to use a real Redis"}, nil
 	}
 	redis, err := redisProgram(path, addr, cfg)
 	if err != nil {
@@ -63,11 +63,10 @@ func startRedis(ctx context.Context, cfg Config) (*redisServer, error) {
 		c.stop()
 		return nil, err
 	}
-	return &redisServer{addr: addr, child: c, what: path}, nil
+	return &redisServer{addr: addr, child: c, description: path}, nil
 }
 
-// redisProgram returns the command that runs redis-server. It also creates the directory for Redis'
-// data.
+// redisProgram creates the Redis data directory and returns the redis-server command.
 func redisProgram(path, addr string, cfg Config) (program, error) {
 	dir := filepath.Join(cfg.Dir, "redis")
 	appendOnly := "no"
@@ -76,18 +75,18 @@ func redisProgram(path, addr string, cfg Config) (program, error) {
 		appendOnly = "yes"
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return program{}, fmt.Errorf("making redis's directory: %w", err)
+		return program{}, fmt.Errorf("creating the redis directory: %w", err)
 	}
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return program{}, fmt.Errorf("splitting redis's address: %w", err)
+		return program{}, fmt.Errorf("parsing the redis address: %w", err)
 	}
 	return program{
 		Name: "redis-server",
 		Path: path,
 		Args: []string{
 			"--bind", host, "--port", port, "--dir", dir, "--save", "", "--appendonly", appendOnly,
-			// Redis must not evict sessions: their users would be logged out.
+			// Evicting sessions would log users out.
 			"--maxmemory-policy", "noeviction",
 		},
 		Log: filepath.Join(cfg.Dir, "redis.log"),

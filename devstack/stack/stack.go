@@ -11,73 +11,69 @@ import (
 	"slices"
 )
 
-// Config is the configuration of a stack. Ports are decimal numbers; "" and "0" mean any free port.
+// Config configures a stack. A port of "" or "0" selects any free port.
 type Config struct {
-	// Dir is a directory for the stack's files. Each run replaces them. Required.
+	// Dir holds the stack's files, which each run overwrites. Required.
 	Dir string
-	// Data is a directory in which Vault and Redis keep their data after a restart; "" = they have
-	// their data in memory.
+	// Data, if set, is the directory where Vault and Redis persist their data.
 	Data string
 	// Signet is the path of the signet binary. Required.
 	Signet string
-	// Algorithms are the algorithms of the key rings. A key ring is a transit key in Vault, whose
-	// versions sign tokens. The first ring is the default. Required.
+	// Algorithms has one entry per key ring. The first ring is the default. Required.
 	Algorithms []string
 	// RSABits is the size of the RSA keys. Zero selects Signet's default.
 	RSABits int
-	// RedisServer is the program to run as Redis; "" = redis-server.
+	// RedisServer is the Redis binary. It defaults to redis-server.
 	RedisServer string
-	// PublicPort and OpsPort are the ports of Signet: for its API, and for operators.
-	PublicPort, OpsPort string
-	// VaultPort and RedisPort are the ports of Vault and Redis.
+	// PublicPort and OpsPort are the ports of Signet's API and operations listeners.
+	PublicPort, OpsPort  string
 	VaultPort, RedisPort string
 	// StartVault starts an unsealed Vault. Required.
 	StartVault func(context.Context, VaultConfig) (Vault, error)
-	// Out is where the stack prints its progress, and the commands to try. Required.
+	// Out receives progress messages and the commands to try. Required.
 	Out io.Writer
 }
 
-// VaultConfig is the configuration of the Vault that Config.StartVault starts.
+// VaultConfig is the argument of Config.StartVault.
 type VaultConfig struct {
-	// Listener is for Vault's API. StartVault takes it over: the stack closes it only after an
-	// error.
+	// Listener serves Vault's API. StartVault owns it unless it returns an error.
 	Listener net.Listener
-	// Storage is a directory for Vault's data; "" = in memory.
+	// Storage is Vault's data directory. If empty, data is kept in memory.
 	Storage string
-	// Log is the file for Vault's log.
+	// Log receives Vault's server log.
 	Log *os.File
-	// AuditLog is the path of the audit log, which the stack switches on later.
+	// AuditLog is the path of the audit log, which the stack enables later.
 	AuditLog string
 }
 
 // Vault is a running, unsealed Vault.
 type Vault struct {
-	// What describes the Vault to the user.
-	What      string
-	RootToken string
-	// Failed delivers an error when Vault has ended by itself.
+	// Description is shown to the user.
+	Description string
+	RootToken   string
+	// Failed receives an error if Vault exits unexpectedly.
 	Failed <-chan error
-	// Close ends Vault.
+	// Close stops Vault.
 	Close func(context.Context) error
 }
 
-// stack is a stack that is starting or running. The steps of the start set its fields.
+// A stack holds the state that the startup steps build up.
 type stack struct {
 	Config
 	progress *progress
-	closers  []func() // what close must call: see onClose
+	closers  []func() // see onClose
 
-	vaultLog string // the file with Vault's audit log
-	records  string // the file with issuance records, which Signet writes for auditors
+	vaultLog string // path of Vault's audit log
+	records  string // path of the issuance records
 	addr     addresses
 	vault    Vault
 	redis    *redisServer
 	signet   *child
-	secret   string // the client secret of demoClient
+	secret   string // demoClient's secret
 }
 
-// Run starts a stack, prints how to use it, and returns when it has ended. It ends when ctx ends,
-// which is no error, or when Vault, Redis or Signet ends.
+// Run starts a stack, prints usage instructions, and blocks until ctx is done or a component
+// exits. Cancellation is not an error.
 func Run(ctx context.Context, cfg Config) error {
 	s, err := newStack(cfg)
 	if err != nil {
@@ -89,13 +85,12 @@ func Run(ctx context.Context, cfg Config) error {
 		err = s.watch(ctx)
 	}
 	if ctx.Err() != nil {
-		return nil // the end of ctx has caused the error
+		return nil // any error was caused by the cancellation
 	}
 	return err
 }
 
-// newStack returns a stack that has not been started. It makes the paths absolute, and returns an
-// error if they cannot be used.
+// newStack validates cfg's paths, makes them absolute, and returns an unstarted stack.
 func newStack(cfg Config) (*stack, error) {
 	s := &stack{Config: cfg, progress: &progress{out: cfg.Out}}
 	if s.RedisServer == "" {
@@ -103,26 +98,24 @@ func newStack(cfg Config) (*stack, error) {
 	}
 	var err error
 	if s.Dir, err = filepath.Abs(cfg.Dir); err != nil {
-		return nil, fmt.Errorf("finding %s: %w", cfg.Dir, err)
+		return nil, fmt.Errorf("resolving %s: %w", cfg.Dir, err)
 	}
 	if s.Signet, err = filepath.Abs(cfg.Signet); err != nil {
-		return nil, fmt.Errorf("finding %s: %w", cfg.Signet, err)
+		return nil, fmt.Errorf("resolving %s: %w", cfg.Signet, err)
 	}
 	if _, err := os.Stat(s.Signet); err != nil {
-		return nil, fmt.Errorf("there is no signet binary, build it with `make build` or name it with -signet: %w", err)
+		return nil, fmt.Errorf("signet binary not found; run `make build` or set -signet: %w", err)
 	}
-	// If Vault runs in a container, the directory of the logs is mounted there (see dockerArgs). The
-	// rest of Dir is not.
+	// Only this subdirectory is mounted into Vault's container (see dockerArgs).
 	logDir := filepath.Join(s.Dir, "logs")
 	if cfg.Data != "" {
 		if s.Data, err = filepath.Abs(cfg.Data); err != nil {
-			return nil, fmt.Errorf("finding %s: %w", cfg.Data, err)
+			return nil, fmt.Errorf("resolving %s: %w", cfg.Data, err)
 		}
 		if s.Data == s.Dir {
-			return nil, fmt.Errorf("%s cannot be both -data and SIGNET_DEVSTACK_DIR, whose files each run replaces", s.Data)
+			return nil, fmt.Errorf("%s cannot be both -data and SIGNET_DEVSTACK_DIR, which each run overwrites", s.Data)
 		}
-		// The audit log has hashes with a salt, which only the Vault that wrote them knows. So the
-		// log is kept with that Vault's data.
+		// Audit log hashes use a salt that only this Vault knows, so keep the log with its data.
 		logDir = s.Data
 	}
 	s.vaultLog = filepath.Join(logDir, "vault-audit.log")
@@ -130,7 +123,7 @@ func newStack(cfg Config) (*stack, error) {
 	return s, nil
 }
 
-// onClose adds a function that close must call. close calls the functions in reverse order.
+// onClose registers f to be called by close, in reverse order of registration.
 func (s *stack) onClose(f func()) { s.closers = append(s.closers, f) }
 
 func (s *stack) close() {
@@ -139,29 +132,29 @@ func (s *stack) close() {
 	}
 }
 
-// watch returns when ctx ends, or with an error when a part of the stack ends.
+// watch blocks until ctx is done, or returns an error when a component exits.
 func (s *stack) watch(ctx context.Context) error {
-	var redisDone chan struct{} // an embedded Redis cannot end: nil blocks for ever
+	var redisDone chan struct{} // stays nil for an embedded Redis, which cannot exit
 	if s.redis.child != nil {
 		redisDone = s.redis.child.done
 	}
 	select {
 	case <-ctx.Done():
-		s.progress.say("stopping ...")
+		s.progress.println("stopping ...")
 		return nil
 	case <-s.signet.done:
-		return s.signet.endError()
+		return s.signet.exitError()
 	case <-redisDone:
-		return s.redis.child.endError()
+		return s.redis.child.exitError()
 	case err := <-s.vault.Failed:
-		return fmt.Errorf("vault's API ended: %w", err)
+		return fmt.Errorf("vault stopped: %w", err)
 	}
 }
 
-// removeOld removes a file of an earlier run, if there is one.
-func removeOld(path string) error {
+// removeStale removes a file left by an earlier run, if it exists.
+func removeStale(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("removing a file of an earlier run: %w", err)
+		return fmt.Errorf("removing a stale file: %w", err)
 	}
 	return nil
 }

@@ -23,35 +23,34 @@ import (
 	"signet/devstack/stack"
 )
 
-// These are the behaviours of the fake signet. linkFakeSignet gets one of them.
+// Behaviors of the fake signet, for linkFakeSignet.
 const (
 	works         = "works"
 	initFails     = "init-fails"
 	serveFails    = "serve-fails"
-	refusesTokens = "refuses-tokens"
+	rejectsTokens = "rejects-tokens"
 )
 
-// fakePrefix begins the name of each link that linkFakeSignet makes.
+// fakePrefix starts the name of every link created by linkFakeSignet.
 const fakePrefix = "signet-"
 
-// TestMain runs the fake signet instead of the tests if the program is started by a link that
-// linkFakeSignet has made.
+// TestMain runs the fake signet instead of the tests when invoked through such a link.
 func TestMain(m *testing.M) {
-	if behaviour, isFake := strings.CutPrefix(filepath.Base(os.Args[0]), fakePrefix); isFake {
-		os.Exit(runFakeSignet(behaviour, os.Args[1:]))
+	if behavior, fake := strings.CutPrefix(filepath.Base(os.Args[0]), fakePrefix); fake {
+		os.Exit(runFakeSignet(behavior, os.Args[1:]))
 	}
 	os.Exit(m.Run())
 }
 
-// linkFakeSignet returns the path of a program that a stack can run as signet. It is a link to this
-// test binary. The name of the link says how the program behaves.
-func linkFakeSignet(t *testing.T, behaviour string) string {
+// linkFakeSignet returns a symlink to the test binary that acts as signet. The link's name
+// selects the behavior.
+func linkFakeSignet(t *testing.T, behavior string) string {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	link := filepath.Join(t.TempDir(), fakePrefix+behaviour)
+	link := filepath.Join(t.TempDir(), fakePrefix+behavior)
 	if err := os.Symlink(self, link); err != nil {
 		t.Fatal(err)
 	}
@@ -59,29 +58,29 @@ func linkFakeSignet(t *testing.T, behaviour string) string {
 }
 
 // runFakeSignet runs `signet vault init` or `signet serve`, and returns the exit code.
-func runFakeSignet(behaviour string, args []string) int {
+func runFakeSignet(behavior string, args []string) int {
 	if args[0] == "vault" {
 		fmt.Println("init with", os.Getenv("VAULT_ADDR"), os.Getenv("VAULT_TOKEN"), os.Getenv("VAULT_NAMESPACE"))
-		if behaviour == initFails {
-			fmt.Println("permission denied, says this fake")
+		if behavior == initFails {
+			fmt.Println("fake: permission denied")
 			return 1
 		}
 		return 0
 	}
-	if behaviour == serveFails {
-		fmt.Println("bad configuration, says this fake")
+	if behavior == serveFails {
+		fmt.Println("fake: bad configuration")
 		return 1
 	}
 	configPath := args[len(args)-1] // serve --config PATH
-	if err := fakeServe(configPath, behaviour == refusesTokens); err != nil {
+	if err := fakeServe(configPath, behavior == rejectsTokens); err != nil {
 		fmt.Println(err)
 		return 1
 	}
 	return 0
 }
 
-// fakeServe serves at both addresses of a configuration until SIGTERM.
-func fakeServe(configPath string, refusesTokens bool) error {
+// fakeServe serves on both configured addresses until SIGTERM.
+func fakeServe(configPath string, rejectsTokens bool) error {
 	config, err := os.ReadFile(configPath)
 	if err != nil {
 		return err
@@ -91,13 +90,13 @@ func fakeServe(configPath string, refusesTokens bool) error {
 	mux.HandleFunc("/readyz/sign", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("/oauth2/token", func(w http.ResponseWriter, r *http.Request) {
 		_, secret, _ := r.BasicAuth()
-		if !strings.HasPrefix(secret, "sgc_") || refusesTokens {
+		if !strings.HasPrefix(secret, "sgc_") || rejectsTokens {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
 		_, _ = io.WriteString(w, `{"access_token": "ey"}`)
 	})
-	// TestEndsWhenAPartEnds calls /die.
+	// Used by TestStopsWhenComponentExits.
 	mux.HandleFunc("/die", func(http.ResponseWriter, *http.Request) { os.Exit(7) })
 	address := regexp.MustCompile(`(?m)^(?:listen|ops): \{address: "([^"]+)"`)
 	for _, match := range address.FindAllStringSubmatch(string(config), -1) {
@@ -113,7 +112,7 @@ func fakeServe(configPath string, refusesTokens bool) error {
 	return nil
 }
 
-// output keeps what a stack prints. It can be read while the stack runs.
+// output is a buffer that is safe for concurrent use.
 type output struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -131,15 +130,15 @@ func (o *output) String() string {
 	return o.buf.String()
 }
 
-// fakeVault serves the part of Vault's API that a stack uses: the audit device file.
+// fakeVault implements Vault's API for the file audit device, which is all the stack uses.
 type fakeVault struct {
 	mu       sync.Mutex
-	auditLog string     // the file that the audit device writes to; "" = there is no device
-	failed   chan error // a test sends an error here, as if Vault had ended
+	auditLog string     // audit device path; empty if not enabled
+	failed   chan error // tests send to it to simulate a crash
 	closed   bool
 }
 
-// start starts the fake. It is the function for stack.Config.StartVault.
+// start implements stack.Config.StartVault.
 func (v *fakeVault) start(_ context.Context, cfg stack.VaultConfig) (stack.Vault, error) {
 	v.failed = make(chan error, 1)
 	server := &http.Server{Handler: v, ReadHeaderTimeout: time.Second}
@@ -175,14 +174,14 @@ func (v *fakeVault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// testStack is a stack with a fake Vault, a fake signet and the embedded Redis. A test may change
-// the fields of Config before it calls start.
+// A testStack uses a fake Vault, a fake signet and the embedded Redis. Tests may modify
+// Config before calling start.
 type testStack struct {
 	stack.Config
 	vault *fakeVault
 	out   *output
 	stop  context.CancelFunc
-	done  chan error // delivers what Run returns
+	done  chan error // receives Run's result
 }
 
 func newTestStack(t *testing.T) *testStack {
@@ -192,7 +191,7 @@ func newTestStack(t *testing.T) *testStack {
 		Dir:         filepath.Join(t.TempDir(), "devstack"),
 		Signet:      linkFakeSignet(t, works),
 		Algorithms:  []string{"ES256"},
-		RedisServer: "no-such-redis-server", // so the stack starts the embedded Redis
+		RedisServer: "no-such-redis-server", // forces the embedded Redis
 		PublicPort:  "0",
 		OpsPort:     "0",
 		StartVault:  r.vault.start,
@@ -219,11 +218,11 @@ func (r *testStack) awaitReady(t *testing.T) map[string]string {
 	for !strings.Contains(r.out.String(), lastLine) {
 		select {
 		case err := <-r.done:
-			t.Fatalf("the stack ended at its start: %v\n%s", err, r.out)
+			t.Fatalf("stack exited during startup: %v\n%s", err, r.out)
 		case <-time.After(10 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the stack is not ready after 30 s:\n%s", r.out)
+			t.Fatalf("stack is not ready after 30s:\n%s", r.out)
 		}
 	}
 	return readEnvFile(t, r.envPath())
@@ -240,7 +239,7 @@ func (r *testStack) hasEnvFile(t *testing.T) bool {
 	return err == nil
 }
 
-// readEnvFile returns the variables that a shell has after it has run an env file.
+// readEnvFile sources an env file in a shell and returns the resulting variables.
 func readEnvFile(t *testing.T, path string) map[string]string {
 	t.Helper()
 	variables, err := exec.CommandContext(t.Context(), "env", "-i", "sh", "-c", `. "$0"; env -0`, path).Output()
@@ -250,27 +249,26 @@ func readEnvFile(t *testing.T, path string) map[string]string {
 	env := map[string]string{}
 	for variable := range strings.SplitSeq(string(variables), "\x00") {
 		name, value, ok := strings.Cut(variable, "=")
-		if ok && name != "PWD" && name != "_" { // the shell sets these two itself
+		if ok && name != "PWD" && name != "_" { // set by the shell itself
 			env[name] = value
 		}
 	}
 	return env
 }
 
-// awaitEnd waits until the stack has ended, and returns its error.
-func (r *testStack) awaitEnd(t *testing.T) error {
+// awaitExit waits for Run to return and returns its error.
+func (r *testStack) awaitExit(t *testing.T) error {
 	t.Helper()
 	select {
 	case err := <-r.done:
 		return err
 	case <-time.After(30 * time.Second):
-		t.Fatalf("the stack still runs after 30 s:\n%s", r.out)
+		t.Fatalf("stack is still running after 30s:\n%s", r.out)
 		return nil
 	}
 }
 
-// get sends a GET request. It returns an error if there is no answer, whatever the status of the
-// answer is.
+// get sends a GET request and returns an error only if there is no response.
 func get(t *testing.T, url string) error {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, http.NoBody)

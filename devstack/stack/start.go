@@ -9,32 +9,32 @@ import (
 	"time"
 )
 
-// start starts all parts of the stack. Each step needs what the steps before it have started.
+// start starts the components in dependency order.
 func (s *stack) start(ctx context.Context) error {
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
 	steps := []struct {
-		what string
+		name string
 		run  func(context.Context) error
 	}{
-		{what: "starting Vault", run: s.startVault},
-		{what: "starting Redis", run: s.startRedis},
-		{what: "writing the demo configuration", run: s.writeConfig},
-		{what: "signet vault init: keys, policies, AppRole", run: s.vaultInit},
-		{what: "signet serve: waiting until it can sign", run: s.startSignet},
-		{what: "asking for a first token", run: s.getFirstToken},
+		{name: "starting Vault", run: s.startVault},
+		{name: "starting Redis", run: s.startRedis},
+		{name: "writing the demo configuration", run: s.writeConfig},
+		{name: "signet vault init: keys, policies, AppRole", run: s.vaultInit},
+		{name: "signet serve: waiting until it can sign", run: s.startSignet},
+		{name: "requesting the first token", run: s.getFirstToken},
 	}
 	for _, step := range steps {
-		if err := s.progress.step(ctx, step.what, step.run); err != nil {
+		if err := s.progress.step(ctx, step.name, step.run); err != nil {
 			return err
 		}
 	}
 	return s.announce()
 }
 
-// prepare locks the directories, removes the env file of an earlier run, and chooses Signet's
-// ports. So an error in the user's settings is reported before anything runs.
+// prepare locks the directories, removes any stale env file and picks Signet's ports, so that
+// invalid settings are reported before anything starts.
 func (s *stack) prepare(ctx context.Context) error {
 	unlock, err := lockDir(s.Dir, "set SIGNET_DEVSTACK_DIR to another directory")
 	if err != nil {
@@ -42,13 +42,13 @@ func (s *stack) prepare(ctx context.Context) error {
 	}
 	s.onClose(unlock)
 	if s.Data != "" {
-		unlock, err := lockDir(s.Data, "use another -data")
+		unlock, err := lockDir(s.Data, "use a different -data directory")
 		if err != nil {
 			return err
 		}
 		s.onClose(unlock)
 	}
-	if err := removeOld(s.envPath()); err != nil {
+	if err := removeStale(s.envPath()); err != nil {
 		return err
 	}
 	if s.addr.public, err = findAddress(ctx, s.PublicPort, "SIGNET_PORT"); err != nil {
@@ -60,10 +60,10 @@ func (s *stack) prepare(ctx context.Context) error {
 
 func (s *stack) envPath() string { return filepath.Join(s.Dir, "env") }
 
-// startVault starts Vault, and switches its audit log on.
+// startVault starts Vault and enables its audit log.
 func (s *stack) startVault(ctx context.Context) error {
 	if err := os.MkdirAll(filepath.Dir(s.records), 0o700); err != nil {
-		return fmt.Errorf("making a directory for the logs: %w", err)
+		return fmt.Errorf("creating the log directory: %w", err)
 	}
 	log, err := os.OpenFile(filepath.Join(s.Dir, "vault.log"), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -72,10 +72,9 @@ func (s *stack) startVault(ctx context.Context) error {
 	s.onClose(func() { _ = log.Close() })
 	cfg := VaultConfig{Log: log, AuditLog: s.vaultLog}
 	if s.Data == "" {
-		// Without kept data each run has a new Vault with new keys. So the logs of the last run are
-		// useless. Commands such as `signet keys revoke` write their records to a second file, with the
-		// ending .commands.
-		if err := errors.Join(removeOld(s.vaultLog), removeOld(s.records), removeOld(s.records+".commands")); err != nil {
+		// An in-memory Vault has new keys on every run, so old logs are useless. Commands such
+		// as `signet keys revoke` write their records to the .commands file.
+		if err := errors.Join(removeStale(s.vaultLog), removeStale(s.records), removeStale(s.records+".commands")); err != nil {
 			return err
 		}
 	} else {
@@ -88,14 +87,14 @@ func (s *stack) startVault(ctx context.Context) error {
 	}
 	s.vault, err = s.StartVault(ctx, cfg)
 	if err != nil {
-		_ = cfg.Listener.Close() // an error means that StartVault has closed the listener already
+		_ = cfg.Listener.Close() // StartVault may have closed it already
 		return err
 	}
 	s.onClose(func() {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
 		if err := s.vault.Close(closing); err != nil {
-			s.progress.say("stopping Vault: " + err.Error())
+			s.progress.println("stopping Vault: " + err.Error())
 		}
 	})
 	s.addr.vault = cfg.Listener.Addr().String()
@@ -103,7 +102,6 @@ func (s *stack) startVault(ctx context.Context) error {
 	return client.enableAudit(ctx, s.vaultLog)
 }
 
-// startRedis starts Redis.
 func (s *stack) startRedis(ctx context.Context) (err error) {
 	s.redis, err = startRedis(ctx, s.Config)
 	if err != nil {
@@ -122,7 +120,7 @@ func (s *stack) writeConfig(context.Context) (err error) {
 	if s.Data != "" {
 		secretFile = filepath.Join(s.Data, "client-secret")
 	}
-	s.secret, err = keptSecret(secretFile)
+	s.secret, err = loadOrCreateSecret(secretFile)
 	if err != nil {
 		return err
 	}
@@ -132,9 +130,8 @@ func (s *stack) writeConfig(context.Context) (err error) {
 	)
 }
 
-// vaultInit runs `signet vault init`, as an operator does. Only this command gets the root token. It
-// writes the credentials of two logins: that of `signet serve`, which signs, and that of the keeper,
-// which rotates the keys.
+// vaultInit runs `signet vault init`, the only command that gets the root token. It writes
+// separate Vault credentials for `signet serve` and for the keeper.
 func (s *stack) vaultInit(ctx context.Context) error {
 	return program{
 		Name: "signet vault init",
@@ -170,24 +167,22 @@ func (s *stack) startSignet(ctx context.Context) (err error) {
 	})
 }
 
-// getFirstToken gets an access token, which shows that all parts of the stack work together.
+// getFirstToken checks the stack end to end.
 func (s *stack) getFirstToken(ctx context.Context) error {
 	return getToken(ctx, newHTTPClient(), "http://"+s.addr.public, demoClient, s.secret)
 }
 
-// announce writes the env file, by which scripts know that the stack is ready, and prints the
-// commands to try.
+// announce writes the env file, which signals readiness to scripts, and prints the banner.
 func (s *stack) announce() error {
 	if err := replaceFile(s.envPath(), envFile(s.variables())); err != nil {
 		return err
 	}
 	s.onClose(func() { _ = os.Remove(s.envPath()) })
-	s.progress.say(demo(s))
+	s.progress.println(demo(s))
 	return nil
 }
 
-// variables returns the variables of the env file. Their names must stay: scripts and tests use
-// them.
+// variables returns the env file's variables. Scripts and tests depend on their names.
 func (s *stack) variables() []variable {
 	return []variable{
 		{name: "SIGNET_URL", value: "http://" + s.addr.public},

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// newHTTPClient returns a client that uses no proxy, because all its requests go to this machine.
+// newHTTPClient returns a client that ignores proxy settings, since all requests are local.
 func newHTTPClient() *http.Client {
 	return &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 }
@@ -21,9 +21,8 @@ type vaultClient struct {
 	http       *http.Client
 }
 
-// enableAudit makes Vault write its audit log to a file, by an audit device with the name "file". A
-// Vault whose data was kept has this device already. If the data has been moved, the device still
-// writes to the old path. Then enableAudit replaces the device.
+// enableAudit enables a file audit device that writes to path. A Vault with persistent data
+// already has the device, which is replaced if the data directory has moved.
 func (v vaultClient) enableAudit(ctx context.Context, path string) error {
 	var devices map[string]struct {
 		Options map[string]string `json:"options"`
@@ -45,8 +44,8 @@ func (v vaultClient) enableAudit(ctx context.Context, path string) error {
 	}, nil)
 }
 
-// do sends a request to Vault, with content as its body in JSON. It decodes the member "data" of
-// the answer into data, unless data is nil.
+// do sends content to Vault as JSON. If data is non-nil, the response's "data" member is
+// decoded into it.
 func (v vaultClient) do(ctx context.Context, method, path string, content, data any) error {
 	body, err := json.Marshal(content)
 	if err != nil {
@@ -59,24 +58,24 @@ func (v vaultClient) do(ctx context.Context, method, path string, content, data 
 	req.Header.Set("X-Vault-Token", v.token)
 	resp, err := v.http.Do(req)
 	if err != nil {
-		return fmt.Errorf("asking vault: %w", err)
+		return fmt.Errorf("sending a request to vault: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	raw, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return fmt.Errorf("reading vault's answer: %w", err)
+		return fmt.Errorf("reading vault's response: %w", err)
 	}
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("vault answered %s to %s %s: %s", resp.Status, method, path, bytes.TrimSpace(raw))
+		return fmt.Errorf("vault returned %s for %s %s: %s", resp.Status, method, path, bytes.TrimSpace(raw))
 	}
 	if data == nil {
 		return nil
 	}
-	reply := struct {
+	envelope := struct {
 		Data any `json:"data"`
 	}{Data: data}
-	if err := json.Unmarshal(raw, &reply); err != nil {
-		return fmt.Errorf("decoding vault's answer to %s: %w", path, err)
+	if err := json.Unmarshal(raw, &envelope); err != nil {
+		return fmt.Errorf("decoding vault's response for %s: %w", path, err)
 	}
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/vault/vault"
 )
 
-// newLogger returns Vault's logger, with the level and the output of the configuration.
 func newLogger(cfg Config) hclog.Logger {
 	output := cfg.LogOutput
 	if output == nil {
@@ -27,7 +26,7 @@ func newLogger(cfg Config) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: level, Output: output})
 }
 
-// newCore creates a sealed Vault core. It also returns the core's configuration, in which the core
+// newCore creates a sealed core. It also returns the core's configuration, where the core
 // stores its reload functions.
 func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, error) {
 	storage, storageType, err := newStorage(cfg, logger)
@@ -36,7 +35,7 @@ func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, e
 	}
 	program, err := os.Executable()
 	if err != nil {
-		return nil, nil, fmt.Errorf("finding this program, which is also vault's only external plugin: %w", err)
+		return nil, nil, fmt.Errorf("locating this executable for vault's plugin directory: %w", err)
 	}
 	registry := newPlugins()
 	config := &vault.CoreConfig{
@@ -49,27 +48,26 @@ func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, e
 		AuditBackends:      map[string]audit.Factory{"file": audit.NewFileBackend},
 		RedirectAddr:       "http://" + cfg.Listener.Addr().String(),
 		DisableMlock:       true,
-		EnableRaw:          true, // tests try what an insider can do with sys/raw
-		// With server side consistent tokens (SSCT) Vault would refuse a root token with a chosen
-		// id.
+		EnableRaw:          true, // tests simulate insider attacks through sys/raw
+		// Server-side consistent tokens would rule out a root token with a custom ID.
 		DisableSSCTokens: true,
 	}
-	if cfg.Raft { // then cfg.Storage is required; with storage in memory, newRaftCore returns an error
+	if cfg.Raft { // newRaftCore fails unless cfg.Storage is set
 		return newRaftCore(config)
 	}
 	core, err := vault.NewCore(config)
 	if err != nil {
-		return nil, nil, fmt.Errorf("making vault's core: %w", err)
+		return nil, nil, fmt.Errorf("creating vault's core: %w", err)
 	}
 	return core, config, nil
 }
 
-// newStorage returns the storage for the core's data, and Vault's name for that type of storage.
+// newStorage returns the storage backend and Vault's name for its type.
 func newStorage(cfg Config, logger hclog.Logger) (physical.Backend, string, error) {
 	if cfg.Storage == "" {
 		memory, err := inmem.NewInmem(nil, logger)
 		if err != nil {
-			return nil, "", fmt.Errorf("making vault's memory storage: %w", err)
+			return nil, "", fmt.Errorf("creating vault's in-memory storage: %w", err)
 		}
 		return memory, "inmem", nil
 	}
@@ -82,7 +80,7 @@ func newStorage(cfg Config, logger hclog.Logger) (physical.Backend, string, erro
 	}
 	files, err := file.NewFileBackend(map[string]string{"path": dir}, logger)
 	if err != nil {
-		return nil, "", fmt.Errorf("making vault's file storage: %w", err)
+		return nil, "", fmt.Errorf("creating vault's file storage: %w", err)
 	}
 	return files, "file", nil
 }

@@ -1,6 +1,6 @@
-// Package vaultserver runs a real Vault inside this process, with Vault's own HTTP API. It has the
-// secrets engine transit, the auth methods that Signet can use, and audit devices that write to
-// files. Its data is in memory or in a directory.
+// Package vaultserver runs a real Vault and its HTTP API in-process. It includes the transit
+// secrets engine, the auth methods that Signet supports, and file audit devices. Data is
+// stored in memory or in a directory.
 //
-// It is NOT a way to run Vault in production: the unseal key is printed, or stored beside the data.
+// Do not use it in production: the unseal key is printed or stored next to the data.
 package vaultserver

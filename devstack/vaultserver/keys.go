@@ -8,32 +8,30 @@ import (
 	"path/filepath"
 )
 
-// keys has the secrets that `vault operator init` prints. Whoever has them can do everything in
-// this Vault.
+// keys holds the secrets that `vault operator init` prints, which grant full access.
 type keys struct {
 	UnsealKey string `json:"unseal_key"`
 	RootToken string `json:"root_token"`
 }
 
-// keysFile is the file in the storage directory that has the keys.
+// keysFile holds the keys, in the storage directory.
 const keysFile = "keys.json"
 
-// dataDir creates the storage directory, and in it the directory for Vault's data, which it
-// returns.
+// dataDir creates and returns Vault's data directory within storage.
 func dataDir(storage string) (string, error) {
 	dir := filepath.Join(storage, "data")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("making vault's storage: %w", err)
+		return "", fmt.Errorf("creating vault's data directory: %w", err)
 	}
 	return dir, nil
 }
 
-// readKeys reads the keys of a Vault that was initialised in an earlier run.
+// readKeys reads the keys saved by an earlier run.
 func readKeys(storage string) (keys, error) {
 	path := filepath.Join(storage, keysFile)
 	raw, err := os.ReadFile(path) //nolint:gosec // the user's own directory
 	if errors.Is(err, os.ErrNotExist) {
-		return keys{}, fmt.Errorf("vault in %s is initialised, but its unseal key %s is gone: delete the directory to begin anew", storage, path)
+		return keys{}, fmt.Errorf("vault in %s is initialized, but its unseal key %s is missing; delete the directory to start over", storage, path)
 	}
 	if err != nil {
 		return keys{}, fmt.Errorf("reading vault's unseal key: %w", err)
@@ -45,10 +43,9 @@ func readKeys(storage string) (keys, error) {
 	return k, nil
 }
 
-// writeKeys stores the keys beside Vault's data. It writes a temporary file and renames it. So
-// after a crash keysFile has either the old keys or the new keys, and never a part of them.
+// writeKeys atomically saves the keys next to Vault's data.
 func writeKeys(storage string, k keys) error {
-	if storage == "" { // the data is in memory, and ends with this process
+	if storage == "" { // in-memory storage
 		return nil
 	}
 	raw, err := json.Marshal(k)

@@ -11,18 +11,18 @@ import (
 	"github.com/hashicorp/vault/vault"
 )
 
-// open initialises a core if that has not been done yet, and unseals it.
+// open initializes core if necessary and unseals it.
 func open(ctx context.Context, core *vault.Core, cfg Config) (keys, error) {
 	ctx = namespace.RootContext(ctx)
-	initialised, err := core.Initialized(ctx)
+	initialized, err := core.Initialized(ctx)
 	if err != nil {
-		return keys{}, fmt.Errorf("asking whether vault is initialised: %w", err)
+		return keys{}, fmt.Errorf("checking whether vault is initialized: %w", err)
 	}
 	var k keys
-	if initialised {
+	if initialized {
 		k, err = readKeys(cfg.Storage)
 	} else {
-		k, err = initialise(ctx, core, cfg.Storage)
+		k, err = initialize(ctx, core, cfg.Storage)
 	}
 	if err != nil {
 		return keys{}, err
@@ -35,7 +35,7 @@ func open(ctx context.Context, core *vault.Core, cfg Config) (keys, error) {
 			return keys{}, err
 		}
 	}
-	if !initialised && cfg.RootToken != "" {
+	if !initialized && cfg.RootToken != "" {
 		k.RootToken, err = replaceRootToken(ctx, core, k.RootToken, cfg.RootToken)
 		if err != nil {
 			return keys{}, err
@@ -47,23 +47,23 @@ func open(ctx context.Context, core *vault.Core, cfg Config) (keys, error) {
 	return k, nil
 }
 
-// initialise initialises the core with a single unseal key, and stores the keys.
-func initialise(ctx context.Context, core *vault.Core, storage string) (keys, error) {
+// initialize initializes core with a single unseal key and saves the keys.
+func initialize(ctx context.Context, core *vault.Core, storage string) (keys, error) {
 	result, err := core.Initialize(ctx, &vault.InitParams{
 		BarrierConfig: &vault.SealConfig{SecretShares: 1, SecretThreshold: 1},
 	})
 	if err != nil {
-		return keys{}, fmt.Errorf("initialising vault: %w", err)
+		return keys{}, fmt.Errorf("initializing vault: %w", err)
 	}
 	k := keys{
 		UnsealKey: base64.StdEncoding.EncodeToString(result.SecretShares[0]),
 		RootToken: result.RootToken,
 	}
-	// The keys are stored before anything else, because without the unseal key the data is lost.
+	// Save the keys first, because the data is unrecoverable without the unseal key.
 	return k, writeKeys(storage, k)
 }
 
-// unseal unseals the core with its unseal key, in base64.
+// unseal unseals core with a base64-encoded key.
 func unseal(core *vault.Core, unsealKey string) error {
 	key, err := base64.StdEncoding.DecodeString(unsealKey)
 	if err != nil {
@@ -74,13 +74,13 @@ func unseal(core *vault.Core, unsealKey string) error {
 		return fmt.Errorf("unsealing vault: %w", err)
 	}
 	if !unsealed {
-		return errors.New("unsealing vault: the one key share did not suffice")
+		return errors.New("unsealing vault: still sealed after the only key share")
 	}
 	return nil
 }
 
-// replaceRootToken creates a root token with a chosen id, and revokes the old root token. It sends
-// the same requests as `vault server -dev`.
+// replaceRootToken creates a root token with the given ID and revokes the old one, using the
+// same requests as `vault server -dev`.
 func replaceRootToken(ctx context.Context, core *vault.Core, oldToken, id string) (newToken string, err error) {
 	resp, err := core.HandleRequest(ctx, &logical.Request{
 		ID:          "dev-gen-root",
@@ -95,10 +95,10 @@ func replaceRootToken(ctx context.Context, core *vault.Core, oldToken, id string
 		},
 	})
 	if err != nil {
-		return "", fmt.Errorf("making the root token: %w", err)
+		return "", fmt.Errorf("creating the root token: %w", err)
 	}
 	if resp == nil || resp.Auth == nil {
-		return "", errors.New("making the root token: vault answered without one")
+		return "", errors.New("creating the root token: no token in vault's response")
 	}
 	_, err = core.HandleRequest(ctx, &logical.Request{
 		ID:          "dev-revoke-init-root",
@@ -107,7 +107,7 @@ func replaceRootToken(ctx context.Context, core *vault.Core, oldToken, id string
 		Path:        "auth/token/revoke-self",
 	})
 	if err != nil {
-		return "", fmt.Errorf("revoking the first root token: %w", err)
+		return "", fmt.Errorf("revoking the initial root token: %w", err)
 	}
 	return resp.Auth.ClientToken, nil
 }

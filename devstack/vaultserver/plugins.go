@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/vault/sdk/plugin"
 )
 
-// plugins has the secrets engines and auth methods that are compiled into this program. It
-// implements vault.BuiltinRegistry. vault.NewCore panics without such a registry.
+// plugins holds the built-in secrets engines and auth methods. It implements
+// vault.BuiltinRegistry, without which vault.NewCore panics.
 type plugins struct {
 	secrets, credentials map[string]logical.Factory
 }
@@ -31,12 +31,12 @@ func newPlugins() plugins {
 			"cert":       cert.Factory,
 			"jwt":        jwt.Factory,
 			"kubernetes": kubernetes.Factory,
-			"userpass":   userpass.Factory, // of insiders in tests
+			"userpass":   userpass.Factory, // for insiders in tests
 		},
 	}
 }
 
-// ofType returns the plugins of a type by their names, or nil if there are none.
+// ofType returns the plugins of type t by name, or nil if there are none.
 func (p plugins) ofType(t consts.PluginType) map[string]logical.Factory {
 	switch t {
 	case consts.PluginTypeCredential:
@@ -48,7 +48,7 @@ func (p plugins) ofType(t consts.PluginType) map[string]logical.Factory {
 	return nil
 }
 
-// Contains reports whether there is a plugin with a name.
+// Contains reports whether the named plugin exists.
 func (p plugins) Contains(name string, t consts.PluginType) bool {
 	_, ok := p.ofType(t)[name]
 	return ok
@@ -73,8 +73,8 @@ func (plugins) DeprecationStatus(string, consts.PluginType) (consts.DeprecationS
 // IsBuiltinEntPlugin reports that no plugin belongs to Vault Enterprise.
 func (plugins) IsBuiltinEntPlugin(string, consts.PluginType) bool { return false }
 
-// ServePlugin is what this program does if a Vault runs it as an external plugin, as an insider may put one in the place of
-// Vault's own. It returns when that Vault ends it.
+// ServePlugin serves the named built-in as an external plugin until Vault stops it. This
+// simulates an insider replacing one of Vault's own plugins.
 func ServePlugin(name string) error {
 	all := newPlugins()
 	factory, isSecrets := all.secrets[name]

@@ -15,22 +15,21 @@ import (
 	"github.com/hashicorp/vault/vault"
 )
 
-// newRaft returns Vault's integrated storage (raft), and Vault's name for it. The cluster has only
-// this node.
+// newRaft returns single-node integrated storage and Vault's name for its type.
 func newRaft(dir string, logger hclog.Logger) (physical.Backend, string, error) {
 	storage, err := raft.NewRaftBackend(map[string]string{"path": dir, "node_id": "devstack", "performance_multiplier": "1"}, logger.Named("raft"))
 	if err != nil {
-		return nil, "", fmt.Errorf("making vault's raft storage: %w", err)
+		return nil, "", fmt.Errorf("creating vault's raft storage: %w", err)
 	}
 	return storage, "raft", nil
 }
 
-// newRaftCore creates a core with integrated storage. Vault always runs such a core as a node of a
-// cluster. So the core needs an address for other nodes, although this cluster has no others.
+// newRaftCore creates a core with integrated storage, which needs a cluster address even
+// with a single node.
 func newRaftCore(config *vault.CoreConfig) (*vault.Core, *vault.CoreConfig, error) {
 	storage, ok := config.Physical.(physical.HABackend)
 	if !ok {
-		return nil, nil, errors.New("making vault's core: raft storage without leadership")
+		return nil, nil, errors.New("creating vault's core: storage does not support HA")
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // only finds a free port
 	if err != nil {
@@ -44,18 +43,18 @@ func newRaftCore(config *vault.CoreConfig) (*vault.Core, *vault.CoreConfig, erro
 	config.ClusterAddr = "https://" + addr.String()
 	core, err := vault.NewCore(config)
 	if err != nil {
-		return nil, nil, fmt.Errorf("making vault's core: %w", err)
+		return nil, nil, fmt.Errorf("creating vault's core: %w", err)
 	}
 	core.SetClusterListenerAddrs([]*net.TCPAddr{addr})
-	// `vault server` gives a core the same handler.
+	// Use the same handler as `vault server`.
 	core.SetClusterHandler(vaulthttp.Handler.Handler(&vault.HandlerProperties{
 		Core: core, ListenerConfig: &configutil.Listener{DisableJSONLimitParsing: true},
 	}))
 	return core, config, nil
 }
 
-// awaitActive waits until an unsealed core serves requests. With integrated storage the node is a
-// standby at first, until it has elected itself as the leader. That takes a second or two.
+// awaitActive waits for an unsealed core to serve requests. With integrated storage, the node
+// stays in standby for a second or two until it elects itself leader.
 func awaitActive(ctx context.Context, core *vault.Core) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()

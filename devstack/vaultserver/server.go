@@ -15,40 +15,38 @@ import (
 	"github.com/hashicorp/vault/vault"
 )
 
-// Config is the configuration of a Server.
+// Config configures a Server.
 type Config struct {
-	// Listener is for the API. Server.Close closes it. Required.
+	// Listener serves the API and is closed by Server.Close. Required.
 	Listener net.Listener
-	// TLSListener is a second listener for the API, over https; nil = none.
+	// TLSListener, if set, also serves the API over HTTPS.
 	TLSListener net.Listener
-	// Storage is a directory for Vault's data and the unseal key. Start creates a missing
-	// directory. "" = the data is in memory.
+	// Storage is the directory for Vault's data and unseal key, created if missing. If empty,
+	// data is kept in memory.
 	Storage string
-	// Raft makes Vault use integrated storage in the directory Storage, which is then required.
-	// Vault's API can take and restore snapshots only with integrated storage.
+	// Raft selects integrated storage, which snapshots need. It requires Storage.
 	Raft bool
-	// RootToken is the id of the root token; "" = Vault chooses one. If Storage has data of an
-	// earlier run, the root token of that run stays, and this one is ignored.
+	// RootToken is the root token's ID. If empty, Vault generates one. It is ignored if
+	// Storage is already initialized.
 	RootToken string
-	// LogLevel is trace, debug, info, warn or error; "" = warn.
+	// LogLevel is trace, debug, info, warn (the default) or error.
 	LogLevel string
-	// LogOutput is where Vault writes its log; nil = nowhere.
+	// LogOutput, if set, receives Vault's log.
 	LogOutput io.Writer
 }
 
 // Server is a running Vault.
 type Server struct {
 	RootToken string
-	UnsealKey string // in base64, as the API sys/unseal accepts it
+	UnsealKey string // base64, as sys/unseal expects
 
 	core   *vault.Core
-	config *vault.CoreConfig // has the core's reload functions, which ReopenAudit calls
+	config *vault.CoreConfig // holds the reload functions for ReopenAudit
 	http   *http.Server
-	failed chan error // gets the error of each listener
+	failed chan error // receives each listener's error
 }
 
-// Start starts a Vault. It initialises Vault if that has not been done yet, unseals it, and serves
-// its API.
+// Start initializes Vault if necessary, unseals it and serves its API.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	logger := newLogger(cfg)
 	core, coreConfig, err := newCore(cfg, logger)
@@ -64,7 +62,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		UnsealKey: keys.UnsealKey,
 		core:      core,
 		config:    coreConfig,
-		failed:    make(chan error, 2), // one for each listener, so that their goroutines never block
+		failed:    make(chan error, 2), // one slot per listener, so sends never block
 	}
 	unused := &unusedConns{}
 	s.http = &http.Server{
@@ -73,7 +71,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 			Core:           core,
 			ListenerConfig: &configutil.Listener{},
 		}),
-		// These timeouts are those of `vault server`.
+		// Same timeouts as `vault server`.
 		ReadHeaderTimeout: 10 * time.Second,
 		ReadTimeout:       30 * time.Second,
 		IdleTimeout:       5 * time.Minute,
@@ -88,10 +86,10 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Failed returns a channel that delivers an error when a listener of the API has stopped.
+// Failed returns a channel that receives an error when a listener stops.
 func (s *Server) Failed() <-chan error { return s.failed }
 
-// Close stops the API and seals Vault. Running requests may finish until ctx ends.
+// Close stops the API and seals Vault. In-flight requests may finish until ctx is done.
 func (s *Server) Close(ctx context.Context) error {
 	err := s.http.Shutdown(ctx)
 	if err != nil {
@@ -103,8 +101,7 @@ func (s *Server) Close(ctx context.Context) error {
 	return err
 }
 
-// ReopenAudit makes the audit devices close and reopen their files, as Vault does on SIGHUP. A
-// program that rotates the logs calls it after it has renamed them.
+// ReopenAudit reopens the audit devices' files for log rotation, as Vault does on SIGHUP.
 func (s *Server) ReopenAudit() error {
 	s.config.ReloadFuncsLock.RLock()
 	defer s.config.ReloadFuncsLock.RUnlock()

@@ -17,7 +17,7 @@ import (
 	"signet/devstack/vaultserver"
 )
 
-// start starts a Vault at a free port until the test's end. It fails the test on an error.
+// start runs a Vault on a free port for the duration of the test.
 func start(t *testing.T, cfg vaultserver.Config) (server *vaultserver.Server, url string) {
 	t.Helper()
 	server, url, err := tryStart(t, cfg)
@@ -27,7 +27,7 @@ func start(t *testing.T, cfg vaultserver.Config) (server *vaultserver.Server, ur
 	return server, url
 }
 
-// tryStart starts a Vault as start does, but returns the error of vaultserver.Start.
+// tryStart is like start but returns the error from vaultserver.Start.
 func tryStart(t *testing.T, cfg vaultserver.Config) (server *vaultserver.Server, url string, err error) {
 	t.Helper()
 	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -44,8 +44,8 @@ func tryStart(t *testing.T, cfg vaultserver.Config) (server *vaultserver.Server,
 	return server, "http://" + listener.Addr().String(), nil
 }
 
-// send sends a request to Vault, and returns the status and the body of the answer.
-func send(t *testing.T, token, method, url string, body []byte) (status int, answer []byte) {
+// send sends a request to Vault and returns the response's status and body.
+func send(t *testing.T, token, method, url string, body []byte) (status int, respBody []byte) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(body))
 	if err != nil {
@@ -57,24 +57,24 @@ func send(t *testing.T, token, method, url string, body []byte) (status int, ans
 		t.Fatal(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	answer, err = io.ReadAll(resp.Body)
+	respBody, err = io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return resp.StatusCode, answer
+	return resp.StatusCode, respBody
 }
 
-// mustSend sends a request with the token root. It fails the test unless the status is 2xx.
-func mustSend(t *testing.T, method, url string, body []byte) (answer []byte) {
+// mustSend sends a request as root and fails the test unless the status is 2xx.
+func mustSend(t *testing.T, method, url string, body []byte) (respBody []byte) {
 	t.Helper()
-	status, answer := send(t, "root", method, url, body)
+	status, respBody := send(t, "root", method, url, body)
 	if status/100 != 2 {
-		t.Fatalf("%s %s: status %d: %s", method, url, status, answer)
+		t.Fatalf("%s %s: status %d: %s", method, url, status, respBody)
 	}
-	return answer
+	return respBody
 }
 
-// mustSendJSON sends a request with a body in JSON, as mustSend does.
+// mustSendJSON is like mustSend with a JSON body.
 func mustSendJSON(t *testing.T, method, url string, content any) {
 	t.Helper()
 	body, err := json.Marshal(content)
@@ -84,7 +84,7 @@ func mustSendJSON(t *testing.T, method, url string, content any) {
 	mustSend(t, method, url, body)
 }
 
-// sign asks Vault for a signature of the transit key k, and returns the status.
+// sign requests a signature from transit key k and returns the status.
 func sign(t *testing.T, url string) (status int) {
 	t.Helper()
 	input := base64.StdEncoding.EncodeToString([]byte("input"))
@@ -92,16 +92,14 @@ func sign(t *testing.T, url string) (status int) {
 	return status
 }
 
-// mustSign fails the test if the transit key k does not sign.
 func mustSign(t *testing.T, url string) {
 	t.Helper()
 	if status := sign(t, url); status != http.StatusOK {
-		t.Fatalf("signing was answered with the status %d, want 200", status)
+		t.Fatalf("sign status = %d, want 200", status)
 	}
 }
 
-// TestReopenAudit renames the audit log, as a rotation of logs does. After ReopenAudit Vault must
-// write to a new file of the old name.
+// After log rotation, ReopenAudit makes Vault write to a new file at the original path.
 func TestReopenAudit(t *testing.T) {
 	server, url := start(t, vaultserver.Config{RootToken: "root"})
 	log := filepath.Join(t.TempDir(), "audit.log")
@@ -118,24 +116,21 @@ func TestReopenAudit(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(lines), "sys/mounts") {
-		t.Errorf("the new file has %q, want the last request", lines)
+		t.Errorf("new audit log = %q, want it to contain the last request", lines)
 	}
 }
 
-// TestRootTokenOfVault starts a Vault without Config.RootToken. Vault must choose a long token,
-// which must work.
-func TestRootTokenOfVault(t *testing.T) {
+func TestGeneratedRootToken(t *testing.T) {
 	server, url := start(t, vaultserver.Config{})
 	if len(server.RootToken) < 20 {
 		t.Fatalf("the root token has %d characters, want at least 20", len(server.RootToken))
 	}
-	if status, answer := send(t, server.RootToken, http.MethodGet, url+"/v1/sys/mounts", nil); status != http.StatusOK {
-		t.Errorf("the root token was answered with the status %d: %s", status, answer)
+	if status, respBody := send(t, server.RootToken, http.MethodGet, url+"/v1/sys/mounts", nil); status != http.StatusOK {
+		t.Errorf("request with the root token: status %d: %s", status, respBody)
 	}
 }
 
-// TestStorage makes a transit key, and starts Vault again with the same storage. The key, the root
-// token and the unseal key must be the same as before.
+// Transit keys, the root token and the unseal key survive a restart.
 func TestStorage(t *testing.T) {
 	dir := t.TempDir()
 	first, url := start(t, vaultserver.Config{Storage: dir, RootToken: "root"})
@@ -147,10 +142,10 @@ func TestStorage(t *testing.T) {
 
 	second, url := start(t, vaultserver.Config{Storage: dir, RootToken: "ignored"})
 	if second.RootToken != "root" {
-		t.Errorf("the root token is %q, want that of the first start", second.RootToken)
+		t.Errorf("root token = %q, want the original", second.RootToken)
 	}
 	if second.UnsealKey != first.UnsealKey {
-		t.Error("the unseal key is not that of the first start")
+		t.Error("unseal key changed after the restart")
 	}
 	mustSign(t, url)
 
@@ -159,24 +154,22 @@ func TestStorage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info.Mode().Perm() != 0o600 {
-		t.Errorf("keys.json has the mode %s, want 0600", info.Mode())
+		t.Errorf("keys.json has mode %s, want 0600", info.Mode())
 	}
 }
 
-// TestBadKeysFile starts Vault again after keys.json has been removed or changed. The error must
-// say what is wrong.
 func TestBadKeysFile(t *testing.T) {
 	write := func(text string) func(path string) error {
 		return func(path string) error { return os.WriteFile(path, []byte(text), 0o600) }
 	}
 	for name, test := range map[string]struct {
 		change func(path string) error
-		want   string // in the error
+		want   string // substring of the error
 	}{
-		"no file":             {change: os.Remove, want: "its unseal key"},
-		"no JSON":             {change: write("{"), want: "reading vault's unseal key"},
-		"no base64":           {change: write(`{"unseal_key":"*"}`), want: "decoding the unseal key"},
-		"the key of no Vault": {change: write(`{"unseal_key":"AAAA"}`), want: "unsealing vault"},
+		"missing file":   {change: os.Remove, want: "its unseal key"},
+		"invalid JSON":   {change: write("{"), want: "reading vault's unseal key"},
+		"invalid base64": {change: write(`{"unseal_key":"*"}`), want: "decoding the unseal key"},
+		"wrong key":      {change: write(`{"unseal_key":"AAAA"}`), want: "unsealing vault"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -189,14 +182,13 @@ func TestBadKeysFile(t *testing.T) {
 			}
 			_, _, err := tryStart(t, vaultserver.Config{Storage: dir})
 			if err == nil || !strings.Contains(err.Error(), test.want) {
-				t.Errorf("the error is %v, want %q in it", err, test.want)
+				t.Errorf("got error %v, want it to contain %q", err, test.want)
 			}
 		})
 	}
 }
 
-// TestCloseWithUnusedConnection opens a connection without sending a request on it. Close must not
-// wait for that connection, as http.Server.Shutdown does for five seconds.
+// http.Server.Shutdown waits five seconds for a connection with no request. Close must not.
 func TestCloseWithUnusedConnection(t *testing.T) {
 	server, url := start(t, vaultserver.Config{RootToken: "root"})
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", strings.TrimPrefix(url, "http://"))
@@ -204,8 +196,8 @@ func TestCloseWithUnusedConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	// The server accepts connections in their order. So when this request on another connection is
-	// answered, the server has accepted the first one.
+	// Connections are accepted in order, so a response on a second one proves that the first
+	// was accepted.
 	mustSend(t, http.MethodGet, url+"/v1/sys/mounts", nil)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -215,26 +207,25 @@ func TestCloseWithUnusedConnection(t *testing.T) {
 	}
 }
 
-// TestRaftSnapshot takes a snapshot, creates a key, and restores the snapshot. The key must then be
-// gone, and Vault must be able to create and use it again.
+// Restoring a snapshot removes a key created after it, and the key can be created again.
 func TestRaftSnapshot(t *testing.T) {
 	_, url := start(t, vaultserver.Config{Storage: t.TempDir(), Raft: true, RootToken: "root"})
-	makeKey := func() {
+	createKey := func() {
 		mustSendJSON(t, http.MethodPost, url+"/v1/transit/keys/k", map[string]string{"type": "ed25519"})
 		mustSign(t, url)
 	}
 	mustSendJSON(t, http.MethodPost, url+"/v1/sys/mounts/transit", map[string]string{"type": "transit"})
 	snapshot := mustSend(t, http.MethodGet, url+"/v1/sys/storage/raft/snapshot", nil)
-	makeKey()
+	createKey()
 	mustSend(t, http.MethodPost, url+"/v1/sys/storage/raft/snapshot-force", snapshot)
 
-	// Vault needs a moment for the restore.
+	// The restore is asynchronous.
 	deadline := time.Now().Add(30 * time.Second)
 	const noSuchKey = http.StatusBadRequest
 	for sign(t, url) != noSuchKey {
 		if time.Now().After(deadline) {
-			t.Fatal("30 s after the restore Vault still signs with the key, or does not answer")
+			t.Fatal("Vault still signs with the key or is unavailable 30s after the restore")
 		}
 	}
-	makeKey()
+	createKey()
 }

@@ -6,16 +6,15 @@ import (
 	"sync"
 )
 
-// unusedConns has the connections on which no request has arrived yet. HTTP clients open such
-// connections in reserve. http.Server.Shutdown waits five seconds for them, so every test that
-// stops a Vault would take five seconds longer.
+// unusedConns tracks connections that have not sent a request. HTTP clients open these
+// speculatively, and http.Server.Shutdown waits five seconds for them, which would slow down
+// every test that stops a Vault.
 type unusedConns struct {
 	mu    sync.Mutex
 	conns map[net.Conn]struct{}
 }
 
-// track notes that a connection is new, or that it is in use or closed. It is the function for
-// http.Server.ConnState.
+// track is an http.Server.ConnState hook.
 func (u *unusedConns) track(conn net.Conn, state http.ConnState) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -29,8 +28,7 @@ func (u *unusedConns) track(conn net.Conn, state http.ConnState) {
 	u.conns[conn] = struct{}{}
 }
 
-// close closes the unused connections. It must be called when the server accepts no more
-// connections.
+// close closes the unused connections. Call it only after the server has stopped accepting.
 func (u *unusedConns) close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -1,6 +1,5 @@
-// Package discover replaces github.com/hashicorp/go-discover, by which Vault's integrated storage
-// finds other servers in a cloud (auto_join). So the devstack's Vault builds without the SDKs of 14
-// clouds.
+// Package discover stubs github.com/hashicorp/go-discover, which Vault's integrated storage
+// uses for auto_join, so that the devstack builds without 14 cloud SDKs.
 package discover
 
 import (
@@ -8,7 +7,7 @@ import (
 	"log"
 )
 
-var errLeftOut = errors.New("auto_join is left out of the devstack's Vault")
+var errUnsupported = errors.New("auto_join is not supported by the devstack's Vault")
 
 type (
 	Provider interface{}
@@ -19,12 +18,12 @@ type (
 
 var Providers map[string]Provider
 
-// New must succeed: Vault calls it for every integrated storage, even without auto_join.
+// New must succeed, because integrated storage calls it even without auto_join.
 func New(...Option) (*Discover, error)         { return &Discover{}, nil }
 func WithProviders(map[string]Provider) Option { return Option{} }
 
 // Addrs and Parse always fail. Vault calls them only for auto_join.
 
-func (*Discover) Addrs(string, *log.Logger) ([]string, error) { return nil, errLeftOut }
-func Parse(string) (Config, error)                            { return nil, errLeftOut }
+func (*Discover) Addrs(string, *log.Logger) ([]string, error) { return nil, errUnsupported }
+func Parse(string) (Config, error)                            { return nil, errUnsupported }
 func (Config) String() string                                 { return "" }

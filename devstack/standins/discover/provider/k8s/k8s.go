@@ -1,4 +1,4 @@
-// Package k8s replaces the provider of go-discover that Vault imports by name: see discover.
+// Package k8s stubs the go-discover provider that Vault imports directly.
 package k8s
 
 // Provider finds no servers.
