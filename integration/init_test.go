@@ -20,7 +20,7 @@ import (
 )
 
 // madeSomething matches the lines by which `signet init` reports what it did.
-var madeSomething = regexp.MustCompile(`(?m)^(made|changed|written) `)
+var madeSomething = regexp.MustCompile(`(?m)^(created|changed|written) `)
 
 // TestInit runs `signet init` on a new Vault and a new Redis. `signet init` writes a configuration,
 // and prints a command that gets a token. The test starts a replica with that configuration, and
@@ -50,7 +50,7 @@ func TestInit(t *testing.T) {
 	// A dry run and a wrong issuer write no file.
 	servers := []string{"--vault", vault.Addr, "--redis", redis.Addr}
 	flags := append(servers, "--issuer", issuer)
-	signetInit(append(flags, "--dry-run")...).Want(t, 0, "would make   key", "issuer: ")
+	signetInit(append(flags, "--dry-run")...).Want(t, 0, "would create key", "issuer: ")
 	signetInit(append(servers, "--issuer", "ftp://x")...).Want(t, 2, "issuer")
 	if files, err := filepath.Glob(filepath.Join(dir, "*.yaml")); err != nil || len(files) > 0 {
 		t.Fatalf("files were written: %q, %v", files, err)

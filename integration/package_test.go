@@ -230,7 +230,7 @@ func TestPackage(t *testing.T) {
 
 	// A second run on the first host must change nothing.
 	out = first.asRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet")
-	if regexp.MustCompile(`(?m)^(would|made|changed|written) `).MatchString(out) {
+	if regexp.MustCompile(`(?m)^(would|created|changed|written) `).MatchString(out) {
 		t.Errorf("run again, it changes something:\n%s", out)
 	}
 }

@@ -96,7 +96,7 @@ func TestRolesForWorkloads(t *testing.T) {
 			vault.Must(t, http.MethodPost, "sys/auth/"+method, map[string]string{"type": method})
 			vaultInit().Want(t, 1, "vault write auth/"+method+"/config")
 			vault.Must(t, http.MethodPost, "auth/"+method+"/config", c.config)
-			vaultInit().Want(t, 0, "made         role           auth/"+method+"/role/"+name+"-issuer")
+			vaultInit().Want(t, 0, "created      role           auth/"+method+"/role/"+name+"-issuer")
 			operator.Run(t, "vault", "check", "--config", path).Want(t, 0, " checks passed\n")
 		})
 	}

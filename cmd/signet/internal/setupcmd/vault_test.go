@@ -105,7 +105,7 @@ func TestVaultInitEnvironmentPrecedence(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, _ := vaultInitDryRun(t, clitest.ExitOK, env)
-			clitest.WantContains(t, stdout, "would make   key            transit/keys/signet-es256", "address: "+env.configAddress)
+			clitest.WantContains(t, stdout, "would create key            transit/keys/signet-es256", "address: "+env.configAddress)
 		})
 	}
 }
@@ -202,7 +202,7 @@ func TestVaultInitWaits(t *testing.T) {
 	if n := strings.Count(stderr, "sealed (run"); n != 1 {
 		t.Errorf("reported the sealed Vault %d times, want once: %s", n, stderr)
 	}
-	clitest.WantContains(t, stdout, "would make")
+	clitest.WantContains(t, stdout, "would create")
 }
 
 // With cert auth, roles are bound to the certificates' contents rather than their paths,
