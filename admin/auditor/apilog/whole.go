@@ -12,7 +12,7 @@ import (
 )
 
 type header struct {
-	Algorithm signer.Algorithm `json:"alg"` // "" = the text is no header
+	Algorithm signer.Algorithm `json:"alg"` // empty unless the text is a JWS header
 	KID       string           `json:"kid"`
 }
 
@@ -39,7 +39,7 @@ func (s *scanner) findTokens(word []byte, node int) {
 // minHeaderLen is the length of {"alg":"ES256"} in base64.
 const minHeaderLen = 20
 
-// parse reads the signing input of a token: its header, a dot, and its claims.
+// parse decodes a JWS signing input, whose header ends at dot.
 func (s *scanner) parse(signed []byte, dot int) (token Token, ok bool) {
 	head := s.headerOf(signed[:dot])
 	var claims struct {
@@ -60,7 +60,7 @@ func (s *scanner) parse(signed []byte, dot int) (token Token, ok bool) {
 	return token, true
 }
 
-// headerOf remembers some headers, because all tokens of a key version have the same.
+// decodeHeader caches its results, because all tokens of a key version share a header.
 func (s *scanner) headerOf(text []byte) header {
 	const maxHeaders = 1000
 	head, isKnown := s.headers[string(text)]

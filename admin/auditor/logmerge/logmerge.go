@@ -1,6 +1,6 @@
-// Package logmerge merges the issuance records and Vault's audit log. Its [Reader] returns each record and each request to
-// Vault exactly once, in the order of time, from however many replicas, nodes, audit devices and files the lines came. A
-// request comes with its answer. So requests whose answer is not in the log come last.
+// Package logmerge merges issuance records and Vault's audit log into one chronological
+// stream of events, from any number of replicas, nodes, audit devices and files. Each
+// Vault request is paired with its response, so requests without one come last.
 package logmerge
 
 import (
@@ -16,16 +16,16 @@ import (
 	"signet/audit"
 )
 
-// Logs are the open files of both logs. They can be read more than once.
+// Logs holds the open files of both logs.
 type Logs struct {
 	records *logscan.Files
-	vault   *vaultlog.Log // without files if no log of Vault was given
+	vault   *vaultlog.Log // has no files if no audit log was provided
 }
 
-// Open opens the issuance records and, if vault has files, Vault's log.
+// Open opens the issuance records and, if vault has paths, Vault's audit log.
 //
-// Signet and Vault may still write to the files, and new parts are not read. Signet writes a record before it asks Vault
-// to sign. So Open opens Vault's log first: then the records include that of each signature in the log.
+// Data appended after Open is not read. Signet writes a record before it signs, so opening
+// the audit log first ensures that every signature in it has its record.
 func Open(issued, vault logscan.Source, interest vaultlog.Interest) (*Logs, error) {
 	l := &Logs{vault: &vaultlog.Log{Files: &logscan.Files{}}}
 	var logErr, recordsErr error
@@ -50,35 +50,34 @@ func (l *Logs) Close() {
 	}
 }
 
-// CanReadAgain is false if one of the files is a pipe that was not copied.
+// CanReadAgain reports whether the logs can be reread. A pipe cannot, unless it was copied.
 func (l *Logs) CanReadAgain() bool { return l.records.Size() > 0 && l.vault.Size() > 0 }
 
-// Reader reads both logs. Each call of [Reader.More] goes to the next fact: a record, or a request to Vault.
+// A Reader iterates over the events of both logs: issuance records and Vault requests.
 type Reader struct {
 	records *records.Reader
 	vault   *vaultlog.Reader
 
-	// The readers of both logs are one step ahead: each is at a record or a request that was not returned yet, or at the
-	// end of its log. The earlier of the two is the current fact.
+	// Each underlying reader is one event ahead. The earlier of the two is the current one.
 	hasRecord  bool
 	hasRequest bool
-	isRecord   bool // the current fact is the record
-	started    bool // More was called
+	isRecord   bool // the current event is the record
+	started    bool
 }
 
-// Read returns a Reader that begins at the beginning of both logs. It calls problem for each problem of the records; nil
-// = problems are not reported.
+// Read returns a Reader positioned at the start of both logs. If problem is not nil, it
+// is called for each problem in the records.
 func (l *Logs) Read(ctx context.Context, problem func(records.Problem)) *Reader {
 	return &Reader{records: records.NewReader(ctx, l.records, problem), vault: l.vault.Read(ctx)}
 }
 
-// Close stops the reading.
+// Close stops both readers.
 func (r *Reader) Close() {
 	r.records.Close()
 	r.vault.Close()
 }
 
-// More goes to the next fact. It returns false after the last one, and at an error.
+// More advances to the next event. It returns false at the end or on error.
 func (r *Reader) More() bool {
 	switch {
 	case !r.started:
@@ -95,7 +94,7 @@ func (r *Reader) More() bool {
 	return hasFact && r.Err() == nil
 }
 
-// recordIsNext lets the record come first if both have the same time, because Signet writes it before it asks Vault.
+// recordIsNext breaks ties in favor of the record, which Signet writes before it signs.
 func (r *Reader) recordIsNext() bool {
 	if !r.hasRecord || !r.hasRequest {
 		return r.hasRecord
@@ -104,7 +103,8 @@ func (r *Reader) recordIsNext() bool {
 	return !at.After(r.vault.At()) || !logscan.Plausible(at)
 }
 
-// Record returns the current fact if it is an issuance record, and else nil. It is valid until the next call of More.
+// Record returns the current event if it is an issuance record, and nil otherwise. The
+// record is valid until the next call to More.
 func (r *Reader) Record() *records.Record {
 	if !r.isRecord {
 		return nil
@@ -112,10 +112,10 @@ func (r *Reader) Record() *records.Record {
 	return r.records.Record()
 }
 
-// Request returns the current fact if Record returns nil.
+// Request returns the current event if Record returns nil.
 func (r *Reader) Request() *vaultlog.Entry { return r.vault.Entry() }
 
-// At returns the time of the current fact. Both logs have been read up to this time.
+// At returns the time up to which both logs have been read.
 func (r *Reader) At() time.Time {
 	if r.isRecord && logscan.Plausible(r.records.Record().Time) {
 		return r.records.Record().Time
@@ -123,31 +123,32 @@ func (r *Reader) At() time.Time {
 	return r.vault.At()
 }
 
-// Err returns the error that stopped the reading; nil at the end of both logs.
+// Err returns the error that stopped More, if any.
 func (r *Reader) Err() error { return errors.Join(r.vault.Err(), r.records.Err()) }
 
-// LogStats says what was read of Vault's log so far; zero if no log was given.
+// LogStats returns statistics for the audit log read so far.
 func (r *Reader) LogStats() vaultlog.Stats { return r.vault.Stats() }
 
-// Finish checks the hash chains of the records, and returns their summary. It may be called once, after More has returned
-// false.
+// Finish verifies the records' hash chains and returns a summary. Call it once, after
+// More returns false.
 func (r *Reader) Finish() *records.Summary { return r.records.Finish() }
 
-// Coverage is the time that each log covers.
+// Coverage is the period that each log covers. A log that was not provided has a zero span.
 type Coverage struct {
-	Log     logscan.Span // zero if it was not given
-	Records logscan.Span // zero if none were given
-	// Replicas is the number of replicas that wrote the records; 0 = unknown.
+	Log     logscan.Span
+	Records logscan.Span
+	// Replicas is the number of replicas that wrote records, or zero if unknown.
 	Replicas int
 }
 
-// NewCoverage returns the coverage of both logs. log is the time of Vault's log.
+// NewCoverage returns the coverage of an audit log that spans log, and of the replicas'
+// records.
 func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 	c := Coverage{Log: log}
 	for i := range replicas {
 		r := &replicas[i]
 		if strings.HasSuffix(r.Name, audit.CommandsSuffix) {
-			continue // Signet's commands are no replicas
+			continue // a command is not a replica
 		}
 		c.Records.Widen(r.From)
 		c.Records.Widen(r.To)
@@ -156,10 +157,10 @@ func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 	return c
 }
 
-// String returns the sentence by which every command says which time it read. It calls the replicas chains, because each
-// writes one.
+// String describes the coverage for command output. It counts replicas as chains, because
+// each writes one.
 func (c *Coverage) String() string {
-	return "Vault's log: " + fromTo(c.Log) + "; " + c.RecordsString()
+	return "Vault's audit log: " + fromTo(c.Log) + "; " + c.RecordsString()
 }
 
 // RecordsString is like String, but describes only the issuance records.
@@ -173,23 +174,23 @@ func (c *Coverage) RecordsString() string {
 
 func fromTo(s logscan.Span) string {
 	if s.From.IsZero() {
-		return "none were given"
+		return "not provided"
 	}
 	return "from " + FormatTime(s.From) + " to " + FormatTime(s.To)
 }
 
-// FormatTime returns a time in UTC, to the second, for a message to people.
+// FormatTime formats t for messages, in UTC and to the second.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") }
 
-// Missing returns a sentence for each end of the asked time that a log does not reach, by more than slack. A log that was
-// not given is not checked.
+// Missing returns a message for each end of period that a log falls short of by more than
+// slack. Logs that were not provided are skipped.
 func (c *Coverage) Missing(asked logscan.Span, slack time.Duration) (all []string) {
 	for _, log := range []struct {
 		name    string
 		covered logscan.Span
 	}{
-		{name: "Vault's log", covered: c.Log},
-		{name: "what was given of the issuance records", covered: c.Records},
+		{name: "Vault's audit log", covered: c.Log},
+		{name: "the issuance log", covered: c.Records},
 	} {
 		if log.covered.From.IsZero() {
 			continue
@@ -198,9 +199,9 @@ func (c *Coverage) Missing(asked logscan.Span, slack time.Duration) (all []strin
 			switch {
 			case end.IsZero():
 			case end.Before(log.covered.From.Add(-slack)):
-				all = append(all, fmt.Sprintf("%s begins at %s, after %s: give the older files too", log.name, FormatTime(log.covered.From), FormatTime(end)))
+				all = append(all, fmt.Sprintf("%s starts at %s, after %s; include the older files", log.name, FormatTime(log.covered.From), FormatTime(end)))
 			case end.After(log.covered.To.Add(slack)):
-				all = append(all, fmt.Sprintf("%s ends at %s, before %s: give the newer files too", log.name, FormatTime(log.covered.To), FormatTime(end)))
+				all = append(all, fmt.Sprintf("%s ends at %s, before %s; include the newer files", log.name, FormatTime(log.covered.To), FormatTime(end)))
 			}
 		}
 	}

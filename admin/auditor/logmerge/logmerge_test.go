@@ -16,7 +16,7 @@ import (
 
 type hookedReader struct {
 	io.Reader
-	onFirstRead func() // nil = it was called
+	onFirstRead func() // cleared once called
 }
 
 func (h *hookedReader) Read(b []byte) (int, error) {
@@ -27,14 +27,14 @@ func (h *hookedReader) Read(b []byte) (int, error) {
 	return h.Reader.Read(b)
 }
 
-// TestLogsThatGrow: a replica writes a second record while Open opens Vault's log. It must be read, because it may
-// declare a signature that is in Vault's log.
+// A record written while Open opens the audit log must be read, because its signature may
+// be in that log.
 func TestLogsThatGrow(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	chain := recordstest.Chain{Replica: "r1"}
 	chain.Add(now, audit.Record{Event: audit.EventStart})
 	path := filetest.New(t, "r1.jsonl", chain.Text())
-	// Open reads from a standard input as soon as it opens the log.
+	// Open reads from standard input immediately.
 	log := &hookedReader{Reader: strings.NewReader(""), onFirstRead: func() {
 		chain.Add(now.Add(time.Second), audit.Record{Event: audit.EventStop})
 		filetest.Write(t, path, chain.Text())
@@ -54,6 +54,6 @@ func TestLogsThatGrow(t *testing.T) {
 		t.Error(reader.Err())
 	}
 	if found != 2 {
-		t.Errorf("%d records, want 2", found)
+		t.Errorf("got %d records, want 2", found)
 	}
 }

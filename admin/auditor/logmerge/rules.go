@@ -2,29 +2,30 @@ package logmerge
 
 import "strings"
 
-// Rules say by which rules the logs were judged, so that an auditor can tell whether two reports have the same rules.
+// Rules identifies the version and files that a run used, so that an auditor can tell
+// whether two reports are comparable.
 type Rules struct {
-	Signet   string `json:"signet"`             // the version
+	Signet   string `json:"signet"`             // version
 	Config   *File  `json:"config,omitempty"`   // signet.yaml
-	Accepted *File  `json:"accepted,omitempty"` // the file of --accept
+	Accepted *File  `json:"accepted,omitempty"` // the --accept file
 }
 
-// File is a file with rules.
+// A File identifies a file by path and hash.
 type File struct {
 	File   string `json:"file"`
 	SHA256 string `json:"sha256"`
 }
 
-// Strings returns a text for each rule.
+// Strings describes the version and each file.
 func (r *Rules) Strings() []string {
 	all := []string{"signet " + r.Signet}
 	for _, f := range []*File{r.Config, r.Accepted} {
 		if f != nil {
-			all = append(all, f.File+" with the SHA-256 "+f.SHA256)
+			all = append(all, f.File+" with SHA-256 "+f.SHA256)
 		}
 	}
 	return all
 }
 
-// String returns the sentence by which the commands name the rules.
-func (r *Rules) String() string { return "judged by " + strings.Join(r.Strings(), ", ") }
+// String describes the rules for command output.
+func (r *Rules) String() string { return "evaluated with " + strings.Join(r.Strings(), ", ") }

@@ -7,13 +7,13 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// anchors checks that each canary in Vault's log has the hash of the record before its own. If older records are changed
-// and all later ones written anew, their hashes are others.
+// anchors verifies that each canary in the audit log carries the hash of the preceding record.
+// That detects edits even if the rest of the chain was recomputed.
 type anchors struct {
 	*shared
 
 	hashed   logscan.Queue[uint64, anchoredRequest] // by signRequest.id
-	unjudged int                                    // canaries of which Vault could not tell anything
+	unjudged int                                    // canaries whose hashes Vault could not compute
 }
 
 type anchoredRequest struct {
@@ -23,7 +23,7 @@ type anchoredRequest struct {
 	by      *replica
 }
 
-// atOnce is for how many requests Vault is asked at once.
+// anchorBatchSize is the number of requests to collect before querying Vault.
 const atOnce = 512
 
 func (a *anchors) check(r *signRequest, b *batch) {
@@ -41,27 +41,27 @@ func (a *anchors) check(r *signRequest, b *batch) {
 	}
 }
 
-// compare adds a finding if the reference of a canary is not what it must be. It names the canary's record, because the
-// records before that were changed. The login that had the canary signed is in order.
+// compare reports a canary whose reference is not want. The finding points to the canary's record,
+// because earlier records were altered; the signing identity is legitimate.
 func (a *anchors) compare(r *signRequest, by *replica, one *anchor, references []string, want string) {
 	if one.item >= len(references) || references[one.item] == want {
 		return
 	}
-	f := newSignatureFinding(r, one.item, BrokenAnchor, "older records were changed and all later ones written anew: the reference of this canary in Vault's log is not the hash of the record before it")
+	f := newSignatureFinding(r, one.item, BrokenAnchor, "earlier records were altered and the chain recomputed, because this canary's reference in the audit log is not the hash of the preceding record")
 	f.Record = one.place.String()
 	f.Replica = by.name
 	f.Seq = one.seq
 	a.findings.add(f)
 }
 
-// addTexts adds the texts of a request as another audit device logged them.
+// addValues adds a request's values as another audit device logged them.
 func (a *anchors) addTexts(requestID uint64, texts loggedTexts) {
 	if one := a.hashed.Get(requestID); one != nil {
 		one.logged = append(one.logged, texts)
 	}
 }
 
-// askVault checks the hashed canaries that were signed before a time, if there are enough for a question.
+// flush checks the hashed canaries signed before the given time, once enough have accumulated.
 func (a *anchors) askVault(ctx context.Context, before time.Time, isEnd bool) {
 	if a.hashed.Len() < atOnce && !isEnd {
 		return

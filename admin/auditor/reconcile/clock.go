@@ -2,25 +2,25 @@ package reconcile
 
 import "time"
 
-// clock relates the clock of a replica to Vault's. Each pair of a declaration and its signature shows how far the
-// replica's clock is ahead, but for the milliseconds that Vault takes. Either clock may be set at any time, or stand
-// still while its machine sleeps.
+// A clock tracks the skew between a replica and Vault. Each pair of intent record and signature
+// measures it to within Vault's latency. Either clock may be stepped or suspended at any time.
 type clock struct {
-	ahead time.Duration // of Vault's clock, by the latest pair that is not alone
-	// offsets has the pairs that were further apart than the margin, by their distance in margins.
+	ahead time.Duration // replica minus Vault, from the latest corroborated pair
+	// offsets holds the pairs more than one margin apart, by their offset in margins.
 	offsets map[int64]offset
 }
 
 type offset struct {
 	pairs int
-	late  *Finding // of the first pair, if its declaration is younger than its signature
+	late  *Finding // for the first pair, if it was recorded after signing
 }
 
-// enoughDelayed is the number of equally delayed signatures that show another clock. Fewer may have waited for a Vault
-// that stood still. No signature comes before its declaration, so there two are enough.
+// minDelayedPairs is how many equally delayed signatures indicate skew; fewer may have waited
+// for a stalled Vault. A signature never precedes its record, so in that direction two suffice.
 const enoughDelayed = 10
 
-// late is the finding if the declaration is younger than the signature, and no clock explains that.
+// compare adds a pair. late is the finding to report if skew does not explain a record that is
+// newer than its signature.
 func (c *clock) compare(declared, signed time.Time, margin time.Duration, late *Finding) {
 	ahead := declared.Sub(signed)
 	if ahead.Abs() <= margin {
@@ -46,7 +46,7 @@ func (c *clock) pairsNear(key int64) int {
 	return c.offsets[key-1].pairs + c.offsets[key].pairs + c.offsets[key+1].pairs
 }
 
-// mostApart returns the longest distance between both clocks that several pairs have shown.
+// maxSkew returns the largest skew that several pairs agree on.
 func (c *clock) mostApart(margin time.Duration) (most time.Duration) {
 	for key := range c.offsets {
 		if c.pairsNear(key) > 1 {
@@ -56,7 +56,7 @@ func (c *clock) mostApart(margin time.Duration) (most time.Duration) {
 	return most
 }
 
-// finish adds the findings for declarations that are younger than their signatures, if no other pair is as far apart.
+// finish reports the late records whose offset no other pair shares.
 func (c *clock) finish(found *findings) {
 	for key, one := range c.offsets {
 		if one.late != nil && c.pairsNear(key) == 1 {
@@ -65,7 +65,7 @@ func (c *clock) finish(found *findings) {
 	}
 }
 
-// vaultTime returns what Vault's clock showed when the replica's clock showed the given time.
+// vaultTime converts a replica timestamp to Vault's clock.
 func (c *clock) vaultTime(at time.Time) time.Time { return at.Add(-c.ahead) }
 
 func earlier(a, b time.Time) time.Time {

@@ -10,18 +10,17 @@ import (
 	"signet/audit"
 )
 
-// TestClocks compares logs of a replica whose clock is wrong, or is set while it works. There must be no finding but a
-// theft.
+// A skewed or stepped replica clock causes no findings and hides none.
 func TestClocks(t *testing.T) {
 	for name, c := range map[string]struct{ before, after time.Duration }{ // how far the replica's clock is ahead
-		"right":           {},
-		"ahead":           {before: 30 * time.Second, after: 30 * time.Second},
-		"behind":          {before: -30 * time.Second, after: -30 * time.Second},
-		"far ahead":       {before: 20 * time.Minute, after: 20 * time.Minute},
-		"far behind":      {before: -20 * time.Minute, after: -20 * time.Minute},
-		"set forward":     {after: 40 * time.Second},
-		"set back":        {before: 40 * time.Second},
-		"far set forward": {after: time.Hour},
+		"in sync":             {},
+		"ahead":               {before: 30 * time.Second, after: 30 * time.Second},
+		"behind":              {before: -30 * time.Second, after: -30 * time.Second},
+		"far ahead":           {before: 20 * time.Minute, after: 20 * time.Minute},
+		"far behind":          {before: -20 * time.Minute, after: -20 * time.Minute},
+		"stepped forward":     {after: 40 * time.Second},
+		"stepped back":        {before: 40 * time.Second},
+		"stepped far forward": {after: time.Hour},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
 			for _, isTheft := range []bool{false, true} {
@@ -60,23 +59,23 @@ func (w *world) issueWithClock(ahead time.Duration) {
 	w.now = now.Add(3 * time.Millisecond)
 }
 
-// TestLateRecords: the last records of r2 have not arrived. What its login signs within an hour after them is not judged.
-// Later signatures are findings, and so are those of a login that no record knows.
+// r2's last records have not arrived. Signatures with its credentials in the following hour are
+// not evaluated. Later ones, and those with other credentials, are findings.
 func TestLateRecords(t *testing.T) {
 	login := func(replica string) vaultlogtest.Login {
 		return vaultlogtest.Login{Accessor: replica, SecretID: replica}
 	}
 	for name, c := range map[string]struct {
-		after time.Duration // the time between the last given record of r2 and the signatures
+		after time.Duration // from r2's last record to the signatures
 		by    vaultlogtest.Login
 		want  kinds
 	}{
-		"by its login":             {after: 30 * time.Second, by: login("r2"), want: kinds{reconcile.NotEvaluated}},
-		"after a restart, at once": {after: 5 * time.Second, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"after a restart":          {after: 2 * time.Minute, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
-		"an hour later":            {after: 61 * time.Minute, by: login("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"by another login":         {after: 30 * time.Second, by: thief, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"by the login of r1":       {after: 30 * time.Second, by: login("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"with its credentials":        {after: 30 * time.Second, by: login("r2"), want: kinds{reconcile.NotEvaluated}},
+		"immediately after a restart": {after: 5 * time.Second, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"after a restart":             {after: 2 * time.Minute, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
+		"an hour later":               {after: 61 * time.Minute, by: login("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"with other credentials":      {after: 30 * time.Second, by: thief, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"with r1's credentials":       {after: 30 * time.Second, by: login("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
 			w := newWorld(form)

@@ -8,8 +8,7 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// TestPublicKeys: where Vault shows no public key to compare, as of an HMAC key, it must not be known that the key is no
-// copy.
+// Without a public key to compare, as for an HMAC key, the result is unknown.
 func TestPublicKeys(t *testing.T) {
 	t.Parallel()
 	vault := vaulttest.New(time.Now)
@@ -25,17 +24,17 @@ func TestPublicKeys(t *testing.T) {
 		mount, key            string
 		wantCopied, wantKnown bool
 	}{
-		"the ring itself":              {key: "es", wantCopied: true, wantKnown: true},
-		"another key":                  {key: "another", wantKnown: true},
-		"a key without a public key":   {key: "hmac"},
-		"a key that is gone":           {key: "gone"},
-		"a key in an engine not there": {mount: "elsewhere/", key: "es"},
-		"a restore without a name":     {wantCopied: true, wantKnown: true},
-		"the same in another engine":   {mount: "elsewhere/"},
+		"the ring itself":                     {key: "es", wantCopied: true, wantKnown: true},
+		"another key":                         {key: "another", wantKnown: true},
+		"a key without a public key":          {key: "hmac"},
+		"a deleted key":                       {key: "gone"},
+		"a key in a missing mount":            {mount: "elsewhere/", key: "es"},
+		"an unnamed restore":                  {wantCopied: true, wantKnown: true},
+		"an unnamed restore in another mount": {mount: "elsewhere/"},
 	} {
 		copied, known := cfg.isCopy(t.Context(), foreignKey{mount: c.mount, key: c.key})
 		if copied != c.wantCopied || known != c.wantKnown {
-			t.Errorf("%s: copied %t, known %t; want %t, %t", name, copied, known, c.wantCopied, c.wantKnown)
+			t.Errorf("%s: got copied %t, known %t; want %t, %t", name, copied, known, c.wantCopied, c.wantKnown)
 		}
 	}
 }

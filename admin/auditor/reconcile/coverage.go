@@ -10,23 +10,23 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// Without checkNotEmpty, a comparison of the wrong files would have no findings, and so look clean.
+// checkNotEmpty keeps a run on the wrong files from looking clean.
 func (r *run) checkNotEmpty() error {
-	const nothing = "there is no %s in %s: was the right file named? %s"
+	const nothing = "found no %s in %s; check that this is the right file. %s"
 	if r.recordStats.Records == 0 && len(r.summary.Findings) == 0 {
 		return fmt.Errorf(nothing, "issuance record", strings.Join(r.cfg.Records.Paths, ", "), "")
 	}
 	if len(r.cfg.Log.Paths) > 0 && r.logStats.From.IsZero() {
-		return fmt.Errorf(nothing, "line of an audit device", strings.Join(r.cfg.Log.Paths, ", "), strings.Join(logNotes(&r.logStats), "; "))
+		return fmt.Errorf(nothing, "audit log entry", strings.Join(r.cfg.Log.Paths, ", "), strings.Join(logNotes(&r.logStats), "; "))
 	}
 	return nil
 }
 
-// checkCoverage adds findings for the judged time that a log lacks, because signatures may be missing there.
+// checkCoverage reports the parts of the audit period that a log does not cover.
 func (r *run) checkCoverage() error {
 	log := &r.logStats
 	if log.From.IsZero() {
-		return fmt.Errorf("%w: Vault's log was not given", ErrNotCompared)
+		return fmt.Errorf("%w: Vault's audit log was not provided", ErrNotCompared)
 	}
 	asked := logscan.Span{From: r.cfg.Since, To: r.cfg.Until}
 	for _, missing := range r.summary.Coverage.Missing(asked, max(logscan.MaxSilent, r.cfg.Margin)) {
@@ -46,17 +46,17 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 	}
 	if more := log.Damaged - len(log.FirstDamaged); more > 0 && len(gaps) > 0 {
 		if len(found) == 0 {
-			found = append(found, &Finding{Kind: DamagedLog, Description: "lines are damaged"})
+			found = append(found, &Finding{Kind: DamagedLog, Description: "damaged lines"})
 		}
-		found[0].Description += fmt.Sprintf(" (and %d more places, which are not listed)", more)
+		found[0].Description += fmt.Sprintf(" (and %d more locations, not listed)", more)
 	}
 	for _, f := range found {
 		r.findings.add(f)
 	}
 }
 
-// recordedTime returns the time of which the given records have every token, as far as Vault's log does not show otherwise.
-// Its beginning is zero if they begin with Signet's first signature.
+// recordedPeriod returns the period for which the records are complete, as far as the audit log
+// shows. From is zero if they start with Signet's first signature.
 func (r *run) recordedTime() logscan.Span {
 	span := logscan.Span{From: r.summary.Coverage.Records.From, To: records.Forever}
 	isFirstStart := r.logStats.From.Before(span.From) && !r.firstSigned().Before(span.From) && r.replicas.older() == ""
@@ -70,7 +70,7 @@ func (r *run) recordedTime() logscan.Span {
 	}
 	logEnd := r.logStats.To
 	if silences := r.logStats.Silences.In(logscan.Span{From: span.To}); len(silences) > 0 {
-		logEnd = silences[0].From // another node may have signed from then on
+		logEnd = silences[0].From // another node may have signed after this
 	}
 	span.To = later(span.To, logEnd)
 	return span

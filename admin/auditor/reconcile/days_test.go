@@ -10,13 +10,13 @@ import (
 	"signet/audit"
 )
 
-// TestSumsOfDays: something happens on the first day, and perhaps again on the second, which alone is judged. A finding
-// that sums up several requests or tokens must count only those of that day.
+// An event occurs on the first day and optionally on the second, which is audited. An aggregate
+// finding counts only the second day.
 func TestSumsOfDays(t *testing.T) {
 	refreshEnded := func(w *world) { w.refresh("s1", "user:alice") }
 	for name, c := range map[string]struct {
 		before func(w *world) // once, on the first day
-		act    func(w *world) // perhaps on both days
+		act    func(w *world) // on the first day, and optionally the second
 		want   reconcile.Kind
 	}{
 		"a logout undone": {
@@ -42,7 +42,7 @@ func TestSumsOfDays(t *testing.T) {
 			},
 			want: reconcile.WrongVersion,
 		},
-		"another login": {
+		"another identity": {
 			before: nothing,
 			act: func(w *world) {
 				b := w.declare("r1", w.newToken(ring))
@@ -73,13 +73,13 @@ func TestSumsOfDays(t *testing.T) {
 			got := compare(t, cfg, t.TempDir())
 			got.wantKinds(t, name, want...)
 			if again && len(got.findings) == 1 && (got.findings[0].Time.Before(midnight) || got.findings[0].Count > 1) {
-				t.Errorf("%s: the finding has parts of the day before: %+v", name, got.findings[0])
+				t.Errorf("%s: the finding includes the previous day: %+v", name, got.findings[0])
 			}
 		}
 	}
 }
 
-// TestDamageOfDays: a torn line of the first day does not concern the next one, although the same file is given.
+// A truncated line affects only its own day, even if the file spans both.
 func TestDamageOfDays(t *testing.T) {
 	w := worldWith(clearLog, nothing)
 	firstDay := w.now
@@ -123,9 +123,9 @@ func TestCountsOfDays(t *testing.T) {
 	cfg.Since = midnight
 	got := compare(t, cfg, t.TempDir())
 	if want := (counts{signatures: 1, declarations: 1}); countsOf(&got.summary) != want {
-		t.Errorf("%+v, want %+v", countsOf(&got.summary), want)
+		t.Errorf("got %+v, want %+v", countsOf(&got.summary), want)
 	}
 	if strings.Contains(got.notes, "r2 from") {
-		t.Errorf("a replica is named that did nothing in the judged time: %s", got.notes)
+		t.Errorf("notes name a replica that was idle in the audit period: %s", got.notes)
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"slices"
 )
 
-// judgeChains adds a finding for each chain of records that explains something, and begins and ends while another chain
-// of the same replica goes on. A new process may begin a chain before the old one ends its own, but no replica writes two
-// chains throughout. Commands do, because several may run at once.
+// evaluateChains reports each chain that explains something and lies entirely within another
+// chain of the same replica. Chains may overlap during a restart, but never nest. Commands are
+// exempt, because they can run concurrently.
 func (rs *replicas) judgeChains() {
 	for _, by := range rs.byName {
 		if by.isCommand() {
@@ -18,43 +18,43 @@ func (rs *replicas) judgeChains() {
 			if explainsNothing || !slices.ContainsFunc(by.chains, isWithin) {
 				continue
 			}
-			says := "declares signatures"
+			says := "claims signatures"
 			if c.declarations == 0 {
 				says = "explains requests or tokens"
 			}
 			rs.findings.add(&Finding{
 				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.declarations, Record: c.place.String(), Replica: by.name, Seq: c.seq,
-				Description: "a second chain of records " + says + " in the name of " + by.name + ", which went on with its own chain: it is forged, or two replicas have one name",
+				Description: "a second chain of records " + says + " in the name of " + by.name + ", whose own chain continued; it is forged, or two replicas share a name",
 			})
 		}
 	}
 }
 
-// judgeNames compares the replicas that wrote records with those of [Config.Replicas]. Neither a missing nor a further
-// replica accuses anybody: it may not have run, or be new.
+// evaluateNames compares the replicas that wrote records with [Config.Replicas]. A mismatch does
+// not indicate misuse, because a replica may be new or may not have run.
 func (rs *replicas) judgeNames() {
 	seen := rs.seen()
 	if rs.cfg.Replicas == nil {
-		rs.notes.addList("the records are those of %s: whether others ran is not known, unless --replicas names all", seen)
+		rs.notes.addList("the records come from %s; list all replicas with --replicas to check that none is missing", seen)
 		return
 	}
 	for _, name := range rs.notGiven() {
 		rs.findings.add(&Finding{
 			Kind: NotEvaluated, Replica: name,
-			Description: "--replicas names " + name + ", and no given record is of it in this time: give its records or, if it did not run, leave it out",
+			Description: "--replicas lists " + name + ", which has no records in the audit period; include its records, or remove it if it did not run",
 		})
 	}
 	for _, name := range seen {
 		if !slices.Contains(rs.cfg.Replicas, name) {
 			rs.findings.add(&Finding{
 				Kind: NotEvaluated, Replica: name,
-				Description: "there are records of " + name + ", which --replicas does not name: name it if it is yours; if not, somebody made them up",
+				Description: "found records of " + name + ", which --replicas does not list; add it if it is yours, otherwise the records are forged",
 			})
 		}
 	}
 }
 
-// seen returns the names of the replicas that wrote records in the judged time.
+// seen returns the replicas that wrote records in the audit period.
 func (rs *replicas) seen() (names []string) {
 	for _, by := range rs.sorted() {
 		if !by.isCommand() && rs.cfg.isPartlyJudged(by.begin(), by.end()) {
@@ -64,14 +64,14 @@ func (rs *replicas) seen() (names []string) {
 	return names
 }
 
-// notGiven returns the names in [Config.Replicas] of which no record of the judged time was given.
+// notProvided returns the names in [Config.Replicas] without records in the audit period.
 func (rs *replicas) notGiven() []string {
 	seen := rs.seen()
 	return slices.DeleteFunc(slices.Clone(rs.cfg.Replicas), func(name string) bool { return slices.Contains(seen, name) })
 }
 
-// judgeOtherRings judges the declarations of rings that the configuration does not have. If the same replica also signs
-// with Signet's keys, the ring has left the configuration. Other replicas may be those of another deployment.
+// evaluateOtherRings handles intent records for rings not in the configuration. If the replica
+// also uses Signet's keys, the ring was removed; otherwise it may belong to another deployment.
 func (rs *replicas) judgeOtherRings() {
 	ofOthers := 0
 	for _, by := range rs.sorted() {
@@ -82,9 +82,9 @@ func (rs *replicas) judgeOtherRings() {
 		default:
 			rs.findings.add(&Finding{
 				Kind: NotEvaluated, Count: by.otherRings, Replica: by.name,
-				Description: "so many signatures are of rings that signet.yaml does not have, such as " + by.otherRing + ": compare this time once more with the signet.yaml of that day",
+				Description: "signatures use rings that are not in signet.yaml, such as " + by.otherRing + "; reconcile this period with the signet.yaml in effect then",
 			})
 		}
 	}
-	rs.notes.addCount("%d declarations are of rings that this configuration does not have: they were not looked at", ofOthers)
+	rs.notes.addCount("skipped %d intent records for rings that are not in this configuration", ofOthers)
 }

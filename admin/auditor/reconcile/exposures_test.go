@@ -8,12 +8,12 @@ import (
 	"signet/admin/auditor/reconcile"
 )
 
-// readState adds a replica's read of a key, whose state has the given members besides the versions.
+// readState adds a read of a key whose state has the given extra members.
 func (w *world) readState(key, members string) {
 	w.request("read", "transit/keys/"+key).answer = []byte(`{"latest_version":1,"min_decryption_version":1,` + members + `}`)
 }
 
-// TestExposedKey: no request in the log has exposed the key. Each night must find its state, until an auditor accepts it.
+// A key exposed before the log starts is reported on every run until accepted.
 func TestExposedKey(t *testing.T) {
 	for state, want := range map[string]reconcile.Kind{
 		`"imported_key":true`:           reconcile.Import,
@@ -30,7 +30,7 @@ func TestExposedKey(t *testing.T) {
 		got := w.compare(t)
 		got.wantKinds(t, state, want)
 		if f := got.findings[0]; f.Principal.Name() != "" || f.Command != "" {
-			t.Errorf("%s: a replica is accused, which only read the key: %+v", state, f)
+			t.Errorf("%s: the finding implicates a replica that only read the key: %+v", state, f)
 		}
 		cfg := w.config()
 		cfg.Accepted = map[string]reconcile.Acceptance{string(want) + ":" + hmacRing: {}}
@@ -51,10 +51,10 @@ func TestExposureWithItsCause(t *testing.T) {
 
 	cfg = w.config()
 	cfg.Keys[1].Imported = true
-	compare(t, cfg, t.TempDir()).wantKinds(t, "the configuration declares the import")
+	compare(t, cfg, t.TempDir()).wantKinds(t, "configured as imported")
 }
 
-// TestRawLog: the device had log_raw before the log begins.
+// log_raw was enabled before the log starts.
 func TestRawLog(t *testing.T) {
 	w := worldWith(clearLog, nothing)
 	for token, want := range map[string]kinds{"hvs.CAESIJ": {reconcile.AuditDeviceChanged}, "[REDACTED]": nil} {

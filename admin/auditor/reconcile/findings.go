@@ -12,39 +12,40 @@ import (
 	"signet/internal/shellword"
 )
 
-// maxFindings bounds how many findings are kept of each kind, and how many requests a finding names, because a login with
-// the right to sign can cause any number. Further ones are only counted.
+// maxFindings limits the findings kept per kind and the requests listed per finding, because
+// anyone who can sign can cause any number. The rest are only counted.
 const maxFindings = 100_000
 
 type findings struct {
 	*shared
 
-	kept         map[Kind][]*Finding // the summary also counts those that were not kept
+	kept         map[Kind][]*Finding
 	sums         map[sumID]*Finding
-	accepted     []*Finding // an auditor has accepted their requests
-	ofOtherTimes []Finding  // than the judged one
+	accepted     []*Finding
+	ofOtherTimes []Finding
 }
 
-// sumID is what the requests have in common that one finding sums up.
+// aggregateKey identifies the requests that are combined into one finding.
 type sumID struct {
 	kind                             Kind
 	role, displayName, address, what string
 }
 
-// add adds a finding. If its time is not judged, it waits for judgeOutside: later lines may show that it is misdated.
+// add adds a finding. One outside the audit period is deferred to recheckOutOfPeriod, because
+// later entries may show that it is misdated.
 func (fs *findings) add(f *Finding) {
 	switch {
 	case fs.cfg.isJudged(f.Time):
 		fs.keep(f)
 	case fs.whole.isMisdated(f.place, f.Time):
-		f.Description += "; the line has another date than those around it"
+		f.Description += " (the entry's timestamp is out of sequence)"
 		fs.keep(f)
 	case f.Kind.IndicatesMisuse() && len(fs.ofOtherTimes) < maxFindings:
 		fs.ofOtherTimes = append(fs.ofOtherTimes, *f)
 	}
 }
 
-// judgeOutside asks the whole log once more about the findings outside the judged time.
+// recheckOutOfPeriod reevaluates the deferred findings against the complete log.
 func (fs *findings) judgeOutside() {
 	waiting := fs.ofOtherTimes
 	fs.ofOtherTimes = nil
@@ -56,8 +57,8 @@ func (fs *findings) judgeOutside() {
 	fs.noteOutside()
 }
 
-// noteOutside adds a note for each login and act that would be a finding at another time. Logs hold several days, and one
-// old theft must not fail them all.
+// noteOutOfPeriod reports findings outside the audit period as notes. Log files span several
+// days, and one old incident must not fail every run.
 func (fs *findings) noteOutside() {
 	for i := range fs.ofOtherTimes {
 		fs.replicas.dropBorrowedHost(&fs.ofOtherTimes[i].Principal)
@@ -67,19 +68,19 @@ func (fs *findings) noteOutside() {
 		r := &rows[i]
 		by := ""
 		if r.Address != "" {
-			by = " by " + cmp.Or(r.Identity, "an unknown login") + " from " + r.Address
+			by = " by " + cmp.Or(r.Identity, "an unknown identity") + " from " + r.Address
 		}
-		fs.notes.add(fmt.Sprintf("outside the judged time, first at %s: %d of %s%s: %s", logmerge.FormatTime(r.First), r.Count, r.Kind, by, r.Description))
+		fs.notes.add(fmt.Sprintf("outside the audit period, first at %s: %d %s%s: %s", logmerge.FormatTime(r.First), r.Count, r.Kind, by, r.Description))
 	}
-	fs.notes.addCount("outside the judged time are %d more such acts: compare without --since and --until", len(rows)-maxNamed)
+	fs.notes.addCount("%d more events are outside the audit period; omit --since and --until to see them", len(rows)-maxNamed)
 }
 
-// keep counts a finding, unless an auditor has accepted its request. A finding that only a record shows cannot be accepted:
-// its request id comes from the record, and an account that can write records can write any id.
+// keep counts a finding unless it is accepted. A finding based only on a record cannot be
+// accepted, because anyone who can write records can choose its request ID.
 func (fs *findings) keep(f *Finding) {
 	f.Time = f.Time.UTC()
-	if f.isUnanswered && !fs.whole.hasAnswers { // requests without an answer are read last, so hasAnswers is final
-		f.Kind = NotEvaluated // Vault may have refused it
+	if f.isUnanswered && !fs.whole.hasAnswers { // such requests are read last, so hasResponses is final
+		f.Kind = NotEvaluated // Vault may have rejected it
 	}
 	isOnlyRecorded := f.Record != "" && f.Log == ""
 	if !isOnlyRecorded && fs.cfg.isAccepted(f.RequestID) {
@@ -105,12 +106,12 @@ func (fs *findings) accept(f *Finding) {
 	}
 }
 
-// declaredKinds are the kinds of findings about requests that a replica has declared, if not rightly. Its login is in
-// order.
+// recordedKinds concern requests that a replica did record, though inaccurately. They do not
+// implicate its credentials.
 var declaredKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
 
-// commandToEnd returns the command that revokes the secret id of the finding's login; "" if the login need not end, or if
-// Vault's log does not have the host of the secret id.
+// revokeCommand returns the command that revokes the SecretID behind f. It returns "" if no
+// revocation is needed or the audit log does not name the SecretID's host.
 func (c *Config) commandToEnd(f *Finding) string {
 	needsEnd := f.Kind.IndicatesMisuse() && !slices.Contains(declaredKinds, f.Kind)
 	if !needsEnd || f.Principal.Host == "" || !c.isOwn(&f.Principal) {
@@ -126,7 +127,7 @@ func (c *Config) commandToEnd(f *Finding) string {
 	return command
 }
 
-// addToSum adds n signatures or requests to the finding that sums up what a login did from an address.
+// aggregate adds n signatures or requests to the finding for one identity and address.
 func (fs *findings) addToSum(kind Kind, e *vaultlog.Entry, n int, what string) {
 	if !fs.cfg.isJudged(e.Time) || fs.cfg.isAccepted(e.ID) {
 		f := newFinding(kind, e, what)
@@ -171,13 +172,13 @@ func (fs *findings) addUnsigned(b *batch, n int) {
 		fs.add(&Finding{
 			Kind: UnsignedRecord, Time: b.at, Key: b.key, KeyVersion: b.version, RequestID: b.requestID,
 			Record: d.place.String(), Replica: b.by.name, Seq: d.seq, JTI: d.jti, ClientID: d.clientID,
-			Description: "the records say that this token was issued, and Vault's log has no such signature",
+			Description: "token recorded as issued has no signature in Vault's audit log",
 		})
 	}
 }
 
 func (fs *findings) allAccepted() []Finding {
-	all := []Finding{} // in JSON, not null
+	all := []Finding{} // encodes as [], not null
 	for _, f := range fs.accepted {
 		fs.replicas.dropBorrowedHost(&f.Principal)
 		all = append(all, f.encodable())
@@ -186,9 +187,9 @@ func (fs *findings) allAccepted() []Finding {
 	return all
 }
 
-// all returns the findings for the result, each with its advice.
+// all returns the findings in output order, with their advice.
 func (fs *findings) all() []Finding {
-	all := []Finding{} // in JSON, not null
+	all := []Finding{} // encodes as [], not null
 	for _, kind := range Kinds {
 		kept := fs.kept[kind]
 		slices.SortStableFunc(kept, func(a, b *Finding) int {

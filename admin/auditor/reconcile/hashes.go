@@ -13,14 +13,14 @@ import (
 
 type hashCache struct {
 	cfg   *Config
-	known map[string]string // hashes by their values
-	asked int               // values
+	known map[string]string // by value
+	asked int               // number of values sent to Vault
 
-	// By file of Vault's log: what the first and the latest line showed of its salt.
+	// The first and latest salt marker of each audit log file.
 	first, latest map[string]string
 
-	// vaultErr is the error after which Vault is not asked any more. It does not end the comparison: what only Vault
-	// could tell is a finding that says so.
+	// vaultErr stops further calls to Vault. The run continues, and reports whatever only
+	// Vault could resolve as not evaluated.
 	vaultErr error
 }
 
@@ -28,7 +28,7 @@ func newHashCache(cfg *Config) *hashCache {
 	return &hashCache{cfg: cfg, known: map[string]string{}, first: map[string]string{}, latest: map[string]string{}}
 }
 
-// learn asks Vault for the hashes of many values at once, as far as they are not known.
+// fetch requests the hashes of the uncached values, in chunks.
 func (h *hashCache) learn(ctx context.Context, values []string) {
 	const valuesAtOnce = 256
 	toAsk := slices.DeleteFunc(slices.Clone(values), func(value string) bool { return h.known[value] != "" })
@@ -49,7 +49,7 @@ func (h *hashCache) learn(ctx context.Context, values []string) {
 	}
 }
 
-// hashOf returns "" if Vault cannot be asked.
+// hashOf returns "" if Vault is unavailable.
 func (h *hashCache) hashOf(ctx context.Context, value string) string {
 	h.learn(ctx, []string{value})
 	return h.known[value]
@@ -61,19 +61,19 @@ func (h *hashCache) forget(values []string) {
 	}
 }
 
-// salt is the salt with which a line was hashed. Each audit device of Vault has a salt of its own, and gets a new one
-// when it is enabled again. Vault computes hashes for one device, with its salt of today.
+// A salt identifies the salt that an entry was hashed with. Each audit device has its own, and
+// gets a new one when re-enabled. Vault computes hashes only with one device's current salt.
 //
-// The parameter marshaling_algorithm shows the salt. Nearly every request to sign has the parameter, it is hashed in
-// every log, and it has one of two known values.
+// The hash of marshaling_algorithm serves as a marker: nearly every signing request has that
+// parameter, it is always hashed, and it has two possible values.
 type salt struct {
 	file       string
-	marshaling string // its hash; "" = no line of the file had one so far
+	marshaling string // empty until an entry of the file has one
 }
 
 var marshalingAlgorithms = []string{"jws", "asn1"}
 
-// saltOf returns the salt of a line, as far as the lines before it show it.
+// saltOf returns the salt of e, as far as the entries so far show it.
 func (h *hashCache) saltOf(e *vaultlog.Entry) salt {
 	if len(e.Marshaling) > 0 && h.latest[e.File] != string(e.Marshaling) {
 		h.latest[e.File] = string(e.Marshaling)
@@ -82,7 +82,7 @@ func (h *hashCache) saltOf(e *vaultlog.Entry) salt {
 	return salt{file: e.File, marshaling: h.latest[e.File]}
 }
 
-// canTell reports whether Vault can say what the hashes with this salt stand for.
+// canResolve reports whether Vault can compute hashes with the given salt.
 func (h *hashCache) canTell(ctx context.Context, of salt) bool {
 	if h.vaultErr != nil {
 		return false
@@ -91,7 +91,7 @@ func (h *hashCache) canTell(ctx context.Context, of salt) bool {
 	return hash != "" && slices.ContainsFunc(marshalingAlgorithms, func(value string) bool { return h.hashOf(ctx, value) == hash })
 }
 
-// firstTellable returns the first texts of a request whose hashes Vault can tell; nil if there are none.
+// firstResolvable returns the first logged values of r whose hashes Vault can compute, or nil.
 func (h *hashCache) firstTellable(ctx context.Context, r *signRequest) *loggedTexts {
 	for i := range r.logged {
 		if h.canTell(ctx, r.logged[i].salt) {
@@ -101,7 +101,7 @@ func (h *hashCache) firstTellable(ctx context.Context, r *signRequest) *loggedTe
 	return nil
 }
 
-// parseJSON returns nil if the text is not JSON. Numbers keep their text, because Vault hashes that.
+// parseJSON returns nil for invalid JSON. Numbers keep their spelling, which is what Vault hashes.
 func parseJSON(text []byte) (value any) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
@@ -111,9 +111,9 @@ func parseJSON(text []byte) (value any) {
 	return value
 }
 
-// matches reports whether a JSON value in the log, got, is known to be what it must be. want is a string, a number, a bool, a
-// []string, or a map[string]any of such values. A nil want accepts any value, even a missing one: it stands for a setting
-// that Signet's configuration does not determine.
+// matches reports whether the logged JSON value got is known to equal want, which is a string,
+// number, bool, []string or map[string]any of these. A nil want stands for a setting that the
+// configuration leaves open, and matches even a missing value.
 func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	switch want := want.(type) {
 	case nil:
@@ -131,12 +131,12 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	text := fmt.Sprint(got)
 	wanted := fmt.Sprint(want)
 	if vaultlog.Hashed([]byte(text)) {
-		wanted = h.hashOf(ctx, wanted) // "" if Vault cannot be asked, which matches nothing
+		wanted = h.hashOf(ctx, wanted) // "" matches nothing
 	}
 	return text == wanted
 }
 
-// matchesMembers reports whether got is an object with the members of want, and no others.
+// matchesMembers reports whether got is an object with exactly the members of want.
 func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string]any) bool {
 	members, isObject := got.(map[string]any)
 	if !isObject {

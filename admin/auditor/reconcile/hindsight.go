@@ -11,17 +11,17 @@ import (
 	"signet/admin/vaultinit"
 )
 
-// hindsight is what the whole log has shown, and changes how its first lines are judged. If there is any, the logs are read
-// once more.
+// secondPass holds what the first pass learned that changes how earlier entries are evaluated.
+// Unless it is empty, the logs are read again.
 type hindsight struct {
-	// A mount at Signet's path that has signed nothing for Signet is of another Vault, such as one for tests. So is a file
-	// that has only such mounts.
+	// A mount at Signet's path that never signed for Signet belongs to another Vault, such as
+	// a test instance. So does a file with only such mounts.
 	otherMounts, otherFiles map[string]bool
 
-	// formerRoles are those of the auth method by which Signet logged in before that of the configuration. They count
-	// after switched too, for replicas change one by one.
+	// formerRoles belong to the auth method that Signet used before the configured one. They
+	// remain valid after switched, because replicas are updated one at a time.
 	formerRoles []vaultinit.Role
-	switched    time.Time // zero = not yet
+	switched    time.Time // zero if not yet
 }
 
 func (w *wholeLog) hindsight() hindsight {
@@ -56,7 +56,7 @@ func (h *hindsight) isOfOtherVault(e *vaultlog.Entry) bool {
 	return h.otherFiles[e.File] || isOfOwnPath(e) && h.otherMounts[e.MountAccessor]
 }
 
-// isBeforeSwitch reports whether Signet still signed only by its former login.
+// isBeforeSwitch reports whether Signet was still signing only with its former auth method.
 func (h *hindsight) isBeforeSwitch(at time.Time) bool {
 	return len(h.formerRoles) > 0 && (h.switched.IsZero() || at.Before(h.switched))
 }
@@ -64,12 +64,12 @@ func (h *hindsight) isBeforeSwitch(at time.Time) bool {
 func (r *run) noteHindsight() {
 	h := &r.hindsight
 	others := slices.Concat(slices.Sorted(maps.Keys(h.otherFiles)), slices.Sorted(maps.Keys(h.otherMounts)))
-	r.notes.addList("these files and mounts are of another Vault, which has signed nothing for the given records, and were not judged: %s", others)
+	r.notes.addList("skipped these files and mounts, which belong to another Vault because they signed nothing for the provided records: %s", others)
 	if len(h.formerRoles) > 0 {
 		until := "the end of the log"
 		if !h.switched.IsZero() {
 			until = logmerge.FormatTime(h.switched)
 		}
-		r.notes.add(fmt.Sprintf("until %s Signet logged in only by auth/%s, which signet.yaml does not name: delete its roles when no replica needs them", until, methodOf(h.formerRoles[0])))
+		r.notes.add(fmt.Sprintf("until %s, Signet authenticated only with auth/%s, which is not in signet.yaml; delete its roles once no replica needs them", until, methodOf(h.formerRoles[0])))
 	}
 }

@@ -11,12 +11,12 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// operatorActs has what operators did with Signet's keys and rights that is in order.
+// operatorActions collects legitimate changes to Signet's keys and permissions, for the notes.
 type operatorActs struct {
 	*shared
 
 	all          []operatorAct
-	ofOtherTimes []operatorAct // than the judged one; later lines may show that one is misdated
+	ofOtherTimes []operatorAct // later entries may show that one is misdated
 }
 
 type operatorAct struct {
@@ -24,13 +24,13 @@ type operatorAct struct {
 	what  string
 	count int
 
-	// Of the first request.
+	// The first such request.
 	requestID string
 	at        time.Time
 	place     logscan.Place
 }
 
-// add adds a request. what is a clause without its subject, such as "rotated the key es".
+// add adds a request. description is a verb phrase, such as "rotated the key es".
 func (o *operatorActs) add(e *vaultlog.Entry, what string) {
 	act := operatorAct{who: e.Who, what: what, requestID: e.ID, at: e.Time, place: e.Place}
 	switch {
@@ -62,7 +62,7 @@ func (o *operatorActs) finish() {
 	for i := range o.all {
 		one := &o.all[i]
 		o.replicas.dropBorrowedHost(&one.who)
-		login, address := cmp.Or(one.who.Name(), "an unknown login"), cmp.Or(one.who.RemoteAddress, "an unknown address")
+		login, address := cmp.Or(one.who.Name(), "an unknown identity"), cmp.Or(one.who.RemoteAddress, "an unknown address")
 		times := ""
 		if one.count > 1 {
 			times = fmt.Sprintf(" %d times, first", one.count)

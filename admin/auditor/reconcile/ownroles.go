@@ -10,17 +10,17 @@ import (
 	"signet/config"
 )
 
-// OwnRole is a role by which Signet logs in to Vault.
+// An OwnRole is a Vault role that Signet authenticates with.
 type OwnRole struct {
-	Name   string // in lower case
-	Method string // the path of the auth method, such as "approle"; "" = not known
+	Name   string // lowercase
+	Method string // auth method path, such as "approle"; empty if unknown
 }
 
-// OwnRolesOf returns the roles by which Signet logs in to Vault: those in the configuration, those that `signet vault init`
-// makes for it, and given, those that the auditor names.
+// OwnRolesOf returns Signet's roles: those in cfg, those that `signet vault init` creates, and
+// the extra ones that the auditor names.
 //
-// If the configuration only has a Vault token, another program logs in, such as Vault Agent, by a role that Signet does not
-// know. So if the auditor names none, OwnRolesOf returns nil, which means that the roles are unknown.
+// If cfg has only a Vault token, another program such as Vault Agent authenticates with an
+// unknown role. Without extra roles, OwnRolesOf then returns nil.
 func OwnRolesOf(cfg *config.Config, made []vaultinit.Role, given []string) (all []OwnRole) {
 	readsToken := cfg.Vault.Auth.Method == config.AuthTokenFile || cfg.Vault.Auth.Method == config.AuthToken
 	if readsToken && len(given) == 0 {
@@ -28,10 +28,10 @@ func OwnRolesOf(cfg *config.Config, made []vaultinit.Role, given []string) (all 
 	}
 	add := func(name, method string) {
 		if readsToken {
-			method = "" // the other program's
+			method = "" // the other program chooses it
 		}
 		if name != "" {
-			all = append(all, OwnRole{Name: strings.ToLower(name), Method: method}) // Vault ignores the case of role names
+			all = append(all, OwnRole{Name: strings.ToLower(name), Method: method}) // role names are case-insensitive
 		}
 	}
 	add(cfg.Vault.Auth.Role, cfg.Vault.Auth.Mount)
@@ -42,7 +42,7 @@ func OwnRolesOf(cfg *config.Config, made []vaultinit.Role, given []string) (all 
 		add(name, "")
 	}
 	for _, role := range made {
-		if role.Path == "" { // another process may log in by a role of this name
+		if role.Path == "" { // another process may use a role of this name
 			add(role.Name, "")
 			continue
 		}
@@ -57,7 +57,7 @@ func methodOf(role vaultinit.Role) string {
 	return strings.TrimPrefix(path.Dir(path.Dir(role.Path)), "auth/")
 }
 
-// otherRolesOf returns the [Config.OtherRoles] of a login's auth method; nil if the login is by none of them.
+// otherRolesOf returns the [Config.OtherRoles] of who's auth method, or nil if who used none of them.
 func (c *Config) otherRolesOf(who *vaultlog.Who) []vaultinit.Role {
 	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultinit.Role) bool { return !who.IsOf(methodOf(role)) })
 	if !slices.ContainsFunc(roles, func(role vaultinit.Role) bool { return strings.EqualFold(role.Name, who.Role) }) {
@@ -66,8 +66,8 @@ func (c *Config) otherRolesOf(who *vaultlog.Who) []vaultinit.Role {
 	return roles
 }
 
-// isOwn reports whether a login may be one of Signet's. A role of another auth method may have the name of one of
-// Signet's, and so may a user.
+// isOwn reports whether who may be one of Signet's identities. The name is not enough, because a
+// user or a role of another auth method can share it.
 func (c *Config) isOwn(who *vaultlog.Who) bool {
 	inNamespace := strings.Trim(c.Interest.Namespace, "/") + "/auth/"
 	isThisRole := func(own OwnRole) bool {

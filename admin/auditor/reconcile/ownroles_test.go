@@ -9,19 +9,19 @@ import (
 	"signet/config"
 )
 
-// TestOwnRoles demands the names in lower case, with their auth methods.
+// Roles are returned in lowercase, with their auth methods.
 func TestOwnRoles(t *testing.T) {
 	made := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
 	for name, c := range map[string]struct {
 		auth  config.Auth
 		given []string
-		want  []reconcile.OwnRole // nil = not known
+		want  []reconcile.OwnRole // nil if unknown
 	}{
 		"an AppRole": {
 			auth: config.Auth{Method: config.AuthAppRole},
 			want: []reconcile.OwnRole{{Name: "signet-issuer", Method: "kubernetes"}, {Name: "shop", Method: "kubernetes"}},
 		},
-		"a role in the configuration, and one of the auditor's": {
+		"configured role and an extra one": {
 			auth:  config.Auth{Method: config.AuthKubernetes, Mount: "k8s/prod", Role: "Billing"},
 			given: []string{"nightly"},
 			want: []reconcile.OwnRole{
@@ -32,7 +32,7 @@ func TestOwnRoles(t *testing.T) {
 			auth: config.Auth{Method: config.AuthTokenFile},
 			want: nil,
 		},
-		"another program's token, and one of the auditor's": {
+		"another program's token and an extra role": {
 			auth:  config.Auth{Method: config.AuthTokenFile},
 			given: []string{"agent"},
 			want:  []reconcile.OwnRole{{Name: "agent"}, {Name: "signet-issuer"}, {Name: "shop"}},
@@ -40,7 +40,7 @@ func TestOwnRoles(t *testing.T) {
 	} {
 		got := reconcile.OwnRolesOf(&config.Config{Vault: config.Vault{Auth: c.auth}}, made, c.given)
 		if !slices.Equal(got, c.want) || (got == nil) != (c.want == nil) {
-			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }

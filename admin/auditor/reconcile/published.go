@@ -9,14 +9,14 @@ import (
 	"signet/audit"
 )
 
-// publishedKeys finds out which keys verifiers trusted in the judged time. Replicas write a record when they begin to
-// publish a set of keys. The set is in force until the next such record, or until the replica's last record of any kind.
+// publishedKeys determines which keys verifiers trusted in the audit period. A replica's JWKS
+// record applies until its next one, or until its last record of any kind.
 type publishedKeys struct {
 	*shared
 
 	current map[string]audit.Record // by replica
 	kids    map[string]bool
-	former  map[string]bool // the keys that are not from Vault, each with its replica
+	former  map[string]bool // keys from outside Vault, with the publishing replica
 }
 
 func (p *publishedKeys) add(r *audit.Record) {
@@ -43,5 +43,5 @@ func (p *publishedKeys) finish() {
 		p.end(replica, p.replicas.byName[replica].last)
 	}
 	p.notes.addList("verifiers trusted the keys %s", slices.Sorted(maps.Keys(p.kids)))
-	p.notes.addList("verifiers also trusted keys of keys.former, by which somebody may sign without Vault, with the thumbprints (RFC 7638) %s", slices.Sorted(maps.Keys(p.former)))
+	p.notes.addList("verifiers also trusted keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): %s", slices.Sorted(maps.Keys(p.former)))
 }

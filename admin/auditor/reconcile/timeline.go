@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// Row is a row of the timeline: what one login did from one address, once or several times.
+// A Row is a timeline entry: one action by one identity from one address, possibly repeated.
 type Row struct {
 	Kind        Kind      `json:"kind"`
 	First       time.Time `json:"first,omitzero"`
 	Last        time.Time `json:"last,omitzero"`
-	Count       int       `json:"count"` // of signatures, tokens or requests
+	Count       int       `json:"count"` // signatures, tokens or requests
 	Identity    string    `json:"login,omitempty"`
 	Address     string    `json:"address,omitempty"`
-	Replica     string    `json:"replica,omitempty"` // whose records show it
-	Request     string    `json:"request,omitempty"` // the operation and the path
+	Replica     string    `json:"replica,omitempty"` // whose records are the evidence
+	Request     string    `json:"request,omitempty"` // operation and path
 	Description string    `json:"what"`
-	Command     string    `json:"command,omitempty"` // ends the login
-	Reason      string    `json:"reason,omitempty"`  // why an auditor has accepted this
+	Command     string    `json:"command,omitempty"` // revokes the credentials
+	Reason      string    `json:"reason,omitempty"`  // why it was accepted
 	AcceptedBy  string    `json:"accepted_by,omitempty"`
 }
 
-// Timeline sums up findings, in the order of their first times.
+// Timeline aggregates findings into rows, ordered by first occurrence.
 func Timeline(all []Finding) []Row {
 	rows := []Row{}
 	indexes := map[Row]int{}
@@ -57,7 +57,7 @@ func (r *Row) add(f *Finding) {
 	r.Count += max(1, f.Count)
 }
 
-// RevokeCommands returns the commands that end the logins in the rows of a kind.
+// RevokeCommands returns the distinct revocation commands in the rows of a kind.
 func RevokeCommands(rows []Row, kind Kind) (all []string) {
 	for i := range rows {
 		if r := &rows[i]; r.Kind == kind && r.Command != "" && !slices.Contains(all, r.Command) {

@@ -6,28 +6,29 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// unmatched keeps the requests and batches that have not met their counterparts. The record with a request's id is
-// written milliseconds after the request. So in honest logs, next to nothing is kept for long.
+// unmatched holds requests and batches until their counterpart arrives. Normally that takes
+// milliseconds.
 type unmatched struct {
 	cfg      *Config
-	requests logscan.Queue[uint64, signRequest] // by the hashes of their ids
-	batches  logscan.Queue[uint64, batch]       // by the hashes of their requests' ids
+	requests logscan.Queue[uint64, signRequest] // by hash of the request ID
+	batches  logscan.Queue[uint64, batch]       // by hash of the request ID
 
-	// What has waited for longer than maxApart is joined at the end.
+	// Entries that waited longer than matchWindow are paired at the end.
 	oldRequests []signRequest
-	oldBatches  logscan.Queue[uint64, batch] // the oldest first
-	oldIssued   int                          // the issued tokens and canaries that were added to oldBatches
-	lost        []batch                      // without a request id, because their replicas got no answer
-	notKept     int                          // signatures in requests that were not kept
-	dropped     int                          // issued tokens in batches that were not kept
-	lastDropped time.Time                    // of the last of these batches
+	oldBatches  logscan.Queue[uint64, batch] // oldest first
+	oldIssued   int                          // issued tokens and canaries ever added to oldBatches
+	lost        []batch                      // have no request ID, because the response was lost
+	notKept     int                          // signatures in requests over the limit
+	dropped     int                          // issued tokens in batches over the limit
+	lastDropped time.Time                    // time of the last dropped batch
 }
 
-// maxApart is how long a request and its batch wait for each other. It is far longer than clocks differ.
+// matchWindow is how long a request and its batch wait for each other. It far exceeds normal
+// clock skew.
 const maxApart = 10 * time.Minute
 
 func (u *unmatched) keepBatch(id uint64, b *batch) {
-	for u.batches.Get(id) != nil { // another batch names the same request, so this one gets an id that no request has
+	for u.batches.Get(id) != nil { // another batch claims the same request, so use an ID that matches none
 		id++
 	}
 	*u.batches.Add(id) = *b
@@ -39,7 +40,7 @@ func (u *unmatched) keepLost(b *batch) {
 	}
 }
 
-// expire moves what was made before a time out of the queues.
+// expire moves entries older than before out of the queues.
 func (u *unmatched) expire(before time.Time) {
 	// An entry from the far future would block its queue.
 	expired := func(at time.Time) bool { return at.Before(before) || !logscan.Plausible(at) }
@@ -53,7 +54,7 @@ func (u *unmatched) expire(before time.Time) {
 	}
 	for id, b := u.batches.Oldest(); b != nil && expired(b.at); id, b = u.batches.Oldest() {
 		if u.oldBatches.Len() >= u.cfg.MaxUnmatched {
-			u.dropOldestBatch() // most probably it is older than Vault's log
+			u.dropOldestBatch() // it probably predates the audit log
 		}
 		u.oldBatches.Set(id, *b)
 		u.oldIssued += b.issued
