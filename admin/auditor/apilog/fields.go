@@ -15,7 +15,7 @@ const (
 	issField
 	callerField // controlled by the API's caller
 	ownKID      // one of Signet's key IDs, under any name or none
-	wholeToken
+	compactToken
 )
 
 // A name is a classified field or column name.

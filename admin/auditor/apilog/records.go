@@ -12,7 +12,7 @@ import (
 type record struct {
 	text   []byte
 	line   int // relative to the entry's first
-	fields [wholeToken + 1][]*field
+	fields [compactToken + 1][]*field
 
 	loggedAt *time.Time // nil until requested
 }
@@ -37,7 +37,7 @@ func (s *scanner) records() []*record {
 	}
 	counts := make([]int, len(s.nodes)) // of tokens, including those in descendants
 	for i := range s.fields {
-		if f := &s.fields[i]; f.kind == jtiField || f.kind == wholeToken {
+		if f := &s.fields[i]; f.kind == jtiField || f.kind == compactToken {
 			counts[f.node]++
 		}
 	}
@@ -63,7 +63,7 @@ func (s *scanner) records() []*record {
 // tokens returns the record's complete tokens, then those that it identifies by jti.
 func (r *record) tokens(ownKIDs map[string]bool) (tokens []*Token) {
 	complete := map[string]bool{}
-	for _, f := range r.fields[wholeToken] {
+	for _, f := range r.fields[compactToken] {
 		tokens = append(tokens, f.token)
 		complete[string(f.token.JTI)] = true
 	}

@@ -90,8 +90,8 @@ func (r *Reader) More() bool {
 		r.hasRequest = r.vault.More()
 	}
 	r.isRecord = r.recordIsNext()
-	hasFact := r.hasRecord || r.hasRequest
-	return hasFact && r.Err() == nil
+	hasEvent := r.hasRecord || r.hasRequest
+	return hasEvent && r.Err() == nil
 }
 
 // recordIsNext breaks ties in favor of the record, which Signet writes before it signs.
@@ -160,19 +160,19 @@ func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 // String describes the coverage for command output. It counts replicas as chains, because
 // each writes one.
 func (c *Coverage) String() string {
-	return "Vault's audit log: " + fromTo(c.Log) + "; " + c.RecordsString()
+	return "Vault's audit log: " + formatSpan(c.Log) + "; " + c.RecordsString()
 }
 
 // RecordsString is like String, but describes only the issuance records.
 func (c *Coverage) RecordsString() string {
-	text := "issuance records: " + fromTo(c.Records)
+	text := "issuance records: " + formatSpan(c.Records)
 	if c.Replicas > 0 {
 		text += fmt.Sprintf(", chains: %d", c.Replicas)
 	}
 	return text
 }
 
-func fromTo(s logscan.Span) string {
+func formatSpan(s logscan.Span) string {
 	if s.From.IsZero() {
 		return "not provided"
 	}
@@ -184,7 +184,7 @@ func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05
 
 // Missing returns a message for each end of period that a log falls short of by more than
 // slack. Logs that were not provided are skipped.
-func (c *Coverage) Missing(asked logscan.Span, slack time.Duration) (all []string) {
+func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (all []string) {
 	for _, log := range []struct {
 		name    string
 		covered logscan.Span
@@ -195,7 +195,7 @@ func (c *Coverage) Missing(asked logscan.Span, slack time.Duration) (all []strin
 		if log.covered.From.IsZero() {
 			continue
 		}
-		for _, end := range []time.Time{asked.From, asked.To} {
+		for _, end := range []time.Time{period.From, period.To} {
 			switch {
 			case end.IsZero():
 			case end.Before(log.covered.From.Add(-slack)):

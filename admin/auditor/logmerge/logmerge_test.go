@@ -29,7 +29,7 @@ func (h *hookedReader) Read(b []byte) (int, error) {
 
 // A record written while Open opens the audit log must be read, because its signature may
 // be in that log.
-func TestLogsThatGrow(t *testing.T) {
+func TestRecordsWrittenDuringOpenAreRead(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	chain := recordstest.Chain{Replica: "r1"}
 	chain.Add(now, audit.Record{Event: audit.EventStart})

@@ -17,7 +17,7 @@ type offset struct {
 
 // minDelayedPairs is how many equally delayed signatures indicate skew; fewer may have waited
 // for a stalled Vault. A signature never precedes its record, so in that direction two suffice.
-const enoughDelayed = 10
+const minDelayedPairs = 10
 
 // compare adds a pair. late is the finding to report if skew does not explain a record that is
 // newer than its signature.
@@ -37,7 +37,7 @@ func (c *clock) compare(declared, signed time.Time, margin time.Duration, late *
 	}
 	one.pairs++
 	c.offsets[key] = one
-	if n := c.pairsNear(key); n >= enoughDelayed || n > 1 && ahead > 0 {
+	if n := c.pairsNear(key); n >= minDelayedPairs || n > 1 && ahead > 0 {
 		c.ahead = ahead
 	}
 }
@@ -47,7 +47,7 @@ func (c *clock) pairsNear(key int64) int {
 }
 
 // maxSkew returns the largest skew that several pairs agree on.
-func (c *clock) mostApart(margin time.Duration) (most time.Duration) {
+func (c *clock) maxSkew(margin time.Duration) (most time.Duration) {
 	for key := range c.offsets {
 		if c.pairsNear(key) > 1 {
 			most = max(most, (time.Duration(key)*margin).Abs()+margin)

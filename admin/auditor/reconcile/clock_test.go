@@ -11,7 +11,7 @@ import (
 )
 
 // A skewed or stepped replica clock causes no findings and hides none.
-func TestClocks(t *testing.T) {
+func TestClockSkew(t *testing.T) {
 	for name, c := range map[string]struct{ before, after time.Duration }{ // how far the replica's clock is ahead
 		"in sync":             {},
 		"ahead":               {before: 30 * time.Second, after: 30 * time.Second},
@@ -23,23 +23,23 @@ func TestClocks(t *testing.T) {
 		"stepped far forward": {after: time.Hour},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
-			for _, isTheft := range []bool{false, true} {
+			for _, attack := range []bool{false, true} {
 				w := newWorld(form)
 				w.start("r1")
 				work := func(ahead time.Duration) {
 					for range 30 {
-						w.pass(time.Second)
+						w.advance(time.Second)
 						w.issueWithClock(ahead)
 					}
 				}
 				work(c.before)
-				if isTheft {
-					w.signUndeclared(ring).by = thief
+				if attack {
+					w.signUndeclared(ring).sender = attacker
 				}
 				work(c.after)
 				w.extendLog()
 				var want kinds
-				if isTheft {
+				if attack {
 					want = kinds{reconcile.UndeclaredSignature}
 				}
 				w.compare(t).wantKinds(t, name, want...)
@@ -51,7 +51,7 @@ func TestClocks(t *testing.T) {
 func (w *world) issueWithClock(ahead time.Duration) {
 	now := w.now
 	w.now = now.Add(ahead)
-	b := w.declare("r1", w.newToken(ring))
+	b := w.recordIntents("r1", w.newToken(ring))
 	w.now = now
 	w.sign(b)
 	w.now = now.Add(ahead + 2*time.Millisecond)
@@ -74,24 +74,24 @@ func TestLateRecords(t *testing.T) {
 		"immediately after a restart": {after: 5 * time.Second, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"after a restart":             {after: 2 * time.Minute, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
 		"an hour later":               {after: 61 * time.Minute, by: login("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"with other credentials":      {after: 30 * time.Second, by: thief, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"with other credentials":      {after: 30 * time.Second, by: attacker, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"with r1's credentials":       {after: 30 * time.Second, by: login("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
 			w := newWorld(form)
 			issue := func(replica string) {
-				b := w.declare(replica, w.newToken(ring))
-				w.sign(b).by = login(replica)
+				b := w.recordIntents(replica, w.newToken(ring))
+				w.sign(b).sender = login(replica)
 				w.outcome(b, audit.OutcomeIssued)
-				w.pass(time.Second)
+				w.advance(time.Second)
 			}
 			w.start("r1")
 			w.start("r2")
 			issue("r1")
 			issue("r2")
-			w.pass(c.after)
-			w.signUndeclaredBatch(ring, 3).by = c.by
-			w.pass(time.Minute)
+			w.advance(c.after)
+			w.signUndeclaredBatch(ring, 3).sender = c.by
+			w.advance(time.Minute)
 			issue("r1")
 			w.compare(t).wantKinds(t, name, c.want...)
 		})

@@ -9,7 +9,7 @@ import (
 )
 
 // Without a public key to compare, as for an HMAC key, the result is unknown.
-func TestPublicKeys(t *testing.T) {
+func TestIsCopy(t *testing.T) {
 	t.Parallel()
 	vault := vaulttest.New(time.Now)
 	vault.CreateKey("es", "ecdsa-p256")

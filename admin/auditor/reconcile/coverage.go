@@ -28,43 +28,43 @@ func (r *run) checkCoverage() error {
 	if log.From.IsZero() {
 		return fmt.Errorf("%w: Vault's audit log was not provided", ErrNotCompared)
 	}
-	asked := logscan.Span{From: r.cfg.Since, To: r.cfg.Until}
-	for _, missing := range r.summary.Coverage.Missing(asked, max(logscan.MaxSilent, r.cfg.Margin)) {
+	period := logscan.Span{From: r.cfg.Since, To: r.cfg.Until}
+	for _, missing := range r.summary.Coverage.Missing(period, max(logscan.MaxSilent, r.cfg.Margin)) {
 		r.findings.add(&Finding{Kind: NotEvaluated, Description: missing})
 	}
-	r.addDamage(log.Gaps.In(asked))
+	r.addDamage(log.Gaps.In(period))
 	return nil
 }
 
 func (r *run) addDamage(gaps vaultlog.Gaps) {
 	log := &r.logStats
-	var found []*Finding
+	var damage []*Finding
 	for _, d := range log.FirstDamaged {
 		if gaps.Contains(d.At, 0) {
-			found = append(found, &Finding{Kind: DamagedLog, Log: fmt.Sprintf("%s:%d", d.File, d.Line), Description: d.What})
+			damage = append(damage, &Finding{Kind: DamagedLog, Log: fmt.Sprintf("%s:%d", d.File, d.Line), Description: d.What})
 		}
 	}
 	if more := log.Damaged - len(log.FirstDamaged); more > 0 && len(gaps) > 0 {
-		if len(found) == 0 {
-			found = append(found, &Finding{Kind: DamagedLog, Description: "damaged lines"})
+		if len(damage) == 0 {
+			damage = append(damage, &Finding{Kind: DamagedLog, Description: "damaged lines"})
 		}
-		found[0].Description += fmt.Sprintf(" (and %d more locations, not listed)", more)
+		damage[0].Description += fmt.Sprintf(" (and %d more locations, not listed)", more)
 	}
-	for _, f := range found {
+	for _, f := range damage {
 		r.findings.add(f)
 	}
 }
 
 // recordedPeriod returns the period for which the records are complete, as far as the audit log
 // shows. From is zero if they start with Signet's first signature.
-func (r *run) recordedTime() logscan.Span {
+func (r *run) recordedPeriod() logscan.Span {
 	span := logscan.Span{From: r.summary.Coverage.Records.From, To: records.Forever}
-	isFirstStart := r.logStats.From.Before(span.From) && !r.firstSigned().Before(span.From) && r.replicas.older() == ""
-	if isFirstStart {
+	firstStart := r.logStats.From.Before(span.From) && !r.firstSigned().Before(span.From) && r.replicas.older() == ""
+	if firstStart {
 		span.From = time.Time{}
 	}
 	for _, by := range r.replicas.byName {
-		if !by.hasStopped && !by.isCommand() {
+		if !by.stopped && !by.isCommand() {
 			span.To = earlier(span.To, by.end())
 		}
 	}

@@ -7,24 +7,24 @@ import (
 // evaluateChains reports each chain that explains something and lies entirely within another
 // chain of the same replica. Chains may overlap during a restart, but never nest. Commands are
 // exempt, because they can run concurrently.
-func (rs *replicas) judgeChains() {
-	for _, by := range rs.byName {
-		if by.isCommand() {
+func (rs *replicas) evaluateChains() {
+	for _, rep := range rs.byName {
+		if rep.isCommand() {
 			continue
 		}
-		for _, c := range by.chains {
-			isWithin := func(other *chain) bool { return other.From.Before(c.From) && other.To.After(c.To) }
+		for _, c := range rep.chains {
+			within := func(other *chain) bool { return other.From.Before(c.From) && other.To.After(c.To) }
 			explainsNothing := c.explains.From.IsZero()
-			if explainsNothing || !slices.ContainsFunc(by.chains, isWithin) {
+			if explainsNothing || !slices.ContainsFunc(rep.chains, within) {
 				continue
 			}
-			says := "claims signatures"
-			if c.declarations == 0 {
-				says = "explains requests or tokens"
+			verb := "claims signatures"
+			if c.intents == 0 {
+				verb = "explains requests or tokens"
 			}
 			rs.findings.add(&Finding{
-				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.declarations, Record: c.place.String(), Replica: by.name, Seq: c.seq,
-				Description: "a second chain of records " + says + " in the name of " + by.name + ", whose own chain continued; it is forged, or two replicas share a name",
+				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.intents, Record: c.location.String(), Replica: rep.name, Seq: c.seq,
+				Description: "a second chain of records " + verb + " in the name of " + rep.name + ", whose own chain continued; it is forged, or two replicas share a name",
 			})
 		}
 	}
@@ -32,13 +32,13 @@ func (rs *replicas) judgeChains() {
 
 // evaluateNames compares the replicas that wrote records with [Config.Replicas]. A mismatch does
 // not indicate misuse, because a replica may be new or may not have run.
-func (rs *replicas) judgeNames() {
+func (rs *replicas) evaluateNames() {
 	seen := rs.seen()
 	if rs.cfg.Replicas == nil {
 		rs.notes.addList("the records come from %s; list all replicas with --replicas to check that none is missing", seen)
 		return
 	}
-	for _, name := range rs.notGiven() {
+	for _, name := range rs.notProvided() {
 		rs.findings.add(&Finding{
 			Kind: NotEvaluated, Replica: name,
 			Description: "--replicas lists " + name + ", which has no records in the audit period; include its records, or remove it if it did not run",
@@ -56,33 +56,33 @@ func (rs *replicas) judgeNames() {
 
 // seen returns the replicas that wrote records in the audit period.
 func (rs *replicas) seen() (names []string) {
-	for _, by := range rs.sorted() {
-		if !by.isCommand() && rs.cfg.isPartlyJudged(by.begin(), by.end()) {
-			names = append(names, by.name)
+	for _, rep := range rs.sorted() {
+		if !rep.isCommand() && rs.cfg.overlapsPeriod(rep.begin(), rep.end()) {
+			names = append(names, rep.name)
 		}
 	}
 	return names
 }
 
 // notProvided returns the names in [Config.Replicas] without records in the audit period.
-func (rs *replicas) notGiven() []string {
+func (rs *replicas) notProvided() []string {
 	seen := rs.seen()
 	return slices.DeleteFunc(slices.Clone(rs.cfg.Replicas), func(name string) bool { return slices.Contains(seen, name) })
 }
 
 // evaluateOtherRings handles intent records for rings not in the configuration. If the replica
 // also uses Signet's keys, the ring was removed; otherwise it may belong to another deployment.
-func (rs *replicas) judgeOtherRings() {
+func (rs *replicas) evaluateOtherRings() {
 	ofOthers := 0
-	for _, by := range rs.sorted() {
+	for _, rep := range rs.sorted() {
 		switch {
-		case by.otherRings == 0:
-		case len(by.places) == 0:
-			ofOthers += by.otherRings
+		case rep.otherRings == 0:
+		case len(rep.origins) == 0:
+			ofOthers += rep.otherRings
 		default:
 			rs.findings.add(&Finding{
-				Kind: NotEvaluated, Count: by.otherRings, Replica: by.name,
-				Description: "signatures use rings that are not in signet.yaml, such as " + by.otherRing + "; reconcile this period with the signet.yaml in effect then",
+				Kind: NotEvaluated, Count: rep.otherRings, Replica: rep.name,
+				Description: "signatures use rings that are not in signet.yaml, such as " + rep.otherRing + "; reconcile this period with the signet.yaml in effect then",
 			})
 		}
 	}

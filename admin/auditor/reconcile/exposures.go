@@ -58,12 +58,12 @@ func (x *exposures) addState(e *vaultlog.Entry, key *Key, state *transit.KeyData
 
 // addCause notes the finding for a request that exposed a key.
 func (x *exposures) addCause(f *Finding) {
-	if x.cfg.isJudged(f.Time) || x.cfg.isAccepted(f.RequestID) {
+	if x.cfg.inPeriod(f.Time) || x.cfg.isAccepted(f.RequestID) {
 		x.caused[exposureID(f.Kind, f.Key)] = true
 	}
 }
 
-func (x *exposures) judgeLine(e *vaultlog.Entry) {
+func (x *exposures) evaluateEntry(e *vaultlog.Entry) {
 	if e.HasClearToken {
 		x.add(e, Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "the audit device of " + e.File + " " + logsSecrets})
 	}
@@ -72,7 +72,7 @@ func (x *exposures) judgeLine(e *vaultlog.Entry) {
 const logsSecrets = "logs secrets in plaintext (log_raw), including Vault tokens and the refresh token secret"
 
 func (x *exposures) add(e *vaultlog.Entry, f Finding) {
-	if x.byID[f.RequestID] != nil || !x.cfg.isJudged(e.Time) {
+	if x.byID[f.RequestID] != nil || !x.cfg.inPeriod(e.Time) {
 		return
 	}
 	f.Time = e.Time
@@ -82,7 +82,7 @@ func (x *exposures) add(e *vaultlog.Entry, f Finding) {
 
 // checkDevices finds audit devices with log_raw whose logs were not provided
 // (https://developer.hashicorp.com/vault/api-docs/system/audit#list-enabled-audit-devices).
-func (x *exposures) askVault(ctx context.Context) error {
+func (x *exposures) checkDevices(ctx context.Context) error {
 	var devices map[string]struct {
 		Options map[string]string `json:"options"`
 	}
@@ -99,7 +99,7 @@ func (x *exposures) askVault(ctx context.Context) error {
 
 func (x *exposures) finish(ctx context.Context) {
 	if x.cfg.Vault != nil && x.byID[logRawID] == nil {
-		if err := x.askVault(ctx); err != nil {
+		if err := x.checkDevices(ctx); err != nil {
 			x.notes.add("could not check Vault for other audit devices that log secrets in plaintext: " + err.Error())
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // readState adds a read of a key whose state has the given extra members.
 func (w *world) readState(key, members string) {
-	w.request("read", "transit/keys/"+key).answer = []byte(`{"latest_version":1,"min_decryption_version":1,` + members + `}`)
+	w.request("read", "transit/keys/"+key).response = []byte(`{"latest_version":1,"min_decryption_version":1,` + members + `}`)
 }
 
 // A key exposed before the log starts is reported on every run until accepted.
@@ -39,8 +39,8 @@ func TestExposedKey(t *testing.T) {
 }
 
 func TestExposureWithItsCause(t *testing.T) {
-	w := worldWith(clearLog, func(w *world) {
-		w.request("update", "transit/keys/"+hmacRing+"/import").by = admin
+	w := worldWith(unhashedLog, func(w *world) {
+		w.request("update", "transit/keys/"+hmacRing+"/import").sender = admin
 		w.readState(hmacRing, `"imported_key":true`)
 	})
 	got := w.compare(t)
@@ -56,7 +56,7 @@ func TestExposureWithItsCause(t *testing.T) {
 
 // log_raw was enabled before the log starts.
 func TestRawLog(t *testing.T) {
-	w := worldWith(clearLog, nothing)
+	w := worldWith(unhashedLog, nothing)
 	for token, want := range map[string]kinds{"hvs.CAESIJ": {reconcile.AuditDeviceChanged}, "[REDACTED]": nil} {
 		log := regexp.MustCompile(`"client_token":"[^"]*"`).ReplaceAllString(string(w.log()), `"client_token":"`+token+`"`)
 		cfg := w.config()

@@ -19,51 +19,51 @@ const maxFindings = 100_000
 type findings struct {
 	*shared
 
-	kept         map[Kind][]*Finding
-	sums         map[sumID]*Finding
-	accepted     []*Finding
-	ofOtherTimes []Finding
+	kept        map[Kind][]*Finding
+	aggregates  map[aggregateKey]*Finding
+	accepted    []*Finding
+	outOfPeriod []Finding
 }
 
 // aggregateKey identifies the requests that are combined into one finding.
-type sumID struct {
-	kind                             Kind
-	role, displayName, address, what string
+type aggregateKey struct {
+	kind                                    Kind
+	role, displayName, address, description string
 }
 
 // add adds a finding. One outside the audit period is deferred to recheckOutOfPeriod, because
 // later entries may show that it is misdated.
 func (fs *findings) add(f *Finding) {
 	switch {
-	case fs.cfg.isJudged(f.Time):
+	case fs.cfg.inPeriod(f.Time):
 		fs.keep(f)
-	case fs.whole.isMisdated(f.place, f.Time):
+	case fs.profile.isMisdated(f.location, f.Time):
 		f.Description += " (the entry's timestamp is out of sequence)"
 		fs.keep(f)
-	case f.Kind.IndicatesMisuse() && len(fs.ofOtherTimes) < maxFindings:
-		fs.ofOtherTimes = append(fs.ofOtherTimes, *f)
+	case f.Kind.IndicatesMisuse() && len(fs.outOfPeriod) < maxFindings:
+		fs.outOfPeriod = append(fs.outOfPeriod, *f)
 	}
 }
 
 // recheckOutOfPeriod reevaluates the deferred findings against the complete log.
-func (fs *findings) judgeOutside() {
-	waiting := fs.ofOtherTimes
-	fs.ofOtherTimes = nil
+func (fs *findings) recheckOutOfPeriod() {
+	waiting := fs.outOfPeriod
+	fs.outOfPeriod = nil
 	for i := range waiting {
-		if fs.whole.hasAnswers && !fs.cfg.isAccepted(waiting[i].RequestID) {
+		if fs.profile.hasResponses && !fs.cfg.isAccepted(waiting[i].RequestID) {
 			fs.add(&waiting[i])
 		}
 	}
-	fs.noteOutside()
+	fs.noteOutOfPeriod()
 }
 
 // noteOutOfPeriod reports findings outside the audit period as notes. Log files span several
 // days, and one old incident must not fail every run.
-func (fs *findings) noteOutside() {
-	for i := range fs.ofOtherTimes {
-		fs.replicas.dropBorrowedHost(&fs.ofOtherTimes[i].Principal)
+func (fs *findings) noteOutOfPeriod() {
+	for i := range fs.outOfPeriod {
+		fs.replicas.dropSpoofedHost(&fs.outOfPeriod[i].Principal)
 	}
-	rows := Timeline(fs.ofOtherTimes)
+	rows := Timeline(fs.outOfPeriod)
 	for i := range rows[:min(len(rows), maxNamed)] {
 		r := &rows[i]
 		by := ""
@@ -79,11 +79,11 @@ func (fs *findings) noteOutside() {
 // accepted, because anyone who can write records can choose its request ID.
 func (fs *findings) keep(f *Finding) {
 	f.Time = f.Time.UTC()
-	if f.isUnanswered && !fs.whole.hasAnswers { // such requests are read last, so hasResponses is final
+	if f.noResponse && !fs.profile.hasResponses { // such requests are read last, so hasResponses is final
 		f.Kind = NotEvaluated // Vault may have rejected it
 	}
-	isOnlyRecorded := f.Record != "" && f.Log == ""
-	if !isOnlyRecorded && fs.cfg.isAccepted(f.RequestID) {
+	recordOnly := f.Record != "" && f.Log == ""
+	if !recordOnly && fs.cfg.isAccepted(f.RequestID) {
 		fs.accept(f)
 		return
 	}
@@ -108,13 +108,13 @@ func (fs *findings) accept(f *Finding) {
 
 // recordedKinds concern requests that a replica did record, though inaccurately. They do not
 // implicate its credentials.
-var declaredKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
+var recordedKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
 
 // revokeCommand returns the command that revokes the SecretID behind f. It returns "" if no
 // revocation is needed or the audit log does not name the SecretID's host.
-func (c *Config) commandToEnd(f *Finding) string {
-	needsEnd := f.Kind.IndicatesMisuse() && !slices.Contains(declaredKinds, f.Kind)
-	if !needsEnd || f.Principal.Host == "" || !c.isOwn(&f.Principal) {
+func (c *Config) revokeCommand(f *Finding) string {
+	implicated := f.Kind.IndicatesMisuse() && !slices.Contains(recordedKinds, f.Kind)
+	if !implicated || f.Principal.Host == "" || !c.isOwn(&f.Principal) {
 		return ""
 	}
 	command := "signet vault secret-id revoke --for " + shellword.Quote(f.Principal.Host)
@@ -128,26 +128,26 @@ func (c *Config) commandToEnd(f *Finding) string {
 }
 
 // aggregate adds n signatures or requests to the finding for one identity and address.
-func (fs *findings) addToSum(kind Kind, e *vaultlog.Entry, n int, what string) {
-	if !fs.cfg.isJudged(e.Time) || fs.cfg.isAccepted(e.ID) {
-		f := newFinding(kind, e, what)
+func (fs *findings) aggregate(kind Kind, e *vaultlog.Entry, n int, description string) {
+	if !fs.cfg.inPeriod(e.Time) || fs.cfg.isAccepted(e.ID) {
+		f := newFinding(kind, e, description)
 		f.Count = n
 		fs.add(f)
 		return
 	}
-	id := sumID{kind: kind, role: e.Role, displayName: e.DisplayName, address: e.RemoteAddress, what: what}
-	f := fs.sums[id]
+	id := aggregateKey{kind: kind, role: e.Role, displayName: e.DisplayName, address: e.RemoteAddress, description: description}
+	f := fs.aggregates[id]
 	if f == nil {
-		f = newFinding(kind, e, what)
+		f = newFinding(kind, e, description)
 		f.Key = e.Key
-		fs.sums[id] = f
+		fs.aggregates[id] = f
 		fs.add(f)
 	}
 	f.addRequest(e, n)
 }
 
-func newSignatureFinding(r *signRequest, item int, kind Kind, what string) *Finding {
-	f := newFinding(kind, &r.Entry, what)
+func newSignatureFinding(r *signRequest, item int, kind Kind, description string) *Finding {
+	f := newFinding(kind, &r.Entry, description)
 	f.Item = &item
 	f.Key = r.Key
 	f.KeyVersion = r.version
@@ -155,23 +155,23 @@ func newSignatureFinding(r *signRequest, item int, kind Kind, what string) *Find
 }
 
 // addSignatures adds a finding for each of the last n signatures of a request.
-func (fs *findings) addSignatures(r *signRequest, n int, kind Kind, what string) {
+func (fs *findings) addSignatures(r *signRequest, n int, kind Kind, description string) {
 	for item := r.signed - n; item < r.signed; item++ {
-		fs.add(newSignatureFinding(r, item, kind, what))
+		fs.add(newSignatureFinding(r, item, kind, description))
 	}
 }
 
 // addUnsigned adds a finding for each of the last n issued tokens of a batch.
 func (fs *findings) addUnsigned(b *batch, n int) {
-	for i := len(b.declared) - 1; i >= 0 && n > 0; i-- {
-		d := &b.declared[i]
-		if !d.isIssued {
+	for i := len(b.intents) - 1; i >= 0 && n > 0; i-- {
+		d := &b.intents[i]
+		if !d.issued {
 			continue
 		}
 		n--
 		fs.add(&Finding{
 			Kind: UnsignedRecord, Time: b.at, Key: b.key, KeyVersion: b.version, RequestID: b.requestID,
-			Record: d.place.String(), Replica: b.by.name, Seq: d.seq, JTI: d.jti, ClientID: d.clientID,
+			Record: d.location.String(), Replica: b.replica.name, Seq: d.seq, JTI: d.jti, ClientID: d.clientID,
 			Description: "token recorded as issued has no signature in Vault's audit log",
 		})
 	}
@@ -180,7 +180,7 @@ func (fs *findings) addUnsigned(b *batch, n int) {
 func (fs *findings) allAccepted() []Finding {
 	all := []Finding{} // encodes as [], not null
 	for _, f := range fs.accepted {
-		fs.replicas.dropBorrowedHost(&f.Principal)
+		fs.replicas.dropSpoofedHost(&f.Principal)
 		all = append(all, f.encodable())
 	}
 	slices.SortStableFunc(all, func(a, b Finding) int { return a.Time.Compare(b.Time) })
@@ -196,9 +196,9 @@ func (fs *findings) all() []Finding {
 			return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.Log, b.Log), strings.Compare(a.Record, b.Record))
 		})
 		for _, f := range kept {
-			fs.replicas.dropBorrowedHost(&f.Principal)
+			fs.replicas.dropSpoofedHost(&f.Principal)
 			f.Message = f.Description + ": " + f.Kind.Advice()
-			f.Command = fs.cfg.commandToEnd(f)
+			f.Command = fs.cfg.revokeCommand(f)
 			all = append(all, f.encodable())
 		}
 	}

@@ -12,9 +12,9 @@ import (
 )
 
 type hashCache struct {
-	cfg   *Config
-	known map[string]string // by value
-	asked int               // number of values sent to Vault
+	cfg       *Config
+	known     map[string]string // by value
+	requested int               // number of values sent to Vault
 
 	// The first and latest salt marker of each audit log file.
 	first, latest map[string]string
@@ -29,10 +29,10 @@ func newHashCache(cfg *Config) *hashCache {
 }
 
 // fetch requests the hashes of the uncached values, in chunks.
-func (h *hashCache) learn(ctx context.Context, values []string) {
-	const valuesAtOnce = 256
-	toAsk := slices.DeleteFunc(slices.Clone(values), func(value string) bool { return h.known[value] != "" })
-	for chunk := range slices.Chunk(toAsk, valuesAtOnce) {
+func (h *hashCache) fetch(ctx context.Context, values []string) {
+	const chunkSize = 256
+	missing := slices.DeleteFunc(slices.Clone(values), func(value string) bool { return h.known[value] != "" })
+	for chunk := range slices.Chunk(missing, chunkSize) {
 		if h.cfg.Hasher == nil || h.vaultErr != nil {
 			return
 		}
@@ -44,14 +44,14 @@ func (h *hashCache) learn(ctx context.Context, values []string) {
 		for i, value := range chunk {
 			h.known[value] = hashes[i]
 		}
-		h.asked += len(chunk)
-		h.cfg.Progress(Hashing, int64(h.asked), 0)
+		h.requested += len(chunk)
+		h.cfg.Progress(Hashing, int64(h.requested), 0)
 	}
 }
 
 // hashOf returns "" if Vault is unavailable.
 func (h *hashCache) hashOf(ctx context.Context, value string) string {
-	h.learn(ctx, []string{value})
+	h.fetch(ctx, []string{value})
 	return h.known[value]
 }
 
@@ -83,7 +83,7 @@ func (h *hashCache) saltOf(e *vaultlog.Entry) salt {
 }
 
 // canResolve reports whether Vault can compute hashes with the given salt.
-func (h *hashCache) canTell(ctx context.Context, of salt) bool {
+func (h *hashCache) canResolve(ctx context.Context, of salt) bool {
 	if h.vaultErr != nil {
 		return false
 	}
@@ -92,9 +92,9 @@ func (h *hashCache) canTell(ctx context.Context, of salt) bool {
 }
 
 // firstResolvable returns the first logged values of r whose hashes Vault can compute, or nil.
-func (h *hashCache) firstTellable(ctx context.Context, r *signRequest) *loggedTexts {
+func (h *hashCache) firstResolvable(ctx context.Context, r *signRequest) *loggedValues {
 	for i := range r.logged {
-		if h.canTell(ctx, r.logged[i].salt) {
+		if h.canResolve(ctx, r.logged[i].salt) {
 			return &r.logged[i]
 		}
 	}
@@ -143,7 +143,7 @@ func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string
 		return false
 	}
 	for name := range members {
-		if _, isWanted := want[name]; !isWanted {
+		if _, wanted := want[name]; !wanted {
 			return false
 		}
 	}

@@ -12,39 +12,39 @@ import (
 )
 
 // operatorActions collects legitimate changes to Signet's keys and permissions, for the notes.
-type operatorActs struct {
+type operatorActions struct {
 	*shared
 
-	all          []operatorAct
-	ofOtherTimes []operatorAct // later entries may show that one is misdated
+	all         []operatorAction
+	outOfPeriod []operatorAction // later entries may show that one is misdated
 }
 
-type operatorAct struct {
-	who   vaultlog.Who
-	what  string
-	count int
+type operatorAction struct {
+	who         vaultlog.Who
+	description string
+	count       int
 
 	// The first such request.
 	requestID string
 	at        time.Time
-	place     logscan.Place
+	location  logscan.Place
 }
 
 // add adds a request. description is a verb phrase, such as "rotated the key es".
-func (o *operatorActs) add(e *vaultlog.Entry, what string) {
-	act := operatorAct{who: e.Who, what: what, requestID: e.ID, at: e.Time, place: e.Place}
+func (o *operatorActions) add(e *vaultlog.Entry, description string) {
+	act := operatorAction{who: e.Who, description: description, requestID: e.ID, at: e.Time, location: e.Place}
 	switch {
 	case e.Duplicate:
-	case o.cfg.isJudged(e.Time):
+	case o.cfg.inPeriod(e.Time):
 		o.count(&act)
-	case len(o.ofOtherTimes) < maxFindings:
-		o.ofOtherTimes = append(o.ofOtherTimes, act)
+	case len(o.outOfPeriod) < maxFindings:
+		o.outOfPeriod = append(o.outOfPeriod, act)
 	}
 }
 
-func (o *operatorActs) count(act *operatorAct) {
-	i := slices.IndexFunc(o.all, func(one operatorAct) bool {
-		return one.who.Name() == act.who.Name() && one.who.RemoteAddress == act.who.RemoteAddress && one.what == act.what
+func (o *operatorActions) count(act *operatorAction) {
+	i := slices.IndexFunc(o.all, func(one operatorAction) bool {
+		return one.who.Name() == act.who.Name() && one.who.RemoteAddress == act.who.RemoteAddress && one.description == act.description
 	})
 	if i < 0 {
 		i = len(o.all)
@@ -53,20 +53,20 @@ func (o *operatorActs) count(act *operatorAct) {
 	o.all[i].count++
 }
 
-func (o *operatorActs) finish() {
-	for i := range o.ofOtherTimes {
-		if act := &o.ofOtherTimes[i]; o.whole.isMisdated(act.place, act.at) {
+func (o *operatorActions) finish() {
+	for i := range o.outOfPeriod {
+		if act := &o.outOfPeriod[i]; o.profile.isMisdated(act.location, act.at) {
 			o.count(act)
 		}
 	}
 	for i := range o.all {
 		one := &o.all[i]
-		o.replicas.dropBorrowedHost(&one.who)
+		o.replicas.dropSpoofedHost(&one.who)
 		login, address := cmp.Or(one.who.Name(), "an unknown identity"), cmp.Or(one.who.RemoteAddress, "an unknown address")
 		times := ""
 		if one.count > 1 {
 			times = fmt.Sprintf(" %d times, first", one.count)
 		}
-		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, one.what, times, logmerge.FormatTime(one.at), address, one.requestID))
+		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, one.description, times, logmerge.FormatTime(one.at), address, one.requestID))
 	}
 }

@@ -21,9 +21,9 @@ type OwnRole struct {
 //
 // If cfg has only a Vault token, another program such as Vault Agent authenticates with an
 // unknown role. Without extra roles, OwnRolesOf then returns nil.
-func OwnRolesOf(cfg *config.Config, made []vaultinit.Role, given []string) (all []OwnRole) {
+func OwnRolesOf(cfg *config.Config, created []vaultinit.Role, extra []string) (all []OwnRole) {
 	readsToken := cfg.Vault.Auth.Method == config.AuthTokenFile || cfg.Vault.Auth.Method == config.AuthToken
-	if readsToken && len(given) == 0 {
+	if readsToken && len(extra) == 0 {
 		return nil
 	}
 	add := func(name, method string) {
@@ -38,10 +38,10 @@ func OwnRolesOf(cfg *config.Config, made []vaultinit.Role, given []string) (all 
 	if cfg.Keeper != nil {
 		add(cfg.Keeper.Auth.Role, cfg.Keeper.Auth.Mount)
 	}
-	for _, name := range given {
+	for _, name := range extra {
 		add(name, "")
 	}
-	for _, role := range made {
+	for _, role := range created {
 		if role.Path == "" { // another process may use a role of this name
 			add(role.Name, "")
 			continue
@@ -70,11 +70,11 @@ func (c *Config) otherRolesOf(who *vaultlog.Who) []vaultinit.Role {
 // user or a role of another auth method can share it.
 func (c *Config) isOwn(who *vaultlog.Who) bool {
 	inNamespace := strings.Trim(c.Interest.Namespace, "/") + "/auth/"
-	isThisRole := func(own OwnRole) bool {
-		isOfMethod := own.Method == "" || who.IsOf(own.Method) || who.IsOf(inNamespace+own.Method)
-		return isOfMethod && own.Name == strings.ToLower(who.Role)
+	matchesRole := func(own OwnRole) bool {
+		matchesMethod := own.Method == "" || who.IsOf(own.Method) || who.IsOf(inNamespace+own.Method)
+		return matchesMethod && own.Name == strings.ToLower(who.Role)
 	}
-	return c.OwnRoles == nil || who.Role != "" && slices.ContainsFunc(c.OwnRoles, isThisRole)
+	return c.OwnRoles == nil || who.Role != "" && slices.ContainsFunc(c.OwnRoles, matchesRole)
 }
 
 func (c *Config) hasOwnName(role string) bool {

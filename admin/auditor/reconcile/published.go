@@ -26,7 +26,7 @@ func (p *publishedKeys) add(r *audit.Record) {
 
 func (p *publishedKeys) end(replica string, at time.Time) {
 	r := p.current[replica]
-	if !p.cfg.isPartlyJudged(r.Time, at) {
+	if !p.cfg.overlapsPeriod(r.Time, at) {
 		return
 	}
 	for _, kid := range r.KIDs {

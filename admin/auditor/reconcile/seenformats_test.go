@@ -16,7 +16,7 @@ const seenKID = "xW0nTRaA3kq0c1TtqdM5aDkRzAKA-k6wFJaLM9C3DLq"
 // is one of Signet's keys, against the given API logs.
 func reconcileSeen(t *testing.T, logs ...string) *comparison {
 	t.Helper()
-	cfg := worldWith(clearLog, func(w *world) {
+	cfg := worldWith(unhashedLog, func(w *world) {
 		token := w.newToken(ring)
 		token.KID = seenKID
 		w.issueAll("r1", token)

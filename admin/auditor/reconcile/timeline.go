@@ -30,7 +30,7 @@ func Timeline(all []Finding) []Row {
 	for i := range all {
 		f := &all[i]
 		common := Row{Kind: f.Kind, Replica: f.Replica, Description: f.Description, Command: f.Command, Reason: f.Reason, AcceptedBy: f.AcceptedBy}
-		if isOfRecords := f.Record != ""; !isOfRecords {
+		if fromRecords := f.Record != ""; !fromRecords {
 			common.Identity = f.Principal.Name()
 			common.Address = f.Principal.RemoteAddress
 			common.Request = strings.TrimSpace(f.Operation + " " + f.Path)

@@ -32,10 +32,10 @@ func redate(log, marker, at string) string {
 
 func TestAbsurdTimestampHidesNoSignature(t *testing.T) {
 	var undeclared []string
-	w := worldWith(clearLog, func(w *world) {
+	w := worldWith(unhashedLog, func(w *world) {
 		for range 3 {
 			e := w.signUndeclared(ring)
-			e.by = admin
+			e.sender = admin
 			undeclared = append(undeclared, e.requestID)
 		}
 	})
@@ -68,9 +68,9 @@ func TestAbsurdTimestampHidesNoSignature(t *testing.T) {
 // not.
 func TestAbsurdTimestampWithoutResponse(t *testing.T) {
 	var id string
-	w := worldWith(clearLog, func(w *world) {
+	w := worldWith(unhashedLog, func(w *world) {
 		e := w.request("read", "transit/export/signing-key/"+ring)
-		e.answered, e.by, id = false, admin, e.requestID
+		e.responded, e.sender, id = false, admin, e.requestID
 	})
 	cfg := w.config()
 	cfg.Log.Stdin = strings.NewReader(redate(string(w.log()), id, absurdTimes[0]))

@@ -18,14 +18,14 @@ type unmatched struct {
 	oldBatches  logscan.Queue[uint64, batch] // oldest first
 	oldIssued   int                          // issued tokens and canaries ever added to oldBatches
 	lost        []batch                      // have no request ID, because the response was lost
-	notKept     int                          // signatures in requests over the limit
+	overflow    int                          // signatures in requests over the limit
 	dropped     int                          // issued tokens in batches over the limit
 	lastDropped time.Time                    // time of the last dropped batch
 }
 
 // matchWindow is how long a request and its batch wait for each other. It far exceeds normal
 // clock skew.
-const maxApart = 10 * time.Minute
+const matchWindow = 10 * time.Minute
 
 func (u *unmatched) keepBatch(id uint64, b *batch) {
 	for u.batches.Get(id) != nil { // another batch claims the same request, so use an ID that matches none
@@ -48,7 +48,7 @@ func (u *unmatched) expire(before time.Time) {
 		if len(u.oldRequests) < u.cfg.MaxUnmatched {
 			u.oldRequests = append(u.oldRequests, *r)
 		} else {
-			u.notKept += u.cfg.ifJudged(r.Time, r.signed)
+			u.overflow += u.cfg.countInPeriod(r.Time, r.signed)
 		}
 		u.requests.Delete(id)
 	}
@@ -64,7 +64,7 @@ func (u *unmatched) expire(before time.Time) {
 
 func (u *unmatched) dropOldestBatch() {
 	id, b := u.oldBatches.Oldest()
-	u.dropped += u.cfg.ifJudged(b.at, b.issued)
+	u.dropped += u.cfg.countInPeriod(b.at, b.issued)
 	u.lastDropped = b.at
 	u.oldBatches.Delete(id)
 }

@@ -12,7 +12,7 @@ import (
 
 // An event occurs on the first day and optionally on the second, which is audited. An aggregate
 // finding counts only the second day.
-func TestSumsOfDays(t *testing.T) {
+func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 	refreshEnded := func(w *world) { w.refresh("s1", "user:alice") }
 	for name, c := range map[string]struct {
 		before func(w *world) // once, on the first day
@@ -22,7 +22,7 @@ func TestSumsOfDays(t *testing.T) {
 		"a logout undone": {
 			before: func(w *world) {
 				w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1", ClientID: "login"})
-				w.pass(time.Minute)
+				w.advance(time.Minute)
 			},
 			act:  refreshEnded,
 			want: reconcile.EndedSession,
@@ -36,7 +36,7 @@ func TestSumsOfDays(t *testing.T) {
 			before: nothing,
 			act: func(w *world) {
 				w.form = hashedLog
-				b := w.declare("r1", w.newToken(hmacRing))
+				b := w.recordIntents("r1", w.newToken(hmacRing))
 				w.sign(b).version = 3
 				w.outcome(b, audit.OutcomeIssued)
 			},
@@ -45,21 +45,21 @@ func TestSumsOfDays(t *testing.T) {
 		"another identity": {
 			before: nothing,
 			act: func(w *world) {
-				b := w.declare("r1", w.newToken(ring))
-				w.sign(b).by.Role = "nightly-issuer"
+				b := w.recordIntents("r1", w.newToken(ring))
+				w.sign(b).sender.Role = "nightly-issuer"
 				w.outcome(b, audit.OutcomeIssued)
 			},
 			want: reconcile.OtherLogin,
 		},
 	} {
 		for _, again := range []bool{false, true} {
-			w := worldWith(clearLog, func(w *world) {
+			w := worldWith(unhashedLog, func(w *world) {
 				c.before(w)
 				c.act(w)
 			})
-			w.pass(24 * time.Hour)
+			w.advance(24 * time.Hour)
 			midnight := w.now
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			w.issueTokens("r1", ring, 1)
 			var want kinds
 			if again {
@@ -80,19 +80,19 @@ func TestSumsOfDays(t *testing.T) {
 }
 
 // A truncated line affects only its own day, even if the file spans both.
-func TestDamageOfDays(t *testing.T) {
-	w := worldWith(clearLog, nothing)
+func TestDamageOutsideAuditPeriod(t *testing.T) {
+	w := worldWith(unhashedLog, nothing)
 	firstDay := w.now
-	w.pass(24 * time.Hour)
+	w.advance(24 * time.Hour)
 	midnight := w.now
-	w.pass(time.Second)
+	w.advance(time.Second)
 	for range 3 {
 		w.issueTokens("r1", ring, 1)
 		w.issueTokens("r2", ring, 1)
 	}
 	rows := strings.SplitAfter(string(w.log()), "\n")
 	rows[8] = rows[8][:200] + "\n"
-	torn := strings.Join(rows, "")
+	damaged := strings.Join(rows, "")
 	for name, c := range map[string]struct {
 		since, until time.Time
 		want         kinds
@@ -101,22 +101,22 @@ func TestDamageOfDays(t *testing.T) {
 		"the next day":  {since: midnight},
 	} {
 		cfg := w.config()
-		cfg.Log.Stdin = bytes.NewReader([]byte(torn))
+		cfg.Log.Stdin = bytes.NewReader([]byte(damaged))
 		cfg.Since = c.since
 		cfg.Until = c.until
 		compare(t, cfg, t.TempDir()).wantKinds(t, name, c.want...)
 	}
 }
 
-func TestCountsOfDays(t *testing.T) {
-	w := worldWith(clearLog, func(w *world) {
-		w.issueAfterLostAnswer(w.newToken(ring))
-		b := w.declare("r1", w.newToken(ring))
+func TestCountsCoverOnlyAuditPeriod(t *testing.T) {
+	w := worldWith(unhashedLog, func(w *world) {
+		w.issueAfterLostResponse(w.newToken(ring))
+		b := w.recordIntents("r1", w.newToken(ring))
 		w.sign(b)
 		w.outcome(b, audit.OutcomeDiscarded)
-		w.declare("r1", w.newToken(ring)) // without an outcome
+		w.recordIntents("r1", w.newToken(ring)) // without an outcome
 	})
-	w.pass(24 * time.Hour)
+	w.advance(24 * time.Hour)
 	midnight := w.now
 	w.issueTokens("r1", ring, 1)
 	cfg := w.config()

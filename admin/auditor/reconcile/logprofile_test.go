@@ -42,21 +42,21 @@ func TestMisdatedLine(t *testing.T) {
 		"unordered export":                    {after: 10, shift: -day, reorder: shuffle},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
-			w := worldWith(form, func(w *world) { w.signUndeclared(ring).by = admin })
-			w.pass(day)
+			w := worldWith(form, func(w *world) { w.signUndeclared(ring).sender = admin })
+			w.advance(day)
 			since := w.now
 			var until time.Time
 			for i := 1; i <= 40; i++ {
 				w.issueTokens("r1", ring, 1)
 				if i == c.after {
 					e := w.signUndeclared(ring)
-					e.by = admin
+					e.sender = admin
 					e.time = e.time.Add(c.shift)
 					w.request("read", "sys/storage/raft/snapshot").time = e.time
 				}
 				if i == 20 {
 					until = w.now
-					w.pass(day)
+					w.advance(day)
 				}
 			}
 			rows := strings.SplitAfter(string(w.log()), "\n")
@@ -76,10 +76,10 @@ func TestMisdatedLine(t *testing.T) {
 
 // The files include the log of a test Vault with the same mount and key names.
 func TestOtherVault(t *testing.T) {
-	other := newWorld(clearLog)
-	other.pass(40 * time.Second)
+	other := newWorld(unhashedLog)
+	other.advance(40 * time.Second)
 	other.signUndeclaredBatch(ring, 2)
-	other.request("read", "transit/keys/"+ring).answer = []byte(`{"latest_version":9,"min_decryption_version":1,"exportable":true}`)
+	other.request("read", "transit/keys/"+ring).response = []byte(`{"latest_version":9,"min_decryption_version":1,"exportable":true}`)
 	transitRequests := len(other.entries)
 	other.use("sys/policies/acl/signet-issuer", admin)
 	otherLog := func(to int) string {
@@ -97,7 +97,7 @@ func TestOtherVault(t *testing.T) {
 			want: kinds{reconcile.MountChanged, reconcile.UndeclaredSignature, reconcile.UndeclaredSignature, reconcile.KeyConfig, reconcile.Restore},
 		},
 	} {
-		w := worldWith(clearLog, c.event)
+		w := worldWith(unhashedLog, c.event)
 		cfg := w.config()
 		cfg.Log.Paths = []string{filetest.New(t, "ours.log", string(w.log())), filetest.New(t, "test.log", otherLog(len(other.entries)))}
 		if c.isOneFile {
@@ -110,7 +110,7 @@ func TestOtherVault(t *testing.T) {
 		}
 	}
 
-	w := worldWith(clearLog, nothing)
+	w := worldWith(unhashedLog, nothing)
 	piped := w.config()
 	piped.Log.Stdin = strings.NewReader(string(w.log()) + otherLog(transitRequests))
 	result, err := reconcile.Run(t.Context(), piped)
@@ -129,14 +129,14 @@ func TestSilence(t *testing.T) {
 		"Vault was down":             {},
 		"other requests were logged": {issues: true, othersWork: true, want: slices.Repeat(kinds{reconcile.UnsignedRecord}, 12)},
 	} {
-		w := worldWith(clearLog, func(w *world) {
+		w := worldWith(unhashedLog, func(w *world) {
 			for range 12 {
-				w.pass(10 * time.Second)
+				w.advance(10 * time.Second)
 				outcome := audit.OutcomeUnknown
 				if c.issues {
 					outcome = audit.OutcomeIssued
 				}
-				w.outcome(w.declare("r1", w.newToken(ring)), outcome)
+				w.outcome(w.recordIntents("r1", w.newToken(ring)), outcome)
 				if c.othersWork {
 					w.request("read", "sys/leader")
 				}
@@ -152,7 +152,7 @@ func TestSilence(t *testing.T) {
 
 // A shipper dropped the responses, which showed that Vault rejected two requests.
 func TestOnlyRequests(t *testing.T) {
-	w := worldWith(clearLog, func(w *world) {
+	w := worldWith(unhashedLog, func(w *world) {
 		w.signUndeclared(ring).err = "permission denied"
 		w.request("read", "transit/export/signing-key/"+ring).err = "permission denied"
 	})
@@ -165,13 +165,13 @@ func TestOnlyRequests(t *testing.T) {
 }
 
 // Signet moves from AppRole to Kubernetes auth. The new role may be written until it first signs.
-func TestNewLoginMethod(t *testing.T) {
+func TestAuthMethodMigration(t *testing.T) {
 	setup := vaultinit.Config{Issuer: vaultinit.Login{Method: vaultinit.Kubernetes}}
 	role := vaultinit.Roles(vaultinit.Config{Issuer: vaultinit.Login{Method: vaultinit.Kubernetes, Bound: "signet/signet", Audience: "vault"}})[0]
-	w := worldWith(hashedLog, func(w *world) { w.requestWith("update", role.Path, role.Body).by = admin })
+	w := worldWith(hashedLog, func(w *world) { w.requestWith("update", role.Path, role.Body).sender = admin })
 	issueAsWorkload := func() {
-		b := w.declare("r1", w.newToken(ring))
-		w.sign(b).by.DisplayName = "kubernetes-signet-signet"
+		b := w.recordIntents("r1", w.newToken(ring))
+		w.sign(b).sender.DisplayName = "kubernetes-signet-signet"
 		w.outcome(b, audit.OutcomeIssued)
 	}
 	compareNow := func() *comparison {
@@ -181,49 +181,49 @@ func TestNewLoginMethod(t *testing.T) {
 		return compare(t, cfg, t.TempDir())
 	}
 	issueAsWorkload()
-	w.request("delete", "auth/approle/role/signet-issuer").by = admin
+	w.request("delete", "auth/approle/role/signet-issuer").sender = admin
 	got := compareNow()
 	got.wantKinds(t, "migration")
 	got.wantNote(t, "migration", "root set up Signet's new role (auth/kubernetes/role/signet-issuer)")
 	got.wantNote(t, "migration", "Signet authenticated only with auth/approle")
 
-	w.requestWith("update", role.Path, role.Body).by = admin
+	w.requestWith("update", role.Path, role.Body).sender = admin
 	w.logIn("auth/jwt/login", vaultlogtest.Login{DisplayName: "jwt-me", Address: insiderAddress})
 	compareNow().wantKinds(t, "another workload, and a third method", reconcile.RoleChanged, reconcile.OtherLogin)
 }
 
 // workAs has a replica issue a token with its own SecretID.
 func (w *world) workAs(replica string) {
-	b := w.declare(replica, w.newToken(ring))
-	w.sign(b).by = vaultlogtest.Login{Accessor: replica, SecretID: replica, Host: replica}
+	b := w.recordIntents(replica, w.newToken(ring))
+	w.sign(b).sender = vaultlogtest.Login{Accessor: replica, SecretID: replica, Host: replica}
 	w.outcome(b, audit.OutcomeIssued)
 }
 
 // An attacker signs with the SecretID of a decommissioned replica. After an hour, late records
 // cannot explain that.
 func TestRetiredReplica(t *testing.T) {
-	w := newWorld(clearLog)
+	w := newWorld(unhashedLog)
 	w.start("r1")
 	w.start("r2")
 	w.workAs("r1")
 	w.workAs("r2")
 	w.write("r2", audit.Record{Event: audit.EventStop})
-	w.pass(time.Minute)
-	w.signUndeclared(ring).by = vaultlogtest.Login{Accessor: "stolen", SecretID: "r2", Host: "r2", Address: insiderAddress}
+	w.advance(time.Minute)
+	w.signUndeclared(ring).sender = vaultlogtest.Login{Accessor: "stolen", SecretID: "r2", Host: "r2", Address: insiderAddress}
 	w.workAs("r1")
 	w.compare(t).wantKinds(t, "immediately", reconcile.NotEvaluated)
-	w.pass(61 * time.Minute)
+	w.advance(61 * time.Minute)
 	w.workAs("r1")
 	w.compare(t).wantKinds(t, "later", reconcile.UndeclaredSignature)
 }
 
 // A host is named if its own SecretID signed, but not if an insider put its name on theirs.
-func TestBorrowedHost(t *testing.T) {
+func TestSpoofedHost(t *testing.T) {
 	for secretID, want := range map[string]string{"r1": "r1", "insider's": ""} {
-		w := newWorld(clearLog)
+		w := newWorld(unhashedLog)
 		w.start("r1")
 		w.workAs("r1")
-		w.signUndeclared(ring).by = vaultlogtest.Login{Accessor: "stolen", SecretID: secretID, Host: "r1", Address: insiderAddress}
+		w.signUndeclared(ring).sender = vaultlogtest.Login{Accessor: "stolen", SecretID: secretID, Host: "r1", Address: insiderAddress}
 		w.workAs("r1")
 		got := w.compare(t)
 		got.wantKinds(t, secretID, reconcile.UndeclaredSignature)
@@ -242,9 +242,9 @@ func TestBorrowedHost(t *testing.T) {
 // come from `signet vault check`. Two distinct inputs cannot, and implicate only their sender.
 func TestOlderSalt(t *testing.T) {
 	w := worldWith(hashedLog, func(w *world) {
-		w.signUndeclared(ring).by = vaultlogtest.Login{Accessor: "check"}
-		w.signUndeclared(ring).by = thief
-		w.signUndeclared(ring).by = thief
+		w.signUndeclared(ring).sender = vaultlogtest.Login{Accessor: "check"}
+		w.signUndeclared(ring).sender = attacker
+		w.signUndeclared(ring).sender = attacker
 	})
 	cfg := w.config()
 	cfg.Log.Stdin = strings.NewReader(string(w.logPart(otherSalt, 0, len(w.entries))))

@@ -28,7 +28,7 @@ func (s *scanner) findTokens(word []byte, node int) {
 			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // {" in base64
 			end := dot + 1 + spanLen(word[dot+1:], &base64URLChars)
 			if token, ok := s.parse(word[from:end], dot-from); ok {
-				s.fields = append(s.fields, field{name: name{kind: wholeToken}, token: &token, node: node})
+				s.fields = append(s.fields, field{name: name{kind: compactToken}, token: &token, node: node})
 				dot = end
 			}
 		}
@@ -41,7 +41,7 @@ const minHeaderLen = 20
 
 // parse decodes a JWS signing input, whose header ends at dot.
 func (s *scanner) parse(signed []byte, dot int) (token Token, ok bool) {
-	head := s.headerOf(signed[:dot])
+	head := s.decodeHeader(signed[:dot])
 	var claims struct {
 		JTI      logscan.Text `json:"jti"`
 		Issuer   logscan.Text `json:"iss"`
@@ -61,10 +61,10 @@ func (s *scanner) parse(signed []byte, dot int) (token Token, ok bool) {
 }
 
 // decodeHeader caches its results, because all tokens of a key version share a header.
-func (s *scanner) headerOf(text []byte) header {
+func (s *scanner) decodeHeader(text []byte) header {
 	const maxHeaders = 1000
-	head, isKnown := s.headers[string(text)]
-	if isKnown {
+	head, cached := s.headers[string(text)]
+	if cached {
 		return head
 	}
 	if !decode(text, &head) {

@@ -15,27 +15,27 @@ import (
 )
 
 // legitimate holds events from normal operation.
-var honest = map[string]func(w *world){
+var legitimate = map[string]func(w *world){
 	"nothing": nothing,
 
 	// After a lost request or response, a replica records the same input again.
 
-	"response lost, signed again": func(w *world) { w.issueAfterLostAnswer(w.newToken(ring)) },
-	"canary response lost":        func(w *world) { w.issueAfterLostAnswer(w.newCanary(ring)) },
+	"response lost, signed again": func(w *world) { w.issueAfterLostResponse(w.newToken(ring)) },
+	"canary response lost":        func(w *world) { w.issueAfterLostResponse(w.newCanary(ring)) },
 	"request lost": func(w *world) {
 		one := w.newToken(ring)
-		w.outcome(w.declare("r1", one), audit.OutcomeUnknown)
+		w.outcome(w.recordIntents("r1", one), audit.OutcomeUnknown)
 		w.issueAll("r1", one)
 	},
 	"response missing from the audit log": func(w *world) {
-		b := w.declare("r1", w.newToken(ring))
-		w.sign(b).answered = false
+		b := w.recordIntents("r1", w.newToken(ring))
+		w.sign(b).responded = false
 		w.outcome(b, audit.OutcomeUnknown)
 	},
 	// The retry names version 2 in the token header, which changes the input.
 	"version rejected, header rebuilt": func(w *world) {
 		one := w.newToken(ring)
-		b := w.declare("r1", one)
+		b := w.recordIntents("r1", one)
 		w.sign(b).err = "requested version for signing is less than the minimum encryption key version"
 		w.outcome(b, audit.OutcomeDiscarded)
 		one.Input = w.newInput()
@@ -43,7 +43,7 @@ var honest = map[string]func(w *world){
 		w.issueAll("r1", one)
 	},
 	"discarded": func(w *world) {
-		b := w.declare("r1", w.newToken(ring), w.newToken(ring), w.newToken(ring))
+		b := w.recordIntents("r1", w.newToken(ring), w.newToken(ring), w.newToken(ring))
 		w.sign(b)
 		w.outcome(b, audit.OutcomeIssued, audit.OutcomeDiscarded, audit.OutcomeUnknown)
 	},
@@ -53,11 +53,11 @@ var honest = map[string]func(w *world){
 		w.outcome(b, audit.OutcomeIssued)
 	},
 	"killed before the outcome": func(w *world) {
-		w.sign(w.declare("r1", w.newToken(ring)))
+		w.sign(w.recordIntents("r1", w.newToken(ring)))
 		w.start("r1")
 	},
 	"killed before the request": func(w *world) {
-		w.declare("r1", w.newToken(ring))
+		w.recordIntents("r1", w.newToken(ring))
 		w.startWithoutFile("r1")
 	},
 
@@ -66,20 +66,20 @@ var honest = map[string]func(w *world){
 	"clock skew": func(w *world) { // within the 10-second margin
 		one := w.newToken(ring)
 		id := w.signOne(ring, itemOf(&one))
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		w.issueSigned(id, one)
 	},
 	// Vault is paused for 20 seconds, then signs the queued requests.
 	"Vault paused, then signs": func(w *world) {
 		var waiting []*batch
 		for range 10 {
-			waiting = append(waiting, w.declare("r1", w.newToken(ring), w.newToken(ring)))
+			waiting = append(waiting, w.recordIntents("r1", w.newToken(ring), w.newToken(ring)))
 		}
-		w.pass(15 * time.Second)
+		w.advance(15 * time.Second)
 		for _, b := range waiting {
 			w.outcome(b, audit.OutcomeUnknown)
 		}
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		for _, b := range waiting {
 			w.sign(b)
 		}
@@ -93,24 +93,24 @@ var honest = map[string]func(w *world){
 	},
 	"token of a revoked session undelivered": func(w *world) {
 		w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1"})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		token := w.refresh("s1", "user:alice")
 		w.write("r1", audit.Record{Event: audit.EventUndelivered, JTI: token.JTI, SID: token.SID, Reason: "invalid_grant"})
 	},
 	"revocation that may have failed": func(w *world) {
 		w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1", Reason: "not confirmed: temporarily_unavailable"})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.refresh("s1", "user:alice")
 	},
 	"a user's sessions revoked, then a new one": func(w *world) {
 		w.write("r1", audit.Record{Event: audit.EventRevoked, Subject: "user:bob"})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.issueForSession("issue", "s1", "user:bob")
 		w.refresh("s1", "user:bob")
 	},
 	"a user's sessions revoked, then a new login at another issuer": func(w *world) {
 		w.write("r1", audit.Record{Event: audit.EventRevoked, Subject: "okta:bob"})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		first := w.newToken(ring)
 		first.Grant, first.SID, first.Subject, first.FromIssuer = "token_exchange", "s1", "okta:bob", "okta"
 		w.issueAll("r1", first)
@@ -157,13 +157,13 @@ var honest = map[string]func(w *world){
 		w.recordDerived(macKey, w.derive(macKey, mackeys.Label))
 	},
 	"logins without signatures, and a renewal": func(w *world) {
-		w.logIn("auth/approle/login", thief)
+		w.logIn("auth/approle/login", attacker)
 		w.logIn("auth/token/renew-self", vaultlogtest.Login{})
 	},
 	"a replica behind a gateway with two addresses": func(w *world) {
 		for i := range 6 {
-			b := w.declare("r1", w.newToken(ring))
-			w.sign(b).by = vaultlogtest.Login{Accessor: "r1", Address: fmt.Sprint("10.0.0.", 1+i%2)}
+			b := w.recordIntents("r1", w.newToken(ring))
+			w.sign(b).sender = vaultlogtest.Login{Accessor: "r1", Address: fmt.Sprint("10.0.0.", 1+i%2)}
 			w.outcome(b, audit.OutcomeIssued)
 		}
 	},
@@ -175,7 +175,7 @@ var honest = map[string]func(w *world){
 		w.version = 2
 	},
 	"minimum raised, no response": func(w *world) {
-		w.requestWith("update", "transit/keys/"+ring+"/config", map[string]any{"min_decryption_version": "2"}).answered = false
+		w.requestWith("update", "transit/keys/"+ring+"/config", map[string]any{"min_decryption_version": "2"}).responded = false
 	},
 	"deletion disallowed": func(w *world) {
 		w.configure(map[string]any{"deletion_allowed": false}, keyState{minDecryption: 1, minEncryption: 1})
@@ -220,8 +220,8 @@ var honest = map[string]func(w *world){
 
 func base64Of(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 
-func TestHonest(t *testing.T) {
-	for name, event := range honest {
+func TestLegitimateEventsAreClean(t *testing.T) {
+	for name, event := range legitimate {
 		forEachForm(t, func(t *testing.T, form logForm) {
 			worldWith(form, event).compare(t).wantKinds(t, name)
 		})

@@ -12,54 +12,54 @@ import (
 // identities checks who holds Signet's permissions. It uses the token policies in each audit log
 // entry, so it does not matter how a token was obtained. Signet's own roles may authenticate
 // from any address, because their signatures still need records.
-type logins struct {
+type identities struct {
 	*shared
 
-	issuers map[place]*Finding // first authentication as Signet's issuer from each origin, for the notes
+	issuers map[origin]*Finding // first authentication as Signet's issuer from each origin, for the notes
 }
 
 // evaluateTokens checks the token that sent a request, and any token in the response.
-func (l *logins) judgeTokens(e *vaultlog.Entry, path string) {
+func (l *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	if e.Duplicate {
 		return
 	}
 	// If Signet is configured with a bare token, an operator has to create that token.
-	isCreated := strings.HasPrefix(path, "auth/token/create") && l.cfg.OwnRoles != nil
+	created := strings.HasPrefix(path, "auth/token/create") && l.cfg.OwnRoles != nil
 	switch {
 	case slices.Contains(e.Granted, "root"):
 		return // handled in vaultchanges.go
-	case e.Granted != nil && isCreated:
-		l.findings.addToSum(OtherLogin, e, 1, otherLogin)
+	case e.Granted != nil && created:
+		l.findings.aggregate(OtherLogin, e, 1, foreignToken)
 	case e.Granted != nil || e.HasRights:
-		l.judgeHolder(e, 1, otherLogin)
+		l.evaluateHolder(e, 1, foreignToken)
 	}
-	from := place{address: e.RemoteAddress, login: e.Name()}
+	from := origin{address: e.RemoteAddress, identity: e.Name()}
 	// For a login, Vault logs the new token as the requester, even if the response is wrapped.
-	isLogin := strings.Contains(path, "/login") && slices.Contains(e.Policies, l.cfg.Interest.Name.Issuer()) && l.cfg.isJudged(e.Time)
+	isLogin := strings.Contains(path, "/login") && slices.Contains(e.Policies, l.cfg.Interest.Name.Issuer()) && l.cfg.inPeriod(e.Time)
 	if isLogin && l.issuers[from] == nil && len(l.issuers) < maxFindings {
 		l.issuers[from] = &Finding{Time: e.Time, Principal: e.Who}
 	}
 }
 
-const otherLogin = "a token with Signet's permissions was created other than through Signet's roles"
+const foreignToken = "a token with Signet's permissions was created other than through Signet's roles"
 
 // evaluateHolder reports n signatures or requests if the request's token is not Signet's.
-func (l *logins) judgeHolder(e *vaultlog.Entry, n int, what string) {
+func (l *identities) evaluateHolder(e *vaultlog.Entry, n int, description string) {
 	if l.cfg.isOwn(&e.Who) {
 		return
 	}
 	if e.Role != "" && !l.cfg.hasOwnName(e.Role) {
-		what += "; if it is yours: --role " + e.Role
+		description += "; if it is yours: --role " + e.Role
 	}
-	l.findings.addToSum(OtherLogin, e, n, what)
+	l.findings.aggregate(OtherLogin, e, n, description)
 }
 
 // finish notes authentications as Signet's issuer from addresses where no replica signed.
-func (l *logins) finish() {
+func (l *identities) finish() {
 	var elsewhere []string
 	for from, login := range l.issuers {
-		if !slices.ContainsFunc(l.replicas.sorted(), func(by *replica) bool { return by.isAt(from.address) }) {
-			l.replicas.dropBorrowedHost(&login.Principal)
+		if !slices.ContainsFunc(l.replicas.sorted(), func(rep *replica) bool { return rep.isAt(from.address) }) {
+			l.replicas.dropSpoofedHost(&login.Principal)
 			elsewhere = append(elsewhere, login.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(login.Time))
 		}
 	}

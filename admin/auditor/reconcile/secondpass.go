@@ -13,7 +13,7 @@ import (
 
 // secondPass holds what the first pass learned that changes how earlier entries are evaluated.
 // Unless it is empty, the logs are read again.
-type hindsight struct {
+type secondPass struct {
 	// A mount at Signet's path that never signed for Signet belongs to another Vault, such as
 	// a test instance. So does a file with only such mounts.
 	otherMounts, otherFiles map[string]bool
@@ -24,15 +24,15 @@ type hindsight struct {
 	switched    time.Time // zero if not yet
 }
 
-func (w *wholeLog) hindsight() hindsight {
-	h := hindsight{otherMounts: map[string]bool{}, otherFiles: map[string]bool{}, switched: w.firstByOwn}
+func (w *logProfile) secondPass() secondPass {
+	h := secondPass{otherMounts: map[string]bool{}, otherFiles: map[string]bool{}, switched: w.firstByOwn}
 	if w.firstSigner == nil {
 		return h
 	}
 	if !w.cfg.isOwn(w.firstSigner) {
 		h.formerRoles = w.cfg.otherRolesOf(w.firstSigner)
 	}
-	if w.isRemounted || w.signingMounts[""] {
+	if w.remounted || w.signingMounts[""] {
 		return h
 	}
 	for name, file := range w.files {
@@ -50,19 +50,19 @@ func (w *wholeLog) hindsight() hindsight {
 	return h
 }
 
-func (h *hindsight) isEmpty() bool { return len(h.otherMounts) == 0 && len(h.formerRoles) == 0 }
+func (h *secondPass) isEmpty() bool { return len(h.otherMounts) == 0 && len(h.formerRoles) == 0 }
 
-func (h *hindsight) isOfOtherVault(e *vaultlog.Entry) bool {
-	return h.otherFiles[e.File] || isOfOwnPath(e) && h.otherMounts[e.MountAccessor]
+func (h *secondPass) isFromOtherVault(e *vaultlog.Entry) bool {
+	return h.otherFiles[e.File] || isAtOwnMount(e) && h.otherMounts[e.MountAccessor]
 }
 
 // isBeforeSwitch reports whether Signet was still signing only with its former auth method.
-func (h *hindsight) isBeforeSwitch(at time.Time) bool {
+func (h *secondPass) isBeforeSwitch(at time.Time) bool {
 	return len(h.formerRoles) > 0 && (h.switched.IsZero() || at.Before(h.switched))
 }
 
-func (r *run) noteHindsight() {
-	h := &r.hindsight
+func (r *run) noteSecondPass() {
+	h := &r.secondPass
 	others := slices.Concat(slices.Sorted(maps.Keys(h.otherFiles)), slices.Sorted(maps.Keys(h.otherMounts)))
 	r.notes.addList("skipped these files and mounts, which belong to another Vault because they signed nothing for the provided records: %s", others)
 	if len(h.formerRoles) > 0 {

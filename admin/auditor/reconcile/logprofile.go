@@ -10,35 +10,35 @@ import (
 // A logProfile accumulates what no single audit log entry shows: which entries are misdated,
 // which belong to another Vault, and how Signet first authenticated. It is final only after
 // the last entry.
-type wholeLog struct {
+type logProfile struct {
 	cfg   *Config
 	files map[string]*logFile
 
-	hasAnswers bool // false if a shipper kept only requests
+	hasResponses bool // false if a shipper kept only requests
 
 	signingMounts map[string]bool // accessors of the mounts that made recorded signatures
-	isRemounted   bool            // so another mount at Signet's path may belong to the same Vault
+	remounted     bool            // so another mount at Signet's path may belong to the same Vault
 
 	firstSigner *vaultlog.Who // of the first recorded signature, or nil
 	firstByOwn  time.Time     // first recorded signature by a configured identity, or zero
 }
 
-func (w *wholeLog) add(e *vaultlog.Entry, path string) {
+func (w *logProfile) add(e *vaultlog.Entry, path string) {
 	file := w.files[e.File]
 	if file == nil {
 		file = &logFile{mounts: map[string]bool{}}
 		w.files[e.File] = file
 	}
-	if isOfOwnPath(e) {
+	if isAtOwnMount(e) {
 		file.mounts[e.MountAccessor] = true
 	}
-	w.hasAnswers = w.hasAnswers || e.Answered
-	isUnmount := e.Operation == "delete" && path == "sys/mounts/"+w.cfg.Interest.Mount
-	w.isRemounted = w.isRemounted || isUnmount || path == "sys/remount"
+	w.hasResponses = w.hasResponses || e.Answered
+	unmount := e.Operation == "delete" && path == "sys/mounts/"+w.cfg.Interest.Mount
+	w.remounted = w.remounted || unmount || path == "sys/remount"
 
 	switch {
-	case w.cfg.isJudged(e.Time):
-		file.addJudged(e.Line)
+	case w.cfg.inPeriod(e.Time):
+		file.addInPeriod(e.Line)
 	case e.Time.After(w.cfg.Since):
 		file.addLater(e.Line)
 	default:
@@ -46,12 +46,12 @@ func (w *wholeLog) add(e *vaultlog.Entry, path string) {
 	}
 }
 
-func isOfOwnPath(e *vaultlog.Entry) bool {
+func isAtOwnMount(e *vaultlog.Entry) bool {
 	return e.Verb != "" && e.Mount == "" && e.MountAccessor != ""
 }
 
 // addRecorded adds a request that has intent records.
-func (w *wholeLog) addDeclared(r *signRequest) {
+func (w *logProfile) addRecorded(r *signRequest) {
 	w.signingMounts[r.MountAccessor] = true
 	if w.firstSigner == nil {
 		w.firstSigner = new(r.Who)
@@ -64,13 +64,13 @@ func (w *wholeLog) addDeclared(r *signRequest) {
 // isMisdated reports whether an entry dated outside the audit period belongs to it: the entry
 // lies among the period's entries, or follows them with an earlier time. After clock skew or
 // late delivery, the run for its own date might never see it.
-func (w *wholeLog) isMisdated(place logscan.Place, at time.Time) bool {
+func (w *logProfile) isMisdated(place logscan.Place, at time.Time) bool {
 	file := w.files[place.File]
-	isNearBoundary := w.cfg.isJudged(at.Add(w.cfg.Margin)) || w.cfg.isJudged(at.Add(-w.cfg.Margin)) // concurrent requests are logged out of order
-	if file == nil || isNearBoundary {
+	nearBoundary := w.cfg.inPeriod(at.Add(w.cfg.Margin)) || w.cfg.inPeriod(at.Add(-w.cfg.Margin)) // concurrent requests are logged out of order
+	if file == nil || nearBoundary {
 		return false
 	}
-	if !file.isAsWritten() || place.Line < file.first {
+	if !file.inWriteOrder() || place.Line < file.first {
 		return false
 	}
 	cameLate := at.Before(w.cfg.Since) && (file.end == 0 || place.Line < file.end)
@@ -93,7 +93,7 @@ type logFile struct {
 	lastEarlier, lastLater int
 }
 
-func (f *logFile) addJudged(line int) {
+func (f *logFile) addInPeriod(line int) {
 	if f.first == 0 || line < f.first {
 		f.first = line
 	}
@@ -119,7 +119,7 @@ func (f *logFile) addLater(line int) {
 
 // inWriteOrder reports whether the lines are in the order Vault wrote them. Otherwise their
 // position is meaningless.
-func (f *logFile) isAsWritten() bool {
+func (f *logFile) inWriteOrder() bool {
 	const mostly = 3                                                              // allows for concurrent requests
 	endsWithOldest := f.lastLater > 0 && f.lastEarlier > max(f.last, f.lastLater) // as produced by cat audit.log*
 	return f.forwards > mostly*f.backwards && !endsWithOldest

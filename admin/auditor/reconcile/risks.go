@@ -1,0 +1,110 @@
+package reconcile
+
+import (
+	"slices"
+	"strings"
+
+	"signet/admin/auditor/keychange"
+	"signet/admin/auditor/vaultlog"
+)
+
+// A risk describes a Vault request that Signet and its operators never make. The tables in
+// this file serve all `signet audit` commands.
+type risk struct {
+	kind        Kind
+	description string
+	// bypassesLog means that tokens can be signed without an audit log entry: after the
+	// request or, if it enabled an audit device, before it.
+	bypassesLog bool
+}
+
+// keyRisks classifies transit key requests. Some also depend on the key's state; see
+// [keychange.Kind.Suspicious].
+var keyRisks = map[keychange.Action]risk{
+	keychange.Create:    {kind: KeyCreated, description: "a key was re-created"},
+	keychange.Configure: {kind: KeyConfig, description: "a key's settings were weakened"},
+	keychange.Delete:    {kind: KeyDeleted, description: "a key was deleted"},
+	keychange.Export:    {kind: Export, description: "a key was exported from Vault", bypassesLog: true},
+	keychange.Backup:    {kind: Backup, description: "all versions of a key were exported in a backup", bypassesLog: true},
+	keychange.Restore:   {kind: Restore, description: "a key was restored, which can replace it or bring back trimmed versions", bypassesLog: true},
+	keychange.Import:    {kind: Import, description: "an externally generated key was imported into Vault", bypassesLog: true},
+}
+
+// A systemRule classifies requests outside the transit mounts.
+type systemRule struct {
+	path       string   // prefix
+	operations []string // nil matches all writes
+	risk                // zero if harmless
+	// note describes a request that could give access to Signet's keys but that operators
+	// also make. It is a verb phrase.
+	note string
+}
+
+// systemRules covers https://developer.hashicorp.com/vault/api-docs/system. The first match wins.
+var systemRules = []systemRule{
+	{path: "sys/raw", operations: []string{"read"}, risk: risk{Export, "Vault's raw storage was read, which exposes every key in plaintext", true}},
+	{path: "sys/raw", risk: risk{Restore, "Vault's raw storage was written, which bypasses all checks", true}},
+	{path: "sys/storage/raft/snapshot-auto", operations: reads}, // reads only the schedule
+	{path: "sys/storage/raft/snapshot-auto", note: "changed the destination of Vault's storage snapshots (which contain the encrypted keys)"},
+	{path: "sys/storage/raft/snapshot", operations: reads, note: "saved a snapshot of Vault's storage (which contains the encrypted keys)"},
+	{path: "sys/storage/raft/snapshot", risk: risk{Restore, "Vault was rolled back to a snapshot, including its keys and revoked tokens", true}},
+	{path: "sys/storage/raft/bootstrap/answer", note: "added a node to the Vault cluster (which receives a copy of its storage)"},
+	{path: "sys/replication/", note: "changed Vault's replication (which copies the keys to other clusters)"},
+	{path: "sys/audit/", operations: []string{"delete"}, risk: risk{AuditDeviceChanged, "an audit device was disabled, and signatures are not logged while none is enabled", true}},
+	{path: "sys/audit/", risk: risk{AuditDeviceChanged, "an audit device was enabled, and signatures made while none was enabled were not logged", true}},
+	{path: "sys/config/auditing", risk: risk{AuditDeviceChanged, "Vault's audit configuration was changed", false}},
+	{path: "sys/remount", risk: risk{MountChanged, "a mount was moved, possibly to or from Signet's path, along with the permissions to use it", false}},
+	{path: "sys/generate-root/update", risk: rootGenerated},
+	{path: "sys/generate-root-token/update", risk: rootGenerated}, // OpenBao 2.6
+}
+
+var rootGenerated = risk{kind: RootTokenCreated, description: "a new Vault root token was generated, with full access to Signet's keys"}
+
+// systemRuleOf returns the zero rule if none matches. path is relative to Signet's namespace.
+func systemRuleOf(e *vaultlog.Entry, path string) systemRule {
+	for _, rule := range systemRules {
+		matchesOperation := slices.Contains(rule.operations, e.Operation) || rule.operations == nil && !isRead(e)
+		if matchesOperation && strings.HasPrefix(path, rule.path) {
+			return rule
+		}
+	}
+	return systemRule{}
+}
+
+var reads = []string{"read", "list", "help", "header"}
+
+func isRead(e *vaultlog.Entry) bool { return slices.Contains(reads, e.Operation) }
+
+// LogBypass reports whether a request allows signing without an audit log entry, and
+// describes how.
+func LogBypass(e *vaultlog.Entry) (description string, ok bool) {
+	if e.Error != "" {
+		return "", false
+	}
+	d := systemRuleOf(e, strings.Trim(e.NonTransitPath, "/")).risk
+	if change, keyChange := keychange.FromEntry(e); keyChange && e.Verb != "" {
+		d = keyRisks[change.Action]
+	}
+	return d.description, d.bypassesLog
+}
+
+// bypassPaths holds a substring of every path for which [LogBypass] can return true.
+var bypassPaths = func() []string {
+	parts := []string{"export/", "/backup/", "/restore", "/import"} // the verbs of keychange.FromEntry
+	for _, rule := range systemRules {
+		if rule.bypassesLog {
+			parts = append(parts, rule.path)
+		}
+	}
+	return parts
+}()
+
+// MayBypassLog is a fast check of whether [LogBypass] can return true for path.
+func MayBypassLog(path string) bool {
+	for _, part := range bypassPaths {
+		if strings.Contains(path, part) {
+			return true
+		}
+	}
+	return false
+}
