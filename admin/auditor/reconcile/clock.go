@@ -21,8 +21,8 @@ const minDelayedPairs = 10
 
 // compare adds a pair. late is the finding to report if skew does not explain a record that is
 // newer than its signature.
-func (c *clock) compare(declared, signed time.Time, margin time.Duration, late *Finding) {
-	ahead := declared.Sub(signed)
+func (c *clock) compare(recorded, signed time.Time, margin time.Duration, late *Finding) {
+	ahead := recorded.Sub(signed)
 	if ahead.Abs() <= margin {
 		c.ahead = 0
 		return

@@ -63,9 +63,9 @@ func (r *run) recordedPeriod() logscan.Span {
 	if firstStart {
 		span.From = time.Time{}
 	}
-	for _, by := range r.replicas.byName {
-		if !by.stopped && !by.isCommand() {
-			span.To = earlier(span.To, by.end())
+	for _, rep := range r.replicas.byName {
+		if !rep.stopped && !rep.isCommand() {
+			span.To = earlier(span.To, rep.end())
 		}
 	}
 	logEnd := r.logStats.To

@@ -121,9 +121,9 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	case map[string]any:
 		return h.matchesMembers(ctx, got, want)
 	case []string:
-		elements, isList := got.([]any)
+		elements, ok := got.([]any)
 		matchesElement := func(element any, value string) bool { return h.matches(ctx, element, value) }
-		return isList && slices.EqualFunc(elements, want, matchesElement)
+		return ok && slices.EqualFunc(elements, want, matchesElement)
 	}
 	if got == nil {
 		return false
@@ -138,8 +138,8 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 
 // matchesMembers reports whether got is an object with exactly the members of want.
 func (h *hashCache) matchesMembers(ctx context.Context, got any, want map[string]any) bool {
-	members, isObject := got.(map[string]any)
-	if !isObject {
+	members, ok := got.(map[string]any)
+	if !ok {
 		return false
 	}
 	for name := range members {

@@ -122,7 +122,7 @@ func TestCountsCoverOnlyAuditPeriod(t *testing.T) {
 	cfg := w.config()
 	cfg.Since = midnight
 	got := compare(t, cfg, t.TempDir())
-	if want := (counts{signatures: 1, declarations: 1}); countsOf(&got.summary) != want {
+	if want := (counts{signatures: 1, intents: 1}); countsOf(&got.summary) != want {
 		t.Errorf("got %+v, want %+v", countsOf(&got.summary), want)
 	}
 	if strings.Contains(got.notes, "r2 from") {

@@ -44,7 +44,7 @@ func TestAbsurdTimestampHidesNoSignature(t *testing.T) {
 	for _, at := range absurdTimes {
 		for name, logs := range map[string][2]string{
 			"undeclared request": {redate(string(w.log()), undeclared[0], at), w.records()},
-			"declared request":   {redate(string(w.log()), w.entries[0].requestID, at), w.records()},
+			"recorded request":   {redate(string(w.log()), w.entries[0].requestID, at), w.records()},
 			"record":             {string(w.log()), redate(w.records(), `"jti-2"`, at)},
 		} {
 			for _, prefix := range []string{"", padding} {
