@@ -1,8 +1,8 @@
-// Package audithash asks Vault for hashes of given values, as Vault writes them into its audit log
-// in place of the values. The salt of an audit device never leaves Vault, so each value costs a
-// call of sys/audit-hash (https://developer.hashicorp.com/vault/api-docs/system/audit-hash).
+// Package audithash obtains the HMACs that replace values in Vault's audit log. An audit
+// device's salt never leaves Vault, so each value takes one request to sys/audit-hash
+// (https://developer.hashicorp.com/vault/api-docs/system/audit-hash).
 //
-// Package vaultlog reads the audit log itself.
+// Package vaultlog reads the log itself.
 package audithash
 
 import (
@@ -16,34 +16,34 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Vault is the part of a connection to Vault that a [Hasher] needs.
+// Vault is the subset of the Vault client that a [Hasher] uses.
 type Vault interface {
 	Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error)
 }
 
-// DefaultDevice is the path at which most installations enable their audit device of type file.
+// DefaultDevice is the usual path of a file audit device.
 const DefaultDevice = "file"
 
 const maxInFlight = 16
 
-// Hasher returns hashes as one audit device writes them. It is safe for concurrent use.
+// A Hasher hashes values with one audit device's salt. It is safe for concurrent use.
 type Hasher struct {
-	// Vault is a connection with an auditor's token, which needs the policy signet-auditor.
+	// Vault must use a token with the signet-auditor policy.
 	Vault Vault
-	// Device is the path of the audit device that wrote the log; "" = [DefaultDevice].
+	// Device is the path of the audit device that wrote the log. It defaults to [DefaultDevice].
 	Device string
 }
 
-// ErrEmpty is the error for an empty value, which Vault refuses to hash.
-var ErrEmpty = errors.New("vault does not hash the empty text")
+// ErrEmpty is returned for an empty value, which Vault rejects.
+var ErrEmpty = errors.New("vault cannot hash an empty string")
 
-// All returns the hashes in the order of the values, as the log has them. It stops at the first error.
+// All returns the hash of each value, in order. It stops at the first error.
 func (h *Hasher) All(ctx context.Context, values []string) ([]string, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	hashes := make([]string, len(values))
 	var running sync.WaitGroup
-	slots := make(chan struct{}, maxInFlight) // a semaphore
+	slots := make(chan struct{}, maxInFlight) // semaphore
 	for i := 0; i < len(values) && ctx.Err() == nil; i++ {
 		slots <- struct{}{}
 		running.Go(func() {
@@ -77,20 +77,20 @@ func (h *Hasher) hash(ctx context.Context, value string) (string, error) {
 		return "", explain(device, err)
 	}
 	if out.Hash == "" {
-		return "", fmt.Errorf("hashing as the audit device %q does: Vault's answer has no hash", device)
+		return "", fmt.Errorf("hashing with audit device %q: Vault's response has no hash", device)
 	}
 	return out.Hash, nil
 }
 
-// explain says what the auditor can do about an error of Vault's. If Vault does not have the device, it answers 400 with
-// the text "unknown audit backend" (vault/logical_system.go in Vault 1.21).
+// explain adds a remedy to a Vault error. For a nonexistent device, Vault returns 400 with
+// "unknown audit backend" (vault/logical_system.go in Vault 1.21).
 func explain(device string, err error) error {
 	detail, ok := errors.AsType[*vaultapi.Error](err)
 	switch {
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
-		return fmt.Errorf("hashing as the audit device %q does: your token may not update sys/audit-hash/%s: give it the policy signet-auditor, or NAME-auditor for a `name` in signet.yaml (`signet vault init` writes it, and for other devices than \"file\" writes it anew); with vault.namespace it must be one of the root namespace, which alone has audit devices: %w", device, device, err)
+		return fmt.Errorf("hashing with audit device %q: the token lacks the update capability on sys/audit-hash/%s; attach the policy signet-auditor, or NAME-auditor if signet.yaml sets `name` (`signet vault init` writes the policy; rerun it for devices other than \"file\"); if vault.namespace is set, use a token from the root namespace, because only that namespace has audit devices: %w", device, device, err)
 	case ok && strings.Contains(strings.Join(detail.Messages, " "), "unknown audit backend"):
-		return fmt.Errorf("vault has no audit device %q: name the one whose log this is (`vault audit list` shows them): %w", device, err)
+		return fmt.Errorf("vault has no audit device %q; specify the device that wrote this log (see `vault audit list`): %w", device, err)
 	}
-	return fmt.Errorf("hashing as the audit device %q does: %w", device, err)
+	return fmt.Errorf("hashing with audit device %q: %w", device, err)
 }

@@ -16,24 +16,24 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// maxInFlight is that of audithash.go.
+// maxInFlight mirrors the constant in audithash.go.
 const maxInFlight = 16
 
-// fakeVault answers as sys/audit-hash does. The hash of a value is "hmac-sha256:" and the value itself. For the value
-// "silent" the answer has no hash.
+// fakeVault implements sys/audit-hash by prefixing the value with "hmac-sha256:". It
+// returns no hash for the value "silent".
 type fakeVault struct {
-	delay func(value string) time.Duration // nil = all calls return at once
-	err   func(value string) error         // nil = no call fails
+	delay func(value string) time.Duration // optional
+	err   func(value string) error         // optional
 
 	path     atomic.Value // of the last call
-	inFlight atomic.Int64 // calls that have not returned yet
-	peak     atomic.Int64 // the highest value of inFlight
+	inFlight atomic.Int64
+	peak     atomic.Int64 // maximum of inFlight
 }
 
 func (f *fakeVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
-	value := strings.Trim(fmt.Sprint(in), "{}") // its only member is the value
+	value := strings.Trim(fmt.Sprint(in), "{}") // the value is the only field
 	f.path.Store(path)
-	// Concurrent calls can store their numbers in the wrong order. Later calls correct the peak.
+	// Concurrent stores may be reordered; later calls correct the peak.
 	if n := f.inFlight.Add(1); n > f.peak.Load() {
 		f.peak.Store(n)
 	}
@@ -50,8 +50,7 @@ func (f *fakeVault) Write(ctx context.Context, path string, in, out any) (vaulta
 			return vaultapi.Meta{}, err
 		}
 	}
-	// This type must be the type of out in audithash.go, with the same tag. Otherwise ok is false, the
-	// answer has no hash, and the tests fail.
+	// This type must match out in audithash.go, including the tag.
 	hash, ok := out.(*struct {
 		Hash string `json:"hash"`
 	})
@@ -68,7 +67,7 @@ func values(n int) (all []string) {
 	return all
 }
 
-// TestAllInOrder: Vault answers a call for a later value before that for an earlier one.
+// Results keep their order even if Vault responds out of order.
 func TestAllInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeVault{delay: func(v string) time.Duration {
@@ -77,7 +76,7 @@ func TestAllInOrder(t *testing.T) {
 		}}
 		got, err := (&audithash.Hasher{Vault: f, Device: "/dev1/"}).All(t.Context(), values(300))
 		if err != nil || len(got) != 300 {
-			t.Fatalf("%d hashes, want 300, %v", len(got), err)
+			t.Fatalf("got %d hashes, want 300 (error: %v)", len(got), err)
 		}
 		for i, hash := range got {
 			if want := fmt.Sprint("hmac-sha256:v", i); hash != want {
@@ -85,27 +84,26 @@ func TestAllInOrder(t *testing.T) {
 			}
 		}
 		if path := f.path.Load(); path != "sys/audit-hash/dev1" {
-			t.Errorf("the path is %v", path)
+			t.Errorf("path = %v, want sys/audit-hash/dev1", path)
 		}
 		if peak := f.peak.Load(); peak != maxInFlight {
-			t.Errorf("%d concurrent calls, want %d", peak, maxInFlight)
+			t.Errorf("got %d concurrent calls, want %d", peak, maxInFlight)
 		}
 	})
 }
 
-// TestDefaults: a Hasher without a Device asks for the device "file", by as many concurrent calls.
 func TestDefaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeVault{delay: func(string) time.Duration { return time.Second }}
 		got, err := (&audithash.Hasher{Vault: f}).All(t.Context(), values(100))
 		if err != nil || len(got) != 100 {
-			t.Errorf("%d hashes, want 100, %v", len(got), err)
+			t.Errorf("got %d hashes, want 100 (error: %v)", len(got), err)
 		}
 		if path := f.path.Load(); path != "sys/audit-hash/file" {
-			t.Errorf("the path is %v", path)
+			t.Errorf("path = %v, want sys/audit-hash/file", path)
 		}
 		if peak := f.peak.Load(); peak != maxInFlight {
-			t.Errorf("%d concurrent calls, want %d", peak, maxInFlight)
+			t.Errorf("got %d concurrent calls, want %d", peak, maxInFlight)
 		}
 	})
 }
@@ -115,20 +113,20 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	unknownDevice := &vaultapi.Error{Op: "write", Status: 400, Messages: []string{`unknown audit backend "disk/"`}}
 	for name, c := range map[string]struct {
 		value string
-		err   error  // nil = a hash
-		want  string // a part of the Hasher's error
-		wraps error  // nil = any
+		err   error  // from Vault, if any
+		want  string // substring of the error
+		wraps error  // optional
 	}{
 		"denied":         {value: "v", err: denied, want: "policy signet-auditor", wraps: vaultapi.ErrPermissionDenied},
 		"no such device": {value: "v", err: unknownDevice, want: "vault audit list"},
 		"sealed":         {value: "v", err: vaultapi.ErrSealed, want: `audit device "disk"`, wraps: vaultapi.ErrUnavailable},
-		"empty":          {value: "", want: "empty text", wraps: audithash.ErrEmpty},
+		"empty":          {value: "", want: "empty string", wraps: audithash.ErrEmpty},
 		"no hash":        {value: "silent", want: "has no hash"},
 	} {
 		f := &fakeVault{err: func(string) error { return c.err }}
 		_, err := (&audithash.Hasher{Vault: f, Device: "disk"}).All(t.Context(), []string{c.value})
 		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", name, err, c.want)
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 		if c.wraps != nil && !errors.Is(err, c.wraps) {
 			t.Errorf("%s: %v does not wrap %v", name, err, c.wraps)
@@ -136,8 +134,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	}
 }
 
-// TestStopsAtAnError: after an error for one of 1000 values, the Hasher must start no more calls. No goroutine may stay
-// behind.
+// After an error, the Hasher must start no more calls and leak no goroutines.
 func TestStopsAtAnError(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -155,17 +152,17 @@ func TestStopsAtAnError(t *testing.T) {
 		}
 		_, err := (&audithash.Hasher{Vault: f}).All(t.Context(), values(1000))
 		if !errors.Is(err, bad) {
-			t.Errorf("%v, want %v", err, bad)
+			t.Errorf("got %v, want %v", err, bad)
 		}
-		// v7 is among the first 16 calls. All of these return at the same time, so up to 16 further
-		// calls may start before the Hasher sees the error.
+		// v7 is among the first 16 calls, which return simultaneously, so up to 16 more may
+		// start before the Hasher sees the error.
 		if n := calls.Load(); n > 2*maxInFlight {
-			t.Errorf("%d calls, want at most %d", n, 2*maxInFlight)
+			t.Errorf("got %d calls, want at most %d", n, 2*maxInFlight)
 		}
 	})
 }
 
-// TestStopsWithItsContext: a Hasher must return when the context ends, although Vault does not answer.
+// All must return when ctx is done, even if Vault never responds.
 func TestStopsWithItsContext(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {

@@ -9,31 +9,31 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// document reads a file that is no list of lines, but JSON as a log store exports it: one value for all lines, values
-// over several lines, or many values on one line. It turns them into lines: each begins with the number of the line in
-// the file, and a space, and has one JSON value.
+// A document converts a log store's JSON export to lines. An export may hold one value
+// for the whole log, multi-line values, or many values per line. Each output line is the
+// original line number, a space and one JSON value.
 //
-// A value may be longer than the memory. As no record is longer than MaxLine, a longer value is opened, and its members
-// become the values.
+// A value may not fit in memory. No record exceeds MaxLine, so a longer value is replaced
+// by its members.
 type document struct {
 	in       io.Reader
 	isRecord func(object []byte) bool
 
-	memory []byte // of rest
-	rest   []byte // was read and not used yet
-	err    error  // of in
-	number int    // of the line with which rest begins
-	line   []byte // what Read returns next
+	memory []byte // backing array of rest
+	rest   []byte // unconsumed input
+	err    error  // from in
+	number int    // line number at the start of rest
+	line   []byte // pending output
 }
 
-// maxValue is the length of the longest value that is kept whole: its line also has a number.
+// maxValue is the longest value that is kept whole. It leaves room for the line number.
 const maxValue = MaxLine - 32
 
 func isDocument(head []byte, isRecord func([]byte) bool) bool {
 	head = bytes.TrimLeft(bytes.TrimPrefix(head, []byte("\ufeff")), blanks)
 	first, _, hasNewline := bytes.Cut(head, newline)
 	if begin := bytes.TrimRight(first, blanks); bytes.HasSuffix(begin, []byte{'{'}) {
-		return beginsValue(head[len(begin)-1:]) // aws logs tail --format json writes a time before each value
+		return beginsValue(head[len(begin)-1:]) // aws logs tail --format json prefixes each value with a timestamp
 	}
 	if len(head) == 0 || head[0] != '{' && head[0] != '[' {
 		return false
@@ -49,8 +49,8 @@ func isDocument(head []byte, isRecord func([]byte) bool) bool {
 	return beginsValue(head)
 }
 
-// beginsValue reports whether a text begins with a JSON value, which may be cut off at its end. A line that was cut off
-// begins no value together with the next line.
+// beginsValue reports whether text starts with a JSON value, which may be truncated. A
+// truncated line followed by another line does not count as a value.
 func beginsValue(text []byte) bool {
 	d := jsontext.NewDecoder(bytes.NewReader(text), options)
 	for {
@@ -76,10 +76,10 @@ func (d *document) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// next sets line if the next value may have a record. It returns false at the end of the file.
+// next consumes a value and sets d.line if it may hold a record. It returns false at EOF.
 func (d *document) next() bool {
 	for {
-		// What stands between values, also in arrays and objects that were opened, has no record.
+		// Skip the text between values, which cannot hold a record.
 		if begin := bytes.IndexAny(d.rest, `{["`); begin >= 0 {
 			d.use(begin)
 			break
@@ -100,13 +100,13 @@ func (d *document) next() bool {
 			d.open(&s)
 			return true
 		case !d.fill():
-			d.take(len(d.rest)) // the file ends within the value
+			d.take(len(d.rest)) // EOF inside the value
 			return true
 		}
 	}
 }
 
-// take uses a value of a length. If lines in it were cut off, it uses only the first of them.
+// take consumes a value of the given length, or only its first line if it is invalid JSON.
 func (d *document) take(length int) {
 	value := d.rest[:length]
 	if first := bytes.IndexByte(value, '\n'); first >= 0 && !jsontext.Value(value).IsValid(options) {
@@ -124,8 +124,9 @@ func (d *document) setLine(value []byte) {
 	d.line = append(onOneLine(d.line), '\n')
 }
 
-// open uses the first bracket of a value that is longer than maxValue, so that the members of the value are next. If the
-// value is a record or a string, no member can be a record: then open uses all of it, and sets a line that is too long.
+// open descends into a value longer than maxValue by consuming its opening bracket. A
+// record or a string has no records as members, so open consumes it whole and emits an
+// oversized line.
 func (d *document) open(s *scanner) {
 	newlineAt := bytes.IndexByte(d.rest, '\n')
 	switch {
@@ -136,7 +137,7 @@ func (d *document) open(s *scanner) {
 	default:
 		d.setLine(d.rest[:min(len(d.rest), MaxLine+1)])
 		for s.end(d.rest) < 0 {
-			// Backslashes at the end say whether the next character is escaped.
+			// Keep trailing backslashes, which may escape the next character.
 			kept := len(d.rest) - len(bytes.TrimRight(d.rest, `\`))
 			d.use(len(d.rest) - kept)
 			s.at = kept
@@ -153,7 +154,7 @@ func (d *document) use(length int) {
 	d.rest = d.rest[length:]
 }
 
-// fill reads more into rest. It returns false at the end of the file, and at an error.
+// fill reads more input into d.rest. It returns false at EOF or on error.
 func (d *document) fill() bool {
 	if d.err != nil {
 		return false

@@ -1,9 +1,10 @@
-// Package logscan reads records out of log files: those of Vault's audit log, and Signet's issuance records. The files may
-// be plain or gzip, rotated, and from several machines. Other programs may have written lines between the records, and
-// containerd, Docker, syslog or a log shipper may have wrapped each line.
+// Package logscan extracts records from Vault audit logs and Signet issuance record files.
+// Files may be gzipped, rotated, or from several hosts. Records may be interleaved with
+// other programs' output or wrapped by containerd, Docker, syslog or a log shipper.
 //
-// [Open] opens the files, and [Read] returns a [Reader] that merges them in the order of time. The Reader parses on all
-// cores, and its memory does not grow with the files. The packages records and vaultlog know what a record means.
+// [Open] opens the files, and [Read] returns a [Reader] that merges them chronologically.
+// The Reader parses in parallel and in bounded memory. Packages records and vaultlog
+// interpret the records.
 package logscan
 
 import (
@@ -26,67 +27,67 @@ const Stdin = "-"
 
 // Source names the files of one log.
 type Source struct {
-	Paths []string  // at least one, in any order; one may be [Stdin]
-	Stdin io.Reader // required if one of the paths is [Stdin]
-	// TempDir is the directory for copies of standard input and pipes, so that these can be read more than once; "" =
-	// they are not copied. The sorted copies of files that are not in the order of time go there too, or to os.TempDir().
-	// All copies vanish when the files are closed.
+	Paths []string  // at least one, in any order; may include [Stdin]
+	Stdin io.Reader // required if Paths includes [Stdin]
+	// TempDir holds copies of standard input and pipes, so that they can be read more than
+	// once, and sorted copies of unordered files. If it is empty, pipes are not copied and
+	// sorted copies go to os.TempDir(). Closing the files removes all copies.
 	TempDir string
-	// Progress is called now and then with the number of bytes that were read, packed if the file is, and the size of all
-	// files; 0 = unknown. A nil Progress is not called.
+	// Progress, if not nil, is called periodically with the bytes read, before
+	// decompression, and the total size of the files, or zero if that is unknown.
 	Progress func(done, total int64)
 }
 
-// Place is the place of a line.
+// A Location identifies a line in a file.
 type Place struct {
 	File string `json:"file"`
-	Line int    `json:"line"` // from 1
+	Line int    `json:"line"` // 1-based
 }
 
 func (p Place) String() string { return p.File + ":" + strconv.Itoa(p.Line) }
 
-// Format says how the records of a log are told from other text, and sorted.
+// A Format defines how a log's records are recognized and ordered.
 type Format struct {
 	Log string
-	// IsRecord reports whether a JSON object is a record, or the beginning of one that was cut off, whatever other
-	// members it has. It is called for each line, so it must be quick for records as their program writes them.
+	// IsRecord reports whether a possibly truncated JSON object is a record, ignoring
+	// extra members. It runs on every line, so it must be fast for unmodified records.
 	IsRecord   func(object []byte) bool
 	PositionOf func(record []byte) Position
 }
 
-// Files are the open files of a log. If a file grows after it was opened, the new part is not read.
+// Files holds the open files of a log. Data appended after opening is ignored.
 type Files struct {
 	format   Format
-	all      []*file // in the order of their first records
+	all      []*file // ordered by first record
 	progress func(done, total int64)
 }
 
-// file is an open file, or one of the sorted parts of a file (see [file.sorted]).
+// A file is an open file or a sorted part of one (see [file.sorted]).
 type file struct {
 	name   string
-	handle *os.File  // nil for a standard input that was not copied into a file
-	size   int64     // -1 = unknown
-	pipe   io.Reader // a pipe or a standard input that was not copied, which can be read only once
-	first  time.Time // of the first record; zero if none was found
-	// numbered says that each line begins with the number of the line in the original file, and a space. So do those of a
-	// sorted part, and those that a document becomes.
+	handle *os.File  // nil for standard input that was not copied
+	size   int64     // -1 if unknown
+	pipe   io.Reader // uncopied pipe or standard input; readable only once
+	first  time.Time // time of the first record, if any
+	// numbered is set for sorted parts and documents, whose lines start with the original
+	// line number and a space.
 	numbered   bool
 	isDocument bool // see [document]
-	// origins are those of the records in the file from which a sorted part is.
+	// origins holds, for a sorted part, the record origins of the original file.
 	origins map[string]bool
 }
 
-// Open opens all files of a log. It reads the beginning of each, so that a file that cannot be read is an error at once.
-// If the records of a file are not in the order of time, Open sorts them into temporary files.
+// Open opens the files of a log and reads the head of each, so that unreadable files fail
+// early. Files that are not in chronological order are sorted into temporary files.
 func Open(source Source, format Format) (*Files, error) {
 	fs := &Files{format: format, progress: source.Progress}
 	if len(source.Paths) == 0 {
-		return nil, fmt.Errorf("no file of %s was given", format.Log)
+		return nil, fmt.Errorf("no files specified for %s", format.Log)
 	}
 	var problems []error
 	for i, path := range source.Paths {
 		if slices.Index(source.Paths, path) < i {
-			continue // the path was given twice
+			continue // duplicate path
 		}
 		parts, err := openFile(path, &source, &format)
 		fs.all = append(fs.all, parts...)
@@ -109,7 +110,7 @@ func (fs *Files) Close() {
 	}
 }
 
-// Size returns the number of bytes in all files; 0 if the size of one is not known.
+// Size returns the total size of the files in bytes, or zero if any size is unknown.
 func (fs *Files) Size() (n int64) {
 	for _, f := range fs.all {
 		if f.size < 0 {
@@ -120,7 +121,7 @@ func (fs *Files) Size() (n int64) {
 	return n
 }
 
-// openFile returns the file, or its sorted parts. The caller closes them, also after an error.
+// openFile returns the file or its sorted parts. The caller must close them, even on error.
 func openFile(path string, source *Source, format *Format) ([]*file, error) {
 	f := &file{name: path, size: -1}
 	if err := f.open(source); err != nil {
@@ -133,7 +134,7 @@ func openFile(path string, source *Source, format *Format) ([]*file, error) {
 	if isSorted {
 		return []*file{f}, nil
 	}
-	defer f.close() // its sorted parts take its place
+	defer f.close() // replaced by its sorted parts
 	parts, err := f.sorted(source.TempDir, format)
 	if err != nil {
 		return parts, fmt.Errorf("sorting a copy by time: %w", err)
@@ -143,7 +144,7 @@ func openFile(path string, source *Source, format *Format) ([]*file, error) {
 
 func (f *file) close() {
 	if f.handle != nil {
-		_ = f.handle.Close() // it was only read
+		_ = f.handle.Close() // read-only
 	}
 }
 
@@ -160,7 +161,7 @@ func (f *file) open(source *Source) error {
 			return err
 		}
 		if info.IsDir() {
-			return errors.New("it is a directory: name the files in it")
+			return errors.New("is a directory; specify the files in it")
 		}
 		if info.Mode().IsRegular() {
 			f.size = info.Size()
@@ -169,19 +170,19 @@ func (f *file) open(source *Source) error {
 		in = handle
 	}
 	if in == nil {
-		return errors.New("there is no standard input")
+		return errors.New("no standard input is available")
 	}
 	if source.TempDir == "" {
 		f.pipe = in
 		return nil
 	}
 	if err := f.keepCopy(in, source.TempDir); err != nil {
-		return fmt.Errorf("keeping a copy: %w", err)
+		return fmt.Errorf("copying to a temporary file: %w", err)
 	}
 	return nil
 }
 
-// keepCopy copies a pipe or the standard input into a temporary file, which takes its place.
+// spool copies in to a temporary file, which f then reads instead.
 func (f *file) keepCopy(in io.Reader, dir string) error {
 	copied, err := tempFile(dir)
 	if err != nil {
@@ -196,8 +197,8 @@ func (f *file) keepCopy(in io.Reader, dir string) error {
 	return nil
 }
 
-// tempFile creates a file in dir; "" = in os.TempDir(). The file's name is removed at once, so that its space is free again
-// as soon as the file is closed.
+// tempFile creates a file in dir, or in os.TempDir() if dir is empty. The file is unlinked
+// immediately, so closing it frees its space.
 func tempFile(dir string) (*os.File, error) {
 	handle, err := os.CreateTemp(dir, "signet-")
 	if err != nil {
@@ -209,11 +210,11 @@ func tempFile(dir string) (*os.File, error) {
 	return handle, nil
 }
 
-// packings are the formats of packed files that Signet does not read.
+// unsupportedFormats lists the archive and compression formats that Signet rejects.
 var packings = []struct {
 	name   string
 	magic  string
-	offset int // of magic in the file
+	offset int // of magic
 	unpack string
 }{
 	{name: "xz", magic: "\xfd7zXZ\x00", unpack: "xz -dk"},
@@ -223,11 +224,11 @@ var packings = []struct {
 	{name: "tar", magic: "ustar", offset: 257, unpack: "tar -xf"},
 }
 
-// headLen is the length of the beginning of a file that is read when it is opened.
+// headLen is the number of bytes that Open inspects in each file.
 const headLen = 1 << 20
 
-// readHead checks the beginning of the file, and sets f.first. isSorted reports whether the first records are in the
-// order of time; the others are taken to be so too.
+// readHead validates the head of the file and sets f.first. If the records in the head are
+// in chronological order, the whole file is assumed to be sorted.
 func (f *file) readHead(format *Format) (isSorted bool, err error) {
 	head, err := f.peekHead(format)
 	if err != nil {
@@ -253,30 +254,30 @@ func (f *file) peekHead(format *Format) ([]byte, error) {
 		return nil, err
 	}
 	if f.pipe != nil {
-		f.pipe = in          // holds the bytes of the head, so that a later reader gets them too
-		f.isDocument = false // in has turned it into lines
+		f.pipe = in          // buffers the head for the next reader
+		f.isDocument = false // already converted to lines
 	}
 	head, err := in.Peek(headLen)
 	if len(head) == 0 && err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	return head, nil // an error behind the first bytes comes again when the whole file is read
+	return head, nil // a later error recurs when the whole file is read
 }
 
 func (f *file) checkFormat(head []byte) error {
 	if bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff")) {
-		return errors.New("it is UTF-16, as PowerShell writes files: save it as UTF-8")
+		return errors.New("file is UTF-16, as written by PowerShell; save it as UTF-8")
 	}
 	for _, p := range packings {
 		if len(head) > p.offset && bytes.HasPrefix(head[p.offset:], []byte(p.magic)) {
-			return fmt.Errorf("it is packed by %s: unpack it first, with %s %s", p.name, p.unpack, f.name)
+			return fmt.Errorf("unsupported %s file; extract it first with %s %s", p.name, p.unpack, f.name)
 		}
 	}
 	return nil
 }
 
-// reader returns a reader of the whole file, which unpacks gzip, and turns a [document] into lines. It adds the number of
-// bytes that it reads from the file, before they are unpacked, to done.
+// reader returns a reader of the whole file that decompresses gzip and converts a
+// [document] to lines. It adds the number of raw bytes read to done.
 func (f *file) reader(buffer int, done *atomic.Int64, format *Format) (*bufio.Reader, error) {
 	raw := &countingReader{r: f.pipe, n: done}
 	if f.pipe == nil {
@@ -290,7 +291,7 @@ func (f *file) reader(buffer int, done *atomic.Int64, format *Format) (*bufio.Re
 	if string(magic) == "\x1f\x8b" { // gzip
 		unpacked, err := gzip.NewReader(in)
 		if err != nil {
-			return nil, fmt.Errorf("unpacking: %w", err)
+			return nil, fmt.Errorf("decompressing: %w", err)
 		}
 		in = bufio.NewReaderSize(unpacked, buffer)
 	}

@@ -12,16 +12,16 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// scanner finds the end of a JSON value. It looks only at quotes and brackets, so it is much faster than a decoder, and
-// does not notice if the value is no valid JSON.
+// A scanner finds the end of a JSON value. It tracks only quotes and brackets, so it is
+// much faster than a decoder but does not validate.
 type scanner struct {
 	at       int
 	depth    int // of brackets
 	inString bool
 }
 
-// end returns the length of the value with which text begins, and -1 if it does not end in text. Then end can be called
-// again with the same text and what follows it.
+// end returns the length of the value at the start of text, or -1 if it is incomplete. The
+// caller may then append to text and call end again.
 func (s *scanner) end(text []byte) int {
 	for s.at < len(text) {
 		if s.inString {
@@ -58,7 +58,7 @@ func (s *scanner) end(text []byte) int {
 	return -1
 }
 
-// isEscaped reports whether the character behind a text is escaped: the text ends in an odd number of backslashes.
+// isEscaped reports whether text ends in an odd number of backslashes.
 func isEscaped(text []byte) bool {
 	n := 0
 	for n < len(text) && text[len(text)-1-n] == '\\' {
@@ -69,7 +69,7 @@ func isEscaped(text []byte) bool {
 
 const blanks = " \t\r\n"
 
-// values returns the elements of a JSON array, or the names and the values of an object. The last one may be cut off.
+// values yields an array's elements, or an object's names and values. The last may be truncated.
 func values(container []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		rest := container[1:]
@@ -90,8 +90,8 @@ func values(container []byte) iter.Seq[[]byte] {
 	}
 }
 
-// Members returns the members of a JSON object: the name as it is written, without its quotes, and the value. The last
-// one may be cut off.
+// Members yields the name and value of each member of a JSON object. Names are stripped of
+// their quotes but not unescaped. The last member may be truncated.
 func Members(object []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		var name []byte
@@ -108,19 +108,19 @@ func Members(object []byte) iter.Seq2[string, []byte] {
 	}
 }
 
-// options make the parser accept invalid UTF-8 and names that occur twice in an object, as
-// encoding/json does. Vault and Signet write neither, but other programs may.
+// options accept invalid UTF-8 and duplicate names, as encoding/json does. Vault and
+// Signet write neither, but other programs may.
 var options = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 
-// Decode reads a record's JSON into a struct whose members are [Text] and [Raw], which are slices of the record. A member
-// of another type than the struct expects does not make it less JSON.
+// Decode unmarshals record into a struct of [Text] and [Raw] fields, which alias record.
+// It reports whether record is JSON; a type mismatch does not count as a failure.
 func Decode(record []byte, into any) (isJSON bool) {
 	err := json.Unmarshal(record, into, options)
 	_, otherType := errors.AsType[*json.SemanticError](err)
 	return err == nil || otherType
 }
 
-// Raw is a JSON value as it stands in the record.
+// Raw is an undecoded JSON value.
 type Raw []byte
 
 // UnmarshalJSONFrom implements json.UnmarshalerFrom.
@@ -130,8 +130,8 @@ func (r *Raw) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	return err
 }
 
-// List reads a JSON array into structs. An element that does not fit the struct becomes an empty one. List returns nil
-// for any other value.
+// List decodes a JSON array into structs, leaving mismatched elements zero. It returns nil
+// if r is not an array.
 func List[T any](r Raw) []T {
 	var all []T
 	if json.Unmarshal(r, &all, options) == nil {
@@ -149,7 +149,7 @@ func List[T any](r Raw) []T {
 	return all
 }
 
-// Text is the text of a JSON string. It is nil for null, and the JSON itself for any other value.
+// Text is the content of a JSON string. It is nil for null and raw JSON for other values.
 type Text []byte
 
 // UnmarshalJSONFrom implements json.UnmarshalerFrom.
@@ -168,25 +168,25 @@ func (t *Text) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	return err
 }
 
-// Time reads a time in RFC 3339. It returns the zero time for any other text.
+// Time parses t as RFC 3339. It returns the zero time on failure.
 func (t Text) Time() time.Time {
 	at, _ := time.Parse(time.RFC3339Nano, string(t))
 	return at
 }
 
-// Int returns 0 for a negative number and for any other text.
+// Int parses t as an integer. It returns 0 if t is negative or invalid.
 func (t Text) Int() int {
 	n, _ := t.WholeNumber()
 	return max(0, int(n))
 }
 
-// WholeNumber reads a whole number as any log store writes it, such as 1795780000, 1.0 or 1.79578e+09.
+// Integer parses an integer in any notation that log stores use: 1795780000, 1.0, 1.79578e+09.
 func (t Text) WholeNumber() (n int64, ok bool) {
 	n, err := strconv.ParseInt(string(t), 10, 64)
 	if err == nil {
 		return n, true
 	}
-	const largest = 1 << 53 // a float64 has all whole numbers up to this one
+	const largest = 1 << 53 // float64 represents integers exactly up to here
 	number, err := strconv.ParseFloat(string(t), 64)
 	if err != nil || math.Abs(number) > largest || number != math.Trunc(number) {
 		return 0, false

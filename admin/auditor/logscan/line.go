@@ -6,57 +6,57 @@ import (
 	"errors"
 )
 
-// MaxLine is the length of the longest line that is read.
+// MaxLine is the maximum line length in bytes.
 const MaxLine = 32 << 20
 
-// bufferLen is how much is read from a file at once.
+// bufferLen is the size of a single read.
 const bufferLen = 256 << 10
 
 var newline = []byte{'\n'}
 
-// Line is a line of a file. If a container runtime has cut a program's line into several parts, Line is the whole line,
-// and its place is that of the last part. If a line has several records, there is a Line for each.
+// A Line is a logical line of a file. A line split by a container runtime is reassembled
+// and located at its last fragment. A line with several records yields one Line for each.
 type Line struct {
-	Text []byte // the record, from its { to its }; if there is none, any other JSON; nil if there is no JSON
+	Text []byte // the record, or else any other JSON in the line, or nil
 	Place
 	State State
 	Hole  Hole
-	// Origin is the container, unit or program that wrote the text, if a log shipper has noted it. See
-	// [Reader.HasRecordsOf].
+	// Origin is the container, unit or program that wrote the line, if a log shipper
+	// recorded it. See [Reader.HasRecordsOf].
 	Origin string
-	// Loss says what a log shipper has left out in place of this line, and what to do.
+	// Loss describes what a log shipper dropped at this line, and the remedy.
 	Loss string
 }
 
-// State says whether a line is whole.
+// State indicates whether a line is complete.
 type State int
 
-// The states.
+// Line states.
 const (
 	Complete State = iota
-	// Unended is the state of a last line without a newline: its program may still be writing it.
+	// Unterminated marks a last line without a newline, which may still be being written.
 	Unended
-	// Zeros is the state of a line that has only NUL bytes. After a loss of power, the file system had made room for
-	// records, and never wrote them.
+	// Zeros marks a line of NUL bytes: space that the file system allocated but never
+	// wrote before a power failure.
 	Zeros
-	// TooLong is the state of a line that was skipped, see [MaxLine].
+	// TooLong marks a line that was skipped because it exceeds [MaxLine].
 	TooLong
 )
 
-// Hole says where in its file a line has NUL bytes. They may stand in place of text that was lost. At the end of a file
-// they are usual after a loss of power.
+// A Gap indicates where in a file NUL bytes occur. They may replace lost data, and are
+// common at the end of a file after a power failure.
 type Hole int
 
-// The holes.
+// Gap positions.
 const (
-	NoHole    Hole = iota
-	HoleFirst      // at the beginning of the file
-	HoleAmid       // with text before and after it
-	HoleLast       // at the end of the file
+	NoHole Hole = iota
+	HoleFirst
+	HoleAmid
+	HoleLast
 )
 
-// nextLine reads the next line into one.line, and returns the record in the line. It returns false if there is nothing to
-// parse: the line is blank, its record ends in a later line, or the file has ended.
+// nextLine reads a line into one.line and returns its record. It returns false for a blank
+// line, a non-final fragment, or EOF.
 func (s *stream[T]) nextLine(one *item[T]) (Line, bool) {
 	if len(s.more) > 0 {
 		l := s.line
@@ -67,7 +67,7 @@ func (s *stream[T]) nextLine(one *item[T]) (Line, bool) {
 	tooLong := s.readLine(one)
 	text := one.line
 	if len(text) == 0 && !tooLong {
-		return Line{}, false // the file has ended
+		return Line{}, false // EOF
 	}
 	s.number++
 	l := Line{Place: Place{File: s.file.name, Line: s.number}}
@@ -86,11 +86,11 @@ func (s *stream[T]) nextLine(one *item[T]) (Line, bool) {
 	return l, true
 }
 
-// readLine reads the next line into one.line, with its newline. Of a line that is too long, it reads only the beginning.
+// readLine reads a line, including its newline, into one.line. It truncates oversized lines.
 func (s *stream[T]) readLine(one *item[T]) (tooLong bool) {
 	one.line = one.line[:0]
 	if cap(one.line) > 4*bufferLen {
-		one.line = nil // gives back the memory of a long line
+		one.line = nil // release the memory of a long line
 	}
 	for {
 		part, err := s.in.ReadSlice('\n')
@@ -107,8 +107,8 @@ func (s *stream[T]) readLine(one *item[T]) (tooLong bool) {
 	}
 }
 
-// findRecords fills in l, and keeps the further records of the line for nextLine. It returns false if the line is blank,
-// or if its record ends in a later line.
+// findRecords fills in l and queues the line's remaining records for nextLine. It returns
+// false for a blank line or a non-final fragment.
 func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 	line, hasNewline := bytes.CutSuffix(line, newline)
 	found := s.unwrapper.read(line)
@@ -120,7 +120,7 @@ func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 		s.noteOrigin(found.origin)
 	}
 	for _, record := range found.records[min(1, len(found.records)):] {
-		s.more = append(s.more, bytes.Clone(record)) // the memory of the line is used again before they are read
+		s.more = append(s.more, bytes.Clone(record)) // the line buffer is reused before they are read
 	}
 	switch {
 	case l.Text == nil && len(bytes.Trim(line, "\x00\r")) == 0:
@@ -139,10 +139,10 @@ func (s *stream[T]) hole(line []byte) Hole {
 	if first == 0 && s.number == 1 {
 		return HoleFirst
 	}
-	// endsLine says that no text follows the NUL bytes in the line.
+	// Check whether any text follows the NUL bytes.
 	endsLine := bytes.IndexByte(bytes.TrimRight(line, "\x00\r\n"), 0) < 0
 	if endsLine {
-		if _, err := s.in.Peek(1); err != nil { // no line follows
+		if _, err := s.in.Peek(1); err != nil { // last line
 			return HoleLast
 		}
 	}

@@ -24,12 +24,12 @@ var noon = time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 
 type record struct {
 	Time time.Time
-	N    int // the seconds from noon to Time
-	// Text is long if N is odd, and "" otherwise. It has characters that programs escape in JSON, or cut in two.
+	N    int // seconds since noon
+	// Text is empty unless N is odd. It is long and has characters that get escaped or split.
 	Text string
 }
 
-// logOf returns a log with a record for each of the seconds after noon.
+// logOf returns a log with one record at each offset from noon.
 func logOf(seconds ...int) []byte {
 	var b bytes.Buffer
 	for _, n := range seconds {
@@ -39,7 +39,7 @@ func logOf(seconds ...int) []byte {
 		}
 		line, err := json.Marshal(r)
 		if err != nil {
-			panic(err) // every record can be written as JSON
+			panic(err) // a record always marshals
 		}
 		b.Write(append(line, '\n'))
 	}
@@ -51,7 +51,7 @@ func file(t *testing.T, content []byte) string {
 	return filetest.New(t, "log", content)
 }
 
-// The records have a member N, or a in the shorter tests.
+// format recognizes a record by its member "N" or, in the shorter tests, "a".
 var format = logscan.Format{Log: "a log", IsRecord: isRecord, PositionOf: positionOf}
 
 func isRecord(object []byte) bool {
@@ -72,7 +72,7 @@ func positionOf(line []byte) logscan.Position {
 }
 
 type item struct {
-	record // the zero value if the line has none
+	record // zero if the line is not a record
 
 	line   string
 	state  logscan.State
@@ -88,7 +88,7 @@ func parse(l *logscan.Line, to *item) (at time.Time, keep bool) {
 	return to.Time, true
 }
 
-// read returns all lines of a log. With a TempDir it reads the log twice, because that makes it possible for all sources.
+// read returns all lines of a log. If TempDir is set, it reads twice to check that this works.
 func read(t *testing.T, source logscan.Source) (all []item, err error) {
 	t.Helper()
 	files, err := logscan.Open(source, format)
@@ -123,44 +123,43 @@ func seconds(all []item) (out []int) {
 	return out
 }
 
-// TestForms: each record must come out byte for byte, whatever a form puts around it.
+// Records must be extracted byte for byte from every form.
 func TestForms(t *testing.T) {
 	log := logOf(1, 2, 3, 4, 5)
 	want := strings.Split(strings.TrimSpace(string(log)), "\n")
 	for _, form := range logscantest.Forms {
 		t.Run(form.Name, func(t *testing.T) {
-			// true = the form must not change the records themselves.
+			// Convert as a chained log, whose records must not be modified.
 			all, err := read(t, logscan.Source{Paths: []string{file(t, form.Convert(log, true))}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			var got []string
 			for i := range all {
-				if all[i].N > 0 { // the form may add lines of other programs, which have no N
+				if all[i].N > 0 { // skip other programs' lines
 					got = append(got, all[i].line)
 				}
 			}
 			if !slices.Equal(got, want) {
-				t.Errorf("%d records instead of %d: %.300q", len(got), len(want), got)
+				t.Errorf("got %d records, want %d: %.300q", len(got), len(want), got)
 			}
 			last := all[len(all)-1]
 			if form.Name == "NUL tail" && last.state != logscan.Zeros {
-				t.Errorf("the state of the last line is %v, want Zeros", last.state)
+				t.Errorf("last line state = %v, want Zeros", last.state)
 			}
 		})
 	}
 }
 
-// TestFromContainers reads lines as container runtimes and other programs write them. want has the text of each line,
-// with a | between two, which is empty for a line without a record. A record goes from the first { of its line to the
-// last }, or to its end if it was cut off. The runtimes write a time first, such as 2026Z here.
+// want joins the extracted lines with "|". A record spans from the first { to the last },
+// or to the end of a truncated line. "2026Z" stands for the runtime's timestamp.
 func TestFromContainers(t *testing.T) {
 	for name, c := range map[string]struct{ log, want string }{
 		"kubectl logs --prefix --timestamps": {
 			log:  `[pod/signet-0/signet] 2026-12-18T15:21:04.601545000Z {"v":1}`,
 			want: `{"v":1}`,
 		},
-		"containerd, two streams with lines in parts": {
+		"containerd, interleaved fragments of two streams": {
 			log: "t0 stdout F x\n" +
 				"2026Z stdout P {\"a\":\n" +
 				"2026Z stderr P {\"b\":\n" +
@@ -179,16 +178,16 @@ func TestFromContainers(t *testing.T) {
 				`{"log":"1}\n","stream":"stdout","time":"t"}`,
 			want: `|{"a":1}`,
 		},
-		"Docker with attributes":        {log: `{"log":"{\"a\":1}\r\n","stream":"stdout","attrs":{"tag":"x"},"time":"t"}`, want: `{"a":1}`},
-		"a record with a member log":    {log: `{"log":"x","a":1}`, want: `{"log":"x","a":1}`},
-		"RFC 3164":                      {log: `<134>Dec 18 15:21:04 host signet[12]: {"a":1}`, want: `{"a":1}`},
-		"blanks around it":              {log: "  {\"a\":1} \t", want: `{"a":1}`},
-		"two blanks":                    {log: `2026Z stdout  {"a":1}`, want: `{"a":1}`},
-		"a date and no container":       {log: `2026-12-18 stdout`, want: ``},
-		"cut off":                       {log: `{"a":{"b":1},"c`, want: `{"a":{"b":1}`},
-		"cut off before any }":          {log: `{"a":"b`, want: `{"a":"b`},
-		"cut off, then another record":  {log: `{"a":"b{"c":1}`, want: `{"a":"b{"c":1}`},
-		"a first part without the rest": {log: "2026Z stdout P {\"a\"", want: ""},
+		"Docker with attributes":         {log: `{"log":"{\"a\":1}\r\n","stream":"stdout","attrs":{"tag":"x"},"time":"t"}`, want: `{"a":1}`},
+		"record with a log member":       {log: `{"log":"x","a":1}`, want: `{"log":"x","a":1}`},
+		"RFC 3164":                       {log: `<134>Dec 18 15:21:04 host signet[12]: {"a":1}`, want: `{"a":1}`},
+		"surrounding whitespace":         {log: "  {\"a\":1} \t", want: `{"a":1}`},
+		"two spaces":                     {log: `2026Z stdout  {"a":1}`, want: `{"a":1}`},
+		"date without container framing": {log: `2026-12-18 stdout`, want: ``},
+		"truncated":                      {log: `{"a":{"b":1},"c`, want: `{"a":{"b":1}`},
+		"truncated before any }":         {log: `{"a":"b`, want: `{"a":"b`},
+		"truncated, then another record": {log: `{"a":"b{"c":1}`, want: `{"a":"b{"c":1}`},
+		"first fragment only":            {log: "2026Z stdout P {\"a\"", want: ""},
 	} {
 		all, err := read(t, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: strings.NewReader(c.log)})
 		var texts []string
@@ -196,17 +195,16 @@ func TestFromContainers(t *testing.T) {
 			texts = append(texts, all[i].line)
 		}
 		if got := strings.Join(texts, "|"); err != nil || got != c.want {
-			t.Errorf("%s: %q, want %q, %v", name, got, c.want, err)
+			t.Errorf("%s: got %q, want %q (error: %v)", name, got, c.want, err)
 		}
 	}
 }
 
-// TestTooLongInParts: a program writes a line of more than MaxLine bytes to standard output, which a container runtime
-// cuts into parts. Between the parts, it writes a record to standard error, which must come out unchanged.
+// A record on stderr must survive between the fragments of an oversized line on stdout.
 func TestTooLongInParts(t *testing.T) {
 	record := `{"a":"` + strings.Repeat("b", 20) + `"}`
 	log := "2026Z stdout P " + strings.Repeat("x", logscan.MaxLine-20) + "\n" +
-		"2026Z stdout P " + strings.Repeat("x", 21) + "\n" + // makes the line one byte longer than MaxLine
+		"2026Z stdout P " + strings.Repeat("x", 21) + "\n" + // exceeds MaxLine by one byte
 		"2026Z stderr F " + record + "\n" +
 		"2026Z stdout F xxxx\n"
 	files, err := logscan.Open(logscan.Source{Paths: []string{file(t, []byte(log))}}, format)
@@ -215,19 +213,19 @@ func TestTooLongInParts(t *testing.T) {
 	}
 	defer files.Close()
 	r := logscan.Read(t.Context(), files, func(l *logscan.Line, text *[]byte) (time.Time, bool) {
-		// Text is kept without a copy, as a Parser may do. So the test fails if the Reader writes the last part of the
-		// long line over the record.
+		// Retain Text without copying, as a Parser may, to detect the Reader overwriting it
+		// with the last fragment of the long line.
 		*text = l.Text
 		return time.Time{}, true
 	})
 	defer r.Close()
 	if !r.More() || string(*r.Item()) != record {
-		t.Errorf("the first record is %q, want %q, %v", *r.Item(), record, r.Err())
+		t.Errorf("first record = %q, want %q (error: %v)", *r.Item(), record, r.Err())
 	}
 }
 
-// TestMergedByTime reads files of several machines, a pipe and standard input, in any order. With a TempDir, the pipe and
-// standard input can be read twice, and their copies must be gone at the end.
+// Files, a pipe and standard input are merged chronologically. With a TempDir, all of them
+// can be read twice, and no copies are left behind.
 func TestMergedByTime(t *testing.T) {
 	noRecords := file(t, []byte("nothing\n"))
 	pipe := filepath.Join(t.TempDir(), "pipe")
@@ -246,7 +244,7 @@ func TestMergedByTime(t *testing.T) {
 		})
 		want := []int{8, 10, 11, 12, 13, 20, 21, 22, 23, 24, 30, 31, 32, 35, 40}
 		if got := seconds(all); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%v, want %v, %v", got, want, err)
+			t.Errorf("got %v, want %v (error: %v)", got, want, err)
 		}
 		if err := <-written; err != nil {
 			t.Error(err)
@@ -255,17 +253,16 @@ func TestMergedByTime(t *testing.T) {
 			continue
 		}
 		if left, err := os.ReadDir(tempDir); err != nil || len(left) > 0 {
-			t.Errorf("left behind: %v, %v", left, err)
+			t.Errorf("leftover temporary files: %v (error: %v)", left, err)
 		}
 	}
 }
 
-// TestOneFileIsDamaged reads a whole file and a gzip file that was cut off. After the error Cut, a Reader can go on with
-// the other files.
+// After a TruncatedError, the Reader can continue with the other files.
 func TestOneFileIsDamaged(t *testing.T) {
 	whole := file(t, logOf(1, 5))
 	packed := logscantest.Packed(logOf(2, 4))
-	cut := file(t, packed[:len(packed)-8]) // without the checksum and the length
+	cut := file(t, packed[:len(packed)-8]) // drop the checksum and length
 	files, err := logscan.Open(logscan.Source{Paths: []string{whole, cut}}, format)
 	if err != nil {
 		t.Fatal(err)
@@ -273,7 +270,7 @@ func TestOneFileIsDamaged(t *testing.T) {
 	defer files.Close()
 	r := logscan.Read(t.Context(), files, func(l *logscan.Line, to *item) (time.Time, bool) {
 		at, _ := parse(l, to)
-		return at, l.File == whole // how much comes out of the damaged file does not matter
+		return at, l.File == whole // ignore whatever the damaged file yields
 	})
 	defer r.Close()
 	var got []item
@@ -284,31 +281,29 @@ func TestOneFileIsDamaged(t *testing.T) {
 	}
 	readToErrorOrEnd()
 	if _, isCut := errors.AsType[*logscan.Cut](r.Err()); !isCut {
-		t.Errorf("the damage is not reported: %v", r.Err())
+		t.Errorf("got %v, want a TruncatedError", r.Err())
 	}
-	readToErrorOrEnd() // where Err returns nil again
+	readToErrorOrEnd() // clears the error
 	if !slices.Equal(seconds(got), []int{1, 5}) || r.Err() != nil {
-		t.Errorf("the whole file's records are %v, want 1 and 5, %v", seconds(got), r.Err())
+		t.Errorf("intact file: got records %v, want 1 and 5 (error: %v)", seconds(got), r.Err())
 	}
 }
 
-// TestLinesOfAnyLength puts very short and very long lines between two records. The file may end with a newline, without
-// one, or with empty lines.
+// Lines of extreme lengths lie between two records, with zero, one or more final newlines.
 func TestLinesOfAnyLength(t *testing.T) {
 	const tooLong = "too long"
 	const readAtOnce = 256 << 10 // bufferLen in line.go
 	x := func(n int) string { return strings.Repeat("x", n) }
-	// In the case "of a buffer", the newline of a line is the first byte that does not fit into the buffer, the last byte
-	// that fits, or the byte before.
+	// "buffer size" puts the newline just past, at, and just before the end of the buffer.
 	for name, between := range map[string][]string{
 		"empty":           make([]string, 3_000),
-		"of one byte":     slices.Repeat([]string{"x"}, 3_000),
-		"of a buffer":     {x(readAtOnce), x(readAtOnce - 1), x(readAtOnce - 2), "", "x"},
-		"of many buffers": {x(4 * readAtOnce), "", "x"},
+		"one byte":        slices.Repeat([]string{"x"}, 3_000),
+		"buffer size":     {x(readAtOnce), x(readAtOnce - 1), x(readAtOnce - 2), "", "x"},
+		"several buffers": {x(4 * readAtOnce), "", "x"},
 		tooLong:           {x(logscan.MaxLine + 1), "", "x"},
 	} {
 		texts := slices.Concat([]string{`{"N":1}`}, between, []string{`{"N":2}`})
-		var want []int // of the lines that are not empty
+		var want []int // numbers of the non-empty lines
 		for i, text := range texts {
 			if text != "" {
 				want = append(want, i+1)
@@ -318,7 +313,7 @@ func TestLinesOfAnyLength(t *testing.T) {
 		ends := []string{"\n", "", "\n\n\n"}
 		if name == tooLong {
 			wantTooLong = 1
-			ends = ends[:1] // to save time: so long a line takes a second
+			ends = ends[:1] // each run takes a second
 		}
 		for _, end := range ends {
 			all, err := read(t, logscan.Source{Paths: []string{file(t, []byte(strings.Join(texts, "\n")+end))}})
@@ -331,26 +326,26 @@ func TestLinesOfAnyLength(t *testing.T) {
 				}
 			}
 			if err != nil || !slices.Equal(got, want) {
-				t.Errorf("%s: %d lines, want %d with their numbers, %v", name, len(got), len(want), err)
+				t.Errorf("%s: got %d lines, want %d with matching numbers (error: %v)", name, len(got), len(want), err)
 			}
 			if gotTooLong != wantTooLong {
-				t.Errorf("%s: %d lines are too long, want %d", name, gotTooLong, wantTooLong)
+				t.Errorf("%s: got %d oversized lines, want %d", name, gotTooLong, wantTooLong)
 			}
 			last := all[len(all)-1]
 			isUnended := last.state == logscan.Unended
 			if wantUnended := end == ""; isUnended != wantUnended {
-				t.Errorf("%s, the file ends in %q: the state of the last line is %v", name, end, last.state)
+				t.Errorf("%s, file ending in %q: unexpected last line state %v", name, end, last.state)
 			}
 		}
 	}
 }
 
-// TestNewestFirst: each record must have the number of its line in the original file. Records of the same time must stay
-// in the order of the file, because nothing else says which of them is older.
+// Sorting must preserve original line numbers and keep records with equal timestamps in
+// file order, which is the only evidence of their sequence.
 func TestNewestFirst(t *testing.T) {
 	log := logOf(9, 8, 8, 3, 1)
 	want := []string{"1 in line 5", "3 in line 4", "8 in line 2", "8 in line 3", "9 in line 1"}
-	for name, content := range map[string][]byte{"plain": log, "packed": logscantest.Packed(log)} {
+	for name, content := range map[string][]byte{"plain": log, "gzip": logscantest.Packed(log)} {
 		for _, source := range []logscan.Source{
 			{Paths: []string{file(t, content)}},
 			{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(content)},
@@ -361,7 +356,7 @@ func TestNewestFirst(t *testing.T) {
 				got = append(got, fmt.Sprintf("%d in line %d", all[i].N, all[i].number))
 			}
 			if err != nil || !slices.Equal(got, want) {
-				t.Errorf("%s, %s: %q, want %q, %v", name, source.Paths[0], got, want, err)
+				t.Errorf("%s, %s: got %q, want %q (error: %v)", name, source.Paths[0], got, want, err)
 			}
 		}
 	}
@@ -383,18 +378,17 @@ func TestExportNewestFirst(t *testing.T) {
 	}
 	all, err := read(t, logscan.Source{Paths: []string{file(t, export)}})
 	if got := seconds(all); err != nil || len(export) < 2<<20 || !slices.Equal(got, want) {
-		t.Errorf("of %d bytes: %v, want %v, %v", len(export), got, want, err)
+		t.Errorf("%d-byte export: got %v, want %v (error: %v)", len(export), got, want, err)
 	}
 }
 
-// TestLargeExport reads exports of one JSON value that is longer than the longest line, because one member is. The other
-// records must come out.
+// One oversized member of an export must not hide the other records.
 func TestLargeExport(t *testing.T) {
 	long := strings.Repeat("x", logscan.MaxLine+1)
 	before, after := strings.TrimSpace(string(logOf(2))), strings.TrimSpace(string(logOf(3)))
 	for name, member := range map[string]string{
-		"a text":   `{"message":"` + long + `"}`,
-		"a record": `{"N":1,"Text":"` + long + `"}`,
+		"string": `{"message":"` + long + `"}`,
+		"record": `{"N":1,"Text":"` + long + `"}`,
 	} {
 		export := `{"took":1,"hits":{"tags":["a"],"hits":[` + "\n" + before + "," + member + ",\n" + after + `]},"status":"done"}`
 		all, err := read(t, logscan.Source{Paths: []string{file(t, []byte(export))}})
@@ -405,15 +399,15 @@ func TestLargeExport(t *testing.T) {
 			}
 		}
 		if got := seconds(all); err != nil || !slices.Equal(got, []int{2, 3}) || tooLong != 1 {
-			t.Errorf("%s: records %v, want 2 and 3, and %d lines that are too long, want 1, %v", name, got, tooLong, err)
+			t.Errorf("%s: got records %v and %d oversized lines, want [2 3] and 1 (error: %v)", name, got, tooLong, err)
 		}
 		if last := all[len(all)-1]; last.number != 3 {
-			t.Errorf("%s: the last record is in line %d, want 3", name, last.number)
+			t.Errorf("%s: last record is on line %d, want 3", name, last.number)
 		}
 	}
 }
 
-// TestSpan: the span and the number of lines include those that the Parser does not keep.
+// The span and line count include lines that the Parser skips.
 func TestSpan(t *testing.T) {
 	files, err := logscan.Open(logscan.Source{Paths: []string{file(t, logOf(2, 4)), file(t, logOf(1, 3))}}, format)
 	if err != nil {
@@ -424,20 +418,19 @@ func TestSpan(t *testing.T) {
 	r := logscan.Read(t.Context(), files, keepNone)
 	defer r.Close()
 	if r.More() {
-		t.Error("More returns a line that was not kept")
+		t.Error("More returned a skipped line")
 	}
 	span, n := r.Span()
 	want := logscan.Span{From: noon.Add(time.Second), To: noon.Add(4 * time.Second)}
 	if r.Err() != nil || n != 4 || !span.From.Equal(want.From) || !span.To.Equal(want.To) {
-		t.Errorf("%d lines with the span %v, want 4 with %v, %v", n, span, want, r.Err())
+		t.Errorf("got %d lines spanning %v, want 4 spanning %v (error: %v)", n, span, want, r.Err())
 	}
 }
 
-// TestProgress: done must ascend to the size of all files, where a packed file counts with its packed size. total must be
-// the same size, or 0 for standard input.
+// done must increase to the total on-disk size. total is that size, or 0 for standard input.
 func TestProgress(t *testing.T) {
-	// To see done ascend, the Reader must not have read the whole log before the first call of Progress. It reads at most
-	// a hundred lines ahead. So behind 200 short lines there are long ones, which do not fit into its buffer.
+	// The Reader must not finish the log before the first Progress call. It reads at most
+	// 100 lines ahead, so follow 200 short lines with long ones that overflow its buffer.
 	var all []int
 	for n := range 200 {
 		all = append(all, 2*n)
@@ -449,8 +442,8 @@ func TestProgress(t *testing.T) {
 		files       []string
 		done, total int64
 	}{
-		"plain and packed": {files: []string{file(t, log), file(t, packed)}, done: size, total: size},
-		"standard input":   {files: []string{logscan.Stdin}, done: int64(len(log)), total: 0},
+		"plain and gzip": {files: []string{file(t, log), file(t, packed)}, done: size, total: size},
+		"standard input": {files: []string{logscan.Stdin}, done: int64(len(log)), total: 0},
 	} {
 		var dones, totals []int64
 		progress := func(done, total int64) {
@@ -461,13 +454,13 @@ func TestProgress(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(dones) < 2 || !slices.IsSorted(dones) || dones[len(dones)-1] != c.done || totals[0] != c.total {
-			t.Errorf("%s: %v of %v, want %d of %d in the end", name, dones, totals, c.done, c.total)
+			t.Errorf("%s: got progress %v of %v, want it to end at %d of %d", name, dones, totals, c.done, c.total)
 		}
 	}
 }
 
 func TestPacked(t *testing.T) {
-	tar := string(make([]byte, 257)) + "ustar\x0000" // the magic bytes of tar are at offset 257
+	tar := string(make([]byte, 257)) + "ustar\x0000" // tar's magic is at offset 257
 	for command, content := range map[string]string{
 		"xz -dk":    "\xfd7zXZ\x00\x00",
 		"bzip2 -dk": "BZh91AY",
@@ -478,7 +471,7 @@ func TestPacked(t *testing.T) {
 		path := file(t, []byte(content))
 		_, err := logscan.Open(logscan.Source{Paths: []string{path}}, format)
 		if want := command + " " + path; err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 }
@@ -490,17 +483,17 @@ func TestRefusedFiles(t *testing.T) {
 	for want, paths := range map[string][]string{
 		"no file":           nil,
 		"no such file":      {good, filepath.Join(dir, "absent")},
-		"it is a directory": {good, dir},
-		"unpacking":         {good, badGzip},
+		"is a directory":    {good, dir},
+		"decompressing":     {good, badGzip},
 		"no standard input": {logscan.Stdin},
 	} {
 		if _, err := logscan.Open(logscan.Source{Paths: paths}, format); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 }
 
-// TestUTF16: PowerShell writes the output of other programs in UTF-16.
+// PowerShell redirects program output as UTF-16.
 func TestUTF16(t *testing.T) {
 	for _, mark := range []string{"\xff\xfe", "\xfe\xff"} {
 		path := file(t, []byte(mark+"{\x00}\x00"))
@@ -510,8 +503,7 @@ func TestUTF16(t *testing.T) {
 	}
 }
 
-// TestSilentStdin: a standard input stays open without a further line. More and Close must return when the reading is
-// cancelled.
+// More and Close must return on cancellation even if standard input is open and idle.
 func TestSilentStdin(t *testing.T) {
 	in, out := io.Pipe()
 	defer out.Close() //nolint:errcheck // it never fails
@@ -532,8 +524,8 @@ func TestSilentStdin(t *testing.T) {
 	r.Close()
 }
 
-// TestOriginsOfSeveralFiles: one file has records of a unit. It stays their origin although a later file, which has to be
-// sorted, has only another text of that unit.
+// A unit with records in one file remains a record origin even if a later, unsorted file
+// has only other output from it.
 func TestOriginsOfSeveralFiles(t *testing.T) {
 	entry := func(unit string, text []byte) string {
 		return fmt.Sprintf(`{"_SYSTEMD_UNIT":%q,"MESSAGE":%q}`+"\n", unit, bytes.TrimSpace(text))
@@ -552,11 +544,11 @@ func TestOriginsOfSeveralFiles(t *testing.T) {
 		all = append(all, *r.Item())
 	}
 	if got := seconds(all); r.Err() != nil || !slices.Equal(got, []int{2, 40, 60}) {
-		t.Fatalf("records %v, want 2, 40 and 60, %v", got, r.Err())
+		t.Fatalf("got records %v, want 2, 40 and 60 (error: %v)", got, r.Err())
 	}
 	for unit, want := range map[string]bool{"one": true, "two": true, "three": false} {
 		if got := r.HasRecordsOf(unit); got != want {
-			t.Errorf("records of the unit %s: %t, want %t", unit, got, want)
+			t.Errorf("HasRecordsOf(%s) = %t, want %t", unit, got, want)
 		}
 	}
 }

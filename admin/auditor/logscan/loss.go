@@ -6,14 +6,15 @@ import (
 	"strings"
 )
 
-// What [Line.Loss] can say.
+// Values of [Line.Loss].
 const (
-	leftOut = "the text of this line was left out, as journalctl does with long lines: export it again, with journalctl --all"
-	dropped = "the journal dropped lines here, because there were too many at once: set LogRateLimitIntervalSec=0 in the unit that wrote them"
+	leftOut = "the content of this line was omitted, as journalctl does for long lines; export the log again with journalctl --all"
+	dropped = "journald dropped lines here because of its rate limit; set LogRateLimitIntervalSec=0 in the unit that wrote them"
 )
 
-// Notices that stand in place of a program's lines. journalctl replaces a text with characters that cannot be printed,
-// unless it is called with --all. (systemd, src/shared/logs-show.c and src/journal/journald-manager.c)
+// Notices that replace a program's lines. Without --all, journalctl elides messages with
+// unprintable characters. See systemd's src/shared/logs-show.c and
+// src/journal/journald-manager.c.
 var (
 	noticeOfBlob = regexp.MustCompile(`\[[0-9.]+[A-Z] blob data\]`)
 	noticeOfDrop = regexp.MustCompile(`Suppressed [0-9]+ messages from ([^\s"]+)`)
@@ -28,13 +29,13 @@ func (s *search) readNotice(line []byte) {
 	}
 	if found := noticeOfDrop.FindSubmatch(line); found != nil {
 		s.loss = dropped
-		s.rank = 0 // the notice itself is of systemd-journald
+		s.rank = 0 // the notice itself comes from systemd-journald
 		s.setOrigin(1, string(found[1]))
 	}
 }
 
-// ranks has the members that name the origin of a line. The lowest one counts, because it is the most exact:
-// the unit of a container may be docker.service.
+// ranks orders the members that name a line's origin. The lowest rank is the most specific
+// and wins; a container's unit, for example, may be just docker.service.
 var ranks = map[string]int{
 	"CONTAINER_NAME": 1, "container_name": 1,
 	"_SYSTEMD_UNIT": 2, "unit": 2,
@@ -47,7 +48,7 @@ const rankOfProgram = 3
 func (s *search) setOrigin(rank int, origin string) {
 	if s.rank == 0 || rank < s.rank {
 		s.rank = rank
-		s.origin = strings.TrimSuffix(origin, ".service") // syslog names the same program without it
+		s.origin = strings.TrimSuffix(origin, ".service") // syslog omits the suffix
 	}
 }
 
@@ -61,7 +62,7 @@ func (s *search) noteMember(name string, member []byte) {
 	}
 }
 
-// noteProgram notes the program that syslog writes before a text, as in "Dec 18 15:21:04 host vault[12]: {}".
+// parseSyslogTag takes the origin from a prefix such as "Dec 18 15:21:04 host vault[12]: ".
 func (s *search) noteProgram(line []byte) {
 	const longest = 256
 	before, _, _ := bytes.Cut(line[:min(len(line), longest)], []byte{'{'})

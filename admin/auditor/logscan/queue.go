@@ -1,10 +1,10 @@
 package logscan
 
-// Queue is a map that keeps the order in which its keys were added. The zero value is empty.
+// A Queue is an insertion-ordered map. The zero value is an empty queue.
 type Queue[K comparable, V any] struct {
 	byKey map[K]*element[K, V]
-	root  *element[K, V] // has no key: root.next is the oldest element, and root.prev the newest
-	free  *element[K, V] // deleted elements, whose memory Add uses again
+	root  *element[K, V] // sentinel: root.next is the oldest element, root.prev the newest
+	free  *element[K, V] // deleted elements, reused by Add
 }
 
 type element[K comparable, V any] struct {
@@ -13,7 +13,7 @@ type element[K comparable, V any] struct {
 	prev, next *element[K, V]
 }
 
-// Get returns nil if the key is not in the queue.
+// Get returns the value of key, or nil if key is absent.
 func (q *Queue[K, V]) Get(key K) *V {
 	if e := q.byKey[key]; e != nil {
 		return &e.value
@@ -21,8 +21,8 @@ func (q *Queue[K, V]) Get(key K) *V {
 	return nil
 }
 
-// Add adds a key that is not in the queue, and returns its value for the caller to fill. The value may be that of a
-// deleted key, so that the caller can use its memory again.
+// Add inserts key, which must be absent, and returns its value for the caller to fill in.
+// The value may be left over from a deleted key, so that its memory can be reused.
 func (q *Queue[K, V]) Add(key K) *V {
 	if q.byKey == nil {
 		q.byKey = map[K]*element[K, V]{}
@@ -45,7 +45,7 @@ func (q *Queue[K, V]) Add(key K) *V {
 	return &e.value
 }
 
-// Set sets the value of a key. The key keeps its place if it is in the queue already.
+// Set sets the value of key. An existing key keeps its position.
 func (q *Queue[K, V]) Set(key K, value V) {
 	v := q.Get(key)
 	if v == nil {
@@ -54,7 +54,7 @@ func (q *Queue[K, V]) Set(key K, value V) {
 	*v = value
 }
 
-// Delete does nothing if the key is not in the queue.
+// Delete removes key, if present.
 func (q *Queue[K, V]) Delete(key K) {
 	e := q.byKey[key]
 	if e == nil {
@@ -67,7 +67,7 @@ func (q *Queue[K, V]) Delete(key K) {
 	q.free = e
 }
 
-// Oldest returns the key that was added first, and its value; nil if the queue is empty.
+// Oldest returns the first key added and its value, which is nil if the queue is empty.
 func (q *Queue[K, V]) Oldest() (key K, value *V) {
 	if len(q.byKey) == 0 {
 		return key, nil
@@ -78,13 +78,12 @@ func (q *Queue[K, V]) Oldest() (key K, value *V) {
 // Len returns the number of keys.
 func (q *Queue[K, V]) Len() int { return len(q.byKey) }
 
-// Seen is a set that remembers at least the last half million keys that were added. It finds lines that come more than
-// once: files overlap, a log shipper may deliver a line again, and two audit devices both log every request. The zero
-// value is empty.
+// Seen is a set that retains at least the last half million keys. It detects duplicate
+// lines, which arise from overlapping files, shipper retries and multiple audit devices.
+// The zero value is an empty set.
 type Seen struct{ newer, older map[uint64]struct{} }
 
-// maxSeen is the number of keys in each of the two maps of a Seen. When newer is full, older is emptied and takes its
-// place.
+// maxSeen is the capacity of each generation. When newer is full, older is discarded.
 const maxSeen = 1 << 19
 
 // Has reports whether a key was added.
@@ -94,7 +93,7 @@ func (s *Seen) Has(key uint64) bool {
 	return newer || older
 }
 
-// Add reports whether the key had been added before.
+// Add inserts key and reports whether it was already present.
 func (s *Seen) Add(key uint64) (again bool) {
 	if s.Has(key) {
 		return true

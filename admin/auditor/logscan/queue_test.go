@@ -6,7 +6,7 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// A key that is set twice must be gone after one deletion.
+// One Delete must remove a key that was set twice.
 func TestQueueSet(t *testing.T) {
 	t.Parallel()
 	var q logscan.Queue[int, string]
@@ -16,11 +16,11 @@ func TestQueueSet(t *testing.T) {
 	for _, want := range []string{"c", "b"} {
 		key, value := q.Oldest()
 		if value == nil || *value != want {
-			t.Fatalf("the oldest value is %v, want %q", value, want)
+			t.Fatalf("oldest value = %v, want %q", value, want)
 		}
 		q.Delete(key)
 	}
 	if q.Len() != 0 {
-		t.Errorf("%d keys are left", q.Len())
+		t.Errorf("Len() = %d, want 0", q.Len())
 	}
 }

@@ -16,68 +16,66 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// Parser parses a line into value. It returns when the line was written; zero if the line does not say. If keep is false,
-// [Reader.More] passes over the line, and only [Reader.Span] includes it.
+// A Parser parses l into value and returns the line's timestamp, or the zero time if it
+// has none. If keep is false, [Reader.More] skips the line but [Reader.Span] counts it.
 //
-// value may still have the content of an earlier line, so the Parser must set all of it. It may contain slices of the
-// line: both are valid until the next call of More. Several goroutines call a Parser at the same time, each for another
-// file.
+// value is reused, so the Parser must overwrite all of it. It may alias the line; both
+// are valid until the next call to More. A Parser is called concurrently for different
+// files.
 type Parser[T any] func(l *Line, value *T) (at time.Time, keep bool)
 
-// Reader returns the parsed lines of several files in the order of their times. Each file is in that order, so the next
-// line is always the oldest of the files' next lines. A Reader is not safe for concurrent use. It runs a goroutine for
-// each open file, which reads and parses ahead.
+// A Reader merges the parsed lines of several sorted files in chronological order. One
+// goroutine per open file reads and parses ahead. A Reader is not safe for concurrent use.
 type Reader[T any] struct {
 	ctx     context.Context //nolint:containedctx // a Reader lives as long as one search
 	cancel  context.CancelFunc
-	running sync.WaitGroup // of all files but pipes
+	running sync.WaitGroup // all goroutines except those reading pipes
 	files   *Files
 	parse   Parser[T]
 
-	waiting []*file      // not being read yet, in the order of their first records
+	waiting []*file      // not yet started, ordered by first record
 	open    []*stream[T] // being read
-	last    *stream[T]   // with the current item; nil = there is none
+	last    *stream[T]   // source of the current item, or nil
 
 	err      error
-	done     atomic.Int64 // bytes that were read
-	reported int64        // done at the last call of Source.Progress
+	done     atomic.Int64 // bytes read
+	reported int64        // done at the last call to Source.Progress
 	span     Span
-	lines    int // in the files that have ended
+	lines    int // in finished files
 	origins  map[string]bool
-	busy     []Span // of the files that have ended
+	busy     []Span // active periods of finished files
 }
 
-// stream is a file that is being read. Its goroutine sends the items in chunks, because sending each alone would take
-// longer than reading it.
+// A stream is a file being read. Its goroutine sends items in chunks, because a channel
+// send per item would cost more than reading the item.
 type stream[T any] struct {
-	// The file's goroutine uses these, and the Reader only after the last item:
+	// Owned by the goroutine until it has sent the last item.
 	file      *file
 	in        *bufio.Reader
-	number    int // of the line that was read last
+	number    int // of the last line read
 	unwrapper unwrapper
-	line      Line            // the line that was read last
-	more      [][]byte        // its further records
-	err       error           // why the file ends behind line; nil = it does not end there
+	line      Line            // last line read
+	more      [][]byte        // remaining records of line
+	err       error           // non-nil if the file ends after line
 	origins   map[string]bool // of records; see [Line.Origin]
-	busy      []Span          // the times in which no line is more than MaxSilent from the next
+	busy      []Span          // periods with at most MaxSilence between lines
 
-	ready chan []item[T] // read by the goroutine
-	free  chan []item[T] // the Reader has finished with them, and their memory is used again
+	ready chan []item[T] // filled chunks
+	free  chan []item[T] // consumed chunks, for reuse
 
-	// The Reader uses these:
-	chunk   []item[T] // was taken from ready last
-	rest    []item[T] // of chunk, behind current
-	current *item[T]  // for More, or the one that More went to; nil before the first one
-	at      time.Time // of current, or of the last item before it that had a time
+	// Owned by the Reader.
+	chunk   []item[T] // last received from ready
+	rest    []item[T] // items of chunk after current
+	current *item[T]  // nil before the first item
+	at      time.Time // latest timestamp up to and including current
 }
 
-// item stands for a line that the Parser keeps, and for the lines before it that the Parser did not keep. If the Parser
-// keeps none of maxPassed lines, an item stands for these lines alone, so that the Reader can report its progress
-// meanwhile.
+// An item represents a kept line and the skipped lines before it. After maxSkipped skipped
+// lines an item is sent without a value, so that the Reader can report progress.
 type item[T any] struct {
 	line   []byte
 	value  T
-	kept   bool // false = the item has no value
+	kept   bool // value is valid
 	at     time.Time
 	span   Span
 	isLast bool // of the file
@@ -88,15 +86,15 @@ const (
 	maxPassed = 1024
 )
 
-// Read returns a Reader that begins at the beginning of all files.
+// Read returns a Reader positioned at the start of the files.
 func Read[T any](ctx context.Context, fs *Files, parse Parser[T]) *Reader[T] {
 	r := &Reader[T]{files: fs, parse: parse, waiting: fs.all, origins: map[string]bool{}}
 	r.ctx, r.cancel = context.WithCancel(ctx) //nolint:gosec // G118: Close calls it
 	return r
 }
 
-// Close waits until the goroutines of the files have ended. It does not wait for a pipe, because the program at its other
-// end may write nothing for a long time.
+// Close stops the Reader's goroutines and waits for them, except for those reading a pipe,
+// which may block indefinitely.
 func (r *Reader[T]) Close() {
 	r.cancel()
 	r.running.Wait()
@@ -110,7 +108,7 @@ func (r *Reader[T]) openNext() {
 		r.err = fmt.Errorf("%s: %w", f.name, err)
 		return
 	}
-	// A file has at most three chunks: the goroutine fills one, one is ready, and the Reader has one.
+	// At most three chunks exist per file: one being filled, one ready and one being read.
 	s := &stream[T]{
 		file: f, in: in, unwrapper: unwrapper{isRecord: r.files.format.IsRecord}, origins: map[string]bool{},
 		ready: make(chan []item[T], 1), free: make(chan []item[T], 3),
@@ -146,19 +144,19 @@ func (s *stream[T]) run(ctx context.Context, parse Parser[T]) {
 	}
 }
 
-// noteOrigin remembers the origin of a record. Their number is bounded, because a shipper may write something else into
-// the same member.
+// addOrigin remembers a record's origin. The set is bounded because a shipper may use the
+// same member for something else.
 func (s *stream[T]) noteOrigin(origin string) {
 	if origin != "" && len(s.origins) < maxOrigins {
 		s.origins[origin] = true
 	}
 }
 
-// MaxDoubtful is how many damaged lines the readers of both logs keep until HasRecordsOf can tell whether they were
-// records.
+// MaxSuspect limits the damaged lines that callers buffer until [Reader.HasRecordsOf] can
+// tell whether they were records.
 const MaxDoubtful = 100_000
 
-// maxOrigins is more than the containers and units of any Vault and Signet.
+// maxOrigins exceeds the number of containers and units in any deployment.
 const maxOrigins = 10_000
 
 func (s *stream[T]) read(one *item[T], parse Parser[T]) {
@@ -187,11 +185,11 @@ func Plausible(at time.Time) bool {
 	return at.Unix() >= 0 && at.Unix() < year2200
 }
 
-// MaxSilent is longer than any time in which a running replica leaves no line in either log: it has a canary signed every 45
-// seconds.
+// MaxSilence exceeds the longest interval between a running replica's lines in either log,
+// because each replica signs a canary every 45 seconds.
 const MaxSilent = time.Minute
 
-// widenLast makes the last span include another one, or appends that if a silence lies between both.
+// widenLast merges next into the last span, or appends it if they are over MaxSilence apart.
 func widenLast(spans []Span, next Span) []Span {
 	if next.From.IsZero() {
 		return spans
@@ -208,8 +206,8 @@ func widenLast(spans []Span, next Span) []Span {
 	return spans
 }
 
-// Silences returns the times of more than MaxSilent between two lines, in ascending order. They are known when all files
-// were read.
+// Silences returns the intervals longer than MaxSilence without a line, in ascending order.
+// Call it after all files have been read.
 func (r *Reader[T]) Silences() (silences []Span) {
 	slices.SortFunc(r.busy, func(a, b Span) int { return a.From.Compare(b.From) })
 	var joined []Span
@@ -222,8 +220,7 @@ func (r *Reader[T]) Silences() (silences []Span) {
 	return silences
 }
 
-// advance goes to the file's next item with a kept line. It returns false if there is none, or at an error, which it
-// sets.
+// advance moves s to its next kept item. It returns false at EOF or after setting r.err.
 func (r *Reader[T]) advance(s *stream[T]) bool {
 	for {
 		if s.current != nil && s.current.isLast {
@@ -247,7 +244,7 @@ func (r *Reader[T]) advance(s *stream[T]) bool {
 	}
 }
 
-// nextChunk waits for the next chunk of a file, and gives the last one back. It returns false if the context ends.
+// nextChunk recycles the current chunk and waits for the next. It returns false if ctx is done.
 func (r *Reader[T]) nextChunk(s *stream[T]) bool {
 	if s.chunk != nil {
 		s.free <- s.chunk[:chunkLen] // never blocks: the channel has room for all chunks of the file
@@ -287,8 +284,8 @@ func (r *Reader[T]) finish(s *stream[T]) {
 	}
 }
 
-// More goes to the next item. It returns false after the last item, and at an error. After the error [Cut], More can be
-// called again to read the other files.
+// More advances to the next item. It returns false at the end or on error. After a
+// [TruncatedError], More may be called again to read the remaining files.
 func (r *Reader[T]) More() bool {
 	r.err = nil
 	if r.last != nil && !r.advance(r.last) {
@@ -296,15 +293,15 @@ func (r *Reader[T]) More() bool {
 	}
 	for r.err == nil {
 		r.last = r.oldest()
-		// A file must be opened before More returns an item that is as late as the file's first record. Otherwise that
-		// record would come out of order.
+		// Open a file before returning any item at or after its first record, which would
+		// otherwise be out of order.
 		isDue := len(r.waiting) > 0 && (r.last == nil || !r.waiting[0].first.After(r.last.at))
 		if !isDue {
 			return r.last != nil
 		}
 		r.openNext()
 	}
-	r.last = nil // its item was not returned yet, so the next call must not pass over it
+	r.last = nil // its item has not been returned, so the next call must not advance it
 	return false
 }
 
@@ -317,30 +314,30 @@ func (r *Reader[T]) oldest() (oldest *stream[T]) {
 	return oldest
 }
 
-// Item returns the current item. It is valid until the next call of More.
+// Item returns the current item, which is valid until the next call to More.
 func (r *Reader[T]) Item() *T { return &r.last.current.value }
 
-// At returns when the current item was written. If it does not say, At returns the time of the last item before it in the
-// same file that does.
+// At returns the timestamp of the current item or, if it has none, the preceding timestamp
+// in the same file.
 func (r *Reader[T]) At() time.Time { return r.last.at }
 
-// Span returns the time of all lines that were read so far, and the number of lines in the files that have ended.
+// Span returns the period covered so far and the number of lines in finished files.
 func (r *Reader[T]) Span() (span Span, lines int) { return r.span, r.lines }
 
-// HasRecordsOf reports whether a record came from an origin, or may have, because the origin is "". It is known when all
-// files were read.
+// HasRecordsOf reports whether any record came from origin. It returns true for an empty,
+// and thus unknown, origin. Call it after all files have been read.
 func (r *Reader[T]) HasRecordsOf(origin string) bool { return origin == "" || r.origins[origin] }
 
-// Err returns the error that ended the reading; nil at the end of the last file.
+// Err returns the error that stopped More, or nil at the end of the input.
 func (r *Reader[T]) Err() error { return r.err }
 
-// Span is a stretch of time.
+// A Span is a time interval.
 type Span struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 }
 
-// Widen makes the span include a time. The zero time changes nothing.
+// Widen extends s to include at. It ignores the zero time.
 func (s *Span) Widen(at time.Time) {
 	if at.IsZero() {
 		return
@@ -353,14 +350,14 @@ func (s *Span) Widen(at time.Time) {
 	}
 }
 
-// Cut is the error of a packed file that ends too early, or is damaged. Its place is the last line that was read.
+// A TruncatedError reports a truncated or corrupt gzip file, located at the last line read.
 type Cut struct {
 	Place
 	Err error
 }
 
 func (c *Cut) Error() string {
-	return fmt.Sprintf("%s: after line %d: the packed file is damaged: %v", c.File, c.Line, c.Err)
+	return fmt.Sprintf("%s: after line %d: gzip file is truncated or corrupt: %v", c.File, c.Line, c.Err)
 }
 
 func (c *Cut) Unwrap() error { return c.Err }

@@ -9,9 +9,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// search finds the records in a text, in whatever JSON a shipper or a log store has put around them. It
-// searches from the outside in, and never inside a record: the sender of a request to Vault can write
-// another line of the log into a header, which Vault logs.
+// A search finds records in whatever JSON a shipper or log store has wrapped them in. It
+// works from the outside in and never descends into a record, because a Vault client can
+// put a forged log line in a request header, which Vault logs.
 type search struct {
 	isRecord func(object []byte) bool
 	found    [][]byte
@@ -22,7 +22,7 @@ type search struct {
 
 const maxDepth = 32
 
-// text searches all JSON in a text. JSON that is cut off can only be a record.
+// text searches all JSON in text. Truncated JSON may be a record or a wrapper.
 func (s *search) text(text []byte, depth int) {
 	if isTable(text) {
 		s.row(text, depth)
@@ -35,7 +35,7 @@ func (s *search) text(text []byte, depth int) {
 		if from < 0 {
 			between = text
 		}
-		// A } that closes nothing ends a value whose beginning was cut off. The records found before it are parts of that value.
+		// An unmatched } closes a value whose start was lost. Discard the records nested in it.
 		if bytes.Count(between, []byte{'}'}) > bytes.Count(between, []byte{'{'}) {
 			s.found = s.found[:before]
 		}
@@ -48,13 +48,13 @@ func (s *search) text(text []byte, depth int) {
 		case end >= 0:
 			s.value(text[:end], depth)
 			text = text[end:]
-		case text[0] == '"': // the rest of the line is a text whose end was cut off
+		case text[0] == '"': // truncated string
 			s.text(unquoteBegin(text), depth+1)
 			return
 		case s.isRecord(text):
 			s.found = append(s.found, trimObject(text))
 			return
-		default: // the end of the JSON around the records was cut off
+		default: // truncated wrapper
 			text = text[1:]
 		}
 	}
@@ -63,7 +63,7 @@ func (s *search) text(text []byte, depth int) {
 func unquoteBegin(text []byte) []byte {
 	const longestEscape = len(`\u0000`)
 	last := max(1, len(text)-longestEscape)
-	if escape := bytes.IndexByte(text[last:], '\\'); escape >= 0 { // it may be cut off too
+	if escape := bytes.IndexByte(text[last:], '\\'); escape >= 0 { // the escape may be truncated too
 		text = text[:last+escape]
 	}
 	text = append(bytes.TrimRight(slices.Clip(text), `\`), '"')
@@ -71,8 +71,8 @@ func unquoteBegin(text []byte) []byte {
 	return unquoted
 }
 
-// valueWithRecord returns where the first JSON object or JSON string that can have a record begins; -1 if there is none.
-// Loki writes labels before a line, such as {app="vault"}, which are no JSON.
+// valueWithRecord returns the index of the first JSON object or string that may hold a
+// record, or -1. It skips Loki label sets such as {app="vault"}, which are not JSON.
 func valueWithRecord(text []byte) int {
 	for at := 0; ; at++ {
 		next := bytes.IndexByte(text[at:], '{')
@@ -142,8 +142,8 @@ func (s *search) object(object []byte, depth int) {
 	}
 }
 
-// withTime gives a record its time back. The receiver vault_audit of Google's Ops Agent moves it into the timestamp of the
-// log entry around the record (apps/vault.go of GoogleCloudPlatform/ops-agent).
+// withTime restores a record's time member. The vault_audit receiver of Google's Ops Agent
+// moves it to the enclosing entry (apps/vault.go in GoogleCloudPlatform/ops-agent).
 func withTime(record, timestamp []byte) []byte {
 	for name := range Members(record) {
 		if name == "time" {
@@ -153,8 +153,9 @@ func withTime(record, timestamp []byte) []byte {
 	return slices.Concat([]byte(`{"time":`), timestamp, []byte{','}, record[1:])
 }
 
-// noteEntry notes the origin and the loss of a text where the names of members do not say it: OpenTelemetry writes a
-// member as an object with its key and its value, and an entry of the journal that was read too early has no MESSAGE.
+// inspectEntry finds origins and losses that member names alone do not reveal.
+// OpenTelemetry encodes attributes as key-value objects, and a journal entry that was read
+// too early has no MESSAGE.
 func (s *search) noteEntry(object []byte) {
 	var key, value []byte
 	isOfJournal, hasText := false, false
@@ -167,7 +168,7 @@ func (s *search) noteEntry(object []byte) {
 		case "__REALTIME_TIMESTAMP":
 			isOfJournal = true
 		}
-		wasRenamed := strings.ContainsFunc(name, unicode.IsLower) // a shipper may have given the text another name
+		wasRenamed := strings.ContainsFunc(name, unicode.IsLower) // a shipper may have renamed MESSAGE
 		hasText = hasText || wasRenamed || name == "MESSAGE"
 	}
 	if len(key) > 0 && len(value) > 0 && value[0] == '{' {
@@ -178,7 +179,7 @@ func (s *search) noteEntry(object []byte) {
 	}
 }
 
-// valueOfOpenTelemetry returns the JSON in an object such as {"stringValue":"a"}. An empty object stands for null.
+// openTelemetryValue unwraps an object such as {"stringValue":"a"}. An empty object is null.
 func valueOfOpenTelemetry(object []byte) []byte {
 	for _, value := range Members(object) {
 		return value
@@ -186,8 +187,8 @@ func valueOfOpenTelemetry(object []byte) []byte {
 	return []byte("null")
 }
 
-// removeParts leaves only the whole line of the last records. A log store may also have members with the same line again,
-// with its beginning as a short message, or with a text in it, such as a header.
+// removeParts deduplicates s.found[before:]. Besides the full line, a log store may keep a
+// copy, a prefix as a short message, or a value from inside it, such as a header.
 func (s *search) removeParts(before int) {
 	inside := search{isRecord: s.isRecord}
 	for _, record := range s.found[before:] {
@@ -207,14 +208,14 @@ func (s *search) removeParts(before int) {
 	}
 	whole := slices.DeleteFunc(s.found[before:], func(record []byte) bool {
 		isKnown := isPart[string(record)]
-		isPart[string(record)] = true // a second member may have the same record
+		isPart[string(record)] = true // another member may repeat the record
 		return isKnown
 	})
 	s.found = s.found[:before+len(whole)]
 }
 
-// textOfNumbers returns the text of a JSON array of bytes; nil if value is no such array. journalctl writes a text so if
-// it has a character that cannot be printed.
+// decodeByteArray decodes a JSON array of bytes, or returns nil for other values.
+// journalctl uses this encoding for messages with unprintable characters.
 func textOfNumbers(value []byte) []byte {
 	if len(value) < 2 || value[1] < '0' || value[1] > '9' {
 		return nil
@@ -230,7 +231,7 @@ func textOfNumbers(value []byte) []byte {
 	return text
 }
 
-// isTable reports whether a text is a row of a CSV file with JSON in a cell. There, each quote is doubled.
+// isCSVRow reports whether text is a CSV row with JSON in a cell, where quotes are doubled.
 func isTable(text []byte) bool {
 	_, inside, ok := bytes.Cut(text, []byte(`{""`))
 	return ok && len(inside) > 0 && bytes.IndexByte([]byte(`:,}" `), inside[0]) < 0

@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// Position is the sort key of a record. The zero value stands for a line that is no record.
+// A Position is a record's sort key. It is zero for a line that is not a record.
 type Position struct {
 	At     time.Time
-	Number uint64 // orders records of the same time; 0 if they have no numbers
-	Writer string // whose records the numbers count
+	Number uint64 // sequence number, if any; breaks ties
+	Writer string // scope of Number
 }
 
-// concurrent is how far back the time may go from one line to the next in a sorted log, because several
-// threads or replicas may write to the log at once.
+// maxReorder is how far timestamps may step back between lines of a sorted log, because
+// several threads or replicas may write to it concurrently.
 const concurrent = 10 * time.Second
 
-// orderOf finds out from its first records whether a file is in the order of time. The exports of log stores are not: they
-// have the newest record first, or the records in no order at all. first is zero if the head has no record.
+// orderOf returns the time of the first record in head, if any, and whether head is in
+// chronological order. Log store exports are usually reversed or unordered.
 func (f *file) orderOf(head []byte, format *Format) (first time.Time, isSorted bool) {
 	var last time.Time
 	lastOf := map[string]Position{} // by Position.Writer
@@ -36,7 +36,7 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, isSorted b
 			if p.At.IsZero() {
 				continue
 			}
-			// A log store mixes the records of one time. If the time goes on, a lower number begins another count.
+			// Log stores shuffle ties. A lower number at a later time starts a new sequence.
 			before := lastOf[p.Writer]
 			isOlder := p.Number < before.Number && !p.At.After(before.At)
 			if isOlder || p.At.Before(last.Add(-concurrent)) {
@@ -50,8 +50,7 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, isSorted b
 	return first, !last.Before(first)
 }
 
-// cutNumber returns the number with which a numbered line begins, and the rest of the line; of other files, the whole
-// line.
+// cutNumber splits off the line number in a numbered file. Otherwise it returns line as is.
 func (f *file) cutNumber(line []byte) (number int, rest []byte) {
 	if !f.numbered {
 		return 0, line
@@ -60,7 +59,7 @@ func (f *file) cutNumber(line []byte) (number int, rest []byte) {
 	return Text(digits).Int(), rest
 }
 
-// partLen is how much is sorted at once, in memory.
+// partLen is the number of bytes sorted in memory at a time.
 const partLen = 64 << 20
 
 type numberedLine struct {
@@ -69,9 +68,8 @@ type numberedLine struct {
 	number int // in the original file
 }
 
-// sorted copies a file that is not in the order of time. It cuts the file into parts, and sorts each in memory. A
-// [Reader] merges the parts, as it does with any files. After an error, sorted returns the parts that were written so
-// far.
+// sorted splits f into parts, sorts each in memory and writes it to a temporary file for a
+// [Reader] to merge. On error it also returns the parts written so far.
 func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 	in, err := f.reader(bufferLen, new(atomic.Int64), format)
 	if err != nil {
@@ -100,7 +98,7 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 				if at := format.PositionOf(text); !at.At.IsZero() {
 					last = at
 				}
-				// A line that is no record stays behind the record before it.
+				// Any other line stays with the preceding record.
 				lines = append(lines, numberedLine{Position: last, text: onOneLine(text), number: cmp.Or(numberInFile, number)})
 				size += len(text)
 			}
@@ -117,8 +115,8 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 			size = 0
 		}
 		if errors.Is(readErr, io.EOF) {
-			// Most such files have the newest record first, so the last part has the oldest records. A Reader gives
-			// records of the same time in the order of the files.
+			// Most unsorted files are newest first, so the last part is the oldest. A Reader
+			// breaks ties by file order.
 			slices.Reverse(parts)
 			return parts, nil
 		}
@@ -128,7 +126,7 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 	}
 }
 
-// onOneLine replaces the newlines in JSON, which only stand between its parts, by blanks.
+// onOneLine replaces newlines with spaces in place. In JSON they occur only between tokens.
 func onOneLine(text []byte) []byte {
 	rest := text
 	for at := bytes.IndexByte(rest, '\n'); at >= 0; at = bytes.IndexByte(rest, '\n') {
@@ -138,7 +136,7 @@ func onOneLine(text []byte) []byte {
 	return text
 }
 
-// writePart sorts lines and writes each with its number into a temporary file.
+// writePart sorts lines and writes them, numbered, to a temporary file.
 func (f *file) writePart(dir string, lines []numberedLine) (*file, error) {
 	slices.SortStableFunc(lines, func(a, b numberedLine) int {
 		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Number, b.Number))

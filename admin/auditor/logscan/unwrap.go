@@ -7,27 +7,27 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// unwrapper finds the records in the lines of a file. A container runtime, a log shipper, a log store, syslog, a terminal
-// or the option "prefix" of Vault's audit device may have put text or JSON around them. A record's text must stay the
-// same byte for byte, because the next record holds its hash.
+// An unwrapper strips the framing that container runtimes, log shippers, log stores,
+// syslog, terminals and Vault's "prefix" option add to records. It preserves each record
+// byte for byte, because the next record contains its hash.
 type unwrapper struct {
 	isRecord func(object []byte) bool
-	// parts are the beginnings of lines whose last part was not read yet, by the program's output stream.
+	// parts holds incomplete lines by output stream.
 	parts map[string][]byte
 }
 
-// content is what a line has of a program's line.
+// content is the result of unwrapping a line.
 type content struct {
-	records [][]byte // the last one may be cut off
-	// rest is the JSON in a line without a record; nil if there is none.
+	records [][]byte // the last may be truncated
+	// rest is the JSON, if any, in a line without a record.
 	rest []byte
-	// isPart says that the rest of a program's line comes in a later line.
+	// isPart is set if the line is a non-final fragment.
 	isPart bool
 	loss   string
 	origin string
 }
 
-// read returns the content of a line. The records may be slices of the line.
+// read unwraps line. The records may alias it.
 func (u *unwrapper) read(line []byte) content {
 	line = bytes.TrimPrefix(line, []byte("\ufeff"))
 	if u.isPlain(line) {
@@ -56,8 +56,8 @@ func (u *unwrapper) isPlain(line []byte) bool {
 	return len(line) > 0 && line[0] == '{' && u.isRecord(line)
 }
 
-// trimObject returns a text from its first { to its last }; nil if it has no {. A text without a } was cut off, and goes
-// to its end.
+// trimObject returns text from its first { to its last }, or to the end if it is truncated.
+// It returns nil if there is no {.
 func trimObject(text []byte) []byte {
 	from := bytes.IndexByte(text, '{')
 	if from < 0 {
@@ -70,16 +70,16 @@ func trimObject(text []byte) []byte {
 	return text[from:to:to]
 }
 
-// join returns a part of a line with the parts before it, and remembers them if more follow.
+// join appends part to the stream's earlier fragments, and buffers the result if more follow.
 func (u *unwrapper) join(stream string, part []byte, isPart bool) []byte {
 	before := u.parts[stream]
 	if before == nil && !isPart {
-		return part // the whole line
+		return part // not fragmented
 	}
 	if len(before)+len(part) > MaxLine {
-		before = nil // the record counts as cut off
+		before = nil // treat the record as truncated
 	}
-	text := append(before, part...) // a copy, because the memory of part is used again
+	text := append(before, part...) // copy, because part's buffer is reused
 	if !isPart {
 		delete(u.parts, stream)
 		return text
@@ -91,8 +91,8 @@ func (u *unwrapper) join(stream string, part []byte, isPart bool) []byte {
 	return text
 }
 
-// cutLine returns the text and the output stream of a program's line that was, or may have been, cut into parts. ok is
-// false for all other lines.
+// cutLine returns the output stream and payload of a line in a format that supports
+// fragments. ok is false for other lines.
 func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isPart, ok bool) {
 	switch {
 	case len(line) == 0:
@@ -109,7 +109,7 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isPart, ok
 		ok = stream != "" && text != nil && (isDocker || isPart || u.parts[stream] != nil)
 		return stream, text, isPart, ok
 	case line[0] >= '0' && line[0] <= '9':
-		// containerd and CRI-O write a time, the stream, and F for a full line or P for a part:
+		// containerd and CRI-O write a timestamp, the stream, and F (full) or P (partial):
 		// 2026-11-27T12:00:00.000000000Z stdout F ...
 		fields := bytes.SplitN(line, []byte{' '}, 4)
 		if len(fields) < 4 {
@@ -124,25 +124,25 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isPart, ok
 	return "", nil, false, false
 }
 
-// marksOfParts are texts of which each JSON object with a part of a line has one.
+// fragmentMarkers are substrings of which every JSON-wrapped fragment contains at least one.
 var marksOfParts = [][]byte{[]byte(`{"log":"`), []byte(`"line-max"`), []byte(`artial_`), []byte(`_PARTIAL_`), []byte(`"P"`)}
 
-// wrapped is a JSON object with a part of a program's line.
+// wrapped is the JSON envelope of a line or fragment.
 type wrapped struct {
 	Log     Text `json:"log"`     // Docker, Fluent Bit
 	Message Text `json:"message"` // Fluent Bit, Vector
 	Journal Text `json:"MESSAGE"` // journald
 
 	Stream Text `json:"stream"` // Docker, Fluent Bit
-	Tag    Text `json:"logtag"` // P = a part, F = a full line; Fluent Bit, from containerd
-	TagToo Text `json:"_p"`     // the same
+	Tag    Text `json:"logtag"` // P (partial) or F (full); Fluent Bit, from containerd
+	TagToo Text `json:"_p"`     // same as Tag
 
-	// journald cuts what a program writes to its standard output.
+	// journald splits long lines on standard output.
 	// https://www.freedesktop.org/software/systemd/man/latest/systemd.journal-fields.html
 	Break         Text `json:"_LINE_BREAK"`
 	JournalStream Text `json:"_STREAM_ID"`
 
-	// The container, if a shipper has the lines of several in one file.
+	// These identify the container when several share a file.
 	Container  Raw `json:"container_id"`
 	Kubernetes Raw `json:"kubernetes"`
 
@@ -162,7 +162,7 @@ func (w *wrapped) text() []byte {
 	return nil
 }
 
-// stream returns a name for the output stream of which the text is a part; "" if the object names none.
+// stream identifies the fragment's output stream. It returns "" if the envelope names none.
 func (w *wrapped) stream() string {
 	for _, id := range []Text{w.FluentdID, w.JournalID, w.JournalStream, w.Stream} {
 		if id != nil {
@@ -176,8 +176,8 @@ func (w *wrapped) isPart(text []byte) bool {
 	if string(w.FluentdLast) == "false" || string(w.JournalLast) == "false" || string(w.Break) == "line-max" || string(w.Tag) == "P" || string(w.TagToo) == "P" {
 		return true
 	}
-	// Docker's files keep the newline of a program's line, so a text without a newline is a part. But
-	// Fluent Bit drops the newline, and then the text is a whole record.
+	// Docker keeps the trailing newline, so a payload without one is a fragment, unless it
+	// is valid JSON: Fluent Bit strips the newline from complete lines.
 	fromDocker := w.Log != nil && w.Stream != nil && w.Tag == nil && w.TagToo == nil
 	return fromDocker && !bytes.HasSuffix(text, newline) && !jsontext.Value(text).IsValid()
 }

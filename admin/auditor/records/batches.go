@@ -8,20 +8,20 @@ import (
 	"signet/audit"
 )
 
-// Batches keeps the declarations of each request to Vault until their outcome is read. A declaration is a record that
-// Signet writes before it asks Vault for a signature; those of one request are a batch. After the request, one more
-// record has the outcome of the whole batch, such as "issued".
+// Batches holds intent records until their outcome is read. Signet writes an intent record
+// for each signature before sending a batch to Vault, and one outcome record for the batch
+// afterward.
 //
-// B is what the caller keeps of a batch. Records must be passed in the order of their times. The zero value is empty.
+// B is the caller's state for a batch. Records must be passed in chronological order. The
+// zero value is ready to use.
 type Batches[B any] struct {
 	open logscan.Queue[batchID, openBatch[B]]
 }
 
-// batchID names a batch. Processes that have no file with earlier records all count from 1, but begin chains of their
-// own.
+// A batchID includes the chain because sequence numbers restart at 1 in each chain.
 type batchID struct {
 	chain int    // see [Record.Chain]
-	first uint64 // the number of the batch's first record, which its other records have as Batch
+	first uint64 // Seq of the batch's first record; the Batch of the others
 }
 
 type openBatch[B any] struct {
@@ -33,12 +33,12 @@ type openBatch[B any] struct {
 var Forever = time.Date(99_999, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const (
-	// maxWait is how long after a declaration its outcome may come.
+	// maxWait is the longest delay between an intent record and its outcome.
 	maxWait = 5 * time.Minute
 	maxOpen = 8192
 )
 
-// Declare returns what is kept of the batch of a declaration, for the caller to add to.
+// AddIntent returns the state of an intent record's batch, for the caller to update.
 func (bs *Batches[B]) Declare(chain int, first uint64, at time.Time) (kept *B, isNew bool) {
 	id := batchID{chain: chain, first: first}
 	if b := bs.open.Get(id); b != nil {
@@ -49,7 +49,7 @@ func (bs *Batches[B]) Declare(chain int, first uint64, at time.Time) (kept *B, i
 	return &b.kept, true
 }
 
-// Settle takes out the batch whose outcome was read. ok is false if no declaration of it is waiting.
+// Settle removes and returns a batch whose outcome was read. ok is false if it is not pending.
 func (bs *Batches[B]) Settle(chain int, first uint64) (kept B, ok bool) {
 	id := batchID{chain: chain, first: first}
 	b := bs.open.Get(id)
@@ -59,8 +59,8 @@ func (bs *Batches[B]) Settle(chain int, first uint64) (kept B, ok bool) {
 	return bs.take(id, b), true
 }
 
-// GiveUp takes out the batches whose outcomes will not come any more, because their processes have died. It is called
-// before each declaration with its time, and after the last record with [Forever].
+// Expire removes and yields the batches whose process died before writing an outcome. Call
+// it with each intent record's time before adding the record, and finally with [Forever].
 func (bs *Batches[B]) GiveUp(now time.Time) iter.Seq[B] {
 	return func(yield func(B) bool) {
 		for id, oldest := bs.open.Oldest(); oldest != nil; id, oldest = bs.open.Oldest() {
@@ -77,13 +77,13 @@ func (bs *Batches[B]) GiveUp(now time.Time) iter.Seq[B] {
 
 func (bs *Batches[B]) take(id batchID, b *openBatch[B]) B {
 	kept := b.kept
-	*b = openBatch[B]{} // the queue keeps this memory
+	*b = openBatch[B]{} // the queue retains this element
 	bs.open.Delete(id)
 	return kept
 }
 
-// OutcomeOf returns the outcome of a declaration. all and each are Outcome and Outcomes of the record with the outcome of
-// its batch, and index is the declaration's place in the batch, from 0.
+// OutcomeOf returns the outcome of the intent record at a zero-based index in its batch.
+// all and each are the Outcome and Outcomes of the batch's outcome record.
 func OutcomeOf(all audit.Outcome, each []audit.Outcome, index uint64) audit.Outcome {
 	switch {
 	case len(each) == 0:

@@ -10,7 +10,7 @@ import (
 	"signet/audit"
 )
 
-// batchesWith returns n batches, which are declared a minute apart. What is kept of a batch is its number.
+// batchesWith returns n batches, a minute apart. Each batch's state is its number.
 func batchesWith(n int, begin time.Time) *records.Batches[uint64] {
 	var bs records.Batches[uint64]
 	for i := range n {
@@ -25,34 +25,34 @@ func TestBatchesSettle(t *testing.T) {
 	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	bs := batchesWith(3, begin)
 	if kept, isNew := bs.Declare(1, 2, begin); isNew || *kept != 2 {
-		t.Errorf("another declaration of batch 2: new %t, kept %d", isNew, *kept)
+		t.Errorf("second intent of batch 2: isNew = %t, state = %d; want false, 2", isNew, *kept)
 	}
 	if kept, isNew := bs.Declare(2, 2, begin); !isNew || *kept != 0 {
-		t.Errorf("batch 2 of another chain: new %t, kept %d", isNew, *kept)
+		t.Errorf("batch 2 of another chain: isNew = %t, state = %d; want true, 0", isNew, *kept)
 	}
-	for _, want := range []bool{true, false} { // once
+	for _, want := range []bool{true, false} { // a batch settles only once
 		if kept, ok := bs.Settle(1, 2); ok != want || ok && kept != 2 {
-			t.Errorf("settled batch 2: %t, kept %d", ok, kept)
+			t.Errorf("Settle(batch 2): ok = %t, state = %d", ok, kept)
 		}
 	}
 	if kept, isNew := bs.Declare(1, 4, begin); !isNew || *kept != 0 {
-		t.Errorf("a new batch has what was kept of another: %d", *kept)
+		t.Errorf("new batch has state %d, want 0", *kept)
 	}
 }
 
 func TestBatchesGiveUp(t *testing.T) {
-	const bound = 8192 // may wait for their outcomes
+	const bound = 8192 // maximum pending batches
 	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
 		declared int
 		now      time.Time
-		want     int // given up batches
+		want     int // expired batches
 	}{
-		"none waits":                      {declared: 0, now: records.Forever, want: 0},
-		"all may still have outcomes":     {declared: 3, now: begin.Add(5 * time.Minute), want: 0},
+		"empty":                           {declared: 0, now: records.Forever, want: 0},
+		"none expired":                    {declared: 3, now: begin.Add(5 * time.Minute), want: 0},
 		"two are older than five minutes": {declared: 3, now: begin.Add(6*time.Minute + time.Second), want: 2},
 		"after the last record":           {declared: 3, now: records.Forever, want: 3},
-		"too many":                        {declared: bound + 1, now: begin, want: 2}, // with room for the next
+		"too many":                        {declared: bound + 1, now: begin, want: 2}, // makes room for the next batch
 	} {
 		t.Run(name, func(t *testing.T) {
 			var want []uint64
@@ -60,7 +60,7 @@ func TestBatchesGiveUp(t *testing.T) {
 				want = append(want, uint64(i)+1)
 			}
 			if got := slices.Collect(batchesWith(c.declared, begin).GiveUp(c.now)); !slices.Equal(got, want) {
-				t.Errorf("given up: %d, want %d", got, want)
+				t.Errorf("expired %d, want %d", got, want)
 			}
 		})
 	}

@@ -11,8 +11,8 @@ import (
 	"signet/audit"
 )
 
-// decode decodes all members of a record. Shippers that have no types for it write a number as a string, or with a
-// fraction or an exponent, and a list as a string with commas.
+// decode decodes a whole record. It tolerates shippers that write integers as strings or
+// floats, and lists as comma-separated strings.
 func decode(text []byte) (audit.Record, error) {
 	var full audit.Record
 	err := json.Unmarshal(text, &full)
@@ -33,7 +33,7 @@ func decode(text []byte) (audit.Record, error) {
 }
 
 func set(field reflect.Value, member logscan.Text) bool {
-	switch field.Kind() { //nolint:exhaustive // a Record has no others
+	switch field.Kind() { //nolint:exhaustive // Record has no other kinds
 	case reflect.String:
 		field.SetString(string(member))
 	case reflect.Int, reflect.Int64:

@@ -32,19 +32,19 @@ func (c *chain) add(r audit.Record) {
 
 func (c *chain) start() *chain { return c.startAfterTorn(0) }
 
-// startAfterTorn adds the start record of a process that found half a record at the end of its file.
+// startAfterTorn adds the start record of a process whose file ended in a torn record.
 func (c *chain) startAfterTorn(bytes int) *chain {
 	c.add(audit.Record{Event: audit.EventStart, Build: "test", Torn: bytes})
 	return c
 }
 
-// recordsPerToken is for the declaration and the outcome.
+// recordsPerToken counts the intent record and the outcome record.
 const recordsPerToken = 2
 
-// tokens adds the records of n tokens, each in a batch of its own.
+// tokens adds the records of n tokens, one per batch.
 func (c *chain) tokens(n int) *chain {
 	for range n {
-		batch := c.Seq + 1 // which is its first record's
+		batch := c.Seq + 1 // Seq of the batch's first record
 		c.add(audit.Record{
 			Event: audit.EventToken, Batch: batch, JTI: fmt.Sprint("jti-", batch), ClientID: "orders", Subject: "user:zoë", Ring: "signet-es256",
 			KeyVersion: 1, Input: "aW5wdXQ=", Audience: []string{"https://a.example", "https://b.example"}, Expiry: 1795780000,
@@ -58,13 +58,13 @@ func fiveTokens() *chain { return newChain("r1").start().tokens(5) }
 
 const inFiveTokens = 1 + 5*recordsPerToken
 
-// newProcess lets a process begin a new chain, because it writes to standard output.
+// newProcess starts a new chain, like a process that writes to standard output.
 func (c *chain) newProcess() *chain {
 	c.Restart()
 	return c
 }
 
-// take returns the lines that were added since the last call.
+// take returns the lines added since the last call.
 func (c *chain) take() []string {
 	lines := c.Lines
 	c.Lines = nil
@@ -75,11 +75,11 @@ func text(lines ...string) string { return strings.Join(lines, "\n") + "\n" }
 
 type result struct {
 	records  int
-	problems []string // each as "<kind> <file>:<line> <replica>/<seq>: <sentence>"
+	problems []string // each as "<kind> <file>:<line> <replica>/<seq>: <description>"
 	summary  *records.Summary
 }
 
-// readTexts reads files with these contents, which are called a, b and so on.
+// readTexts writes contents to files named a, b and so on, and reads them.
 func readTexts(t *testing.T, contents ...string) result {
 	t.Helper()
 	dir := t.TempDir()

@@ -23,8 +23,7 @@ func everyMember() audit.Record {
 	}
 }
 
-// compareWithEncodingJSON fails the test if a record has other values than encoding/json finds. It returns the number of
-// records.
+// compareWithEncodingJSON checks each record against a full decode and returns their number.
 func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 	t.Helper()
 	source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(text)}
@@ -33,7 +32,7 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 		want, err := r.Full()
 		isFromSignet := err == nil && bytes.Equal(want.Append(nil), r.Text)
 		if !isFromSignet {
-			return nil // the two decoders may differ: encoding/json ignores the case of names
+			return nil // the decoders may differ: encoding/json matches names case-insensitively
 		}
 		if r.Seq != want.Seq || r.Batch != want.Batch || !r.Time.Equal(want.Time) || r.KeyVersion != want.KeyVersion || r.Torn != want.Torn ||
 			string(r.Replica) != want.Replica || string(r.JTI) != want.JTI || string(r.ClientID) != want.ClientID || string(r.Ring) != want.Ring ||
@@ -44,7 +43,7 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 		return nil
 	})
 	isGzip := bytes.HasPrefix(text, []byte{0x1f, 0x8b})
-	if err != nil && !isGzip { // a damaged packed file is an error
+	if err != nil && !isGzip { // a corrupt gzip file is an expected error
 		t.Fatal(err)
 	}
 	return n
@@ -56,7 +55,7 @@ func TestEveryMember(t *testing.T) {
 		for _, member := range []*string{&r.JTI, &r.Grant, &r.ClientID, &r.Ring, &r.Input, &r.RequestID, &r.Audience[1]} {
 			*member = value
 			if n := compareWithEncodingJSON(t, append(r.Append(nil), '\n')); n != 1 {
-				t.Errorf("%q: %d records", value, n)
+				t.Errorf("%q: got %d records, want 1", value, n)
 			}
 		}
 	}
@@ -67,11 +66,11 @@ func TestEveryMember(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	c := newChain("r").start().tokens(2)
 	f.Add([]byte(text(c.Lines...)))
-	// The end of a chain, a line that is no record, an empty line, and half a record.
+	// The tail of a chain, junk, an empty line and a torn record.
 	f.Add([]byte(text(c.Lines[2:]...) + "x\n\n" + c.Lines[0][:20]))
 	r := everyMember()
 	f.Add(r.Append(nil))
-	// A record that a container runtime has split into two lines (the CRI log format).
+	// A record split in two by a container runtime (CRI log format).
 	f.Add([]byte("2026-11-27T12:00:00.1Z stdout P " + c.Lines[0][:30] + "\n2026-11-27T12:00:00.1Z stdout F " + c.Lines[0][30:]))
 	f.Fuzz(func(t *testing.T, b []byte) { compareWithEncodingJSON(t, b) })
 }

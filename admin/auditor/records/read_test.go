@@ -18,14 +18,13 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestHonestRecords reads files that came about by rotation, crashes of processes, and copying. Every record must be read
-// once, and no problem may be reported.
+// Rotation, crashes and copying must not cause problems or duplicate records.
 func TestHonestRecords(t *testing.T) {
 	for name, c := range map[string]struct {
-		files   func() []string // their contents
+		files   func() []string // file contents
 		records int
 		torn    int
-		note    string // "" = any
+		note    string // expected substring of the notes, if any
 	}{
 		"one file": {
 			files:   func() []string { return []string{text(fiveTokens().Lines...)} },
@@ -51,7 +50,7 @@ func TestHonestRecords(t *testing.T) {
 			},
 			records: inFiveTokens,
 		},
-		"rotated while the clock went back": {
+		"rotated across a backward clock step": {
 			files: func() []string {
 				c := fiveTokens()
 				first := text(c.take()...)
@@ -60,9 +59,9 @@ func TestHonestRecords(t *testing.T) {
 			},
 			records: inFiveTokens + 2*recordsPerToken,
 		},
-		"older files were not given": {
+		"older files not provided": {
 			files:   func() []string { return []string{text(fiveTokens().Lines[4:]...)} },
-			records: inFiveTokens - 4, note: "replica r1: records before number 5 were not given",
+			records: inFiveTokens - 4, note: "replica r1: records before number 5 were not provided",
 		},
 		"two replicas in one stream": {
 			files: func() []string {
@@ -76,7 +75,7 @@ func TestHonestRecords(t *testing.T) {
 			records: 2 * inFiveTokens,
 		},
 
-		"a process appends to the file of the last one": {
+		"process appends to its predecessor's file": {
 			files:   func() []string { return []string{text(fiveTokens().start().tokens(1).Lines...)} },
 			records: inFiveTokens + 1 + recordsPerToken,
 		},
@@ -84,7 +83,7 @@ func TestHonestRecords(t *testing.T) {
 			files:   func() []string { return []string{text(fiveTokens().newProcess().start().tokens(1).Lines...)} },
 			records: inFiveTokens + 1 + recordsPerToken,
 		},
-		"two processes write at the same time": { // the next one starts before the last one has ended
+		"overlapping processes": {
 			files: func() []string {
 				ending, next := fiveTokens(), newChain("r1")
 				next.at = ending.at
@@ -94,8 +93,8 @@ func TestHonestRecords(t *testing.T) {
 			records: inFiveTokens + 1 + 2*recordsPerToken,
 		},
 
-		// Processes that died while they wrote a record. before has the 11 records of fiveTokens, and a part of the last
-		// one is the half record. The next process has a start record, which says how long that is.
+		// Crashes in mid-write. A prefix of the last of fiveTokens' 11 records serves as the
+		// torn record, and the next process's start record gives its length.
 		"torn, then a start": {
 			files: func() []string {
 				c := fiveTokens()
@@ -123,7 +122,7 @@ func TestHonestRecords(t *testing.T) {
 			},
 			records: inFiveTokens, torn: 1,
 		},
-		"torn on standard output": { // the next process begins on the same line
+		"torn on standard output": { // the next process starts on the same line
 			files: func() []string {
 				c := fiveTokens()
 				before := c.take()
@@ -133,9 +132,9 @@ func TestHonestRecords(t *testing.T) {
 			},
 			records: inFiveTokens + 1 + recordsPerToken, torn: 1,
 		},
-		"a whole record without its newline": {
-			// next is a process that takes the last record of c for half a record. So it continues the chain from the
-			// record before, and its start record has the same number as the last record of c.
+		"complete record without a newline": {
+			// next treats c's last record as torn, so its start record reuses that record's
+			// predecessor and sequence number.
 			files: func() []string {
 				c := fiveTokens()
 				next := *c
@@ -150,13 +149,13 @@ func TestHonestRecords(t *testing.T) {
 		"still being written": {
 			files: func() []string {
 				c := fiveTokens()
-				return []string{text(c.Lines...) + c.Lines[3][:77]} // and a part of a record
+				return []string{text(c.Lines...) + c.Lines[3][:77]} // partial record
 			},
 			records: inFiveTokens, torn: 1,
 		},
 
-		// Another order, as log stores export it.
-		"joined in the wrong order": {
+		// Reordered, as in log store exports.
+		"concatenated out of order": {
 			files: func() []string {
 				l := fiveTokens().tokens(50).Lines
 				return []string{text(slices.Concat(l[40:], l[:40])...)}
@@ -171,7 +170,7 @@ func TestHonestRecords(t *testing.T) {
 			},
 			records: inFiveTokens + 50*recordsPerToken,
 		},
-		"newest first, five of each second": {
+		"newest first, five per second": {
 			files: func() []string {
 				c := fiveTokens()
 				for i := range 20 {
@@ -182,7 +181,7 @@ func TestHonestRecords(t *testing.T) {
 			},
 			records: inFiveTokens + 20,
 		},
-		"in no order": {
+		"shuffled": {
 			files: func() []string {
 				l := fiveTokens().tokens(50).Lines
 				rand.New(rand.NewPCG(1, 1)).Shuffle(len(l), func(i, j int) { l[i], l[j] = l[j], l[i] })
@@ -191,54 +190,54 @@ func TestHonestRecords(t *testing.T) {
 			records: inFiveTokens + 50*recordsPerToken,
 		},
 
-		"joined with itself": {
+		"concatenated with itself": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(slices.Concat(l, l)...)}
 			},
-			records: inFiveTokens, note: "11 records were there twice",
+			records: inFiveTokens, note: "skipped 11 duplicate records",
 		},
-		"joined with itself, of two processes": {
+		"concatenated with itself, two processes": {
 			files: func() []string {
 				l := fiveTokens().newProcess().start().tokens(1).Lines
 				return []string{text(slices.Concat(l, l)...)}
 			},
-			records: inFiveTokens + 1 + recordsPerToken, note: "14 records were there twice",
+			records: inFiveTokens + 1 + recordsPerToken, note: "skipped 14 duplicate records",
 		},
-		"files that overlap": {
+		"overlapping files": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(l[:8]...), text(l[4:]...)}
 			},
-			records: inFiveTokens, note: "4 records were there twice",
+			records: inFiveTokens, note: "skipped 4 duplicate records",
 		},
-		"files that overlap, joined": {
+		"overlapping files, concatenated": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(slices.Concat(l[:8], l[4:])...)}
 			},
-			records: inFiveTokens, note: "4 records were there twice",
+			records: inFiveTokens, note: "skipped 4 duplicate records",
 		},
-		"files that overlap, joined in the wrong order": {
+		"overlapping files, concatenated out of order": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(slices.Concat(l[4:], l[:8])...)}
 			},
-			records: inFiveTokens, note: "4 records were there twice",
+			records: inFiveTokens, note: "skipped 4 duplicate records",
 		},
-		"a packed copy beside the file": {
+		"file and its gzipped copy": {
 			files: func() []string {
 				all := text(fiveTokens().Lines...)
 				return []string{all, string(logscantest.Packed(all))}
 			},
-			records: inFiveTokens, note: "11 records were there twice",
+			records: inFiveTokens, note: "skipped 11 duplicate records",
 		},
-		"a line that was shipped twice": {
+		"line shipped twice": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(slices.Insert(l, 4, l[3])...)}
 			},
-			records: inFiveTokens, note: "1 record was there twice",
+			records: inFiveTokens, note: "skipped 1 duplicate record",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -247,13 +246,13 @@ func TestHonestRecords(t *testing.T) {
 				t.Errorf("problems: %q", got.problems)
 			}
 			if got.summary.Records != c.records || got.records != c.records {
-				t.Errorf("%d records, and %d in the summary, want %d", got.records, got.summary.Records, c.records)
+				t.Errorf("got %d records and %d in the summary, want %d", got.records, got.summary.Records, c.records)
 			}
 			if got.summary.Torn != c.torn || got.summary.Others != 0 {
-				t.Errorf("%d torn, %d others, want %d, 0", got.summary.Torn, got.summary.Others, c.torn)
+				t.Errorf("got %d torn and %d other lines, want %d and 0", got.summary.Torn, got.summary.Others, c.torn)
 			}
 			if notes := strings.Join(got.summary.Notes, "\n"); !strings.Contains(notes, c.note) {
-				t.Errorf("notes %q, want %q", notes, c.note)
+				t.Errorf("notes = %q, want %q", notes, c.note)
 			}
 			for _, r := range got.summary.Replicas {
 				if !r.Intact || r.Records == 0 || r.To.Before(r.From) {
@@ -264,8 +263,8 @@ func TestHonestRecords(t *testing.T) {
 	}
 }
 
-// TestProblems reads fiveTokens after a record was changed or removed. Exactly one problem must be reported, at the first
-// record that shows it: if record 4 was changed, this is record 5, because it has the hash of the original record 4.
+// Tampering must yield exactly one problem, at the first record that reveals it. A change
+// to record 4 is reported at record 5, which holds the original's hash.
 func TestProblems(t *testing.T) {
 	lines := func() []string { return fiveTokens().Lines }
 	join := func(parts ...[]string) string { return text(slices.Concat(parts...)...) }
@@ -276,12 +275,12 @@ func TestProblems(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		files []string
-		want  string // the beginning of the problem, as in result.problems
+		want  string // prefix of the problem, formatted as in result.problems
 	}{
-		"a record changed":       {[]string{replaceIn4("orders", "others")}, "broken_chain a:5 r1/5: record 4 ("},
-		"records removed":        {[]string{join(lines()[:3], lines()[5:])}, "broken_chain a:4 r1/6: 2 records are missing between number 3 ("},
-		"a file between is gone": {[]string{join(lines()[:3]), join(lines()[6:])}, "broken_chain b:1 r1/7: 3 records are missing between number 3 ("},
-		"no start":               {[]string{text(newChain("r1").tokens(3).Lines...)}, "broken_chain a:1 r1/1: record 1 has no record before it"},
+		"a record changed":    {[]string{replaceIn4("orders", "others")}, "broken_chain a:5 r1/5: record 4 ("},
+		"records removed":     {[]string{join(lines()[:3], lines()[5:])}, "broken_chain a:4 r1/6: 2 records are missing between number 3 ("},
+		"middle file missing": {[]string{join(lines()[:3]), join(lines()[6:])}, "broken_chain b:1 r1/7: 3 records are missing between number 3 ("},
+		"no start":            {[]string{text(newChain("r1").tokens(3).Lines...)}, "broken_chain a:1 r1/1: record 1 has no predecessor"},
 		"a record overwritten": {
 			[]string{join(lines()[:3], []string{"hello"}, lines()[4:])},
 			"broken_chain a:5 r1/5: 1 records are missing between number 3 (",
@@ -294,74 +293,73 @@ func TestProblems(t *testing.T) {
 			[]string{join(lines()[:3], []string{lines()[3][:100]}, lines()[5:])},
 			"broken_chain a:5 r1/6: 2 records are missing between number 3 (",
 		},
-		"a record of a later version": { // stands between records 3 and 4, so the chain has no break
+		"record of a newer version": { // inserted between records 3 and 4, so the chain is intact
 			[]string{join(lines()[:3], []string{strings.Replace(lines()[3], `"v":1`, `"v":2`, 1)}, lines()[3:])},
-			"bad_record a:4 /0: it is a record of another version",
+			"bad_record a:4 /0: unsupported record version",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := readTexts(t, c.files...).problems
 			if len(got) != 1 || !strings.HasPrefix(got[0], c.want) {
-				t.Errorf("%q, want one problem that begins with %q", got, c.want)
+				t.Errorf("got %q, want one problem starting with %q", got, c.want)
 			}
 		})
 	}
 }
 
-// TestSeqMustCount: the hashes are right, and the numbers jump from 3 to 9.
+// The hashes match, but the sequence numbers jump from 3 to 9.
 func TestSeqMustCount(t *testing.T) {
 	c := newChain("r1").start().tokens(1)
 	c.Seq += 5
 	got := readTexts(t, text(c.tokens(1).Lines...))
-	if len(got.problems) != 1 || !strings.Contains(got.problems[0], "record 9 follows record 3 by its hash and not by its number") {
+	if len(got.problems) != 1 || !strings.Contains(got.problems[0], "record 9 is chained to record 3, but their sequence numbers are not consecutive") {
 		t.Errorf("%q", got.problems)
 	}
 	if got.summary.Replicas[0].Intact {
-		t.Error("the chain counts as intact")
+		t.Error("chain is reported as intact")
 	}
 }
 
-// TestOtherLines: lines that are no records are only noted. If somebody had overwritten a record with such a line, the
-// chain would show that it is missing. A prev with spare bits is not the only base64 text for its hash, because the last
-// character has bits that no byte uses.
+// Lines that are not records only produce a note, because overwriting a record with one
+// would break the chain. "spare bits" is a non-canonical base64 encoding.
 func TestOtherLines(t *testing.T) {
 	for name, line := range map[string]string{
-		"text":                  "hello",
-		"another program's":     `{"time":"2026-11-27T12:00:00Z","level":"INFO","msg":"listening"}`,
-		"too long":              strings.Repeat("x", logscan.MaxLine+1),
-		"no replica":            `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","event":"stop","prev":null}`,
-		"prev is no hash":       `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":"short"}`,
-		"prev has spare bits":   `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAB"}`,
-		"a time that cannot be": `{"v":1,"seq":1,"time":"2026-02-30T12:00:00.000000Z","replica":"r1","event":"stop","prev":null}`,
-		"a number too large":    `{"v":1,"seq":18446744073709551616,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":null}`,
+		"text":                   "hello",
+		"another program's line": `{"time":"2026-11-27T12:00:00Z","level":"INFO","msg":"listening"}`,
+		"too long":               strings.Repeat("x", logscan.MaxLine+1),
+		"no replica":             `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","event":"stop","prev":null}`,
+		"prev is not a hash":     `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":"short"}`,
+		"prev has spare bits":    `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAB"}`,
+		"invalid date":           `{"v":1,"seq":1,"time":"2026-02-30T12:00:00.000000Z","replica":"r1","event":"stop","prev":null}`,
+		"seq overflows":          `{"v":1,"seq":18446744073709551616,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":null}`,
 	} {
 		c := fiveTokens()
 		got := readTexts(t, text(slices.Concat(c.Lines[:3], []string{line}, c.Lines[3:], []string{line})...))
 		if len(got.problems) != 0 || got.summary.Others != 2 || got.summary.Records != inFiveTokens {
-			t.Errorf("%s: %d records, %d other lines, %q", name, got.summary.Records, got.summary.Others, got.problems)
+			t.Errorf("%s: got %d records, %d other lines and problems %q", name, got.summary.Records, got.summary.Others, got.problems)
 		}
 		notes := strings.Join(got.summary.Notes, "\n")
-		if !strings.Contains(notes, "2 lines that are no records") || !strings.Contains(notes, "a:4") {
-			t.Errorf("%s: the notes are %q", name, notes)
+		if !strings.Contains(notes, "skipped 2 non-record lines") || !strings.Contains(notes, "a:4") {
+			t.Errorf("%s: unexpected notes %q", name, notes)
 		}
 	}
 }
 
-// TestReadingEnds with the error of the caller's function, and with that of a cancelled context.
+// Read stops on the callback's error and on cancellation.
 func TestReadingEnds(t *testing.T) {
 	c := newChain("r").start().tokens(3)
 	source := logscan.Source{Paths: []string{filetest.New(t, "records", text(c.Lines...)+"junk\n"+c.Lines[0]+"\n")}}
 	if _, err := records.Read(t.Context(), source, nil, func(*records.Record) error { return io.ErrClosedPipe }); !errors.Is(err, io.ErrClosedPipe) {
-		t.Errorf("the caller's error: %v", err)
+		t.Errorf("got %v, want the callback's error", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := records.Read(ctx, source, nil, func(*records.Record) error { return nil }); !errors.Is(err, context.Canceled) {
-		t.Errorf("the context's error: %v", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 }
 
-// TestCutGzip: the records in the first half of a packed file must be read, and then an error must be returned.
+// A truncated gzip file yields its readable records and then an error.
 func TestCutGzip(t *testing.T) {
 	c := newChain("r").start().tokens(5000)
 	packed := logscantest.Packed(text(c.Lines...))
@@ -372,7 +370,7 @@ func TestCutGzip(t *testing.T) {
 		return nil
 	})
 	if !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "cut.gz: after line ") || read == 0 {
-		t.Errorf("%d records, %v", read, err)
+		t.Errorf("got %d records and error %v, want some records and a truncation error", read, err)
 	}
 }
 
@@ -396,16 +394,16 @@ func TestFullAndOutcomes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := []string{`"" ["issued" "unknown" "discarded"]`, `"issued" []`}; !slices.Equal(outcomes, want) {
-		t.Errorf("outcomes %q, want %q", outcomes, want)
+		t.Errorf("outcomes = %q, want %q", outcomes, want)
 	}
 	if want := []string{"https://a.example", "https://b.example"}; !slices.Equal(audiences, want) {
-		t.Errorf("audiences %q, want %q", audiences, want)
+		t.Errorf("audiences = %q, want %q", audiences, want)
 	}
 }
 
-// TestChainAfterRestarts: a replica that writes to standard output begins a chain at each start. If a record of the
-// newest chain is missing, the records behind it are still of that chain, and not of an older one that ended with their
-// numbers.
+// A replica that writes to standard output starts a new chain on each restart. Records
+// after a gap in the newest chain must not be assigned to an older chain that happens to
+// end at a matching sequence number.
 func TestChainAfterRestarts(t *testing.T) {
 	c := newChain("r")
 	const processes = 10
@@ -420,6 +418,6 @@ func TestChainAfterRestarts(t *testing.T) {
 		return nil
 	})
 	if err != nil || last != processes {
-		t.Errorf("the last record is of chain %d, want %d, %v", last, processes, err)
+		t.Errorf("last record is in chain %d, want %d (error: %v)", last, processes, err)
 	}
 }

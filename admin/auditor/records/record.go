@@ -9,8 +9,8 @@ import (
 	"signet/audit"
 )
 
-// Record is an issuance record as it was read, with the members that most callers need. The byte slices are valid until
-// the reader goes to the next record.
+// A Record holds the commonly used members of an issuance record. Its byte slices are valid
+// until the Reader advances.
 type Record struct {
 	logscan.Place `json:"-"`
 
@@ -35,23 +35,22 @@ type Record struct {
 	Input      logscan.Text  `json:"input"`
 	RequestID  logscan.Text  `json:"request_id"`
 	Outcome    audit.Outcome `json:"outcome"`
-	// Outcomes are those of the declarations of an [audit.EventBatch]; nil if all have Outcome.
+	// Outcomes has one entry per intent record of an [audit.EventBatch], or is nil if all share Outcome.
 	Outcomes []audit.Outcome `json:"outcomes"`
-	// Torn is the length of the half record that an earlier process had left at the end of the file. The first record of
-	// a process has it.
+	// Torn, in a start record, is the length of the partial record that ended the file.
 	Torn int `json:"torn"`
-	// Fingerprint is that of all clients that apply after an [audit.EventClients].
+	// Fingerprint identifies the client configuration in effect after an [audit.EventClients].
 	Fingerprint uint32       `json:"fingerprint"`
 	Prev        logscan.Text `json:"prev"` // empty for the first record of a chain
 
-	Text []byte     `json:"-"` // without what a log shipper put around it
+	Text []byte     `json:"-"` // without shipper framing
 	Hash audit.Hash `json:"-"` // of Text
-	// Chain is the number of the record's chain, from 1, by which the Reader counts. A process that appends to an
-	// existing file continues the file's chain. Within a chain, Batch is unique.
+	// Chain is the 1-based number that the Reader assigned to the record's chain. A process
+	// that appends to an existing file continues its chain. Batch is unique within a chain.
 	Chain int `json:"-"`
 
 	prev audit.Hash // Prev, decoded
-	own  audit.Hash // see [hashes]; zero = not known yet
+	own  audit.Hash // see [hashes]; zero until computed
 }
 
 func (r *Record) read(text []byte) (isJSON, isRecord bool) {
@@ -67,7 +66,7 @@ func (r *Record) read(text []byte) (isJSON, isRecord bool) {
 	return isJSON, isRecord
 }
 
-// readAsWritten is read for a record whose members have the types that Signet writes.
+// readAsWritten is like read but requires the member types that Signet writes.
 func (r *Record) readAsWritten(text []byte) (isJSON, isRecord bool) {
 	*r = Record{Text: text}
 	isJSON = logscan.Decode(text, r)
@@ -86,7 +85,7 @@ func (r *Record) decodePrev() (ok bool) {
 	if len(r.Prev) != base64.RawURLEncoding.EncodedLen(len(r.prev)) {
 		return false
 	}
-	// Strict, so that only one text stands for each hash.
+	// Strict decoding gives each hash exactly one encoding.
 	n, err := base64.RawURLEncoding.Strict().Decode(r.prev[:], r.Prev)
 	return err == nil && n == len(r.prev)
 }
@@ -94,7 +93,7 @@ func (r *Record) decodePrev() (ok bool) {
 // Full decodes all members of the record.
 func (r *Record) Full() (audit.Record, error) { return decode(r.Text) }
 
-// ownHash returns the hash of the text that this Signet writes for a record, or else that of the text as it stands.
+// canonicalHash hashes the record as this version would encode it, or text itself if it is invalid.
 func ownHash(text []byte) audit.Hash {
 	full, err := decode(text)
 	if err != nil {

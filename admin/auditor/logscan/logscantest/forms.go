@@ -1,5 +1,5 @@
-// Package logscantest writes a log in the forms in which people keep logs: as container runtimes, log
-// shippers, syslog and terminals write them. The records are the same in all forms.
+// Package logscantest converts a log to the forms produced by container runtimes, log
+// shippers, syslog and terminals. Every form carries the same records.
 package logscantest
 
 import (
@@ -14,23 +14,22 @@ import (
 	"unicode/utf8"
 )
 
-// Form is a form in which a log of JSON lines is kept.
+// A Form is a storage or export format for a JSON Lines log.
 type Form struct {
 	Name string
-	// Convert returns a plain log in this form. chained is true for issuance records, whose bytes must not change.
-	// Records of another log may get their members in another order.
+	// Convert converts a plain log. If chained is true, as for issuance records, it
+	// preserves each record's bytes; otherwise it may reorder members.
 	Convert func(log []byte, chained bool) []byte
 }
 
-// partLen is the length of the parts into which container runtimes cut a line.
+// partLen is the size at which container runtimes split a line.
 const partLen = 16 << 10
 
-// Forms are all forms. The first one, plain, leaves the log as it is.
+// Forms lists all forms. The first, "plain", leaves the log unchanged.
 var Forms = []Form{
 	{"plain", func(log []byte, _ bool) []byte { return log }},
 	{"CRLF", func(log []byte, _ bool) []byte { return bytes.ReplaceAll(log, []byte("\n"), []byte("\r\n")) }},
-	// The runtime marks a line with F (full), or with P (partial) if the next line of the same stream goes
-	// on with it. Between two parts, the runtime writes a line of the program's other output stream.
+	// Lines are tagged F (full) or P (partial). Fragments are interleaved with stderr.
 	{"containerd", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, at string) []byte {
 			for len(line) > partLen {
@@ -42,13 +41,13 @@ var Forms = []Form{
 	}},
 	{"Docker", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, at string) []byte {
-			for _, part := range parts(append(bytes.Clone(line), '\n')) { // the last part has the newline, and so shows the end of the line
+			for _, part := range parts(append(bytes.Clone(line), '\n')) { // the newline marks the last fragment
 				b = fmt.Appendf(b, `{"log":%s,"stream":"stdout","time":"%s"}`+"\n", quoted(part), at)
 			}
 			return b
 		})
 	}},
-	// The parts of a line come between those of another container's line.
+	// Fragments are interleaved with those of another container.
 	{"Fluent Bit, two containers", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
 			const format = `{"stream":"stdout","logtag":%q,"log":%s,"kubernetes":{"pod_name":%q}}` + "\n"
@@ -81,7 +80,7 @@ var Forms = []Form{
 	}},
 	{"prefix", func(log []byte, _ bool) []byte { return prefixed(log, "@cee: ") }},
 	{"compose", func(log []byte, _ bool) []byte { return prefixed(log, "\x1b[36msignet-1  |\x1b[0m ") }},
-	// Other programs write lines between the records.
+	// Records are interleaved with other programs' output.
 	{"mixed", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, at string) []byte {
 			return fmt.Appendf(b, "{\"time\":%q,\"level\":\"INFO\",\"msg\":\"request\",\"status\":200}\n%s\n==> [INFO] core: {done}\n", at, line)
@@ -97,7 +96,7 @@ var Forms = []Form{
 			return fmt.Appendf(b, "%s a %s\n", at, line)
 		})
 	}},
-	{"another order", func(log []byte, chained bool) []byte {
+	{"reordered members", func(log []byte, chained bool) []byte {
 		if chained {
 			return log
 		}
@@ -110,8 +109,8 @@ var Forms = []Form{
 		return regexp.MustCompile(`([:,\[]\d+)([,\]}])`).ReplaceAll(log, []byte("$1.0$2"))
 	}},
 	{"Firehose, without newlines", func(log []byte, _ bool) []byte { return bytes.ReplaceAll(log, []byte("\n"), nil) }},
-	{"CloudWatch by Firehose", inOneValue(`{"messageType":"DATA_MESSAGE","logGroup":"a","logEvents":[`, `{"id":"1","timestamp":1,"message":%s}`, `]}`)},
-	{"CloudWatch by its command", indented(inOneValue(`{"events":[`, `{"timestamp":1,"message":%s}`, `]}`))},
+	{"CloudWatch via Firehose", inOneValue(`{"messageType":"DATA_MESSAGE","logGroup":"a","logEvents":[`, `{"id":"1","timestamp":1,"message":%s}`, `]}`)},
+	{"CloudWatch CLI", indented(inOneValue(`{"events":[`, `{"timestamp":1,"message":%s}`, `]}`))},
 	{"Google Cloud", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
 			return fmt.Appendf(b, `{"insertId":"a","jsonPayload":%s,"severity":"INFO"}`+"\n", line)
@@ -145,12 +144,12 @@ var Forms = []Form{
 	{"Grafana", indented(inOneValue(`[`, `{"line":%s,"fields":{}}`, `]`))},
 	{"OpenTelemetry", shipped(`{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":%s}}]}]}]}`)},
 	{"Loki's API", inOneValue(`{"status":"success","data":{"resultType":"streams","result":[{"stream":{"app":"a"},"values":[`, `["1795780800000000000",%s]`, `]}]}}`)},
-	{"Elasticsearch, an answer", inOneValue(`{"took":1,"hits":{"total":{"value":5},"hits":[`, `{"_index":"a","_source":{"message":%s,"tags":[]}}`, `]}}`)},
+	{"Elasticsearch response", inOneValue(`{"took":1,"hits":{"total":{"value":5},"hits":[`, `{"_index":"a","_source":{"message":%s,"tags":[]}}`, `]}}`)},
 	{"CloudWatch Logs Insights", indented(inOneValue(`{"results":[`, `[{"field":"@timestamp","value":"2026-11-27 12:00:00.000"},{"field":"@message","value":%s},{"field":"@ptr","value":"a"}]`, `],"status":"Complete"}`))},
-	{"Azure, an answer", inOneValue(`{"tables":[{"name":"PrimaryResult","columns":[{"name":"LogMessage","type":"string"}],"rows":[`, `["2026-11-27T12:00:00Z",%s]`, `]}]}`)},
+	{"Azure response", inOneValue(`{"tables":[{"name":"PrimaryResult","columns":[{"name":"LogMessage","type":"string"}],"rows":[`, `["2026-11-27T12:00:00Z",%s]`, `]}]}`)},
 	{"Datadog", inOneValue(`{"data":[`, `{"id":"a","type":"log","attributes":{"service":"a","message":%s}}`, `],"meta":{"status":"done"}}`)},
 	{"Kafka", shipped(`{"topic":"a","partition":0,"offset":1,"key":null,"payload":%s}`)},
-	{"Docker's file in another shipper's", func(log []byte, _ bool) []byte {
+	{"Docker log wrapped by a shipper", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, at string) []byte {
 			docker := fmt.Appendf(nil, `{"log":%s,"stream":"stdout","time":"%s"}`, quoted(append(bytes.Clone(line), '\n')), at)
 			return fmt.Appendf(b, `{"@timestamp":"%s","message":%s}`+"\n", at, quoted(docker))
@@ -184,12 +183,12 @@ var Forms = []Form{
 			return fmt.Appendf(b, "---\ninsertId: a\ntextPayload: '%s'\ntimestamp: '%s'\n", bytes.ReplaceAll(line, []byte{'\''}, []byte("''")), at)
 		})
 	}},
-	// A loss of power can leave NUL bytes at the end of a file.
+	// A power failure can leave NUL bytes at the end of a file.
 	{"NUL tail", func(log []byte, _ bool) []byte { return append(bytes.Clone(log), make([]byte, 3000)...) }},
 }
 
-// convertLines returns a log with each of its lines in another form. appendLine appends a line without its newline to b.
-// at is a time as container runtimes write it.
+// convertLines calls appendLine for each line of log, without its newline, and returns the
+// result. at is a container runtime timestamp.
 func convertLines(log []byte, appendLine func(b []byte, line []byte, at string) []byte) (out []byte) {
 	for line := range bytes.Lines(log) {
 		out = appendLine(out, bytes.TrimSuffix(line, []byte{'\n'}), "2026-11-27T12:00:00.000000001Z")
@@ -197,7 +196,7 @@ func convertLines(log []byte, appendLine func(b []byte, line []byte, at string) 
 	return out
 }
 
-// parts cuts a text as Docker does: no character is cut in two.
+// parts splits text at rune boundaries, as Docker does.
 func parts(text []byte) (all [][]byte) {
 	for len(text) > partLen {
 		n := partLen
@@ -210,8 +209,7 @@ func parts(text []byte) (all [][]byte) {
 	return append(all, text)
 }
 
-// shipped returns a [Form.Convert] that puts each line as a string into a JSON object. format is the object, with %s in
-// place of the string.
+// shipped returns a [Form.Convert] that substitutes each line, as a JSON string, into format.
 func shipped(format string) func([]byte, bool) []byte {
 	return func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
@@ -220,8 +218,7 @@ func shipped(format string) func([]byte, bool) []byte {
 	}
 }
 
-// inOneValue returns a [Form.Convert] that makes one JSON value of the log. format is what the value has for each line,
-// with %s in place of the line as a string.
+// inOneValue is like shipped but joins the lines into one JSON value between begin and end.
 func inOneValue(begin, format, end string) func([]byte, bool) []byte {
 	return func(log []byte, chained bool) []byte {
 		lines := bytes.TrimSuffix(shipped(format)(log, chained), []byte{'\n'})
@@ -229,7 +226,7 @@ func inOneValue(begin, format, end string) func([]byte, bool) []byte {
 	}
 }
 
-// indented returns a [Form.Convert] that writes the JSON value of another one over many lines.
+// indented returns a [Form.Convert] that pretty-prints the output of convert.
 func indented(convert func([]byte, bool) []byte) func([]byte, bool) []byte {
 	return func(log []byte, chained bool) []byte {
 		var b bytes.Buffer
@@ -244,8 +241,8 @@ func prefixed(log []byte, prefix string) []byte {
 	})
 }
 
-// Backwards returns JSON with the members of each object from Z to A. Vault writes "time" and "type" last, and OpenBao
-// writes them first.
+// ReverseMembers sorts the members of each object in reverse order. Vault writes "time" and
+// "type" last, whereas OpenBao writes them first.
 func Backwards(raw []byte) []byte {
 	switch {
 	case bytes.HasPrefix(raw, []byte{'['}):
@@ -274,25 +271,24 @@ func joined(open byte, parts [][]byte, end byte) []byte {
 
 func quoted[T ~string | ~[]byte](text T) []byte {
 	out, err := json.Marshal(string(text))
-	must(err) // no string is refused
+	must(err) // a string always marshals
 	return out
 }
 
-// must panics on an error. A log that a test wrote is JSON, so there is none.
+// must panics if err is not nil. Test logs are always valid JSON.
 func must(err error) {
 	if err != nil {
 		panic(err)
 	}
 }
 
-// Packed returns the content of a gzip file, with one gzip member for each part, as `cat a.gz b.gz`
-// makes it.
+// Gzip compresses each part as a separate gzip member, like `cat a.gz b.gz`.
 func Packed[T ~string | ~[]byte](parts ...T) []byte {
 	var b bytes.Buffer
 	for _, part := range parts {
 		z := gzip.NewWriter(&b)
 		if _, err := z.Write([]byte(part)); errors.Join(err, z.Close()) != nil {
-			panic(err) // a buffer takes everything
+			panic(err) // writes to a buffer cannot fail
 		}
 	}
 	return b.Bytes()

@@ -14,7 +14,7 @@ import (
 	"signet/audit"
 )
 
-// changed parses a record, changes each of its members, and writes it with sorted members.
+// reencode applies change to each member of a record and marshals it with sorted members.
 func changed(t *testing.T, line string, change func(value any) any) string {
 	t.Helper()
 	d := json.NewDecoder(strings.NewReader(line))
@@ -41,7 +41,7 @@ func backwards(lines []string) []string {
 	return lines
 }
 
-// withoutTypes returns a number as a string, and a list as a string with commas.
+// stringify converts a number to a string and a list to a comma-separated string.
 func withoutTypes(value any) any {
 	switch value := value.(type) {
 	case json.Number:
@@ -63,33 +63,32 @@ func withExponents(value any) any {
 	}
 	float, err := number.Float64()
 	if err != nil {
-		panic(err) // it is one of the numbers in the records above
+		panic(err) // the fixtures hold only valid numbers
 	}
 	return json.Number(strconv.FormatFloat(float, 'e', -1, 64))
 }
 
-// TestWrittenAnew reads records that a shipper has parsed and written anew: all of them, and some of them. Their chain
-// must be whole, and a changed value must still be found. If the records are also there as Signet wrote them, they count
-// once.
+// When a shipper re-encodes some or all records, the chain must stay intact, tampering must
+// still be detected, and a record that is also present in its original form counts once.
 func TestWrittenAnew(t *testing.T) {
 	for name, write := range map[string]func(line string) string{
 		"sorted": func(line string) string { return changed(t, line, unchanged) },
-		"blanks": func(line string) string {
+		"whitespace": func(line string) string {
 			var b bytes.Buffer
 			if err := json.Indent(&b, []byte(line), "", " "); err != nil {
 				t.Fatal(err)
 			}
 			return strings.ReplaceAll(b.String(), "\n", " ")
 		},
-		"further members": func(line string) string {
+		"extra members": func(line string) string {
 			return `{"@timestamp":"2026-11-27T12:00:00.000Z","kubernetes":{"pod_name":"signet-1"},` + line[1:]
 		},
-		"null for what is not set":        func(line string) string { return `{"sid":null,"outcomes":[],"count":0,` + line[1:] },
-		"escaped characters":              func(line string) string { return strings.NewReplacer("/", `\/`, "ë", `\u00eb`).Replace(line) },
-		"time with nanoseconds":           func(line string) string { return strings.Replace(line, `00Z"`, `00000+00:00"`, 1) },
-		"numbers and lists as strings":    func(line string) string { return changed(t, line, withoutTypes) },
-		"numbers with an exponent":        func(line string) string { return changed(t, line, withExponents) },
-		"parsed, in a member of an event": func(line string) string { return `{"insertId":"a","jsonPayload":` + changed(t, line, unchanged) + `}` },
+		"null for unset members":       func(line string) string { return `{"sid":null,"outcomes":[],"count":0,` + line[1:] },
+		"escaped characters":           func(line string) string { return strings.NewReplacer("/", `\/`, "ë", `\u00eb`).Replace(line) },
+		"time with nanoseconds":        func(line string) string { return strings.Replace(line, `00Z"`, `00000+00:00"`, 1) },
+		"numbers and lists as strings": func(line string) string { return changed(t, line, withoutTypes) },
+		"numbers with an exponent":     func(line string) string { return changed(t, line, withExponents) },
+		"nested in an event":           func(line string) string { return `{"insertId":"a","jsonPayload":` + changed(t, line, unchanged) + `}` },
 	} {
 		asWritten := fiveTokens().Lines
 		var all, some, forged []string
@@ -102,22 +101,22 @@ func TestWrittenAnew(t *testing.T) {
 			forged = append(forged, write(strings.Replace(asWritten[i], `"jti-4"`, `"jti-5"`, 1)))
 		}
 		for what, files := range map[string][]string{
-			"all": {text(all...)}, "some": {text(some...)}, "both": {text(asWritten...), text(all...)}, "both, anew first": {text(all...), text(asWritten...)},
+			"all": {text(all...)}, "some": {text(some...)}, "both": {text(asWritten...), text(all...)}, "both, re-encoded first": {text(all...), text(asWritten...)},
 			"newest first": {text(backwards(all)...)},
 		} {
 			got := readTexts(t, files...)
 			if len(got.problems) > 0 || got.records != inFiveTokens {
-				t.Errorf("%s, %s: %d records, want %d, %q", name, what, got.records, inFiveTokens, got.problems)
+				t.Errorf("%s, %s: got %d records, want %d (problems: %q)", name, what, got.records, inFiveTokens, got.problems)
 			}
 		}
 		got := readTexts(t, text(forged...)).problems
 		if len(got) != 1 || !strings.HasPrefix(got[0], "broken_chain a:5 r1/5: record 4 (") {
-			t.Errorf("%s, with a changed value: %q", name, got)
+			t.Errorf("%s, tampered: got %q, want one break at record 5", name, got)
 		}
 	}
 }
 
-// TestMembersOfALaterVersion: a later Signet may write members that this one does not know.
+// A newer Signet may write members that this version does not know.
 func TestMembersOfALaterVersion(t *testing.T) {
 	var later []string
 	prev := "null"
@@ -128,15 +127,15 @@ func TestMembersOfALaterVersion(t *testing.T) {
 		later = append(later, line)
 	}
 	if got := readTexts(t, text(later...)); len(got.problems) > 0 || got.records != inFiveTokens {
-		t.Errorf("%d records, want %d, %q", got.records, inFiveTokens, got.problems)
+		t.Errorf("got %d records, want %d (problems: %q)", got.records, inFiveTokens, got.problems)
 	}
 }
 
-// TestLostText: journalctl has left out the text of some lines. Only lines that may have been records are damage.
+// A message that journalctl omitted counts as damage only if it may have been a record.
 func TestLostText(t *testing.T) {
 	for lost, want := range map[string]string{
-		`{"_SYSTEMD_UNIT":"signet.service","MESSAGE":null}`: "damaged_log a:4 /0: the text of this line was left out",
-		`{"MESSAGE":null}`: "damaged_log a:4 /0: the text of this line was left out",
+		`{"_SYSTEMD_UNIT":"signet.service","MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
+		`{"MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
 		`{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`: "broken_chain a:5 r1/5: 1 records are missing",
 	} {
 		var journal []string
@@ -146,20 +145,20 @@ func TestLostText(t *testing.T) {
 		journal[3] = lost
 		got := readTexts(t, text(journal...)).problems
 		if len(got) != 1 || !strings.HasPrefix(got[0], want) {
-			t.Errorf("%s: %q, want %s", lost, got, want)
+			t.Errorf("%s: got %q, want %s", lost, got, want)
 		}
 	}
 	other := `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
 	if got := readTexts(t, text(append(fiveTokens().Lines, other)...)).problems; len(got) > 0 {
-		t.Errorf("another program's line: %q", got)
+		t.Errorf("another program's line: got %q, want no problems", got)
 	}
 }
 
-// TestManyLostTexts: of another program's lines, one more is lost than are kept. That one counts as a record.
+// Beyond MaxSuspect, an omitted message counts as a record whatever its origin.
 func TestManyLostTexts(t *testing.T) {
 	const other = `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
 	got := readTexts(t, text(append(fiveTokens().Lines, slices.Repeat([]string{other}, logscan.MaxDoubtful+1)...)...)).problems
 	if len(got) != 1 || !strings.HasPrefix(got[0], "damaged_log") {
-		t.Errorf("%d problems, want 1: %.200q", len(got), got)
+		t.Errorf("got %d problems, want 1: %.200q", len(got), got)
 	}
 }
