@@ -21,7 +21,7 @@ func (r *Rules) Strings() []string {
 	all := []string{"signet " + r.Signet}
 	for _, f := range []*File{r.Config, r.Accepted} {
 		if f != nil {
-			all = append(all, f.File+" with SHA-256 "+f.SHA256)
+			all = append(all, f.File+" with the SHA-256 "+f.SHA256)
 		}
 	}
 	return all
