@@ -24,8 +24,7 @@ import (
 	"signet/vaultkeys"
 )
 
-// openJournal opens the journal, which writes the issuance records, and makes the directory of their
-// file. An issuance record is a line about a signature or another event, for auditors.
+// openJournal opens the issuance record journal, creating its directory if necessary.
 func (s *service) openJournal(stdout io.Writer) error {
 	a := s.cfg.Audit
 	c := journal.Config{
@@ -37,8 +36,7 @@ func (s *service) openJournal(stdout io.Writer) error {
 		Registerer: s.metrics,
 	}
 	if a.Stdout {
-		// If the reader of standard output goes away, records cannot be written, and so nothing
-		// is signed. But the signal must not end the process.
+		// A closed pipe must stop signing, by failing the write, but not kill the process.
 		signal.Ignore(syscall.SIGPIPE)
 		c.Stdout = stdout
 	}
@@ -53,27 +51,25 @@ func (s *service) openJournal(stdout io.Writer) error {
 	}
 	s.journal = opened
 	if a.File != "" {
-		// If root tries out `signet serve` by hand, the service must be able to write the same
-		// file later.
+		// Keep the file writable for the service after a manual `signet serve` as root.
 		regularfile.CopyOwner(a.File, filepath.Dir(a.File))
 	}
 	return nil
 }
 
-// AuditFileError adds to an error about the file of the issuance records its setting and, if there is one, the remedy.
+// AuditFileError annotates an error about audit.file with the setting and any known remedy.
 func AuditFileError(path string, err error) error {
 	switch {
 	case errors.Is(err, journal.ErrNotRegular):
-		return fmt.Errorf("audit.file: %w; name a file, or write `audit.stdout: true` for standard output", err)
+		return fmt.Errorf("audit.file: %w; use a regular file, or set `audit.stdout: true` for standard output", err)
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("audit.file: %w; this user must be able to write there", err)
+		return fmt.Errorf("audit.file: %w; this user needs write access to that path", err)
 	}
 	return fmt.Errorf("audit.file: %w", regularfile.WithReadOnlyHint(path, err))
 }
 
-// reopenRecords opens the file of the issuance records again at each SIGHUP: programs that rotate
-// logs move the file away, and then send this signal.
-func (s *service) reopenRecords(ctx context.Context) error {
+// reopenOnSIGHUP reopens the journal file on each SIGHUP, to support log rotation.
+func (s *service) reopenOnSIGHUP(ctx context.Context) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGHUP)
 	defer signal.Stop(signals)
@@ -87,20 +83,20 @@ func (s *service) reopenRecords(ctx context.Context) error {
 	}
 }
 
-// closeRecords closes the journal, and logs the hash and the number of its last record. By these
-// an auditor can tell whether somebody has removed records from the end of the file.
-func (s *service) closeRecords(ctx context.Context) {
+// closeJournal closes the journal and logs the last record's hash and sequence number, so
+// that an auditor can detect truncation.
+func (s *service) closeJournal(ctx context.Context) {
 	err := s.journal.Close()
 	head, seq := s.journal.Head()
 	log := s.logger.With("head", head.String(), "seq", seq)
 	if err != nil {
-		log.ErrorContext(ctx, "issuance records not closed in order", "error", err)
+		log.ErrorContext(ctx, "failed to close issuance records", "error", err)
 		return
 	}
 	log.InfoContext(ctx, "issuance records closed")
 }
 
-func (s *service) noteRefresh(e refresh.Event) {
+func (s *service) recordRefreshEvent(e refresh.Event) {
 	s.journal.Emit(audit.Record{
 		Event:      audit.EventRefresh,
 		Kind:       string(e.Kind),
@@ -111,19 +107,19 @@ func (s *service) noteRefresh(e refresh.Event) {
 	})
 }
 
-func (s *service) noteRing(e vaultkeys.RingEvent) {
+func (s *service) recordRingEvent(e vaultkeys.RingEvent) {
 	s.journal.Emit(audit.Record{Event: audit.EventKeys, Kind: e.Kind, Ring: e.Ring, KeyVersion: e.Version, KID: e.KID})
 }
 
-// notePublished writes a record of the published keys the first time that there are any, whenever they have changed, and
-// each day. So an auditor who has the records of a day can tell which keys verifiers trusted on it.
-func (s *service) notePublished(ctx context.Context) error {
-	var noted publishedNote
+// recordJWKS records the published keys when they first load, whenever they change, and
+// daily, so that any day's records show which keys verifiers trusted.
+func (s *service) recordJWKS(ctx context.Context) error {
+	var recorded jwksStamp
 	for {
 		set := s.keySet()
-		if now := publishedNoteOf(set.ETag, time.Now()); set.Loaded && !set.Outdated && now != noted {
-			noted = now
-			s.journal.Emit(publishedRecord(set.Keys, s.rings.FormerKeys()))
+		if now := newJWKSStamp(set.ETag, time.Now()); set.Loaded && !set.Outdated && now != recorded {
+			recorded = now
+			s.journal.Emit(jwksRecord(set.Keys, s.rings.FormerKeys()))
 		}
 		if !waiting.Sleep(ctx, s.cfg.Keys.RefreshInterval) {
 			return nil
@@ -131,15 +127,15 @@ func (s *service) notePublished(ctx context.Context) error {
 	}
 }
 
-// publishedNote says which published keys were recorded, and on which day. If either changes, there is a new record.
-type publishedNote struct{ etag, day string }
+// A jwksStamp identifies a JWKS and a UTC day. Each new stamp gets a record.
+type jwksStamp struct{ etag, day string }
 
-func publishedNoteOf(etag string, at time.Time) publishedNote {
-	return publishedNote{etag: etag, day: at.UTC().Format(time.DateOnly)}
+func newJWKSStamp(etag string, at time.Time) jwksStamp {
+	return jwksStamp{etag: etag, day: at.UTC().Format(time.DateOnly)}
 }
 
-// publishedRecord returns the record of a set of published keys. Some may be those of a former issuer.
-func publishedRecord(keys, former []signer.Key) audit.Record {
+// jwksRecord returns the record for the published keys, which may include former ones.
+func jwksRecord(keys, former []signer.Key) audit.Record {
 	r := audit.Record{Event: audit.EventJWKS}
 	for _, k := range keys {
 		isFormer := func(f signer.Key) bool { return f.KID == k.KID }
@@ -148,7 +144,7 @@ func publishedRecord(keys, former []signer.Key) audit.Record {
 			continue
 		}
 		thumbprint, err := vaultkeys.Thumbprint(k.Public)
-		if err != nil { // does not happen: package config has refused keys that cannot be published
+		if err != nil { // unreachable: config rejects keys that cannot be published
 			thumbprint = k.KID
 		}
 		r.Former = append(r.Former, thumbprint)
@@ -156,7 +152,7 @@ func publishedRecord(keys, former []signer.Key) audit.Record {
 	return r
 }
 
-func (s *service) noteClients(l clients.LoadResult) {
+func (s *service) recordClientsLoad(l clients.LoadResult) {
 	r := audit.Record{
 		Event:       audit.EventClients,
 		Kind:        "loaded",
@@ -166,7 +162,7 @@ func (s *service) noteClients(l clients.LoadResult) {
 	}
 	if l.Err != nil {
 		r.Kind = "refused"
-		r.Reason = "the file is bad or unreadable; the last good one applies"
+		r.Reason = "the file is invalid or unreadable; the last valid version stays in effect"
 	}
 	s.journal.Emit(r)
 }

@@ -15,21 +15,21 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// RunKeeper runs a keeper that serves no tokens, until ctx ends. cfg must have the section keeper.
+// RunKeeper runs a standalone keeper until ctx is done. cfg.Keeper must be set.
 func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *slog.Logger) error {
 	logger.InfoContext(ctx, "starting a keeper", "build", version, "rings", cfg.RingNames(), "pid", os.Getpid())
 	p := newProcess(cfg, version, logger)
 	if err := p.connectRedis(); err != nil {
 		return err
 	}
-	defer p.redis.Close()          //nolint:errcheck // the keeper has finished, and needs nothing more of Redis
-	k, err := p.newRingKeeper(nil) // alarms only go to the log
+	defer p.redis.Close()          //nolint:errcheck // shutting down
+	k, err := p.newRingKeeper(nil) // alarms are only logged
 	if err != nil {
 		return err
 	}
 	probes := httpapi.New(httpapi.Config{
 		Issuer:            cfg.Issuer,
-		PendingDependency: k.awaitedServer,
+		PendingDependency: k.pendingDependency,
 		Logger:            logger,
 		Registerer:        p.metrics,
 		Gatherer:          p.metrics,
@@ -38,34 +38,34 @@ func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *
 	if err := ops.listen(ctx, cfg.Ops.Address, "ops.address"); err != nil {
 		return err
 	}
-	workCtx, endWork := context.WithCancel(ctx)
-	defer endWork()
-	p.work.Spawn(workCtx, "ops listener", ops.serve)
-	p.spawnWarnings(workCtx)
-	k.spawn(workCtx, p.work)
+	taskCtx, stopTasks := context.WithCancel(ctx)
+	defer stopTasks()
+	p.tasks.Spawn(taskCtx, "ops listener", ops.serve)
+	p.spawnMonitors(taskCtx)
+	k.spawn(taskCtx, p.tasks)
 	logger.InfoContext(ctx, "listening", "ops", ops.listener.Addr().String())
 	select {
 	case <-ctx.Done():
-	case err = <-p.work.Failed():
+	case err = <-p.tasks.Failed():
 	}
-	endWork()
+	stopTasks()
 	_ = ops.Close()
-	p.work.Wait(ctx, logger)
+	p.tasks.Wait(ctx, logger)
 	logger.InfoContext(ctx, "stopped")
 	return err
 }
 
-// ringKeeper is a keeper with its own login to Vault. `signet serve` and `signet keeper` both run one.
+// A ringKeeper is a keeper with its own Vault connection, standalone or inside a replica.
 type ringKeeper struct {
 	vault  *vaultapi.Conn
 	keeper *keeper.Keeper
 }
 
-// leaseIntervals is the length of a keeper's lease, in refresh intervals. Only the keeper with the
-// lease changes keys. If it misses as many rounds as this, another keeper gets the lease.
+// leaseIntervals is the keeper lease duration in refresh intervals. Only the lease holder
+// changes keys; another keeper takes over after this many missed rounds.
 const leaseIntervals = 3
 
-// newRingKeeper must be called after connectRedis. alarm may be nil.
+// newRingKeeper creates the keeper. Call connectRedis first. alarm may be nil.
 func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, error) {
 	cfg := p.cfg
 	interval := cfg.Keys.RefreshInterval
@@ -75,7 +75,7 @@ func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, e
 		Registerer:  p.loginMetrics("keeper"),
 	})
 	if err != nil {
-		return nil, fmt.Errorf("the keeper: %w", err)
+		return nil, fmt.Errorf("keeper: %w", err)
 	}
 	k := keeper.New(keeper.Config{
 		Vault:           vault,
@@ -93,15 +93,15 @@ func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, e
 	return &ringKeeper{vault: vault, keeper: k}, nil
 }
 
-// awaitedServer returns "Vault" until the keeper has read the rings for the first time, and then "".
-func (k *ringKeeper) awaitedServer() string {
+// pendingDependency returns "Vault" until the keeper has loaded the rings, and then "".
+func (k *ringKeeper) pendingDependency() string {
 	if k.keeper.Ready() {
 		return ""
 	}
 	return "Vault"
 }
 
-func (k *ringKeeper) spawn(ctx context.Context, work *background.Group) {
-	work.Spawn(ctx, "keeper's vault login", k.vault.Run)
-	work.Spawn(ctx, "keeper", k.keeper.Run)
+func (k *ringKeeper) spawn(ctx context.Context, tasks *background.Group) {
+	tasks.Spawn(ctx, "keeper vault login", k.vault.Run)
+	tasks.Spawn(ctx, "keeper", k.keeper.Run)
 }

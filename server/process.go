@@ -1,6 +1,6 @@
-// Package server is the process that `signet serve` runs, and the keeper that runs in it or by itself. service.go
-// connects a replica's parts, and run.go starts and ends them. keys.go reads the keys and keeps them fresh.
-// server.go has an HTTP server, and public.go its limit of connections.
+// Package server runs a replica (`signet serve`) or a standalone keeper. service.go wires
+// up a replica's components, run.go starts and stops them, and keys.go loads the keys.
+// server.go and public.go implement the HTTP server and its connection limit.
 package server
 
 import (
@@ -18,38 +18,38 @@ import (
 	"signet/server/connect"
 )
 
-// process has the parts that both a replica and a keeper by itself need.
+// process holds what a replica and a standalone keeper have in common.
 type process struct {
 	cfg     *config.Config
-	version string // of Signet
+	version string
 	logger  *slog.Logger
 	metrics *prometheus.Registry
-	work    *background.Group
+	tasks   *background.Group
 
-	// Made by connectRedis.
+	// Set by connectRedis.
 	redis  redisstate.Client
-	shared *redisstate.State // what replicas share in Redis, except sessions
+	shared *redisstate.State // everything in Redis except sessions
 }
 
 func newProcess(cfg *config.Config, version string, logger *slog.Logger) *process {
-	return &process{cfg: cfg, version: version, logger: logger, metrics: newMetrics(version), work: background.New()}
+	return &process{cfg: cfg, version: version, logger: logger, metrics: newMetrics(version), tasks: background.New()}
 }
 
-// newMetrics returns a registry with the metrics of every Go process, and the version of this one.
+// newMetrics returns a registry with the Go runtime, process and build metrics.
 func newMetrics(version string) *prometheus.Registry {
 	metrics := prometheus.NewRegistry()
 	number, commit, _ := strings.Cut(version, "+")
 	build := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name:        "signet_build_info",
-		Help:        "Always 1. The labels say which Signet this is, and which Go has built it.",
+		Help:        "Always 1, labeled with the Signet version, revision and Go version.",
 		ConstLabels: prometheus.Labels{"version": number, "revision": commit, "goversion": runtime.Version()},
 	}, func() float64 { return 1 })
 	metrics.MustRegister(build, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return metrics
 }
 
-// loginMetrics adds a label to the metrics of a connection to Vault, so that a process can have several:
-// the issuer's and the keeper's.
+// loginMetrics returns a Registerer that labels a Vault connection's metrics, to tell the
+// issuer's connection from the keeper's.
 func (p *process) loginMetrics(login string) prometheus.Registerer {
 	return prometheus.WrapRegistererWith(prometheus.Labels{"login": login}, p.metrics)
 }
@@ -64,10 +64,10 @@ func (p *process) connectRedis() error {
 	return nil
 }
 
-// spawnWarnings starts the parts that tell the operator when a certificate was not renewed, or Redis is set up wrongly.
-func (p *process) spawnWarnings(ctx context.Context) {
-	p.work.Spawn(ctx, "look at certificates", config.NewCertificateMonitor(p.cfg, p.logger, p.metrics).Run)
-	p.work.Spawn(ctx, "look at redis", func(ctx context.Context) error {
+// spawnMonitors starts the checks for expiring certificates and Redis misconfiguration.
+func (p *process) spawnMonitors(ctx context.Context) {
+	p.tasks.Spawn(ctx, "certificate monitor", config.NewCertificateMonitor(p.cfg, p.logger, p.metrics).Run)
+	p.tasks.Spawn(ctx, "redis check", func(ctx context.Context) error {
 		return redisstate.LogFindings(ctx, p.redis, connect.RedisCheck(p.cfg), p.logger)
 	})
 }

@@ -19,35 +19,33 @@ import (
 	"signet/internal/waiting"
 )
 
-// maxConnections is how many connections the public listener has at most. Further callers wait in
-// the kernel's queue, where they take no memory of this process.
+// maxConnections limits the public listener. Further connections wait in the listen
+// backlog, where they use none of this process's memory.
 const maxConnections = 8192
 
-// connectionLimit returns how many connections the public listener may have, if the process may
-// open fileLimit files. Each connection counts as an open file. So if fileLimit is low, the result
-// is smaller than maxConnections: callers must leave enough files for connections to Vault and
-// Redis, for probes, and for files on the disk.
+// connectionLimit returns the public listener's connection limit for a file descriptor
+// limit, reserving descriptors for Vault, Redis, health checks and files.
 func connectionLimit(fileLimit uint64) int {
 	const (
-		reserve = 256 // files for everything else
-		least   = 64  // connections, even if they take a part of the reserve
+		reserve        = 256
+		minConnections = 64 // even at the expense of the reserve
 	)
 	if fileLimit >= maxConnections+reserve {
 		return maxConnections
 	}
-	return max(least, int(fileLimit)-reserve)
+	return max(minConnections, int(fileLimit)-reserve)
 }
 
-// openFileLimit returns how many files the process may open.
+// openFileLimit returns the soft RLIMIT_NOFILE.
 func openFileLimit() uint64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return math.MaxUint64 // not known: connectionLimit then returns maxConnections
+		return math.MaxUint64 // unknown, so assume no limit
 	}
 	return limit.Cur
 }
 
-// listenPublic returns the server of the API. It has at most limit connections.
+// listenPublic opens the API listener, limited to limit connections.
 func (s *service) listenPublic(ctx context.Context, limit int) (*server, error) {
 	settings := s.cfg.Listen
 	public := newServer(s.api.Public(), s.logger)
@@ -63,15 +61,15 @@ func (s *service) listenPublic(ctx context.Context, limit int) (*server, error) 
 		return nil, err
 	}
 	if limit < maxConnections {
-		s.logger.WarnContext(ctx, "fewer connections than usual: the process may open few files", "connections", limit,
-			"usual", maxConnections, "open_files", openFileLimit(), "remedy", "raise its limit of open files (RLIMIT_NOFILE)")
+		s.logger.WarnContext(ctx, "connection limit reduced because the open file limit is low", "connections", limit,
+			"usual", maxConnections, "open_files", openFileLimit(), "remedy", "raise the open file limit (RLIMIT_NOFILE)")
 	}
 	public.listener = netutil.LimitListener(public.listener, limit)
 	return public, nil
 }
 
-// evictor closes idle connections of the public server if it has as many as it may have. Otherwise new callers would
-// wait in the kernel's queue for up to listen.idle_timeout.
+// An evictor closes idle connections when the public server is at its limit. Otherwise new
+// connections could wait in the backlog for up to listen.idle_timeout.
 type evictor struct {
 	server *server
 	limit  int
@@ -86,24 +84,24 @@ func newEvictor(public *server, limit int, logger *slog.Logger, metrics promethe
 		server: public, limit: limit, logger: logger,
 		full: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "signet_connections_full",
-			Help: "1 if the public listener had as many connections as it may have within the last minute.",
+			Help: "1 if the public listener reached its connection limit within the last minute.",
 		}),
 		closed: factory.NewCounter(prometheus.CounterOpts{
 			Name: "signet_connections_evicted_total",
-			Help: "Idle connections that were closed to make room for new ones.",
+			Help: "Idle connections closed to make room for new ones.",
 		}),
 	}
 }
 
-// Run makes room whenever all connections are taken, until ctx ends. It returns nil.
+// Run evicts connections as needed until ctx is done. It always returns nil.
 func (e *evictor) Run(ctx context.Context) error {
-	var lastFull time.Time // zero = not within the last minute
+	var lastFull time.Time // zero unless full within the last minute
 	for waiting.Sleep(ctx, 100*time.Millisecond) {
 		switch {
 		case e.server.open.Load() >= int64(e.limit):
 			if lastFull.IsZero() {
 				e.full.Set(1)
-				e.logger.WarnContext(ctx, "all connections are taken: idle ones are closed, and new callers wait while none is idle",
+				e.logger.WarnContext(ctx, "connection limit reached; closing idle connections, and new ones wait until one is idle",
 					"connections", e.limit, "remedy", "add replicas, or shorten listen.idle_timeout")
 			}
 			lastFull = time.Now()
@@ -111,22 +109,23 @@ func (e *evictor) Run(ctx context.Context) error {
 		case !lastFull.IsZero() && time.Since(lastFull) > time.Minute:
 			lastFull = time.Time{}
 			e.full.Set(0)
-			e.logger.InfoContext(ctx, "there has been room for new connections for a minute")
+			e.logger.InfoContext(ctx, "connections have been below the limit for a minute")
 		}
 	}
 	return nil
 }
 
-// closeLongestIdle closes up to an eighth of the connections. It spares new ones, and those that were used within the
-// last second: a request that meets the closing fails, and few callers repeat a POST.
+// closeLongestIdle closes up to an eighth of the connections. It spares new ones and those
+// used in the last second: a request that races with the close fails, and few clients
+// retry a POST.
 func (e *evictor) closeLongestIdle() {
 	idle := e.server.idle()
 	maps.DeleteFunc(idle, func(_ net.Conn, since time.Time) bool { return since.IsZero() || time.Since(since) < time.Second })
 	longestFirst := slices.SortedFunc(maps.Keys(idle), func(a, b net.Conn) int { return idle[a].Compare(idle[b]) })
 	for _, conn := range longestFirst[:min(len(idle), e.limit/8)] {
-		if e.server.idleSince.CompareAndDelete(conn, idle[conn]) { // else a request has come meanwhile
+		if e.server.idleSince.CompareAndDelete(conn, idle[conn]) { // fails if a request has just arrived
 			e.closed.Inc()
-			go func() { _ = conn.Close() }() // TLS sends a last message, and may wait for the caller
+			go func() { _ = conn.Close() }() // sending the TLS close_notify may block
 		}
 	}
 }

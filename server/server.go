@@ -15,48 +15,48 @@ import (
 	"signet/config"
 )
 
-// server is an HTTP server with its listener. It knows its connections, so that it can close those without a request.
+// server is an HTTP server that tracks its connections so that it can close idle ones.
 type server struct {
 	http.Server
 
 	listener net.Listener // set by listen
-	open     atomic.Int64 // the number of connections
-	// idleSince has a time.Time for each net.Conn without a request; zero = it has had none yet. Not a map with a
-	// mutex: every request changes it twice.
+	open     atomic.Int64 // open connections
+	// idleSince maps each idle net.Conn to the time it became idle, or to the zero time if
+	// it was never used. It is a sync.Map because every request updates it twice.
 	idleSince sync.Map
 }
 
-// newServer makes a server with a limit for everything that net/http leaves unlimited, so that
-// a slow or silent caller cannot hold a connection for ever.
+// newServer returns a server that sets the limits net/http leaves open, so that a slow or
+// silent client cannot hold a connection forever.
 func newServer(handler http.Handler, logger *slog.Logger) *server {
 	const (
-		toSend    = 10 * time.Second // for the caller to send a request
-		toReceive = 10 * time.Second // for the caller to receive the response
+		sendTimeout    = 10 * time.Second // for the client to send a request
+		receiveTimeout = 10 * time.Second // for the client to receive the response
 	)
 	s := &server{Server: http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       toSend,
-		WriteTimeout:      toSend + config.RequestDeadline + toReceive, // begins at the end of the request's header, before the body is read
+		ReadTimeout:       sendTimeout,
+		WriteTimeout:      sendTimeout + config.RequestDeadline + receiveTimeout, // starts before the request body is read
 		IdleTimeout:       config.DefaultIdleTimeout,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams:          250,
-			MaxReadFrameSize:              16 << 10,  // net/http takes memory for a whole frame when the first bytes arrive
-			MaxReceiveBufferPerConnection: 128 << 10, // for bodies that are not read yet
+			MaxReadFrameSize:              16 << 10,  // net/http allocates a whole frame up front
+			MaxReceiveBufferPerConnection: 128 << 10, // for unread bodies
 		},
 	}}
-	s.ConnState = s.noteState
+	s.ConnState = s.trackState
 	s.RegisterOnShutdown(s.closeUnused)
 	return s
 }
 
-// listen opens the listener. field is the key of signet.yaml that has the address, for errors.
+// listen opens the listener. field names the address's setting in errors.
 func (s *server) listen(ctx context.Context, address, field string) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		err = fmt.Errorf("%w: another program listens there; write another address", err)
+		err = fmt.Errorf("%w: stop the other program or use a different address", err)
 	}
 	if err != nil {
 		return fmt.Errorf("listening (%s): %w", field, err)
@@ -65,8 +65,8 @@ func (s *server) listen(ctx context.Context, address, field string) error {
 	return nil
 }
 
-// serve serves until the server is closed or shut down, which is no error. The context does not end it. It speaks TLS
-// if the server has a TLSConfig.
+// serve serves, with TLS if TLSConfig is set, and returns nil once the server is closed or
+// shut down. It ignores the context.
 func (s *server) serve(context.Context) error {
 	var err error
 	if s.TLSConfig != nil {
@@ -80,7 +80,7 @@ func (s *server) serve(context.Context) error {
 	return nil
 }
 
-func (s *server) noteState(conn net.Conn, state http.ConnState) {
+func (s *server) trackState(conn net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
 		s.open.Add(1)
@@ -105,11 +105,11 @@ func (s *server) idle() map[net.Conn]time.Time {
 	return idle
 }
 
-// closeUnused makes a server that shuts down close the connections on which no request has come yet. Clients and load
-// balancers open such connections in reserve. http.Server.Shutdown would wait five seconds for a request on them,
-// longer than any request may take here. Shutdown calls closeUnused in a goroutine of its own.
+// closeUnused closes connections that never carried a request, which clients and load
+// balancers open in advance. http.Server.Shutdown would otherwise wait five seconds for
+// them, longer than the request deadline. Shutdown runs it in its own goroutine.
 func (s *server) closeUnused() {
-	time.Sleep(250 * time.Millisecond) // for a request that was sent just before the listener closed
+	time.Sleep(250 * time.Millisecond) // allow for a request sent just before the listener closed
 	for conn, since := range s.idle() {
 		if since.IsZero() {
 			_ = conn.Close()

@@ -13,9 +13,7 @@ import (
 	"signet/config"
 )
 
-// TestConnectionLimit checks the limit of connections for several limits of open files. 256 files
-// must be left for other uses, but at least 64 connections are always allowed, and never more than
-// 8192.
+// The limit reserves 256 descriptors and stays between 64 and 8192.
 func TestConnectionLimit(t *testing.T) {
 	t.Parallel()
 	for fileLimit, want := range map[uint64]int{
@@ -30,23 +28,22 @@ func TestConnectionLimit(t *testing.T) {
 		math.MaxUint64: 8192,
 	} {
 		if got := connectionLimit(fileLimit); got != want {
-			t.Errorf("%d files: %d connections, want %d", fileLimit, got, want)
+			t.Errorf("connectionLimit(%d) = %d, want %d", fileLimit, got, want)
 		}
 	}
 }
 
-// TestMaxUnfinished checks the limit for unfinished bodies, by the limit of the heap.
-func TestMaxUnfinished(t *testing.T) {
+func TestBodyMemoryLimit(t *testing.T) {
 	t.Parallel()
 	for memoryLimit, want := range map[int64]int64{math.MaxInt64: 0, 200 << 20: 50 << 20} {
-		if got := maxUnfinished(memoryLimit); got != want {
-			t.Errorf("%d bytes of memory: %d for bodies, want %d", memoryLimit, got, want)
+		if got := bodyMemoryLimit(memoryLimit); got != want {
+			t.Errorf("bodyMemoryLimit(%d) = %d, want %d", memoryLimit, got, want)
 		}
 	}
 }
 
-// TestLargeFrame announces a frame of 1 MiB over HTTP/2, and sends nothing of it. The server must close the connection
-// instead of keeping a buffer of that size for it.
+// A client that announces a 1 MiB HTTP/2 frame is disconnected instead of being given a
+// buffer of that size.
 func TestLargeFrame(t *testing.T) {
 	t.Parallel()
 	server := newServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
@@ -67,31 +64,30 @@ func TestLargeFrame(t *testing.T) {
 	}
 	const (
 		preface  = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-		settings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00" // an empty frame of type 4
-		data     = "\x10\x00\x00\x00\x00\x00\x00\x00\x01" // the header of a frame of type 0
+		settings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00" // empty SETTINGS frame
+		data     = "\x10\x00\x00\x00\x00\x00\x00\x00\x01" // DATA frame header
 	)
 	if _, err := io.WriteString(conn, preface+settings+data); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.Copy(io.Discard, conn); err != nil {
-		t.Errorf("the connection stays open: %v", err)
+		t.Errorf("connection was not closed: %v", err)
 	}
 }
 
-// TestShutdownDoesNotWaitForUnusedConnections opens a connection without sending a request, as
-// load balancers do, and shuts the server down. That must take a short grace period, and not the
-// five seconds that net/http would wait.
+// Load balancers open connections without sending requests. These must not delay shutdown
+// by net/http's five seconds.
 func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 	t.Parallel()
 	server := newServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler))
 	if err := server.listen(t.Context(), "127.0.0.1:0", "listen.address"); err != nil {
 		t.Fatal(err)
 	}
-	// The server notes new connections in ConnState. The test must know when it has done so.
+	// Wait until the server has tracked the connection.
 	accepted := make(chan struct{})
-	noteState := server.ConnState
+	trackState := server.ConnState
 	server.ConnState = func(c net.Conn, state http.ConnState) {
-		noteState(c, state)
+		trackState(c, state)
 		if state == http.StateNew {
 			close(accepted)
 		}
@@ -115,12 +111,11 @@ func TestShutdownDoesNotWaitForUnusedConnections(t *testing.T) {
 	}
 }
 
-// TestServerLimits checks that the server has a limit for each thing with which a caller could hold
-// a connection for ever, and that no limit is so short that it hinders callers:
-//   - WriteTimeout begins before the request's body is read. So it must be long enough for the body,
-//     the work and the response.
-//   - IdleTimeout must be longer than that of proxies, which is often 60 s. If Signet closed a
-//     connection first, a proxy could just be sending a request on it.
+// Every limit must be set, yet generous enough for legitimate clients:
+//   - WriteTimeout starts before the body is read, so it must cover the body, the handler
+//     and the response.
+//   - IdleTimeout must exceed that of proxies, often 60s, or closing a connection could race
+//     with the proxy's next request.
 func TestServerLimits(t *testing.T) {
 	t.Parallel()
 	s := newServer(nil, slog.New(slog.DiscardHandler))
@@ -131,13 +126,13 @@ func TestServerLimits(t *testing.T) {
 		"IdleTimeout":       {got: s.IdleTimeout, atLeast: 90 * time.Second, atMost: 10 * time.Minute},
 	} {
 		if c.got < c.atLeast || c.got > c.atMost {
-			t.Errorf("%s is %v, want %v to %v", name, c.got, c.atLeast, c.atMost)
+			t.Errorf("%s = %v, want %v to %v", name, c.got, c.atLeast, c.atMost)
 		}
 	}
 	if s.MaxHeaderBytes <= 0 || s.MaxHeaderBytes > 16<<10 {
-		t.Errorf("a header may have %d bytes", s.MaxHeaderBytes)
+		t.Errorf("MaxHeaderBytes = %d, want 1 to 16384", s.MaxHeaderBytes)
 	}
 	if streams := s.HTTP2.MaxConcurrentStreams; streams <= 0 || streams > 250 {
-		t.Errorf("an HTTP/2 connection may have %d streams", streams)
+		t.Errorf("MaxConcurrentStreams = %d, want 1 to 250", streams)
 	}
 }

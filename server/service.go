@@ -29,42 +29,42 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// service is a replica: the parts of `signet serve`, connected to each other. assemble makes
-// the parts, and run starts and ends them.
+// service holds a replica's components. assemble creates them, and run starts and stops
+// them.
 type service struct {
 	*process
 
-	// Made by openJournal.
+	// Set by openJournal.
 	journal *journal.Journal
 
-	// Made by connectVault.
+	// Set by connectVault.
 	vault    *vaultapi.Conn
-	rings    *vaultkeys.Rings       // the keys of access tokens
-	profiles *vaultkeys.ProfileKeys // the keys of JWTs for other servers
-	cache    *keycache.Cache        // the JWK set in a file, for a start without Vault
-	macKeys  *mackeys.Keys          // the secrets behind refresh tokens
-	queue    *signqueue.Queue       // sends signatures to Vault in batches
-	keeper   *ringKeeper            // rotates the rings; nil = the configuration has no keeper section
+	rings    *vaultkeys.Rings       // access token keys
+	profiles *vaultkeys.ProfileKeys // keys for third-party JWTs
+	cache    *keycache.Cache        // JWKS on disk, for starting without Vault
+	macKeys  *mackeys.Keys          // refresh token MAC keys
+	queue    *signqueue.Queue       // batches signing requests to Vault
+	keeper   *ringKeeper            // nil unless a keeper is configured
 
-	// Made by openClients.
+	// Set by openClients.
 	registry *clients.Registry
 
-	// Made by assemble, from all of the above.
-	usage       *redisstate.UseCounter // counts how often each kid is used
-	canary      *signer.Canary         // makes trial signatures, to see whether each ring can sign
-	redisCanary *redisstate.Canary     // makes trial writes, to see whether users could log in
-	standstill  *clocks.PauseDetector
+	// Set by assemble.
+	usage       *redisstate.UseCounter // counts uses of each kid
+	canary      *signer.Canary         // checks that each ring can sign
+	redisCanary *redisstate.Canary     // checks that Redis accepts the writes a login needs
+	pauses      *clocks.PauseDetector
 	status      *status.Page
 	api         *httpapi.Server
 
-	// awaitsRedis is true if the last try to read the rings at start failed because of Redis,
-	// which has the list of revoked kids.
+	// awaitsRedis reports whether the last initial load of the rings failed to read the
+	// revoked kids from Redis.
 	awaitsRedis atomic.Bool
-	// notRead is why the last failed try to read keys at start has failed; nil = none has.
-	notRead atomic.Pointer[error]
+	// loadErr is the most recent error from the initial key load, if any.
+	loadErr atomic.Pointer[error]
 }
 
-// assemble makes the parts of a replica that need each other. It sends nothing to Vault or Redis yet.
+// assemble creates and wires up the components, without contacting Vault or Redis.
 func (s *service) assemble() error {
 	cfg := s.cfg
 	if err := s.connectRedis(); err != nil {
@@ -86,30 +86,30 @@ func (s *service) assemble() error {
 	s.canary = signer.NewCanary(signer.CanaryConfig{
 		Keys:        s.rings,
 		Backend:     s.queue,
-		RecordCount: s.countRecords, // while it grows, canaries put the hash of the records into Vault's audit log
+		RecordCount: s.countRecords, // while it grows, canaries anchor the journal's hash in Vault's audit log
 		Rings:       cfg.RingNames(),
 		Logger:      s.logger,
 		Registerer:  s.metrics,
 	})
 	s.redisCanary = s.shared.Canary(s.metrics)
-	s.standstill = clocks.NewPauseDetector(time.Now)
-	s.standstill.OnResume = func() {
-		s.logger.Warn("this process has stood still: for some seconds it answers 503 where an old request could log a user out",
-			"remedy", "see whether its machine was paused, moved or overloaded")
+	s.pauses = clocks.NewPauseDetector(time.Now)
+	s.pauses.OnResume = func() {
+		s.logger.Warn("process pause detected; briefly returning 503 so that stale requests cannot revoke sessions",
+			"remedy", "check whether the host was suspended, migrated or overloaded")
 	}
-	mistakes := clientMistakes(s.registry.Errors)
-	s.metrics.MustRegister(mistakes)
+	clientErrors := clientConfigErrors(s.registry.Errors)
+	s.metrics.MustRegister(clientErrors)
 	s.status = status.New(status.Config{
 		Replica:             cfg.Audit.Replica,
 		Version:             s.version,
 		Issuer:              cfg.Issuer,
-		AwaitedServer:       s.awaitedServer,
-		NotRead:             s.whyNotRead,
+		PendingDependency:   s.pendingDependency,
+		LoadError:           s.lastLoadError,
 		Rings:               s.rings.Status,
 		Alarms:              s.alarms,
 		CanaryResults:       s.canary.Status,
 		RedisFault:          s.redisCanary.Fault,
-		ClientMistakes:      mistakes.first,
+		ClientErrors:        clientErrors.first,
 		CertificatesToRenew: cfg.CertificatesToRenew,
 		FormerUntil:         cfg.Keys.Former.Until,
 		Gatherer:            s.metrics,
@@ -121,10 +121,10 @@ func (s *service) assemble() error {
 // countRecords returns how many issuance records this replica has written.
 func (s *service) countRecords() int64 {
 	_, n := s.journal.Head()
-	return int64(n) //nolint:gosec // G115: no journal gets so long
+	return int64(n) //nolint:gosec // G115: cannot overflow in practice
 }
 
-// newAPI makes the HTTP server and the use cases behind it.
+// newAPI creates the HTTP API and the token service behind it.
 func (s *service) newAPI() *httpapi.Server {
 	cfg := s.cfg
 	clockCheck := clocks.Check{DiffersFromVault: s.rings.ClockSkewed, RedisTime: s.shared.Time, Skew: cfg.Keys.ClockSkew}
@@ -138,13 +138,13 @@ func (s *service) newAPI() *httpapi.Server {
 	})
 	return httpapi.New(httpapi.Config{
 		Issuer:            cfg.Issuer,
-		Service:           s.newUseCases(clockCheck),
+		Service:           s.newIssuer(clockCheck),
 		Clients:           s.registry,
 		Assertions:        assertions,
 		Keys:              s.keySet,
 		OnJWKSFetch:       s.usage.Fetched,
 		Algorithms:        s.rings.Algorithms,
-		PendingDependency: s.awaitedServer,
+		PendingDependency: s.pendingDependency,
 		Alarms:            s.alarms,
 		CanaryResults:     s.canary.Status,
 		Rings:             cfg.RingNames(),
@@ -155,33 +155,31 @@ func (s *service) newAPI() *httpapi.Server {
 		NonceSecrets:      s.macKeys,
 		ClockCheck:        clockCheck,
 		Deadline:          config.RequestDeadline,
-		BodyMemoryLimit:   maxUnfinished(debug.SetMemoryLimit(-1)),
+		BodyMemoryLimit:   bodyMemoryLimit(debug.SetMemoryLimit(-1)),
 		Logger:            s.logger,
 		Registerer:        s.metrics,
 		Gatherer:          s.metrics,
 	})
 }
 
-// maxUnfinished returns how many bytes the unfinished bodies of requests may hold together, if the heap may have
-// memoryLimit bytes. math.MaxInt64 means that it has no limit, and then the result is 0, which means the same for
-// httpapi.
-//
-// It is a quarter. Until garbage is collected, a body takes about twice its size, and its connection takes some too.
-func maxUnfinished(memoryLimit int64) int64 {
+// bodyMemoryLimit returns the total memory allowed for partially received request bodies,
+// or 0 (unlimited) if the heap is unlimited. It is a quarter of the heap, because a body
+// takes about twice its size until collected, and its connection needs memory too.
+func bodyMemoryLimit(memoryLimit int64) int64 {
 	if memoryLimit == math.MaxInt64 {
 		return 0
 	}
 	return memoryLimit / 4
 }
 
-// newUseCases makes the issuer, with its signer and its store of sessions.
-func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
+// newIssuer creates the issuer with its signer and session store.
+func (s *service) newIssuer(clockCheck clocks.Check) *issuer.Issuer {
 	cfg := s.cfg
 	sessions := connect.SessionsConfig(cfg, s.redis, s.logger)
 	sessions.Keys = s.macKeys
 	sessions.PolicyFor = issuer.SessionPolicies(refresh.SessionPolicy{Idle: cfg.Refresh.Idle, Grace: cfg.Refresh.Grace}, s.registry)
-	sessions.RecentlyResumed = s.standstill.RecentlyResumed
-	sessions.Events = s.noteRefresh
+	sessions.RecentlyResumed = s.pauses.RecentlyResumed
+	sessions.Events = s.recordRefreshEvent
 	sessions.Registerer = s.metrics
 	return issuer.New(issuer.Config{
 		Signer: signer.New(signer.Config{
@@ -212,7 +210,7 @@ func (s *service) newUseCases(clockCheck clocks.Check) *issuer.Issuer {
 	})
 }
 
-// connectVault makes the connection to Vault, and the parts that use it to read keys and to sign.
+// connectVault creates the Vault connection and the components that use it.
 func (s *service) connectVault() error {
 	cfg := s.cfg
 	vault, err := connect.Vault(cfg.Vault, s.version, vaultapi.Config{
@@ -244,7 +242,7 @@ func (s *service) connectVault() error {
 		KIDs:            s.shared.KIDs,
 		JWKSMirrors:     cfg.Keys.Mirrors,
 		Former:          vaultkeys.FormerIssuer{Keys: formerKeys, Until: cfg.Keys.Former.Until},
-		Events:          s.noteRing,
+		Events:          s.recordRingEvent,
 		Emit:            s.journal.Emit,
 		OnReadFailure:   s.suspectRing,
 		Logger:          s.logger,
@@ -276,7 +274,7 @@ func (s *service) connectVault() error {
 		VerifyAll:  cfg.Signing.VerifyAll,
 		ClockSkew:  cfg.Keys.ClockSkew,
 		Journal:    s.journal,
-		Reload:     s.rereadRing,
+		Reload:     s.reloadRing,
 		Logger:     s.logger,
 		Registerer: s.metrics,
 	})
@@ -287,14 +285,13 @@ func (s *service) connectVault() error {
 	return err
 }
 
-// suspectRing has the canary test a ring at once. Rings calls it after a failed read, because Vault may
-// not sign with the ring either. No ring is read before assemble has made the canary.
+// suspectRing triggers an immediate canary after a failed read of ring, since signing may
+// be failing too. No ring is read before assemble has created the canary.
 func (s *service) suspectRing(ring string) { s.canary.Suspect(ring) }
 
-// rereadRing reads a ring again. The signing queue calls it after it has discarded signatures. The queue
-// also signs with the keys of JWTs for other servers, which are no rings. rereadRing does nothing for
-// these keys, because the signer itself reads them again.
-func (s *service) rereadRing(ctx context.Context, ring string) error {
+// reloadRing reloads a ring after the signing queue has discarded signatures. It ignores
+// JWT profile keys, which share the queue but are reloaded by the signer.
+func (s *service) reloadRing(ctx context.Context, ring string) error {
 	err := s.rings.Refresh(ctx, ring)
 	if errors.Is(err, signer.ErrUnknownRing) {
 		return nil
@@ -302,12 +299,12 @@ func (s *service) rereadRing(ctx context.Context, ring string) error {
 	return err
 }
 
-// alarms returns the active alarms about rings and about the keys of JWTs for other servers.
+// alarms returns the active alarms for rings and JWT profile keys.
 func (s *service) alarms() []vaultkeys.Alarm { return append(s.rings.Alarms(), s.profiles.Alarms()...) }
 
 func (s *service) openClients() error {
 	c := connect.ClientsConfig(s.cfg)
-	c.OnLoad = s.noteClients
+	c.OnLoad = s.recordClientsLoad
 	c.Logger = s.logger
 	c.Registerer = s.metrics
 	registry, err := clients.Open(c)
@@ -315,7 +312,7 @@ func (s *service) openClients() error {
 		return connect.MissingClientsFile(err, s.cfg)
 	}
 	if err != nil {
-		return fmt.Errorf("reading the clients: %w", err)
+		return fmt.Errorf("loading clients: %w", err)
 	}
 	s.registry = registry
 	return nil

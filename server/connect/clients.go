@@ -8,7 +8,7 @@ import (
 	"signet/internal/shellword"
 )
 
-// ClientsConfig returns what package clients needs of the configuration to read the clients file.
+// ClientsConfig derives the client registry's configuration from cfg.
 func ClientsConfig(cfg *config.Config) clients.Config {
 	c := clients.Config{
 		Path:        cfg.Clients.File,
@@ -27,7 +27,7 @@ func ClientsConfig(cfg *config.Config) clients.Config {
 	return c
 }
 
-// MissingClientsFile adds to the error about a missing clients file the command that makes one.
+// MissingClientsFile wraps err with the command that creates the clients file.
 func MissingClientsFile(err error, cfg *config.Config) error {
-	return fmt.Errorf("clients.file: %w; `signet client new --file %s --id ID` makes it", err, shellword.Quote(cfg.Clients.File))
+	return fmt.Errorf("clients.file: %w; create it with `signet client new --file %s --id ID`", err, shellword.Quote(cfg.Clients.File))
 }

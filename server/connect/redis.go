@@ -1,5 +1,5 @@
-// Package connect turns signet.yaml into the connections and settings that commands and replicas share, so that
-// a command sees Vault, Redis and the clients as a replica does.
+// Package connect builds connections and component configurations from signet.yaml, so
+// that commands see Vault, Redis and the clients exactly as a replica does.
 package connect
 
 import (
@@ -13,8 +13,8 @@ import (
 	"signet/vaultkeys"
 )
 
-// Redis prepares the connection to Redis. It sends nothing yet. The client library then writes
-// its log to logger, for all connections of this process.
+// Redis returns a Redis client without connecting yet. It also redirects the client
+// library's process-wide log to logger.
 func Redis(r config.Redis, logger *slog.Logger) (redisstate.Client, error) {
 	redisstate.LogTo(logger)
 	c, err := redisConfig(r)
@@ -23,33 +23,32 @@ func Redis(r config.Redis, logger *slog.Logger) (redisstate.Client, error) {
 	}
 	client, err := redisstate.Open(c)
 	if err != nil {
-		return nil, fmt.Errorf("preparing the connection to redis: %w", err)
+		return nil, fmt.Errorf("configuring the Redis client: %w", err)
 	}
 	return client, nil
 }
 
-// SharedState returns access to what all replicas and keepers of a deployment share in Redis,
-// except sessions: revoked kids, counters and reports.
+// SharedState returns the deployment's shared state in Redis, other than sessions: revoked
+// kids, counters and reports.
 func SharedState(cfg *config.Config, client redisstate.Client, logger *slog.Logger) *redisstate.State {
 	return redisstate.New(redisstate.StateConfig{
 		Redis: client, Prefix: cfg.Name.RedisPrefix(), ReplicasAck: cfg.Refresh.ReplicasAck, Logger: logger,
 	})
 }
 
-// KeyRingState returns those parts of the shared state that keepers and `signet keys` need to
-// rotate and retire the versions of key rings.
+// KeyRingState returns the shared state that keepers and `signet keys` need to rotate and
+// retire key versions.
 func KeyRingState(s *redisstate.State) vaultkeys.Shared {
 	return vaultkeys.Shared{
-		KIDs:          s.KIDs,          // the noted kids of key versions
-		Deactivations: s.Deactivations, // when min_encryption_version was raised: older versions stopped signing
-		FirstSeen:     s.FirstSeen,     // times that Vault does not report, such as those of HS256 versions
-		MaxTTLs:       s.MaxTTLs,       // how long the tokens of each replica may live
-		Retirements:   s.Retirements,   // the highest min_decryption_version that each ring has had
+		KIDs:          s.KIDs,          // recorded kid of each version
+		Deactivations: s.Deactivations, // when min_encryption_version was raised
+		FirstSeen:     s.FirstSeen,     // creation times that Vault omits, as for HS256
+		MaxTTLs:       s.MaxTTLs,       // maximum token lifetime of each replica
+		Retirements:   s.Retirements,   // highest min_decryption_version of each ring
 	}
 }
 
-// redisConfig turns the section redis of signet.yaml into the configuration of a connection. It
-// reads the passwords.
+// redisConfig converts r to a connection configuration, reading the passwords.
 func redisConfig(r config.Redis) (c redisstate.Config, err error) {
 	c = redisstate.Config{
 		Addresses:        r.Addresses,
@@ -65,7 +64,7 @@ func redisConfig(r config.Redis) (c redisstate.Config, err error) {
 		if err != nil {
 			return c, fmt.Errorf("reading redis.password: %w", err)
 		}
-		c.ReadPassword = r.Password.Read // for later connections, so that a changed password needs no restart
+		c.ReadPassword = r.Password.Read // new connections pick up a rotated password
 	}
 	if !r.SentinelPassword.IsZero() {
 		c.SentinelPassword, err = r.SentinelPassword.Read()
@@ -76,7 +75,7 @@ func redisConfig(r config.Redis) (c redisstate.Config, err error) {
 	return c, nil
 }
 
-// RedisCheck returns what a deployment requires of its Redis.
+// RedisCheck returns the deployment's requirements for Redis.
 func RedisCheck(cfg *config.Config) redisstate.CheckConfig {
 	c := redisstate.CheckConfig{ClockSkew: cfg.Keys.ClockSkew, ReplicasAck: cfg.Refresh.ReplicasAck, Addresses: cfg.Redis.Addresses}
 	if cfg.Redis.MasterName != "" {
@@ -85,11 +84,11 @@ func RedisCheck(cfg *config.Config) redisstate.CheckConfig {
 	return c
 }
 
-// SessionsConfig configures a store of sessions that can list and revoke them. To issue refresh
-// tokens, the store also needs Keys.
+// SessionsConfig configures a session store for listing and revoking sessions. To issue
+// refresh tokens, the caller must also set Keys.
 //
-// A tombstone is the entry in Redis that takes the place of a revoked session. It must last as long
-// as a replica may accept an access token of the session.
+// A revoked session's tombstone must last as long as any replica may accept its access
+// tokens.
 func SessionsConfig(cfg *config.Config, client redisstate.Client, logger *slog.Logger) refresh.Config {
 	return refresh.Config{
 		Redis:               client,

@@ -10,8 +10,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Vault returns a connection to the Vault of a configuration. Its requests name this program and its version, so that
-// people recognise them in Vault's audit log.
+// Vault returns a connection to v. Its User-Agent identifies Signet and its version in
+// Vault's audit log.
 func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, error) {
 	c.Address = v.Address
 	c.Namespace = v.Namespace
@@ -24,8 +24,8 @@ func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, e
 	return conn, nil
 }
 
-// Credentials returns the login to Vault that the configuration describes. It reads the secrets
-// from their files each time, so that they can be replaced while the process runs.
+// Credentials returns the Vault credentials that a describes. Secrets are reread on each
+// use, so they can be rotated without a restart.
 func Credentials(a config.Auth) vaultapi.Credentials {
 	jwt := vaultapi.JWTConfig{Mount: a.Mount, Role: a.Role, File: a.JWTFile}
 	switch a.Method {
@@ -44,9 +44,9 @@ func Credentials(a config.Auth) vaultapi.Credentials {
 	}
 }
 
-// SetAuth sets the login for which `signet vault init` makes a role. If the configuration only has
-// a Vault token, another program has logged in, by a method that Signet does not know. Then
-// SetAuth leaves l as it is, and `signet vault init` makes an AppRole.
+// SetAuth copies a into l, from which `signet vault init` creates a role. With token auth,
+// another program logs in by an unknown method, so l is left unchanged and defaults to an
+// AppRole.
 func SetAuth(l *vaultinit.Login, a config.Auth) {
 	if a.Method == config.AuthToken || a.Method == config.AuthTokenFile {
 		return
@@ -58,22 +58,20 @@ func SetAuth(l *vaultinit.Login, a config.Auth) {
 	l.SecretIDFile = absolute(a.SecretID.File)
 }
 
-// absolute returns the absolute form of a path, and "" for "". `signet vault init` prints these
-// paths for signet.yaml. A relative path would be wrong there: in signet.yaml it begins at the
-// directory of that file, and not at the current directory.
+// absolute makes a nonempty path absolute. `signet vault init` prints these paths for use
+// in signet.yaml, where a relative path would resolve against a different directory.
 func absolute(path string) string {
 	if path == "" {
 		return ""
 	}
-	whole, err := filepath.Abs(path)
+	abs, err := filepath.Abs(path)
 	if err != nil {
 		return path
 	}
-	return whole
+	return abs
 }
 
-// VaultInitConfig returns o with the values that follow from Signet's configuration: the names of
-// keys, policies and roles, and the logins that the roles are for.
+// VaultInitConfig returns o with the key, policy and role names and auth methods from cfg.
 func VaultInitConfig(cfg *config.Config, o vaultinit.Config) vaultinit.Config {
 	o.ConfigPath = cfg.Path()
 	o.Address = cfg.Vault.Address
@@ -90,8 +88,8 @@ func VaultInitConfig(cfg *config.Config, o vaultinit.Config) vaultinit.Config {
 	return o
 }
 
-// VaultCheck returns what a check of Vault expects. It leaves out the connections to Vault:
-// `signet vault check` and `signet serve` use different ones.
+// VaultCheck returns the expected Vault setup. The caller supplies the connections, which
+// differ between `signet vault check` and `signet serve`.
 func VaultCheck(cfg *config.Config) vaultcheck.Config {
 	return vaultcheck.Config{Setup: VaultInitConfig(cfg, vaultinit.Config{}), ClockSkew: cfg.Keys.ClockSkew}
 }

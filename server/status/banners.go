@@ -11,29 +11,29 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// banner says what is wrong, above all else on the page.
+// A banner reports a problem at the top of the page.
 type banner struct {
 	title, text string
-	manual      string            // the heading of the manual that says what to do
-	places      []finding.Finding // in the operator's files
+	runbook     string            // link to the runbook
+	findings    []finding.Finding // locations in the configuration files
 }
 
-// What the replica cannot do comes first. The alarms about rings follow, the latest first.
+// banners lists the replica's own failures first, then ring alarms, newest first.
 func (c *content) banners() (out []htmlpage.Alarm) {
 	for i, b := range slices.Concat(c.signingBanners(), c.replicaBanners(), c.alarmBanners()) {
 		out = append(out, htmlpage.Alarm{
-			ID: fmt.Sprintf("alarm-%d", i), Title: b.title, Text: b.text + " Manual:", Commands: []string{b.manual}, Table: tableOf(b.places),
+			ID: fmt.Sprintf("alarm-%d", i), Title: b.title, Text: b.text + " Runbook:", Commands: []string{b.runbook}, Table: findingsTable(b.findings),
 		})
 	}
 	return out
 }
 
-func tableOf(places []finding.Finding) *htmlpage.Table {
-	if len(places) == 0 {
+func findingsTable(findings []finding.Finding) *htmlpage.Table {
+	if len(findings) == 0 {
 		return nil
 	}
-	t := &htmlpage.Table{Caption: "What to mend", Head: htmlpage.TextColumns("Where", "What", "Do")}
-	for _, f := range places {
+	t := &htmlpage.Table{Caption: "Errors to fix", Head: htmlpage.TextColumns("Location", "Problem", "Remedy")}
+	for _, f := range findings {
 		var row []htmlpage.Field
 		for _, text := range []string{f.Where, f.Problem, f.Remedy} {
 			row = append(row, htmlpage.Plain(htmlpage.Display(text, 300)))
@@ -44,11 +44,11 @@ func tableOf(places []finding.Finding) *htmlpage.Table {
 }
 
 func (c *content) signingBanners() (out []banner) {
-	if server := c.AwaitedServer(); server != "" {
+	if server := c.PendingDependency(); server != "" {
 		out = append(out, banner{
-			title:  "Not ready",
-			text:   fmt.Sprintf("The keys have not been read yet: this replica waits for %s%s.", server, because(c.NotRead())),
-			manual: manualOfServer[server],
+			title:   "Not ready",
+			text:    fmt.Sprintf("The keys are not loaded yet. This replica is waiting for %s%s.", server, causeSuffix(c.LoadError())),
+			runbook: runbooks[server],
 		})
 	}
 	signing := c.CanaryResults()
@@ -56,69 +56,69 @@ func (c *content) signingBanners() (out []banner) {
 		r := &c.rings[i]
 		if err := signing[r.Name]; err != nil {
 			out = append(out, banner{
-				title:  "No tokens from " + titleOf(r),
-				text:   fmt.Sprintf("Vault did not make the last trial signature%s.", because(err)),
-				manual: manualOfServer["Vault"],
+				title:   "Cannot sign with " + titleOf(r),
+				text:    fmt.Sprintf("The last test signature failed%s.", causeSuffix(err)),
+				runbook: runbooks["Vault"],
 			})
 		}
 		if _, overdueSince := r.NextRotation(); !overdueSince.IsZero() {
 			out = append(out, banner{
-				title: "No rotation of " + titleOf(r),
-				text: fmt.Sprintf("A new version was due %s ago. Nothing fails; see whether a keeper runs, and what its log says.",
+				title: "Rotation overdue for " + titleOf(r),
+				text: fmt.Sprintf("A new version was due %s ago. Signing is unaffected. Check that a keeper is running, and check its log.",
 					htmlpage.Age(c.now.Sub(overdueSince))),
-				manual: "docs/operations.md#signetkeyold-signetkeeperstopped",
+				runbook: "docs/operations.md#signetkeyold-signetkeeperstopped",
 			})
 		}
 	}
 	return out
 }
 
-var manualOfServer = map[string]string{"Vault": "docs/operations.md#signetcannotsign", "Redis": "docs/operations.md#signetredisaway"}
+var runbooks = map[string]string{"Vault": "docs/operations.md#signetcannotsign", "Redis": "docs/operations.md#signetredisaway"}
 
-// because does not repeat the error's text, which may have addresses.
-func because(err error) string {
+// causeSuffix summarizes err without its text, which may contain addresses.
+func causeSuffix(err error) string {
 	if cause := vaultapi.Cause(err); cause != "" {
-		return ": " + cause + ". The log says more"
+		return ": " + cause + ". See the log for details"
 	}
-	return ". The log says why"
+	return ". See the log for details"
 }
 
 func (c *content) replicaBanners() (out []banner) {
 	if fault := c.RedisFault(); fault != "" {
 		out = append(out, banner{
-			title:  "Redis " + fault,
-			text:   "Logins, refreshes or logouts are answered 503 until that is mended.",
-			manual: manualOfServer["Redis"],
+			title:   "Redis " + fault,
+			text:    "Logins, refreshes or logouts fail with 503 until Redis recovers.",
+			runbook: runbooks["Redis"],
 		})
 	}
 	if writable, known := c.sample.gauges["signet_audit_writable"]; known && writable == 0 {
 		out = append(out, banner{
-			title:  "Issuance records cannot be written",
-			text:   "Nothing is signed until they can. Check the disk, or the program that reads standard output.",
-			manual: "docs/operations.md#signetrecordsunwritable",
+			title:   "Issuance records cannot be written",
+			text:    "Signing is suspended. Check the disk, or the program that reads standard output.",
+			runbook: "docs/operations.md#signetrecordsunwritable",
 		})
 	}
 	if c.sample.gauges["signet_connections_full"] == 1 {
 		out = append(out, banner{
-			title:  "All connections are taken",
-			text:   "Idle ones are closed to make room. New callers wait while none is idle.",
-			manual: "docs/operations.md#signetconnectionsfull",
+			title:   "Connection limit reached",
+			text:    "Idle connections are being closed to make room. New connections wait until one is idle.",
+			runbook: "docs/operations.md#signetconnectionsfull",
 		})
 	}
 	if c.sample.gauges["signet_clients_stale"] == 1 {
 		out = append(out, banner{
-			title:  "Something in the clients' files does not apply",
-			text:   "The rest does. A client whose entry is wrong keeps the one before; without one it is answered 503.",
-			manual: "docs/operations.md#signetclientsstale",
-			places: c.ClientMistakes(),
+			title:    "Some client configuration was rejected",
+			text:     "The rest is in effect. A client with an invalid entry keeps its previous entry, or receives a 503 if it has none.",
+			runbook:  "docs/operations.md#signetclientsstale",
+			findings: c.ClientErrors(),
 		})
 	}
 	if c.sample.gauges["signet_certificate_renewal_due"] == 1 {
 		out = append(out, banner{
-			title:  "A certificate was not renewed in time",
-			text:   "Others refuse it once it has ended.",
-			manual: "docs/operations.md#signetcertificatedue",
-			places: c.CertificatesToRenew(c.now),
+			title:    "Certificate renewal is overdue",
+			text:     "Peers will reject the certificate once it expires.",
+			runbook:  "docs/operations.md#signetcertificatedue",
+			findings: c.CertificatesToRenew(c.now),
 		})
 	}
 	return out
@@ -135,9 +135,9 @@ func (c *content) alarmBanners() (out []banner) {
 		found := a.Finding()
 		problem := strings.ToUpper(found.Problem[:1]) + found.Problem[1:]
 		out = append(out, banner{
-			title:  subject + ": " + a.Kind,
-			text:   fmt.Sprintf("%s. Since %s. %s", problem, htmlpage.Timestamp(a.Since), found.Remedy),
-			manual: "docs/operations.md#alarms",
+			title:   subject + ": " + a.Kind,
+			text:    fmt.Sprintf("%s. Since %s. %s", problem, htmlpage.Timestamp(a.Since), found.Remedy),
+			runbook: "docs/operations.md#alarms",
 		})
 	}
 	return out

@@ -14,25 +14,24 @@ import (
 	"signet/internal/htmlpage"
 )
 
-// sample has the values of some metrics at one moment.
+// A sample is a snapshot of selected metrics.
 type sample struct {
 	at     time.Time
-	gauges map[string]float64 // by name; only gauges without labels
+	gauges map[string]float64 // unlabeled gauges by name
 
-	// Counts since the start of the process.
-	tokens          uint64             // tokens issued
-	refused         map[refusal]uint64 // refused requests of authenticated clients
-	unauthenticated uint64             // requests whose client failed to authenticate
+	// Totals since the process started.
+	tokens          uint64               // tokens issued
+	rejected        map[rejection]uint64 // rejected requests from authenticated clients
+	unauthenticated uint64               // client authentication failures
 }
 
-// refusal has what refused requests are counted by: the kind of request, and the OAuth error code
-// of the answer.
-type refusal struct{ useCase, code string }
+// A rejection groups rejected requests by request type and OAuth error code.
+type rejection struct{ useCase, code string }
 
-// readMetrics returns the values of the metrics. A metric that cannot be read is 0, and its error is
-// ignored, because people need the page most when something is broken.
+// readMetrics samples the metrics. It treats unreadable ones as zero, because the page is
+// needed most when something is broken.
 func (p *Page) readMetrics(now time.Time) sample {
-	s := sample{at: now, refused: map[refusal]uint64{}, gauges: map[string]float64{}}
+	s := sample{at: now, rejected: map[rejection]uint64{}, gauges: map[string]float64{}}
 	families, _ := p.cfg.Gatherer.Gather()
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
@@ -41,7 +40,7 @@ func (p *Page) readMetrics(now time.Time) sample {
 			case "signet_tokens_issued_total":
 				s.tokens += n
 			case "signet_requests_refused_total":
-				s.refused[refusal{label(m, "use_case"), label(m, "code")}] += n
+				s.rejected[rejection{label(m, "use_case"), label(m, "code")}] += n
 			case "signet_client_authentications_total":
 				if label(m, "result") == "refused" {
 					s.unauthenticated += n
@@ -56,7 +55,7 @@ func (p *Page) readMetrics(now time.Time) sample {
 	return s
 }
 
-// label returns the value of a label; empty if the metric does not have it.
+// label returns the value of m's label, or "" if it has none by that name.
 func label(m *dto.Metric, name string) string {
 	for _, l := range m.GetLabel() {
 		if l.GetName() == name {
@@ -66,16 +65,16 @@ func label(m *dto.Metric, name string) string {
 	return ""
 }
 
-// minutes is how many minutes the page shows.
+// minutes is the length of the history.
 const minutes = 60
 
-// history has a sample of the metrics for each minute of the last hour.
+// history holds one sample per minute for the last hour.
 type history struct {
 	mu      sync.Mutex
 	samples []sample // ascending
 }
 
-// Run takes a sample each minute until ctx ends.
+// Run takes a sample every minute until ctx is done.
 func (p *Page) Run(ctx context.Context) error {
 	ticker := time.NewTicker(time.Minute)
 	defer ticker.Stop()
@@ -89,8 +88,8 @@ func (p *Page) Run(ctx context.Context) error {
 	}
 }
 
-// add adds a sample, and keeps only the samples of the last hour. It ignores a sample with a lower count
-// than the sample before: counters never decrease, so the metrics could not be read.
+// add appends s and drops samples older than an hour. It ignores s if the token counter
+// decreased, which means that the metrics were unreadable.
 func (h *history) add(s sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -100,17 +99,17 @@ func (h *history) add(s sample) {
 	h.samples = append(h.samples[max(0, len(h.samples)-minutes+1):], s)
 }
 
-// hour has what happened in the last hour. The series have a count for each minute.
+// hour summarizes the last hour, with one count per minute in each series.
 type hour struct {
-	columns         htmlpage.Columns // the minutes
-	rate            float64          // tokens a second, over the last one to two minutes
+	columns         htmlpage.Columns
+	rate            float64 // tokens per second over the last one to two minutes
 	tokens          htmlpage.Series
-	refused         htmlpage.Series
+	rejected        htmlpage.Series
 	unauthenticated htmlpage.Series
-	reasons         map[refusal]uint64 // the refused requests of the whole hour, by reason
+	reasons         map[rejection]uint64 // totals for the hour
 }
 
-// hour returns what happened in the last hour, from the samples of each minute and the current one.
+// hour summarizes the stored samples and the current one.
 func (h *history) hour(now *sample) hour {
 	h.mu.Lock()
 	samples := append(slices.Clone(h.samples), *now)
@@ -118,9 +117,9 @@ func (h *history) hour(now *sample) hour {
 	out := hour{
 		columns:         htmlpage.Columns{Length: time.Minute, ShortLayout: "15:04", LongLayout: "15:04"},
 		tokens:          htmlpage.Series{Name: "Tokens", Class: "c0", Sums: make([]uint64, minutes)},
-		refused:         htmlpage.Series{Name: "Refusals", Class: "c1", Sums: make([]uint64, minutes)},
+		rejected:        htmlpage.Series{Name: "Rejections", Class: "c1", Sums: make([]uint64, minutes)},
 		unauthenticated: htmlpage.Series{Name: "Authentication failures", Class: "c2", Sums: make([]uint64, minutes)},
-		reasons:         map[refusal]uint64{},
+		reasons:         map[rejection]uint64{},
 	}
 	begin := now.at.UTC().Add(-(minutes - 1) * time.Minute).Truncate(time.Minute)
 	for i := range minutes {
@@ -130,55 +129,54 @@ func (h *history) hour(now *sample) hour {
 		out.add(&samples[i], &samples[i+1])
 	}
 
-	// The last element of samples is the current sample, now. The rate is counted from two samples
-	// earlier, which is one to two minutes ago. The sample just before now may be too young for a rate.
+	// Measure the rate from two samples before now, one to two minutes ago. The latest stored
+	// sample may be too recent.
 	earlier := samples[max(0, len(samples)-3)]
 	seconds := now.at.Sub(earlier.at).Seconds()
-	couldRead := now.tokens >= earlier.tokens
-	if seconds > 0 && couldRead {
+	valid := now.tokens >= earlier.tokens
+	if seconds > 0 && valid {
 		out.rate = float64(now.tokens-earlier.tokens) / seconds
 	}
 	return out
 }
 
-// add adds what was counted between two samples to the minute of the first one.
+// add attributes the increase between two samples to the minute of the first.
 func (h *hour) add(before, after *sample) {
-	couldRead := after.tokens >= before.tokens && after.unauthenticated >= before.unauthenticated
-	if !couldRead { // counters never decrease
+	valid := after.tokens >= before.tokens && after.unauthenticated >= before.unauthenticated
+	if !valid { // counters never decrease
 		return
 	}
 	minute := h.columns.Index(before.at)
 	h.tokens.Sums[minute] += after.tokens - before.tokens
 	h.unauthenticated.Sums[minute] += after.unauthenticated - before.unauthenticated
-	for r, n := range after.refused {
-		if n > before.refused[r] {
-			h.refused.Sums[minute] += n - before.refused[r]
-			h.reasons[r] += n - before.refused[r]
+	for r, n := range after.rejected {
+		if n > before.rejected[r] {
+			h.rejected.Sums[minute] += n - before.rejected[r]
+			h.reasons[r] += n - before.rejected[r]
 		}
 	}
 }
 
-// allRefused returns the number of requests that were refused for any reason.
-func (h *hour) allRefused() uint64 { return h.refused.Total() + h.unauthenticated.Total() }
+// allRejected counts rejected requests, including authentication failures.
+func (h *hour) allRejected() uint64 { return h.rejected.Total() + h.unauthenticated.Total() }
 
-// section returns the section about the last hour.
 func (h *hour) section() htmlpage.Section {
-	s := htmlpage.Section{ID: "hour", Title: "The last hour", Lead: "There was no request."}
-	if h.tokens.Total()+h.allRefused() > 0 {
-		s.Lead = "Each row has its own scale; a column for every minute."
-		s.Plot = h.columns.Strips("hour-plot", "Tokens and refusals in the last hour", []htmlpage.Series{h.tokens, h.refused, h.unauthenticated})
+	s := htmlpage.Section{ID: "hour", Title: "Last hour", Lead: "No requests."}
+	if h.tokens.Total()+h.allRejected() > 0 {
+		s.Lead = "One column per minute. Each row has its own scale."
+		s.Plot = h.columns.Strips("hour-plot", "Tokens and rejections in the last hour", []htmlpage.Series{h.tokens, h.rejected, h.unauthenticated})
 		s.Tables = []htmlpage.Table{h.reasonTable()}
 	}
 	return s
 }
 
-// reasonTable returns a table of the refusals by reason, the most frequent first.
+// reasonTable lists the rejections by reason, most frequent first.
 func (h *hour) reasonTable() htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Refused in the last hour", Head: append(htmlpage.TextColumns("Request", "Answer"), htmlpage.NumberColumns("Times")...),
-		Note: "The log names the client and the reason of each.",
+		Caption: "Rejected in the last hour", Head: append(htmlpage.TextColumns("Request", "Error"), htmlpage.NumberColumns("Count")...),
+		Note: "The log gives the client and the reason for each rejection.",
 	}
-	byCount := func(a, b refusal) int {
+	byCount := func(a, b rejection) int {
 		return cmp.Or(cmp.Compare(h.reasons[b], h.reasons[a]), cmp.Compare(a.useCase, b.useCase), cmp.Compare(a.code, b.code))
 	}
 	for _, r := range slices.SortedFunc(maps.Keys(h.reasons), byCount) {

@@ -1,0 +1,58 @@
+package server
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"signet/internal/finding"
+	"signet/internal/strictyaml"
+)
+
+// clientConfigErrors exposes [clients.Registry.Errors] to /status and Prometheus with their
+// locations, so that alerts can be routed to the team that owns the file.
+type clientConfigErrors func() []error
+
+// maxClientErrors limits the rows on /status and the metric's cardinality.
+const maxClientErrors = 10
+
+// first returns up to maxClientErrors errors, with file, line and client in Where.
+func (errs clientConfigErrors) first() (found []finding.Finding) {
+	for _, err := range errs() {
+		file, hasViolations := errors.AsType[*strictyaml.Error](err)
+		if !hasViolations {
+			found = append(found, unreadable(err))
+			continue
+		}
+		for _, violation := range file.Violations {
+			found = append(found, violation.In(filepath.Base(file.Path)))
+		}
+	}
+	return found[:min(len(found), maxClientErrors)]
+}
+
+func unreadable(err error) finding.Finding {
+	where := "clients.file"
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		where = filepath.Base(pathErr.Path)
+	}
+	return finding.Finding{Where: where, Problem: err.Error()}
+}
+
+var clientErrorDesc = prometheus.NewDesc("signet_clients_mistake_info",
+	"1 for each of the first errors in the client files. The place label gives the file, line and client.", []string{"place"}, nil)
+
+func (clientConfigErrors) Describe(ch chan<- *prometheus.Desc) { ch <- clientErrorDesc }
+
+func (errs clientConfigErrors) Collect(ch chan<- prometheus.Metric) {
+	places := map[string]bool{} // one location may have several errors, but series must be unique
+	for _, f := range errs.first() {
+		places[strings.ToValidUTF8(f.Where, "?")] = true
+	}
+	for place := range places {
+		ch <- prometheus.MustNewConstMetric(clientErrorDesc, prometheus.GaugeValue, 1, place)
+	}
+}

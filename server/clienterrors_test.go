@@ -1,0 +1,36 @@
+package server
+
+import (
+	"io/fs"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"signet/internal/finding"
+	"signet/internal/strictyaml"
+)
+
+func TestClientConfigErrors(t *testing.T) {
+	t.Parallel()
+	badTTL := finding.Finding{Where: "clients[shop].ttl", Line: 7, Problem: "is not a duration"}
+	errs := []error{
+		strictyaml.NewError("/etc/signet/clients/shop.yaml", []finding.Finding{badTTL, badTTL}),
+		&fs.PathError{Op: "open", Path: "/etc/signet/clients/b\xe4nk.yaml", Err: fs.ErrPermission},
+	}
+	clientErrors := clientConfigErrors(func() []error { return errs })
+	const want = `# HELP signet_clients_mistake_info 1 for each of the first errors in the client files. The place label gives the file, line and client.
+# TYPE signet_clients_mistake_info gauge
+signet_clients_mistake_info{place="b?nk.yaml"} 1
+signet_clients_mistake_info{place="shop.yaml:7: clients[shop].ttl"} 1
+`
+	if err := testutil.CollectAndCompare(clientErrors, strings.NewReader(want)); err != nil {
+		t.Error(err)
+	}
+	for range maxClientErrors {
+		errs = append(errs, fs.ErrInvalid)
+	}
+	if got := len(clientErrors.first()); got != maxClientErrors {
+		t.Errorf("got %d errors, want %d", got, maxClientErrors)
+	}
+}
