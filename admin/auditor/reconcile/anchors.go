@@ -30,11 +30,11 @@ func (a *anchors) check(r *signRequest, b *batch) {
 	if len(b.anchors) == 0 || !a.cfg.inPeriod(r.Time) || a.hashed.Get(r.id) != nil {
 		return
 	}
-	texts := r.values()
+	values := r.values()
 	switch {
-	case !texts.isHashed():
-		for _, one := range b.anchors {
-			a.compare(r, b.replica, &one, texts.references, one.hash)
+	case !values.isHashed():
+		for _, canary := range b.anchors {
+			a.compare(r, b.replica, &canary, values.references, canary.hash)
 		}
 	case !a.cfg.RequireUnhashed:
 		*a.hashed.Add(r.id) = anchoredRequest{signRequest: *r, anchors: b.anchors, replica: b.replica}
@@ -43,21 +43,21 @@ func (a *anchors) check(r *signRequest, b *batch) {
 
 // compare reports a canary whose reference is not want. The finding points to the canary's record,
 // because earlier records were altered; the signing identity is legitimate.
-func (a *anchors) compare(r *signRequest, rep *replica, one *anchor, references []string, want string) {
-	if one.item >= len(references) || references[one.item] == want {
+func (a *anchors) compare(r *signRequest, rep *replica, canary *anchor, references []string, want string) {
+	if canary.item >= len(references) || references[canary.item] == want {
 		return
 	}
-	f := newSignatureFinding(r, one.item, BrokenAnchor, "earlier records were altered and the chain recomputed, because this canary's reference in the audit log is not the hash of the preceding record")
-	f.Record = one.location.String()
+	f := newSignatureFinding(r, canary.item, BrokenAnchor, "earlier records were altered and the chain recomputed, because this canary's reference in the audit log is not the hash of the preceding record")
+	f.Record = canary.location.String()
 	f.Replica = rep.name
-	f.Seq = one.seq
+	f.Seq = canary.seq
 	a.findings.add(f)
 }
 
 // addValues adds a request's values as another audit device logged them.
-func (a *anchors) addValues(requestID uint64, texts loggedValues) {
-	if one := a.hashed.Get(requestID); one != nil {
-		one.logged = append(one.logged, texts)
+func (a *anchors) addValues(requestID uint64, values loggedValues) {
+	if request := a.hashed.Get(requestID); request != nil {
+		request.logged = append(request.logged, values)
 	}
 }
 
@@ -68,9 +68,9 @@ func (a *anchors) flush(ctx context.Context, before time.Time, final bool) {
 	}
 	var all []anchoredRequest
 	var hashes []string
-	for id, one := a.hashed.Oldest(); one != nil && (final || one.Time.Before(before)); id, one = a.hashed.Oldest() {
-		all = append(all, *one)
-		for _, anchor := range one.anchors {
+	for id, request := a.hashed.Oldest(); request != nil && (final || request.Time.Before(before)); id, request = a.hashed.Oldest() {
+		all = append(all, *request)
+		for _, anchor := range request.anchors {
 			hashes = append(hashes, anchor.hash)
 		}
 		a.hashed.Delete(id)
@@ -83,14 +83,14 @@ func (a *anchors) flush(ctx context.Context, before time.Time, final bool) {
 }
 
 func (a *anchors) checkHashed(ctx context.Context, r *anchoredRequest) {
-	texts := a.hashes.firstResolvable(ctx, &r.signRequest)
-	if texts == nil {
+	values := a.hashes.firstResolvable(ctx, &r.signRequest)
+	if values == nil {
 		a.unverified += len(r.anchors)
 		return
 	}
-	for _, one := range r.anchors {
-		if hash := a.hashes.hashOf(ctx, one.hash); hash != "" {
-			a.compare(&r.signRequest, r.replica, &one, texts.references, hash)
+	for _, canary := range r.anchors {
+		if hash := a.hashes.hashOf(ctx, canary.hash); hash != "" {
+			a.compare(&r.signRequest, r.replica, &canary, values.references, hash)
 		}
 	}
 }

@@ -31,12 +31,12 @@ func (c *clock) compare(recorded, signed time.Time, margin time.Duration, late *
 		c.offsets = map[int64]offset{}
 	}
 	key := int64(ahead / margin)
-	one := c.offsets[key]
-	if one.late == nil {
-		one.late = late
+	canary := c.offsets[key]
+	if canary.late == nil {
+		canary.late = late
 	}
-	one.pairs++
-	c.offsets[key] = one
+	canary.pairs++
+	c.offsets[key] = canary
 	if n := c.pairsNear(key); n >= minDelayedPairs || n > 1 && ahead > 0 {
 		c.ahead = ahead
 	}
@@ -58,9 +58,9 @@ func (c *clock) maxSkew(margin time.Duration) (most time.Duration) {
 
 // finish reports the late records whose offset no other pair shares.
 func (c *clock) finish(found *findings) {
-	for key, one := range c.offsets {
-		if one.late != nil && c.pairsNear(key) == 1 {
-			found.add(one.late)
+	for key, entry := range c.offsets {
+		if entry.late != nil && c.pairsNear(key) == 1 {
+			found.add(entry.late)
 		}
 	}
 }

@@ -23,9 +23,9 @@ var legitimate = map[string]func(w *world){
 	"response lost, signed again": func(w *world) { w.issueAfterLostResponse(w.newToken(ring)) },
 	"canary response lost":        func(w *world) { w.issueAfterLostResponse(w.newCanary(ring)) },
 	"request lost": func(w *world) {
-		one := w.newToken(ring)
-		w.outcome(w.recordIntents("r1", one), audit.OutcomeUnknown)
-		w.issueAll("r1", one)
+		token := w.newToken(ring)
+		w.outcome(w.recordIntents("r1", token), audit.OutcomeUnknown)
+		w.issueAll("r1", token)
 	},
 	"response missing from the audit log": func(w *world) {
 		b := w.recordIntents("r1", w.newToken(ring))
@@ -34,13 +34,13 @@ var legitimate = map[string]func(w *world){
 	},
 	// The retry names version 2 in the token header, which changes the input.
 	"version rejected, header rebuilt": func(w *world) {
-		one := w.newToken(ring)
-		b := w.recordIntents("r1", one)
+		token := w.newToken(ring)
+		b := w.recordIntents("r1", token)
 		w.sign(b).err = "requested version for signing is less than the minimum encryption key version"
 		w.outcome(b, audit.OutcomeDiscarded)
-		one.Input = w.newInput()
-		one.KeyVersion = 2
-		w.issueAll("r1", one)
+		token.Input = w.newInput()
+		token.KeyVersion = 2
+		w.issueAll("r1", token)
 	},
 	"discarded": func(w *world) {
 		b := w.recordIntents("r1", w.newToken(ring), w.newToken(ring), w.newToken(ring))
@@ -64,10 +64,10 @@ var legitimate = map[string]func(w *world){
 	// Signatures well before or after their intent record.
 
 	"clock skew": func(w *world) { // within the 10-second margin
-		one := w.newToken(ring)
-		id := w.signOne(ring, itemOf(&one))
+		token := w.newToken(ring)
+		id := w.signOne(ring, itemOf(&token))
 		w.advance(5 * time.Second)
-		w.issueSigned(id, one)
+		w.issueSigned(id, token)
 	},
 	// Vault is paused for 20 seconds, then signs the queued requests.
 	"Vault paused, then signs": func(w *world) {

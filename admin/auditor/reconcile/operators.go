@@ -32,41 +32,41 @@ type operatorAction struct {
 
 // add adds a request. description is a verb phrase, such as "rotated the key es".
 func (o *operatorActions) add(e *vaultlog.Entry, description string) {
-	act := operatorAction{who: e.Who, description: description, requestID: e.ID, at: e.Time, location: e.Place}
+	action := operatorAction{who: e.Who, description: description, requestID: e.ID, at: e.Time, location: e.Place}
 	switch {
 	case e.Duplicate:
 	case o.cfg.inPeriod(e.Time):
-		o.count(&act)
+		o.count(&action)
 	case len(o.outOfPeriod) < maxFindings:
-		o.outOfPeriod = append(o.outOfPeriod, act)
+		o.outOfPeriod = append(o.outOfPeriod, action)
 	}
 }
 
-func (o *operatorActions) count(act *operatorAction) {
-	i := slices.IndexFunc(o.all, func(one operatorAction) bool {
-		return one.who.Name() == act.who.Name() && one.who.RemoteAddress == act.who.RemoteAddress && one.description == act.description
+func (o *operatorActions) count(action *operatorAction) {
+	i := slices.IndexFunc(o.all, func(other operatorAction) bool {
+		return other.who.Name() == action.who.Name() && other.who.RemoteAddress == action.who.RemoteAddress && other.description == action.description
 	})
 	if i < 0 {
 		i = len(o.all)
-		o.all = append(o.all, *act)
+		o.all = append(o.all, *action)
 	}
 	o.all[i].count++
 }
 
 func (o *operatorActions) finish() {
 	for i := range o.outOfPeriod {
-		if act := &o.outOfPeriod[i]; o.profile.isMisdated(act.location, act.at) {
-			o.count(act)
+		if action := &o.outOfPeriod[i]; o.profile.isMisdated(action.location, action.at) {
+			o.count(action)
 		}
 	}
 	for i := range o.all {
-		one := &o.all[i]
-		o.replicas.dropSpoofedHost(&one.who)
-		login, address := cmp.Or(one.who.Name(), "an unknown identity"), cmp.Or(one.who.RemoteAddress, "an unknown address")
+		action := &o.all[i]
+		o.replicas.dropSpoofedHost(&action.who)
+		login, address := cmp.Or(action.who.Name(), "an unknown identity"), cmp.Or(action.who.RemoteAddress, "an unknown address")
 		times := ""
-		if one.count > 1 {
-			times = fmt.Sprintf(" %d times, first", one.count)
+		if action.count > 1 {
+			times = fmt.Sprintf(" %d times, first", action.count)
 		}
-		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, one.description, times, logmerge.FormatTime(one.at), address, one.requestID))
+		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, action.description, times, logmerge.FormatTime(action.at), address, action.requestID))
 	}
 }

@@ -13,17 +13,17 @@ import (
 func TestOwnRoles(t *testing.T) {
 	made := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
 	for name, c := range map[string]struct {
-		auth  config.Auth
-		given []string
-		want  []reconcile.OwnRole // nil if unknown
+		auth     config.Auth
+		provided []string
+		want     []reconcile.OwnRole // nil if unknown
 	}{
 		"an AppRole": {
 			auth: config.Auth{Method: config.AuthAppRole},
 			want: []reconcile.OwnRole{{Name: "signet-issuer", Method: "kubernetes"}, {Name: "shop", Method: "kubernetes"}},
 		},
 		"configured role and an extra one": {
-			auth:  config.Auth{Method: config.AuthKubernetes, Mount: "k8s/prod", Role: "Billing"},
-			given: []string{"nightly"},
+			auth:     config.Auth{Method: config.AuthKubernetes, Mount: "k8s/prod", Role: "Billing"},
+			provided: []string{"nightly"},
 			want: []reconcile.OwnRole{
 				{Name: "billing", Method: "k8s/prod"}, {Name: "nightly"}, {Name: "signet-issuer", Method: "kubernetes"}, {Name: "shop", Method: "kubernetes"},
 			},
@@ -33,12 +33,12 @@ func TestOwnRoles(t *testing.T) {
 			want: nil,
 		},
 		"another program's token and an extra role": {
-			auth:  config.Auth{Method: config.AuthTokenFile},
-			given: []string{"agent"},
-			want:  []reconcile.OwnRole{{Name: "agent"}, {Name: "signet-issuer"}, {Name: "shop"}},
+			auth:     config.Auth{Method: config.AuthTokenFile},
+			provided: []string{"agent"},
+			want:     []reconcile.OwnRole{{Name: "agent"}, {Name: "signet-issuer"}, {Name: "shop"}},
 		},
 	} {
-		got := reconcile.OwnRolesOf(&config.Config{Vault: config.Vault{Auth: c.auth}}, made, c.given)
+		got := reconcile.OwnRolesOf(&config.Config{Vault: config.Vault{Auth: c.auth}}, made, c.provided)
 		if !slices.Equal(got, c.want) || (got == nil) != (c.want == nil) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
