@@ -17,8 +17,8 @@ import (
 	"signet/config"
 )
 
-// tokenVariable holds signet's Vault token. The fake Vault accepts any value.
-const tokenVariable = "SIGNET_DEV_LOGIN"
+// loginVariable holds signet's Vault token. The fake Vault accepts any value.
+const loginVariable = "SIGNET_DEV_LOGIN"
 
 func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*config.Config, error) {
 	public, err := freeAddress(ctx)
@@ -37,7 +37,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	fmt.Fprintf(&b, "issuer: %q\n", s.issuer)
 	fmt.Fprintf(&b, "listen: {address: %q, drain: 0s}\n", public)
 	fmt.Fprintf(&b, "ops: {address: %q}\n", ops)
-	fmt.Fprintf(&b, "vault: {address: %q, insecure: true, auth: {method: token, token: {env: %s}}}\n", "http://"+vault, tokenVariable)
+	fmt.Fprintf(&b, "vault: {address: %q, insecure: true, auth: {method: token, token: {env: %s}}}\n", "http://"+vault, loginVariable)
 	fmt.Fprintf(&b, "redis: {addresses: [%q], insecure: true, timeout: 1s}\n", redis)
 	b.WriteString("rings:\n")
 	for _, r := range s.rings { // the maximum max_ttl allows any client ttl
@@ -62,7 +62,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 // issuance records on standard output.
 func (p program) runSignet(ctx context.Context, configPath, logLevel string) error {
 	cmd := exec.CommandContext(ctx, p.signet, "serve", "--config", configPath, "--log-level", logLevel) //nolint:gosec // G204: the binary next to this one
-	cmd.Env = append(os.Environ(), tokenVariable+"=any")
+	cmd.Env = append(os.Environ(), loginVariable+"=any")
 	cmd.Stderr = &signetLog{out: p.stderr}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
