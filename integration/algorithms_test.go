@@ -26,14 +26,12 @@ import (
 
 var asymmetricAlgorithms = []string{"ES256", "ES384", "ES512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "EdDSA"}
 
-// ringOf returns the name of the ring that signs with an algorithm.
+// ringOf returns the name of the ring that uses algorithm.
 func ringOf(algorithm string) string { return "ring-" + strings.ToLower(algorithm) }
 
-// TestAlgorithms issues a token with each algorithm. Four verifiers that share no code with
-// Signet must accept it, using only the key of the JWK set that has the token's kid.
-//
-// HS256 is the exception: its key is secret, so it must not be in the JWK set, and APIs check its
-// tokens by introspection.
+// TestAlgorithms checks that four independent verifiers accept a token signed with each
+// algorithm, using only the JWKS key that matches its kid. An HS256 key is secret, so it
+// must stay out of the JWKS and its tokens are checked by introspection.
 func TestAlgorithms(t *testing.T) {
 	t.Parallel()
 	var rings []integration.Ring
@@ -45,10 +43,10 @@ func TestAlgorithms(t *testing.T) {
 	jwks := s.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body
 	var set jose.JSONWebKeySet
 	if err := json.Unmarshal(jwks, &set); err != nil {
-		t.Fatalf("go-jose cannot read our JWK set: %v", err)
+		t.Fatalf("go-jose cannot parse the JWKS: %v", err)
 	}
 	if len(set.Keys) != len(asymmetricAlgorithms) {
-		t.Fatalf("%d keys in the JWK set, want one for each of %d asymmetric rings", len(set.Keys), len(asymmetricAlgorithms))
+		t.Fatalf("got %d keys in the JWKS, want one for each of %d asymmetric rings", len(set.Keys), len(asymmetricAlgorithms))
 	}
 
 	for _, algorithm := range asymmetricAlgorithms {
@@ -68,21 +66,21 @@ func TestAlgorithms(t *testing.T) {
 	t.Run("HS256", func(t *testing.T) {
 		token := s.IssueOn(t, stack.Demo, "user:alice", ringOf("HS256"))
 		if slices.Contains(s.KIDs(t), kidOf(t, token)) {
-			t.Error("the kid of an HS256 key is in the JWK set")
+			t.Error("the JWKS lists the kid of an HS256 key")
 		}
 		if bytes.Contains(jwks, []byte(`"oct"`)) || bytes.Contains(jwks, []byte(`"k":`)) {
-			t.Error("the JWK set contains a symmetric key")
+			t.Error("the JWKS contains a symmetric key")
 		}
 		if !s.Active(t, stack.Demo, token) {
-			t.Error("introspection calls an HS256 token inactive")
+			t.Error("introspection reports a valid HS256 token as inactive")
 		}
 		forged := token[:len(token)-2] + flip(token[len(token)-2:])
 		if s.Active(t, stack.Demo, forged) {
-			t.Error("introspection accepts an HS256 token with a changed MAC")
+			t.Error("introspection accepted an HS256 token with a tampered MAC")
 		}
 
-		// Another library must compute the same MAC, so export the key from Vault. An external
-		// Vault is left out: others use it too, and an exportable key stays exportable for ever.
+		// Export the key to check the MAC with another library. Skip an external Vault,
+		// which is shared, because making a key exportable is irreversible.
 		if integration.CurrentBackend(t) == integration.External {
 			return
 		}
@@ -96,8 +94,8 @@ func TestAlgorithms(t *testing.T) {
 	})
 }
 
-// flip replaces each character of a base64url text by another one. The text stays valid, because both
-// A and E may be the last character of a MAC.
+// flip changes every character of a base64url string. The result still decodes, because
+// both A and E are valid final characters of a MAC.
 func flip(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == 'A' {
@@ -107,24 +105,24 @@ func flip(s string) string {
 	}, s)
 }
 
-// tokenClaims returns the claims of a token, without verifying it.
+// tokenClaims returns a token's claims without verifying it.
 func tokenClaims(t *testing.T, token string) map[string]any {
 	t.Helper()
 	_, payload, _ := splitToken(t, token)
 	return decodePart(t, payload)
 }
 
-// splitToken returns the three parts of a token as they are, in base64url.
+// splitToken returns the three base64url segments of a token.
 func splitToken(t *testing.T, token string) (header, payload, signature string) {
 	t.Helper()
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
-		t.Fatalf("%q is no token", token)
+		t.Fatalf("%q is not a compact JWS", token)
 	}
 	return parts[0], parts[1], parts[2]
 }
 
-// decodePart decodes the header or the payload of a token.
+// decodePart decodes a token's header or payload.
 func decodePart(t *testing.T, part string) (members map[string]any) {
 	t.Helper()
 	raw, err := base64.RawURLEncoding.DecodeString(part)
@@ -137,7 +135,7 @@ func decodePart(t *testing.T, part string) (members map[string]any) {
 	return members
 }
 
-// kidOf returns the kid in the header of a token.
+// kidOf returns a token's kid header.
 func kidOf(t *testing.T, token string) string {
 	t.Helper()
 	header, _, _ := splitToken(t, token)
@@ -148,34 +146,33 @@ func kidOf(t *testing.T, token string) string {
 	return kid
 }
 
-// keyOf returns the key of the JWK set that has the token's kid. It does not try other keys,
-// because then a wrong kid would go unnoticed.
+// keyOf returns the JWKS key with the token's kid. Trying other keys would mask a wrong kid.
 func keyOf(t *testing.T, set jose.JSONWebKeySet, token string) jose.JSONWebKey {
 	t.Helper()
 	keys := set.Key(kidOf(t, token))
 	if len(keys) != 1 {
-		t.Fatalf("%d keys in the JWK set for the token's kid, want 1", len(keys))
+		t.Fatalf("got %d keys in the JWKS for the token's kid, want 1", len(keys))
 	}
 	return keys[0]
 }
 
-// verifyGoOIDC verifies a token with go-oidc, which finds the JWK set by discovery.
+// verifyGoOIDC verifies a token with go-oidc, which locates the JWKS by discovery.
 func verifyGoOIDC(t *testing.T, s *integration.Signet, token, algorithm string) {
 	t.Helper()
 	provider, err := oidc.NewProvider(t.Context(), s.URL)
 	if err != nil {
 		t.Fatalf("discovery: %v", err)
 	}
-	// go-oidc compares ClientID with the audience of the token.
+	// go-oidc compares ClientID with the token's audience.
 	verifier := provider.Verifier(&oidc.Config{ClientID: "https://api.example.com", SupportedSigningAlgs: []string{algorithm}})
 	if _, err := verifier.Verify(t.Context(), token); err != nil {
 		t.Error(err)
 	}
 }
 
-// verifyGolangJWT verifies a token with golang-jwt, and with a clock that is a second behind. This
-// library allows no difference between clocks. So it accepts a new token only if Signet has dated
-// the token's nbf back by clock_skew, which is a second in a Stack.
+// verifyGolangJWT verifies a token with golang-jwt on a clock that is one second slow. The
+// library allows no leeway, so this passes only if Signet backdates nbf by clock_skew,
+// which is one second in a Stack.
 func verifyGolangJWT(t *testing.T, token, algorithm string, key jose.JSONWebKey) {
 	t.Helper()
 	clock := jwt.WithTimeFunc(func() time.Time { return time.Now().Add(-time.Second) })
@@ -185,10 +182,9 @@ func verifyGolangJWT(t *testing.T, token, algorithm string, key jose.JSONWebKey)
 	}
 }
 
-// pythonVerifier verifies a token with PyJWT, and with a clock that is a second behind, as in
-// verifyGolangJWT. PyJWT also refuses a token whose iat is in the future, and Signet does not date iat
-// back. So the check of iat is switched off. The leeway that docs/verifying.md advises would do too, but
-// would hide an nbf that is not dated back.
+// pythonVerifier verifies a token with PyJWT on a slow clock, like verifyGolangJWT. It
+// disables the iat check because PyJWT rejects a future iat and Signet does not backdate
+// iat. The leeway that docs/verifying.md recommends would mask an nbf that is not backdated.
 const pythonVerifier = `
 import datetime, json, sys, jwt
 class Behind(datetime.datetime):
@@ -202,7 +198,7 @@ claims = jwt.decode(given["token"], jwt.PyJWK.from_dict(key).key, algorithms=[gi
 assert claims["sub"] == "user:alice", claims
 `
 
-// verifyPython runs pythonVerifier with a token and the JWK set.
+// verifyPython runs pythonVerifier.
 func verifyPython(t *testing.T, token, algorithm string, jwks []byte) {
 	t.Helper()
 	python := needPyJWT(t)
@@ -217,8 +213,8 @@ func verifyPython(t *testing.T, token, algorithm string, jwks []byte) {
 	}
 }
 
-// verifyOpenSSL verifies the signature of a token with openssl. openssl does not know JWTs, so it
-// gets three files: the signed text, the signature and the public key.
+// verifyOpenSSL verifies a token's signature with openssl, which has no JWT support and
+// takes the signing input, signature and public key as files.
 func verifyOpenSSL(t *testing.T, token, algorithm string, key jose.JSONWebKey) {
 	t.Helper()
 	openssl := integration.NeedProgram(t, "openssl", "openssl")
@@ -253,13 +249,13 @@ func verifyOpenSSL(t *testing.T, token, algorithm string, key jose.JSONWebKey) {
 	}
 }
 
-// ecdsaSignatureInDER converts the signature of a JWT, in which R and S have a fixed length
-// (RFC 7518 section 3.4), into the DER form that openssl reads.
+// ecdsaSignatureInDER converts a JWS signature with fixed-length R and S (RFC 7518
+// section 3.4) to the DER encoding that openssl expects.
 func ecdsaSignatureInDER(t *testing.T, signature []byte, key *ecdsa.PublicKey) []byte {
 	t.Helper()
 	size := (key.Curve.Params().BitSize + 7) / 8
 	if len(signature) != 2*size {
-		t.Fatalf("signature of %d bytes, want %d", len(signature), 2*size)
+		t.Fatalf("got a %d-byte signature, want %d", len(signature), 2*size)
 	}
 	der, err := asn1.Marshal(struct{ R, S *big.Int }{
 		R: new(big.Int).SetBytes(signature[:size]),
@@ -271,17 +267,16 @@ func ecdsaSignatureInDER(t *testing.T, signature []byte, key *ecdsa.PublicKey) [
 	return der
 }
 
-// TestFIPS runs Signet in Go's FIPS 140-3 mode. go-oidc must accept the tokens that Signet issues
-// and refreshes.
+// TestFIPS checks that go-oidc accepts tokens issued and refreshed in Go's FIPS 140-3 mode.
 func TestFIPS(t *testing.T) {
 	stack := integration.New(t, &integration.Options{
 		Rings: []integration.Ring{{Name: "signet-es256", Algorithm: "ES256"}, {Name: "signet-eddsa", Algorithm: "EdDSA"}},
-		// The variable is set only after Vault has started, because it is meant for Signet alone.
+		// Set GODEBUG after Vault has started so that it affects only Signet.
 		BeforeServe: func(*integration.Stack) { t.Setenv("GODEBUG", "fips140=on") },
 	})
 	s := stack.Signet(0)
 	if !strings.Contains(s.Log(), `"fips140":"latest"`) {
-		t.Error("the log does not say that the mode is on")
+		t.Error("the log does not report FIPS mode")
 	}
 	_, refreshToken := s.Pair(t, stack.Demo, "user:alice")
 	provider, err := oidc.NewProvider(t.Context(), s.URL)

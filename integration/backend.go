@@ -12,30 +12,30 @@ import (
 	"signet/testutil/realtest"
 )
 
-// Backend says where Vault and Redis come from.
+// A Backend is a source of Vault and Redis servers.
 type Backend string
 
-// The backends, in the order in which they are tried.
+// Backends, in order of preference.
 const (
-	External Backend = "external" // addresses given by the environment
-	Docker   Backend = "docker"   // containers through testcontainers-go
+	External Backend = "external" // addresses from the environment
+	Docker   Backend = "docker"   // containers started by testcontainers-go
 	Process  Backend = "process"  // the devstack's Vault, redis-server or miniredis
 )
 
-// These skip the test if this machine lacks what it needs, such as openssl. With SIGNET_TEST_STRICT=1 they
-// fail the test instead.
+// Need and NeedProgram skip the test if a prerequisite, such as openssl, is missing.
+// With SIGNET_TEST_STRICT=1 they fail the test instead.
 var (
 	Need        = realtest.Need
 	NeedProgram = realtest.NeedProgram
 )
 
-// CurrentBackend returns the backend of this run. It fails the test if SIGNET_TEST_BACKEND has an
-// unknown value.
+// CurrentBackend returns the backend in use. It fails the test if SIGNET_TEST_BACKEND
+// is invalid.
 func CurrentBackend(t testing.TB) Backend {
 	t.Helper()
-	realtest.Use(t, "real servers") // skips the test if the run has -short
+	realtest.Use(t, "real servers") // skips under -short
 	if realtest.Strict() && !raceEnabled {
-		t.Fatal("SIGNET_TEST_STRICT=1 demands go test -race (and a C compiler)")
+		t.Fatal("SIGNET_TEST_STRICT=1 requires go test -race (and a C compiler)")
 	}
 	switch forced := os.Getenv("SIGNET_TEST_BACKEND"); forced {
 	case "":
@@ -53,17 +53,17 @@ func CurrentBackend(t testing.TB) Backend {
 	return Process
 }
 
-// OnlyOn skips the test unless this run has one of the wanted backends. It does so in a strict
-// run too, because .ci/run makes two strict runs: one with containers, and one with processes.
+// OnlyOn skips the test unless one of the wanted backends is in use. It skips in strict
+// mode too, because .ci/run makes one strict run with containers and one with processes.
 func OnlyOn(t testing.TB, wanted ...Backend) {
 	t.Helper()
 	if current := CurrentBackend(t); !slices.Contains(wanted, current) {
-		t.Skipf("is for %v, and this run has the backend %s", wanted, current)
+		t.Skipf("requires one of the backends %v, running on %s", wanted, current)
 	}
 }
 
-// dockerAnswers reports whether Docker runs and has the images of Vault and Redis. Images
-// are never pulled: a test must not depend on a registry. Docker is asked only once a run.
+// dockerAvailable reports whether Docker is running and has the Vault and Redis images.
+// Images are never pulled, so that tests do not depend on a registry.
 var dockerAnswers = sync.OnceValue(func() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

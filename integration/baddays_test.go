@@ -14,7 +14,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// signal sends a signal to a replica, whose first line in the log has its process id.
+// signal sends sig to a replica, using the PID from its log.
 func signal(t *testing.T, s *integration.Signet, sig syscall.Signal) {
 	t.Helper()
 	match := regexp.MustCompile(`"pid":(\d+)`).FindStringSubmatch(s.Log())
@@ -27,8 +27,9 @@ func signal(t *testing.T, s *integration.Signet, sig syscall.Signal) {
 	}
 }
 
-// TestStandstill: a replica stands still with a refresh in its socket, while the user goes on at another replica. When it
-// wakes, the session must live. Some seconds later the same token counts as stolen again.
+// TestPausedReplicaDoesNotRevokeSession pauses a replica with a refresh request pending
+// while the user keeps refreshing at another. The stale request must not revoke the
+// session. A few seconds after the replica resumes, the same token counts as a replay again.
 func TestStandstill(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
@@ -49,23 +50,23 @@ func TestStandstill(t *testing.T) {
 	}
 	refresh()
 	refresh()
-	integration.Eventually(t, time.Minute, "it has stood still for long enough", func() bool { return time.Since(began) > 2500*time.Millisecond })
+	integration.Eventually(t, time.Minute, "the pause is long enough to detect", func() bool { return time.Since(began) > 2500*time.Millisecond })
 	signal(t, stopped, syscall.SIGCONT)
 
 	if status := <-lateStatus; status != http.StatusServiceUnavailable {
-		t.Errorf("the request that has waited is answered %d, want 503", status)
+		t.Errorf("stale request: got status %d, want 503", status)
 	}
 	refresh()
-	integration.Eventually(t, time.Minute, "the first token is refused", func() bool {
+	integration.Eventually(t, time.Minute, "the first token is rejected", func() bool {
 		return stopped.Refresh(t, stack.Demo, first).Status == http.StatusBadRequest
 	})
 	other.Refresh(t, stack.Demo, newest).WantError(t, http.StatusBadRequest, "invalid_grant")
 	if !strings.Contains(stopped.Log(), "has stood still") {
-		t.Error("the log does not mention the standstill")
+		t.Error("the log does not mention the pause")
 	}
 }
 
-// TestFirstCaller: the first request that a new replica takes gets a token.
+// TestFirstRequestSucceeds checks that a new replica serves its very first token request.
 func TestFirstCaller(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, nil)
@@ -74,21 +75,21 @@ func TestFirstCaller(t *testing.T) {
 	starting := stack.StartSignet(t)
 	for deadline := time.Now().Add(time.Minute); reply.Status == 0 && time.Now().Before(deadline); {
 		began := time.Now()
-		reply, _ = starting.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}}) // fails until it listens
+		reply, _ = starting.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}}) // fails until the replica listens
 		waited = time.Since(began)
 	}
-	// On a busy machine, Vault may take longer than the replica waits.
+	// On a busy machine the replica may time out waiting for Vault.
 	if hasWaited := reply.Status == http.StatusServiceUnavailable && waited > time.Second/2; !hasWaited {
 		reply.Want(t, http.StatusOK)
 	}
 }
 
-// TestFullRedis: Redis is out of memory. The replica says so before a user comes, and tokens, sessions and keys can be
-// revoked, by the API and by commands.
+// TestRedisOutOfMemory checks that a replica reports a full Redis before any request
+// arrives, and that the API and CLI can still revoke tokens, sessions and keys.
 func TestFullRedis(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker, integration.Process)
-	realtest.NeedProgram(t, "redis-server", "redis-server") // miniredis is never full
+	realtest.NeedProgram(t, "redis-server", "redis-server") // miniredis has no memory limit
 	stack := integration.New(t, &integration.Options{
 		Rings: []integration.Ring{{Name: esRing, Algorithm: "ES256"}, {Name: hsRing, Algorithm: "HS256"}},
 	})
@@ -106,7 +107,7 @@ func TestFullRedis(t *testing.T) {
 	if err := stack.Redis.Client.ConfigSet(t.Context(), "maxmemory", "1").Err(); err != nil {
 		t.Fatal(err)
 	}
-	integration.Eventually(t, time.Minute, "/status and the gauge say that Redis is full", func() bool {
+	integration.Eventually(t, time.Minute, "/status and the gauge report that Redis is full", func() bool {
 		return strings.Contains(s.Ops(t, "/status"), "Redis is full") && strings.Contains(s.Ops(t, "/metrics"), "\nsignet_redis_up 0\n")
 	})
 	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {ofService}}).Want(t, http.StatusOK)
@@ -115,13 +116,13 @@ func TestFullRedis(t *testing.T) {
 	command("sessions", "revoke", "--subject", "user:carol")
 	for name, token := range map[string]string{"the service": ofService, "alice": ofAlice, "bob": ofBob, "carol": ofCarol} {
 		if s.Active(t, stack.Demo, token) {
-			t.Errorf("the token of %s is active", name)
+			t.Errorf("token of %s is still active", name)
 		}
 	}
 
 	command("keys", "revoke", "--all")
 	for _, token := range ofKeys {
-		integration.Eventually(t, time.Minute, "the token of a revoked key is inactive", func() bool { return !s.Active(t, stack.Demo, token) })
+		integration.Eventually(t, time.Minute, "the revoked key's token is inactive", func() bool { return !s.Active(t, stack.Demo, token) })
 	}
 	for _, ring := range []string{esRing, hsRing} {
 		integration.Eventually(t, time.Minute, ring+" signs again", func() bool {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestNoHistory reads a commit in an empty repository, and in a directory that is no repository. The
-// error must name the commit and the directory, and say how to get the history.
+// TestRunGitWithoutHistory checks that the error for a missing commit names the commit and
+// the directory, and explains how to fetch the history.
 func TestNoHistory(t *testing.T) {
 	const commit = "dfa4a0e"
 	clone := t.TempDir()
@@ -18,11 +18,11 @@ func TestNoHistory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := runGit(dir, "show", commit)
 			if err == nil {
-				t.Fatal("no error, though the commit is missing")
+				t.Fatal("got no error for a missing commit")
 			}
 			for _, want := range []string{commit, dir, "git fetch --unshallow", "git clone"} {
 				if !strings.Contains(err.Error(), want) {
-					t.Errorf("the error does not say %q: %v", want, err)
+					t.Errorf("error does not contain %q: %v", want, err)
 				}
 			}
 		})

@@ -8,19 +8,19 @@ import (
 	"testing"
 )
 
-// Command says how to run commands of signet that end by themselves. The zero value runs the program of
-// this tree, without a Vault token.
+// A Command runs one-shot signet commands. The zero value runs the binary built from
+// this tree without a Vault token.
 type Command struct {
 	VaultToken string
-	Env        []string // more environment variables
-	Dir        string   // "" = the directory of the test's package
+	Env        []string // additional environment variables
+	Dir        string   // defaults to the test's package directory
 	Stdin      string
-	Program    string // the path of another signet program
+	Program    string // path of an alternative signet binary
 }
 
-// Run runs a command, and returns when it has ended. The command finds Vault at the address in its
-// configuration, unless Env has VAULT_ADDR. It does not see the Vault token of the person who runs the
-// tests. Run fails the test if the command prints its own token, or if it has a data race.
+// Run runs a command to completion. The command uses the Vault address in its
+// configuration unless Env sets VAULT_ADDR, and never sees the developer's Vault token.
+// Run fails the test if the command prints its token or reports a data race.
 func (c Command) Run(t testing.TB, args ...string) Result {
 	t.Helper()
 	program := c.Program
@@ -42,9 +42,9 @@ func (c Command) Run(t testing.TB, args ...string) Result {
 		Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode(),
 		command: "signet " + strings.Join(args, " "),
 	}
-	isSecret := len(c.VaultToken) > len(rootToken) // the root token of these tests is an ordinary word
+	isSecret := len(c.VaultToken) > len(rootToken) // the test root token is an ordinary word
 	if isSecret && strings.Contains(r.Output(), c.VaultToken) {
-		t.Errorf("%s prints the Vault token", r.command)
+		t.Errorf("%s printed the Vault token", r.command)
 	}
 	if strings.Contains(r.Stderr, "DATA RACE") {
 		t.Errorf("%s: %s", r.command, r.Stderr)
@@ -52,19 +52,19 @@ func (c Command) Run(t testing.TB, args ...string) Result {
 	return r
 }
 
-// Result is how a command has ended, and what it has printed.
+// A Result is a command's exit code and output.
 type Result struct {
 	Stdout, Stderr string
-	Code           int // the exit code
+	Code           int
 
 	command string
 }
 
-// Output returns all that the command has printed.
+// Output returns stdout followed by stderr.
 func (r Result) Output() string { return r.Stdout + r.Stderr }
 
-// Want fails the test unless the command has ended with this code, and has printed all texts. It
-// returns the result.
+// Want fails the test unless the command exited with code and printed every one of
+// texts. It returns r.
 func (r Result) Want(t testing.TB, code int, texts ...string) Result {
 	t.Helper()
 	if r.Code != code {
@@ -72,7 +72,7 @@ func (r Result) Want(t testing.TB, code int, texts ...string) Result {
 	}
 	for _, text := range texts {
 		if !strings.Contains(r.Output(), text) {
-			t.Errorf("%s does not say %q:\n%s", r.command, text, r.Output())
+			t.Errorf("%s: output does not contain %q:\n%s", r.command, text, r.Output())
 		}
 	}
 	return r

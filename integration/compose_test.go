@@ -19,12 +19,11 @@ import (
 	"signet/testutil/filetest"
 )
 
-// composeTimeout is how long the test may take, without the clean-up.
+// composeTimeout bounds the test, excluding cleanup.
 const composeTimeout = 5 * time.Minute
 
-// TestCompose starts docker-compose.yml as `make up` does: two replicas that share a Vault and a
-// Redis. A token from one replica must be active at the other. After one replica has revoked it,
-// both must call it inactive.
+// TestCompose starts docker-compose.yml as make up does. A token from one replica must be
+// active on the other, and inactive on both once revoked.
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker)
@@ -39,8 +38,7 @@ func TestCompose(t *testing.T) {
 		{URL: compose.urls[1], OpsURL: compose.opsURLs[1]},
 	}
 	tokens := make([]string, len(replicas)) // tokens[i] is from replicas[i]
-	// A replica introspects a token only when it can read the denylist, which is the list of revoked
-	// tokens in Redis.
+	// Introspection works only once a replica can read the denylist in Redis.
 	for i, replica := range replicas {
 		integration.Eventually(t, remaining(ctx, t), replica.URL+" serves a token and reads the denylist", func() bool {
 			reply, err := replica.TryPost("/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}})
@@ -52,11 +50,11 @@ func TestCompose(t *testing.T) {
 			return err == nil && reply.Status == http.StatusOK
 		})
 	}
-	// Signet limits Go's memory to 80 % of what the container has. Here that is 80 % of 256 MiB, in bytes.
+	// Signet sets Go's memory limit to 80% of the container's 256 MiB.
 	const memoryLimit = "\ngo_gc_gomemlimit_bytes 2.14748364e+08\n"
 	for i, replica := range replicas {
 		if !strings.Contains(replica.Ops(t, "/metrics"), memoryLimit) {
-			t.Errorf("replica %d does not keep to 80 %% of the container's 256 MiB", i+1)
+			t.Errorf("replica %d: memory limit is not 80%% of the container's 256 MiB", i+1)
 		}
 		if !replica.Active(t, client, tokens[1-i]) {
 			t.Errorf("a token of replica %d is not active at replica %d", 2-i, i+1)
@@ -70,15 +68,16 @@ func TestCompose(t *testing.T) {
 	}
 }
 
-// compose is a docker-compose project with docker-compose.yml.
+// compose is a Docker Compose project.
 type compose struct {
 	command []string // see composeCommand
 	env     []string
-	// The URLs of both replicas: of their public listeners, and of those for probes and metrics.
+	// Public and ops URLs of both replicas.
 	urls, opsURLs []string
 }
 
-// newCompose returns a project with free ports and a random name, so that several can run at once.
+// newCompose returns a project with free ports and a random name, so that projects can run
+// concurrently.
 func newCompose(ctx context.Context, t *testing.T) *compose {
 	t.Helper()
 	image := os.Getenv("SIGNET_IMAGE")
@@ -87,7 +86,7 @@ func newCompose(ctx context.Context, t *testing.T) *compose {
 	}
 	integration.Need(t, exec.CommandContext(ctx, "docker", "image", "inspect", image).Run() == nil, "the image "+image+" (make images)")
 	c := &compose{command: composeCommand(ctx, t, filepath.Join(integration.Root(), "docker-compose.yml")), env: os.Environ()}
-	// Every published port of the project must be free. The test uses all of them except Vault's.
+	// Every published port must be free, including Vault's, which the test does not use.
 	for _, name := range []string{"SIGNET_1_PORT", "SIGNET_2_PORT", "SIGNET_1_OPS_PORT", "SIGNET_2_OPS_PORT", "VAULT_PORT"} {
 		addr := integration.FreeAddr(t)
 		_, port, err := net.SplitHostPort(addr)
@@ -105,8 +104,7 @@ func newCompose(ctx context.Context, t *testing.T) *compose {
 	return c
 }
 
-// composeCommand returns the command for a new project with this file: docker-compose or docker compose, and its
-// flags.
+// composeCommand returns the docker-compose or docker compose command line for a new project.
 func composeCommand(ctx context.Context, t *testing.T, file string) []string {
 	t.Helper()
 	var command []string
@@ -121,12 +119,11 @@ func composeCommand(ctx context.Context, t *testing.T, file string) []string {
 	return append(command, "--file", file, "--project-name", "signet-test-"+strings.ToLower(rand.Text()[:10]))
 }
 
-// up starts the project. At the test's end it is removed, with its volumes and the images that
-// it has built under names of its own.
+// up starts the project. Cleanup removes it along with its volumes and locally built images.
 func (c *compose) up(ctx context.Context, t *testing.T) {
 	t.Helper()
 	t.Cleanup(func() {
-		// The test's context is cancelled by now, so the clean-up has one of its own.
+		// The test's context is already canceled.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
 		if t.Failed() {
@@ -142,7 +139,7 @@ func (c *compose) up(ctx context.Context, t *testing.T) {
 	}
 }
 
-// run runs a subcommand of docker-compose, and returns its output.
+// run runs a Compose subcommand and returns its output.
 func (c *compose) run(ctx context.Context, args ...string) (string, error) {
 	command := slices.Concat(c.command, args)
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
@@ -151,8 +148,8 @@ func (c *compose) run(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// readDemoClient returns the client demo of docker-compose.yml. Its secret stands in a comment
-// of its clients.yaml, for people to copy.
+// readDemoClient returns the demo client, whose secret is in a comment in clients.yaml for
+// users to copy.
 func readDemoClient(t *testing.T) integration.Client {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "compose", "clients.yaml"))
@@ -163,7 +160,7 @@ func readDemoClient(t *testing.T) integration.Client {
 	return integration.Client{ID: "demo", Secret: string(found[1])}
 }
 
-// remaining returns the time until the deadline of the context.
+// remaining returns the time until ctx's deadline.
 func remaining(ctx context.Context, t *testing.T) time.Duration {
 	t.Helper()
 	deadline, ok := ctx.Deadline()

@@ -11,20 +11,19 @@ import (
 	"time"
 )
 
-// KeyTimes are the key times in the configuration of a Stack. Each field has the name of its
-// key in signet.yaml. docs/configuration.md#guards says how short they may be.
+// KeyTimes holds a Stack's key timing settings. Fields are named after their keys in
+// signet.yaml. See docs/configuration.md#guards for the minimums.
 type KeyTimes struct {
-	// Every ring has these. A ring is a key in Vault's transit engine. Each rotation adds a version,
-	// which is published for PublishDelay before it signs.
+	// Per-ring settings.
 	PublishDelay, MaxTTL, RotationPeriod, RetireMargin time.Duration
-	// These are in the section keys.
+	// Settings in the keys section.
 	RefreshInterval, JWKSMaxAge, StaleIfError, ClockSkew time.Duration
-	// TTL is in the section tokens; 0 = Signet's default. All other fields are required.
+	// TTL is tokens.ttl. Zero selects Signet's default. All other fields are required.
 	TTL time.Duration
 }
 
-// Key times of a Stack without Options.Times. They are as short as the guards allow, so that
-// a test can wait for a rotated key to sign.
+// Defaults for Options.Times. They are as short as the guards allow, so that a test can
+// wait for a rotated key to start signing.
 const (
 	RefreshInterval = 200 * time.Millisecond
 	PublishDelay    = 5 * time.Second
@@ -35,14 +34,13 @@ var defaultTimes = KeyTimes{
 	RefreshInterval: RefreshInterval, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
 
-// ringSettings returns the times that each ring has, in YAML's flow style.
+// ringSettings returns the per-ring settings in YAML flow style.
 func (k *KeyTimes) ringSettings() string {
 	return fmt.Sprintf("publish_delay: %s, max_ttl: %s, rotation_period: %s, retire_margin: %s",
 		k.PublishDelay, k.MaxTTL, k.RotationPeriod, k.RetireMargin)
 }
 
-// sections returns the sections keys and tokens, which contain all other times. The section keys
-// also contains the list of revoked kids.
+// sections returns the keys and tokens sections of the configuration.
 func (k *KeyTimes) sections(revokedKIDs []string) string {
 	keys := fmt.Sprintf("keys: {refresh_interval: %s, jwks_max_age: %s, stale_if_error: %s, clock_skew: %s, revoked_kids: [%s]}\n",
 		k.RefreshInterval, k.JWKSMaxAge, k.StaleIfError, k.ClockSkew, strings.Join(revokedKIDs, ", "))
@@ -52,9 +50,8 @@ func (k *KeyTimes) sections(revokedKIDs []string) string {
 	return keys
 }
 
-// writeConfig writes the configuration of a replica, and returns the path of the file. name is
-// the file's name, such as signet-0.yaml. The replica serves its API at publicAddr, and probes
-// and metrics at opsAddr.
+// writeConfig writes a replica's configuration to the file name, such as signet-0.yaml,
+// and returns its path.
 func (s *Stack) writeConfig(t testing.TB, name, publicAddr, opsAddr string) string {
 	t.Helper()
 	var b strings.Builder
@@ -62,7 +59,7 @@ func (s *Stack) writeConfig(t testing.TB, name, publicAddr, opsAddr string) stri
 		b.WriteString("name: " + s.options.Name + "\n")
 	}
 	b.WriteString("issuer: " + s.issuer + "\n")
-	// With drain: 0s a replica ends soon after SIGTERM. It does not wait for a load balancer to notice.
+	// drain: 0s makes the replica exit on SIGTERM without waiting for a load balancer.
 	b.WriteString("listen: {address: \"" + publicAddr + "\", drain: 0s}\nops: {address: \"" + opsAddr + "\"}\n")
 	b.WriteString("vault:\n  address: http://" + s.VaultLink.Addr + "\n  insecure: true\n")
 	b.WriteString("  auth: {method: approle, role_id: {file: credentials/role_id}, secret_id: {file: credentials/secret_id}}\n")
@@ -95,16 +92,15 @@ func (s *Stack) writeConfig(t testing.TB, name, publicAddr, opsAddr string) stri
 	return s.write(t, name, text)
 }
 
-// redisSection returns the value of the section redis, in YAML's flow style.
+// redisSection returns the redis section in YAML flow style.
 func (s *Stack) redisSection() string {
 	servers := s.options.RedisServers
 	if servers == nil {
 		servers = &RedisServers{Addresses: []string{s.RedisLink.Addr}}
 	}
-	// On a machine that is busy with other tests, Redis may answer only after the default timeout. A
-	// longer timeout keeps replicas from taking this for an outage. There are two exceptions. Tests of
-	// failovers, which set RedisServers, measure with the default. Older releases, which Options.Binary
-	// or SIGNET_BIN may name, refuse the key timeout.
+	// On a busy machine Redis can exceed the default timeout, which replicas would treat
+	// as an outage, so raise it. Failover tests (RedisServers) measure the default, and
+	// older releases (Options.Binary, SIGNET_BIN) reject the timeout key.
 	timeout := ""
 	if s.options.RedisServers == nil && s.options.Binary == "" && os.Getenv("SIGNET_BIN") == "" {
 		timeout = ", timeout: 1s"
@@ -113,8 +109,7 @@ func (s *Stack) redisSection() string {
 		strings.Join(servers.Addresses, `", "`), servers.MasterName, servers.Cluster, timeout)
 }
 
-// writeClients writes clients.yaml with the clients Demo and Other of the Stack, and those of
-// Options.Clients.
+// writeClients writes clients.yaml with Demo, Other and Options.Clients.
 func (s *Stack) writeClients(t testing.TB) {
 	t.Helper()
 	const policy = `
@@ -129,8 +124,8 @@ func (s *Stack) writeClients(t testing.TB) {
 		s.options.Clients)
 }
 
-// write writes a file in the stack's directory and returns its path. It replaces an older file by
-// a rename, because a replica may be watching the file and must never read half of the new text.
+// write writes a file in the stack's directory and returns its path. The write is atomic
+// because a replica may be watching the file.
 func (s *Stack) write(t testing.TB, name, content string) string {
 	t.Helper()
 	path := filepath.Join(s.dir, name)
@@ -143,8 +138,8 @@ func (s *Stack) write(t testing.TB, name, content string) string {
 	return path
 }
 
-// recordsFile returns the path of the issuance records of one replica. config is the name or the
-// path of that replica's configuration.
+// recordsFile returns the path of a replica's issuance records, given the name or path
+// of its configuration file.
 func (s *Stack) recordsFile(config string) string {
 	dir := cmp.Or(s.options.Records, s.dir)
 	return filepath.Join(dir, filepath.Base(config)+".jsonl")

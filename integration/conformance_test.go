@@ -17,8 +17,8 @@ func TestVaultConnectionConforms(t *testing.T) {
 	vaultapitest.Run(t, integration.NewVault(t))
 }
 
-// The unit tests run the suite with a fake Vault. The real one must pass it too, which proves that the fake behaves
-// like it. Package refresh does the same for Redis.
+// TestTransitConforms runs the suite that the unit tests run against the fake Vault, to show
+// that the fake matches the real one. Package refresh does the same for Redis.
 func TestTransitConforms(t *testing.T) {
 	t.Parallel()
 	vault := integration.NewVault(t)
@@ -26,7 +26,7 @@ func TestTransitConforms(t *testing.T) {
 	transittest.Run(t, rootConn(t, vault))
 }
 
-// An external Vault may have it there already.
+// mountTransit mounts transit at path, unless an external Vault already has it.
 func mountTransit(t *testing.T, vault *integration.Vault, path string) {
 	t.Helper()
 	if _, mounted := vault.Must(t, http.MethodGet, "sys/mounts", nil)[path+"/"]; !mounted {

@@ -10,31 +10,28 @@ import (
 	"signet/testutil/redistest"
 )
 
-// Devstack is a running devstack: a replica of Signet with a Vault and a Redis, for development, as
-// `make run` starts them.
+// A Devstack is a running development stack (Signet, Vault and Redis), as started by
+// make run.
 type Devstack struct {
-	Dir     string // has the file env, with the addresses and the credentials as shell variables
+	Dir     string // contains the env file, which sets addresses and credentials as shell variables
 	process *Child
 }
 
-// StartDevstack starts the devstack on free ports, with the given arguments. It returns when
-// the devstack has printed how to use it.
+// StartDevstack starts the devstack on free ports and waits for its usage banner.
 //
-// With arguments, such as --data DIR, it starts bin/devstack, into which Vault is compiled.
-// Without arguments it starts bin/run, which needs a `vault` in the PATH or an image of Vault in
-// Docker.
+// With arguments, such as --data DIR, it runs bin/devstack, which embeds Vault. Otherwise
+// it runs bin/run, which needs vault in PATH or a Vault image in Docker.
 func StartDevstack(t testing.TB, args ...string) *Devstack {
 	t.Helper()
 	var program string
-	path := os.Getenv("PATH") // the devstack gets the PATH of the test, perhaps with one more directory
+	path := os.Getenv("PATH")
 	if len(args) > 0 {
 		program = devstackBinary(t)
 		args = append([]string{"run"}, args...)
 	} else {
 		if CurrentBackend(t) == Process {
-			// With the backend Process, the tests use no containers, so Docker may be missing. Vault may not be
-			// installed either. bin/devstack understands `server -dev` as Vault's own program does, so a link
-			// to bin/devstack takes the place of `vault` in the PATH.
+			// Neither Docker nor Vault may be installed. bin/devstack accepts "server -dev"
+			// as Vault does, so put it in PATH under the name vault.
 			dir := t.TempDir()
 			if err := os.Symlink(devstackBinary(t), filepath.Join(dir, "vault")); err != nil {
 				t.Fatal(err)
@@ -51,7 +48,7 @@ func StartDevstack(t testing.TB, args ...string) *Devstack {
 	d.process = start(t, "devstack", env, program, append(args, "--signet", SignetBinary(t))...)
 	Eventually(t, 2*time.Minute, "the devstack is ready", func() bool {
 		if d.process.Exited() {
-			t.Fatalf("the devstack ended at start:\n%s", tail(d.process.Log(), 1000))
+			t.Fatalf("devstack exited during startup:\n%s", tail(d.process.Log(), 1000))
 		}
 		return strings.Contains(d.Output(), "Ctrl-C stops everything.")
 	})
@@ -61,5 +58,5 @@ func StartDevstack(t testing.TB, args ...string) *Devstack {
 // Output returns what the devstack has printed so far.
 func (d *Devstack) Output() string { return d.process.Log() }
 
-// Stop ends the devstack with SIGTERM, which it handles like Ctrl-C.
+// Stop sends the devstack SIGTERM, which it handles like Ctrl-C.
 func (d *Devstack) Stop(t testing.TB) { t.Helper(); d.process.Stop(t) }

@@ -12,13 +12,12 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestDevstackKeepsItsState starts the devstack, stops it, and starts it again with the same --data
-// directory. The second run must publish the signing keys of the first, and accept a refresh token
-// from it.
+// TestDevstackPersistsState restarts the devstack with the same --data directory. Signing
+// keys and refresh tokens must survive.
 func TestDevstackKeepsItsState(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker)
-	integration.NeedProgram(t, "redis-server", "redis-server") // miniredis keeps nothing
+	integration.NeedProgram(t, "redis-server", "redis-server") // miniredis has no persistence
 	args := []string{"--data", filepath.Join(t.TempDir(), "data"), "--algorithms", "EdDSA,ES256"}
 	first := integration.StartDevstack(t, args...)
 	s, client := readEnvFile(t, first)
@@ -26,21 +25,21 @@ func TestDevstackKeepsItsState(t *testing.T) {
 	kids := s.KIDs(t)
 	first.Stop(t)
 	if _, err := os.Stat(filepath.Join(first.Dir, "env")); !os.IsNotExist(err) {
-		t.Errorf("the env file of a stopped stack is still there: %v", err)
+		t.Errorf("env file still exists after the stack stopped: %v", err)
 	}
 
 	second := integration.StartDevstack(t, args...)
 	s, client = readEnvFile(t, second)
 	if got := s.KIDs(t); len(kids) != 2 || len(got) != 2 || got[0] != kids[0] {
-		t.Errorf("kids %v after the restart, want the two from before it, %v", got, kids)
+		t.Errorf("got kids %v after the restart, want the original two, %v", got, kids)
 	}
 	s.Refresh(t, client, refreshToken).Want(t, http.StatusOK)
 }
 
 var exportLine = regexp.MustCompile(`(?m)^export (\w+)='([^']*)'$`)
 
-// readEnvFile reads the devstack's env file, which is for scripts, and returns the replica
-// and the client that it names. Each variable of the file must have a value.
+// readEnvFile returns the replica and client described by the devstack's env file, and
+// checks that every variable is set.
 func readEnvFile(t *testing.T, d *integration.Devstack) (*integration.Signet, integration.Client) {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(d.Dir, "env"))
@@ -61,8 +60,8 @@ func readEnvFile(t *testing.T, d *integration.Devstack) (*integration.Signet, in
 	return s, integration.Client{ID: env["SIGNET_CLIENT_ID"], Secret: env["SIGNET_CLIENT_SECRET"]}
 }
 
-// TestDevstackPassesTheCheck runs `signet vault check` in a shell that has sourced the
-// devstack's env file. The check must find nothing wrong with the devstack's Vault.
+// TestDevstackPassesVaultCheck runs signet vault check in a shell that has sourced the
+// devstack's env file.
 func TestDevstackPassesTheCheck(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // the devstack starts its own Vault

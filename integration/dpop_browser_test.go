@@ -47,7 +47,7 @@ const browserScript = `(async () => {
   return steps;
 })()`
 
-// TestLongBrowserDPoP: a page of docs/examples/login logs in, and calls an API behind nginx.
+// TestLongBrowserDPoP logs in from the docs/examples/login page and calls an API behind nginx.
 func TestLongBrowserDPoP(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "login")
@@ -57,7 +57,7 @@ func TestLongBrowserDPoP(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 
-	// The login service and the API have the same origin, which leads to the gateway for /orders.
+	// The login service and the API share an origin, which routes /orders to the gateway.
 	var service, gateway url.URL
 	origin := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		target := &service
@@ -73,7 +73,7 @@ func TestLongBrowserDPoP(t *testing.T) {
 	entry := `  - {id: login, secrets: ["` + login.Hash + `"], grants: [issue, refresh_token], subjects: ["user:*"], claims: [tenant], sessions: own,` +
 		` audiences: ["https://api.example.com"], scopes: ["orders:read"], dpop: true, dpop_urls: ["` + origin.URL + `/login", "` + origin.URL + `/refresh"]}` + "\n"
 	stack := integration.New(t, &integration.Options{Replicas: 2, Clients: entry})
-	stack.Demo = login // whose credentials the login service gets
+	stack.Demo = login // the login service uses Demo's credentials
 	service = url.URL{Scheme: "http", Host: startLoginService(t, stack, program, login.Secret).address}
 	addresses := dpopAddresses(t, stack, newRecordingAPI(t))
 	gateway = url.URL{Scheme: "http", Host: addresses.readers}

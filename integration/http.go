@@ -14,24 +14,24 @@ import (
 	"signet/httpapi/openapitest"
 )
 
-// httpClient has a timeout, returns redirects instead of following them, and keeps enough
-// idle connections for the tests with many callers. It drops them before Signet closes those that
-// have had no first request after five seconds: a POST that meets the closing fails.
+// httpClient does not follow redirects and pools enough connections for highly concurrent
+// tests. Signet closes a connection that sends no request within five seconds, and a POST
+// that races with the close fails, so idle connections are dropped sooner.
 var httpClient = &http.Client{
 	Timeout:       15 * time.Second,
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	Transport:     &http.Transport{MaxIdleConnsPerHost: 256, IdleConnTimeout: 2 * time.Second},
 }
 
-// Reply is an answer of Signet, with its whole body.
+// A Response is an HTTP response from Signet with its body fully read.
 type Reply struct {
 	Status int
 	Header http.Header
 	Body   []byte
-	JSON   map[string]any // nil = the body is no JSON object
+	JSON   map[string]any // nil unless the body is a JSON object
 }
 
-// Post sends a form with the client's credentials (HTTP Basic), as OAuth libraries do.
+// Post sends a form with HTTP Basic client authentication.
 func (s *Signet) Post(t testing.TB, path string, as Client, form url.Values) Reply {
 	t.Helper()
 	reply, err := s.TryPost(path, as, form)
@@ -41,15 +41,14 @@ func (s *Signet) Post(t testing.TB, path string, as Client, form url.Values) Rep
 	return reply
 }
 
-// TryPost does the same as Post, but returns the error. It is for goroutines, which must not call
-// t.Fatal.
+// TryPost is like Post but returns the error, for goroutines that must not call t.Fatal.
 func (s *Signet) TryPost(path string, as Client, form url.Values) (Reply, error) {
 	req, err := http.NewRequest(http.MethodPost, s.URL+path, strings.NewReader(form.Encode())) //nolint:noctx // the client has a timeout
 	if err != nil {
-		return Reply{}, fmt.Errorf("building: %w", err)
+		return Reply{}, fmt.Errorf("building request: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	// The id and the secret must be encoded as in a form (RFC 6749 section 2.3.1).
+	// RFC 6749 section 2.3.1 requires form-encoding the ID and secret.
 	req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
 	return s.Send(req)
 }
@@ -64,7 +63,7 @@ func (s *Signet) PostJSON(t testing.TB, path string, as Client, body any) Reply 
 	return reply
 }
 
-// TryPostJSON does the same as PostJSON, but returns the error.
+// TryPostJSON is like PostJSON but returns the error.
 func (s *Signet) TryPostJSON(path string, as Client, body any) (Reply, error) {
 	raw, err := json.Marshal(body)
 	if err != nil {
@@ -72,14 +71,14 @@ func (s *Signet) TryPostJSON(path string, as Client, body any) (Reply, error) {
 	}
 	req, err := http.NewRequest(http.MethodPost, s.URL+path, bytes.NewReader(raw)) //nolint:noctx // the client has a timeout
 	if err != nil {
-		return Reply{}, fmt.Errorf("building: %w", err)
+		return Reply{}, fmt.Errorf("building request: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
 	return s.Send(req)
 }
 
-// Ask sends a request that has no body, with the client's credentials.
+// Request sends a request with the client's credentials and no body.
 func (s *Signet) Ask(t testing.TB, method, path string, as Client) Reply {
 	t.Helper()
 	req, err := http.NewRequest(method, s.URL+path, http.NoBody) //nolint:noctx // the client has a timeout
@@ -104,17 +103,17 @@ func (s *Signet) Get(t testing.TB, path string) Reply {
 	return reply
 }
 
-// tryGet fetches a URL of the public listener or of the ops listener.
+// tryGet fetches a URL on the public or ops listener.
 func (s *Signet) tryGet(fullURL string) (Reply, error) {
 	req, err := http.NewRequest(http.MethodGet, fullURL, http.NoBody) //nolint:noctx // the client has a timeout
 	if err != nil {
-		return Reply{}, fmt.Errorf("building: %w", err)
+		return Reply{}, fmt.Errorf("building request: %w", err)
 	}
 	return s.Send(req)
 }
 
-// Send sends a request and checks the exchange against docs/openapi.yaml. With
-// Options.Patient it repeats a request that is answered 503, up to nine times.
+// Send sends a request and validates the exchange against docs/openapi.yaml. With
+// Options.RetryOn503 it retries up to nine times.
 func (s *Signet) Send(req *http.Request) (Reply, error) {
 	reply, err := s.sendOnce(req)
 	if !s.patient {
@@ -136,21 +135,21 @@ func (s *Signet) Send(req *http.Request) (Reply, error) {
 	return reply, err
 }
 
-// rewindBody gives a request its body again, because sending the request has read it to its end.
+// rewindBody resets the body of req so that it can be sent again.
 func rewindBody(req *http.Request) error {
-	if req.GetBody == nil { // the request has no body
+	if req.GetBody == nil {
 		return nil
 	}
 	body, err := req.GetBody()
 	if err != nil {
-		return fmt.Errorf("repeating: %w", err)
+		return fmt.Errorf("rewinding request body: %w", err)
 	}
 	req.Body = body
 	return nil
 }
 
-// sendOnce sends a request, checks the exchange, and remembers the tokens of the answer for
-// Stack.checkLogs.
+// sendOnce sends a request, validates the exchange, and records any tokens in the
+// response for Stack.checkLogs.
 func (s *Signet) sendOnce(req *http.Request) (Reply, error) {
 	resp, err := httpClient.Do(req)
 	if err != nil {
@@ -169,7 +168,7 @@ func (s *Signet) sendOnce(req *http.Request) (Reply, error) {
 		reply.JSON = nil
 	}
 	s.rememberTokens(reply.JSON)
-	if list, ok := reply.JSON["tokens"].([]any); ok { // the answer to a list of requests
+	if list, ok := reply.JSON["tokens"].([]any); ok { // batch response
 		for _, item := range list {
 			members, _ := item.(map[string]any)
 			s.rememberTokens(members)
@@ -178,7 +177,7 @@ func (s *Signet) sendOnce(req *http.Request) (Reply, error) {
 	return reply, nil
 }
 
-// rememberTokens adds the tokens in a JSON object to s.issued.
+// recordTokens adds the tokens in a JSON object to s.issued.
 func (s *Signet) rememberTokens(members map[string]any) {
 	for _, name := range []string{"access_token", "refresh_token"} {
 		if token, ok := members[name].(string); ok {
@@ -187,7 +186,7 @@ func (s *Signet) rememberTokens(members map[string]any) {
 	}
 }
 
-// Want fails the test unless the reply has this status, and returns the reply.
+// Want fails the test unless r has the given status. It returns r.
 func (r Reply) Want(t testing.TB, status int) Reply {
 	t.Helper()
 	if r.Status != status {
@@ -196,8 +195,8 @@ func (r Reply) Want(t testing.TB, status int) Reply {
 	return r
 }
 
-// WantError fails the test unless the reply has this status and this OAuth error code
-// (RFC 6749 section 5.2). It returns the reply.
+// WantError fails the test unless r has the given status and OAuth error code (RFC 6749
+// section 5.2). It returns r.
 func (r Reply) WantError(t testing.TB, status int, code string) Reply {
 	t.Helper()
 	r.Want(t, status)
@@ -207,7 +206,7 @@ func (r Reply) WantError(t testing.TB, status int, code string) Reply {
 	return r
 }
 
-// String returns a member of the JSON body. It fails the test unless that is a string.
+// String returns a member of the JSON body, failing the test if it is not a string.
 func (r Reply) String(t testing.TB, name string) string {
 	t.Helper()
 	value, ok := r.JSON[name].(string)
@@ -217,29 +216,28 @@ func (r Reply) String(t testing.TB, name string) string {
 	return value
 }
 
-// ClientCredentials returns an access token for the client itself, by the grant
-// client_credentials.
+// ClientCredentials obtains an access token with the client_credentials grant.
 func (s *Signet) ClientCredentials(t testing.TB, as Client) string {
 	t.Helper()
 	return s.Post(t, "/oauth2/token", as, url.Values{"grant_type": {"client_credentials"}}).
 		Want(t, http.StatusOK).String(t, "access_token")
 }
 
-// Pair begins a session of a subject, and returns its access token and its refresh token.
+// Pair starts a session for subject and returns its access and refresh tokens.
 func (s *Signet) Pair(t testing.TB, as Client, subject string) (access, refresh string) {
 	t.Helper()
 	r := s.PostJSON(t, "/v1/tokens", as, map[string]any{"subject": subject, "refresh": true}).Want(t, http.StatusOK)
 	return r.String(t, "access_token"), r.String(t, "refresh_token")
 }
 
-// IssueOn returns an access token for a subject, signed with a key of the given ring.
+// IssueOn returns an access token for subject, signed by the given ring.
 func (s *Signet) IssueOn(t testing.TB, as Client, subject, ring string) string {
 	t.Helper()
 	return s.PostJSON(t, "/v1/tokens", as, map[string]any{"subject": subject, "ring": ring}).
 		Want(t, http.StatusOK).String(t, "access_token")
 }
 
-// Refresh exchanges a refresh token for new tokens. It returns the answer, also if it is an error.
+// Refresh redeems a refresh token and returns the response, whatever its status.
 func (s *Signet) Refresh(t testing.TB, as Client, token string) Reply {
 	t.Helper()
 	return s.Post(t, "/oauth2/token", as, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {token}})
@@ -250,12 +248,12 @@ func (s *Signet) Active(t testing.TB, as Client, token string) bool {
 	t.Helper()
 	active, ok := s.Post(t, "/oauth2/introspect", as, url.Values{"token": {token}}).Want(t, http.StatusOK).JSON["active"].(bool)
 	if !ok {
-		t.Fatal("introspection answered no boolean active")
+		t.Fatal("introspection response has no boolean \"active\" member")
 	}
 	return active
 }
 
-// KIDs returns the kids of the replica's JWK set, in its order.
+// KIDs returns the key IDs in the replica's JWKS, in order.
 func (s *Signet) KIDs(t testing.TB) []string {
 	t.Helper()
 	kids, err := s.TryKIDs()
@@ -265,7 +263,7 @@ func (s *Signet) KIDs(t testing.TB) []string {
 	return kids
 }
 
-// TryKIDs does the same as KIDs, but returns the error.
+// TryKIDs is like KIDs but returns the error.
 func (s *Signet) TryKIDs() ([]string, error) {
 	r, err := s.tryGet(s.URL + "/.well-known/jwks.json")
 	if err != nil {
@@ -277,10 +275,10 @@ func (s *Signet) TryKIDs() ([]string, error) {
 		} `json:"keys"`
 	}
 	if r.Status != http.StatusOK {
-		return nil, fmt.Errorf("the JWK set: status %d: %s", r.Status, r.Body)
+		return nil, fmt.Errorf("fetching JWKS: status %d: %s", r.Status, r.Body)
 	}
 	if err := json.Unmarshal(r.Body, &set); err != nil {
-		return nil, fmt.Errorf("the JWK set: %w: %s", err, r.Body)
+		return nil, fmt.Errorf("decoding JWKS: %w: %s", err, r.Body)
 	}
 	kids := make([]string, 0, len(set.Keys))
 	for _, key := range set.Keys {

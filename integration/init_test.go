@@ -19,13 +19,12 @@ import (
 	"signet/testutil/filetest"
 )
 
-// madeSomething matches the lines by which `signet init` reports what it did.
+// changeLine matches the lines in which signet init reports a change.
 var madeSomething = regexp.MustCompile(`(?m)^(created|changed|written) `)
 
-// TestInit runs `signet init` on a new Vault and a new Redis. `signet init` writes a configuration,
-// and prints a command that gets a token. The test starts a replica with that configuration, and
-// the command must get a token from it. Later runs of `signet init` must change nothing, unless
-// Vault has lost its data.
+// TestInit runs signet init against a fresh Vault and Redis, starts a replica with the
+// generated configuration, and runs the printed command to get a token. Later runs must
+// change nothing unless Vault has lost its data.
 func TestInit(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
@@ -47,7 +46,7 @@ func TestInit(t *testing.T) {
 		return operator.Run(t, append([]string{"init", "--dir", dir}, args...)...)
 	}
 
-	// A dry run and a wrong issuer write no file.
+	// Neither a dry run nor an invalid issuer writes a file.
 	servers := []string{"--vault", vault.Addr, "--redis", redis.Addr}
 	flags := append(servers, "--issuer", issuer)
 	signetInit(append(flags, "--dry-run")...).Want(t, 0, "would create key", "issuer: ")
@@ -56,19 +55,19 @@ func TestInit(t *testing.T) {
 		t.Fatalf("files were written: %q, %v", files, err)
 	}
 
-	// The default port for probes and metrics is taken, so `signet init` must choose another.
+	// Occupy the default ops port so that signet init must choose another.
 	var listener net.ListenConfig
-	if taken, err := listener.Listen(t.Context(), "tcp", config.DefaultOpsAddress); err == nil { // an error: another program has the port
-		defer taken.Close() //nolint:errcheck // nobody connects
+	if taken, err := listener.Listen(t.Context(), "tcp", config.DefaultOpsAddress); err == nil { // on error, the port is already taken
+		defer taken.Close() //nolint:errcheck // never accepts a connection
 	}
 	out := signetInit(flags...).Want(t, 0).Output()
 	written := filetest.Read(t, configFile)
 
-	// The printed command gets a token, whose key is published.
+	// The printed command gets a token signed by a published key.
 	integration.StartChild(t, "signet", integration.SignetBinary(t), "serve", "--config", configFile)
 	command := regexp.MustCompile(`(?m)^  (curl .*)$`).FindStringSubmatch(out)
 	if command == nil {
-		t.Fatalf("no command that gets a token:\n%s", out)
+		t.Fatalf("output has no curl command:\n%s", out)
 	}
 	var answer struct {
 		AccessToken string `json:"access_token"`
@@ -79,10 +78,10 @@ func TestInit(t *testing.T) {
 	})
 	signet := &integration.Signet{URL: issuer}
 	if kids := signet.KIDs(t); !slices.Contains(kids, kidOf(t, answer.AccessToken)) {
-		t.Errorf("the JWK set has the keys %q, and not that of the token", kids)
+		t.Errorf("the token's kid is not among the JWKS keys %q", kids)
 	}
 
-	// A second run changes nothing, and says that it ignores another issuer.
+	// A second run changes nothing and reports that it ignored the new issuer.
 	out = signetInit("--issuer", "https://other.example.com").Want(t, 0, "Ignored: --issuer").Output()
 	if madeSomething.MatchString(out) || !bytes.Equal(filetest.Read(t, configFile), written) {
 		t.Errorf("the second run changed something:\n%s", out)
@@ -94,13 +93,13 @@ func TestInit(t *testing.T) {
 	operator.Run(t, append(second, "--issuer", "https://other.example.com")...).Want(t, 1, issuer, "--name NAME", "--for replica")
 	operator.Run(t, append(second, "--issuer", issuer)...).Want(t, 0, "It has the same issuer")
 
-	// Vault loses its keys and its AppRoles. It then refuses the credentials in dir, so the command
-	// must write four new files: a role_id and a secret_id each for the replicas and the keeper.
+	// After Vault loses its keys and AppRoles, the stored credentials are invalid, so init
+	// must write a new role_id and secret_id for both the replicas and the keeper.
 	for _, path := range []string{"sys/auth/approle", "sys/mounts/transit"} {
 		vault.Must(t, http.MethodDelete, path, nil)
 	}
 	out = signetInit().Want(t, 0).Output()
 	if n := strings.Count(out, "written      credential"); n != 4 {
-		t.Errorf("with a Vault that has lost its data: %d new credentials, want 4\n%s", n, out)
+		t.Errorf("after Vault lost its data: got %d new credentials, want 4\n%s", n, out)
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"signet/integration"
 )
 
-// TestListOfAThousand asks for a thousand tokens in one call. Vault must sign at least ten of them with
-// each request on average: one request for each token would take longer than a call may.
+// TestLargeTokenBatch requests a thousand tokens in one call. Vault must sign at least ten
+// per request on average, because one request per token would exceed the call's deadline.
 func TestListOfAThousand(t *testing.T) {
-	// This test is not parallel, because all signatures must be ready within the time of one call.
+	// Not parallel, because signing must finish within one call's deadline.
 	stack := integration.New(t, nil)
 	s := stack.Signet(0)
 	requestsToVault := func() float64 { return s.Metric(t, "signet_sign_batch_size_bucket", `le="+Inf"`) }
@@ -32,11 +32,11 @@ func TestListOfAThousand(t *testing.T) {
 		}
 	}
 	t.Logf("%d tokens, with %v requests to Vault", signed, batches)
-	// On a busy machine, the time may end before all tokens are signed. The others are answered 503.
+	// On a busy machine the deadline may pass first, and the remaining items get 503.
 	if signed < len(requests)/2 {
-		t.Errorf("%d of %d tokens were signed within the time of a call", signed, len(requests))
+		t.Errorf("only %d of %d tokens were signed before the deadline", signed, len(requests))
 	}
 	if float64(signed) < 10*batches {
-		t.Errorf("Vault needed %v requests for %d tokens, want a tenth at most", batches, signed)
+		t.Errorf("got %v Vault requests for %d tokens, want at most a tenth as many", batches, signed)
 	}
 }

@@ -27,17 +27,17 @@ import (
 	"signet/testutil/redistest"
 )
 
-// cluster stands in for a Kubernetes cluster with one service account. It issues tokens, and
-// answers reviews of them as the API server does:
+// cluster is a fake Kubernetes cluster with one service account. It issues tokens and
+// serves the TokenReview API:
 // https://kubernetes.io/docs/reference/kubernetes-api/authentication-resources/token-review-v1/
 type cluster struct {
 	key        *ecdsa.PrivateKey
-	validToken atomic.Value // a string, the last token that was issued
+	validToken atomic.Value // string; the most recently issued token
 }
 
 const serviceAccountUID = "5f7a1c0e-6a41-4c52-9a8f-2b0d6f0f9a11"
 
-// issueToken returns a new token of the service account, and makes all earlier tokens invalid.
+// issueToken returns a new service account token and invalidates all earlier ones.
 func (c *cluster) issueToken(t *testing.T, id string) string {
 	t.Helper()
 	token := signJWT(t, c.key, map[string]any{
@@ -49,7 +49,7 @@ func (c *cluster) issueToken(t *testing.T, id string) string {
 	return token
 }
 
-// newClusterKey returns a key with which a cluster signs tokens, and its JWK set.
+// newClusterKey returns a cluster signing key and its JWKS.
 func newClusterKey(t *testing.T) (key *ecdsa.PrivateKey, jwks string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -63,7 +63,7 @@ func newClusterKey(t *testing.T) (key *ecdsa.PrivateKey, jwks string) {
 	return key, string(text)
 }
 
-// signJWT returns a JWT with these claims, signed with ES256.
+// signJWT signs claims with ES256.
 func signJWT(t *testing.T, key *ecdsa.PrivateKey, claims map[string]any) string {
 	t.Helper()
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil)
@@ -85,7 +85,7 @@ func signJWT(t *testing.T, key *ecdsa.PrivateKey, claims map[string]any) string 
 	return text
 }
 
-// ServeHTTP answers the review of a token, by which Vault's auth method kubernetes checks it.
+// ServeHTTP serves the TokenReview requests of Vault's kubernetes auth method.
 func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var review struct {
 		Spec struct {
@@ -107,8 +107,8 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]any{"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "status": status})
 }
 
-// enableLogins enables three auth methods in Vault, each with a role that gives the rights of a
-// replica: kubernetes and jwt for the cluster's service account, and cert for a certificate.
+// enableAuthMethods enables the kubernetes, jwt and cert auth methods, each with a role
+// that grants the signet-issuer policy.
 func enableLogins(t *testing.T, vault *integration.Vault, c *cluster, apiServer, certificateFile string) {
 	t.Helper()
 	certificate := filetest.Read(t, certificateFile)
@@ -124,16 +124,15 @@ func enableLogins(t *testing.T, vault *integration.Vault, c *cluster, apiServer,
 	} {
 		role["token_policies"] = "signet-issuer"
 		role["token_no_default_policy"] = true
-		role["token_ttl"] = "4s" // so that a test sees a renewal
+		role["token_ttl"] = "4s" // short enough to observe a renewal
 		vault.Must(t, http.MethodPost, path, role)
 	}
 }
 
 var vaultSection = regexp.MustCompile(`(?m)^vault:\n(  .*\n)+`)
 
-// TestLoginsOfTheOrchestrator starts three replicas, which log in to Vault by a Kubernetes
-// service account, by JWT and by certificate. All must sign tokens. When the orchestrator
-// replaces the JWT in its file, the replica must use the new one.
+// TestVaultAuthMethods starts replicas that authenticate to Vault with the kubernetes, jwt
+// and cert methods. All must sign, and a replica must pick up a rotated JWT file.
 func TestLoginsOfTheOrchestrator(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
@@ -146,9 +145,8 @@ func TestLoginsOfTheOrchestrator(t *testing.T) {
 	firstJWT := kubernetes.issueToken(t, "first")
 	filetest.Write(t, jwtFile, firstJWT)
 
-	// The first replica logs in by Kubernetes, the second by JWT and the third by certificate.
-	// section is the section vault in the configuration of the next replica; "" = the harness's own
-	// section, with which the stack runs `signet vault init`.
+	// section is the vault section for the next replica. While it is empty, the harness's
+	// default is used, as signet vault init requires.
 	var section string
 	stack := integration.New(t, &integration.Options{
 		TLS: &files,
@@ -168,19 +166,19 @@ func TestLoginsOfTheOrchestrator(t *testing.T) {
 	section = "vault:\n  address: " + stack.Vault.TLSAddr + "\n  ca_cert: " + files.CA + "\n  auth: {method: cert, cert: " + files.Cert + ", key: " + files.Key + "}\n"
 	stack.StartSignet(t).WaitReady(t)
 
-	// Each replica must get tokens signed.
+	// Every replica can sign.
 	byKubernetes, byJWT, byCertificate := stack.Signet(0), stack.Signet(1), stack.Signet(2)
 	for login, s := range map[string]*integration.Signet{"kubernetes": byKubernetes, "jwt": byJWT, "cert": byCertificate} {
 		if status := tryToken(t, stack, s).Status; status != http.StatusOK {
-			t.Errorf("the replica with the login %s: status %d", login, status)
+			t.Errorf("replica with auth method %s: status %d", login, status)
 		}
 	}
 
-	// The cluster issues a new JWT, and the first replica's Vault token is revoked. The replica
-	// must then log in again, and can do so only when the new JWT is in the file.
+	// Rotate the JWT and revoke the first replica's Vault token. The replica can
+	// reauthenticate only once the new JWT is in the file.
 	secondJWT := kubernetes.issueToken(t, "second")
 	stack.Vault.Must(t, http.MethodPut, "sys/leases/revoke-prefix/auth/kubernetes/login", nil)
-	integration.Eventually(t, 20*time.Second, "the old JWT is refused", func() bool {
+	integration.Eventually(t, 20*time.Second, "the old JWT is rejected", func() bool {
 		return tryToken(t, stack, byKubernetes).Status == http.StatusServiceUnavailable
 	})
 	filetest.Write(t, jwtFile, secondJWT)
@@ -189,24 +187,24 @@ func TestLoginsOfTheOrchestrator(t *testing.T) {
 	})
 	log := byKubernetes.Log()
 	if !strings.Contains(log, jwtFile) || !strings.Contains(log, "must bind its service account") {
-		t.Errorf("the log does not say which JWT was refused:\n%s", log)
+		t.Errorf("the log does not identify the rejected JWT:\n%s", log)
 	}
 	if strings.Contains(log, firstJWT) || strings.Contains(log, secondJWT) {
-		t.Error("the log shows a JWT")
+		t.Error("the log contains a JWT")
 	}
 
-	integration.Eventually(t, 20*time.Second, "the login by certificate is renewed", func() bool {
+	integration.Eventually(t, 20*time.Second, "the token from cert auth is renewed", func() bool {
 		return byCertificate.Metric(t, "signet_vault_requests_total", `operation="renew",result="ok"`) > 0
 	})
 	checkRoleForCertificates(t, stack.Vault, stack.Config(2))
 }
 
-// checkRoleForCertificates has `signet vault init` make a role for logins by certificate. The
-// command gets a certificate and that of its authority. Vault must accept later certificates from
-// this authority if they have the same name, and refuse those with another name.
+// checkRoleForCertificates creates a cert auth role by giving signet vault init a leaf
+// certificate and its CA. Vault must then accept certificates from that CA only if they
+// have the same name.
 func checkRoleForCertificates(t *testing.T, vault *integration.Vault, config string) {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // of the authority and of all certificates
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // shared by the CA and all leaves
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +241,7 @@ func checkRoleForCertificates(t *testing.T, vault *integration.Vault, config str
 		}
 		_ = answer.Body.Close()
 		if answer.StatusCode != want {
-			t.Errorf("a later certificate of %s: status %d, want %d", name, answer.StatusCode, want)
+			t.Errorf("reissued certificate for %s: status %d, want %d", name, answer.StatusCode, want)
 		}
 	}
 }

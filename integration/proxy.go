@@ -10,8 +10,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// Proxy forwards TCP connections to a server until a test cuts them. Tests use it for an
-// outage of Vault or Redis, because it works with every backend and leaves the server alone.
+// A Proxy forwards TCP connections until it is cut. It simulates a Vault or Redis outage
+// on any backend without touching the server.
 type Proxy struct {
 	Addr string // 127.0.0.1:PORT
 
@@ -20,10 +20,10 @@ type Proxy struct {
 
 	mu    sync.Mutex
 	down  bool                  // between Cut and Restore
-	conns map[net.Conn]struct{} // the open connections, both of clients and to the server
+	conns map[net.Conn]struct{} // open connections on both sides
 }
 
-// NewProxy listens on a free port of this machine and forwards to target.
+// NewProxy listens on a free local port and forwards to target.
 func NewProxy(t testing.TB, target string) *Proxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // closed by the test's cleanup
@@ -41,7 +41,7 @@ func NewProxy(t testing.TB, target string) *Proxy {
 	return p
 }
 
-// Cut closes every connection. New ones are closed at once until Restore is called.
+// Cut closes all connections and rejects new ones until Restore is called.
 func (p *Proxy) Cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -51,14 +51,14 @@ func (p *Proxy) Cut() {
 	}
 }
 
-// Restore forwards new connections again.
+// Restore resumes forwarding.
 func (p *Proxy) Restore() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.down = false
 }
 
-// accept forwards each new connection in a goroutine of its own, until the listener closes.
+// accept forwards incoming connections until the listener is closed.
 func (p *Proxy) accept(running *sync.WaitGroup) {
 	for {
 		client, err := p.listener.Accept()
@@ -72,7 +72,7 @@ func (p *Proxy) accept(running *sync.WaitGroup) {
 	}
 }
 
-// forward connects a client with the server, and returns when both connections are closed.
+// forward relays between client and the server until both connections are closed.
 func (p *Proxy) forward(client net.Conn) {
 	defer p.remove(client)
 	if !p.add(client) {
@@ -92,15 +92,14 @@ func (p *Proxy) forward(client net.Conn) {
 	directions.Wait()
 }
 
-// pipe copies one direction and then closes both connections, so that the other direction
-// ends too.
+// pipe copies src to dst, then closes both to unblock the opposite direction.
 func pipe(dst, src net.Conn) {
 	_, _ = io.Copy(dst, src)
 	_ = dst.Close()
 	_ = src.Close()
 }
 
-// add notes an open connection for Cut. It returns false if the proxy is cut.
+// add tracks conn for Cut. It returns false if the proxy is already cut.
 func (p *Proxy) add(conn net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,7 +110,7 @@ func (p *Proxy) add(conn net.Conn) bool {
 	return true
 }
 
-// remove closes a connection and forgets it.
+// remove closes conn and stops tracking it.
 func (p *Proxy) remove(conn net.Conn) {
 	_ = conn.Close()
 	p.mu.Lock()
@@ -119,7 +118,7 @@ func (p *Proxy) remove(conn net.Conn) {
 	delete(p.conns, conn)
 }
 
-// FreeAddr returns a loopback address, host:port, at which nothing listens.
+// FreeAddr returns an unused loopback host:port.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	return "127.0.0.1:" + redistest.FreePort(t)

@@ -5,11 +5,11 @@ package integration
 import "os"
 
 // raceEnabled reports whether this test binary was built with the race detector. Strict and
-// soak runs then build Signet with it too, because most of the code under test runs there.
+// soak runs then build Signet with it too, because that is where the tested code runs.
 const raceEnabled = true
 
-// init keeps programs with the race detector from sleeping for a second before they end, as
-// they do by default. Some tests start a hundred of them.
+// init disables the race detector's one-second sleep at exit, because some tests start a
+// hundred processes.
 // https://go.dev/doc/articles/race_detector#Options
 func init() {
 	if os.Getenv("GORACE") == "" {

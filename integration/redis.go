@@ -15,20 +15,19 @@ import (
 	"signet/testutil/redistest"
 )
 
-// Redis is a running Redis server, with a client for tests that read or change its data.
+// Redis is a running Redis server and a client for it.
 type Redis struct {
 	Addr   string // 127.0.0.1:PORT
 	Client *redis.Client
 }
 
-// State returns access to what replicas share in Redis besides sessions, such as the list of
-// revoked keys.
+// State returns the replicas' shared state other than sessions, such as revoked keys.
 func (r *Redis) State() *redisstate.State {
 	return redisstate.New(redisstate.StateConfig{Redis: r.Client})
 }
 
-// NewRedis starts an empty Redis for this test. With the backend External it returns the
-// server of SIGNET_TEST_REDIS_ADDR instead, which all tests share.
+// NewRedis starts an empty Redis for the test. With the External backend it returns the
+// shared server at SIGNET_TEST_REDIS_ADDR instead.
 func NewRedis(t testing.TB) *Redis {
 	t.Helper()
 	r := &Redis{}
@@ -45,12 +44,11 @@ func NewRedis(t testing.TB) *Redis {
 	}
 	r.Client = redis.NewClient(&redis.Options{Addr: r.Addr, ContextTimeoutEnabled: true})
 	t.Cleanup(func() { _ = r.Client.Close() })
-	Eventually(t, 20*time.Second, "redis answers", func() bool { return r.Client.Ping(t.Context()).Err() == nil })
+	Eventually(t, 20*time.Second, "redis responds", func() bool { return r.Client.Ping(t.Context()).Err() == nil })
 	return r
 }
 
-// redisProcess starts redis-server. If redis-server is not installed, it starts miniredis, a Redis in Go
-// that is part of bin/devstack.
+// redisProcess starts redis-server if installed, or else the miniredis in bin/devstack.
 func redisProcess(t testing.TB) (addr string) {
 	t.Helper()
 	port := redistest.FreePort(t)
@@ -58,7 +56,7 @@ func redisProcess(t testing.TB) (addr string) {
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
 		if realtest.Strict() {
-			t.Fatal("SIGNET_TEST_STRICT=1 demands a real Redis: install redis-server")
+			t.Fatal("SIGNET_TEST_STRICT=1 requires a real Redis: install redis-server")
 		}
 		start(t, "miniredis", os.Environ(), devstackBinary(t), "redis", "-addr", addr)
 		return addr

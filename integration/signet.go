@@ -14,28 +14,27 @@ import (
 	"signet/httpapi/openapitest"
 )
 
-// Signet is one running replica, and a client of its HTTP API.
+// Signet is a running replica and a client for its HTTP API.
 type Signet struct {
-	URL, OpsURL string // of the public listener, and of the one for probes and metrics
+	URL, OpsURL string // public listener; health and metrics listener
 
 	process    *Child
-	earlierLog string // what the replica printed before Restart
-	config     string // the path of its configuration
-	records    string // the path of its issuance records
+	earlierLog string // output before the last Restart
+	config     string // configuration file path
+	records    string // issuance records path
 
-	issued  tokens               // the tokens in its answers
-	watcher *openapitest.Watcher // checks each exchange against docs/openapi.yaml
-	patient bool                 // Options.Patient
+	issued  tokens
+	watcher *openapitest.Watcher // validates exchanges against docs/openapi.yaml
+	patient bool
 }
 
-// StartSignet starts another replica of the stack. It does not wait until the replica is
-// ready.
+// StartSignet starts another replica without waiting for it to become ready.
 func (s *Stack) StartSignet(t testing.TB) *Signet {
 	t.Helper()
 	publicAddr, opsAddr := FreeAddr(t), FreeAddr(t)
 	if len(s.signets) == 0 {
-		// Clients that use discovery require the issuer to be the URL at which they found the
-		// metadata (RFC 8414 section 3.3).
+		// Discovery clients require the issuer to match the metadata URL (RFC 8414
+		// section 3.3).
 		s.issuer = "http://" + publicAddr
 	}
 	config := s.writeConfig(t, "signet-"+strconv.Itoa(len(s.signets))+".yaml", publicAddr, opsAddr)
@@ -49,7 +48,6 @@ func (s *Stack) StartSignet(t testing.TB) *Signet {
 	return signet
 }
 
-// startServe starts `signet serve` with a configuration.
 func (s *Stack) startServe(t testing.TB, config string) *Child {
 	t.Helper()
 	logLevel := cmp.Or(s.options.LogLevel, "info")
@@ -66,28 +64,28 @@ func (s *Stack) Restart(t testing.TB, signet *Signet) {
 	signet.WaitReady(t)
 }
 
-// WaitReady waits until the replica serves requests and has proved that it can sign.
+// WaitReady waits until the replica is serving and able to sign.
 func (s *Signet) WaitReady(t testing.TB) {
 	t.Helper()
 	s.WaitServing(t)
 	s.waitProbe(t, "/readyz/sign")
 }
 
-// WaitServing waits until the replica serves requests. It need not be able to sign yet.
+// WaitServing waits until the replica is serving, even if it cannot sign yet.
 func (s *Signet) WaitServing(t testing.TB) { t.Helper(); s.waitProbe(t, "/readyz") }
 
-// waitProbe waits until a probe of the ops listener answers 200.
+// waitProbe waits until a health check returns 200.
 func (s *Signet) waitProbe(t testing.TB, path string) {
 	t.Helper()
-	Eventually(t, 30*time.Second, path+" is 200", func() bool {
+	Eventually(t, 30*time.Second, path+" returns 200", func() bool {
 		if s.process.Exited() {
-			t.Fatalf("signet ended at start:\n%s", tail(s.process.Log(), 1000))
+			t.Fatalf("signet exited during startup:\n%s", tail(s.process.Log(), 1000))
 		}
 		return s.Probe(path) == http.StatusOK
 	})
 }
 
-// Probe asks the ops listener, and returns the status, or 0 if nothing answers.
+// Probe returns the status of a GET on the ops listener, or 0 if the request fails.
 func (s *Signet) Probe(path string) int {
 	reply, err := s.tryGet(s.OpsURL + path)
 	if err != nil {
@@ -96,7 +94,7 @@ func (s *Signet) Probe(path string) int {
 	return reply.Status
 }
 
-// Ops asks the ops listener, and returns the body of its answer.
+// Ops returns the body of a GET on the ops listener.
 func (s *Signet) Ops(t testing.TB, path string) string {
 	t.Helper()
 	reply, err := s.tryGet(s.OpsURL + path)
@@ -106,8 +104,8 @@ func (s *Signet) Ops(t testing.TB, path string) string {
 	return string(reply.Body)
 }
 
-// Metric returns the sum of a metric's series that have a label, such as `kind="stale"`. It
-// returns 0 if there is no such series.
+// Metric returns the sum of a metric's series that match label, such as kind="stale", or
+// 0 if there are none.
 func (s *Signet) Metric(t testing.TB, name, label string) float64 {
 	t.Helper()
 	sum := 0.0
@@ -125,24 +123,23 @@ func (s *Signet) Metric(t testing.TB, name, label string) float64 {
 	return sum
 }
 
-// Log returns what the replica has printed so far, also before a Restart.
+// Log returns the replica's output so far, across restarts.
 func (s *Signet) Log() string { return s.earlierLog + s.process.Log() }
 
-// Kill kills the replica with SIGKILL, so that it ends without warning, as in a power failure.
+// Kill simulates a crash with SIGKILL.
 func (s *Signet) Kill() { s.process.Kill() }
 
-// Stop ends the replica with SIGTERM, as an orchestrator does.
+// Stop shuts the replica down with SIGTERM.
 func (s *Signet) Stop(t testing.TB) { t.Helper(); s.process.Stop(t) }
 
-// tokens is a list of the tokens that a replica has issued. At the end of the test
-// Stack.checkLogs looks for them in the replica's log.
+// A tokenList collects the tokens a replica has issued, for Stack.checkLogs.
 type tokens struct {
 	mu   sync.Mutex
 	list []string
 }
 
-// maxTokens limits how many tokens of a replica are searched for, because a long test issues very
-// many. A log that leaks tokens leaks the first ones too.
+// maxTokens caps a tokenList, because long tests issue a great many tokens. A log that
+// leaks tokens will leak the first ones too.
 const maxTokens = 2000
 
 func (k *tokens) add(token string) {

@@ -14,114 +14,111 @@ import (
 	"signet/testutil/redistest"
 )
 
-// Options are the options of New. Their zero values are valid, and so is a nil *Options.
+// Options configures New. The zero value and nil are both valid.
 type Options struct {
-	// What runs:
+	// Processes.
 
-	// Replicas is the number of replicas; 0 = 1.
+	// Replicas is the number of replicas. The default is 1.
 	Replicas int
 	// Keeper runs a keeper inside each replica.
 	Keeper bool
-	// Binary is the path of the signet program that runs `signet vault init` and the first
-	// replicas; "" = the one of this tree. Replicas that start later run Stack.Binary.
+	// Binary is the signet binary for signet vault init and the initial replicas. The
+	// default is built from this tree. Later replicas run Stack.Binary.
 	Binary string
-	// ServersOf is another stack, whose Vault and Redis this one shares; nil = this stack has
-	// its own. Stacks that share servers need different names, so Name is then required.
+	// ServersOf, if set, is a stack whose Vault and Redis are shared. It requires Name,
+	// because stacks on the same servers need distinct names.
 	ServersOf *Stack
-	// Raft gives Vault integrated storage, which has snapshots: see NewRaftVault.
+	// Raft gives Vault integrated storage, which supports snapshots. See NewRaftVault.
 	Raft bool
-	// TLS makes Vault serve https too, with this certificate: see Vault.TLSAddr.
+	// TLS makes Vault also serve HTTPS with this certificate. See Vault.TLSAddr.
 	TLS *redistest.PEMFiles
-	// Audit makes Vault keep an audit log: see Vault.AuditLog.
+	// Audit enables Vault's audit log. See Vault.AuditLog.
 	Audit bool
-	// RedisServers are servers that the test has started for the replicas; nil = New starts a
-	// single one.
+	// RedisServers are servers started by the test. If nil, New starts a single server.
 	RedisServers *RedisServers
 
-	// The configuration of the replicas:
+	// Replica configuration.
 
-	// Name is the name of the deployment; "" = the default.
+	// Name, if set, is the deployment name.
 	Name string
-	// Rings are the key rings; nil = one ring for ES256, named signet-es256 by default.
+	// Rings defaults to a single ES256 ring, signet-es256.
 	Rings []Ring
-	// Times are the key times; nil = the shortest that the guards allow, but with a rotation
-	// period of a day.
+	// Times defaults to the shortest the guards allow, with a one-day rotation period.
 	Times *KeyTimes
-	// Refresh has keys and values of the section refresh, such as "grace": "0s".
+	// Refresh holds settings for the refresh section, such as "grace": "0s".
 	Refresh map[string]string
-	// Records is the directory for the issuance records; "" = the stack's own directory.
+	// Records is the directory for issuance records. It defaults to the stack's.
 	Records string
-	// Fsync is audit.fsync; "" = the default.
+	// Fsync, if set, is audit.fsync.
 	Fsync string
-	// Clients are more entries for the list `clients:` in clients.yaml, indented by two.
+	// Clients holds additional clients.yaml entries, indented by two spaces.
 	Clients string
-	// EditConfig changes the text of each configuration before it is written; nil = no change.
+	// EditConfig, if set, rewrites each configuration before it is written.
 	EditConfig func(config string) string
-	// InitFlags are more flags for `signet vault init`.
+	// InitFlags are additional flags for signet vault init.
 	InitFlags []string
-	// LogLevel is the replicas' --log-level; "" = info. Long tests set "warn": the harness keeps
-	// the whole log in memory, and at info a long test logs hundreds of megabytes.
+	// LogLevel is the replicas' --log-level, info by default. Long tests use "warn",
+	// because logs are held in memory and would reach hundreds of megabytes.
 	LogLevel string
 
-	// What the test does:
+	// Test behavior.
 
-	// BeforeServe runs after `signet vault init`, and before the first replica starts.
+	// BeforeServe runs between signet vault init and the start of the first replica.
 	BeforeServe func(*Stack)
-	// Patient makes the methods of Signet repeat requests that are answered 503, as clients do. A
-	// replica answers 503 if Redis takes too long, which happens on a busy machine.
+	// RetryOn503 makes Signet's methods retry on 503, as real clients do. Replicas
+	// return 503 when Redis is slow, which happens on a busy machine.
 	Patient bool
 }
 
-// RedisServers says how the replicas find several Redis servers: the section redis of their
-// configuration.
+// RedisServers describes the redis section of the replicas' configuration.
 type RedisServers struct {
-	// Addresses are the addresses, host:port, of the Sentinels if MasterName is set, of some nodes
-	// of the cluster if Cluster is set, and otherwise of a single server.
+	// Addresses lists the Sentinels if MasterName is set, seed nodes if Cluster is set,
+	// and otherwise a single server, each as host:port.
 	Addresses  []string
-	MasterName string // of the master that the Sentinels watch
+	MasterName string // the master that the Sentinels monitor
 	Cluster    bool
 }
 
-// Ring is a key ring in the configuration of the replicas.
+// A Ring is a key ring in the replicas' configuration.
 type Ring struct {
 	Name, Algorithm string
-	// RSABits is the size of an RSA key; 0 = Signet's default.
+	// RSABits is the RSA key size. Zero selects Signet's default.
 	RSABits int
 }
 
-// Stack is a running deployment of Signet: one or more replicas with their Vault and Redis.
+// A Stack is a running deployment: one or more replicas with their Vault and Redis.
 type Stack struct {
 	Vault *Vault
 	Redis *Redis // nil with Options.RedisServers
 	// VaultLink and RedisLink are the proxies through which the replicas reach Vault and Redis.
 	// A test cuts one to simulate an outage. RedisLink is nil with Options.RedisServers.
 	VaultLink, RedisLink *Proxy
-	// Demo may use every grant, introspect all tokens, and list and end all sessions.
+	// Demo may use every grant, introspect any token, and list and revoke any session.
 	Demo Client
-	// Other is a second login service. It may list and end only its own sessions.
+	// Other is a second login service. It may list and revoke only its own sessions.
 	Other Client
-	// CredentialsDir holds the files role_id and secret_id that `signet vault init` wrote for
-	// the replicas, KeeperCredentialsDir those for a keeper.
+	// CredentialsDir and KeeperCredentialsDir hold the role_id and secret_id files that
+	// signet vault init wrote for the replicas and the keeper.
 	CredentialsDir, KeeperCredentialsDir string
 
-	// RevokedKIDs is keys.revoked_kids of replicas that start later. Tests may change it.
+	// RevokedKIDs is keys.revoked_kids for replicas started later. Tests may change it.
 	RevokedKIDs []string
-	// Binary is the path of the signet program for replicas that start later. Tests may change
-	// it, for example to that of SignetAt.
+	// Binary is the signet binary for replicas started later. Tests may change it, for
+	// example to the result of SignetAt.
 	Binary string
 
 	signets []*Signet
-	dir     string // contains the configurations, clients.yaml and the credentials
-	issuer  string // the issuer of all replicas, which is the URL of the first replica
+	dir     string // holds configurations, clients.yaml and credentials
+	issuer  string // the first replica's URL, shared by all replicas
 	options Options
 }
 
-// New starts Vault, Redis and the replicas, and returns when every replica can sign.
-// Everything ends with the test.
+// New starts Vault, Redis and the replicas, and waits until every replica can sign.
+// Everything is stopped when the test ends.
 func New(t testing.TB, options *Options) *Stack {
 	t.Helper()
-	// With -short this skips the test. startServers could not: it calls NewRedis in another
-	// goroutine, where t.Skip does not end the test.
+	// Skip here under -short. startServers calls NewRedis in another goroutine, where
+	// t.Skip would not end the test.
 	realtest.Use(t, "real servers")
 	s := &Stack{dir: t.TempDir()}
 	if options != nil {
@@ -147,7 +144,7 @@ func New(t testing.TB, options *Options) *Stack {
 	if s.options.BeforeServe != nil {
 		s.options.BeforeServe(s)
 	}
-	// Cleanups run in reverse order, so this one runs when all replicas have ended.
+	// Cleanups run in reverse order, so this runs after the replicas have exited.
 	t.Cleanup(func() { s.checkLogs(t) })
 	for range max(1, s.options.Replicas) {
 		s.StartSignet(t)
@@ -158,7 +155,7 @@ func New(t testing.TB, options *Options) *Stack {
 	return s
 }
 
-// startServers starts Vault and Redis at the same time, and a proxy in front of each. With
+// startServers starts Vault and Redis concurrently, each behind a proxy. With
 // Options.ServersOf it starts only the proxies.
 func (s *Stack) startServers(t testing.TB) {
 	t.Helper()
@@ -213,12 +210,11 @@ func (s *Stack) AllRecords() []string {
 	return all
 }
 
-// vaultInit runs `signet vault init`, as an operator does to prepare Vault. Only this command
-// gets the root token.
+// vaultInit runs signet vault init, the only command that is given the root token.
 func (s *Stack) vaultInit(t testing.TB) {
 	t.Helper()
-	// The command needs a complete configuration, but uses neither the issuer nor the addresses.
-	// StartSignet writes the real ones.
+	// The command needs a complete configuration but ignores the issuer and addresses.
+	// StartSignet sets the real ones.
 	s.issuer = "http://" + FreeAddr(t)
 	config := s.writeConfig(t, "init.yaml", FreeAddr(t), FreeAddr(t))
 	args := append([]string{
@@ -228,9 +224,8 @@ func (s *Stack) vaultInit(t testing.TB) {
 	Command{Program: s.Binary, VaultToken: s.Vault.RootToken}.Run(t, args...).Want(t, 0)
 }
 
-// checkLogs runs at the end of every test that has a Stack. It fails the test if the log or
-// the issuance records of a replica contain a token or a secret, or if the race detector has
-// found a race in a replica.
+// checkLogs fails the test if a replica leaked a token or secret into its log or issuance
+// records, or reported a data race. It runs at the end of every test that has a Stack.
 func (s *Stack) checkLogs(t testing.TB) {
 	t.Helper()
 	secrets := s.secrets()
@@ -239,12 +234,12 @@ func (s *Stack) checkLogs(t testing.TB) {
 		if strings.Contains(log, "WARNING: DATA RACE") {
 			t.Errorf("data race in signet:\n%s", tail(log, 8000))
 		}
-		if s.options.Binary == "" { // in the logs of older releases, members had different types
+		if s.options.Binary == "" { // older releases logged inconsistent field types
 			checkMemberTypes(t, log)
 		}
 		records, err := os.ReadFile(signet.records)
 		if err != nil {
-			t.Errorf("the issuance records: %v", err)
+			t.Errorf("reading issuance records: %v", err)
 		}
 		checkSecrets(t, log+string(records), secrets)
 	}
@@ -253,10 +248,9 @@ func (s *Stack) checkLogs(t testing.TB) {
 // checkSecrets fails the test if a log contains one of the secrets.
 func checkSecrets(t testing.TB, log string, secrets []string) {
 	t.Helper()
-	// Searching a long log for thousands of tokens would take too long. All tokens have the same
-	// few prefixes, so the log is searched for each prefix once, and for a whole token only if the
-	// log contains its prefix.
-	prefixes := map[string]bool{} // by prefix, whether the log contains it
+	// Searching a long log for thousands of tokens is slow. Tokens share a few prefixes,
+	// so search for a whole token only if its prefix occurs.
+	prefixes := map[string]bool{} // whether the log contains each prefix
 	for _, secret := range secrets {
 		prefix := secret[:min(8, len(secret))]
 		if _, known := prefixes[prefix]; !known {
@@ -268,8 +262,8 @@ func checkSecrets(t testing.TB, log string, secrets []string) {
 	}
 }
 
-// secrets returns what must not be in any log: the clients' secrets, the secret ids for Vault,
-// and the tokens that the replicas have issued.
+// secrets returns the values that must never be logged: client secrets, AppRole SecretIDs
+// and issued tokens.
 func (s *Stack) secrets() []string {
 	all := []string{s.Demo.Secret, s.Other.Secret}
 	for _, dir := range []string{s.CredentialsDir, s.KeeperCredentialsDir} {
@@ -283,10 +277,10 @@ func (s *Stack) secrets() []string {
 	return all
 }
 
-// Client is a client in clients.yaml.
+// A Client is an entry in clients.yaml.
 type Client struct {
 	ID, Secret string
-	Hash       string // of the secret, for the client's entry in clients.yaml
+	Hash       string // hash of Secret, as stored in clients.yaml
 }
 
 // NewClient returns a client with a new secret.

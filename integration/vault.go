@@ -22,27 +22,27 @@ import (
 
 const rootToken = "root"
 
-// Vault is a running Vault server. Tests use its root token to change and to read what they need.
-// The harness gives that token to `signet vault init`, and never to a replica.
+// Vault is a running Vault server. Its root token is for tests and signet vault init, and
+// is never given to a replica.
 type Vault struct {
 	Addr      string // http://127.0.0.1:PORT
 	RootToken string
-	// TLSAddr is https://127.0.0.1:PORT, where clients may present certificates;
-	// "" = without Options.TLS.
+	// TLSAddr is https://127.0.0.1:PORT, which accepts client certificates. It is empty
+	// without Options.TLS.
 	TLSAddr string
 
-	output   func(t testing.TB) string // returns what the server has printed; nil with the backend External
-	auditLog string                    // the path of the audit log on this machine; "" = EnableAudit was not called
-	// readInside reads a file in Vault's container; nil = Vault does not run in a container.
+	output   func(t testing.TB) string // server output; nil with the External backend
+	auditLog string                    // local path; set by EnableAudit
+	// readContainerFile is nil unless Vault runs in a container.
 	readInside func(t testing.TB, path string) []byte
 }
 
-// externalInUse is locked by the test that uses the Vault of SIGNET_TEST_VAULT_ADDR. Tests must
-// use that server one after another, because they all give their keys and policies the same names.
+// externalInUse serializes tests on the Vault at SIGNET_TEST_VAULT_ADDR, because they all
+// use the same key and policy names.
 var externalInUse sync.Mutex
 
-// NewVault starts a Vault for this test, which keeps its data in memory. With the backend
-// External it waits for the server of SIGNET_TEST_VAULT_ADDR instead.
+// NewVault starts an in-memory Vault for the test. With the External backend it waits for
+// exclusive use of SIGNET_TEST_VAULT_ADDR instead.
 func NewVault(t testing.TB) *Vault {
 	t.Helper()
 	switch CurrentBackend(t) {
@@ -61,8 +61,7 @@ func NewVault(t testing.TB) *Vault {
 	panic("unreachable: CurrentBackend returns one of the three backends")
 }
 
-// vaultProcess starts the Vault that is compiled into bin/devstack. args are added to the arguments
-// of a dev server.
+// vaultProcess starts the Vault embedded in bin/devstack as a dev server with extra args.
 func vaultProcess(t testing.TB, args ...string) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)
@@ -72,14 +71,14 @@ func vaultProcess(t testing.TB, args ...string) *Vault {
 	v.output = func(testing.TB) string { return p.Log() }
 	Eventually(t, time.Minute, "vault is unsealed", func() bool {
 		if p.Exited() {
-			t.Fatalf("vault ended at start:\n%s", p.Log())
+			t.Fatalf("vault exited during startup:\n%s", p.Log())
 		}
 		return v.unsealed()
 	})
 	return v
 }
 
-// newTLSVault starts a Vault that serves https too. Tests that call it need OnlyOn(t, Process).
+// newTLSVault starts a Vault that also serves HTTPS. It requires OnlyOn(t, Process).
 func newTLSVault(t testing.TB, files *redistest.PEMFiles) *Vault {
 	t.Helper()
 	addr := FreeAddr(t)
@@ -96,7 +95,7 @@ func vaultContainer(t testing.TB) *Vault {
 		testcontainers.WithEnv(map[string]string{
 			"VAULT_DEV_ROOT_TOKEN_ID":  rootToken,
 			"VAULT_DEV_LISTEN_ADDRESS": "0.0.0.0:8200",
-			"SKIP_SETCAP":              "1", // Vault need not lock its memory, for which the container lacks the right
+			"SKIP_SETCAP":              "1", // the container lacks the capability to lock memory
 		}),
 		testcontainers.WithCmd("server", "-dev"),
 		testcontainers.WithWaitStrategy(wait.ForHTTP("/v1/sys/health").WithPort("8200/tcp").WithStartupTimeout(time.Minute)))
@@ -154,8 +153,8 @@ func (v *Vault) unsealed() bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// Do calls Vault's API with the given token, and returns the status and the decoded body. It
-// uses net/http, so that no test of Signet's Vault client depends on that client.
+// Do calls Vault's API with token and returns the status and decoded body. It uses
+// net/http directly so that tests of Signet's Vault client do not depend on that client.
 func (v *Vault) Do(t testing.TB, token, method, path string, body any) (int, map[string]any) {
 	t.Helper()
 	var in io.Reader = http.NoBody
@@ -176,7 +175,7 @@ func (v *Vault) Do(t testing.TB, token, method, path string, body any) (int, map
 	return status, out
 }
 
-// send calls Vault's API, and returns the status and the body of the answer.
+// send calls Vault's API and returns the status and raw body.
 func (v *Vault) send(t testing.TB, token, method, path string, body io.Reader) (int, []byte) {
 	t.Helper()
 	req, err := http.NewRequest(method, v.Addr+"/v1/"+path, body) //nolint:noctx // bounded by the test
@@ -197,8 +196,8 @@ func (v *Vault) send(t testing.TB, token, method, path string, body io.Reader) (
 	return resp.StatusCode, raw
 }
 
-// Must calls Vault's API with the root token, and returns the object "data" of the answer, or an
-// empty map if the answer has none. It fails the test unless the status is 2xx.
+// Must calls Vault's API with the root token and returns the response's data object, or
+// an empty map. It fails the test unless the status is 2xx.
 func (v *Vault) Must(t testing.TB, method, path string, body any) map[string]any {
 	t.Helper()
 	status, out := v.Do(t, v.RootToken, method, path, body)
@@ -212,7 +211,7 @@ func (v *Vault) Must(t testing.TB, method, path string, body any) map[string]any
 	return data
 }
 
-// Login logs in with the credentials of an AppRole, and returns the token.
+// Login authenticates with AppRole and returns the token.
 func (v *Vault) Login(t testing.TB, roleID, secretID string) string {
 	t.Helper()
 	status, out := v.Do(t, "", http.MethodPost, "auth/approle/login", map[string]string{"role_id": roleID, "secret_id": secretID})
@@ -222,12 +221,12 @@ func (v *Vault) Login(t testing.TB, roleID, secretID string) string {
 	}
 	token, ok := auth["client_token"].(string)
 	if !ok {
-		t.Fatalf("approle login gave no token: %v", auth)
+		t.Fatalf("approle login returned no token: %v", auth)
 	}
 	return token
 }
 
-// NewToken returns a new token that has these policies and no others.
+// NewToken returns a new token with exactly the given policies.
 func (v *Vault) NewToken(t testing.TB, policies ...string) string {
 	t.Helper()
 	status, out := v.Do(t, v.RootToken, http.MethodPost, "auth/token/create", map[string]any{"policies": policies, "no_default_policy": true})
@@ -239,7 +238,7 @@ func (v *Vault) NewToken(t testing.TB, policies ...string) string {
 	return token
 }
 
-// Rotate adds a version to a transit key, as an operator does who rotates it in Vault.
+// Rotate rotates a transit key directly in Vault.
 func (v *Vault) Rotate(t testing.TB, key string) {
 	t.Helper()
 	v.Must(t, http.MethodPost, "transit/keys/"+key+"/rotate", nil)
@@ -261,7 +260,7 @@ func (v *Vault) Latest(t testing.TB, key string) int {
 	return int(n)
 }
 
-// Seal seals the server, which then refuses all requests until Unseal.
+// Seal seals the server.
 func (v *Vault) Seal(t testing.TB) {
 	t.Helper()
 	v.Must(t, http.MethodPut, "sys/seal", nil)
@@ -269,7 +268,7 @@ func (v *Vault) Seal(t testing.TB) {
 
 var unsealKey = regexp.MustCompile(`Unseal Key: (\S+)`)
 
-// Unseal unseals the server with the key that it printed at its start, as dev servers do.
+// Unseal unseals the server with the key that the dev server printed at startup.
 func (v *Vault) Unseal(t testing.TB) {
 	t.Helper()
 	if v.output == nil {
@@ -283,12 +282,12 @@ func (v *Vault) Unseal(t testing.TB) {
 	Eventually(t, 10*time.Second, "vault is unsealed", v.unsealed)
 }
 
-// auditLogInside is the path of the audit log in a container. It is a file and not the
-// container's standard output, of which Docker keeps only the last megabytes.
+// containerAuditLog is the audit log's path in a container. Standard output is unsuitable
+// because Docker keeps only the last few megabytes.
 const auditLogInside = "/vault/logs/audit.log"
 
-// EnableAudit enables the audit device "file". Tests that call it need
-// OnlyOn(t, Process, Docker), because they cannot read the log of an external Vault.
+// EnableAudit enables the file audit device. It requires OnlyOn(t, Process, Docker),
+// because an external Vault's log is not readable.
 func (v *Vault) EnableAudit(t testing.TB) {
 	t.Helper()
 	v.auditLog = filepath.Join(t.TempDir(), "vault-audit.log")
@@ -299,12 +298,12 @@ func (v *Vault) EnableAudit(t testing.TB) {
 	v.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": path}})
 }
 
-// AuditLog returns the path of the audit log. If Vault runs in a container, the file is a copy of
-// the log, so call AuditLog again to see what Vault has logged since.
+// AuditLog returns the path of the audit log. For a container the file is a copy, so call
+// AuditLog again to see later entries.
 func (v *Vault) AuditLog(t testing.TB) string {
 	t.Helper()
 	if v.auditLog == "" {
-		t.Fatal("the Vault keeps no audit log: call EnableAudit")
+		t.Fatal("audit log is not enabled: call EnableAudit")
 	}
 	if CurrentBackend(t) == Docker {
 		if err := os.WriteFile(v.auditLog, v.readInside(t, auditLogInside), 0o600); err != nil {
@@ -314,30 +313,28 @@ func (v *Vault) AuditLog(t testing.TB) string {
 	return v.auditLog
 }
 
-// NewRaftVault starts a Vault with integrated storage, which Snapshot and Restore need. Tests that
-// call it need OnlyOn(t, Process).
+// NewRaftVault starts a Vault with integrated storage, as needed by Snapshot and Restore.
+// It requires OnlyOn(t, Process).
 func NewRaftVault(t testing.TB) *Vault {
 	t.Helper()
 	return vaultProcess(t, "-storage="+t.TempDir(), "-raft")
 }
 
-// Snapshot returns a snapshot of everything that the server stores.
+// Snapshot returns a Raft snapshot.
 func (v *Vault) Snapshot(t testing.TB) []byte {
 	t.Helper()
 	return v.mustSend(t, http.MethodGet, "sys/storage/raft/snapshot", http.NoBody)
 }
 
-// Restore replaces everything that the server stores by a snapshot. Vault does this in the
-// background, so Restore waits until the function restored returns true. That function checks
-// something that only the snapshot has, such as an older version of a key.
+// Restore restores a snapshot. Vault does so asynchronously, so Restore polls restored,
+// which should check for state unique to the snapshot, such as an older key version.
 func (v *Vault) Restore(t testing.TB, snapshot []byte, restored func() bool) {
 	t.Helper()
 	v.mustSend(t, http.MethodPost, "sys/storage/raft/snapshot-force", bytes.NewReader(snapshot))
-	Eventually(t, 30*time.Second, "vault has the state of the snapshot", func() bool { return v.unsealed() && restored() })
+	Eventually(t, 30*time.Second, "the snapshot is restored", func() bool { return v.unsealed() && restored() })
 }
 
-// mustSend calls Vault's API with the root token and a body that is no JSON, and returns the
-// body of the answer. It fails the test unless the status is 2xx.
+// mustSend is like Must but sends and returns raw bodies.
 func (v *Vault) mustSend(t testing.TB, method, path string, body io.Reader) []byte {
 	t.Helper()
 	status, raw := v.send(t, v.RootToken, method, path, body)

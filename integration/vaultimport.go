@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// Import imports a private key into transit, as `vault transit import` does. If the transit key
-// exists already, the private key becomes its next version.
+// Import imports a private key into transit, like vault transit import. If the transit key
+// already exists, the private key becomes its next version.
 // https://developer.hashicorp.com/vault/docs/secrets/transit/key-wrapping-guide
 func (v *Vault) Import(t testing.TB, key, keyType string, private any) {
 	t.Helper()
@@ -37,12 +37,12 @@ func (v *Vault) Import(t testing.TB, key, keyType string, private any) {
 	})
 }
 
-// WrapKey encrypts a private key for an import into transit, and returns the ciphertext in
-// base64. The private key is PKCS#8 in DER, and transit's wrapping key is PEM.
+// WrapKey wraps a PKCS #8 DER private key with transit's PEM wrapping key and returns the
+// base64 ciphertext.
 func WrapKey(wrappingKey string, private []byte) (ciphertext string, err error) {
 	block, _ := pem.Decode([]byte(wrappingKey))
 	if block == nil {
-		return "", fmt.Errorf("the wrapping key is %q", wrappingKey)
+		return "", fmt.Errorf("wrapping key is not PEM: %q", wrappingKey)
 	}
 	public, err := x509.ParsePKIXPublicKey(block.Bytes)
 	if err != nil {
@@ -61,16 +61,16 @@ func WrapKey(wrappingKey string, private []byte) (ciphertext string, err error) 
 	return base64.StdEncoding.EncodeToString(append(wrappedEphemeral, wrappedPrivate...)), nil
 }
 
-// keyWrap encrypts a text by AES key wrap with padding (RFC 5649 section 4.1). The loop is the
-// index-based wrapping of RFC 3394 section 2.2.1, and a, b, n, i and r are called A, B, n, i and
-// R[i] there. out contains A and then R[1] to R[n], of 8 bytes each.
+// keyWrap implements AES key wrap with padding (RFC 5649 section 4.1). The loop follows
+// the index-based algorithm and variable names of RFC 3394 section 2.2.1. out holds A
+// followed by R[1] to R[n], 8 bytes each.
 func keyWrap(key, text []byte) []byte {
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		panic(err) // the key always has 32 bytes
+		panic(err) // the key is always 32 bytes
 	}
-	// A begins as the alternative initial value: a constant and the length of the text. Zeros
-	// pad the text to a multiple of 8 bytes.
+	// A starts as the alternative initial value: a constant and the plaintext length.
+	// The plaintext is zero-padded to a multiple of 8 bytes.
 	out := binary.BigEndian.AppendUint32([]byte{0xa6, 0x59, 0x59, 0xa6}, uint32(len(text)))
 	out = append(out, text...)
 	out = append(out, make([]byte, (8-len(text)%8)%8)...)
