@@ -1,20 +1,18 @@
-// Package release has only tests. They check that this tree still does what the first release
-// did: for scripts that call it, for files that were written for it, and for data that it has
-// stored.
+// Package release tests backward compatibility with the first release: scripts that call it,
+// files written for it and data that it stored must keep working.
 //
-// TestGolden compares this tree with the golden files in testdata. The program of the release wrote
-// these files, except for the configurations in testdata/config.
-//
-// The following command compares the release itself with the golden files. With -update it writes
-// them. It runs in the repository's directory, after TestLongBeside has built the release.
+// TestGolden compares the current binary with the golden files in testdata, which the
+// released binary generated (except for testdata/config). To check the release itself
+// against them, run the following from the repository root after TestLongMixedVersions has
+// built it. Add -update to regenerate the files.
 //
 //	SIGNET_BIN=$PWD/bin/signet-dfa4a0e go test ./integration/release -run Golden
 //
-// If the release did something wrong, and this tree corrects it, a line of a golden file changes.
-// Such a change has a commit of its own that says so.
+// When fixing a bug in the release changes a golden file, make that change in a separate
+// commit that explains it.
 //
-// TestLongBeside runs the release and this tree side by side, on one Vault and one Redis.
+// TestLongMixedVersions runs both binaries side by side against one Vault and one Redis.
 //
-// After another release, set the constant released to the commit of that release, and add to the
-// golden files what is new in it.
+// After a new release, set the released constant to its commit and add its new behavior to
+// the golden files.
 package release

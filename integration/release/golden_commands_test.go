@@ -17,26 +17,25 @@ import (
 	"signet/testutil/redistest"
 )
 
-// These expressions match lines of a command's help.
+// Patterns for parsing --help output.
 var (
-	// flagLine matches the line of a flag, such as
+	// flagLine matches a flag, such as
 	//
 	//	  -o, --output string   table, json or csv (default "table")
 	//
-	// Its groups are the shorthand, the name, the type of the value and the default. All but the name
-	// may be empty.
+	// It captures the shorthand, name, value type and default. Only the name is required.
 	flagLine = regexp.MustCompile(`(?m)^ +(?:(-\w), )?--([\w-]+)( \w+)?  .*?(?:\(default (".*"|\d\S*)\))?$`)
-	// commandLine matches the line of a subcommand. Its group is the name.
+	// commandLine matches a subcommand and captures its name.
 	commandLine = regexp.MustCompile(`(?m)^  ([a-z]+)  `)
 )
 
-// compareFlags compares the names, shorthands and defaults of the flags of all commands. It reads
-// them from the help. The help does not show deprecated flags, which scripts may still use. So
-// compareFlags tries each flag of the golden file that the help does not show.
+// compareFlags compares the name, shorthand and default of every flag, as shown by --help.
+// Help omits deprecated flags, which scripts may still use, so any golden flag that is
+// missing from it is tried directly.
 func (s *shell) compareFlags(t *testing.T) {
 	f := facts{}
 	s.addFlags(t, f, "")
-	if !*update { // an update writes the golden file anew, from the help alone
+	if !*update { // -update regenerates the file from the help alone
 		for flag, values := range readGolden(t, "flags.txt") {
 			if len(f[flag]) == 0 && s.acceptsFlag(t, flag, values) {
 				f.add(flag, values...)
@@ -46,8 +45,8 @@ func (s *shell) compareFlags(t *testing.T) {
 	f.compare(t, "flags.txt")
 }
 
-// addFlags adds the flags of a command and of its subcommands to the facts. command is "" for
-// signet itself, and ends in a space otherwise.
+// addFlags adds the flags of command and its subcommands to f. command is empty for the root
+// and otherwise ends in a space.
 func (s *shell) addFlags(t *testing.T, f facts, command string) {
 	t.Helper()
 	_, help := s.run(t, command+"--help")
@@ -72,28 +71,28 @@ func (s *shell) addFlags(t *testing.T, f facts, command string) {
 	_, subcommands, _ := strings.Cut(help, "Available Commands:\n")
 	subcommands, _, _ = strings.Cut(subcommands, "\n\n")
 	for _, found := range commandLine.FindAllStringSubmatch(subcommands, -1) {
-		if name := found[1]; name != "help" && name != "completion" { // the command library adds these two
+		if name := found[1]; name != "help" && name != "completion" { // added by the CLI library
 			s.addFlags(t, f, command+name+" ")
 		}
 	}
 }
 
-// acceptsFlag reports whether a command accepts a flag. flag has the form "COMMAND --NAME". values
-// are the values of the flag in the golden file.
+// acceptsFlag reports whether flag, in the form "COMMAND --NAME", is accepted. values are
+// its facts in the golden file.
 func (s *shell) acceptsFlag(t *testing.T, flag string, values []string) bool {
 	t.Helper()
-	lines := []string{flag + "=x", flag + "=1", flag + "=1s"} // for a text, a number and a duration
+	lines := []string{flag + "=x", flag + "=1", flag + "=1s"} // string, number, duration
 	if slices.Contains(values, "switch") {
 		lines = []string{flag}
 	}
 	return slices.ContainsFunc(lines, func(line string) bool {
-		code, _ := s.run(t, line+" --help") // with --help the command does nothing
+		code, _ := s.run(t, line+" --help") // --help keeps the command from running
 		return code == 0
 	})
 }
 
-// compareExitCodes runs the command lines in the golden file, and compares their exit codes. The
-// tests of cmd/signet check the exit codes of wrong usage.
+// compareExitCodes runs the golden file's command lines and compares their exit codes.
+// Usage errors are tested in cmd/signet.
 func (s *shell) compareExitCodes(t *testing.T) {
 	f := facts{}
 	var mu sync.Mutex // guards f
@@ -101,7 +100,7 @@ func (s *shell) compareExitCodes(t *testing.T) {
 		for line, codes := range readGolden(t, "exit_codes.txt") {
 			t.Run(line, func(t *testing.T) {
 				t.Parallel()
-				code, _ := s.runPatiently(t, line, codes...)
+				code, _ := s.runWithRetry(t, line, codes...)
 				mu.Lock()
 				defer mu.Unlock()
 				f.add(line, code)
@@ -111,9 +110,9 @@ func (s *shell) compareExitCodes(t *testing.T) {
 	f.compare(t, "exit_codes.txt")
 }
 
-// compareOutput compares the JSON and CSV output of commands, which scripts read. Some of the
-// commands end with exit code 3, because they find faults in misuse.log or unfit.yaml. refreshedToken
-// is an access token that was issued by a refresh.
+// compareOutput compares the JSON and CSV output of commands. Those that read misuse.log or
+// unfit.yaml report findings and exit with code 3. refreshedToken is an access token issued
+// by a refresh.
 func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 	for name, line := range map[string]string{
 		"audit_reconcile":  "audit reconcile --vault-log misuse.log --records records.jsonl -o json",
@@ -127,7 +126,7 @@ func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 		"vault_check":      "vault check --config unfit.yaml -o json",
 	} {
 		t.Run(name, func(t *testing.T) {
-			code, out := s.runPatiently(t, line, "0", "3")
+			code, out := s.runWithRetry(t, line, "0", "3")
 			f := facts{"exit code": {code}}
 			if strings.HasSuffix(line, "csv") {
 				f.addCSV(t, out)
@@ -139,8 +138,8 @@ func (s *shell) compareOutput(t *testing.T, refreshedToken string) {
 	}
 }
 
-// compareServices compares the exit codes of `signet serve` and `signet keeper` after SIGTERM,
-// and those defaults of the configuration that only a running replica shows.
+// compareServices compares the exit codes of `signet serve` and `signet keeper` after
+// SIGTERM, and the defaults that are only observable on a running replica.
 func (s *shell) compareServices(t *testing.T) {
 	waitReady := func() {
 		integration.Eventually(t, 30*time.Second, "the service is ready", func() bool { return s.service.Probe("/readyz") == http.StatusOK })
@@ -154,8 +153,8 @@ func (s *shell) compareServices(t *testing.T) {
 			t.Errorf("Cache-Control: %s: %v", cacheControl, err)
 		}
 	})
-	// The max-age of an answer is up to a tenth less than keys.jwks_max_age, so that verifiers do not all
-	// fetch the JWK set at the same time. Rounding to minutes gives the default.
+	// max-age is jittered down by up to 10% so that verifiers do not refresh the JWKS in
+	// lockstep. Rounding to minutes recovers the default.
 	defaultMaxAge := (time.Duration(maxAge) * time.Second).Round(time.Minute)
 	facts{
 		"keeper ends after SIGTERM":   {strconv.Itoa(keeperCode)},
@@ -166,20 +165,19 @@ func (s *shell) compareServices(t *testing.T) {
 	}.compare(t, "services.txt")
 }
 
-// compareConfiguration checks that the program accepts every configuration in testdata/config, as
-// the release does.
+// compareConfiguration checks that every configuration in testdata/config is still accepted.
 func (s *shell) compareConfiguration(t *testing.T) {
 	if err := os.CopyFS(filepath.Join(s.dir, "accepted"), os.DirFS("testdata/config")); err != nil {
 		t.Fatal(err)
 	}
-	// These are the files that the configurations name.
+	// Create the files that the configurations refer to.
 	pem := redistest.Certificates(t)
 	s.write(t, "accepted/cert.pem", s.read(t, pem.Cert))
 	s.write(t, "accepted/key.pem", s.read(t, pem.Key))
 	s.write(t, "accepted/secret", "x")
 	for _, name := range []string{"largest", "smallest", "defaults", "up_to_defaults", "down_to_defaults"} {
 		if code, _ := s.run(t, "serve --check --config accepted/"+name+".yaml"); code != 0 {
-			reportBreak(t, "config/"+name+".yaml", "exit code 0", fmt.Sprintf("exit code %d, with the violations above", code))
+			reportIncompatible(t, "config/"+name+".yaml", "exit code 0", fmt.Sprintf("exit code %d (see the errors above)", code))
 		}
 	}
 }

@@ -13,23 +13,21 @@ import (
 	"signet/testutil/filetest"
 )
 
-// provokeEvents has a replica do everything that leaves a trace in the issuance records, in Redis
-// or in the metrics, except for events that take long. It returns an access token that was issued
-// by a refresh, and whose session is active.
-func provokeEvents(t *testing.T, stack *integration.Stack) (refreshedToken string) {
+// triggerEvents exercises everything that shows up in issuance records, Redis or metrics,
+// except slow events. It returns an access token issued by refreshing a still active session.
+func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken string) {
 	t.Helper()
 	s, demo := stack.Signet(0), stack.Demo
-	// waitMetric waits until the metric with a label has at least a value.
 	waitMetric := func(name, label string, atLeast float64) {
 		t.Helper()
 		integration.Eventually(t, 30*time.Second, name+" with "+label, func() bool { return s.Metric(t, name, label) >= atLeast })
 	}
-	// Version 2 signs, because TestGolden has revoked version 1. One finding is always unknown, because a
-	// replica may not see Vault's audit devices.
+	// TestGolden revoked version 1, so version 2 signs. One finding is always unknown because
+	// replicas may not list Vault's audit devices.
 	waitMetric("signet_ring_signing_version", "signet-es256", 2)
 	waitMetric("signet_vault_check_findings", "unknown", 1)
 
-	// Issue, introspect and revoke an access token, and have two requests refused.
+	// Issue, introspect and revoke an access token, and send two invalid requests.
 	clientCredentials := url.Values{"grant_type": {"client_credentials"}}
 	access := s.ClientCredentials(t, demo)
 	s.Active(t, demo, access)
@@ -38,7 +36,7 @@ func provokeEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 	s.Post(t, "/oauth2/token", demo, url.Values{"grant_type": {"client_credentials"}, "scope": {"admin"}}).Want(t, http.StatusBadRequest)
 	s.Post(t, "/oauth2/token", integration.Client{ID: demo.ID, Secret: "wrong"}, clientCredentials).Want(t, http.StatusUnauthorized)
 
-	refreshedToken = provokeRefreshEvents(t, stack)
+	refreshedToken = triggerRefreshEvents(t, stack)
 	_, revoked := s.Pair(t, demo, "user:bob")
 	s.Post(t, "/oauth2/revoke", demo, url.Values{"token": {revoked}}).Want(t, http.StatusOK)
 	for _, query := range []string{"subject=user:bob", "client=other", "subject=user:bob&client=demo"} {
@@ -46,22 +44,21 @@ func provokeEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 		s.Ask(t, http.MethodDelete, "/v1/sessions?"+query, demo).Want(t, http.StatusOK)
 	}
 
-	// The access token is signed, and then withheld because the session cannot be stored.
+	// The access token is signed but undelivered because the session cannot be stored.
 	stack.RedisLink.Cut()
 	s.PostJSON(t, "/v1/tokens", demo, map[string]any{"subject": "user:bob", "refresh": true}).Want(t, http.StatusServiceUnavailable)
 	stack.RedisLink.Restore()
 
-	// Without Vault no token is signed. The replica can read neither the ring nor the mackey, which is
-	// the key behind refresh tokens.
+	// With Vault down, signing fails, as does reading the ring and the refresh token MAC key.
 	stack.VaultLink.Cut()
 	s.Post(t, "/oauth2/token", demo, clientCredentials).Want(t, http.StatusServiceUnavailable)
 	waitMetric("signet_ring_read_failures_total", "", 1)
 	waitMetric("signet_mackey_read_failures_total", "", 1)
 	stack.VaultLink.Restore()
-	// A canary is a signature that is no token. A replica requests canaries to see whether Vault signs.
+	// Wait for the canaries, the test signatures that show whether Vault can sign.
 	waitMetric("signet_canaries_total", `result="ok",ring="signet-es256"`, 2)
 
-	// The file of clients becomes invalid, and then valid again. The replica reads it after each change.
+	// Trigger a failed and a successful reload of the clients file.
 	clientsFile := filepath.Join(filepath.Dir(stack.Config(0)), "clients.yaml")
 	valid := filetest.Read(t, clientsFile)
 	filetest.Write(t, clientsFile, "clients: none\n")
@@ -71,9 +68,9 @@ func provokeEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 	return refreshedToken
 }
 
-// provokeRefreshEvents uses refresh tokens in each way that signet_refresh_events_total counts. It
-// returns the access token of the last refresh, whose session is active.
-func provokeRefreshEvents(t *testing.T, stack *integration.Stack) (access string) {
+// triggerRefreshEvents triggers every event that signet_refresh_events_total counts. It
+// returns the access token from the last refresh, whose session is still active.
+func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string) {
 	t.Helper()
 	s, demo, store := stack.Signet(0), stack.Demo, stack.Redis.Client
 	refresh := func(token string) (next string) {
@@ -83,42 +80,41 @@ func provokeRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 		return r.String(t, "refresh_token")
 	}
 
-	// A token that was used two refreshes ago, and a token of another client.
+	// Replay a token from two refreshes ago, then present another client's token.
 	_, reused := s.Pair(t, demo, "user:bob")
 	refresh(refresh(reused))
 	s.Refresh(t, demo, reused).Want(t, http.StatusBadRequest)
-	_, ofDemo := s.Pair(t, demo, "user:bob")
-	s.Refresh(t, stack.Other, ofDemo).Want(t, http.StatusBadRequest)
+	_, demoToken := s.Pair(t, demo, "user:bob")
+	s.Refresh(t, stack.Other, demoToken).Want(t, http.StatusBadRequest)
 
-	// Each case changes the record of a session in Redis. Two cases restore the record from before
-	// some refreshes, as a failover may do. A replica accepts this if at most two refreshes were lost.
-	// The third case changes a byte of the record's seal, which is a MAC.
+	// Each case overwrites a session record. Two restore an earlier record, as a failover
+	// might; replicas tolerate up to two lost refreshes. The third corrupts the record's MAC.
 	for event, c := range map[string]struct {
-		forgottenRefreshes int
-		sealChange         byte // is XORed with a byte of the seal; 0 = no change
-		status             int
+		lostRefreshes int
+		macXOR        byte // XORed into one byte of the MAC
+		status        int
 	}{
-		"roll_forward": {forgottenRefreshes: 1, status: http.StatusOK},
-		"rolled_back":  {forgottenRefreshes: 3, status: http.StatusBadRequest},
-		"tampered":     {sealChange: 1, status: http.StatusBadRequest},
+		"roll_forward": {lostRefreshes: 1, status: http.StatusOK},
+		"rolled_back":  {lostRefreshes: 3, status: http.StatusBadRequest},
+		"tampered":     {macXOR: 1, status: http.StatusBadRequest},
 	} {
 		firstAccess, token := s.Pair(t, demo, "user:bob")
 		key := "signet:s:" + s.Post(t, "/oauth2/introspect", demo, url.Values{"token": {firstAccess}}).String(t, "sid")
 		record := []byte(store.Get(t.Context(), key).Val())
-		const sealByte = 50 // an index within the seal
-		record[sealByte] ^= c.sealChange
-		for range c.forgottenRefreshes {
+		const macOffset = 50 // an offset within the MAC
+		record[macOffset] ^= c.macXOR
+		for range c.lostRefreshes {
 			token = refresh(token)
 		}
 		if err := store.Set(t.Context(), key, record, redis.KeepTTL).Err(); err != nil {
 			t.Fatal(err)
 		}
-		if reply := s.Refresh(t, demo, token); reply.Status != c.status {
-			t.Fatalf("%s: status %d, want %d; body: %s", event, reply.Status, c.status, reply.Body)
+		if resp := s.Refresh(t, demo, token); resp.Status != c.status {
+			t.Fatalf("%s: status %d, want %d; body: %s", event, resp.Status, c.status, resp.Body)
 		}
 	}
 
-	// A client may repeat a refresh within the grace. This session stays active.
+	// A retry within the grace period leaves the session active.
 	_, repeated := s.Pair(t, demo, "user:alice")
 	refresh(repeated)
 	refresh(repeated)

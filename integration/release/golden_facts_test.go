@@ -13,16 +13,15 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew, from the program under test")
+var update = flag.Bool("update", false, "regenerate the golden files from the binary under test")
 
-// facts are the content of a golden file, or the facts about the program under test that are
-// compared with such a file. A name may have several values: the name of a JSON member, for
-// example, has the values of that member in all lines of a log.
+// facts holds a golden file's contents, or the observations to compare with it. A name may
+// have several values, such as those of one JSON member across all lines of a log.
 type facts map[string][]string
 
 func (f facts) add(name string, values ...string) { f[name] = append(f[name], values...) }
 
-// addJSON adds all members of a JSON document. Their names begin with the given name.
+// addJSON adds every member of a JSON document, prefixed with name.
 func (f facts) addJSON(t *testing.T, name, text string) {
 	t.Helper()
 	var document any
@@ -32,11 +31,9 @@ func (f facts) addJSON(t *testing.T, name, text string) {
 	f.addValue(name, document)
 }
 
-// addValue adds a decoded JSON value, with its members and items. The items of a list have the
-// name of the list. A text that is a JSON object itself is decoded.
-//
-// Two kinds of values are left out, because they do not appear in every run: null, and sentences in
-// a list, which are notes for people.
+// addValue recursively adds a decoded JSON value. Array elements take the array's name, and
+// strings that contain a JSON object are decoded. Nulls and prose inside arrays are skipped
+// because they do not appear in every run.
 func (f facts) addValue(name string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -46,7 +43,7 @@ func (f facts) addValue(name string, v any) {
 	case []any:
 		f.add(name, "list")
 		for _, item := range v {
-			if text, ok := item.(string); !ok || textPlaceholder(text) != sentence {
+			if text, ok := item.(string); !ok || textPlaceholder(text) != prose {
 				f.addValue(name, item)
 			}
 		}
@@ -64,7 +61,7 @@ func (f facts) addValue(name string, v any) {
 	}
 }
 
-// addCSV adds the cells of a table. Each has the name of its column.
+// addCSV adds each cell under its column's name.
 func (f facts) addCSV(t *testing.T, text string) {
 	t.Helper()
 	rows, err := csv.NewReader(strings.NewReader(text)).ReadAll()
@@ -79,21 +76,20 @@ func (f facts) addCSV(t *testing.T, text string) {
 	}
 }
 
-// separator separates the values of a name in a golden file.
+// separator separates a name's values in a golden file.
 const separator = " | "
 
-// line returns the line of a golden file for a name. It has each value of the name once.
+// line formats name and its distinct values as a golden file line.
 func (f facts) line(name string) string {
 	values := slices.Sorted(slices.Values(f[name]))
 	return name + " = " + strings.Join(slices.Compact(values), separator)
 }
 
-// readGolden reads a golden file.
 func readGolden(t *testing.T, file string) facts {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", file))
 	if err != nil {
-		t.Fatalf("%v; go test ./integration/release -run Golden -update writes it", err)
+		t.Fatalf("%v; generate it with go test ./integration/release -run Golden -update", err)
 	}
 	f := facts{}
 	for line := range strings.Lines(string(text)) {
@@ -114,8 +110,8 @@ func (f facts) writeGolden(t *testing.T, file string) {
 	}
 }
 
-// compare fails the test unless the facts have every name of a golden file, with all of its values.
-// The facts may have more names and values. With -update compare writes the file first.
+// compare asserts that f is a superset of the golden file. With -update, it first
+// regenerates the file.
 func (f facts) compare(t *testing.T, file string) {
 	t.Helper()
 	if *update {
@@ -123,20 +119,19 @@ func (f facts) compare(t *testing.T, file string) {
 	}
 	golden := readGolden(t, file)
 	for _, name := range slices.Sorted(maps.Keys(golden)) {
-		isMissing := func(value string) bool { return !slices.Contains(f[name], value) }
-		if !slices.ContainsFunc(golden[name], isMissing) {
-			continue // the facts have all values
+		missing := func(value string) bool { return !slices.Contains(f[name], value) }
+		if !slices.ContainsFunc(golden[name], missing) {
+			continue
 		}
-		found := "nothing of that name"
+		found := "(missing)"
 		if len(f[name]) > 0 {
 			found = f.line(name)
 		}
-		reportBreak(t, file, golden.line(name), found)
+		reportIncompatible(t, file, golden.line(name), found)
 	}
 }
 
-// reportBreak fails the test, because the program does not do what the release did.
-func reportBreak(t *testing.T, file, wanted, found string) {
+func reportIncompatible(t *testing.T, file, want, found string) {
 	t.Helper()
-	t.Errorf("a promise of the release is broken, testdata/%s:\nwanted  %s\nfound   %s", file, wanted, found)
+	t.Errorf("incompatible with the release (testdata/%s):\nwant %s\ngot  %s", file, want, found)
 }

@@ -20,11 +20,11 @@ import (
 
 var labelName = regexp.MustCompile(`[{,](\w+)="`)
 
-// compareMetrics compares the names, types and labels of the metrics. The metrics of Go itself are
-// left out, because they depend on the version of Go.
+// compareMetrics compares metric names, types and labels. It skips Go runtime metrics, which
+// depend on the Go version.
 func compareMetrics(t *testing.T, text string) {
 	f := facts{}
-	metric := "" // the metric of the last "# TYPE" line, to which the lines after it belong
+	metric := "" // from the most recent "# TYPE" line
 	for line := range strings.Lines(text) {
 		if header, ok := strings.CutPrefix(line, "# TYPE "); ok {
 			name, metricType, _ := strings.Cut(strings.TrimSpace(header), " ")
@@ -43,9 +43,8 @@ func compareMetrics(t *testing.T, text string) {
 	f.compare(t, "metrics.txt")
 }
 
-// compareRecords compares the members of the issuance records, for each event. A release may write the
-// members in another order: each record has the hash of the line before it, as that line was written,
-// so readers never need to know the order.
+// compareRecords compares the members of each issuance record event. Member order may change
+// between releases, because the hash chain covers each line as it was written.
 func compareRecords(t *testing.T, path string) {
 	text := filetest.Read(t, path)
 	f := facts{}
@@ -54,7 +53,7 @@ func compareRecords(t *testing.T, path string) {
 		if err := json.Unmarshal([]byte(line), &record); err != nil {
 			t.Fatalf("%v in %q", err, line)
 		}
-		if record.Build != "" { // differs between programs
+		if record.Build != "" { // varies between binaries
 			line = strings.Replace(line, strconv.Quote(record.Build), `"a version"`, 1)
 		}
 		f.addJSON(t, record.Event, line)
@@ -62,12 +61,11 @@ func compareRecords(t *testing.T, path string) {
 	f.compare(t, "records.txt")
 }
 
-// compareRedis compares all keys in Redis: their types, whether they expire, and their values.
+// compareRedis compares the type, expiry and value of every Redis key.
 func compareRedis(t *testing.T, client *redis.Client) {
 	f := facts{}
-	// The keeper's lease may have just expired, and then its key is missing for a moment. So the
-	// keys are read again until the lease was among them.
-	integration.Eventually(t, 20*time.Second, "a keeper has the lease", func() bool {
+	// The keeper's lease key is briefly absent after it expires, so retry until it is seen.
+	integration.Eventually(t, 20*time.Second, "a keeper holds the lease", func() bool {
 		for _, key := range client.Keys(t.Context(), "*").Val() {
 			f.addKey(t, client, key)
 		}
@@ -76,7 +74,6 @@ func compareRedis(t *testing.T, client *redis.Client) {
 	f.compare(t, "redis.txt")
 }
 
-// addKey adds a key of Redis to the facts.
 func (f facts) addKey(t *testing.T, client *redis.Client, key string) {
 	t.Helper()
 	ctx := t.Context()
@@ -95,38 +92,38 @@ func (f facts) addKey(t *testing.T, client *redis.Client, key string) {
 			f.add(name+" scores", numberPlaceholder("", z.Score))
 		}
 	case "none":
-		return // the key has expired meanwhile
+		return // expired since it was listed
 	}
 	if client.PTTL(ctx, key).Val() < 0 {
-		f.add(name, keyType, "stays") // the key has no TTL
+		f.add(name, keyType, "stays") // no TTL
 	} else {
 		f.add(name, keyType, "ends")
 	}
 }
 
-// summarizeSession returns the record of a session with a placeholder in place of its binary part.
-// A record begins with two bytes, the version and the status. The binary part follows, and then the
-// texts, as a JSON list. Values of other keys are returned unchanged.
+// summarizeSession replaces the binary part of a session record with a placeholder. A record
+// consists of a version byte, a status byte, the binary part and a JSON array of strings.
+// Other values are returned unchanged.
 func summarizeSession(value string) string {
-	if !strings.Contains(value, "\x00") { // no record of a session
+	if !strings.Contains(value, "\x00") { // not a session record
 		return value
 	}
-	texts := strings.LastIndex(value, `["`)
-	if texts < 0 {
-		texts = len(value) // a revoked session has no texts
+	stringsAt := strings.LastIndex(value, `["`)
+	if stringsAt < 0 {
+		stringsAt = len(value) // revoked sessions have no strings
 	}
-	return fmt.Sprintf("%s<%d-bytes>%s", value[:2], texts-2, value[texts:])
+	return fmt.Sprintf("%s<%d-bytes>%s", value[:2], stringsAt-2, value[stringsAt:])
 }
 
-// compareVault compares the policies, AppRoles and keys that `signet vault init` creates. The rule
-// of a path in a policy must be exactly the same as in the release: an addition to a rule, such as
-// a required parameter, may refuse requests that were allowed. The policies in deploy/vault cannot
-// serve as golden files, because they change with the code.
+// compareVault compares the policies, AppRoles and keys that `signet vault init` creates.
+// Each path's rule must match the release's exactly, because even an addition such as a
+// required parameter can deny requests that were allowed. The policies in deploy/vault
+// cannot serve as golden files because they change with the code.
 func (s *shell) compareVault(t *testing.T) {
 	s.must(t, "vault init --config many.yaml")
 	read := func(path string) map[string]any { return s.stack.Vault.Must(t, http.MethodGet, path, nil) }
 	f := facts{}
-	// addWhole adds a value as one fact, so that all of it is compared.
+	// addWhole adds v as a single fact so that it must match exactly.
 	addWhole := func(name string, v any) {
 		text, err := json.Marshal(v)
 		if err != nil {

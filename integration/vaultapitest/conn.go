@@ -18,12 +18,12 @@ type conn struct {
 	suite *suite
 }
 
-// connect returns a Conn. At the check's end, no secret may be in its log.
-func (s *suite) connect(t *testing.T, login vaultapi.Credentials) *conn {
+// connect returns a Conn whose log is checked for secrets when the test ends.
+func (s *suite) connect(t *testing.T, creds vaultapi.Credentials) *conn {
 	t.Helper()
 	log := &logtest.Buffer{}
 	c, err := vaultapi.New(vaultapi.Config{
-		Address: s.vault.Addr, Credentials: login, Registerer: prometheus.NewRegistry(),
+		Address: s.vault.Addr, Credentials: creds, Registerer: prometheus.NewRegistry(),
 		Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	if err != nil {
@@ -33,22 +33,21 @@ func (s *suite) connect(t *testing.T, login vaultapi.Credentials) *conn {
 	return &conn{Conn: c, suite: s}
 }
 
-// run starts Run in the background. end stops it and waits for it; the check's cleanup calls
-// end too.
-func (c *conn) run(t *testing.T) (end func()) {
+// run starts Run in the background. stop, which also runs on cleanup, cancels it and waits.
+func (c *conn) run(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = c.Run(ctx) // the error is always that of ctx
+		_ = c.Run(ctx) // always ctx.Err()
 	}()
-	end = func() {
+	stop = func() {
 		cancel()
 		<-done
 	}
-	t.Cleanup(end)
-	return end
+	t.Cleanup(stop)
+	return stop
 }
 
 // read sends a request that the policy allows.
@@ -60,7 +59,6 @@ func (c *conn) read(ctx context.Context) error {
 	return err
 }
 
-// mustRead is read, and ends the check on an error.
 func (c *conn) mustRead(t *testing.T) {
 	t.Helper()
 	if err := c.read(t.Context()); err != nil {
@@ -68,17 +66,17 @@ func (c *conn) mustRead(t *testing.T) {
 	}
 }
 
-// wantLogins sends a request, which must succeed, and then checks the number of logins.
+// wantLogins sends a request that must succeed and then checks the login count.
 func (c *conn) wantLogins(t *testing.T, want uint64) {
 	t.Helper()
 	c.mustRead(t)
 	if got := c.Logins(); got != want {
-		t.Fatalf("%d logins, want %d", got, want)
+		t.Fatalf("got %d logins, want %d", got, want)
 	}
 }
 
-// accessor returns the accessor of the token that the Conn uses. With the accessor, the tests can look up
-// and revoke the token without knowing the token itself.
+// accessor returns the accessor of the Conn's token, which lets tests look up and revoke the
+// token without knowing it.
 func (c *conn) accessor(t *testing.T) string {
 	t.Helper()
 	var self struct {
@@ -90,11 +88,10 @@ func (c *conn) accessor(t *testing.T) string {
 	return self.Accessor
 }
 
-// fixed returns a function that always reads the same credential.
+// fixed returns a credential source that always yields s.
 func fixed(s string) func() (string, error) { return func() (string, error) { return s, nil } }
 
-// mustReadFor sends one request after another for as long as d, and ends the check at the first
-// error.
+// mustReadFor sends requests for the duration d and fails on the first error.
 func (c *conn) mustReadFor(t *testing.T, d time.Duration) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)

@@ -1,9 +1,9 @@
-// Package vaultapitest tests vaultapi.Conn against a real Vault: logins, leases and refusals.
+// Package vaultapitest tests vaultapi.Conn's logins, leases and errors against a real Vault.
 //
 //	vaultapitest.Run(t, integration.NewVault(t))
 //
-// `go test -run TestVaultConnectionConforms/Open/RevokeAtEnd ./integration` runs one check.
+// To run one check: go test -run TestVaultConnectionConforms/Open/RevokeOnExit ./integration
 //
-// The tests of vaultapi itself use a fake Vault. It gives answers that no real Vault gives on demand,
-// and leases of hours. Package transittest tests the transit engine.
+// The unit tests in vaultapi use a fake Vault, for hour-long leases and for responses that a
+// real Vault does not produce on demand. Package transittest covers the transit engine.
 package vaultapitest

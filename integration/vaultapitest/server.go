@@ -19,14 +19,13 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Run checks that vaultapi.Conn works with a Vault. Other tests may use it at the same time, because each
-// check makes mounts and policies of its own.
+// Run tests vaultapi.Conn against vault. Each check creates its own mounts and policies, so
+// other tests may share the server.
 func Run(t *testing.T, vault *integration.Vault) {
 	t.Helper()
-	// The group "Open" ends only when all its parallel checks have ended. So Vault is not sealed
-	// while they run.
+	// Grouping the parallel checks ensures that they finish before Vault is sealed.
 	t.Run("Open", func(t *testing.T) {
-		for _, group := range []map[string]func(*testing.T, *suite){loginChecks, leaseChecks, refusalChecks} {
+		for _, group := range []map[string]func(*testing.T, *suite){loginChecks, leaseChecks, requestChecks} {
 			for name, check := range group {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
@@ -35,15 +34,14 @@ func Run(t *testing.T, vault *integration.Vault) {
 			}
 		}
 	})
-	// The suite may seal only a Vault that the test itself has started. An external Vault runs already, and
-	// others may be using it.
+	// Never seal an external Vault, which may have other users.
 	if integration.CurrentBackend(t) != integration.External {
 		t.Run("Sealed", func(t *testing.T) { sealed(t, newSuite(t, vault)) })
 	}
 }
 
-// suite has what newSuite creates on the server for one check: a key-value engine, an AppRole method
-// and a policy. All three have the same random name.
+// A suite holds one check's KV engine, AppRole auth method and policy, which share a random
+// name.
 type suite struct {
 	vault *integration.Vault
 	name  string
@@ -71,8 +69,8 @@ func newSuite(t *testing.T, vault *integration.Vault) *suite {
 	return s
 }
 
-// policy is the policy of the tokens under test, in which NAME stands for the suite's name. It allows
-// reading NAME-is-not-mounted, because Vault would otherwise answer 403 there and not 404.
+// policy applies to the tokens under test. NAME stands for the suite's name. Without the
+// rule for NAME-is-not-mounted, Vault would return 403 there instead of 404.
 const policy = `
 path "NAME/*" { capabilities = ["create", "read", "update", "delete"] }
 path "NAME-transit/*" { capabilities = ["update", "delete"] }
@@ -86,8 +84,7 @@ path "auth/token/revoke-self" { capabilities = ["update"] }
 // allowedPath returns a path that exists and that the policy allows.
 func (s *suite) allowedPath() string { return s.name + "/good" }
 
-// answer is an answer to call.
-type answer struct {
+type response struct {
 	status int
 	Data   map[string]any `json:"data"`
 	Auth   struct {
@@ -99,9 +96,9 @@ type answer struct {
 	} `json:"wrap_info"`
 }
 
-// call sends a request to Vault by net/http, so that the preparations do not depend on the
-// package under test. header has names and values in turn.
-func (s *suite) call(t *testing.T, token, method, path string, body any, header ...string) answer {
+// call sends a request with net/http so that setup does not depend on the package under
+// test. header alternates names and values.
+func (s *suite) call(t *testing.T, token, method, path string, body any, header ...string) response {
 	t.Helper()
 	var in io.Reader = http.NoBody
 	if body != nil {
@@ -111,7 +108,7 @@ func (s *suite) call(t *testing.T, token, method, path string, body any, header 
 		}
 		in = bytes.NewReader(text)
 	}
-	// The cleanup calls this too, when t.Context() has already ended.
+	// t.Context() is already canceled when cleanup functions call this.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 30*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, s.vault.Addr+"/v1/"+path, in)
@@ -128,15 +125,15 @@ func (s *suite) call(t *testing.T, token, method, path string, body any, header 
 		t.Fatal(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	out := answer{status: resp.StatusCode}
+	out := response{status: resp.StatusCode}
 	if err := json.NewDecoder(resp.Body).Decode(&out); err != nil && resp.StatusCode != http.StatusNoContent {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
 	return out
 }
 
-// admin is call with the root token. It ends the check if Vault refuses the request.
-func (s *suite) admin(t *testing.T, method, path string, body any) answer {
+// admin sends a request with the root token. The request must succeed.
+func (s *suite) admin(t *testing.T, method, path string, body any) response {
 	t.Helper()
 	out := s.call(t, s.vault.RootToken, method, path, body)
 	if out.status/100 != 2 {
@@ -145,7 +142,7 @@ func (s *suite) admin(t *testing.T, method, path string, body any) answer {
 	return out
 }
 
-// token makes a token with the suite's policy. fields are added to the request.
+// token creates a token with the suite's policy. fields are added to the request.
 func (s *suite) token(t *testing.T, fields map[string]any) (token, accessor string) {
 	t.Helper()
 	in := map[string]any{"policies": []string{s.name}, "no_default_policy": true, "ttl": "1h"}
@@ -154,20 +151,20 @@ func (s *suite) token(t *testing.T, fields map[string]any) (token, accessor stri
 	return s.markSecret(out.Auth.ClientToken), out.Auth.Accessor
 }
 
-// wrapped sends a request whose answer Vault wraps, and returns the wrapping token.
+// wrapped sends a request with response wrapping and returns the wrapping token.
 func (s *suite) wrapped(t *testing.T, path string, body any) string {
 	t.Helper()
 	return s.markSecret(s.call(t, s.vault.RootToken, http.MethodPost, path, body, "X-Vault-Wrap-TTL", "5m").Wrap.Token)
 }
 
-// revoke revokes the token that a Conn uses.
+// revoke revokes c's token.
 func (s *suite) revoke(t *testing.T, c *conn) {
 	t.Helper()
 	s.admin(t, http.MethodPost, "auth/token/revoke-accessor", map[string]any{"accessor": c.accessor(t)})
 }
 
-// role makes an AppRole with the suite's policy and returns its credentials. fields are added
-// to the request.
+// role creates an AppRole with the suite's policy and returns its credentials. fields are
+// added to the request.
 func (s *suite) role(t *testing.T, fields map[string]any) (roleID, secretID string) {
 	t.Helper()
 	in := map[string]any{"token_policies": []string{s.name}, "token_no_default_policy": true, "token_ttl": "1h"}
@@ -183,7 +180,7 @@ func (s *suite) appRole(roleID string, secretID func() (string, error)) vaultapi
 	return vaultapi.AppRole(vaultapi.AppRoleConfig{Mount: s.name, RoleID: fixed(roleID), SecretID: secretID})
 }
 
-// markSecret notes a text that must appear in no log and no error, and returns it.
+// markSecret registers a string that must not appear in logs or errors, and returns it.
 func (s *suite) markSecret(secret string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,17 +188,17 @@ func (s *suite) markSecret(secret string) string {
 	return secret
 }
 
-// wantNoSecret checks that a text has none of the secrets. where says what text it is.
+// wantNoSecret asserts that text, described by where, contains no registered secret.
 func (s *suite) wantNoSecret(t *testing.T, where, text string) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, secret := range s.secrets {
 		if secret == "" {
-			t.Fatal("an empty secret: Vault gave none")
+			t.Fatal("Vault returned an empty secret")
 		}
 		if strings.Contains(text, secret) {
-			t.Errorf("%s shows a secret", where) // the message lacks the secret: a test's output is a log too
+			t.Errorf("%s contains a secret", where) // do not leak it into the test log
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"signet/signer"
 )
 
-// body is a request's JSON.
+// body is a JSON request body.
 type body map[string]any
 
 // with returns a copy with some parameters changed. A nil value removes the parameter.
@@ -25,16 +25,16 @@ func (b body) with(changes body) body {
 	return out
 }
 
-// signBody returns a request to sign with version 1, which the issuer's policy must allow. The request is
-// written out here and not taken from the packages that sign. So the tests fail if those packages begin to
-// send something else that the policy does not allow.
+// signBody returns a version 1 signing request that the issuer policy must allow. It is
+// deliberately independent of the signing packages, so that the tests fail if those start
+// sending something that the policy denies.
 func signBody(alg signer.Algorithm) body {
 	digestBytes := map[signer.Algorithm]int{
 		signer.ES256: 32, signer.ES384: 48, signer.ES512: 64, signer.RS256: 32, signer.RS384: 48, signer.RS512: 64,
 		signer.PS256: 32, signer.PS384: 48, signer.PS512: 64,
 	}
-	hashes := map[int]string{32: "sha2-256", 48: "sha2-384", 64: "sha2-512"} // by the length of the digest
-	size := digestBytes[alg]                                                 // 0 = the algorithm signs the input itself
+	hashes := map[int]string{32: "sha2-256", 48: "sha2-384", 64: "sha2-512"} // by digest length
+	size := digestBytes[alg]                                                 // zero if the input is not prehashed
 	b := body{"key_version": "1", "marshaling_algorithm": "jws", "batch_input": []any{item(size)}}
 	if size > 0 {
 		b["hash_algorithm"] = hashes[size]
@@ -50,24 +50,24 @@ func signBody(alg signer.Algorithm) body {
 	return b
 }
 
-// hmacBody returns a request to sign with the HS256 key, which the issuer's policy must allow.
+// hmacBody returns an HS256 signing request that the issuer policy must allow.
 func hmacBody() body {
 	return body{"key_version": "1", "algorithm": "sha2-256", "batch_input": []any{item(0)}}
 }
 
-// item returns one item of a batch. Its input has the length of a digest. If digestBytes is 0, the input is
-// no digest, and may have any length.
+// item returns a batch item whose input is digestBytes long. Zero selects an arbitrary
+// length, for input that is not prehashed.
 func item(digestBytes int) map[string]string {
 	const anyLength = 16
 	input := make([]byte, cmp.Or(digestBytes, anyLength))
 	return map[string]string{"input": base64.StdEncoding.EncodeToString(input), "reference": "jti"}
 }
 
-// labelBody returns the request for the secret behind refresh tokens, which the policy must
-// allow.
+// labelBody returns the request that derives the refresh token secret, which the issuer
+// policy must allow.
 func labelBody() body {
 	return body{"key_version": "1", "input": encoded("signet refresh v1")}
 }
 
-// encoded returns a text in base64, as transit takes its inputs.
+// encoded base64-encodes a transit input.
 func encoded(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }

@@ -1,8 +1,8 @@
-// Package vaultinittest tests on a real Vault the policies that vaultinit writes. Under these policies
-// every request that Signet needs must succeed, and other requests must be refused.
+// Package vaultinittest tests vaultinit's policies against a real Vault. They must allow
+// every request that Signet needs and deny others.
 //
-// A refusal proves little if the request is wrong in some other way too. So after each refusal the test
-// sends a request that must be allowed: the same one with allowed parameters, or the same one as root.
+// A denial proves little if the request is also malformed, so each is followed by a control
+// request that must be allowed: the same request with allowed parameters, or sent as root.
 //
-// `go test -run TestPolicies/Issuer/Refused ./integration` runs a part of the checks.
+// To run a subset: go test -run TestPolicies/Issuer/Denied ./integration
 package vaultinittest

@@ -15,35 +15,35 @@ import (
 	"signet/vaultkeys/signqueue"
 )
 
-// testTokens checks the tokens of each role. A token must have the role's policy and no other. It must be
-// able to look up, renew and revoke itself, and must not be able to create tokens or look up others.
+// testTokens checks that each role's token has only that role's policy. It can look up,
+// renew and revoke itself, but cannot create or look up other tokens.
 func (s *suite) testTokens(t *testing.T) {
 	for role, token := range map[string]string{"signet-issuer": s.issuer, "signet-keeper": s.keeper, "signet-auditor": s.auditor} {
 		t.Run(role, func(t *testing.T) {
 			self := s.mustDo(t, token, http.MethodGet, "auth/token/lookup-self", nil)
-			all := append(texts(self["policies"]), texts(self["identity_policies"])...)
+			all := append(stringList(self["policies"]), stringList(self["identity_policies"])...)
 			if !slices.Equal(all, []string{role}) {
-				t.Errorf("policies %v, want %s alone, not even default", all, role)
+				t.Errorf("got policies %v, want only %s", all, role)
 			}
 			if self["type"] != "service" || self["renewable"] != true {
-				t.Errorf("type %v, renewable %v: want a renewable service token", self["type"], self["renewable"])
+				t.Errorf("got type %v, renewable %v, want a renewable service token", self["type"], self["renewable"])
 			}
 			s.mustDo(t, token, http.MethodPost, "auth/token/renew-self", body{})
-			s.wantRefused(t, token, http.MethodPost, "auth/token/create", body{})
-			s.wantRefused(t, token, http.MethodPost, "auth/token/lookup", body{"token": s.root})
+			s.wantDenied(t, token, http.MethodPost, "auth/token/create", body{})
+			s.wantDenied(t, token, http.MethodPost, "auth/token/lookup", body{"token": s.root})
 		})
 	}
 	t.Run("RevokeSelf", func(t *testing.T) {
 		token := s.login(t, "issuer")
 		s.mustDo(t, token, http.MethodPost, "auth/token/revoke-self", nil)
 		if status, _ := s.vault.Do(t, token, http.MethodGet, "auth/token/lookup-self", nil); status != http.StatusForbidden {
-			t.Errorf("a revoked token still answers: %d", status)
+			t.Errorf("lookup with a revoked token: got status %d, want 403", status)
 		}
 	})
 }
 
-// texts returns the strings in a list from JSON.
-func texts(v any) []string {
+// stringList returns the strings in a decoded JSON array.
+func stringList(v any) []string {
 	list, _ := v.([]any)
 	out := make([]string, 0, len(list))
 	for _, e := range list {
@@ -54,8 +54,8 @@ func texts(v any) []string {
 	return out
 }
 
-// testIssuerSigns has Signet's own code sign with every algorithm, under the issuer's policy. The signatures
-// must be valid. Vault verifies those of HS256, because only Vault has the key.
+// testIssuerSigns runs Signet's signing code with every algorithm under the issuer policy
+// and verifies the signatures. HS256 is verified by Vault, which alone has the key.
 func (s *suite) testIssuerSigns(t *testing.T) {
 	conn := s.conn(t, s.issuer)
 	loaded := vaultkeys.NewRings(vaultkeys.RingsConfig{Vault: conn, Rings: rings(), ClockSkew: 5 * time.Second})
@@ -64,7 +64,7 @@ func (s *suite) testIssuerSigns(t *testing.T) {
 	}
 	queue := signqueue.New(signqueue.Config{Vault: conn, InFlight: 1, BatchMax: 1, QueueMax: 1, VerifyAll: true})
 	t.Cleanup(func() {
-		// t.Context() has ended before the cleanup, so Close may return its error.
+		// t.Context() is canceled before cleanup, so Close may return its error.
 		if err := queue.Close(t.Context()); err != nil && !errors.Is(err, t.Context().Err()) {
 			t.Error(err)
 		}
@@ -96,7 +96,7 @@ func (s *suite) testIssuerSigns(t *testing.T) {
 	}
 }
 
-// testIssuerDerives has Signet's own code derive the secret behind refresh tokens.
+// testIssuerDerives runs Signet's refresh token secret derivation under the issuer policy.
 func (s *suite) testIssuerDerives(t *testing.T) {
 	keys := mackeys.New(mackeys.Config{Vault: s.conn(t, s.issuer), Key: macKey})
 	if err := keys.Load(t.Context()); err != nil {
@@ -104,7 +104,7 @@ func (s *suite) testIssuerDerives(t *testing.T) {
 	}
 	version, secret, err := keys.Current()
 	if err != nil || version != 1 || len(secret) != 32 {
-		t.Errorf("version %d, a secret of %d bytes, %v", version, len(secret), err)
+		t.Errorf("got version %d, %d-byte secret, error %v, want version 1 and 32 bytes", version, len(secret), err)
 	}
 	if strings.Trim(string(secret), "\x00") == "" {
 		t.Error("the secret is all zeros")

@@ -19,41 +19,40 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// suite has a Vault that vaultinit has prepared, and a token of each role.
+// A suite holds a Vault initialized by vaultinit and a token for each role.
 type suite struct {
 	vault *integration.Vault
-	dir   string // the directory with the credentials of issuer and keeper
+	dir   string // holds the issuer and keeper credentials
 
 	root, issuer, keeper, auditor string // tokens
 }
 
-// victim is the ring in the requests that Vault refuses to the issuer. Root sends the same requests, which may
-// make the ring unusable. So no other test signs with it.
-const victim = "policy-victim"
+// scratchRing is the target of administrative requests. Repeating them as root may leave it
+// unusable, so no other test signs with it.
+const scratchRing = "policy-victim"
 
-// macKey is the key behind refresh tokens.
+// macKey is the refresh token MAC key.
 const macKey = "policy-refresh"
 
-// ringOf returns the name of the ring with that algorithm. A ring is a transit key that signs tokens.
+// ringOf returns the name of the ring for alg.
 func ringOf(alg signer.Algorithm) string { return "policy-" + strings.ToLower(string(alg)) }
 
-// rings returns the ring victim, and one ring for each algorithm.
+// rings returns scratchRing and one ring per algorithm.
 func rings() []vaultkeys.RingConfig {
-	// This is no policy of Vault: it says when the versions of a ring sign. The times do not matter here,
-	// because the first version of a ring signs at once.
+	// The lifecycle times are arbitrary, because a ring's first version signs immediately.
 	policy := lifecycle.Policy{
 		PublishDelay: time.Hour, MaxTTL: time.Hour, RotationPeriod: 24 * time.Hour, RetireMargin: time.Minute,
 		RefreshInterval: 10 * time.Second, ClockSkew: 5 * time.Second,
 	}
-	out := []vaultkeys.RingConfig{{Name: victim, Algorithm: signer.ES256, Policy: policy}}
+	out := []vaultkeys.RingConfig{{Name: scratchRing, Algorithm: signer.ES256, Policy: policy}}
 	for _, alg := range signer.Algorithms() {
 		out = append(out, vaultkeys.RingConfig{Name: ringOf(alg), Algorithm: alg, Policy: policy})
 	}
 	return out
 }
 
-// Run prepares a Vault with vaultinit, which fills it with keys. Then it checks the policies, with tokens of
-// the roles that vaultinit has made.
+// Run initializes vault with vaultinit, which creates keys in it, and then tests each role's
+// policy.
 func Run(t *testing.T, vault *integration.Vault) {
 	s := &suite{vault: vault, root: vault.RootToken, dir: t.TempDir()}
 	s.init(t)
@@ -61,12 +60,12 @@ func Run(t *testing.T, vault *integration.Vault) {
 	s.keeper = s.login(t, "keeper")
 	s.auditor = s.createToken(t, "signet-auditor")
 
-	t.Run("AgainChangesNothing", s.testSecondRun)
+	t.Run("Idempotent", s.testSecondRun)
 	t.Run("Tokens", s.testTokens)
 	t.Run("Issuer", func(t *testing.T) {
 		t.Run("Signs", s.testIssuerSigns)
 		t.Run("Derives", s.testIssuerDerives)
-		t.Run("Refused", s.testIssuerRefused)
+		t.Run("Denied", s.testIssuerDenied)
 	})
 	t.Run("Keeper", s.testKeeper)
 	t.Run("Auditor", s.testAuditor)
@@ -80,15 +79,14 @@ func (s *suite) config(t *testing.T, out io.Writer) vaultinit.Config {
 	}
 }
 
-// init runs vaultinit, and enables an audit device.
+// init runs vaultinit and enables an audit device.
 func (s *suite) init(t *testing.T) {
 	t.Helper()
 	var out strings.Builder
 	if err := vaultinit.Run(t.Context(), s.config(t, &out)); err != nil {
 		t.Fatalf("vault init: %v\n%s", err, out.String())
 	}
-	// testAuditor asks for hashes of the device "file". Its log is discarded. On a shared Vault
-	// another test may have enabled it already.
+	// testAuditor needs a device named "file". On a shared Vault, it may already be enabled.
 	status, body := s.vault.Do(t, s.root, http.MethodPut, "sys/audit/file", map[string]any{
 		"type": "file", "options": map[string]string{"file_path": "discard"},
 	})
@@ -97,7 +95,7 @@ func (s *suite) init(t *testing.T) {
 	}
 }
 
-// conn returns a connection of Signet's own client with that token.
+// conn returns a vaultapi.Conn that uses token.
 func (s *suite) conn(t *testing.T, token string) *vaultapi.Conn {
 	t.Helper()
 	c, err := vaultapi.New(vaultapi.Config{
@@ -110,7 +108,7 @@ func (s *suite) conn(t *testing.T, token string) *vaultapi.Conn {
 	return c
 }
 
-// login logs in with the credential files in a directory, as Signet does, and returns the token.
+// login logs in with the credential files in dir, as Signet does, and returns the token.
 func (s *suite) login(t *testing.T, dir string) string {
 	t.Helper()
 	read := func(name string) string {
@@ -123,7 +121,7 @@ func (s *suite) login(t *testing.T, dir string) string {
 	return s.vault.Login(t, read("role_id"), read("secret_id"))
 }
 
-// createToken returns a token with that policy alone, as a person's login would give it.
+// createToken returns a token with only this policy, as an operator's login would.
 func (s *suite) createToken(t *testing.T, policy string) string {
 	t.Helper()
 	_, body := s.vault.Do(t, s.root, http.MethodPost, "auth/token/create", map[string]any{"policies": []string{policy}, "no_default_policy": true})
@@ -135,7 +133,7 @@ func (s *suite) createToken(t *testing.T, policy string) string {
 	return token
 }
 
-// testSecondRun runs vaultinit again. It must report everything as present, and add no key
+// testSecondRun checks that a second run reports everything as present and adds no key
 // version.
 func (s *suite) testSecondRun(t *testing.T) {
 	before := s.versions(t)
@@ -149,18 +147,17 @@ func (s *suite) testSecondRun(t *testing.T) {
 	for line := range strings.Lines(out.String()) {
 		for _, changed := range []string{"made ", "changed ", "written "} {
 			if strings.HasPrefix(line, changed) {
-				t.Errorf("the second run: %s", line)
+				t.Errorf("second run changed something: %s", line)
 			}
 		}
 	}
-	// Besides the rings: the engine, the key behind refresh tokens, four policies, AppRole and
-	// two roles.
+	// The rings, plus the engine, the MAC key, four policies, AppRole and two roles.
 	want := len(rings()) + 9
 	if n := strings.Count(out.String(), "present "); n != want {
-		t.Errorf("%d things are present, want %d:\n%s", n, want, out.String())
+		t.Errorf("got %d resources present, want %d:\n%s", n, want, out.String())
 	}
 	if after := s.versions(t); !slices.Equal(before, after) {
-		t.Errorf("versions %v became %v", before, after)
+		t.Errorf("versions changed from %v to %v", before, after)
 	}
 }
 
@@ -179,8 +176,7 @@ func (s *suite) versions(t *testing.T) []float64 {
 	return out
 }
 
-// mustDo sends a request that must succeed, and returns the data of the answer; nil = the answer
-// has none.
+// mustDo sends a request that must succeed and returns the response's data, if any.
 func (s *suite) mustDo(t *testing.T, token, method, path string, body any) map[string]any {
 	t.Helper()
 	status, out := s.vault.Do(t, token, method, path, body)
@@ -191,19 +187,18 @@ func (s *suite) mustDo(t *testing.T, token, method, path string, body any) map[s
 	return data
 }
 
-// wantRefused sends a request that Vault's policy must refuse. A 403 because of an invalid token
-// does not count.
-func (s *suite) wantRefused(t *testing.T, token, method, path string, body any) {
+// wantDenied asserts that policy denies a request. A 403 for an invalid token does not count.
+func (s *suite) wantDenied(t *testing.T, token, method, path string, body any) {
 	t.Helper()
 	status, out := s.vault.Do(t, token, method, path, body)
 	text := strings.Join(messages(out), " ")
-	refusedByPolicy := strings.Contains(text, "permission denied") && !strings.Contains(text, "invalid token")
-	if status != http.StatusForbidden || !refusedByPolicy {
-		t.Errorf("%s %s %v: %d %q, want 403 by policy", method, path, body, status, text)
+	deniedByPolicy := strings.Contains(text, "permission denied") && !strings.Contains(text, "invalid token")
+	if status != http.StatusForbidden || !deniedByPolicy {
+		t.Errorf("%s %s %v: got %d %q, want a 403 policy denial", method, path, body, status, text)
 	}
 }
 
-// messages returns the errors in an answer of Vault's.
+// messages returns the errors in a Vault response.
 func messages(body map[string]any) []string {
 	var out []string
 	list, _ := body["errors"].([]any)

@@ -11,14 +11,14 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-var refusalChecks = map[string]func(*testing.T, *suite){
-	"PermissionDenied":       permissionDenied,
-	"NotFound":               notFound,
-	"BadRequest":             badRequest,
-	"VersionRefused":         versionRefused,
-	"ReadWriteDelete":        readWriteDelete,
-	"AnswersCarryIDAndClock": answersCarryIDAndClock,
-	"CallersDeadline":        callersDeadline,
+var requestChecks = map[string]func(*testing.T, *suite){
+	"PermissionDenied": permissionDenied,
+	"NotFound":         notFound,
+	"BadRequest":       badRequest,
+	"VersionRejected":  versionRejected,
+	"ReadWriteDelete":  readWriteDelete,
+	"ResponseMetadata": responseMetadata,
+	"CanceledContext":  canceledContext,
 }
 
 // loggedIn returns a Conn that has logged in with the suite's policy.
@@ -30,8 +30,7 @@ func (s *suite) loggedIn(t *testing.T) *conn {
 	return c
 }
 
-// wantIs checks that err is the error want, with the status of Vault's answer, and that it is none of
-// the others.
+// wantIs asserts that err matches want, carries the HTTP status, and matches none of others.
 func wantIs(t *testing.T, err, want error, status int, others ...error) {
 	t.Helper()
 	var detail *vaultapi.Error
@@ -40,13 +39,13 @@ func wantIs(t *testing.T, err, want error, status int, others ...error) {
 	}
 	for _, other := range others {
 		if errors.Is(err, other) {
-			t.Errorf("%v is also %v", err, other)
+			t.Errorf("%v unexpectedly matches %v", err, other)
 		}
 	}
 }
 
-// permissionDenied sends requests that the policy refuses. No refusal may lead to a login, because a
-// new token would have the same policy.
+// permissionDenied checks that a policy denial does not trigger a login, because a new token
+// would have the same policy.
 func permissionDenied(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	for range 10 {
@@ -58,8 +57,7 @@ func permissionDenied(t *testing.T, s *suite) {
 	c.wantLogins(t, 1)
 }
 
-// notFound reads two paths that the policy allows. Nothing is stored at the first path, and no engine
-// is mounted at the second path. Vault answers 404 to both.
+// notFound checks that Vault's 404s for a missing entry and a missing mount are told apart.
 func notFound(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	_, err := c.Read(t.Context(), s.name+"/absent", nil)
@@ -68,8 +66,7 @@ func notFound(t *testing.T, s *suite) {
 	wantIs(t, err, vaultapi.ErrNotMounted, http.StatusNotFound)
 }
 
-// transit mounts a transit engine with the key es, and returns its path, which the suite's
-// policy allows.
+// transit mounts a transit engine with a key named "es" and returns the mount path.
 func (s *suite) transit(t *testing.T) (path string) {
 	t.Helper()
 	mount := s.name + "-transit"
@@ -79,8 +76,7 @@ func (s *suite) transit(t *testing.T) (path string) {
 	return mount
 }
 
-// badRequest sends a request with a wrong parameter, and then a DELETE to a path that has no such
-// operation.
+// badRequest sends an invalid parameter and an unsupported operation.
 func badRequest(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	mount := s.transit(t)
@@ -88,18 +84,18 @@ func badRequest(t *testing.T, s *suite) {
 	wantIs(t, err, vaultapi.ErrBadRequest, http.StatusBadRequest, vaultapi.ErrUnavailable, vaultapi.ErrNotFound)
 	_, err = c.Delete(t.Context(), mount+"/sign/es")
 	if !errors.Is(err, vaultapi.ErrBadRequest) {
-		t.Errorf("an operation that the path does not have: %v", err)
+		t.Errorf("unsupported operation: got %v, want ErrBadRequest", err)
 	}
 }
 
-// versionRefused asks for a signature by a version that does not exist. Vault answers 500,
-// which must not be taken for an outage.
-func versionRefused(t *testing.T, s *suite) {
+// versionRejected signs with a nonexistent key version. Vault's 500 response must not be
+// mistaken for an outage.
+func versionRejected(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	mount := s.transit(t)
 	_, err := c.Write(t.Context(), mount+"/sign/es", map[string]string{"input": "", "key_version": "7"}, nil)
 	if !errors.Is(err, vaultapi.ErrVersionRejected) || errors.Is(err, vaultapi.ErrUnavailable) {
-		t.Errorf("above the latest: %v", err)
+		t.Errorf("nonexistent version: got %v, want only ErrVersionRejected", err)
 	}
 }
 
@@ -122,31 +118,30 @@ func readWriteDelete(t *testing.T, s *suite) {
 	wantIs(t, err, vaultapi.ErrNotFound, http.StatusNotFound)
 }
 
-func answersCarryIDAndClock(t *testing.T, s *suite) {
+func responseMetadata(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	meta, err := c.Read(t.Context(), s.allowedPath(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if meta.RequestID == "" || meta.Date.IsZero() || time.Since(meta.Date).Abs() > time.Minute {
-		t.Errorf("%+v", meta)
+		t.Errorf("got %+v, want a request ID and a current date", meta)
 	}
 }
 
-// callersDeadline sends a request whose context has ended. The Conn must keep its token.
-func callersDeadline(t *testing.T, s *suite) {
+// canceledContext checks that a canceled request does not make the Conn drop its token.
+func canceledContext(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := c.read(ctx); !errors.Is(err, context.Canceled) || !errors.Is(err, vaultapi.ErrUnavailable) {
-		t.Errorf("canceled: %v", err)
+		t.Errorf("got %v, want context.Canceled and ErrUnavailable", err)
 	}
 	c.wantLogins(t, 1)
 }
 
-// sealed seals Vault, and then uses two Conns. The first Conn has a token, and its requests must fail
-// with ErrSealed. The second Conn has to log in first, and its error must also say that the login has
-// failed. When Vault is unsealed, the first Conn must work again with the same token.
+// sealed checks that requests to a sealed Vault fail with ErrSealed, and also with ErrLogin
+// if the Conn has yet to log in. After unsealing, the existing token must work again.
 func sealed(t *testing.T, s *suite) {
 	c := s.loggedIn(t)
 	c.run(t)
@@ -155,14 +150,14 @@ func sealed(t *testing.T, s *suite) {
 		err := c.read(t.Context())
 		wantIs(t, err, vaultapi.ErrSealed, http.StatusServiceUnavailable, vaultapi.ErrLogin)
 		if !errors.Is(err, vaultapi.ErrUnavailable) {
-			t.Errorf("sealed is not unavailable: %v", err)
+			t.Errorf("got %v, want ErrUnavailable", err)
 		}
 	}
 	withoutLogin := s.connect(t, vaultapi.Token(fixed(s.markSecret("hvs.any-token-of-somebody"))))
 	if err := withoutLogin.read(t.Context()); !errors.Is(err, vaultapi.ErrLogin) || !errors.Is(err, vaultapi.ErrSealed) {
-		t.Errorf("a login while sealed: %v", err)
+		t.Errorf("login while sealed: got %v, want ErrLogin and ErrSealed", err)
 	}
 	s.vault.Unseal(t)
-	polltest.Until(t, 10*time.Second, "the unsealed Vault answers", func() bool { return c.read(t.Context()) == nil })
+	polltest.Until(t, 10*time.Second, "Vault responds after unsealing", func() bool { return c.read(t.Context()) == nil })
 	c.wantLogins(t, 1)
 }

@@ -1,0 +1,123 @@
+package release_test
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"signet/integration"
+)
+
+// keyList is the part of `signet keys list -o json` on which both binaries must agree.
+// Versions are listed newest first.
+type keyList struct {
+	Rings []struct {
+		Ring     string `json:"ring"`
+		Versions []struct {
+			Version   int       `json:"version"`
+			KID       string    `json:"kid"`
+			State     string    `json:"state"`
+			CreatedAt time.Time `json:"created_at"`
+			SignsFrom timestamp `json:"signs_from"`
+			RetiresAt timestamp `json:"retires_at"`
+			Use       struct {
+				Issued int `json:"issued"`
+			} `json:"use"`
+		} `json:"versions"`
+	} `json:"rings"`
+	Revoked []struct {
+		KID string `json:"kid"`
+	} `json:"revoked"`
+}
+
+// timestamp is a time in the key list. Only its "at" member is compared.
+type timestamp struct {
+	At time.Time `json:"at"`
+}
+
+func (i *installation) listKeys(t *testing.T, binary string) (all keyList) {
+	t.Helper()
+	i.runJSON(t, &all, binary, "keys", "list")
+	return all
+}
+
+// wantSameKeys waits until both binaries list the same keys.
+func (i *installation) wantSameKeys(t *testing.T) {
+	t.Helper()
+	var release, head keyList
+	defer func() {
+		if t.Failed() {
+			t.Logf("release lists %+v\nhead lists %+v", release, head)
+		}
+	}()
+	integration.Eventually(t, maxWait, "both list the same keys", func() bool {
+		release, head = i.listKeys(t, i.release.binary), i.listKeys(t, i.head.binary)
+		return reflect.DeepEqual(release, head)
+	})
+}
+
+// sameJWKS reports whether both replicas serve a byte-identical JWKS.
+func (i *installation) sameJWKS(t *testing.T) bool {
+	t.Helper()
+	const path = "/.well-known/jwks.json"
+	return string(i.release.Get(t, path).Body) == string(i.head.Get(t, path).Body)
+}
+
+// checkRotation rotates a key with first's binary and waits for both replicas to publish
+// the new version.
+func (i *installation) checkRotation(t *testing.T, first, second replica) {
+	before := len(second.KIDs(t))
+	i.run(t, first.binary, "keys", "rotate", "--ring", first.ring, "--yes")
+	integration.Eventually(t, maxWait, "both publish the new version", func() bool {
+		return len(second.KIDs(t)) == before+1 && i.sameJWKS(t)
+	})
+	i.wantSameKeys(t)
+}
+
+// checkRotatedKeysSign waits until both replicas sign with the versions that checkRotation
+// added. It runs late in the test so that most of publish_delay has already elapsed.
+func (i *installation) checkRotatedKeysSign(t *testing.T) {
+	for _, ring := range i.listKeys(t, i.release.binary).Rings[:2] { // the third ring, hs256Ring, was not rotated
+		newest := ring.Versions[0]
+		for _, r := range []replica{i.release, i.head} {
+			integration.Eventually(t, integration.PublishDelay+maxWait, "the new version signs", func() bool {
+				return time.Now().After(newest.SignsFrom.At) && kidOf(t, i.issue(t, r, ring.Ring)) == newest.KID
+			})
+		}
+	}
+	i.wantSameKeys(t)
+}
+
+// checkRevokedKey revokes a token's signing key with first's binary. The second replica
+// must drop the key, reject the token and accept tokens signed by the next key.
+func (i *installation) checkRevokedKey(t *testing.T, first, second replica) {
+	token := i.issue(t, first, first.ring)
+	i.run(t, first.binary, "keys", "revoke", "--kid", kidOf(t, token), "--yes")
+	integration.Eventually(t, maxWait, "the key is no longer published", func() bool {
+		return !slices.Contains(second.KIDs(t), kidOf(t, token)) && !second.Active(t, i.Demo, token) && i.sameJWKS(t)
+	})
+	integration.Eventually(t, maxWait, "tokens signed by the next key are active", func() bool {
+		return second.Active(t, i.Demo, i.issue(t, first, first.ring))
+	})
+	i.wantSameKeys(t)
+}
+
+// deactivateHS256Version rotates the HS256 ring, raises min_encryption_version past the
+// previous version, and returns a token signed by that version.
+//
+// An HS256 kid is the hash of an HMAC, which Vault does not compute with a deactivated
+// version. A process that starts later can therefore only get the kid from the HMAC (the
+// "proof") that another process recorded in Redis.
+func (i *installation) deactivateHS256Version(t *testing.T) (token string) {
+	t.Helper()
+	token = i.issue(t, i.release, hs256Ring)
+	version := i.Vault.Latest(t, hs256Ring)
+	integration.Eventually(t, maxWait, "the kid is recorded where the release expects it", func() bool {
+		return i.redis.HExists(t.Context(), "signet:kids:"+hs256Ring, fmt.Sprintf("%d.proof", version)).Val()
+	})
+	i.Vault.Rotate(t, hs256Ring)
+	i.Vault.Configure(t, hs256Ring, map[string]any{"min_encryption_version": version + 1})
+	return token
+}

@@ -1,0 +1,326 @@
+package release_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"signet/integration"
+	"signet/testutil/filetest"
+)
+
+// TestLongMixedVersions runs a released replica and a current one against the same Vault,
+// Redis and files, as during a rolling upgrade or rollback. Each must be able to continue
+// what the other started.
+func TestLongMixedVersions(t *testing.T) {
+	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	i := install(t)
+	t.Run("vault init and vault check accept the release's setup", i.checkVault)
+	i.bothWays(t, "rotation is published by both", i.checkRotation)
+	i.bothWays(t, "tokens are active at the other replica", i.checkTokens)
+	i.bothWays(t, "sessions refresh at either replica", i.checkSession)
+	t.Run("concurrent refreshes from four tabs", i.checkTabs)
+	i.bothWays(t, "replay revokes the session at both", i.checkReplay)
+	i.bothWays(t, "revocations apply at the other replica", i.checkRevocations)
+	t.Run("both list the same sessions", i.checkSessionList)
+	t.Run("both sign with the rotated keys", i.checkRotatedKeysSign)
+	i.bothWays(t, "revoked key is dropped by the other replica", i.checkRevokedKey)
+	t.Run("tokens and sessions survive upgrade and rollback", i.checkUpgradeAndRollback)
+	t.Run("both reconcile the mixed records", i.checkRecords)
+	t.Run("the release's users.acl allows every command used", i.checkRedisACL)
+}
+
+// bothWays runs check twice, with the replicas' roles swapped.
+func (i *installation) bothWays(t *testing.T, name string, check func(t *testing.T, first, second replica)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) {
+		t.Run("release first", func(t *testing.T) { check(t, i.release, i.head) })
+		t.Run("head first", func(t *testing.T) { check(t, i.head, i.release) })
+	})
+}
+
+// checkVault runs the current `signet vault init --dry-run` and `signet vault check`
+// against a Vault that the release initialized.
+func (i *installation) checkVault(t *testing.T) {
+	plan := i.run(t, i.head.binary, "vault", "init", "--dry-run")
+	for _, change := range regexp.MustCompile("(?m)^would .*").FindAllString(plan, -1) {
+		// Two changes are expected: the auditor may hash with non-default audit devices, and
+		// there is a new policy for operators who revoke keys.
+		if !strings.Contains(change, " signet-auditor ") && !strings.HasSuffix(change, " signet-key-operator") {
+			t.Errorf("vault init %s", change)
+		}
+	}
+	i.run(t, i.head.binary, "vault", "check") // fails on any finding
+}
+
+// issue returns an access token that r signed with ring.
+func (i *installation) issue(t *testing.T, r replica, ring string) string {
+	t.Helper()
+	return r.IssueOn(t, i.Demo, "user:alice", ring)
+}
+
+func parseToken(t *testing.T, token string) *jose.JSONWebSignature {
+	t.Helper()
+	signed, err := jose.ParseSignedCompact(token, []jose.SignatureAlgorithm{jose.ES256, jose.RS256})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return signed
+}
+
+func kidOf(t *testing.T, token string) string {
+	t.Helper()
+	return parseToken(t, token).Signatures[0].Header.KeyID
+}
+
+type claims struct {
+	JTI string `json:"jti"`
+	SID string `json:"sid"`
+}
+
+// verify verifies a token against r's JWKS, as an API would.
+func verify(t *testing.T, r replica, token string) (c claims) {
+	t.Helper()
+	var set jose.JSONWebKeySet
+	if err := json.Unmarshal(r.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body, &set); err != nil {
+		t.Fatal(err)
+	}
+	payload, err := parseToken(t, token).Verify(set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(payload, &c); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// checkTokens issues a token from each ring at first. The second replica must report it
+// active and, except for the symmetric hs256Ring, publish its key.
+func (i *installation) checkTokens(t *testing.T, first, second replica) {
+	for _, ring := range []string{i.release.ring, i.head.ring, hs256Ring} {
+		token := i.issue(t, first, ring)
+		if !second.Active(t, i.Demo, token) {
+			t.Errorf("token from %s is not active", ring)
+		}
+		if ring != hs256Ring {
+			verify(t, second, token)
+		}
+	}
+}
+
+// refresh refreshes a session at r and returns the new tokens.
+func (i *installation) refresh(t *testing.T, r replica, token string) (access, successor string) {
+	t.Helper()
+	resp := r.Refresh(t, i.Demo, token).Want(t, http.StatusOK)
+	return resp.String(t, "access_token"), resp.String(t, "refresh_token")
+}
+
+// checkSession refreshes a session at alternating replicas. A retry after a lost response
+// must get the same refresh token from either.
+func (i *installation) checkSession(t *testing.T, first, second replica) {
+	_, token := first.Pair(t, i.Demo, "user:alice")
+	for range 3 {
+		_, token = i.refresh(t, second, token)
+		_, token = i.refresh(t, first, token)
+	}
+	_, successor := i.refresh(t, second, token)
+	for _, r := range []replica{first, second} {
+		if _, repeated := i.refresh(t, r, token); repeated != successor {
+			t.Error("retried refresh returned a different successor")
+		}
+	}
+	i.refresh(t, first, successor)
+}
+
+// checkTabs simulates four browser tabs, two per replica, that present the same refresh
+// token concurrently. All must get the same successor.
+//
+// The release counts consecutive tokens that were presented more than once and revokes the
+// session at the third. The current code resets the count, so the session must survive.
+func (i *installation) checkTabs(t *testing.T) {
+	const tabs = 4
+	_, token := i.head.Pair(t, i.Demo, "user:tabs")
+	for round := range 100 {
+		var successors [tabs]string
+		var wg sync.WaitGroup
+		for tab := range tabs {
+			r := []replica{i.release, i.head}[tab%2]
+			wg.Go(func() {
+				resp, err := r.TryPost("/oauth2/token", i.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {token}})
+				if err != nil || resp.Status != http.StatusOK {
+					t.Errorf("round %d at %s: status %d, %v: %s", round, r.binary, resp.Status, err, resp.Body)
+				}
+				successors[tab], _ = resp.JSON["refresh_token"].(string)
+			})
+		}
+		wg.Wait()
+		token = successors[0]
+		for _, successor := range successors {
+			if successor != token {
+				t.Errorf("round %d: tabs got different successors", round)
+			}
+		}
+		if t.Failed() {
+			return
+		}
+	}
+}
+
+// checkReplay replays a token from two refreshes ago, which must revoke the session at both
+// replicas. Replaying the most recently used token would count as a retry.
+func (i *installation) checkReplay(t *testing.T, first, second replica) {
+	_, oldToken := first.Pair(t, i.Demo, "user:alice")
+	_, usedToken := i.refresh(t, second, oldToken)
+	access, newestToken := i.refresh(t, first, usedToken)
+	second.Refresh(t, i.Demo, oldToken).WantError(t, http.StatusBadRequest, "invalid_grant")
+	i.wantRevoked(t, first, i.Demo, access, newestToken)
+	i.wantRevoked(t, second, i.Demo, access, newestToken)
+}
+
+// wantRevoked asserts that r rejects the tokens of a session that belongs to owner.
+func (i *installation) wantRevoked(t *testing.T, r replica, owner integration.Client, access, refresh string) {
+	t.Helper()
+	if r.Active(t, i.Demo, access) {
+		t.Error("access token of a revoked session is active")
+	}
+	r.Refresh(t, owner, refresh).WantError(t, http.StatusBadRequest, "invalid_grant")
+}
+
+// checkRevocations revokes tokens and sessions at first in every way that the API offers,
+// and checks that second rejects them.
+func (i *installation) checkRevocations(t *testing.T, first, second replica) {
+	client := first.client
+	access, refresh := first.Pair(t, client, "user:bob")
+	first.Post(t, "/oauth2/revoke", client, url.Values{"token": {access}}).Want(t, http.StatusOK)
+	if second.Active(t, i.Demo, access) {
+		t.Error("revoked access token is active")
+	}
+	first.Post(t, "/oauth2/revoke", client, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
+	i.wantRevoked(t, second, client, access, refresh)
+
+	// Logout by subject or client also revokes sessionless tokens, including those issued in
+	// the next second or two (docs/api.md). Each logout therefore uses its own subject, and
+	// the client-wide logout comes last. Uppercase words are placeholders.
+	for n, sessions := range []string{"/SID", "?subject=SUBJECT&client=CLIENT", "?subject=SUBJECT", "?client=CLIENT"} {
+		subject := fmt.Sprintf("user:%s-%d", client.ID, n)
+		access, refresh := first.Pair(t, client, subject)
+		withoutSession := first.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject}).Want(t, http.StatusOK).String(t, "access_token")
+		names := strings.NewReplacer("SID", verify(t, first, access).SID, "SUBJECT", subject, "CLIENT", client.ID)
+		path := "/v1/sessions" + names.Replace(sessions)
+		first.Ask(t, http.MethodDelete, path, i.Demo).Want(t, http.StatusOK)
+		i.wantRevoked(t, second, client, access, refresh)
+		// Only a single-session logout leaves the subject's other tokens active.
+		wantActive := sessions == "/SID"
+		if active := second.Active(t, i.Demo, withoutSession); active != wantActive {
+			t.Errorf("after DELETE %s: sessionless token active = %t, want %t", path, active, wantActive)
+		}
+	}
+}
+
+// checkSessionList creates a session at each replica and checks that both list the two
+// identically.
+func (i *installation) checkSessionList(t *testing.T) {
+	i.release.Pair(t, i.Demo, "user:carol")
+	i.head.Pair(t, i.Demo, "user:carol")
+	type session struct {
+		SID       string    `json:"sid"`
+		ClientID  string    `json:"client_id"`
+		Scope     string    `json:"scope"`
+		CreatedAt time.Time `json:"created_at"`
+		IdleEnd   time.Time `json:"idle_expires_at"`
+		End       time.Time `json:"expires_at"`
+	}
+	list := func(r replica) []session {
+		var page struct {
+			Sessions []session `json:"sessions"`
+		}
+		resp := r.Ask(t, http.MethodGet, "/v1/sessions?subject=user:carol", i.Demo).Want(t, http.StatusOK)
+		if err := json.Unmarshal(resp.Body, &page); err != nil {
+			t.Fatal(err)
+		}
+		return page.Sessions
+	}
+	if release, head := list(i.release), list(i.head); len(release) != 2 || !reflect.DeepEqual(release, head) {
+		t.Errorf("release lists %+v\nhead lists %+v", release, head)
+	}
+}
+
+// checkUpgradeAndRollback restarts the released replica with the current binary and then
+// with the released one. No other replica is running, so all state comes from Vault, Redis
+// and the files. Tokens must keep their status, and the session must remain refreshable.
+func (i *installation) checkUpgradeAndRollback(t *testing.T) {
+	access, refreshToken := i.release.Pair(t, i.Demo, "user:alice")
+	revoked := i.release.ClientCredentials(t, i.Demo)
+	i.release.Post(t, "/oauth2/revoke", i.Demo, url.Values{"token": {revoked}}).Want(t, http.StatusOK)
+	i.head.Stop(t)
+	for _, binary := range []string{i.head.binary, i.release.binary} {
+		deactivatedToken := i.deactivateHS256Version(t)
+		i.Binary = binary
+		i.Restart(t, i.release.Signet)
+		for _, known := range []struct {
+			kind, token string
+			active      bool
+		}{
+			{kind: "session access token", token: access, active: true},
+			{kind: "token signed by a deactivated HS256 version", token: deactivatedToken, active: true},
+			{kind: "revoked token", token: revoked, active: false},
+		} {
+			if active := i.release.Active(t, i.Demo, known.token); active != known.active {
+				t.Errorf("%s: %s: active = %t", filepath.Base(binary), known.kind, active)
+			}
+		}
+		access, refreshToken = i.refresh(t, i.release, refreshToken)
+	}
+	i.wantSameKeys(t)
+
+	// The session has three access tokens: one from login and one from each refresh.
+	jti := verify(t, i.release, access).JTI
+	for _, binary := range []string{i.head.binary, i.release.binary} {
+		var report struct{ Signatures, Records, Lineage []struct{} }
+		i.runJSON(t, &report, binary, "audit", "trace", jti, "--vault-log", i.Vault.AuditLog(t), "--records", i.Records(0))
+		if len(report.Signatures) != 1 || len(report.Records) != 1 || len(report.Lineage) != 3 {
+			t.Errorf("%s: got %d signatures, %d records and %d tokens in the lineage, want 1, 1 and 3",
+				filepath.Base(binary), len(report.Signatures), len(report.Records), len(report.Lineage))
+		}
+	}
+}
+
+// checkRecords runs `signet audit reconcile` with each binary. Both binaries have written
+// to the first records file.
+func (i *installation) checkRecords(t *testing.T) {
+	i.release.Stop(t)
+	text := filetest.Read(t, i.Records(0))
+	if n := strings.Count(string(text), `"event":"start"`); n != 3 {
+		t.Errorf("%d processes wrote %s, want 3 (release, head, release)", n, i.Records(0))
+	}
+	for _, binary := range []string{i.head.binary, i.release.binary} {
+		// The command fails on any finding.
+		i.run(t, binary, "audit", "reconcile", "--vault-log", i.Vault.AuditLog(t), "--records", i.Records(0), "--records", i.Records(1))
+	}
+}
+
+// checkRedisACL checks that the release's users.acl denied no command of either binary.
+func (i *installation) checkRedisACL(t *testing.T) {
+	denied, err := i.redis.ACLLog(t.Context(), 100).Result()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range denied {
+		// Replicas try CONFIG GET at startup. It is denied on purpose because it would reveal
+		// masterauth.
+		if entry.Object != "config|get" {
+			t.Errorf("the release's users.acl denies %s %s to %s", entry.Reason, entry.Object, entry.Username)
+		}
+	}
+}
