@@ -17,14 +17,14 @@ import (
 	"signet/testutil/browsertest"
 )
 
-// proofRequest is a request that a page has sent by dpop.js.
+// A proofRequest is a request sent by dpop.js.
 type proofRequest struct {
 	path  string
-	key   string // the coordinate x of the key in its proof
-	nonce string // of the proof; "" = none
+	key   string // x coordinate of the proof's key
+	nonce string // the proof's nonce, if any
 }
 
-// proofServer has a page, dpop.js, and an API that answers /STATUS with that status and a nonce.
+// proofServer serves a page, dpop.js, and /STATUS, which returns that status and a nonce.
 type proofServer struct {
 	*httptest.Server
 	mu       sync.Mutex
@@ -60,7 +60,7 @@ func newProofServer(t *testing.T) *proofServer {
 	return s
 }
 
-// readProof returns what the proof of a request says, and the method that it is for.
+// readProof decodes a request's DPoP proof and returns its htm claim as method.
 func readProof(r *http.Request) (request proofRequest, method string, err error) {
 	parts := strings.Split(r.Header.Get("DPoP"), ".")
 	if len(parts) != 3 {
@@ -85,8 +85,8 @@ func (s *proofServer) take() []proofRequest {
 	return requests
 }
 
-// TestBrowserKeepsItsKey checks that all requests of a page have proofs of one key, also in browsers that cannot store
-// it. A browser that can uses the key again after a reload.
+// TestBrowserReusesKey checks that a page signs all proofs with one key, even if the browser
+// cannot store it, and that a stored key survives a reload.
 func TestBrowserKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
@@ -98,23 +98,23 @@ func TestBrowserKeepsItsKey(t *testing.T) {
 })()`
 	for _, c := range []struct {
 		name      string
-		before    string // a script that runs in the page first
+		before    string // script to run first
 		quota     float64
-		isKeyKept bool // after a reload
+		isKeyKept bool // across a reload
 	}{
 		{name: "an ordinary browser", before: `true`, isKeyKept: true},
 		{name: "a full disk", before: `true`, quota: 1000},
 		{name: "keys cannot be stored", before: `IDBObjectStore.prototype.add = () => { throw new DOMException("not cloned", "DataCloneError"); }; true`},
-		{name: "there is no storage", before: `Object.defineProperty(window, "indexedDB", { value: undefined }); true`},
+		{name: "no IndexedDB", before: `Object.defineProperty(window, "indexedDB", { value: undefined }); true`},
 	} {
-		server := newProofServer(t) // another origin, which has no keys yet
+		server := newProofServer(t) // a new origin with no stored key
 		if c.quota > 0 {
 			quota := storage.OverrideQuotaForOriginParams{Origin: server.URL, QuotaSize: &c.quota}
 			if _, err := chromedp.Call(browser, storage.OverrideQuotaForOrigin, quota); err != nil {
 				t.Fatal(err)
 			}
 		}
-		var keys []string // of the page, and of the same page after a reload
+		var keys []string // before and after a reload
 		for range 2 {
 			if err := chromedp.Do(browser, chromedp.Navigate(server.URL+"/")); err != nil {
 				t.Fatal(err)
@@ -127,19 +127,19 @@ func TestBrowserKeepsItsKey(t *testing.T) {
 			requests := server.take()
 			for _, r := range requests {
 				if len(requests) != 3 || r.key != requests[0].key {
-					t.Fatalf("%s: the requests of a page were %+v, want 3 with one key", c.name, requests)
+					t.Fatalf("%s: got requests %+v, want 3 with the same key", c.name, requests)
 				}
 			}
 			keys = append(keys, requests[0].key)
 		}
 		if isKept := keys[0] == keys[1]; isKept != c.isKeyKept {
-			t.Errorf("%s: after a reload the key is the same: %v, want %v", c.name, isKept, c.isKeyKept)
+			t.Errorf("%s: key survived the reload = %v, want %v", c.name, isKept, c.isKeyKept)
 		}
 	}
 }
 
-// TestBrowserRepeatsOnlyRefusedRequests checks that dpop.js repeats a request only if it was refused for want of a
-// nonce. An API may add a nonce to any answer.
+// TestBrowserRetriesOnlyRejectedRequests checks that dpop.js retries only requests rejected for
+// lack of a nonce, since an API may attach a nonce to any response.
 func TestBrowserRepeatsOnlyRefusedRequests(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
@@ -155,7 +155,7 @@ func TestBrowserRepeatsOnlyRefusedRequests(t *testing.T) {
 })()`
 	statuses, err := chromedp.Run(browser, chromedp.Evaluate[[]int](send, chromedp.EvalAwaitPromise))
 	if err != nil || !slices.Equal(statuses, []int{200, 503, 400, 401}) {
-		t.Errorf("the answers are %v, %v", statuses, err)
+		t.Errorf("got statuses %v, %v", statuses, err)
 	}
 	var got []string
 	for _, r := range server.take() {
@@ -163,6 +163,6 @@ func TestBrowserRepeatsOnlyRefusedRequests(t *testing.T) {
 	}
 	want := []string{"/200 ", "/503 n/200", "/400 n/503", "/400 n/400", "/401 n/400", "/401 n/401"}
 	if !slices.Equal(got, want) {
-		t.Errorf("the requests and their nonces are %q, want %q", got, want)
+		t.Errorf("got requests and nonces %q, want %q", got, want)
 	}
 }

@@ -1,15 +1,14 @@
-// Package docs embeds those files of docs/ that programs read.
+// Package docs embeds the machine-readable parts of the documentation.
 package docs
 
 import _ "embed"
 
-// OpenAPI is openapi.yaml, the description of the HTTP API. Signet serves it.
+// OpenAPI is the OpenAPI description of the HTTP API, which Signet serves.
 //
 //go:embed openapi.yaml
 var OpenAPI []byte
 
-// AuditRecord is the JSON schema of issuance records, which Signet writes for auditors. Tests check
-// these records against the schema.
+// AuditRecord is the JSON Schema for issuance records. Tests validate records against it.
 //
 //go:embed audit-record.v1.schema.json
 var AuditRecord []byte

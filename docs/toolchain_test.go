@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestToolchain checks that all modules are built by the Go version that README.md names. An older Go fetches
-// the version of the toolchain line in go.mod, or of the go line if there is none. Without this, Signet and the
-// devstack could be built by different versions. The Dockerfile takes the same version.
+// TestToolchain checks that every module and the Dockerfile use the Go version named in
+// README.md. An older Go downloads the version on go.mod's toolchain line, or else its go line,
+// so Signet and the devstack could otherwise be built with different versions.
 func TestToolchain(t *testing.T) {
 	t.Parallel()
 	readme, err := fs.ReadFile(tree, "README.md")
@@ -26,11 +26,11 @@ func TestToolchain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(dockerfile), "\nARG GO_VERSION="+want+"\n") {
-		t.Errorf("the Dockerfile does not build by Go %s", want)
+		t.Errorf("the Dockerfile does not use Go %s", want)
 	}
 	modules := 0
 	err = fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
-		// The stand-ins are modules without code that is built by itself.
+		// The stand-in modules are never built on their own.
 		isModule := entry != nil && entry.Name() == "go.mod" && !strings.HasPrefix(name, "devstack/standins/")
 		if err != nil || !isModule {
 			return err
@@ -45,7 +45,7 @@ func TestToolchain(t *testing.T) {
 			version = regexp.MustCompile(`(?m)^go (\S+)$`).FindSubmatch(text)
 		}
 		if version == nil || string(version[1]) != want {
-			t.Errorf("%s is built by Go %q, want %s", name, version, want)
+			t.Errorf("%s uses Go %q, want %s", name, version, want)
 		}
 		return nil
 	})

@@ -19,20 +19,20 @@ import (
 const browserScript = `(async () => {
   const { fetchWithProof } = await import("/dpop.js");
   const steps = [];
-  const note = async (step, answer) => { steps.push(step + ": " + answer.status); return answer; };
+  const record = async (step, response) => { steps.push(step + ": " + response.status); return response; };
   const post = (action, form) => fetchWithProof("/" + action, { method: "POST", body: new URLSearchParams(form) });
-  const answer = await note("login", await post("login", { name: "alice", password: "wonderland" }));
-  const token = await answer.json();
+  const response = await record("login", await post("login", { name: "alice", password: "wonderland" }));
+  const token = await response.json();
   steps.push("type: " + token.token_type);
-  await note("API", await fetchWithProof("/orders/7?x=1", {}, token));
-  await note("API, the token alone", await fetch("/orders/7", { headers: { authorization: "Bearer " + token.access_token } }));
-  for (const refreshed of await Promise.all([post("refresh"), post("refresh")])) await note("one of two tabs", refreshed);
-  await note("the cookie alone", await fetch("/refresh", { method: "POST" }));
+  await record("API", await fetchWithProof("/orders/7?x=1", {}, token));
+  await record("API, the token alone", await fetch("/orders/7", { headers: { authorization: "Bearer " + token.access_token } }));
+  for (const refreshed of await Promise.all([post("refresh"), post("refresh")])) await record("one of two tabs", refreshed);
+  await record("the cookie alone", await fetch("/refresh", { method: "POST" }));
 
   const now = Date.now;
   Date.now = () => now() - 600000;
-  await note("a clock that is ten minutes late", await post("refresh"));
-  await note("its call of the API", await fetchWithProof("/orders/7", {}, token));
+  await record("clock ten minutes slow", await post("refresh"));
+  await record("API with a slow clock", await fetchWithProof("/orders/7", {}, token));
   Date.now = now;
 
   const open = indexedDB.open("dpop");
@@ -41,9 +41,9 @@ const browserScript = `(async () => {
   const pair = await new Promise((done) => { const found = keys.get("pair"); found.onsuccess = () => done(found.result); });
   steps.push("the key can be exported: " + pair.privateKey.extractable);
   await new Promise((done) => { keys.delete("pair").onsuccess = done; });
-  await note("this page keeps its key", await post("refresh"));
+  await record("this page keeps its key", await post("refresh"));
   const reloaded = await import("/dpop.js?reloaded");
-  await note("another key", await reloaded.fetchWithProof("/refresh", { method: "POST" }));
+  await record("another key", await reloaded.fetchWithProof("/refresh", { method: "POST" }));
   return steps;
 })()`
 
@@ -89,7 +89,7 @@ func TestLongBrowserDPoP(t *testing.T) {
 	}
 	want := []string{
 		"login: 200", "type: DPoP", "API: 202", "API, the token alone: 401", "one of two tabs: 200", "one of two tabs: 200",
-		"the cookie alone: 401", "a clock that is ten minutes late: 200", "its call of the API: 202",
+		"the cookie alone: 401", "clock ten minutes slow: 200", "API with a slow clock: 202",
 		"the key can be exported: false", "this page keeps its key: 200", "another key: 401",
 	}
 	if !slices.Equal(steps, want) {

@@ -17,8 +17,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestLongTwoNames runs two deployments with different names on one Vault and one Redis. No
-// endpoint and no command of one deployment may show, use or end anything of the other.
+// TestLongDeploymentIsolation runs two differently named deployments on one Vault and Redis.
+// No endpoint or command of one may expose, use or revoke anything of the other's.
 func TestLongTwoNames(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default name too
@@ -30,34 +30,32 @@ func TestLongTwoNames(t *testing.T) {
 		Stack: integration.New(t, &integration.Options{Keeper: true, Patient: true, ServersOf: first.Stack, Name: "shop"}),
 		name:  "shop",
 	}
-	t.Run("ShopLeavesSignetAlone", func(t *testing.T) { newIsolationTest(t, first, second).run(t) })
-	t.Run("SignetLeavesShopAlone", func(t *testing.T) { newIsolationTest(t, second, first).run(t) })
+	t.Run("ShopDoesNotAffectSignet", func(t *testing.T) { newIsolationTest(t, first, second).run(t) })
+	t.Run("SignetDoesNotAffectShop", func(t *testing.T) { newIsolationTest(t, second, first).run(t) })
 
 	for _, key := range first.Redis.Client.Keys(t.Context(), "*").Val() {
 		if !strings.HasPrefix(key, "signet:") && !strings.HasPrefix(key, "shop:") {
-			t.Errorf("%s in Redis is of neither deployment", key)
+			t.Errorf("Redis key %s belongs to neither deployment", key)
 		}
 	}
 	log := first.Vault.AuditLog(t)
 	for _, d := range []*deployment{first, second} {
-		// Both commands fail if they have findings. They must not take what the other deployment
-		// has done for a finding.
+		// Neither command may report the other deployment's activity as a finding.
 		d.run(t, "vault", "check").Want(t, 0)
 		d.run(t, "audit", "reconcile", "--vault-log", log, "--records", d.Records(0)).Want(t, 0)
 	}
 
-	// `signet vault init` must refuse a configuration that names the other deployment's ring.
+	// signet vault init must reject a configuration that names the other deployment's ring.
 	config := strings.Replace(string(filetest.Read(t, second.Config(0))), "name: shop-es256", "name: signet-es256", 1)
 	second.run(t, "vault", "init", "--config", filetest.New(t, "signet.yaml", config)).
 		Want(t, 1, "belongs to the deployment signet, whose policy signet-issuer covers it")
 	checkAllCommandsRan(t, first, second)
 }
 
-// So whoever adds a command to signet must add it to isolationTest too.
+// checkAllCommandsRan fails if a signet command is missing from isolationTest.
 func checkAllCommandsRan(t *testing.T, deployments ...*deployment) {
 	t.Helper()
-	// The replicas run `serve`, each with a keeper. The other exempt commands use neither Vault nor
-	// Redis.
+	// The replicas already run serve and the keeper. The rest use neither Vault nor Redis.
 	exempt := []string{"serve", "keeper", "keys publish", "client new", "client secret", "token", "version"}
 	for _, command := range subcommands(t) {
 		if slices.Contains(exempt, command) {
@@ -76,13 +74,13 @@ type deployment struct {
 	*integration.Stack
 
 	name     string
-	commands []string // that its operator has run
+	commands []string // commands run so far
 }
 
 func (d *deployment) ring() string { return d.name + "-es256" }
 
-// isolationTest has two deployments, the owner and the neighbour. It passes tokens, sessions, keys
-// and secret ids of the owner to the endpoints and the commands of the neighbour.
+// An isolationTest presents the owner's tokens, sessions, keys and SecretIDs to the
+// neighbor's endpoints and commands.
 type isolationTest struct {
 	owner, neighbour               *deployment
 	ownersSignet, neighboursSignet *integration.Signet
@@ -100,9 +98,8 @@ func newIsolationTest(t *testing.T, owner, neighbour *deployment) *isolationTest
 		owner: owner, ownersSignet: owner.Signet(0), neighbour: neighbour, neighboursSignet: neighbour.Signet(0),
 		subject: "user:of-" + owner.name,
 	}
-	// The deployments swap their roles after the first run, in which the neighbour has ended all
-	// sessions of its client demo. For a second or two after such a logout, new tokens of the
-	// client are inactive too (docs/api.md).
+	// In the second run, the owner has just revoked all of the demo client's sessions. New
+	// tokens stay inactive for a second or two after that (see docs/api.md).
 	integration.Eventually(t, 20*time.Second, "tokens are active", func() bool {
 		i.access, i.refresh = i.ownersSignet.Pair(t, owner.Demo, i.subject)
 		i.accessWithoutSession = i.ownersSignet.ClientCredentials(t, owner.Demo)
@@ -118,7 +115,7 @@ func (i *isolationTest) run(t *testing.T) {
 	i.listClients(t)
 	i.checkOwner(t, "/oauth2/revoke")
 	i.endSessions(t)
-	i.checkOwner(t, "ending sessions")
+	i.checkOwner(t, "session revocation")
 	i.changeKeys(t)
 	i.checkOwner(t, "keys rotate, retire and trim")
 	i.revokeAllKeys(t)
@@ -144,14 +141,14 @@ func (i *isolationTest) useTokens(t *testing.T) {
 	t.Helper()
 	client := i.neighbour.Demo
 	if i.neighboursSignet.Active(t, client, i.access) || i.neighboursSignet.Active(t, client, i.accessWithoutSession) {
-		t.Error("introspection knows a token of the other deployment")
+		t.Error("introspection accepted the other deployment's token")
 	}
 	if slices.Contains(i.neighboursSignet.KIDs(t), i.kid) {
-		t.Error("the JWK set has a key of the other deployment")
+		t.Error("the JWKS contains the other deployment's key")
 	}
 	i.neighboursSignet.Refresh(t, client, i.refresh).WantError(t, http.StatusBadRequest, "invalid_grant")
 	for _, token := range []string{i.access, i.accessWithoutSession, i.refresh} {
-		// 200 is the answer for unknown tokens too (RFC 7009 section 2.2).
+		// Unknown tokens also get 200 (RFC 7009 section 2.2).
 		i.neighboursSignet.Post(t, "/oauth2/revoke", client, url.Values{"token": {token}}).Want(t, http.StatusOK)
 	}
 	request := map[string]any{"subject": i.subject, "ring": i.owner.ring()}
@@ -179,7 +176,7 @@ func (i *isolationTest) endSessions(t *testing.T) {
 	i.checkOwner(t, "DELETE /v1/sessions")
 	out := i.neighbour.run(t, "sessions", "list", "--subject", i.subject, "-o", "json").Want(t, 0).Output()
 	if strings.Contains(out, i.owner.Demo.ID) {
-		t.Errorf("sessions list shows those of the other deployment: %s", out)
+		t.Errorf("sessions list shows the other deployment's sessions: %s", out)
 	}
 	i.neighbour.run(t, "sessions", "revoke", "--subject", i.subject, "--yes").Want(t, 0)
 }
@@ -194,8 +191,8 @@ func (i *isolationTest) changeKeys(t *testing.T) {
 		i.neighbour.run(t, "keys", verb, "--ring", i.owner.ring(), "--force", "--yes").Want(t, 2, "the configuration has no ring")
 	}
 	i.neighbour.run(t, "keys", "rotate", "--yes").Want(t, 0)
-	integration.Eventually(t, time.Minute, "the new version signs, and those before it are retired", func() bool {
-		// The command fails if the neighbour's keeper changes the ring at the same time.
+	integration.Eventually(t, time.Minute, "the new version signs and older versions are retired", func() bool {
+		// The command fails if it races with the neighbor's keeper.
 		retired := i.neighbour.run(t, "keys", "retire", "--force", "--yes")
 		return retired.Code == 0 && strings.Contains(retired.Output(), "min_decryption_version=")
 	})
@@ -205,14 +202,14 @@ func (i *isolationTest) changeKeys(t *testing.T) {
 func (i *isolationTest) revokeAllKeys(t *testing.T) {
 	t.Helper()
 	i.neighbour.run(t, "keys", "revoke", "--all", "--yes").Want(t, 0)
-	integration.Eventually(t, time.Minute, "the neighbour signs with new keys", func() bool {
+	integration.Eventually(t, time.Minute, "the neighbor signs with new keys", func() bool {
 		reply, err := i.neighboursSignet.TryPost("/oauth2/token", i.neighbour.Demo, url.Values{"grant_type": {"client_credentials"}})
 		return err == nil && reply.Status == http.StatusOK
 	})
 }
 
-// `signet init` writes a second configuration with the neighbour's name. It must warn that the deployments of both
-// configurations share their keys and sessions.
+// initAgain runs signet init with the neighbor's name. It must warn that the new
+// configuration shares the existing deployment's keys and sessions.
 func (i *isolationTest) initAgain(t *testing.T) {
 	t.Helper()
 	i.neighbour.run(t, "vault", "init").Want(t, 0)
@@ -221,32 +218,32 @@ func (i *isolationTest) initAgain(t *testing.T) {
 		Want(t, 0, "shares its keys, refresh tokens and sessions")
 }
 
-// accessor matches the name that Vault gives to a secret id.
+// accessor matches a SecretID accessor.
 var accessor = regexp.MustCompile(`"accessor": *"([^"]+)"`)
 
 func (i *isolationTest) replaceSecretIDs(t *testing.T) {
 	t.Helper()
 	owners := accessor.FindStringSubmatch(i.owner.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout)
 	if owners == nil {
-		t.Fatal("the owner has no secret id")
+		t.Fatal("the owner has no SecretID")
 	}
 	out := i.neighbour.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout
 	if !accessor.MatchString(out) || strings.Contains(out, owners[1]) {
-		t.Errorf("secret-id list does not show the secret ids of this deployment alone: %s", out)
+		t.Errorf("secret-id list must show only this deployment's SecretIDs: %s", out)
 	}
 	i.neighbour.run(t, "vault", "secret-id", "revoke", "--accessor", owners[1], "--yes").Want(t, 1, "or is another role's")
 	wrappingToken := i.neighbour.run(t, "vault", "secret-id", "new", "--for", "app2").Want(t, 0).Stdout
 	i.neighbour.runWithInput(t, wrappingToken, "vault", "secret-id", "unwrap").Want(t, 0)
 }
 
-// The neighbour's commands may find out which key signed a given token of the owner. They must not show anything
-// else of the owner.
+// readLogs checks that the neighbor's audit commands reveal nothing about the owner except
+// which key signed a given token.
 func (i *isolationTest) readLogs(t *testing.T) {
 	t.Helper()
 	log := i.owner.Vault.AuditLog(t)
 	records := i.neighbour.Records(0)
-	// Exit code 3 means a finding: Vault has signed the token, but the neighbour's records, which
-	// cover that time, do not contain it.
+	// Exit code 3 reports a finding: Vault signed the token, but the neighbor's records
+	// for that period do not contain it.
 	out := i.neighbour.run(t, "audit", "trace", i.accessWithoutSession, "--vault-log", log, "--records", records, "-o", "json").Want(t, 3).Stdout
 	var traced trace.Report
 	if err := json.Unmarshal([]byte(out), &traced); err != nil {
@@ -256,7 +253,7 @@ func (i *isolationTest) readLogs(t *testing.T) {
 		t.Errorf("audit trace does not show the signature of the other deployment's key: %s", out)
 	}
 	if len(traced.Records)+len(traced.Lineage)+len(traced.Events) > 0 {
-		t.Errorf("audit trace shows more of the other deployment: %s", out)
+		t.Errorf("audit trace exposes the other deployment's records: %s", out)
 	}
 	for _, shown := range []integration.Result{
 		i.neighbour.run(t, "audit", "report", "--vault-log", log, "--records", records, "--reconcile", "--format", "json"),
@@ -268,8 +265,7 @@ func (i *isolationTest) readLogs(t *testing.T) {
 	}
 }
 
-// The names come from signet's shell completion. A command that only groups subcommands, such as "keys", is left
-// out.
+// subcommands lists the leaf commands under below, using shell completion.
 func subcommands(t *testing.T, below ...string) (all []string) {
 	t.Helper()
 	args := slices.Concat([]string{"__completeNoDesc"}, below, []string{""})
@@ -279,7 +275,7 @@ func subcommands(t *testing.T, below ...string) (all []string) {
 	}
 	for line := range strings.Lines(string(out)) {
 		name := strings.TrimSpace(line)
-		isDirective := strings.HasPrefix(name, ":") // for the shell
+		isDirective := strings.HasPrefix(name, ":") // completion directive
 		if isDirective || strings.HasPrefix(name, "-") || name == "help" || name == "completion" {
 			continue
 		}

@@ -19,9 +19,9 @@ import (
 	"signet/integration"
 )
 
-// TestExamples sends each example request of docs/openapi.yaml to a replica. The example answer has
-// the same name as the example request, and the replica's answer must have the same members.
-// Examples of faults are left out, because package httpapi tests them.
+// TestExamples sends each example request in docs/openapi.yaml to a replica and checks that
+// the response has the same members as the example response of the same name. Package
+// httpapi covers the examples that need an injected fault.
 func TestExamples(t *testing.T) {
 	doc, err := openapitest.Spec()
 	if err != nil {
@@ -36,7 +36,7 @@ func TestExamples(t *testing.T) {
 		return config + "jwts: [{name: release-bot, key: release-bot, ttl: 9m, claims: {iss: Iv23liABC}}]\n"
 	}})
 	s := stack.Signet(0)
-	const login = "POST /v1/tokens session" // the example that begins a session
+	const login = "POST /v1/tokens session" // the example that starts a session
 	loginIndex := slices.IndexFunc(examples, func(e openapitest.Example) bool { return e.Name == login })
 	if loginIndex < 0 {
 		t.Fatalf("docs/openapi.yaml has no example %q", login)
@@ -46,8 +46,7 @@ func TestExamples(t *testing.T) {
 			continue
 		}
 		t.Run(example.Name, func(t *testing.T) {
-			// The tokens and the sid in the examples are invented. Put those of a real session in
-			// their place.
+			// Replace the examples' placeholder tokens and sid with those of a real session.
 			live := liveSession(t, doc, s, credentials["login"], examples[loginIndex].Body)
 			base := s.URL
 			if example.Ops {
@@ -76,9 +75,9 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// TestGeneratedClient has oapi-codegen make a Go client from docs/openapi.yaml, and runs a
-// program that uses it (testdata/openapi). The client must send a list of audiences as it is,
-// and keep the custom claims in the answer of an introspection.
+// TestGeneratedClient runs testdata/openapi with a client that oapi-codegen generates from
+// docs/openapi.yaml. The client must preserve audience lists in requests and custom claims
+// in introspection responses.
 func TestGeneratedClient(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, nil)
@@ -110,19 +109,19 @@ func TestGeneratedClient(t *testing.T) {
 	output := runGo(append(args, audiences...)...)
 	newToken, tenant, _ := strings.Cut(output, "\n")
 	if tenant != "acme\n" {
-		t.Errorf("the program prints the tenant %q, want acme", tenant)
+		t.Errorf("got tenant %q, want acme", tenant)
 	}
 	about := s.Post(t, "/oauth2/introspect", stack.Demo, map[string][]string{"token": {newToken}}).Want(t, http.StatusOK)
 	if fmt.Sprint(about.JSON["aud"]) != fmt.Sprint(audiences) {
-		t.Errorf("the new token is for %v, want %v", about.JSON["aud"], audiences)
+		t.Errorf("got audience %v, want %v", about.JSON["aud"], audiences)
 	}
 }
 
-// exampleClients makes the clients that the examples in docs/openapi.yaml use. It returns their
-// entries for clients.yaml, and their credentials by id.
+// exampleClients creates the clients used by the examples in docs/openapi.yaml. It returns
+// their clients.yaml entries and their credentials by ID.
 func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials map[string]integration.Client) {
 	t.Helper()
-	// The examples of invalid_client use the id nobody, which no client has.
+	// The invalid_client examples use the unregistered ID "nobody".
 	credentials = map[string]integration.Client{"nobody": {ID: "nobody", Secret: "wrong"}}
 	policies, _ := doc.Extensions["x-clients"].([]any) // entries of clients.yaml without secrets
 	for _, policy := range policies {
@@ -131,7 +130,7 @@ func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials 
 		credentials[client.ID] = client
 		entry = maps.Clone(entry)
 		entry["secrets"] = []string{client.Hash}
-		text, err := json.Marshal(entry) // which is YAML too
+		text, err := json.Marshal(entry) // JSON is valid YAML
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,8 +139,8 @@ func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials 
 	return entries, credentials
 }
 
-// liveSession ends the sessions of user:alice and begins a new one. It returns a replacer that
-// puts the session's tokens and sid in place of the examples in docs/openapi.yaml.
+// liveSession replaces user:alice's sessions with a new one. The returned replacer
+// substitutes its tokens and sid for the example values in docs/openapi.yaml.
 func liveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, login integration.Client, request string) *strings.Replacer {
 	t.Helper()
 	s.Ask(t, http.MethodDelete, "/v1/sessions?subject=user:alice", login).Want(t, http.StatusOK)

@@ -12,54 +12,52 @@ import (
 	"signet/integration"
 )
 
-// What a replica answers during an outage. All other requests of answeredBy get 503.
+// The requests that succeed during each outage. All others in servedBy get 503.
 const (
-	withoutVault = "JWK set, metadata, introspection, revocation, list of sessions, /livez, /readyz"
-	withoutRedis = "JWK set, metadata, client_credentials, token for a user, /livez, /readyz"
-	// A replica that has no keys yet cannot do more.
+	withoutVault = "JWKS, metadata, introspection, revocation, list of sessions, /livez, /readyz"
+	withoutRedis = "JWKS, metadata, client_credentials, token for a user, /livez, /readyz"
+	// The replica has not loaded any keys yet.
 	withoutKeys = "metadata, /livez"
-	everything  = "JWK set, metadata, client_credentials, token for a user, login, refresh, introspection, revocation, list of sessions, /livez, /readyz"
+	everything  = "JWKS, metadata, client_credentials, token for a user, login, refresh, introspection, revocation, list of sessions, /livez, /readyz"
 )
 
-// TestOutages brings about outages of Vault and Redis, as in docs/operations.md#failure-modes. Two
-// replicas must answer what that page promises, and nothing else: one that runs already, and one that
-// starts during the outage. When the outage is over, both must answer everything again, without a
-// restart. So a client can repeat a refresh that was answered 503, with the same refresh token.
+// TestOutages checks the behavior in docs/operations.md#failure-modes, for a running replica
+// and one that starts during the outage. Both must recover fully without a restart, so that
+// a client can retry a refresh that got 503 with the same refresh token.
 func TestOutages(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Docker, integration.Process) // it seals Vault
+	integration.OnlyOn(t, integration.Docker, integration.Process) // seals Vault
 	cacheFile := filepath.Join(t.TempDir(), "jwks.json")
 	withCache := "cache_file: " + cacheFile + ", "
-	// EditConfig is called for each replica that starts, and puts the present value of keysSettings at the
-	// beginning of the section keys. So the test changes keysSettings before it starts another replica.
+	// keysSettings is prepended to the keys section of each replica as it starts.
 	keysSettings := withCache
 	stack := integration.New(t, &integration.Options{EditConfig: func(config string) string {
 		return strings.Replace(config, "keys: {", "keys: {"+keysSettings, 1)
 	}})
 	running := stack.Signet(0)
-	integration.Eventually(t, 20*time.Second, "the JWK set is in the cache file", func() bool {
+	integration.Eventually(t, 20*time.Second, "the JWKS is in the cache file", func() bool {
 		_, err := os.Stat(cacheFile)
 		return err == nil
 	})
 
 	for name, outage := range map[string]struct {
 		begin, end        func()
-		running, starting string // what the replicas answer
+		running, starting string // requests that each replica serves
 		settings          string // keysSettings of the starting replica
 	}{
 		"Vault is sealed": {
 			begin: func() { stack.Vault.Seal(t) }, end: func() { stack.Vault.Unseal(t) },
 			running: withoutVault, starting: withoutKeys,
 		},
-		"Vault is away, and a new replica has a cache file": {
+		"Vault is unreachable, new replica has a cache file": {
 			begin: stack.VaultLink.Cut, end: stack.VaultLink.Restore,
-			running: withoutVault, starting: "JWK set, " + withoutKeys, settings: withCache,
+			running: withoutVault, starting: "JWKS, " + withoutKeys, settings: withCache,
 		},
-		"Redis is away": {
+		"Redis is unreachable": {
 			begin: stack.RedisLink.Cut, end: stack.RedisLink.Restore,
 			running: withoutRedis, starting: withoutRedis,
 		},
-		"Redis is away, and a new replica must know which keys are revoked": {
+		"Redis is unreachable, new replica requires the revocation list": {
 			begin: stack.RedisLink.Cut, end: stack.RedisLink.Restore,
 			running: withoutRedis, starting: withoutKeys, settings: "require_revoked_list: true, ",
 		},
@@ -81,28 +79,27 @@ func TestOutages(t *testing.T) {
 	}
 }
 
-// userTokens are the tokens that the requests of answeredBy present. They are presented many times. A
-// refresh token can be repeated for 30 seconds after its first success (refresh.grace), and a token can be
-// revoked again at any time.
+// userTokens are the tokens that servedBy presents repeatedly. That works because a refresh
+// token can be reused for 30 seconds (refresh.grace) and revocation is idempotent.
 type userTokens struct{ access, refresh, toRevoke string }
 
-// wantAnswers waits until a replica answers these requests and no others.
+// wantServed waits until a replica serves exactly the requests in want.
 func wantAnswers(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens, want string) {
 	t.Helper()
 	var got string
 	defer func() {
 		if got != want {
-			t.Errorf("%s answers\n%s, want\n%s", s.URL, got, want)
+			t.Errorf("%s serves\n%s, want\n%s", s.URL, got, want)
 		}
 	}()
-	integration.Eventually(t, 30*time.Second, "the replica answers what it should", func() bool {
+	integration.Eventually(t, 30*time.Second, "the replica serves the expected requests", func() bool {
 		got = answeredBy(t, stack, s, tokens)
 		return got == want
 	})
 }
 
-// answeredBy sends a request of each kind to a replica, and returns those that are answered 200. All
-// others must be answered 503, or not at all if the replica does not listen yet.
+// servedBy sends one request of each kind and lists those that get 200. The rest must get
+// 503. It returns "" if the replica is not listening yet.
 func answeredBy(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens) string {
 	t.Helper()
 	if s.Probe("/livez") == 0 {
@@ -115,7 +112,7 @@ func answeredBy(t *testing.T, stack *integration.Stack, s *integration.Signet, t
 		name   string
 		status int
 	}{
-		{"JWK set", s.Get(t, "/.well-known/jwks.json").Status},
+		{"JWKS", s.Get(t, "/.well-known/jwks.json").Status},
 		{"metadata", s.Get(t, "/.well-known/openid-configuration").Status},
 		{"client_credentials", post("/oauth2/token", url.Values{"grant_type": {"client_credentials"}})},
 		{"token for a user", issue(map[string]any{"subject": "user:alice"})},

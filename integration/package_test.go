@@ -25,8 +25,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// host simulates another host by a directory, which is its root. Packages are installed into the
-// directory, and programs run there by chroot.
+// A host is a directory that simulates a machine's root filesystem. Packages are installed
+// into it and programs run in it with chroot.
 type host struct {
 	t    *testing.T
 	root string
@@ -40,23 +40,23 @@ func newHost(t *testing.T) *host {
 	h.dpkg("--install", builtPackage(t))
 	user := regexp.MustCompile(`(?m)^signet:x:(\d+:\d+):`).FindStringSubmatch(h.read("etc/passwd"))
 	if user == nil {
-		t.Fatal("the package made no user")
+		t.Fatal("the package did not create the signet user")
 	}
 	h.user = user[1]
 	return h
 }
 
-// builtPackage returns the path of the .deb that `make package` has made.
+// builtPackage returns the path of the .deb built by make package.
 func builtPackage(t *testing.T) string {
 	t.Helper()
 	version := filetest.Read(t, filepath.Join(integration.Root(), "VERSION"))
 	deb := filepath.Join(integration.Root(), "dist", fmt.Sprintf("signet_%s_%s.deb", strings.TrimSpace(string(version)), runtime.GOARCH))
 	_, err := os.Stat(deb)
-	realtest.Need(t, err == nil, deb+", which `make package` makes")
+	realtest.Need(t, err == nil, deb+" (make package)")
 	return deb
 }
 
-// emptyHost returns a host without any package.
+// emptyHost returns a host with no packages installed.
 func emptyHost(t *testing.T) *host {
 	t.Helper()
 	for program, debianPackage := range map[string]string{"dpkg": "dpkg", "systemd-sysusers": "systemd", "systemd-tmpfiles": "systemd", "curl": "curl"} {
@@ -76,13 +76,11 @@ func emptyHost(t *testing.T) *host {
 	return h
 }
 
-// dpkg runs dpkg for this host, and returns its output. As in an unattended upgrade, nobody can
-// answer dpkg's question what to do with a changed configuration file, so that question fails the
-// test. This machine's own settings may answer it for all packages; the --refuse options override
-// them.
+// dpkg runs dpkg on the host and returns its output. As in an unattended upgrade, a conffile
+// prompt is fatal. The --refuse options override any local settings that would answer it.
 //
-// The host has no shell, so the package's scripts run outside of it (--force-script-chrootless). It
-// also lacks the packages on which Signet's package depends (--force-depends).
+// The host has no shell, so maintainer scripts run outside it (--force-script-chrootless).
+// It also lacks the package's dependencies (--force-depends).
 func (h *host) dpkg(args ...string) (output string) {
 	h.t.Helper()
 	options := []string{"--root=" + h.root, "--force-script-chrootless", "--force-depends", "--refuse-confold", "--refuse-confnew", "--refuse-confdef"}
@@ -93,7 +91,7 @@ func (h *host) dpkg(args ...string) (output string) {
 	return string(text)
 }
 
-// path returns where a file of the host is on this machine.
+// path maps a path on the host to the real filesystem.
 func (h *host) path(inHost string) string { return filepath.Join(h.root, inHost) }
 
 func (h *host) has(path string) bool {
@@ -106,8 +104,7 @@ func (h *host) read(path string) string {
 	return string(filetest.Read(h.t, h.path(path)))
 }
 
-// asRoot runs a program of the host with these environment variables and no others, and
-// returns its standard output.
+// asRoot runs a program on the host with exactly the given environment and returns its stdout.
 func (h *host) asRoot(env []string, command ...string) string {
 	h.t.Helper()
 	cmd := exec.CommandContext(h.t.Context(), "chroot", append([]string{h.root}, command...)...)
@@ -119,9 +116,8 @@ func (h *host) asRoot(env []string, command ...string) string {
 	return out.String()
 }
 
-// serve starts the command of the package's systemd unit, as the service's user and without an
-// environment, and waits until the client gets a token. client is the id and the secret, as
-// curl takes them.
+// serve runs the systemd unit's command as the service user with an empty environment, and
+// waits until client, given as ID:SECRET, can get a token.
 func (h *host) serve(client string) {
 	h.t.Helper()
 	unit := h.read("usr/lib/systemd/system/signet.service")
@@ -133,12 +129,11 @@ func (h *host) serve(client string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	// Other tests may use the default ports at the same time, so choose free ones.
+	// Concurrent tests may be using the default ports.
 	address := integration.FreeAddr(h.t)
 	config := regexp.MustCompile(`(?m)^(listen|ops): .*\n`).ReplaceAllString(h.read("etc/signet/signet.yaml"), "")
 	config += fmt.Sprintf("listen: {address: %q}\nops: {address: %q}\n", address, integration.FreeAddr(h.t))
 	filetest.Write(h.t, h.path("etc/signet/signet.yaml"), config)
-	// `env -i` starts a program without an environment.
 	command := append([]string{"-i", chroot, "--userspec=" + h.user, h.root}, strings.Fields(execStart[1])...)
 	integration.StartChild(h.t, "signet", "env", command...)
 	integration.Eventually(h.t, 20*time.Second, "a token", func() bool {
@@ -150,10 +145,9 @@ func (h *host) serve(client string) {
 	}
 }
 
-// newNamespaceProxy starts an https proxy to Vault, and returns its URL. The proxy behaves like
-// Vault Enterprise with everything in one namespace: it refuses requests that do not name that
-// namespace. Only sys/health and sys/audit are in the root namespace, so requests for them must
-// name none.
+// newNamespaceProxy starts an HTTPS proxy to Vault and returns its URL. It mimics Vault
+// Enterprise by rejecting requests without the given namespace, except for sys/health and
+// sys/audit, which must use the root namespace.
 func newNamespaceProxy(t *testing.T, vault *integration.Vault, namespace string, files redistest.PEMFiles) (baseURL string) {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)
@@ -183,19 +177,18 @@ func newNamespaceProxy(t *testing.T, vault *integration.Vault, namespace string,
 	return server.URL
 }
 
-// TestPackage installs the package on two hosts, and sets them up as docs/install.md says. Both
-// must then issue tokens. Vault and Redis are configured as in a large company: a private authority
-// has issued their certificates, Vault has a namespace for Signet, and Redis requires a user and a
-// password.
+// TestPackage installs the package on two hosts as described in docs/install.md and checks
+// that both issue tokens. The setup is typical of an enterprise: a private CA, a Vault
+// namespace, and Redis ACL users.
 func TestPackage(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
 	first, second := newHost(t), newHost(t)
 	if first.has("etc/signet/signet.yaml") {
-		t.Error("the package brings a configuration: the service would start with it")
+		t.Error("the package ships a configuration, so the service would start with it")
 	}
 	if first.has("usr/bin/signet-dev") {
-		t.Error("the package brings signet-dev, whose keys are worth nothing")
+		t.Error("the package ships signet-dev, whose keys are insecure")
 	}
 	files := redistest.Certificates(t)
 	filetest.Write(t, first.path("root/ca.pem"), filetest.Read(t, files.CA))
@@ -207,13 +200,13 @@ func TestPackage(t *testing.T) {
 	env := []string{vaultToken, "VAULT_NAMESPACE=team/tokens", "VAULT_CACERT=/root/ca.pem", "REDIS_PASSWORD=redis-password"}
 	out := first.asRoot(env, "/usr/bin/signet", "init", "--dir", "/etc/signet", "--issuer", "https://tokens.example.com",
 		"--vault", vaultURL, "--redis", "rediss://signet@"+redis.Addr, "--redis-ca", "/root/ca.pem")
-	if strings.Contains(out, "redis:") { // the beginning of a finding about Redis
-		t.Errorf("it finds something wrong with Redis:\n%s", out)
+	if strings.Contains(out, "redis:") { // prefix of a Redis finding
+		t.Errorf("signet init reported a problem with Redis:\n%s", out)
 	}
 	client := regexp.MustCompile(`app:sgc_[\w-]+`).FindString(out)
 	first.serve(client)
 
-	// The first host makes an archive for the second, with credentials of its own.
+	// The first host creates an archive with separate credentials for the second.
 	archive := first.asRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet", "--for", "replica")
 	unpack := exec.CommandContext(t.Context(), "tar", "-x", "-C", second.path("etc/signet"))
 	unpack.Stdin = strings.NewReader(archive)
@@ -222,21 +215,21 @@ func TestPackage(t *testing.T) {
 	}
 	second.serve(client)
 	if second.has("etc/signet/keeper") || strings.Contains(second.read("etc/signet/signet.yaml"), "keeper") {
-		t.Error("the second host has the keeper's credentials, which are not for replicas")
+		t.Error("the second host received the keeper's credentials")
 	}
 	if first.read("etc/signet/credentials/secret_id") == second.read("etc/signet/credentials/secret_id") {
-		t.Error("both hosts have the same secret id")
+		t.Error("both hosts have the same SecretID")
 	}
 
 	// A second run on the first host must change nothing.
 	out = first.asRoot([]string{vaultToken}, "/usr/bin/signet", "init", "--dir", "/etc/signet")
 	if regexp.MustCompile(`(?m)^(would|created|changed|written) `).MatchString(out) {
-		t.Errorf("run again, it changes something:\n%s", out)
+		t.Errorf("the second run changed something:\n%s", out)
 	}
 }
 
-// startRedisWithUsers starts a Redis with TLS and the users of deploy/redis/users.acl, who all have the
-// same password. StartConfigured replaces PORT and DIR in the configuration.
+// startRedisWithUsers starts Redis with TLS and the users in deploy/redis/users.acl, all
+// with the same password. StartConfigured fills in PORT and DIR.
 func startRedisWithUsers(t *testing.T, files redistest.PEMFiles, password string) *redistest.Process {
 	t.Helper()
 	users := string(filetest.Read(t, filepath.Join(integration.Root(), "deploy/redis/users.acl")))
@@ -255,8 +248,7 @@ maxmemory-policy noeviction
 %s`, files.Cert, files.Key, files.CA, users))
 }
 
-// TestPackagedManual follows the links of the installed manual. Each page that they name must
-// be installed too.
+// TestPackagedManual checks that every link in the installed manual resolves.
 func TestPackagedManual(t *testing.T) {
 	t.Parallel()
 	manual := newHost(t).path("usr/share/doc/signet")
@@ -283,10 +275,9 @@ func TestPackagedManual(t *testing.T) {
 	}
 }
 
-// firstLogrotate is /etc/logrotate.d/signet as in the first packages. Later packages must contain
-// the same text. Some operators have edited the file, to keep records for longer. If a package
-// contained a new text, dpkg would ask these operators which text to take, and an unattended
-// upgrade would stop.
+// firstLogrotate is /etc/logrotate.d/signet as first released, and must never change.
+// Operators edit it to retain records longer, so a new version would make dpkg prompt and
+// stall unattended upgrades.
 const firstLogrotate = `/var/log/signet/issuance.jsonl {
     weekly
     rotate 104
@@ -300,8 +291,7 @@ const firstLogrotate = `/var/log/signet/issuance.jsonl {
 }
 `
 
-// olderPackage makes a package with the configuration files of Signet 0.3.0, and returns its
-// path.
+// olderPackage builds a package with the conffiles of Signet 0.3.0 and returns its path.
 func olderPackage(t *testing.T) (deb string) {
 	t.Helper()
 	tree := t.TempDir()
@@ -324,15 +314,15 @@ func olderPackage(t *testing.T) (deb string) {
 	return deb
 }
 
-// TestUnattendedUpgrade upgrades from an older package, after the operator has left its example
-// configuration as it was, moved it or edited it. dpkg must not ask anything. It must remove the
-// example, which new packages do not contain. Everything that the operator wrote must stay.
+// TestUnattendedUpgrade upgrades from an older package whose example configuration is
+// untouched, moved or edited. dpkg must not prompt, must remove the obsolete example, and
+// must preserve the operator's changes.
 func TestUnattendedUpgrade(t *testing.T) {
 	t.Parallel()
 	const example, logrotate = "etc/signet/signet.yaml.example", "etc/logrotate.d/signet"
 	for name, c := range map[string]struct {
-		change func(*host) error // what the operator did with the example
-		kept   string            // the operator's copy after the upgrade; "" = there is none
+		change func(*host) error // what the operator did to the example
+		kept   string            // the operator's copy after the upgrade, if any
 	}{
 		"untouched": {change: func(*host) error { return nil }, kept: ""},
 		"moved": {change: func(h *host) error {
@@ -353,10 +343,10 @@ func TestUnattendedUpgrade(t *testing.T) {
 			filetest.Write(t, h.path(logrotate), editedLogrotate)
 			h.dpkg("--install", builtPackage(t))
 			if h.has(example) {
-				t.Errorf("%s is still there", example)
+				t.Errorf("%s still exists", example)
 			}
 			if c.kept != "" && !h.has(c.kept) {
-				t.Errorf("the operator's copy %s is gone", c.kept)
+				t.Errorf("the operator's copy %s was removed", c.kept)
 			}
 			if h.read(logrotate) != editedLogrotate {
 				t.Errorf("the operator's %s was replaced:\n%s", logrotate, h.read(logrotate))
@@ -365,13 +355,13 @@ func TestUnattendedUpgrade(t *testing.T) {
 	}
 }
 
-// TestPurge purges the package twice. If it was never used, nothing may be left. Otherwise the
-// configuration and the records must stay, and dpkg's output must name them.
+// TestPurge checks that purging an unused package leaves nothing behind, and that otherwise
+// the configuration and records are kept and named in dpkg's output.
 func TestPurge(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)
 	if out := h.dpkg("--purge", "signet"); strings.Contains(out, "Vault") {
-		t.Errorf("an unused package speaks of a login in Vault:\n%s", out)
+		t.Errorf("purging an unused package mentions Vault credentials:\n%s", out)
 	}
 	for _, dir := range []string{"etc/signet", "var/log/signet", "var/lib/signet"} {
 		if h.has(dir) {
@@ -384,20 +374,20 @@ func TestPurge(t *testing.T) {
 	for _, path := range kept {
 		filetest.Write(t, h.path(path), "mine")
 	}
-	// After `dpkg --remove` the package may be installed again, so it is too early for advice.
+	// A removed package may be reinstalled, so the advice is printed only on purge.
 	if out := h.dpkg("--remove", "signet"); strings.Contains(out, "Vault") {
-		t.Errorf("remove gives the advice of purge:\n%s", out)
+		t.Errorf("remove printed the advice meant for purge:\n%s", out)
 	}
 	out := h.dpkg("--purge", "signet")
 	for _, path := range kept {
 		if !h.has(path) {
-			t.Errorf("%s is gone", path)
+			t.Errorf("%s was removed", path)
 		}
 		if dir := filepath.Dir("/" + path); !strings.Contains(out, dir) {
-			t.Errorf("dpkg does not say that %s is left:\n%s", dir, out)
+			t.Errorf("dpkg does not report that %s was kept:\n%s", dir, out)
 		}
 	}
 	if !strings.Contains(out, "The login in Vault still works") {
-		t.Errorf("dpkg does not say that the login still works:\n%s", out)
+		t.Errorf("dpkg does not warn that the Vault credentials are still valid:\n%s", out)
 	}
 }

@@ -44,11 +44,11 @@ vault:
 	}
 	operator.Run(t, "vault", "check", "--config", config).Want(t, 0, " checks passed\n")
 
-	// Three members of requests must be readable in Vault's audit log, because auditors compare them with
-	// Signet's records. Of all other members the log has only hashes.
+	// Three request fields must be unhashed in Vault's audit log, so that auditors can
+	// reconcile them with Signet's records.
 	_, body := vault.Do(t, vault.RootToken, http.MethodGet, "sys/mounts/transit/tune", nil)
 	if keys := fmt.Sprint(body["audit_non_hmac_request_keys"]); keys != "[input reference key_version]" {
-		t.Errorf("readable in the audit log are %s, want [input reference key_version]", keys)
+		t.Errorf("got unhashed audit keys %s, want [input reference key_version]", keys)
 	}
 	for _, forbidden := range []struct{ method, path string }{
 		{http.MethodPost, "transit/sign/signet-es256"},
@@ -62,8 +62,8 @@ vault:
 	}
 }
 
-// As long as Vault's auth method is missing or not configured, the command must fail, and name the command of Vault
-// that helps.
+// TestRolesForWorkloads checks that signet vault init fails, and suggests the vault command
+// to run, until the auth method is enabled and configured.
 func TestRolesForWorkloads(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
@@ -76,8 +76,8 @@ func TestRolesForWorkloads(t *testing.T) {
 	defer apiServer.Close()
 	filetest.Write(t, filepath.Join(dir, "token"), kubernetes.issueToken(t, "one"))
 	for method, c := range map[string]struct {
-		config  map[string]any // of the auth method
-		boundTo string         // the flag --bound-to
+		config  map[string]any // auth method configuration
+		boundTo string         // value of --bound-to
 	}{
 		"kubernetes": {config: map[string]any{"kubernetes_host": apiServer.URL, "disable_local_ca_jwt": true}, boundTo: "tokens/signet"},
 		"jwt":        {config: map[string]any{"jwt_validation_pubkeys": pemtest.Public(t, key.Public())}, boundTo: "system:serviceaccount:tokens:signet"},

@@ -14,11 +14,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// shells are the commands that start the shells in which people paste commands. Their flags
-// make them interactive, and keep them from reading the user's own startup files.
+// shells start interactive shells that ignore the user's startup files.
 var shells = [][]string{{"sh", "-i"}, {"bash", "--norc", "--noediting", "-i"}, {"zsh", "-f", "-i"}}
 
-// eachShell runs a subtest with each shell, one after another. It skips the shells that this machine lacks.
+// eachShell runs test sequentially with each shell, skipping those that are not installed.
 func eachShell(t *testing.T, test func(t *testing.T, shell []string)) {
 	t.Helper()
 	for _, shell := range shells {
@@ -29,10 +28,9 @@ func eachShell(t *testing.T, test func(t *testing.T, shell []string)) {
 	}
 }
 
-// paste gives commands to an interactive shell, and returns the shell's output. It fails the test
-// if a command fails. The shell is interactive because people paste commands into interactive
-// shells, which read some characters differently: zsh does not take # for the beginning of a
-// comment, and bash and zsh replace ! by an earlier command.
+// paste feeds commands to an interactive shell and returns its output. It fails the test if
+// a command fails. Interactive shells parse differently from scripts: zsh does not treat #
+// as a comment, and bash and zsh expand ! from history.
 func paste(t *testing.T, shell []string, text string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -43,17 +41,16 @@ func paste(t *testing.T, shell []string, text string) string {
 	cmd.Stdin = strings.NewReader("set -eu\n" + text + "\necho typed to the end\n")
 	raw, err := cmd.CombinedOutput()
 	out := string(raw)
-	// With `set -e` the shell ends when a command fails. But it may go on after a line that it
-	// cannot parse, so look for its complaints too.
+	// set -e does not always stop the shell on a parse error, so check for those too.
 	unparsed := regexp.MustCompile(`(?m)^.*(event not found|syntax error|parse error).*$`).FindString(out)
 	reachedEnd := regexp.MustCompile(`(?m)^.*typed to the end\r?$`).MatchString(out)
 	if err != nil || unparsed != "" || !reachedEnd {
-		t.Fatalf("%s: a command fails: %v %s\n%s", shell[0], err, unparsed, out)
+		t.Fatalf("%s: command failed: %v %s\n%s", shell[0], err, unparsed, out)
 	}
 	return out
 }
 
-// commandsOf returns the commands in the `sh` blocks of a page, one after another.
+// commandsOf returns the concatenated sh code blocks of a page.
 func commandsOf(t *testing.T, page string) string {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(integration.Root(), page))
@@ -67,8 +64,8 @@ func commandsOf(t *testing.T, page string) string {
 	return all.String()
 }
 
-// TestREADME pastes the commands of the README, the tour and the page about audits into each shell,
-// and then the commands that `make run` prints. All these commands need a running devstack.
+// TestREADME pastes the commands from the README, the tour, the audit page and the output
+// of make run into each shell, against a running devstack.
 func TestREADME(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
@@ -78,7 +75,7 @@ func TestREADME(t *testing.T) {
 	signet := integration.SignetBinary(t)
 	forDevstack := strings.NewReplacer(
 		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", signet+" ", "python3 ", python+" ",
-		// Without --force a rotation is refused, because the last shell has just rotated the key.
+		// The previous shell has just rotated the key, so rotating again needs --force.
 		" --yes", " --yes --force",
 	)
 	forAudit := strings.NewReplacer(
@@ -95,9 +92,9 @@ func TestREADME(t *testing.T) {
 			"a verified token":                `\{'iss': 'http://.*'sub': 'demo'`,
 			"active before the replay":        `"active":true`,
 			"inactive after it":               `(?s)invalid_grant.*invalid_grant.*\{"active":false\}.*\{"active":false\}`,
-			"the ended sessions":              `"label":"Firefox on Linux"`,
+			"the revoked sessions":            `"label":"Firefox on Linux"`,
 			"that both logs agree":            `(?s)no findings.*no findings`,
-			"the entry of a token":            `SIGNED: Vault signed the token`,
+			"the trace of a token":            `SIGNED: Vault signed the token`,
 			"the audit report":                `report\.html: \d+ tokens`,
 			"the list of the ring's versions": `signet-es256 +\d +\S{43} +published`,
 		} {
@@ -107,13 +104,13 @@ func TestREADME(t *testing.T) {
 		}
 		out = paste(t, shell, forDevstack.Replace(printedCommands))
 		if !strings.Contains(out, `"access_token"`) || strings.Contains(out, `"error"`) {
-			t.Errorf("what `make run` prints does not work:\n%s", out)
+			t.Errorf("the commands printed by `make run` failed:\n%s", out)
 		}
 	})
 }
 
-// TestDocs pastes the commands of the pages about the API, Vault and key rotation into each shell,
-// with a running devstack. VAULT_ADDR ends in a slash, and the commands must work all the same.
+// TestDocs pastes the commands from the API, Vault and key rotation pages into each shell,
+// against a running devstack. They must tolerate a trailing slash in VAULT_ADDR.
 func TestDocs(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
@@ -125,12 +122,12 @@ func TestDocs(t *testing.T) {
 	eachShell(t, func(t *testing.T, shell []string) {
 		forDevstack := strings.NewReplacer(
 			"@keeper/", "@"+devstack.Dir+"/keeper/", "https://tokens.example.com", "$SIGNET_URL",
-			// Each shell enables an audit device of its own, since a name can be used only once.
+			// Audit device paths must be unique, so each shell uses its own.
 			"audit enable file", "audit enable -path="+shell[0]+" file", "/var/log/vault/audit.log", devstack.Dir+"/logs/"+shell[0],
 		)
 		out := paste(t, shell, environment+forDevstack.Replace(commands))
 		if strings.Contains(out, `"errors"`) || strings.Contains(out, "nothing was") {
-			t.Errorf("the commands of the docs do not work:\n%s", out)
+			t.Errorf("the documented commands failed:\n%s", out)
 		}
 	})
 }

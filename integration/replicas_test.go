@@ -8,17 +8,15 @@ import (
 	"signet/integration"
 )
 
-// TestTwoReplicas runs two replicas, which share only Vault and Redis. What one of them has begun or
-// ended must count at the other at once.
-//
-// Packages issuer and refresh test who may do what with a token, and what becomes of requests that come
-// at the same time.
+// TestTwoReplicas checks that a login or revocation on one replica takes effect immediately
+// on another that shares only Vault and Redis. Packages issuer and refresh cover
+// authorization and concurrent requests.
 func TestTwoReplicas(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
 	one, two := stack.Signet(0), stack.Signet(1)
 
-	// A session begins at one replica, and goes on at the other.
+	// A session started on one replica continues on the other.
 	_, refreshToken := one.Pair(t, stack.Demo, "user:alice")
 	refreshed := two.Refresh(t, stack.Demo, refreshToken).Want(t, http.StatusOK)
 	ofSession := refreshed.String(t, "access_token")
@@ -29,7 +27,7 @@ func TestTwoReplicas(t *testing.T) {
 		}
 	}
 
-	// A logout ends all tokens of alice, and she can log in again at once.
+	// A logout revokes all of alice's tokens, and she can log in again immediately.
 	one.Ask(t, http.MethodDelete, "/v1/sessions?subject=user:alice", stack.Demo).Want(t, http.StatusOK)
 	two.Refresh(t, stack.Demo, refreshed.String(t, "refresh_token")).WantError(t, http.StatusBadRequest, "invalid_grant")
 	for _, token := range []string{ofSession, withoutSession} {
@@ -42,7 +40,7 @@ func TestTwoReplicas(t *testing.T) {
 		t.Error("a new login after the logout is not active at the other replica")
 	}
 
-	// A single token is revoked.
+	// Revoke a single token.
 	one.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {newLogin}}).Want(t, http.StatusOK)
 	if two.Active(t, stack.Demo, newLogin) {
 		t.Error("a revoked token is active at the other replica")

@@ -15,25 +15,23 @@ import (
 	"signet/testutil/realtest"
 )
 
-// TestLongRevokedStaysDead revokes a key, and then restores a snapshot of Vault from before the
-// revocation. Vault lists the revoked key again, and would sign with it. No replica may use or
-// publish the key, and each must raise an alarm. The test checks four replicas:
-//   - a replica that started before the snapshot;
-//   - a replica that started after the snapshot, so the restored Vault does not know its token;
-//   - a replica that starts after the restore;
-//   - a replica that starts when Redis has lost the list of revoked keys, so that only
-//     keys.revoked_kids in its configuration names the key.
+// TestLongRevocationSurvivesRestore revokes a key and then restores an earlier Vault
+// snapshot, which brings the key back. No replica may use or publish it, and each must raise
+// an alarm. The test covers replicas that start:
+//   - before the snapshot;
+//   - after the snapshot, so that the restored Vault does not know their token;
+//   - after the restore;
+//   - after Redis has lost the revocation list, leaving only keys.revoked_kids.
 func TestLongRevokedStaysDead(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process) // Vault's own dev server has no integrated storage, which snapshots need
+	integration.OnlyOn(t, integration.Process) // snapshots need integrated storage, which the stock dev server lacks
 	const ring = "signet-es256"
 	stack := integration.New(t, &integration.Options{Raft: true})
 	replicas := []*integration.Signet{stack.Signet(0)}
 	token := replicas[0].ClientCredentials(t, stack.Demo)
 	revokedKID := kidOf(t, token)
 	snapshot := stack.Vault.Snapshot(t)
-	// A replica that starts after the restore has no key to sign with. So startReplica waits only until
-	// the replica serves requests.
+	// A replica that starts after the restore cannot sign, so wait only until it is serving.
 	startReplica := func() *integration.Signet {
 		s := stack.StartSignet(t)
 		s.WaitServing(t)
@@ -56,13 +54,13 @@ func TestLongRevokedStaysDead(t *testing.T) {
 	}
 	replicas = append(replicas, startReplica())
 	checkRevokedKeyIsUnused(t, stack, replicas, token)
-	// The key of this token was made after the snapshot, so the restored Vault does not have it.
-	// But a replica that has seen the key must publish it until its tokens have expired.
+	// The restored Vault lacks this token's key, but a replica that has seen the key must
+	// keep publishing it until its tokens expire.
 	if !replicas[0].Active(t, stack.Demo, tokenOfNextKey) {
 		t.Error("a token that was signed between the revocation and the restore is inactive")
 	}
 
-	// An operator rotates the key of the restored Vault. Version 2 has a new key, which may sign.
+	// Rotating the restored key creates a new version 2, which may sign.
 	stack.Vault.Rotate(t, ring)
 	for _, s := range replicas {
 		integration.Eventually(t, 20*time.Second, "the replica signs with a new key", func() bool {
@@ -71,8 +69,7 @@ func TestLongRevokedStaysDead(t *testing.T) {
 		})
 	}
 
-	// Redis loses the list of revoked keys. The replicas must write the keys that they know to it
-	// again.
+	// If Redis loses the revocation list, the replicas must repopulate it.
 	revoked := stack.Redis.State().Revoked
 	stack.Redis.Client.FlushDB(t.Context())
 	integration.Eventually(t, 20*time.Second, "the revoked key is on the list again", func() bool {
@@ -81,8 +78,8 @@ func TestLongRevokedStaysDead(t *testing.T) {
 		return err == nil && ok
 	})
 
-	// No replica runs that could write the list again, so the next replica can know of the
-	// revocation only from its configuration.
+	// With no replica left to repopulate the list, a new replica learns of the revocation
+	// only from its configuration.
 	for _, s := range replicas {
 		s.Stop(t)
 	}
@@ -91,9 +88,9 @@ func TestLongRevokedStaysDead(t *testing.T) {
 	checkRevokedKeyIsUnused(t, stack, []*integration.Signet{startReplica()}, token)
 }
 
-// checkRevokedKeyIsUnused checks that replicas neither use nor publish a revoked key that Vault
-// lists. The revoked key is the one that signed token. A replica raises an alarm each time that it
-// reads the key from Vault. So the check of a replica lasts for five alarms, which are five reads.
+// checkRevokedKeyIsUnused checks that the replicas neither use nor publish the revoked key
+// that signed token, although Vault lists it. Each read of the key raises an alarm, so the
+// check watches each replica for five alarms.
 func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []*integration.Signet, token string) {
 	t.Helper()
 	revokedKID := kidOf(t, token)
@@ -105,7 +102,7 @@ func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []
 				t.Fatalf("replica %d publishes the revoked key", i)
 			}
 			if r := s.Post(t, "/oauth2/introspect", stack.Demo, url.Values{"token": {token}}); r.JSON["active"] == true {
-				t.Fatalf("replica %d calls a token of the revoked key active", i)
+				t.Fatalf("replica %d reports the revoked key's token as active", i)
 			}
 			if r := tryToken(t, stack, s); r.Status == http.StatusOK && kidOf(t, r.String(t, "access_token")) == revokedKID {
 				t.Fatalf("replica %d signs with the revoked key", i)
@@ -118,34 +115,32 @@ func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []
 	}
 }
 
-// tryToken asks a replica for an access token, and returns the answer, also if it is an error.
+// tryToken requests an access token and returns the response, whatever its status.
 func tryToken(t *testing.T, stack *integration.Stack, s *integration.Signet) integration.Reply {
 	t.Helper()
 	return s.Post(t, "/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 }
 
-// emergencyTimes are the key times of TestLongRevokeUnderLoad. The test measures whether replicas
-// react within the refresh interval, so this interval must be longer than the delays of a busy
-// machine. PublishDelay is longer than the time between the rotation and the revocation of a round, so
-// that the new version does not sign before the revocation.
+// emergencyTimes are the key times for TestLongRevokeUnderLoad. RefreshInterval bounds the
+// measured reaction time, so it must exceed scheduling delays on a busy machine.
+// PublishDelay is long enough that a new version does not sign before the revocation.
 var emergencyTimes = integration.KeyTimes{
 	PublishDelay: 30 * time.Second, MaxTTL: 10 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second,
 	RefreshInterval: time.Second, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
 
-// TestLongRevokeUnderLoad revokes the signing key again and again with `signet keys revoke`, while
-// callers ask three replicas for tokens. In every second round the next version is already published
-// when the command runs, and must sign from then on. In the other rounds the command must add a
-// version.
+// TestLongRevokeUnderLoad repeatedly revokes the signing key while three replicas serve
+// token requests. In alternate rounds the next version is already published and must take
+// over; in the others the command must create one.
 //
-// After the command has returned no token may be signed with the revoked key. Each replica must
-// drop the key from its JWK set within a refresh interval, and refuse at most one caller.
+// Once the command returns, no token may be signed with the revoked key. Each replica must
+// drop it from the JWKS within one refresh interval and reject at most one request.
 func TestLongRevokeUnderLoad(t *testing.T) {
 	t.Parallel()
 	const ring = "signet-es256"
 	stack := integration.New(t, &integration.Options{Replicas: 3, Times: &emergencyTimes})
 	replicas := []*integration.Signet{stack.Signet(0), stack.Signet(1), stack.Signet(2)}
-	var current atomic.Pointer[revocation] // the revocation of this round
+	var current atomic.Pointer[revocation] // the current round
 	current.Store(&revocation{})
 	tr := &traffic{
 		stack: stack, replicas: replicas, unverified: true,
@@ -180,8 +175,8 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 		r.returned.Store(&returned)
 		for i, dropped := range waitDropped() {
 			late := dropped.Sub(returned)
-			t.Logf("round %d, replica %d: without the kid %v after the command returned", round, i, late)
-			if late > emergencyTimes.RefreshInterval+500*time.Millisecond { // half a second is for a busy machine
+			t.Logf("round %d, replica %d: kid dropped %v after the command returned", round, i, late)
+			if late > emergencyTimes.RefreshInterval+500*time.Millisecond { // slack for a busy machine
 				t.Errorf("round %d, replica %d: the revoked kid was published for %v after the command returned", round, i, late)
 			}
 			if replicas[i].Active(t, stack.Demo, token) {
@@ -189,49 +184,48 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 			}
 		}
 
-		// Another key signs, and hardly any caller was refused in between.
-		integration.Eventually(t, 20*time.Second, "tokens of another key", func() bool { return r.othersSigned.Load() > 100 })
+		// Another key takes over with almost no rejected requests.
+		integration.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.othersSigned.Load() > 100 })
 		refusals := r.refusalsByReplica()
-		t.Logf("round %d: the command took %v; %d tokens meanwhile and after it; 503s by replica: %v",
+		t.Logf("round %d: the command took %v; %d tokens issued since it started; 503s by replica: %v",
 			round, returned.Sub(began), tr.issued.Load()-issuedBefore, refusals)
 		for i, answers := range refusals {
 			if len(answers) > 1 {
-				t.Errorf("round %d, replica %d: %d callers were refused, want at most one: %s", round, i, len(answers), answers)
+				t.Errorf("round %d, replica %d: %d requests were rejected, want at most one: %s", round, i, len(answers), answers)
 			}
 		}
 	}
 	tr.stop()
 	if n, first := tr.failures.report(); n > 0 {
-		t.Errorf("%d failures, first of all:\n%s", n, first)
+		t.Errorf("%d failures, starting with:\n%s", n, first)
 	}
 }
 
-// revocation is the revocation of one key, and what callers see of it.
+// A revocation tracks what clients observe while one key is revoked.
 type revocation struct {
 	kid          string
-	returned     atomic.Pointer[time.Time] // when the command returned; nil = it is still running
-	othersSigned atomic.Int64              // how many tokens other keys have signed for requests after that time
+	returned     atomic.Pointer[time.Time] // when the command returned; nil while it is running
+	othersSigned atomic.Int64              // tokens signed by other keys for later requests
 
 	mu       sync.Mutex
-	refusals [3][]string // the answers without a token, by replica
+	refusals [3][]string // error response bodies, by replica
 }
 
-// checkKID returns an error if a token was signed with the revoked key, though its caller asked
-// for it after the command had returned.
+// checkKID returns an error if the revoked key signed a token that was requested after the
+// command returned.
 func (r *revocation) checkKID(kid string, asked time.Time) error {
 	returned := r.returned.Load()
 	if returned == nil || asked.Before(*returned) {
 		return nil
 	}
 	if kid == r.kid {
-		return fmt.Errorf("signed with the revoked kid, and asked for %v after the command had returned", asked.Sub(*returned))
+		return fmt.Errorf("the revoked key signed a token requested %v after the command returned", asked.Sub(*returned))
 	}
 	r.othersSigned.Add(1)
 	return nil
 }
 
-// checkRefusal checks an answer without a token. It counts a 503, and returns an error for any
-// other status.
+// checkRejection records a 503 and returns an error for any other status.
 func (r *revocation) checkRefusal(replica int, reply integration.Reply) error {
 	if reply.Status != http.StatusServiceUnavailable {
 		return fmt.Errorf("replica %d: status %d: %s", replica, reply.Status, reply.Body)
@@ -248,9 +242,9 @@ func (r *revocation) refusalsByReplica() [][]string {
 	return slices.Clone(r.refusals[:])
 }
 
-// watchJWKSets starts to fetch the JWK set of each replica every 10 ms, until the set does not
-// contain the revoked key. waitDropped waits until no replica publishes the key. It returns for each
-// replica the time when the first request was sent whose answer did not contain the key.
+// watchJWKS polls each replica's JWKS every 10 ms until the revoked key disappears.
+// waitDropped waits for that and returns, for each replica, the send time of the first
+// request that no longer saw the key.
 func (r *revocation) watchJWKSets(t *testing.T, replicas []*integration.Signet) (waitDropped func() []time.Time) {
 	t.Helper()
 	dropped := make([]time.Time, len(replicas))
@@ -273,7 +267,7 @@ func (r *revocation) watchJWKSets(t *testing.T, replicas []*integration.Signet) 
 	return func() []time.Time { watching.Wait(); return dropped }
 }
 
-// revokeByCommand revokes a key with `signet keys revoke`, as an operator does in an emergency.
+// revokeByCommand runs signet keys revoke.
 func revokeByCommand(t *testing.T, stack *integration.Stack, kid string) {
 	t.Helper()
 	integration.Command{VaultToken: stack.Vault.RootToken}.Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", kid, "--yes").Want(t, 0)

@@ -16,8 +16,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// With the token that installs Signet, which may not add a version, nothing may happen. With the others another
-// version must sign. At most one caller may be refused at each change.
+// TestRevokeWithEachPolicy checks that keys revoke changes nothing under the installer's
+// policy, which cannot rotate, and switches to a new version under the others. Each switch
+// may reject at most one request.
 func TestRevokeWithAnyToken(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
@@ -49,7 +50,7 @@ func TestRevokeWithAnyToken(t *testing.T) {
 			Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", kidOf(t, token), "--yes").Want(t, c.wantCode, c.want)
 		if c.wantCode != 0 {
 			if !replica.Active(t, stack.Demo, token) {
-				t.Errorf("%s: the key is barred", c.policy)
+				t.Errorf("%s: the key was revoked although the command failed", c.policy)
 			}
 			continue
 		}
@@ -60,22 +61,22 @@ func TestRevokeWithAnyToken(t *testing.T) {
 	}
 	tr.stop()
 	if answers := refused.refusalsByReplica()[0]; len(answers) > changes {
-		t.Errorf("%d callers were refused at %d changes: %s", len(answers), changes, answers)
+		t.Errorf("%d requests were rejected during %d key changes: %s", len(answers), changes, answers)
 	}
 	if n, first := tr.failures.report(); n > 0 {
-		t.Errorf("%d failures, first of all:\n%s", n, first)
+		t.Errorf("%d failures, starting with:\n%s", n, first)
 	}
 }
 
-// Before Vault has another version, nothing may be done to the key. Afterwards the command must wait for Vault, and
-// finish its work.
+// TestRevokeWhileVaultIsSealed seals Vault during keys revoke. Before the rotation, the
+// command must leave the key alone. After it, the command must wait for Vault and finish.
 func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // it seals Vault
+	integration.OnlyOn(t, integration.Process, integration.Docker) // seals Vault
 	stack := integration.New(t, nil)
 	replica := stack.Signet(0)
 	for _, c := range []struct {
-		sealedAt      string // the end of the path of a request to Vault, which comes too late
+		sealedAt      string // path suffix of the first request that finds Vault sealed
 		wantCode      int
 		want          string
 		wantOldTokens bool
@@ -101,17 +102,17 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 			(<-result).Want(t, c.wantCode, c.want)
 		}
 
-		integration.Eventually(t, 20*time.Second, "there are tokens again", func() bool {
+		integration.Eventually(t, 20*time.Second, "tokens are issued again", func() bool {
 			return tryToken(t, stack, replica).Status == http.StatusOK
 		})
-		integration.Eventually(t, 20*time.Second, "the older token is judged by whether its key is revoked", func() bool {
+		integration.Eventually(t, 20*time.Second, "the old token is active only if its key was not revoked", func() bool {
 			return replica.Active(t, stack.Demo, token) == c.wantOldTokens
 		})
 	}
 }
 
-// vaultThatSeals returns the address of a proxy before Vault. It seals Vault when the first request arrives whose path has
-// this end, and closes the channel.
+// vaultThatSeals returns the URL of a proxy to Vault. On the first request whose path ends
+// in suffix, the proxy seals Vault and closes sealed.
 func vaultThatSeals(t *testing.T, vault *integration.Vault, end string, sealed chan struct{}) string {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)
@@ -133,11 +134,11 @@ func vaultThatSeals(t *testing.T, vault *integration.Vault, end string, sealed c
 	return server.URL
 }
 
-// TestRevokeAtTwoSites revokes the only key of two sites, which share a Vault and have a Redis each, while callers
-// ask both for tokens. Each site may refuse at most one caller at each change of the key.
+// TestRevokeAtTwoSites revokes a key under load at two sites that share Vault but not Redis.
+// Each site may reject at most one request per key change.
 func TestRevokeAtTwoSites(t *testing.T) {
 	t.Parallel()
-	integration.OnlyOn(t, integration.Process, integration.Docker) // each site needs a Redis of its own
+	integration.OnlyOn(t, integration.Process, integration.Docker) // each site needs its own Redis
 	redisOfSite := strings.NewReplacer()
 	stack := integration.New(t, &integration.Options{EditConfig: func(config string) string { return redisOfSite.Replace(config) }})
 	redisOfSite = strings.NewReplacer(stack.RedisLink.Addr, integration.NewRedis(t).Addr)
@@ -163,7 +164,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 
 	for _, c := range []struct {
 		name    string
-		changes int // how often another version may take over the signing
+		changes int // maximum number of signing key changes
 		revoke  func(kid string)
 	}{
 		{"one command", 1, func(kid string) { revoke(kid, berlin, paris).Want(t, 0, "signs now") }},
@@ -173,7 +174,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 			stack.RedisLink.Restore()
 			revoke(kid, berlin, paris).Want(t, 0)
 		}},
-		{"two commands at once", 2, func(kid string) {
+		{"two concurrent commands", 2, func(kid string) {
 			var both sync.WaitGroup
 			both.Go(func() { revoke(kid, berlin, paris) })
 			both.Go(func() { revoke(kid, paris, berlin) })
@@ -188,15 +189,15 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		for i, site := range sites {
 			integration.Eventually(t, 20*time.Second, "the token of the revoked key is inactive", func() bool { return !site.Active(t, stack.Demo, token) })
 			if answers := r.refusalsByReplica()[i]; len(answers) > c.changes {
-				t.Errorf("%s, site %d: %d callers were refused at %d changes: %s", c.name, i, len(answers), c.changes, answers)
+				t.Errorf("%s, site %d: %d requests were rejected during %d key changes: %s", c.name, i, len(answers), c.changes, answers)
 			}
 		}
 		returned := time.Now()
 		r.returned.Store(&returned)
-		integration.Eventually(t, 20*time.Second, "tokens of another key", func() bool { return r.othersSigned.Load() > 100 })
+		integration.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.othersSigned.Load() > 100 })
 	}
 	tr.stop()
 	if n, first := tr.failures.report(); n > 0 {
-		t.Errorf("%d failures, first of all:\n%s", n, first)
+		t.Errorf("%d failures, starting with:\n%s", n, first)
 	}
 }

@@ -16,23 +16,22 @@ import (
 	"signet/testutil/filetest"
 )
 
-// customMounts is a Vault in which transit and AppRole are not mounted at their default paths, and
-// a host with a signet.yaml for it. Vault's address in signet.yaml ends in a slash, because Signet
-// must accept that as Vault's own commands do.
+// customMounts is a Vault with transit and AppRole at non-default paths, and a signet.yaml
+// for it. The Vault address has a trailing slash, which Signet must accept as Vault's CLI does.
 type customMounts struct {
 	vault *integration.Vault
-	dir   string // contains signet.yaml, and the credentials of this host in credentials/
-	token string // a Vault token with the rights of deploy/vault/operator.hcl
+	dir   string // holds signet.yaml and this host's credentials/
+	token string // Vault token with the policy in deploy/vault/operator.hcl
 }
 
-// newCustomMounts prepares the Vault with `signet vault init`. No Redis runs at the address in
-// signet.yaml, because the commands of these tests need none.
+// newCustomMounts runs signet vault init. The configured Redis address is a dummy, because
+// the commands under test do not use Redis.
 func newCustomMounts(t *testing.T) *customMounts {
 	t.Helper()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
 	m := &customMounts{vault: integration.NewVault(t), dir: t.TempDir()}
-	m.vault.EnableAudit(t) // or `signet vault check` would report that nobody can tell what was signed
-	// operator.hcl contains the default paths. Replace them by the paths of this Vault.
+	m.vault.EnableAudit(t) // otherwise signet vault check reports a finding
+	// Adapt operator.hcl to the custom paths.
 	policy := string(filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl")))
 	policy = strings.NewReplacer("auth/approle", "auth/logins/signet", "sys/mounts/transit", "sys/mounts/signing", `"transit/`, `"signing/`).Replace(policy)
 	m.vault.Must(t, http.MethodPut, "sys/policies/acl/operator", map[string]any{"policy": policy})
@@ -50,14 +49,13 @@ vault:
 	return m
 }
 
-// run runs a command of signet with the given standard input. It fails the test if the command prints the
-// secret id of this host.
+// run runs a signet command and fails the test if it prints this host's SecretID.
 func (m *customMounts) run(t *testing.T, stdin string, args ...string) integration.Result {
 	t.Helper()
 	result := integration.Command{VaultToken: m.token, Dir: m.dir, Stdin: stdin}.Run(t, args...)
 	secretID, err := os.ReadFile(filepath.Join(m.dir, "credentials", "secret_id"))
 	if err == nil && strings.Contains(result.Output(), strings.TrimSpace(string(secretID))) {
-		t.Errorf("signet %s prints the secret id", strings.Join(args, " "))
+		t.Errorf("signet %s printed the SecretID", strings.Join(args, " "))
 	}
 	return result
 }
@@ -68,15 +66,15 @@ func (m *customMounts) secretID(t *testing.T, args ...string) integration.Result
 	return m.run(t, "", append([]string{"vault", "secret-id"}, args...)...)
 }
 
-// unwrap runs `signet vault secret-id unwrap`, which exchanges the token that `secret-id new --for HOST`
-// has printed for the secret id, and writes the secret id into the file that signet.yaml names.
+// unwrap runs signet vault secret-id unwrap, which redeems a wrapping token from
+// secret-id new --for HOST and writes the SecretID to the configured file.
 func (m *customMounts) unwrap(t *testing.T, wrappingToken string) integration.Result {
 	t.Helper()
 	return m.run(t, wrappingToken, "vault", "secret-id", "unwrap")
 }
 
-// login logs in with a secret id and the role id of this host. It returns the token, or "" if
-// Vault refuses the login.
+// login authenticates with secretID and this host's RoleID. It returns the token, or "" if
+// Vault rejects the credentials.
 func (m *customMounts) login(t *testing.T, secretID string) (token string) {
 	t.Helper()
 	roleID := strings.TrimSpace(string(filetest.Read(t, filepath.Join(m.dir, "credentials", "role_id"))))
@@ -93,16 +91,15 @@ func (m *customMounts) tokenWorks(t *testing.T, token string) bool {
 	return status == http.StatusOK
 }
 
-// TestSecretIDs runs the commands of `signet vault secret-id` with the rights of operator.hcl. It
-// replaces the secret id of this host, makes a secret id for another host, revokes the other host's
-// access, and revokes all logins.
+// TestSecretIDs exercises signet vault secret-id under operator.hcl. It rotates this host's
+// SecretID, creates and revokes one for another host, and revokes all Vault tokens.
 func TestSecretIDs(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	file := filepath.Join(m.dir, "credentials", "secret_id")
 	readSecretID := func() string { t.Helper(); return strings.TrimSpace(string(filetest.Read(t, file))) }
 
-	// `new` replaces the secret id in the file, and keeps the mode of the file.
+	// `new` replaces the SecretID and preserves the file's mode.
 	if err := os.Chmod(file, 0o640); err != nil {
 		t.Fatal(err)
 	}
@@ -114,24 +111,23 @@ func TestSecretIDs(t *testing.T) {
 	}
 	newLogin := m.login(t, readSecretID())
 	if readSecretID() == oldSecretID || newLogin == "" {
-		t.Error("the file has no new secret id that works")
+		t.Error("the file does not contain a new, valid SecretID")
 	}
 
-	// The command that `new` prints revokes the old secret id and its logins.
+	// The command that `new` prints revokes the old SecretID and its tokens.
 	oldAccessor := regexp.MustCompile(`--accessor (\S+)`).FindStringSubmatch(made.Output())
 	if oldAccessor == nil {
-		t.Fatalf("no command that revokes the old secret id:\n%s", made.Output())
+		t.Fatalf("output has no command to revoke the old SecretID:\n%s", made.Output())
 	}
 	m.secretID(t, "revoke", "--accessor", oldAccessor[1], "--yes").Want(t, 0)
 	if m.login(t, oldSecretID) != "" || m.tokenWorks(t, oldLogin) {
-		t.Error("the revoked secret id still works, or its login")
+		t.Error("the revoked SecretID or its token still works")
 	}
 	if !m.tokenWorks(t, newLogin) {
-		t.Error("the login with the new secret id was revoked too")
+		t.Error("the new SecretID's token was also revoked")
 	}
 
-	// `new --for` makes a secret id for another host, and prints a wrapping token. That host can
-	// exchange the token for the secret id once.
+	// `new --for` creates a SecretID for another host and prints a single-use wrapping token.
 	wrappingToken := m.secretID(t, "new", "--for", "app2").Want(t, 0).Stdout
 	type listedID struct {
 		Accessor string `json:"accessor"`
@@ -144,47 +140,45 @@ func TestSecretIDs(t *testing.T) {
 		t.Fatalf("%v: %s", err, listed)
 	}
 	if len(ids) != 2 || !ids[0].ThisHost || ids[1].ThisHost || ids[1].Host != "app2" {
-		t.Fatalf("want the secret ids of this host and of app2: %s", listed)
+		t.Fatalf("want the SecretIDs of this host and app2, got %s", listed)
 	}
 	m.secretID(t, "revoke", "--accessor", ids[0].Accessor, "--yes").Want(t, 1, "this host uses the secret id")
-	m.unwrap(t, wrappingToken).Want(t, 0) // writes the secret id into this host's file, as app2 would into its own
+	m.unwrap(t, wrappingToken).Want(t, 0) // this host stands in for app2
 	app2Login := m.login(t, readSecretID())
 	if app2Login == "" {
-		t.Error("the secret id of app2 does not work")
+		t.Error("app2's SecretID does not work")
 	}
 	m.unwrap(t, wrappingToken).Want(t, 1, "was used before")
 
-	// `revoke --for` ends the access of a lost host.
-	m.secretID(t, "new").Want(t, 0) // replaces app2's secret id in the file by one of this host
+	// `revoke --for` revokes a lost host's access.
+	m.secretID(t, "new").Want(t, 0) // replace app2's SecretID with one for this host
 	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 0, "No secret id is left for app2: replicas there cannot log in")
 	if m.tokenWorks(t, app2Login) {
-		t.Error("the login of app2 still works")
+		t.Error("app2's token still works")
 	}
 
-	// `revoke --logins` ends logins, but no secret id.
+	// `revoke --logins` revokes tokens but not SecretIDs.
 	login := m.login(t, readSecretID())
 	m.secretID(t, "revoke", "--logins", "--yes").Want(t, 0)
 	if m.tokenWorks(t, login) {
-		t.Error("after `--logins` a login still works")
+		t.Error("a token still works after --logins")
 	}
 	if m.login(t, readSecretID()) == "" {
-		t.Error("after `--logins` the secret id does not work")
+		t.Error("the SecretID does not work after --logins")
 	}
 }
 
-// TestAnotherMount changes transit_mount in a configuration whose keys exist already, at the old
-// path. `signet vault init` must refuse to make new keys at the new path, and name the command of
-// Vault that moves the old keys there. After that command the ring must have the same keys as
-// before.
+// TestTransitMountChange changes transit_mount while the keys are still at the old path.
+// signet vault init must refuse to create new keys and suggest the vault command that moves
+// the mount, after which the ring must have its original keys.
 func TestAnotherMount(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	before := m.vault.Must(t, http.MethodGet, "signing/keys/signet-es256", nil)
 	config := filepath.Join(m.dir, "signet.yaml")
 	filetest.Write(t, config, strings.Replace(string(filetest.Read(t, config)), "transit_mount: signing", "transit_mount: tokens", 1))
-	m.token = m.vault.RootToken // operator.hcl does not allow to move mounts
-	// --narrow-policies allows the command to remove the old paths from the policies. Even so, the command
-	// must not make new keys.
+	m.token = m.vault.RootToken // operator.hcl cannot move mounts
+	// --narrow-policies permits dropping the old paths, but not creating new keys.
 	const move = "vault secrets move signing/ tokens/"
 	m.run(t, "", "vault", "init", "--narrow-policies").Want(t, 1, "`"+move+"`")
 	programs := t.TempDir()
@@ -197,11 +191,11 @@ func TestAnotherMount(t *testing.T) {
 	m.run(t, "", "vault", "init", "--narrow-policies").Want(t, 0)
 	m.run(t, "", "vault", "check").Want(t, 0)
 	if after := m.vault.Must(t, http.MethodGet, "tokens/keys/signet-es256", nil); !reflect.DeepEqual(before["keys"], after["keys"]) {
-		t.Errorf("the key is %v, want the one before, %v", after, before)
+		t.Errorf("got key %v, want the original %v", after, before)
 	}
 }
 
-// countSecretIDs returns how many secret ids the role of the replicas has.
+// countSecretIDs returns the number of SecretIDs of the issuer role.
 func (m *customMounts) countSecretIDs(t *testing.T) int {
 	t.Helper()
 	listed := m.secretID(t, "list", "-o", "json").Want(t, 0).Stdout
@@ -212,9 +206,8 @@ func (m *customMounts) countSecretIDs(t *testing.T) int {
 	return len(ids)
 }
 
-// TestSecretIDNotWritten runs `unwrap` while the directory for the secret id is missing. The
-// wrapping token can be used only once. So the command must fail before it uses the token, and
-// succeed with the same token when the directory exists.
+// TestUnwrapWithMissingDirectory checks that unwrap fails before spending the single-use
+// wrapping token if it cannot write the SecretID, so that a retry succeeds.
 func TestSecretIDNotWritten(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
@@ -227,13 +220,11 @@ func TestSecretIDNotWritten(t *testing.T) {
 	if err := os.Mkdir(credentials, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	m.unwrap(t, wrappingToken).Want(t, 0) // needs no role_id in the new directory
+	m.unwrap(t, wrappingToken).Want(t, 0) // does not need a role_id file
 }
 
-// TestSecretIDOfAnotherRole gives this host the role id of another AppRole. `new` and `unwrap` get
-// secret ids of Signet's role, which do not work together with that role id. Both commands must
-// fail, and leave the old secret id in the file. `new` must also revoke the secret id that it has
-// made.
+// TestSecretIDWithWrongRoleID gives this host another role's RoleID. Both new and unwrap must
+// fail and keep the old SecretID, and new must revoke the SecretID it created.
 func TestSecretIDOfAnotherRole(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
@@ -249,17 +240,17 @@ func TestSecretIDOfAnotherRole(t *testing.T) {
 	for command, stdin := range map[string]string{"new": "", "unwrap": wrappingToken} {
 		m.run(t, stdin, "vault", "secret-id", command).Want(t, 1, "another role")
 		if !bytes.Equal(filetest.Read(t, secretIDFile), secretID) {
-			t.Errorf("%s replaced the secret id", command)
+			t.Errorf("%s replaced the SecretID", command)
 		}
 	}
 	filetest.Write(t, roleIDFile, roleID)
 	if got := m.countSecretIDs(t); got != countBefore {
-		t.Errorf("%d secret ids, want %d: `new` did not revoke the one that it had made", got, countBefore)
+		t.Errorf("got %d SecretIDs, want %d: `new` did not revoke the one it created", got, countBefore)
 	}
 }
 
-// TestSecretIDForNobody closes the standard output of `new --for`, so that nobody gets the token
-// for the new secret id. The command must fail, and revoke the secret id.
+// TestSecretIDWithClosedStdout checks that new --for fails and revokes the SecretID if it
+// cannot deliver the wrapping token.
 func TestSecretIDForNobody(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
@@ -279,9 +270,9 @@ func TestSecretIDForNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	if commandErr == nil {
-		t.Error("no error, though nobody has the token")
+		t.Error("got no error although the wrapping token was not delivered")
 	}
 	if got := m.countSecretIDs(t); got != countBefore {
-		t.Errorf("%d secret ids, want %d", got, countBefore)
+		t.Errorf("got %d SecretIDs, want %d", got, countBefore)
 	}
 }

@@ -27,14 +27,14 @@ const (
 	signetDevOnPage = "registry.example.com/signet-dev"
 )
 
-// needSignetDev skips the test without containers, or fails it without the image in a strict run.
+// needSignetDev requires the Docker backend and the signet-dev image.
 func needSignetDev(t *testing.T) {
 	t.Helper()
 	integration.OnlyOn(t, integration.Docker)
 	integration.Need(t, exec.CommandContext(t.Context(), "docker", "image", "inspect", signetDev).Run() == nil, "the image "+signetDev+" (make images)")
 }
 
-// startSignet is the function in docs/testing.md, but for the name of the image.
+// startSignet is the function from docs/testing.md, except for the image name.
 func startSignet(t *testing.T) (issuer string) {
 	t.Helper()
 	free, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -58,15 +58,15 @@ func startSignet(t *testing.T) (issuer string) {
 	return issuer
 }
 
-// TestSignetDevInTestcontainers starts the image signet-dev as docs/testing.md shows it, and pastes the page's
-// commands into each shell. Each must get a token.
+// TestSignetDevInTestcontainers starts signet-dev as shown in docs/testing.md and checks that
+// each of the page's commands gets a token in each shell.
 func TestSignetDevInTestcontainers(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
 	source := string(filetest.Read(t, "signetdev_test.go"))
 	onPage := readPage(t, "testing.md", "").code(t, "Testcontainers", 0, `"`+signetDevOnPage+`"`, "signetDev")
 	if _, function, _ := strings.Cut(onPage, "\n)\n\n"); function == "" || !strings.Contains(source, function) {
-		t.Errorf("docs/testing.md has another function than this test:\n%s", function)
+		t.Errorf("the function in docs/testing.md differs from startSignet:\n%s", function)
 	}
 
 	issuer := startSignet(t)
@@ -80,8 +80,8 @@ func TestSignetDevInTestcontainers(t *testing.T) {
 	}
 }
 
-// verifierInGo turns the code of docs/verifying.md into a program. It verifies the tokens on its input, one a
-// line, and answers "yes" or the error.
+// verifierInGo is a driver for the code in docs/verifying.md. It reads one token per line and
+// prints "yes" or the error.
 const verifierInGo = `package main
 
 import (
@@ -106,21 +106,21 @@ func main() {
 }
 `
 
-// TestSignetDevInCompose starts the docker-compose.yml of docs/testing.md with production's client orders. The API
-// verifies tokens by the code of docs/verifying.md. By the name signet.localhost, it must find the keys of a token
-// that was asked for outside of the containers.
+// TestSignetDevInCompose starts the docker-compose.yml from docs/testing.md with a production
+// clients file. An API built from docs/verifying.md must find the JWKS at signet.localhost
+// and verify a token requested from outside the containers.
 func TestSignetDevInCompose(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
 	port := redistest.FreePort(t)
-	verifier := readPage(t, "verifying.md", "http://signet.localhost:"+port).code(t, otherGo, 0) // go-oidc, which finds the keys by discovery
+	verifier := readPage(t, "verifying.md", "http://signet.localhost:"+port).code(t, otherGo, 0) // go-oidc, which uses discovery
 	dir := t.TempDir()
 	if err := os.Link(buildProgram(t, verifierInGo, verifier), filepath.Join(dir, "api")); err != nil {
 		t.Fatal(err)
 	}
 	write(t, dir, "Dockerfile", "FROM scratch\nCOPY api /api\nENTRYPOINT [\"/api\"]\n")
 	clients := write(t, dir, "clients.yaml", fmt.Sprintf("clients: [{id: orders, grants: [client_credentials], audiences: [%q]}]\n", billing))
-	if err := os.Chmod(clients, 0o644); err != nil { // the container's user reads it
+	if err := os.Chmod(clients, 0o644); err != nil { // readable by the container's user
 		t.Fatal(err)
 	}
 	file := write(t, dir, "docker-compose.yml", readPage(t, "testing.md", "").code(t, "docker-compose", 0, signetDevOnPage, signetDev, "8080", port))
@@ -137,6 +137,6 @@ func TestSignetDevInCompose(t *testing.T) {
 	output, err := cmd.Output()
 	answers := strings.Split(string(output), "\n")
 	if err != nil || len(answers) < 2 || answers[0] != "yes" || !strings.Contains(answers[1], "failed to verify signature") {
-		t.Errorf("for a good token and one by a wrong key, the API answers %q (%v)", output, err)
+		t.Errorf("API output for a valid and a wrongly signed token: %q (%v)", output, err)
 	}
 }

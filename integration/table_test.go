@@ -6,14 +6,12 @@ import (
 	"sync"
 )
 
-// table collects the results of a test, which logs them as a table. Several goroutines may call set
-// at the same time.
+// A table collects test results for logging. It is safe for concurrent use.
 type table struct {
 	mu    sync.Mutex
 	cells map[cell]string
 }
 
-// cell is the place of a result in a table.
 type cell struct{ row, column string }
 
 func (t *table) set(row, column string, value any) {
@@ -25,7 +23,7 @@ func (t *table) set(row, column string, value any) {
 	t.cells[cell{row, column}] = fmt.Sprint(value)
 }
 
-// markdown returns the table in Markdown, with the rows and columns in this order.
+// markdown renders the given rows and columns, in order.
 func (t *table) markdown(rows, columns []string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

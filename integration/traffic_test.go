@@ -21,37 +21,36 @@ import (
 	"signet/integration"
 )
 
-// traffic asks replicas for tokens on many connections without a pause: each connection sends its
-// next request as soon as the last one is answered. Each token is verified at some time before it
-// expires.
+// traffic is a closed-loop load generator for token requests. It verifies each token at some
+// point before it expires.
 type traffic struct {
 	stack    *integration.Stack
 	replicas []*integration.Signet
-	// checkKID returns an error if a token must not have this kid. asked is when the request for
-	// the token was sent, and answered when the token was received.
+	// checkKID returns an error if kid is wrong for a token requested at sent and delivered
+	// at received.
 	checkKID func(kid string, asked, answered time.Time) error
-	// checkRefusal gets each answer without a token, and returns an error if the replica must not
-	// answer so. nil = each request must get a token.
+	// checkRejection returns an error if a response without a token is unacceptable. If nil,
+	// every request must succeed.
 	checkRefusal func(replica int, r integration.Reply) error
-	// unverified = the tokens are not verified.
+	// unverified disables token verification.
 	unverified bool
 
 	verifiers []*verifier
 	stopped   atomic.Bool
 	callers   sync.WaitGroup
-	pending   sync.WaitGroup // tokens that a verifier will check later
+	pending   sync.WaitGroup // tokens awaiting verification
 
-	// These are numbers of tokens.
+	// Token counts.
 	issued       atomic.Int64
 	verified     atomic.Int64 // accepted by a verifier
-	late         atomic.Int64 // given to a verifier only after they had expired, because the machine is slow
-	introspected atomic.Int64 // active by introspection
-	undecided    atomic.Int64 // introspected with the answer 503
+	late         atomic.Int64 // expired before verification, on a slow machine
+	introspected atomic.Int64 // reported active
+	undecided    atomic.Int64 // introspection returned 503
 
 	failures failures
 }
 
-// failures counts failures, and keeps the first ten.
+// failures counts errors and keeps the first ten.
 type failures struct {
 	mu    sync.Mutex
 	count int
@@ -73,11 +72,11 @@ func (f *failures) report() (count int, first string) {
 	return f.count, strings.Join(f.first, "\n")
 }
 
-// start opens this many connections to each replica. The traffic ends with the test, or with
-// stop.
+// start opens the given number of connections to each replica. They run until stop is called
+// or the test ends.
 func (tr *traffic) start(t *testing.T, connections int) {
 	t.Helper()
-	const verifiers = 8 // several, so that their caches of the JWK set differ in age
+	const verifiers = 8 // several, so that their JWKS caches differ in age
 	for i := range verifiers {
 		tr.verifiers = append(tr.verifiers, &verifier{replicas: tr.replicas, keepsStale: i%2 == 1})
 	}
@@ -93,20 +92,20 @@ func (tr *traffic) start(t *testing.T, connections int) {
 	t.Cleanup(tr.stop)
 }
 
-// stop ends the traffic, and returns when every issued token has been verified.
+// stop ends the traffic and waits for pending verifications.
 func (tr *traffic) stop() {
 	tr.stopped.Store(true)
 	tr.callers.Wait()
 	tr.pending.Wait()
 }
 
-// ask asks a replica for a token, and checks the answer.
+// request requests a token from a replica and checks the response.
 func (tr *traffic) ask(replica int) {
 	asked := time.Now()
 	r, err := tr.replicas[replica].TryPost("/oauth2/token", tr.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 	answered := time.Now()
 	if err != nil {
-		tr.failures.add(fmt.Errorf("asking replica %d: %w", replica, err))
+		tr.failures.add(fmt.Errorf("requesting a token from replica %d: %w", replica, err))
 		return
 	}
 	token, ok := r.JSON["access_token"].(string)
@@ -123,8 +122,7 @@ func (tr *traffic) ask(replica int) {
 	}
 }
 
-// checkToken checks the kid of a new token, and has the token verified later. asked and answered
-// are as for checkKID.
+// checkToken checks a new token's kid and schedules its verification.
 func (tr *traffic) checkToken(replica int, token string, asked, answered time.Time) {
 	parsed, _, err := jwt.NewParser().ParseUnverified(token, &jwt.RegisteredClaims{})
 	if err != nil {
@@ -146,9 +144,9 @@ func (tr *traffic) checkToken(replica int, token string, asked, answered time.Ti
 	tr.verifyLater(token, exp.Time)
 }
 
-// verifyLater gives a token to a verifier at a random time before exp. For one token in four that
-// time is 10 ms before exp: if a key is retired too early, it is most likely to be missing then. One
-// token in twenty is introspected too.
+// verifyLater verifies a token at a random time before exp. One token in four is verified
+// 10 ms before exp, when a prematurely retired key is most likely to be missing. One in
+// twenty is also introspected.
 func (tr *traffic) verifyLater(token string, exp time.Time) {
 	wait := rand.N(max(time.Until(exp), 1))
 	if rand.N(4) == 0 {
@@ -162,7 +160,7 @@ func (tr *traffic) verifyLater(token string, exp time.Time) {
 		case err == nil:
 			tr.verified.Add(1)
 		case errors.Is(err, jwt.ErrTokenExpired) && time.Now().After(exp):
-			tr.late.Add(1) // a slow machine has run this function too late
+			tr.late.Add(1) // the timer fired late
 		default:
 			tr.failures.add(fmt.Errorf("verifying a token %v before its exp: %w", time.Until(exp), err))
 		}
@@ -172,12 +170,12 @@ func (tr *traffic) verifyLater(token string, exp time.Time) {
 	})
 }
 
-// introspect asks a random replica whether a token is active, which it must be. Two other answers
-// are no failure: any answer that comes after exp, and 503, which means that Redis was too slow.
+// introspect checks that a random replica reports the token as active. It tolerates any
+// response after exp, and a 503 caused by a slow Redis.
 func (tr *traffic) introspect(token string, exp time.Time) {
 	r, err := tr.replicas[rand.N(len(tr.replicas))].TryPost("/oauth2/introspect", tr.stack.Demo, url.Values{"token": {token}})
 	switch {
-	case time.Now().After(exp): // any answer is right
+	case time.Now().After(exp): // either result is correct
 	case err != nil:
 		tr.failures.add(fmt.Errorf("introspecting: %w", err))
 	case r.Status == http.StatusServiceUnavailable:
@@ -189,23 +187,22 @@ func (tr *traffic) introspect(token string, exp time.Time) {
 	}
 }
 
-// verifier verifies tokens like an API that caches the JWK set for as long as Cache-Control allows.
-// It never fetches the set earlier, not even for a token with an unknown kid. So it refuses a good
-// token if a replica signs with a new key too early.
+// A verifier models an API that caches the JWKS for as long as Cache-Control allows and never
+// refetches early, even for an unknown kid. It therefore rejects a valid token if a replica
+// signs with a new key too soon.
 type verifier struct {
-	replicas []*integration.Signet // the set is fetched from a random one
-	// keepsStale = the verifier adds the time of stale-if-error to that of max-age, as if no
-	// replica answered when it tried to fetch the set again.
+	replicas []*integration.Signet // the JWKS is fetched from one at random
+	// keepsStale extends the cache lifetime by stale-if-error, as if every refresh failed.
 	keepsStale bool
 
 	mu    sync.Mutex
 	set   jose.JSONWebKeySet
-	until time.Time // when set must be fetched again
+	until time.Time // when set expires
 }
 
 func (v *verifier) verify(token string) error {
 	parser := jwt.NewParser(jwt.WithValidMethods([]string{"ES256"}), jwt.WithAudience("https://api.example.com"),
-		jwt.WithExpirationRequired(), jwt.WithLeeway(time.Second)) // the timers of verifyLater may be late
+		jwt.WithExpirationRequired(), jwt.WithLeeway(time.Second)) // verifyLater's timers may fire late
 	_, err := parser.Parse(token, func(parsed *jwt.Token) (any, error) {
 		kid, _ := parsed.Header["kid"].(string)
 		return v.key(kid)
@@ -213,7 +210,7 @@ func (v *verifier) verify(token string) error {
 	return err
 }
 
-// key returns the key with a kid. It fetches the JWK set first if the cached one is too old.
+// key returns the key with the given kid, refreshing the JWKS first if it has expired.
 func (v *verifier) key(kid string) (any, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -224,12 +221,12 @@ func (v *verifier) key(kid string) (any, error) {
 	}
 	keys := v.set.Key(kid)
 	if len(keys) != 1 {
-		return nil, fmt.Errorf("%d keys for kid %s in the set of %d, good for %v", len(keys), kid, len(v.set.Keys), time.Until(v.until))
+		return nil, fmt.Errorf("got %d keys for kid %s in a JWKS of %d keys, cached for another %v", len(keys), kid, len(v.set.Keys), time.Until(v.until))
 	}
 	return keys[0].Key, nil
 }
 
-// fetch replaces the cached JWK set.
+// fetch refreshes the cached JWKS.
 func (v *verifier) fetch() error {
 	s := v.replicas[rand.N(len(v.replicas))]
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, s.URL+"/.well-known/jwks.json", http.NoBody)
@@ -238,12 +235,12 @@ func (v *verifier) fetch() error {
 	}
 	r, err := s.Send(req)
 	if err != nil {
-		return fmt.Errorf("fetching the JWK set: %w", err)
+		return fmt.Errorf("fetching JWKS: %w", err)
 	}
 	if r.Status != http.StatusOK {
-		return fmt.Errorf("fetching the JWK set: %d %s", r.Status, r.Body)
+		return fmt.Errorf("fetching JWKS: %d %s", r.Status, r.Body)
 	}
-	received := time.Now() // from then on the answer is fresh for max-age (RFC 9111 section 4.2)
+	received := time.Now() // start of the freshness lifetime (RFC 9111 section 4.2)
 	var set jose.JSONWebKeySet
 	if err := json.Unmarshal(r.Body, &set); err != nil {
 		return err
@@ -264,8 +261,8 @@ func (v *verifier) fetch() error {
 	return nil
 }
 
-// cacheDirective returns the value of a directive in Cache-Control, such as max-age, which is a
-// number of seconds (RFC 9111 section 5.2).
+// cacheDirective returns a Cache-Control directive given in seconds, such as max-age
+// (RFC 9111 section 5.2).
 func cacheDirective(header http.Header, name string) (time.Duration, error) {
 	cacheControl := header.Get("Cache-Control")
 	for directive := range strings.SplitSeq(cacheControl, ",") {

@@ -16,8 +16,7 @@ import (
 	"signet/integration"
 )
 
-// TestMain runs the tests. But if this test binary was started by the name "vault", through the
-// link that installVaultCommand makes, TestMain executes a command of Vault's program instead.
+// TestMain acts as the Vault CLI if the binary is invoked as "vault". See installVaultCommand.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) != "vault" {
 		os.Exit(m.Run())
@@ -28,8 +27,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// installVaultCommand makes a program `vault` in a directory, which a test puts into the PATH.
-// It is a link to this test binary, because Vault's own program may not be installed.
+// installVaultCommand links dir/vault to this test binary, for use in PATH, because the Vault
+// CLI may not be installed.
 func installVaultCommand(t *testing.T, dir string) {
 	t.Helper()
 	program, err := os.Executable()
@@ -43,8 +42,7 @@ func installVaultCommand(t *testing.T, dir string) {
 
 var errUsage = errors.New("no such command")
 
-// runVaultCommand executes a command as Vault's own program does. It knows only the commands that
-// Signet prints, and those in Signet's manual.
+// runVaultCommand emulates the Vault CLI commands that Signet prints or documents.
 // https://developer.hashicorp.com/vault/docs/commands
 func runVaultCommand(args []string) error {
 	client, err := hashicorp.NewClient(hashicorp.DefaultConfig()) // reads VAULT_ADDR, VAULT_CACERT and VAULT_TOKEN
@@ -52,7 +50,7 @@ func runVaultCommand(args []string) error {
 		return err
 	}
 	flags := map[string]string{} // by name, without the dash
-	var words []string           // all other arguments
+	var words []string           // positional arguments
 	for _, arg := range args {
 		if flag, ok := strings.CutPrefix(arg, "-"); ok && flag != "" {
 			name, value, _ := strings.Cut(flag, "=")
@@ -79,8 +77,7 @@ func runVaultCommand(args []string) error {
 	return fmt.Errorf("%w: %q", errUsage, words)
 }
 
-// vaultCommands are the commands that runVaultCommand knows. Their functions get the flags, and
-// the words after the command.
+// vaultCommands implements each supported command, given its flags and remaining arguments.
 var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error){
 	"policy write": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		text, err := os.ReadFile(words[1])
@@ -120,14 +117,14 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 	},
 }
 
-// printSecret prints an answer of Vault as a table, or only one field of it.
+// printSecret prints a Vault response as a table, or just the given field.
 func printSecret(secret *hashicorp.Secret, field string) {
 	if secret == nil {
 		return
 	}
 	fields := secret.Data
 	if secret.WrapInfo != nil {
-		fields = map[string]any{"wrapping_token:": secret.WrapInfo.Token} // Vault's program prints this colon
+		fields = map[string]any{"wrapping_token:": secret.WrapInfo.Token} // the Vault CLI prints the colon
 	}
 	if secret.Auth != nil {
 		fields = map[string]any{"token": secret.Auth.ClientToken}
@@ -141,8 +138,8 @@ func printSecret(secret *hashicorp.Secret, field string) {
 	}
 }
 
-// transitImport imports a private key, as command/transit_import_key.go of Vault does. The file
-// has the key as PKCS#8 in base64.
+// transitImport imports a base64 PKCS #8 private key from file, like Vault's
+// command/transit_import_key.go.
 func transitImport(client *hashicorp.Client, path, file string, args []string) error {
 	text, err := os.ReadFile(strings.TrimPrefix(file, "@"))
 	if err != nil {
@@ -168,8 +165,7 @@ func transitImport(client *hashicorp.Client, path, file string, args []string) e
 	return err
 }
 
-// parseData returns the data of a write from its arguments. Each is NAME=VALUE, NAME=@FILE for
-// the content of a file, or - for JSON from standard input.
+// parseData parses the arguments of vault write: NAME=VALUE, NAME=@FILE, or - for JSON on stdin.
 func parseData(args []string) (map[string]any, error) {
 	data := map[string]any{}
 	for _, arg := range args {
@@ -180,8 +176,7 @@ func parseData(args []string) (map[string]any, error) {
 				return nil, err
 			}
 		case !ok || value == "-" || data[name] != nil:
-			// Vault's own program accepts NAME=- and repeated names, but the tests do not need
-			// them.
+			// The Vault CLI accepts NAME=- and repeated names, but no test needs them.
 			return nil, fmt.Errorf("%w: %q", errUsage, arg)
 		case strings.HasPrefix(value, "@"):
 			text, err := os.ReadFile(value[1:])

@@ -1,5 +1,6 @@
-// Command statuspicture takes docs/status.png anew, with Chromium, from the Signet of `make run`. It asks for some tokens
-// and rotates the key first, so that the page has something to show. Run it at the top of the repository:
+// Command statuspicture regenerates docs/status.png with Chromium from the Signet started by
+// make run. It first requests some tokens and rotates the key so that the page has something
+// to show. Run it from the repository root:
 //
 //	. .devstack/env && go run ./docs/statuspicture
 package main
@@ -33,7 +34,7 @@ func main() {
 
 func takePicture(ctx context.Context) error {
 	if os.Getenv("SIGNET_OPS_URL") == "" {
-		return errors.New("start `make run`, and then read its variables by `. .devstack/env`")
+		return errors.New("SIGNET_OPS_URL is not set: start `make run`, then run `. .devstack/env`")
 	}
 	if err := askForTokens(ctx); err != nil {
 		return err
@@ -50,7 +51,7 @@ func takePicture(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile("docs/status.png", withVersion(picture, version), 0o644) //nolint:gosec // G306: everybody reads the manual
+	return os.WriteFile("docs/status.png", withVersion(picture, version), 0o644) //nolint:gosec // G306: the manual is public
 }
 
 func askForTokens(ctx context.Context) error {
@@ -65,10 +66,10 @@ func askForTokens(ctx context.Context) error {
 	return nil
 }
 
-// shown matches a page with a published key version. Its group is Signet's version, without the commit.
+// statusPage matches a page with a published key version and captures Signet's version number.
 var shown = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is published`)
 
-// awaitNewKey returns the version of Signet that the page shows.
+// awaitNewKey waits until the page shows the new key and returns Signet's version.
 func awaitNewKey(ctx context.Context, status string) (version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -85,7 +86,7 @@ func awaitNewKey(ctx context.Context, status string) (version string, err error)
 }
 
 func ask(ctx context.Context, method, address string, form url.Values) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(form.Encode())) //nolint:gosec // G704: the user names the Signet
+	request, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(form.Encode())) //nolint:gosec // G704: the user supplies the URL
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +97,7 @@ func ask(ctx context.Context, method, address string, form url.Values) ([]byte, 
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", address, response.Status)
+		return nil, fmt.Errorf("%s returned %s", address, response.Status)
 	}
 	return io.ReadAll(response.Body)
 }
@@ -114,7 +115,7 @@ func screenshot(ctx context.Context, address string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return os.ReadFile(path) //nolint:gosec // G304: made above
+	return os.ReadFile(path) //nolint:gosec // G304: created above
 }
 
 func run(ctx context.Context, program string, args ...string) error {
@@ -124,9 +125,9 @@ func run(ctx context.Context, program string, args ...string) error {
 	return nil
 }
 
-// withVersion adds a text chunk with the keyword Version after the header of a PNG (https://www.w3.org/TR/png/#11tEXt).
+// withVersion inserts a Version tEXt chunk after the PNG header (https://www.w3.org/TR/png/#11tEXt).
 func withVersion(picture []byte, version string) []byte {
-	const headerEnd = 8 + 25 // the signature, and the chunk IHDR
+	const headerEnd = 8 + 25 // signature and IHDR chunk
 	data := "Version\x00" + version
 	chunk := binary.BigEndian.AppendUint32(nil, uint32(len(data))) //nolint:gosec // G115: a few bytes
 	chunk = append(chunk, "tEXt"+data...)

@@ -1,32 +1,32 @@
-// DPoP for a web page (RFC 9449). This browser makes a key that no script can read, and keeps it. Each request
-// has a proof of the key, so a token or a cookie that was copied from here is worth nothing elsewhere. A browser
-// that can store no key, as with a full disk, keeps it as long as the page: users log in again after a reload.
+// DPoP for a web page (RFC 9449). The browser generates and stores a non-extractable key and signs a proof
+// for each request, so a stolen token or cookie is useless elsewhere. If the key cannot be stored, for
+// example on a full disk, it lasts only as long as the page, and the user must log in again after a reload.
 
-// fetchWithProof does what fetch does, with a proof in the header DPoP. token is for calls to your APIs: an answer
-// with access_token and token_type. While the type is Bearer, the APIs ignore the proof.
+// fetchWithProof is fetch with a DPoP header. To call your APIs, pass token, a response with access_token
+// and token_type. APIs ignore the proof while the type is Bearer.
 export async function fetchWithProof(address, options = {}, token = undefined) {
   const url = new URL(address, location.href);
-  const { method } = new Request(url, { method: options.method }); // as it is sent: POST for post
+  const { method } = new Request(url, { method: options.method }); // normalized: post becomes POST
   const send = async (nonce) => {
     const headers = new Headers(options.headers);
-    headers.set("DPoP", await makeProof(method, url.origin + url.pathname, token?.access_token, nonce));
+    headers.set("DPoP", await createProof(method, url.origin + url.pathname, token?.access_token, nonce));
     if (token) headers.set("Authorization", token.token_type + " " + token.access_token);
     return fetch(url, { ...options, headers });
   };
-  const answer = await send(nonces.get(url.origin));
-  const nonce = answer.headers.get("DPoP-Nonce");
-  if (!nonce) return answer;
+  const response = await send(nonces.get(url.origin));
+  const nonce = response.headers.get("DPoP-Nonce");
+  if (!nonce) return response;
   nonces.set(url.origin, nonce);
-  const isRefused = answer.status === 400 || answer.status === 401; // anything else may have been done
-  return isRefused ? send(nonce) : answer;
+  const rejected = response.status === 400 || response.status === 401; // other requests may have taken effect
+  return rejected ? send(nonce) : response;
 }
 
-// The last nonce of each origin. Signet sends one if this machine's clock is wrong, to tell it the time.
+// The latest nonce from each origin. Signet sends one to compensate for client clock skew.
 const nonces = new Map();
 
-// makeProof returns a proof for one request. accessToken and nonce may be undefined.
-async function makeProof(method, url, accessToken, nonce) {
-  const { privateKey, publicKey } = await findKeys();
+// createProof returns a proof for one request. accessToken and nonce may be undefined.
+async function createProof(method, url, accessToken, nonce) {
+  const { privateKey, publicKey } = await getKeys();
   const { kty, crv, x, y } = await crypto.subtle.exportKey("jwk", publicKey);
   const claims = { jti: crypto.randomUUID(), iat: Math.floor(Date.now() / 1000), htm: method, htu: url, nonce };
   if (accessToken) claims.ath = base64url(await crypto.subtle.digest("SHA-256", utf8(accessToken)));
@@ -36,26 +36,26 @@ async function makeProof(method, url, accessToken, nonce) {
   return input + "." + base64url(signature);
 }
 
-let pageKeys; // a promise of the keys, which all requests of this page share
+let pageKeys; // promise of the key pair, shared by all requests from this page
 
-const findKeys = () => pageKeys ??= loadKeys();
+const getKeys = () => pageKeys ??= loadKeys();
 
-// loadKeys returns the keys that this browser has stored. If there are none, it makes and stores them.
+// loadKeys returns the stored key pair, generating and storing one if necessary.
 async function loadKeys() {
-  const mayBeExported = false; // about the private key
-  const made = await crypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, mayBeExported, ["sign", "verify"]);
+  const extractable = false; // applies to the private key
+  const generated = await crypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, extractable, ["sign", "verify"]);
   try {
     const opening = indexedDB.open("dpop");
     opening.onupgradeneeded = () => opening.result.createObjectStore("keys");
     const database = await resultOf(opening);
     const read = () => resultOf(database.transaction("keys").objectStore("keys").get("pair"));
-    const add = () => resultOf(database.transaction("keys", "readwrite").objectStore("keys").add(made, "pair"));
+    const add = () => resultOf(database.transaction("keys", "readwrite").objectStore("keys").add(generated, "pair"));
     const stored = await read();
     if (stored) return stored;
-    await add().catch(() => {}); // another tab was faster, and its keys count
-    return await read() ?? made;
+    await add().catch(() => {}); // if another tab stored a key pair first, use that one
+    return await read() ?? generated;
   } catch {
-    return made;
+    return generated;
   }
 }
 

@@ -1,9 +1,8 @@
-// Command openapi uses the client that oapi-codegen generates from docs/openapi.yaml. A test
-// generates that client into this package. The program gets a token from Signet and prints it.
-// Then it has Signet introspect another token, and prints that token's tenant claim.
+// Command openapi exercises the client that oapi-codegen generates from docs/openapi.yaml,
+// which a test adds to this package. It prints a new token, then introspects another token and
+// prints its tenant claim.
 //
-// Arguments: Signet's URL, the client's id and secret, the token to introspect, and the
-// audiences of the token to get.
+// Usage: openapi URL CLIENT_ID SECRET TOKEN AUDIENCE...
 package main
 
 import (
@@ -27,30 +26,30 @@ func main() {
 	fmt.Println(tenantOf(client, tokenToIntrospect))
 }
 
-// newToken gets a token for some audiences.
+// newToken requests a token for the given audiences.
 func newToken(client *ClientWithResponses, audiences []string) string {
 	body := TokenFormdataRequestBody{GrantType: "client_credentials", Audience: &audiences}
-	answer, err := client.TokenWithFormdataBodyWithResponse(context.Background(), body)
+	resp, err := client.TokenWithFormdataBodyWithResponse(context.Background(), body)
 	if err != nil {
 		panic(err)
 	}
-	if answer.JSON200 == nil {
-		panic(string(answer.Body))
+	if resp.JSON200 == nil {
+		panic(string(resp.Body))
 	}
-	return answer.JSON200.AccessToken
+	return resp.JSON200.AccessToken
 }
 
-// tenantOf returns the claim tenant of a token. docs/openapi.yaml does not describe this claim,
-// so it must be among the generated client's additional properties.
+// tenantOf returns a token's tenant claim. docs/openapi.yaml does not describe the claim, so it
+// must appear in the generated client's additional properties.
 func tenantOf(client *ClientWithResponses, token string) any {
-	answer, err := client.IntrospectWithFormdataBodyWithResponse(context.Background(), IntrospectFormdataRequestBody{Token: token})
+	resp, err := client.IntrospectWithFormdataBodyWithResponse(context.Background(), IntrospectFormdataRequestBody{Token: token})
 	if err != nil {
 		panic(err)
 	}
-	if answer.JSON200 == nil {
-		panic(string(answer.Body))
+	if resp.JSON200 == nil {
+		panic(string(resp.Body))
 	}
-	claims, err := answer.JSON200.AsActiveAccessToken()
+	claims, err := resp.JSON200.AsActiveAccessToken()
 	if err != nil {
 		panic(err)
 	}

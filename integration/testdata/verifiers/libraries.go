@@ -1,5 +1,5 @@
-// Package main has the code of docs/verifying.md, which a test adds to these files. The imports
-// put the libraries of that code into go.mod, although no file here uses them.
+// Package main hosts the code from docs/verifying.md, which a test adds. The blank imports keep
+// that code's dependencies in go.mod.
 package main
 
 import (

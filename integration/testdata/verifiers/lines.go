@@ -6,9 +6,8 @@ import (
 	"os"
 )
 
-// judge verifies the tokens on stdin, one a line. For each it prints a line: "yes", or the quoted
-// error if verify refuses the token.
-func judge[Claims any](verify func(token string) (Claims, error)) {
+// verifyLines reads one token per line from stdin and prints "yes" or the quoted error for each.
+func verifyLines[Claims any](verify func(token string) (Claims, error)) {
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
 		if _, err := verify(lines.Text()); err != nil {
