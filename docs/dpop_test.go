@@ -87,7 +87,7 @@ func (s *proofServer) take() []proofRequest {
 
 // TestBrowserReusesKey checks that a page signs all proofs with one key, even if the browser
 // cannot store it, and that a stored key survives a reload.
-func TestBrowserKeepsItsKey(t *testing.T) {
+func TestBrowserReusesKey(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
 	const send = `(async () => {
@@ -97,12 +97,12 @@ func TestBrowserKeepsItsKey(t *testing.T) {
   return true;
 })()`
 	for _, c := range []struct {
-		name      string
-		before    string // script to run first
-		quota     float64
-		isKeyKept bool // across a reload
+		name    string
+		before  string // script to run first
+		quota   float64
+		keyKept bool // across a reload
 	}{
-		{name: "an ordinary browser", before: `true`, isKeyKept: true},
+		{name: "an ordinary browser", before: `true`, keyKept: true},
 		{name: "a full disk", before: `true`, quota: 1000},
 		{name: "keys cannot be stored", before: `IDBObjectStore.prototype.add = () => { throw new DOMException("not cloned", "DataCloneError"); }; true`},
 		{name: "no IndexedDB", before: `Object.defineProperty(window, "indexedDB", { value: undefined }); true`},
@@ -132,15 +132,15 @@ func TestBrowserKeepsItsKey(t *testing.T) {
 			}
 			keys = append(keys, requests[0].key)
 		}
-		if isKept := keys[0] == keys[1]; isKept != c.isKeyKept {
-			t.Errorf("%s: key survived the reload = %v, want %v", c.name, isKept, c.isKeyKept)
+		if kept := keys[0] == keys[1]; kept != c.keyKept {
+			t.Errorf("%s: key survived the reload = %v, want %v", c.name, kept, c.keyKept)
 		}
 	}
 }
 
 // TestBrowserRetriesOnlyRejectedRequests checks that dpop.js retries only requests rejected for
 // lack of a nonce, since an API may attach a nonce to any response.
-func TestBrowserRepeatsOnlyRefusedRequests(t *testing.T) {
+func TestBrowserRetriesOnlyRejectedRequests(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
 	server := newProofServer(t)

@@ -47,7 +47,7 @@ func CurrentBackend(t testing.TB) Backend {
 	if os.Getenv("SIGNET_TEST_VAULT_ADDR") != "" {
 		return External
 	}
-	if dockerAnswers() {
+	if dockerAvailable() {
 		return Docker
 	}
 	return Process
@@ -64,7 +64,7 @@ func OnlyOn(t testing.TB, wanted ...Backend) {
 
 // dockerAvailable reports whether Docker is running and has the Vault and Redis images.
 // Images are never pulled, so that tests do not depend on a registry.
-var dockerAnswers = sync.OnceValue(func() bool {
+var dockerAvailable = sync.OnceValue(func() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	for _, image := range []string{vaultImage(), redisImage()} {

@@ -44,13 +44,13 @@ func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 // Pause suspends the replica with SIGSTOP, like a paused container. Its connections stay
 // open but unresponsive until resume is called or the test ends. It requires the Process
 // backend.
-func (s *Signet) StandStill(t testing.TB) (wake func()) {
+func (s *Signet) StandStill(t testing.TB) (resume func()) {
 	t.Helper()
 	process := s.process.cmd.Process
 	if err := process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	wake = func() { _ = process.Signal(syscall.SIGCONT) } // fails only if the process has exited
-	t.Cleanup(wake)
-	return wake
+	resume = func() { _ = process.Signal(syscall.SIGCONT) } // fails only if the process has exited
+	t.Cleanup(resume)
+	return resume
 }

@@ -8,7 +8,7 @@ import (
 
 // TestRunGitWithoutHistory checks that the error for a missing commit names the commit and
 // the directory, and explains how to fetch the history.
-func TestNoHistory(t *testing.T) {
+func TestRunGitWithoutHistory(t *testing.T) {
 	const commit = "dfa4a0e"
 	clone := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "git", "init", "-q", clone).CombinedOutput(); err != nil {

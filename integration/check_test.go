@@ -25,7 +25,7 @@ import (
 type fault struct {
 	name string
 	// inject introduces the fault into a clean setup.
-	damage func(t *testing.T, c *checkedSetup)
+	inject func(t *testing.T, c *checkedSetup)
 	// finding is a prefix of the line that the check must print.
 	finding string
 	// repair follows the finding's advice. If nil, the commands in the finding are run.
@@ -44,13 +44,13 @@ func TestVaultCheck(t *testing.T) {
 	enableDiscardedAudit(t, vault)
 	// Each case repairs its fault, so the setup is recreated only after a failure.
 	var c *checkedSetup
-	for i, f := range slices.Concat(keyFaults(), policyFaults(), loginFaults(), auditFaults()) {
+	for i, f := range slices.Concat(keyFaults(), policyFaults(), credentialFaults(), auditFaults()) {
 		if c == nil {
 			c = newCheckedSetup(t, vault, "check"+strconv.Itoa(i))
 			c.wantNoFindings(t)
 		}
 		passed := t.Run(f.name, func(t *testing.T) {
-			f.damage(t, c)
+			f.inject(t, c)
 			finding := c.wantFinding(t, c.path(f.finding))
 			if f.repair != nil {
 				f.repair(t, c, finding)
@@ -76,7 +76,7 @@ func enableDiscardedAudit(t *testing.T, vault *integration.Vault) {
 // whether the keeper may raise a key's minimum versions, and whether the issuer may use the
 // derivation labels, by sending requests for the nonexistent version 999999999. Vault must
 // reject them with 400 and change nothing.
-func TestVaultCheckChangesNothing(t *testing.T) {
+func TestVaultCheckIsReadOnly(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // enables an audit device
 	vault := integration.NewVault(t)
@@ -102,16 +102,16 @@ func TestVaultCheckChangesNothing(t *testing.T) {
 		for field, endpoint := range map[string]string{
 			"min_encryption_version": "/config", "min_decryption_version": "/config", "min_available_version": "/trim",
 		} {
-			status, answer := vault.Do(t, vault.RootToken, http.MethodPost, c.path(path)+endpoint, map[string]any{field: "999999999"})
+			status, resp := vault.Do(t, vault.RootToken, http.MethodPost, c.path(path)+endpoint, map[string]any{field: "999999999"})
 			if status != http.StatusBadRequest {
-				t.Errorf("%s of %s: status %d, want 400: %v", field, c.path(path), status, answer)
+				t.Errorf("%s of %s: status %d, want 400: %v", field, c.path(path), status, resp)
 			}
 		}
 	}
 	for path, label := range map[string]string{"M/hmac/" + c.hs256Ring: vaultkeys.KIDLabel, "M/hmac/K": mackeys.Label} {
-		status, answer := vault.Do(t, vault.RootToken, http.MethodPost, c.path(path), map[string]any{"key_version": "999999999", "input": []byte(label)})
+		status, resp := vault.Do(t, vault.RootToken, http.MethodPost, c.path(path), map[string]any{"key_version": "999999999", "input": []byte(label)})
 		if status != http.StatusBadRequest {
-			t.Errorf("HMAC of %q: status %d, want 400: %v", label, status, answer)
+			t.Errorf("HMAC of %q: status %d, want 400: %v", label, status, resp)
 		}
 	}
 	if after := readKeys(); !reflect.DeepEqual(before, after) {
@@ -141,9 +141,9 @@ func keyFaults() []fault {
 		c.vault.Must(t, http.MethodDelete, c.path("M/keys/R"), nil)
 	}
 	return []fault{
-		{name: "Exportable", damage: setTrue("exportable"), finding: "fail M/keys/R: is exportable", repair: useAnotherKey},
-		{name: "DeletionAllowed", damage: setTrue("deletion_allowed"), finding: "warn M/keys/R: may be deleted"},
-		{name: "MissingKey", damage: deleteKey, finding: "fail M/keys/R: the key does not exist"},
+		{name: "Exportable", inject: setTrue("exportable"), finding: "fail M/keys/R: is exportable", repair: useAnotherKey},
+		{name: "DeletionAllowed", inject: setTrue("deletion_allowed"), finding: "warn M/keys/R: may be deleted"},
+		{name: "MissingKey", inject: deleteKey, finding: "fail M/keys/R: the key does not exist"},
 	}
 }
 
@@ -176,70 +176,70 @@ func policyFaults() []fault {
 	return []fault{
 		// The issuer must pin key_version, because the token header already has that
 		// version's kid. If it is omitted or empty, Vault signs with the latest version.
-		{name: "UnpinnedByOmission", damage: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer may sign with whatever version is the latest"},
-		{name: "UnpinnedByAnEmptyString", damage: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer may sign with whatever version is the latest, which no header can name: Vault lets key_version "" through`},
+		{name: "UnpinnedByOmission", inject: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer may sign with whatever version is the latest"},
+		{name: "UnpinnedByAnEmptyString", inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer may sign with whatever version is the latest, which no header can name: Vault lets key_version "" through`},
 		// The only HMAC the issuer may compute with K is that of "signet refresh v1",
 		// which appears in the policy as base64.
-		{name: "AnyLabel", damage: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer may derive more than the one secret"},
+		{name: "AnyLabel", inject: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer may derive more than the one secret"},
 		// Vault also signs at sign/R/HASH, where the parameter constraints on sign/R do
 		// not apply.
-		{name: "SignsWithHashPath", damage: allow(issuer, "M/sign/R/+", `"update"`), finding: "fail issuer: may sign past the lock of its policy: M/sign/R/sha1 (update)"},
+		{name: "SignsWithHashPath", inject: allow(issuer, "M/sign/R/+", `"update"`), finding: "fail issuer: may sign past the lock of its policy: M/sign/R/sha1 (update)"},
 		// The issuer must not modify or export keys, or escalate its privileges.
-		{name: "Deletes", damage: allow(issuer, "M/keys/R", `"delete"`), finding: "fail issuer: may make, overwrite or delete a key: M/keys/R (delete)"},
-		{name: "Exports", damage: allow(issuer, "M/export/*", `"read"`), finding: "fail issuer: may export a key: M/export/signing-key/R (read)"},
-		{name: "WritesPolicies", damage: allow(issuer, "sys/policies/acl/*", `"update"`), finding: "fail issuer: may change policies: sys/policies/acl/signet-issuer (update)"},
-		{name: "AnotherPolicy", damage: addPolicy, finding: "fail issuer: may configure a key: M/keys/R/config (update)"},
+		{name: "Deletes", inject: allow(issuer, "M/keys/R", `"delete"`), finding: "fail issuer: may make, overwrite or delete a key: M/keys/R (delete)"},
+		{name: "Exports", inject: allow(issuer, "M/export/*", `"read"`), finding: "fail issuer: may export a key: M/export/signing-key/R (read)"},
+		{name: "WritesPolicies", inject: allow(issuer, "sys/policies/acl/*", `"update"`), finding: "fail issuer: may change policies: sys/policies/acl/signet-issuer (update)"},
+		{name: "AnotherPolicy", inject: addPolicy, finding: "fail issuer: may configure a key: M/keys/R/config (update)"},
 		// The issuer lacks a required permission.
-		{name: "CannotSign", damage: edit(issuer, `(?s)path "[^"]*/sign/.*?\n\}`, ""), finding: "fail M/sign/R: Vault refuses the issuer what it needs"},
-		{name: "CannotDerive", damage: edit(issuer, `(?s)path "[^"]*/hmac/[^"]*-refresh".*?\n\}`, ""), finding: "fail M/hmac/K: Vault refuses the issuer what it needs"},
+		{name: "CannotSign", inject: edit(issuer, `(?s)path "[^"]*/sign/.*?\n\}`, ""), finding: "fail M/sign/R: Vault refuses the issuer what it needs"},
+		{name: "CannotDerive", inject: edit(issuer, `(?s)path "[^"]*/hmac/[^"]*-refresh".*?\n\}`, ""), finding: "fail M/hmac/K: Vault refuses the issuer what it needs"},
 		// The keeper must not use or export keys. It must be able to rotate them and to
 		// raise min_encryption_version (deactivate), min_decryption_version (retire) and
 		// min_available_version (trim).
-		{name: "KeeperSigns", damage: allow(keeper, "M/sign/R", `"update"`), finding: "fail keeper: may sign: M/sign/R (update)"},
+		{name: "KeeperSigns", inject: allow(keeper, "M/sign/R", `"update"`), finding: "fail keeper: may sign: M/sign/R (update)"},
 		// Add exportable to the keeper's allowed_parameters.
-		{name: "KeeperExports", damage: edit(keeper, `"min_decryption_version" = \["1\*"`, `"exportable" = []`+"\n    $0"), finding: "fail M/keys/R/config: the keeper may open the key: Vault lets exportable through"},
-		{name: "KeeperCannotDeactivate", damage: edit(keeper, `"min_encryption_version" = \[.*\]\n`, ""), finding: "fail M/keys/R/config: the keeper may not raise min_encryption_version"},
+		{name: "KeeperExports", inject: edit(keeper, `"min_decryption_version" = \["1\*"`, `"exportable" = []`+"\n    $0"), finding: "fail M/keys/R/config: the keeper may open the key: Vault lets exportable through"},
+		{name: "KeeperCannotDeactivate", inject: edit(keeper, `"min_encryption_version" = \[.*\]\n`, ""), finding: "fail M/keys/R/config: the keeper may not raise min_encryption_version"},
 		// The keeper may write to trim, but only with a parameter unknown to Vault.
-		{name: "KeeperTrimsNoVersion", damage: edit(keeper, `(?s)path ("[^"]*/trim") .*?\n\}`, `path $1 { capabilities = ["update"] allowed_parameters = { "other" = [] } }`), finding: "fail M/keys/R/trim: the keeper may not raise min_available_version"},
+		{name: "KeeperTrimsNoVersion", inject: edit(keeper, `(?s)path ("[^"]*/trim") .*?\n\}`, `path $1 { capabilities = ["update"] allowed_parameters = { "other" = [] } }`), finding: "fail M/keys/R/trim: the keeper may not raise min_available_version"},
 	}
 }
 
 // credentialFaults returns faults in the issuer's, keeper's and operator's credentials.
-func loginFaults() []fault {
+func credentialFaults() []fault {
 	// useNewCredentials runs the finding's commands, which write credentials to the
 	// directory "new", and points the configuration at it.
 	useNewCredentials := func(t *testing.T, c *checkedSetup, finding string) {
 		c.runCommandsOf(t, finding)
 		c.issuerDir = "new"
-		c.issuerAuth = c.appRoleLogin("new")
+		c.issuerAuth = c.appRoleAuth("new")
 	}
 	return []fault{
-		{name: "DefaultPolicy", damage: func(t *testing.T, c *checkedSetup) {
+		{name: "DefaultPolicy", inject: func(t *testing.T, c *checkedSetup) {
 			c.write(t, "auth/approle/role/signet-issuer", map[string]any{"token_no_default_policy": false})
 		}, finding: "warn issuer: its token has the policy default"},
-		{name: "RootAsIssuer", damage: func(t *testing.T, c *checkedSetup) { c.issuerAuth = c.tokenLogin(t, c.vault.RootToken) }, finding: "fail issuer: its token is a root token", repair: useNewCredentials},
-		{name: "RoleDeleted", damage: func(t *testing.T, c *checkedSetup) {
+		{name: "RootAsIssuer", inject: func(t *testing.T, c *checkedSetup) { c.issuerAuth = c.tokenAuth(t, c.vault.RootToken) }, finding: "fail issuer: its token is a root token", repair: useNewCredentials},
+		{name: "RoleDeleted", inject: func(t *testing.T, c *checkedSetup) {
 			c.vault.Must(t, http.MethodDelete, "auth/approle/role/signet-issuer", nil)
 		}, finding: "fail issuer: Vault refuses the login of vault.auth", repair: useNewCredentials},
-		{name: "SingleUseSecretID", damage: func(t *testing.T, c *checkedSetup) {
+		{name: "SingleUseSecretID", inject: func(t *testing.T, c *checkedSetup) {
 			c.write(t, "auth/approle/role/signet-issuer", map[string]any{"secret_id_num_uses": 1})
-			answer := c.vault.Must(t, http.MethodPost, "auth/approle/role/signet-issuer/secret-id", nil)
-			secretID, _ := answer["secret_id"].(string)
+			resp := c.vault.Must(t, http.MethodPost, "auth/approle/role/signet-issuer/secret-id", nil)
+			secretID, _ := resp["secret_id"].(string)
 			filetest.Write(t, filepath.Join(c.dir, c.issuerDir, "secret_id"), secretID)
 		}, finding: "fail issuer: its credentials are good for one login only", repair: useNewCredentials},
 		// The keeper authenticates with a copy of the issuer's credentials.
-		{name: "SharedIdentity", damage: func(t *testing.T, c *checkedSetup) {
+		{name: "SharedIdentity", inject: func(t *testing.T, c *checkedSetup) {
 			if err := os.CopyFS(filepath.Join(c.dir, "copy"), os.DirFS(filepath.Join(c.dir, c.issuerDir))); err != nil {
 				t.Fatal(err)
 			}
-			c.keeperAuth = c.appRoleLogin("copy")
+			c.keeperAuth = c.appRoleAuth("copy")
 		}, finding: "fail keeper: is the same identity as the issuer", repair: func(t *testing.T, c *checkedSetup, finding string) {
 			// Earlier repairs wrote the issuer's credentials to "new", so the keeper needs
 			// a different directory.
 			c.runCommandsOf(t, strings.ReplaceAll(finding, "DIR", filepath.Join(c.dir, "keepers")))
-			c.keeperAuth = c.appRoleLogin("keepers")
+			c.keeperAuth = c.appRoleAuth("keepers")
 		}},
-		{name: "UnprivilegedOperator", damage: func(t *testing.T, c *checkedSetup) { c.operatorToken = c.vault.NewToken(t, "default") }, finding: "unknown sys/audit: the operator's token may not read it", repair: useAuditorToken},
+		{name: "UnprivilegedOperator", inject: func(t *testing.T, c *checkedSetup) { c.operatorToken = c.vault.NewToken(t, "default") }, finding: "unknown sys/audit: the operator's token may not read it", repair: useAuditorToken},
 	}
 }
 
@@ -261,15 +261,15 @@ func auditFaults() []fault {
 		}
 	}
 	return []fault{
-		{name: "NoAuditDevice", damage: func(t *testing.T, c *checkedSetup) { c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil) }, finding: "warn sys/audit: no audit device is enabled"},
+		{name: "NoAuditDevice", inject: func(t *testing.T, c *checkedSetup) { c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil) }, finding: "warn sys/audit: no audit device is enabled"},
 		// The hmac in a response is the refresh token MAC secret. The advised command
 		// removes hmac from the list and must keep key_version.
-		{name: "SecretsInTheLog", damage: tune("audit_non_hmac_response_keys", "hmac,key_version"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys has hmac, so Vault's audit log holds the secret"},
+		{name: "SecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac,key_version"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys has hmac, so Vault's audit log holds the secret"},
 		// With no other entry, the command must empty the list.
-		{name: "OnlySecretsInTheLog", damage: tune("audit_non_hmac_response_keys", "hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys has hmac, so Vault's audit log holds the secret"},
+		{name: "OnlySecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys has hmac, so Vault's audit log holds the secret"},
 		// Vault verifies HS256 tokens, so the hmac in a request is a token's signature.
-		{name: "VerifiedMACsInTheLog", damage: tune("audit_non_hmac_request_keys", "input,hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_request_keys has hmac, so Vault's audit log holds signatures"},
-		{name: "RawLog", damage: func(t *testing.T, c *checkedSetup) {
+		{name: "VerifiedMACsInTheLog", inject: tune("audit_non_hmac_request_keys", "input,hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_request_keys has hmac, so Vault's audit log holds signatures"},
+		{name: "RawLog", inject: func(t *testing.T, c *checkedSetup) {
 			c.vault.Must(t, http.MethodPut, "sys/audit/raw", map[string]any{"type": "file", "options": map[string]string{"file_path": "/dev/null", "log_raw": "true"}})
 		}, finding: "fail sys/audit/raw/: log_raw is set"},
 	}
@@ -300,20 +300,20 @@ func newCheckedSetup(t *testing.T, vault *integration.Vault, name string) *check
 		operatorToken: vault.RootToken,
 	}
 	c.issuerDir = "issuer"
-	c.issuerAuth = c.appRoleLogin("issuer")
-	c.keeperAuth = c.appRoleLogin("keeper")
+	c.issuerAuth = c.appRoleAuth("issuer")
+	c.keeperAuth = c.appRoleAuth("keeper")
 	c.runSignet(t, "vault", "init", "--config", c.writeConfig(t), "--narrow-policies",
 		"--credentials-dir", filepath.Join(c.dir, "issuer"), "--keeper-credentials-dir", filepath.Join(c.dir, "keeper"))
 	return c
 }
 
 // appRoleAuth returns an auth section for the AppRole credentials in dir.
-func (c *checkedSetup) appRoleLogin(dir string) string {
+func (c *checkedSetup) appRoleAuth(dir string) string {
 	return fmt.Sprintf("{method: approle, role_id: {file: %[1]s/role_id}, secret_id: {file: %[1]s/secret_id}}", dir)
 }
 
 // tokenAuth returns an auth section for an existing token.
-func (c *checkedSetup) tokenLogin(t *testing.T, token string) string {
+func (c *checkedSetup) tokenAuth(t *testing.T, token string) string {
 	t.Helper()
 	path := filepath.Join(c.dir, "token")
 	filetest.Write(t, path, token)
@@ -360,16 +360,16 @@ func (c *checkedSetup) wantNoFindings(t *testing.T) {
 
 // wantFinding runs the check and returns the first finding with the given prefix. It
 // fails the test if there is none.
-func (c *checkedSetup) wantFinding(t *testing.T, beginning string) string {
+func (c *checkedSetup) wantFinding(t *testing.T, prefix string) string {
 	t.Helper()
 	checked := c.check(t).Want(t, 3)
 	for line := range strings.Lines(checked.Stdout) {
 		withoutColumns := strings.Join(strings.Fields(line), " ")
-		if strings.HasPrefix(withoutColumns, beginning) {
+		if strings.HasPrefix(withoutColumns, prefix) {
 			return line
 		}
 	}
-	t.Fatalf("no line %q:\n%s", beginning, checked.Stdout)
+	t.Fatalf("no line %q:\n%s", prefix, checked.Stdout)
 	return ""
 }
 

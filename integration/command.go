@@ -35,15 +35,15 @@ func (c Command) Run(t testing.TB, args ...string) Result {
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
-	if _, ended := errors.AsType[*exec.ExitError](err); err != nil && !ended {
+	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
 		t.Fatal(err)
 	}
 	r := Result{
 		Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode(),
 		command: "signet " + strings.Join(args, " "),
 	}
-	isSecret := len(c.VaultToken) > len(rootToken) // the test root token is an ordinary word
-	if isSecret && strings.Contains(r.Output(), c.VaultToken) {
+	secret := len(c.VaultToken) > len(rootToken) // the test root token is an ordinary word
+	if secret && strings.Contains(r.Output(), c.VaultToken) {
 		t.Errorf("%s printed the Vault token", r.command)
 	}
 	if strings.Contains(r.Stderr, "DATA RACE") {

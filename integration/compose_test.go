@@ -41,13 +41,13 @@ func TestCompose(t *testing.T) {
 	// Introspection works only once a replica can read the denylist in Redis.
 	for i, replica := range replicas {
 		integration.Eventually(t, remaining(ctx, t), replica.URL+" serves a token and reads the denylist", func() bool {
-			reply, err := replica.TryPost("/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}})
-			if err != nil || reply.Status != http.StatusOK {
+			resp, err := replica.TryPost("/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}})
+			if err != nil || resp.Status != http.StatusOK {
 				return false
 			}
-			tokens[i] = reply.String(t, "access_token")
-			reply, err = replica.TryPost("/oauth2/introspect", client, url.Values{"token": {tokens[i]}})
-			return err == nil && reply.Status == http.StatusOK
+			tokens[i] = resp.String(t, "access_token")
+			resp, err = replica.TryPost("/oauth2/introspect", client, url.Values{"token": {tokens[i]}})
+			return err == nil && resp.Status == http.StatusOK
 		})
 	}
 	// Signet sets Go's memory limit to 80% of the container's 256 MiB.

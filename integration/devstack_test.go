@@ -14,7 +14,7 @@ import (
 
 // TestDevstackPersistsState restarts the devstack with the same --data directory. Signing
 // keys and refresh tokens must survive.
-func TestDevstackKeepsItsState(t *testing.T) {
+func TestDevstackPersistsState(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker)
 	integration.NeedProgram(t, "redis-server", "redis-server") // miniredis has no persistence
@@ -62,7 +62,7 @@ func readEnvFile(t *testing.T, d *integration.Devstack) (*integration.Signet, in
 
 // TestDevstackPassesVaultCheck runs signet vault check in a shell that has sourced the
 // devstack's env file.
-func TestDevstackPassesTheCheck(t *testing.T) {
+func TestDevstackPassesVaultCheck(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // the devstack starts its own Vault
 	d := integration.StartDevstack(t)

@@ -34,11 +34,11 @@ type Reply struct {
 // Post sends a form with HTTP Basic client authentication.
 func (s *Signet) Post(t testing.TB, path string, as Client, form url.Values) Reply {
 	t.Helper()
-	reply, err := s.TryPost(path, as, form)
+	resp, err := s.TryPost(path, as, form)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return reply
+	return resp
 }
 
 // TryPost is like Post but returns the error, for goroutines that must not call t.Fatal.
@@ -56,11 +56,11 @@ func (s *Signet) TryPost(path string, as Client, form url.Values) (Reply, error)
 // PostJSON sends a JSON body with the client's credentials.
 func (s *Signet) PostJSON(t testing.TB, path string, as Client, body any) Reply {
 	t.Helper()
-	reply, err := s.TryPostJSON(path, as, body)
+	resp, err := s.TryPostJSON(path, as, body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return reply
+	return resp
 }
 
 // TryPostJSON is like PostJSON but returns the error.
@@ -86,21 +86,21 @@ func (s *Signet) Ask(t testing.TB, method, path string, as Client) Reply {
 		t.Fatal(err)
 	}
 	req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
-	reply, err := s.Send(req)
+	resp, err := s.Send(req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return reply
+	return resp
 }
 
 // Get fetches a public document, without credentials.
 func (s *Signet) Get(t testing.TB, path string) Reply {
 	t.Helper()
-	reply, err := s.tryGet(s.URL + path)
+	resp, err := s.tryGet(s.URL + path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return reply
+	return resp
 }
 
 // tryGet fetches a URL on the public or ops listener.
@@ -115,24 +115,24 @@ func (s *Signet) tryGet(fullURL string) (Reply, error) {
 // Send sends a request and validates the exchange against docs/openapi.yaml. With
 // Options.RetryOn503 it retries up to nine times.
 func (s *Signet) Send(req *http.Request) (Reply, error) {
-	reply, err := s.sendOnce(req)
-	if !s.patient {
-		return reply, err
+	resp, err := s.sendOnce(req)
+	if !s.retryOn503 {
+		return resp, err
 	}
-	const repetitions = 9
+	const maxRetries = 9
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
-	for range repetitions {
-		if err != nil || reply.Status != http.StatusServiceUnavailable {
-			return reply, err
+	for range maxRetries {
+		if err != nil || resp.Status != http.StatusServiceUnavailable {
+			return resp, err
 		}
 		<-tick.C
 		if err := rewindBody(req); err != nil {
 			return Reply{}, err
 		}
-		reply, err = s.sendOnce(req)
+		resp, err = s.sendOnce(req)
 	}
-	return reply, err
+	return resp, err
 }
 
 // rewindBody resets the body of req so that it can be sent again.
@@ -151,34 +151,34 @@ func rewindBody(req *http.Request) error {
 // sendOnce sends a request, validates the exchange, and records any tokens in the
 // response for Stack.checkLogs.
 func (s *Signet) sendOnce(req *http.Request) (Reply, error) {
-	resp, err := httpClient.Do(req)
+	httpResp, err := httpClient.Do(req)
 	if err != nil {
 		return Reply{}, fmt.Errorf("%s %s: %w", req.Method, req.URL.Path, err)
 	}
-	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(resp.Body)
+	defer func() { _ = httpResp.Body.Close() }()
+	body, err := io.ReadAll(httpResp.Body)
 	if err != nil {
 		return Reply{}, fmt.Errorf("%s %s: reading: %w", req.Method, req.URL.Path, err)
 	}
 	s.watcher.Check(openapitest.Exchange{
-		Request: req, Ops: "http://"+req.URL.Host == s.OpsURL, Status: resp.StatusCode, Header: resp.Header, Body: body,
+		Request: req, Ops: "http://"+req.URL.Host == s.OpsURL, Status: httpResp.StatusCode, Header: httpResp.Header, Body: body,
 	})
-	reply := Reply{Status: resp.StatusCode, Header: resp.Header, Body: body}
-	if json.Unmarshal(body, &reply.JSON) != nil {
-		reply.JSON = nil
+	resp := Reply{Status: httpResp.StatusCode, Header: httpResp.Header, Body: body}
+	if json.Unmarshal(body, &resp.JSON) != nil {
+		resp.JSON = nil
 	}
-	s.rememberTokens(reply.JSON)
-	if list, ok := reply.JSON["tokens"].([]any); ok { // batch response
+	s.recordTokens(resp.JSON)
+	if list, ok := resp.JSON["tokens"].([]any); ok { // batch response
 		for _, item := range list {
 			members, _ := item.(map[string]any)
-			s.rememberTokens(members)
+			s.recordTokens(members)
 		}
 	}
-	return reply, nil
+	return resp, nil
 }
 
 // recordTokens adds the tokens in a JSON object to s.issued.
-func (s *Signet) rememberTokens(members map[string]any) {
+func (s *Signet) recordTokens(members map[string]any) {
 	for _, name := range []string{"access_token", "refresh_token"} {
 		if token, ok := members[name].(string); ok {
 			s.issued.add(token)

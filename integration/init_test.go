@@ -20,7 +20,7 @@ import (
 )
 
 // changeLine matches the lines in which signet init reports a change.
-var madeSomething = regexp.MustCompile(`(?m)^(created|changed|written) `)
+var changeLine = regexp.MustCompile(`(?m)^(created|changed|written) `)
 
 // TestInit runs signet init against a fresh Vault and Redis, starts a replica with the
 // generated configuration, and runs the printed command to get a token. Later runs must
@@ -69,21 +69,21 @@ func TestInit(t *testing.T) {
 	if command == nil {
 		t.Fatalf("output has no curl command:\n%s", out)
 	}
-	var answer struct {
+	var resp struct {
 		AccessToken string `json:"access_token"`
 	}
 	integration.Eventually(t, 20*time.Second, "a token", func() bool {
 		text, err := exec.CommandContext(t.Context(), "sh", "-c", command[1]).Output()
-		return err == nil && json.Unmarshal(text, &answer) == nil && answer.AccessToken != ""
+		return err == nil && json.Unmarshal(text, &resp) == nil && resp.AccessToken != ""
 	})
 	signet := &integration.Signet{URL: issuer}
-	if kids := signet.KIDs(t); !slices.Contains(kids, kidOf(t, answer.AccessToken)) {
+	if kids := signet.KIDs(t); !slices.Contains(kids, kidOf(t, resp.AccessToken)) {
 		t.Errorf("the token's kid is not among the JWKS keys %q", kids)
 	}
 
 	// A second run changes nothing and reports that it ignored the new issuer.
 	out = signetInit("--issuer", "https://other.example.com").Want(t, 0, "Ignored: --issuer").Output()
-	if madeSomething.MatchString(out) || !bytes.Equal(filetest.Read(t, configFile), written) {
+	if changeLine.MatchString(out) || !bytes.Equal(filetest.Read(t, configFile), written) {
 		t.Errorf("the second run changed something:\n%s", out)
 	}
 

@@ -10,7 +10,7 @@ import (
 
 // TestLargeTokenBatch requests a thousand tokens in one call. Vault must sign at least ten
 // per request on average, because one request per token would exceed the call's deadline.
-func TestListOfAThousand(t *testing.T) {
+func TestLargeTokenBatch(t *testing.T) {
 	// Not parallel, because signing must finish within one call's deadline.
 	stack := integration.New(t, nil)
 	s := stack.Signet(0)
@@ -20,13 +20,13 @@ func TestListOfAThousand(t *testing.T) {
 		requests[i] = map[string]string{"subject": fmt.Sprint("user:", i)}
 	}
 	before := requestsToVault()
-	reply := s.PostJSON(t, "/v1/tokens", stack.Demo, map[string]any{"tokens": requests}).Want(t, http.StatusOK)
+	resp := s.PostJSON(t, "/v1/tokens", stack.Demo, map[string]any{"tokens": requests}).Want(t, http.StatusOK)
 	batches := requestsToVault() - before
 
 	signed := 0
-	answers, _ := reply.JSON["tokens"].([]any)
-	for _, answer := range answers {
-		members, _ := answer.(map[string]any)
+	items, _ := resp.JSON["tokens"].([]any)
+	for _, item := range items {
+		members, _ := item.(map[string]any)
 		if members["access_token"] != nil {
 			signed++
 		}

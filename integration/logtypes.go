@@ -9,20 +9,20 @@ import (
 
 // checkFieldTypes fails the test if a log field appears with more than one JSON type.
 // Elasticsearch fixes a field's type on first use and rejects lines that disagree.
-func checkMemberTypes(t testing.TB, log string) {
+func checkFieldTypes(t testing.TB, log string) {
 	t.Helper()
 	types := map[string]string{} // by field name
 	for line := range strings.Lines(log) {
-		var members map[string]any
+		var fields map[string]any
 		// Request lines dominate long logs and all have the same fields, so skip them
 		// for speed.
 		if strings.Contains(line, `"msg":"request"`) {
 			continue
 		}
-		if json.Unmarshal([]byte(line), &members) != nil {
+		if json.Unmarshal([]byte(line), &fields) != nil {
 			continue // not a structured line, such as a panic
 		}
-		for name, value := range members {
+		for name, value := range fields {
 			valueType := fmt.Sprintf("%T", value)
 			if earlier, known := types[name]; known && earlier != valueType {
 				t.Errorf("log field %s is a %s here but was a %s earlier: %s", name, valueType, earlier, line)

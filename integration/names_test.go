@@ -19,7 +19,7 @@ import (
 
 // TestLongDeploymentIsolation runs two differently named deployments on one Vault and Redis.
 // No endpoint or command of one may expose, use or revoke anything of the other's.
-func TestLongTwoNames(t *testing.T) {
+func TestLongDeploymentIsolation(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default name too
 	first := &deployment{
@@ -82,8 +82,8 @@ func (d *deployment) ring() string { return d.name + "-es256" }
 // An isolationTest presents the owner's tokens, sessions, keys and SecretIDs to the
 // neighbor's endpoints and commands.
 type isolationTest struct {
-	owner, neighbour               *deployment
-	ownersSignet, neighboursSignet *integration.Signet
+	owner, neighbor             *deployment
+	ownerSignet, neighborSignet *integration.Signet
 
 	// The owner has a session with two tokens, and an access token without a session.
 	subject              string
@@ -92,18 +92,18 @@ type isolationTest struct {
 	kid                  string
 }
 
-func newIsolationTest(t *testing.T, owner, neighbour *deployment) *isolationTest {
+func newIsolationTest(t *testing.T, owner, neighbor *deployment) *isolationTest {
 	t.Helper()
 	i := &isolationTest{
-		owner: owner, ownersSignet: owner.Signet(0), neighbour: neighbour, neighboursSignet: neighbour.Signet(0),
+		owner: owner, ownerSignet: owner.Signet(0), neighbor: neighbor, neighborSignet: neighbor.Signet(0),
 		subject: "user:of-" + owner.name,
 	}
 	// In the second run, the owner has just revoked all of the demo client's sessions. New
 	// tokens stay inactive for a second or two after that (see docs/api.md).
 	integration.Eventually(t, 20*time.Second, "tokens are active", func() bool {
-		i.access, i.refresh = i.ownersSignet.Pair(t, owner.Demo, i.subject)
-		i.accessWithoutSession = i.ownersSignet.ClientCredentials(t, owner.Demo)
-		return i.ownersSignet.Active(t, owner.Demo, i.access) && i.ownersSignet.Active(t, owner.Demo, i.accessWithoutSession)
+		i.access, i.refresh = i.ownerSignet.Pair(t, owner.Demo, i.subject)
+		i.accessWithoutSession = i.ownerSignet.ClientCredentials(t, owner.Demo)
+		return i.ownerSignet.Active(t, owner.Demo, i.access) && i.ownerSignet.Active(t, owner.Demo, i.accessWithoutSession)
 	})
 	i.kid = kidOf(t, i.access)
 	return i
@@ -114,7 +114,7 @@ func (i *isolationTest) run(t *testing.T) {
 	i.useTokens(t)
 	i.listClients(t)
 	i.checkOwner(t, "/oauth2/revoke")
-	i.endSessions(t)
+	i.revokeSessions(t)
 	i.checkOwner(t, "session revocation")
 	i.changeKeys(t)
 	i.checkOwner(t, "keys rotate, retire and trim")
@@ -130,81 +130,81 @@ func (i *isolationTest) run(t *testing.T) {
 func (i *isolationTest) checkOwner(t *testing.T, after string) {
 	t.Helper()
 	for _, token := range []string{i.access, i.accessWithoutSession} {
-		if !i.ownersSignet.Active(t, i.owner.Demo, token) {
+		if !i.ownerSignet.Active(t, i.owner.Demo, token) {
 			t.Fatalf("after %s a token of the other deployment is not active", after)
 		}
 	}
-	i.refresh = i.ownersSignet.Refresh(t, i.owner.Demo, i.refresh).Want(t, http.StatusOK).String(t, "refresh_token")
+	i.refresh = i.ownerSignet.Refresh(t, i.owner.Demo, i.refresh).Want(t, http.StatusOK).String(t, "refresh_token")
 }
 
 func (i *isolationTest) useTokens(t *testing.T) {
 	t.Helper()
-	client := i.neighbour.Demo
-	if i.neighboursSignet.Active(t, client, i.access) || i.neighboursSignet.Active(t, client, i.accessWithoutSession) {
+	client := i.neighbor.Demo
+	if i.neighborSignet.Active(t, client, i.access) || i.neighborSignet.Active(t, client, i.accessWithoutSession) {
 		t.Error("introspection accepted the other deployment's token")
 	}
-	if slices.Contains(i.neighboursSignet.KIDs(t), i.kid) {
+	if slices.Contains(i.neighborSignet.KIDs(t), i.kid) {
 		t.Error("the JWKS contains the other deployment's key")
 	}
-	i.neighboursSignet.Refresh(t, client, i.refresh).WantError(t, http.StatusBadRequest, "invalid_grant")
+	i.neighborSignet.Refresh(t, client, i.refresh).WantError(t, http.StatusBadRequest, "invalid_grant")
 	for _, token := range []string{i.access, i.accessWithoutSession, i.refresh} {
 		// Unknown tokens also get 200 (RFC 7009 section 2.2).
-		i.neighboursSignet.Post(t, "/oauth2/revoke", client, url.Values{"token": {token}}).Want(t, http.StatusOK)
+		i.neighborSignet.Post(t, "/oauth2/revoke", client, url.Values{"token": {token}}).Want(t, http.StatusOK)
 	}
 	request := map[string]any{"subject": i.subject, "ring": i.owner.ring()}
-	i.neighboursSignet.PostJSON(t, "/v1/tokens", client, request).Want(t, http.StatusForbidden)
+	i.neighborSignet.PostJSON(t, "/v1/tokens", client, request).Want(t, http.StatusForbidden)
 }
 
 func (i *isolationTest) listClients(t *testing.T) {
 	t.Helper()
-	out := i.neighbour.run(t, "client", "list").Want(t, 0, i.neighbour.Demo.ID).Output()
+	out := i.neighbor.run(t, "client", "list").Want(t, 0, i.neighbor.Demo.ID).Output()
 	if ownersSecret := clients.SecretName(clients.Hash(i.owner.Demo.Secret)); strings.Contains(out, ownersSecret) {
 		t.Errorf("client list shows a secret of the other deployment:\n%s", out)
 	}
 }
 
-func (i *isolationTest) endSessions(t *testing.T) {
+func (i *isolationTest) revokeSessions(t *testing.T) {
 	t.Helper()
-	client := i.neighbour.Demo
-	listed := i.neighboursSignet.Ask(t, http.MethodGet, "/v1/sessions?subject="+i.subject, client).Want(t, http.StatusOK).Body
+	client := i.neighbor.Demo
+	listed := i.neighborSignet.Ask(t, http.MethodGet, "/v1/sessions?subject="+i.subject, client).Want(t, http.StatusOK).Body
 	if strings.Contains(string(listed), i.subject) {
 		t.Errorf("sessions of the other deployment are listed: %s", listed)
 	}
 	for _, query := range []string{"subject=" + i.subject, "client=" + i.owner.Demo.ID} {
-		i.neighboursSignet.Ask(t, http.MethodDelete, "/v1/sessions?"+query, client).Want(t, http.StatusOK)
+		i.neighborSignet.Ask(t, http.MethodDelete, "/v1/sessions?"+query, client).Want(t, http.StatusOK)
 	}
 	i.checkOwner(t, "DELETE /v1/sessions")
-	out := i.neighbour.run(t, "sessions", "list", "--subject", i.subject, "-o", "json").Want(t, 0).Output()
+	out := i.neighbor.run(t, "sessions", "list", "--subject", i.subject, "-o", "json").Want(t, 0).Output()
 	if strings.Contains(out, i.owner.Demo.ID) {
 		t.Errorf("sessions list shows the other deployment's sessions: %s", out)
 	}
-	i.neighbour.run(t, "sessions", "revoke", "--subject", i.subject, "--yes").Want(t, 0)
+	i.neighbor.run(t, "sessions", "revoke", "--subject", i.subject, "--yes").Want(t, 0)
 }
 
 func (i *isolationTest) changeKeys(t *testing.T) {
 	t.Helper()
-	i.neighbour.run(t, "keys", "revoke", "--kid", i.kid, "--yes").Want(t, 0)
-	if out := i.neighbour.run(t, "keys", "list").Want(t, 0).Output(); strings.Contains(out, i.owner.ring()) {
+	i.neighbor.run(t, "keys", "revoke", "--kid", i.kid, "--yes").Want(t, 0)
+	if out := i.neighbor.run(t, "keys", "list").Want(t, 0).Output(); strings.Contains(out, i.owner.ring()) {
 		t.Errorf("keys list shows a ring of the other deployment:\n%s", out)
 	}
 	for _, verb := range []string{"rotate", "retire", "trim"} {
-		i.neighbour.run(t, "keys", verb, "--ring", i.owner.ring(), "--force", "--yes").Want(t, 2, "the configuration has no ring")
+		i.neighbor.run(t, "keys", verb, "--ring", i.owner.ring(), "--force", "--yes").Want(t, 2, "the configuration has no ring")
 	}
-	i.neighbour.run(t, "keys", "rotate", "--yes").Want(t, 0)
+	i.neighbor.run(t, "keys", "rotate", "--yes").Want(t, 0)
 	integration.Eventually(t, time.Minute, "the new version signs and older versions are retired", func() bool {
 		// The command fails if it races with the neighbor's keeper.
-		retired := i.neighbour.run(t, "keys", "retire", "--force", "--yes")
+		retired := i.neighbor.run(t, "keys", "retire", "--force", "--yes")
 		return retired.Code == 0 && strings.Contains(retired.Output(), "min_decryption_version=")
 	})
-	i.neighbour.run(t, "keys", "trim", "--force", "--yes").Want(t, 0, "min_available_version=")
+	i.neighbor.run(t, "keys", "trim", "--force", "--yes").Want(t, 0, "min_available_version=")
 }
 
 func (i *isolationTest) revokeAllKeys(t *testing.T) {
 	t.Helper()
-	i.neighbour.run(t, "keys", "revoke", "--all", "--yes").Want(t, 0)
+	i.neighbor.run(t, "keys", "revoke", "--all", "--yes").Want(t, 0)
 	integration.Eventually(t, time.Minute, "the neighbor signs with new keys", func() bool {
-		reply, err := i.neighboursSignet.TryPost("/oauth2/token", i.neighbour.Demo, url.Values{"grant_type": {"client_credentials"}})
-		return err == nil && reply.Status == http.StatusOK
+		resp, err := i.neighborSignet.TryPost("/oauth2/token", i.neighbor.Demo, url.Values{"grant_type": {"client_credentials"}})
+		return err == nil && resp.Status == http.StatusOK
 	})
 }
 
@@ -212,9 +212,9 @@ func (i *isolationTest) revokeAllKeys(t *testing.T) {
 // configuration shares the existing deployment's keys and sessions.
 func (i *isolationTest) initAgain(t *testing.T) {
 	t.Helper()
-	i.neighbour.run(t, "vault", "init").Want(t, 0)
-	i.neighbour.run(t, "init", "--name", i.neighbour.name, "--dir", t.TempDir(), "--issuer", i.neighboursSignet.URL,
-		"--vault", "http://"+i.neighbour.VaultLink.Addr, "--redis", i.neighbour.Redis.Addr).
+	i.neighbor.run(t, "vault", "init").Want(t, 0)
+	i.neighbor.run(t, "init", "--name", i.neighbor.name, "--dir", t.TempDir(), "--issuer", i.neighborSignet.URL,
+		"--vault", "http://"+i.neighbor.VaultLink.Addr, "--redis", i.neighbor.Redis.Addr).
 		Want(t, 0, "shares its keys, refresh tokens and sessions")
 }
 
@@ -227,13 +227,13 @@ func (i *isolationTest) replaceSecretIDs(t *testing.T) {
 	if owners == nil {
 		t.Fatal("the owner has no SecretID")
 	}
-	out := i.neighbour.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout
+	out := i.neighbor.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout
 	if !accessor.MatchString(out) || strings.Contains(out, owners[1]) {
 		t.Errorf("secret-id list must show only this deployment's SecretIDs: %s", out)
 	}
-	i.neighbour.run(t, "vault", "secret-id", "revoke", "--accessor", owners[1], "--yes").Want(t, 1, "or is another role's")
-	wrappingToken := i.neighbour.run(t, "vault", "secret-id", "new", "--for", "app2").Want(t, 0).Stdout
-	i.neighbour.runWithInput(t, wrappingToken, "vault", "secret-id", "unwrap").Want(t, 0)
+	i.neighbor.run(t, "vault", "secret-id", "revoke", "--accessor", owners[1], "--yes").Want(t, 1, "or is another role's")
+	wrappingToken := i.neighbor.run(t, "vault", "secret-id", "new", "--for", "app2").Want(t, 0).Stdout
+	i.neighbor.runWithInput(t, wrappingToken, "vault", "secret-id", "unwrap").Want(t, 0)
 }
 
 // readLogs checks that the neighbor's audit commands reveal nothing about the owner except
@@ -241,10 +241,10 @@ func (i *isolationTest) replaceSecretIDs(t *testing.T) {
 func (i *isolationTest) readLogs(t *testing.T) {
 	t.Helper()
 	log := i.owner.Vault.AuditLog(t)
-	records := i.neighbour.Records(0)
+	records := i.neighbor.Records(0)
 	// Exit code 3 reports a finding: Vault signed the token, but the neighbor's records
 	// for that period do not contain it.
-	out := i.neighbour.run(t, "audit", "trace", i.accessWithoutSession, "--vault-log", log, "--records", records, "-o", "json").Want(t, 3).Stdout
+	out := i.neighbor.run(t, "audit", "trace", i.accessWithoutSession, "--vault-log", log, "--records", records, "-o", "json").Want(t, 3).Stdout
 	var traced trace.Report
 	if err := json.Unmarshal([]byte(out), &traced); err != nil {
 		t.Fatalf("audit trace: %v\n%s", err, out)
@@ -256,10 +256,10 @@ func (i *isolationTest) readLogs(t *testing.T) {
 		t.Errorf("audit trace exposes the other deployment's records: %s", out)
 	}
 	for _, shown := range []integration.Result{
-		i.neighbour.run(t, "audit", "report", "--vault-log", log, "--records", records, "--reconcile", "--format", "json"),
-		i.neighbour.run(t, "audit", "tokens", "--records", records),
+		i.neighbor.run(t, "audit", "report", "--vault-log", log, "--records", records, "--reconcile", "--format", "json"),
+		i.neighbor.run(t, "audit", "tokens", "--records", records),
 	} {
-		if strings.Contains(shown.Want(t, 0, i.neighbour.ring()).Output(), i.owner.ring()) {
+		if strings.Contains(shown.Want(t, 0, i.neighbor.ring()).Output(), i.owner.ring()) {
 			t.Errorf("an audit command shows the other deployment: %s", shown.Output())
 		}
 	}
@@ -275,8 +275,8 @@ func subcommands(t *testing.T, below ...string) (all []string) {
 	}
 	for line := range strings.Lines(string(out)) {
 		name := strings.TrimSpace(line)
-		isDirective := strings.HasPrefix(name, ":") // completion directive
-		if isDirective || strings.HasPrefix(name, "-") || name == "help" || name == "completion" {
+		directive := strings.HasPrefix(name, ":") // completion directive
+		if directive || strings.HasPrefix(name, "-") || name == "help" || name == "completion" {
 			continue
 		}
 		all = append(all, subcommands(t, append(slices.Clone(below), name)...)...)

@@ -63,12 +63,12 @@ func TestExamples(t *testing.T) {
 			} else { // public documents ignore the credentials
 				request.SetBasicAuth(example.Client, credentials[example.Client].Secret)
 			}
-			reply, err := s.Send(request)
+			resp, err := s.Send(request)
 			if err != nil {
 				t.Fatal(err)
 			}
-			answer := strings.ReplaceAll(string(reply.Body), s.URL, "https://tokens.example.com")
-			if err := example.Compare(reply.Status, []byte(answer)); err != nil {
+			got := strings.ReplaceAll(string(resp.Body), s.URL, "https://tokens.example.com")
+			if err := example.Compare(resp.Status, []byte(got)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -111,9 +111,9 @@ func TestGeneratedClient(t *testing.T) {
 	if tenant != "acme\n" {
 		t.Errorf("got tenant %q, want acme", tenant)
 	}
-	about := s.Post(t, "/oauth2/introspect", stack.Demo, map[string][]string{"token": {newToken}}).Want(t, http.StatusOK)
-	if fmt.Sprint(about.JSON["aud"]) != fmt.Sprint(audiences) {
-		t.Errorf("got audience %v, want %v", about.JSON["aud"], audiences)
+	introspection := s.Post(t, "/oauth2/introspect", stack.Demo, map[string][]string{"token": {newToken}}).Want(t, http.StatusOK)
+	if fmt.Sprint(introspection.JSON["aud"]) != fmt.Sprint(audiences) {
+		t.Errorf("got audience %v, want %v", introspection.JSON["aud"], audiences)
 	}
 }
 
@@ -145,11 +145,11 @@ func liveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, login int
 	t.Helper()
 	s.Ask(t, http.MethodDelete, "/v1/sessions?subject=user:alice", login).Want(t, http.StatusOK)
 	tokens := s.PostJSON(t, "/v1/tokens", login, json.RawMessage(request)).Want(t, http.StatusOK)
-	about := s.Post(t, "/oauth2/introspect", login, map[string][]string{"token": {tokens.String(t, "refresh_token")}}).Want(t, http.StatusOK)
+	introspection := s.Post(t, "/oauth2/introspect", login, map[string][]string{"token": {tokens.String(t, "refresh_token")}}).Want(t, http.StatusOK)
 	example := func(schema string) string { return fmt.Sprint(doc.Components.Schemas[schema].Value.Examples[0]) }
 	return strings.NewReplacer(
 		example("AccessToken"), tokens.String(t, "access_token"),
 		example("RefreshToken"), tokens.String(t, "refresh_token"),
-		example("SID"), about.String(t, "sid"),
+		example("SID"), introspection.String(t, "sid"),
 	)
 }

@@ -70,11 +70,11 @@ func TestOutages(t *testing.T) {
 
 			outage.begin()
 			starting := stack.StartSignet(t)
-			wantAnswers(t, stack, running, tokens, outage.running)
-			wantAnswers(t, stack, starting, tokens, outage.starting)
+			wantServed(t, stack, running, tokens, outage.running)
+			wantServed(t, stack, starting, tokens, outage.starting)
 			outage.end()
-			wantAnswers(t, stack, starting, tokens, everything)
-			wantAnswers(t, stack, running, tokens, everything)
+			wantServed(t, stack, starting, tokens, everything)
+			wantServed(t, stack, running, tokens, everything)
 		})
 	}
 }
@@ -84,7 +84,7 @@ func TestOutages(t *testing.T) {
 type userTokens struct{ access, refresh, toRevoke string }
 
 // wantServed waits until a replica serves exactly the requests in want.
-func wantAnswers(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens, want string) {
+func wantServed(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens, want string) {
 	t.Helper()
 	var got string
 	defer func() {
@@ -93,21 +93,21 @@ func wantAnswers(t *testing.T, stack *integration.Stack, s *integration.Signet, 
 		}
 	}()
 	integration.Eventually(t, 30*time.Second, "the replica serves the expected requests", func() bool {
-		got = answeredBy(t, stack, s, tokens)
+		got = servedBy(t, stack, s, tokens)
 		return got == want
 	})
 }
 
 // servedBy sends one request of each kind and lists those that get 200. The rest must get
 // 503. It returns "" if the replica is not listening yet.
-func answeredBy(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens) string {
+func servedBy(t *testing.T, stack *integration.Stack, s *integration.Signet, tokens userTokens) string {
 	t.Helper()
 	if s.Probe("/livez") == 0 {
 		return ""
 	}
 	post := func(path string, form url.Values) int { return s.Post(t, path, stack.Demo, form).Status }
 	issue := func(request map[string]any) int { return s.PostJSON(t, "/v1/tokens", stack.Demo, request).Status }
-	var answered []string
+	var served []string
 	for _, request := range []struct {
 		name   string
 		status int
@@ -126,11 +126,11 @@ func answeredBy(t *testing.T, stack *integration.Stack, s *integration.Signet, t
 	} {
 		switch request.status {
 		case http.StatusOK:
-			answered = append(answered, request.name)
+			served = append(served, request.name)
 		case http.StatusServiceUnavailable:
 		default:
 			t.Errorf("%s: status %d, want 200 or 503", request.name, request.status)
 		}
 	}
-	return strings.Join(answered, ", ")
+	return strings.Join(served, ", ")
 }

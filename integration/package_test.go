@@ -137,8 +137,8 @@ func (h *host) serve(client string) {
 	command := append([]string{"-i", chroot, "--userspec=" + h.user, h.root}, strings.Fields(execStart[1])...)
 	integration.StartChild(h.t, "signet", "env", command...)
 	integration.Eventually(h.t, 20*time.Second, "a token", func() bool {
-		answer, err := exec.CommandContext(h.t.Context(), "curl", "-fsS", "-u", client, "http://"+address+"/oauth2/token", "-d", "grant_type=client_credentials").Output()
-		return err == nil && strings.Contains(string(answer), `"access_token"`)
+		body, err := exec.CommandContext(h.t.Context(), "curl", "-fsS", "-u", client, "http://"+address+"/oauth2/token", "-d", "grant_type=client_credentials").Output()
+		return err == nil && strings.Contains(string(body), `"access_token"`)
 	})
 	if records := h.read("var/log/signet/issuance.jsonl"); !strings.Contains(records, `"client_id":"app"`) {
 		h.t.Errorf("the token is not in the file that logrotate rotates:\n%s", records)
@@ -365,7 +365,7 @@ func TestPurge(t *testing.T) {
 	}
 	for _, dir := range []string{"etc/signet", "var/log/signet", "var/lib/signet"} {
 		if h.has(dir) {
-			t.Errorf("an unused package leaves %s", dir)
+			t.Errorf("purging an unused package left %s behind", dir)
 		}
 	}
 

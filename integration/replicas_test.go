@@ -19,9 +19,9 @@ func TestTwoReplicas(t *testing.T) {
 	// A session started on one replica continues on the other.
 	_, refreshToken := one.Pair(t, stack.Demo, "user:alice")
 	refreshed := two.Refresh(t, stack.Demo, refreshToken).Want(t, http.StatusOK)
-	ofSession := refreshed.String(t, "access_token")
+	sessionToken := refreshed.String(t, "access_token")
 	withoutSession := two.IssueOn(t, stack.Demo, "user:alice", "signet-es256")
-	for _, token := range []string{ofSession, withoutSession} {
+	for _, token := range []string{sessionToken, withoutSession} {
 		if !one.Active(t, stack.Demo, token) {
 			t.Error("a token is not active at the other replica")
 		}
@@ -30,7 +30,7 @@ func TestTwoReplicas(t *testing.T) {
 	// A logout revokes all of alice's tokens, and she can log in again immediately.
 	one.Ask(t, http.MethodDelete, "/v1/sessions?subject=user:alice", stack.Demo).Want(t, http.StatusOK)
 	two.Refresh(t, stack.Demo, refreshed.String(t, "refresh_token")).WantError(t, http.StatusBadRequest, "invalid_grant")
-	for _, token := range []string{ofSession, withoutSession} {
+	for _, token := range []string{sessionToken, withoutSession} {
 		if two.Active(t, stack.Demo, token) {
 			t.Error("after a logout a token is active at the other replica")
 		}

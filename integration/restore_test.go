@@ -22,7 +22,7 @@ import (
 //   - after the snapshot, so that the restored Vault does not know their token;
 //   - after the restore;
 //   - after Redis has lost the revocation list, leaving only keys.revoked_kids.
-func TestLongRevokedStaysDead(t *testing.T) {
+func TestLongRevocationSurvivesRestore(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process) // snapshots need integrated storage, which the stock dev server lacks
 	const ring = "signet-es256"
@@ -144,9 +144,9 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 	current.Store(&revocation{})
 	tr := &traffic{
 		stack: stack, replicas: replicas, unverified: true,
-		checkKID: func(kid string, began, _ time.Time) error { return current.Load().checkKID(kid, began) },
-		checkRefusal: func(replica int, r integration.Reply) error {
-			return current.Load().checkRefusal(replica, r)
+		checkKID: func(kid string, start, _ time.Time) error { return current.Load().checkKID(kid, start) },
+		checkRejection: func(replica int, r integration.Reply) error {
+			return current.Load().checkRejection(replica, r)
 		},
 	}
 	const connections = 4 // to each replica
@@ -165,11 +165,11 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 		}
 		r := &revocation{kid: kidOf(t, token)}
 		current.Store(r)
-		waitDropped := r.watchJWKSets(t, replicas)
+		waitDropped := r.watchJWKS(t, replicas)
 
 		// Revoke the key, and measure how long each replica still publishes it.
 		issuedBefore := tr.issued.Load()
-		began := time.Now()
+		start := time.Now()
 		revokeByCommand(t, stack, r.kid)
 		returned := time.Now()
 		r.returned.Store(&returned)
@@ -186,12 +186,12 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 
 		// Another key takes over with almost no rejected requests.
 		integration.Eventually(t, 20*time.Second, "another key signs tokens", func() bool { return r.othersSigned.Load() > 100 })
-		refusals := r.refusalsByReplica()
+		rejections := r.rejectionsByReplica()
 		t.Logf("round %d: the command took %v; %d tokens issued since it started; 503s by replica: %v",
-			round, returned.Sub(began), tr.issued.Load()-issuedBefore, refusals)
-		for i, answers := range refusals {
-			if len(answers) > 1 {
-				t.Errorf("round %d, replica %d: %d requests were rejected, want at most one: %s", round, i, len(answers), answers)
+			round, returned.Sub(start), tr.issued.Load()-issuedBefore, rejections)
+		for i, bodies := range rejections {
+			if len(bodies) > 1 {
+				t.Errorf("round %d, replica %d: %d requests were rejected, want at most one: %s", round, i, len(bodies), bodies)
 			}
 		}
 	}
@@ -207,45 +207,45 @@ type revocation struct {
 	returned     atomic.Pointer[time.Time] // when the command returned; nil while it is running
 	othersSigned atomic.Int64              // tokens signed by other keys for later requests
 
-	mu       sync.Mutex
-	refusals [3][]string // error response bodies, by replica
+	mu         sync.Mutex
+	rejections [3][]string // error response bodies, by replica
 }
 
 // checkKID returns an error if the revoked key signed a token that was requested after the
 // command returned.
-func (r *revocation) checkKID(kid string, asked time.Time) error {
+func (r *revocation) checkKID(kid string, sent time.Time) error {
 	returned := r.returned.Load()
-	if returned == nil || asked.Before(*returned) {
+	if returned == nil || sent.Before(*returned) {
 		return nil
 	}
 	if kid == r.kid {
-		return fmt.Errorf("the revoked key signed a token requested %v after the command returned", asked.Sub(*returned))
+		return fmt.Errorf("the revoked key signed a token requested %v after the command returned", sent.Sub(*returned))
 	}
 	r.othersSigned.Add(1)
 	return nil
 }
 
 // checkRejection records a 503 and returns an error for any other status.
-func (r *revocation) checkRefusal(replica int, reply integration.Reply) error {
-	if reply.Status != http.StatusServiceUnavailable {
-		return fmt.Errorf("replica %d: status %d: %s", replica, reply.Status, reply.Body)
+func (r *revocation) checkRejection(replica int, resp integration.Reply) error {
+	if resp.Status != http.StatusServiceUnavailable {
+		return fmt.Errorf("replica %d: status %d: %s", replica, resp.Status, resp.Body)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.refusals[replica] = append(r.refusals[replica], string(reply.Body))
+	r.rejections[replica] = append(r.rejections[replica], string(resp.Body))
 	return nil
 }
 
-func (r *revocation) refusalsByReplica() [][]string {
+func (r *revocation) rejectionsByReplica() [][]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.refusals[:])
+	return slices.Clone(r.rejections[:])
 }
 
 // watchJWKS polls each replica's JWKS every 10 ms until the revoked key disappears.
 // waitDropped waits for that and returns, for each replica, the send time of the first
 // request that no longer saw the key.
-func (r *revocation) watchJWKSets(t *testing.T, replicas []*integration.Signet) (waitDropped func() []time.Time) {
+func (r *revocation) watchJWKS(t *testing.T, replicas []*integration.Signet) (waitDropped func() []time.Time) {
 	t.Helper()
 	dropped := make([]time.Time, len(replicas))
 	var watching sync.WaitGroup
@@ -254,10 +254,10 @@ func (r *revocation) watchJWKSets(t *testing.T, replicas []*integration.Signet) 
 			tick := time.NewTicker(10 * time.Millisecond)
 			defer tick.Stop()
 			for t.Context().Err() == nil {
-				asked := time.Now()
+				sent := time.Now()
 				kids, err := s.TryKIDs()
 				if err == nil && !slices.Contains(kids, r.kid) {
-					dropped[i] = asked
+					dropped[i] = sent
 					return
 				}
 				<-tick.C

@@ -19,18 +19,18 @@ import (
 // TestRevokeWithEachPolicy checks that keys revoke changes nothing under the installer's
 // policy, which cannot rotate, and switches to a new version under the others. Each switch
 // may reject at most one request.
-func TestRevokeWithAnyToken(t *testing.T) {
+func TestRevokeWithEachPolicy(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
 	stack := integration.New(t, nil)
 	installer := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
 	stack.Vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]any{"policy": string(installer)})
 	replica := stack.Signet(0)
-	refused := &revocation{}
+	observed := &revocation{}
 	tr := &traffic{
 		stack: stack, replicas: []*integration.Signet{replica}, unverified: true,
-		checkKID:     func(string, time.Time, time.Time) error { return nil },
-		checkRefusal: refused.checkRefusal,
+		checkKID:       func(string, time.Time, time.Time) error { return nil },
+		checkRejection: observed.checkRejection,
 	}
 	tr.start(t, 2)
 
@@ -60,8 +60,8 @@ func TestRevokeWithAnyToken(t *testing.T) {
 		})
 	}
 	tr.stop()
-	if answers := refused.refusalsByReplica()[0]; len(answers) > changes {
-		t.Errorf("%d requests were rejected during %d key changes: %s", len(answers), changes, answers)
+	if bodies := observed.rejectionsByReplica()[0]; len(bodies) > changes {
+		t.Errorf("%d requests were rejected during %d key changes: %s", len(bodies), changes, bodies)
 	}
 	if n, first := tr.failures.report(); n > 0 {
 		t.Errorf("%d failures, starting with:\n%s", n, first)
@@ -113,7 +113,7 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 
 // vaultThatSeals returns the URL of a proxy to Vault. On the first request whose path ends
 // in suffix, the proxy seals Vault and closes sealed.
-func vaultThatSeals(t *testing.T, vault *integration.Vault, end string, sealed chan struct{}) string {
+func vaultThatSeals(t *testing.T, vault *integration.Vault, suffix string, sealed chan struct{}) string {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)
 	if err != nil {
@@ -122,7 +122,7 @@ func vaultThatSeals(t *testing.T, vault *integration.Vault, end string, sealed c
 	forward := httputil.NewSingleHostReverseProxy(target)
 	var sealing sync.Once
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, end) {
+		if strings.HasSuffix(r.URL.Path, suffix) {
 			sealing.Do(func() {
 				vault.Seal(t)
 				close(sealed)
@@ -149,8 +149,8 @@ func TestRevokeAtTwoSites(t *testing.T) {
 	current.Store(&revocation{})
 	tr := &traffic{
 		stack: stack, replicas: sites, unverified: true,
-		checkKID:     func(kid string, asked, _ time.Time) error { return current.Load().checkKID(kid, asked) },
-		checkRefusal: func(site int, r integration.Reply) error { return current.Load().checkRefusal(site, r) },
+		checkKID:       func(kid string, sent, _ time.Time) error { return current.Load().checkKID(kid, sent) },
+		checkRejection: func(site int, r integration.Reply) error { return current.Load().checkRejection(site, r) },
 	}
 	tr.start(t, 2)
 	revoke := func(kid string, configs ...string) integration.Result {
@@ -188,8 +188,8 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		c.revoke(r.kid)
 		for i, site := range sites {
 			integration.Eventually(t, 20*time.Second, "the token of the revoked key is inactive", func() bool { return !site.Active(t, stack.Demo, token) })
-			if answers := r.refusalsByReplica()[i]; len(answers) > c.changes {
-				t.Errorf("%s, site %d: %d requests were rejected during %d key changes: %s", c.name, i, len(answers), c.changes, answers)
+			if bodies := r.rejectionsByReplica()[i]; len(bodies) > c.changes {
+				t.Errorf("%s, site %d: %d requests were rejected during %d key changes: %s", c.name, i, len(bodies), c.changes, bodies)
 			}
 		}
 		returned := time.Now()

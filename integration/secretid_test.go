@@ -105,7 +105,7 @@ func TestSecretIDs(t *testing.T) {
 	}
 	oldSecretID := readSecretID()
 	oldLogin := m.login(t, oldSecretID)
-	made := m.secretID(t, "new").Want(t, 0)
+	created := m.secretID(t, "new").Want(t, 0)
 	if info, err := os.Stat(file); err != nil || info.Mode() != 0o640 {
 		t.Errorf("the file after `new`: %v, %v", info, err)
 	}
@@ -115,9 +115,9 @@ func TestSecretIDs(t *testing.T) {
 	}
 
 	// The command that `new` prints revokes the old SecretID and its tokens.
-	oldAccessor := regexp.MustCompile(`--accessor (\S+)`).FindStringSubmatch(made.Output())
+	oldAccessor := regexp.MustCompile(`--accessor (\S+)`).FindStringSubmatch(created.Output())
 	if oldAccessor == nil {
-		t.Fatalf("output has no command to revoke the old SecretID:\n%s", made.Output())
+		t.Fatalf("output has no command to revoke the old SecretID:\n%s", created.Output())
 	}
 	m.secretID(t, "revoke", "--accessor", oldAccessor[1], "--yes").Want(t, 0)
 	if m.login(t, oldSecretID) != "" || m.tokenWorks(t, oldLogin) {
@@ -171,7 +171,7 @@ func TestSecretIDs(t *testing.T) {
 // TestTransitMountChange changes transit_mount while the keys are still at the old path.
 // signet vault init must refuse to create new keys and suggest the vault command that moves
 // the mount, after which the ring must have its original keys.
-func TestAnotherMount(t *testing.T) {
+func TestTransitMountChange(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	before := m.vault.Must(t, http.MethodGet, "signing/keys/signet-es256", nil)
@@ -208,7 +208,7 @@ func (m *customMounts) countSecretIDs(t *testing.T) int {
 
 // TestUnwrapWithMissingDirectory checks that unwrap fails before spending the single-use
 // wrapping token if it cannot write the SecretID, so that a retry succeeds.
-func TestSecretIDNotWritten(t *testing.T) {
+func TestUnwrapWithMissingDirectory(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	credentials := filepath.Join(m.dir, "credentials")
@@ -225,7 +225,7 @@ func TestSecretIDNotWritten(t *testing.T) {
 
 // TestSecretIDWithWrongRoleID gives this host another role's RoleID. Both new and unwrap must
 // fail and keep the old SecretID, and new must revoke the SecretID it created.
-func TestSecretIDOfAnotherRole(t *testing.T) {
+func TestSecretIDWithWrongRoleID(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	roleIDFile := filepath.Join(m.dir, "credentials", "role_id")
@@ -251,7 +251,7 @@ func TestSecretIDOfAnotherRole(t *testing.T) {
 
 // TestSecretIDWithClosedStdout checks that new --for fails and revokes the SecretID if it
 // cannot deliver the wrapping token.
-func TestSecretIDForNobody(t *testing.T) {
+func TestSecretIDWithClosedStdout(t *testing.T) {
 	t.Parallel()
 	m := newCustomMounts(t)
 	countBefore := m.countSecretIDs(t)

@@ -23,9 +23,9 @@ type Signet struct {
 	config     string // configuration file path
 	records    string // issuance records path
 
-	issued  tokens
-	watcher *openapitest.Watcher // validates exchanges against docs/openapi.yaml
-	patient bool
+	issued     tokenList
+	watcher    *openapitest.Watcher // validates exchanges against docs/openapi.yaml
+	retryOn503 bool
 }
 
 // StartSignet starts another replica without waiting for it to become ready.
@@ -41,7 +41,7 @@ func (s *Stack) StartSignet(t testing.TB) *Signet {
 	signet := &Signet{
 		URL: "http://" + publicAddr, OpsURL: "http://" + opsAddr,
 		config: config, records: s.recordsFile(config),
-		watcher: openapitest.Watch(t), patient: s.options.Patient,
+		watcher: openapitest.Watch(t), retryOn503: s.options.Patient,
 	}
 	signet.process = s.startServe(t, config)
 	s.signets = append(s.signets, signet)
@@ -87,21 +87,21 @@ func (s *Signet) waitProbe(t testing.TB, path string) {
 
 // Probe returns the status of a GET on the ops listener, or 0 if the request fails.
 func (s *Signet) Probe(path string) int {
-	reply, err := s.tryGet(s.OpsURL + path)
+	resp, err := s.tryGet(s.OpsURL + path)
 	if err != nil {
 		return 0
 	}
-	return reply.Status
+	return resp.Status
 }
 
 // Ops returns the body of a GET on the ops listener.
 func (s *Signet) Ops(t testing.TB, path string) string {
 	t.Helper()
-	reply, err := s.tryGet(s.OpsURL + path)
+	resp, err := s.tryGet(s.OpsURL + path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(reply.Body)
+	return string(resp.Body)
 }
 
 // Metric returns the sum of a metric's series that match label, such as kind="stale", or
@@ -133,7 +133,7 @@ func (s *Signet) Kill() { s.process.Kill() }
 func (s *Signet) Stop(t testing.TB) { t.Helper(); s.process.Stop(t) }
 
 // A tokenList collects the tokens a replica has issued, for Stack.checkLogs.
-type tokens struct {
+type tokenList struct {
 	mu   sync.Mutex
 	list []string
 }
@@ -142,7 +142,7 @@ type tokens struct {
 // leaks tokens will leak the first ones too.
 const maxTokens = 2000
 
-func (k *tokens) add(token string) {
+func (k *tokenList) add(token string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if token != "" && len(k.list) < maxTokens {
@@ -150,7 +150,7 @@ func (k *tokens) add(token string) {
 	}
 }
 
-func (k *tokens) all() []string {
+func (k *tokenList) all() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Clone(k.list)

@@ -74,8 +74,8 @@ func TestSignetDevInTestcontainers(t *testing.T) {
 	for _, shell := range shells {
 		out := paste(t, shell, strings.ReplaceAll(commands, "http://localhost:8080", issuer))
 		tokens := strings.Count(out, `{"access_token":"ey`) + strings.Count(out, `{"jwt":"ey`)
-		if asked := strings.Count(commands, "curl "); tokens != asked {
-			t.Errorf("%s: %d tokens for %d commands:\n%s", shell[0], tokens, asked, out)
+		if want := strings.Count(commands, "curl "); tokens != want {
+			t.Errorf("%s: %d tokens for %d commands:\n%s", shell[0], tokens, want, out)
 		}
 	}
 }
@@ -135,8 +135,8 @@ func TestSignetDevInCompose(t *testing.T) {
 	cmd := exec.CommandContext(ctx, c.command[0], slices.Concat(c.command[1:], []string{"run", "--rm", "-T", "api"})...)
 	cmd.Stdin = strings.NewReader(good + "\n" + bad + "\n")
 	output, err := cmd.Output()
-	answers := strings.Split(string(output), "\n")
-	if err != nil || len(answers) < 2 || answers[0] != "yes" || !strings.Contains(answers[1], "failed to verify signature") {
+	lines := strings.Split(string(output), "\n")
+	if err != nil || len(lines) < 2 || lines[0] != "yes" || !strings.Contains(lines[1], "failed to verify signature") {
 		t.Errorf("API output for a valid and a wrongly signed token: %q (%v)", output, err)
 	}
 }

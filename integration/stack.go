@@ -235,7 +235,7 @@ func (s *Stack) checkLogs(t testing.TB) {
 			t.Errorf("data race in signet:\n%s", tail(log, 8000))
 		}
 		if s.options.Binary == "" { // older releases logged inconsistent field types
-			checkMemberTypes(t, log)
+			checkFieldTypes(t, log)
 		}
 		records, err := os.ReadFile(signet.records)
 		if err != nil {

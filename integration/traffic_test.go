@@ -28,10 +28,10 @@ type traffic struct {
 	replicas []*integration.Signet
 	// checkKID returns an error if kid is wrong for a token requested at sent and delivered
 	// at received.
-	checkKID func(kid string, asked, answered time.Time) error
+	checkKID func(kid string, sent, received time.Time) error
 	// checkRejection returns an error if a response without a token is unacceptable. If nil,
 	// every request must succeed.
-	checkRefusal func(replica int, r integration.Reply) error
+	checkRejection func(replica int, r integration.Reply) error
 	// unverified disables token verification.
 	unverified bool
 
@@ -84,7 +84,7 @@ func (tr *traffic) start(t *testing.T, connections int) {
 		for range connections {
 			tr.callers.Go(func() {
 				for !tr.stopped.Load() {
-					tr.ask(replica)
+					tr.request(replica)
 				}
 			})
 		}
@@ -100,10 +100,10 @@ func (tr *traffic) stop() {
 }
 
 // request requests a token from a replica and checks the response.
-func (tr *traffic) ask(replica int) {
-	asked := time.Now()
+func (tr *traffic) request(replica int) {
+	sent := time.Now()
 	r, err := tr.replicas[replica].TryPost("/oauth2/token", tr.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
-	answered := time.Now()
+	received := time.Now()
 	if err != nil {
 		tr.failures.add(fmt.Errorf("requesting a token from replica %d: %w", replica, err))
 		return
@@ -112,25 +112,25 @@ func (tr *traffic) ask(replica int) {
 	switch {
 	case r.Status == http.StatusOK && ok:
 		tr.issued.Add(1)
-		tr.checkToken(replica, token, asked, answered)
-	case tr.checkRefusal == nil:
-		tr.failures.add(fmt.Errorf("replica %d: status %d after %v: %s", replica, r.Status, answered.Sub(asked), r.Body))
+		tr.checkToken(replica, token, sent, received)
+	case tr.checkRejection == nil:
+		tr.failures.add(fmt.Errorf("replica %d: status %d after %v: %s", replica, r.Status, received.Sub(sent), r.Body))
 	default:
-		if err := tr.checkRefusal(replica, r); err != nil {
+		if err := tr.checkRejection(replica, r); err != nil {
 			tr.failures.add(err)
 		}
 	}
 }
 
 // checkToken checks a new token's kid and schedules its verification.
-func (tr *traffic) checkToken(replica int, token string, asked, answered time.Time) {
+func (tr *traffic) checkToken(replica int, token string, sent, received time.Time) {
 	parsed, _, err := jwt.NewParser().ParseUnverified(token, &jwt.RegisteredClaims{})
 	if err != nil {
 		tr.failures.add(err)
 		return
 	}
 	kid, _ := parsed.Header["kid"].(string)
-	if err := tr.checkKID(kid, asked, answered); err != nil {
+	if err := tr.checkKID(kid, sent, received); err != nil {
 		tr.failures.add(fmt.Errorf("replica %d: %w", replica, err))
 	}
 	if tr.unverified {

@@ -34,7 +34,7 @@ type Vault struct {
 	output   func(t testing.TB) string // server output; nil with the External backend
 	auditLog string                    // local path; set by EnableAudit
 	// readContainerFile is nil unless Vault runs in a container.
-	readInside func(t testing.TB, path string) []byte
+	readContainerFile func(t testing.TB, path string) []byte
 }
 
 // externalInUse serializes tests on the Vault at SIGNET_TEST_VAULT_ADDR, because they all
@@ -110,7 +110,7 @@ func vaultContainer(t testing.TB) *Vault {
 	return &Vault{
 		Addr: endpoint, RootToken: rootToken,
 		output: func(t testing.TB) string { return containerLog(t, c) },
-		readInside: func(t testing.TB, path string) []byte {
+		readContainerFile: func(t testing.TB, path string) []byte {
 			return containerFile(t, c, path)
 		},
 	}
@@ -284,7 +284,7 @@ func (v *Vault) Unseal(t testing.TB) {
 
 // containerAuditLog is the audit log's path in a container. Standard output is unsuitable
 // because Docker keeps only the last few megabytes.
-const auditLogInside = "/vault/logs/audit.log"
+const containerAuditLog = "/vault/logs/audit.log"
 
 // EnableAudit enables the file audit device. It requires OnlyOn(t, Process, Docker),
 // because an external Vault's log is not readable.
@@ -293,7 +293,7 @@ func (v *Vault) EnableAudit(t testing.TB) {
 	v.auditLog = filepath.Join(t.TempDir(), "vault-audit.log")
 	path := v.auditLog
 	if CurrentBackend(t) == Docker {
-		path = auditLogInside
+		path = containerAuditLog
 	}
 	v.Must(t, http.MethodPut, "sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": path}})
 }
@@ -306,7 +306,7 @@ func (v *Vault) AuditLog(t testing.TB) string {
 		t.Fatal("audit log is not enabled: call EnableAudit")
 	}
 	if CurrentBackend(t) == Docker {
-		if err := os.WriteFile(v.auditLog, v.readInside(t, auditLogInside), 0o600); err != nil {
+		if err := os.WriteFile(v.auditLog, v.readContainerFile(t, containerAuditLog), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

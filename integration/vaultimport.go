@@ -64,16 +64,16 @@ func WrapKey(wrappingKey string, private []byte) (ciphertext string, err error) 
 // keyWrap implements AES key wrap with padding (RFC 5649 section 4.1). The loop follows
 // the index-based algorithm and variable names of RFC 3394 section 2.2.1. out holds A
 // followed by R[1] to R[n], 8 bytes each.
-func keyWrap(key, text []byte) []byte {
+func keyWrap(key, plaintext []byte) []byte {
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		panic(err) // the key is always 32 bytes
 	}
 	// A starts as the alternative initial value: a constant and the plaintext length.
 	// The plaintext is zero-padded to a multiple of 8 bytes.
-	out := binary.BigEndian.AppendUint32([]byte{0xa6, 0x59, 0x59, 0xa6}, uint32(len(text)))
-	out = append(out, text...)
-	out = append(out, make([]byte, (8-len(text)%8)%8)...)
+	out := binary.BigEndian.AppendUint32([]byte{0xa6, 0x59, 0x59, 0xa6}, uint32(len(plaintext)))
+	out = append(out, plaintext...)
+	out = append(out, make([]byte, (8-len(plaintext)%8)%8)...)
 	a := out[:8]
 	n := len(out)/8 - 1
 	b := make([]byte, 16)

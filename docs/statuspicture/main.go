@@ -36,7 +36,7 @@ func takePicture(ctx context.Context) error {
 	if os.Getenv("SIGNET_OPS_URL") == "" {
 		return errors.New("SIGNET_OPS_URL is not set: start `make run`, then run `. .devstack/env`")
 	}
-	if err := askForTokens(ctx); err != nil {
+	if err := requestTokens(ctx); err != nil {
 		return err
 	}
 	if err := run(ctx, "bin/signet", "keys", "rotate", "--config", os.Getenv("SIGNET_CONFIG"), "--ring", os.Getenv("SIGNET_RING"), "--yes"); err != nil {
@@ -54,12 +54,12 @@ func takePicture(ctx context.Context) error {
 	return os.WriteFile("docs/status.png", withVersion(picture, version), 0o644) //nolint:gosec // G306: the manual is public
 }
 
-func askForTokens(ctx context.Context) error {
+func requestTokens(ctx context.Context) error {
 	form := url.Values{
 		"grant_type": {"client_credentials"}, "client_id": {os.Getenv("SIGNET_CLIENT_ID")}, "client_secret": {os.Getenv("SIGNET_CLIENT_SECRET")},
 	}
 	for range 400 {
-		if _, err := ask(ctx, http.MethodPost, os.Getenv("SIGNET_URL")+"/oauth2/token", form); err != nil {
+		if _, err := fetch(ctx, http.MethodPost, os.Getenv("SIGNET_URL")+"/oauth2/token", form); err != nil {
 			return err
 		}
 	}
@@ -67,25 +67,25 @@ func askForTokens(ctx context.Context) error {
 }
 
 // statusPage matches a page with a published key version and captures Signet's version number.
-var shown = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is published`)
+var statusPage = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is published`)
 
 // awaitNewKey waits until the page shows the new key and returns Signet's version.
 func awaitNewKey(ctx context.Context, status string) (version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for waiting.Sleep(ctx, 100*time.Millisecond) {
-		page, err := ask(ctx, http.MethodGet, status, nil)
+		page, err := fetch(ctx, http.MethodGet, status, nil)
 		if err != nil {
 			return "", err
 		}
-		if match := shown.FindSubmatch(page); match != nil {
+		if match := statusPage.FindSubmatch(page); match != nil {
 			return string(match[1]), nil
 		}
 	}
 	return "", fmt.Errorf("%s does not show the new key", status)
 }
 
-func ask(ctx context.Context, method, address string, form url.Values) ([]byte, error) {
+func fetch(ctx context.Context, method, address string, form url.Values) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(form.Encode())) //nolint:gosec // G704: the user supplies the URL
 	if err != nil {
 		return nil, err

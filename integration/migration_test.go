@@ -26,9 +26,9 @@ import (
 // TestMigration migrates from a former issuer to Signet, back, and to Signet again,
 // following docs/recipes/moving.md. At each step, every verifier must accept every token
 // issued so far, and every session must survive.
-func TestMoving(t *testing.T) {
+func TestMigration(t *testing.T) {
 	t.Parallel()
-	m := newMove(t)
+	m := newMigration(t)
 	slow := &slowVerifier{address: m.issuer + "/keys.json"}
 	slow.readKeys(t)
 	// go-oidc learns the supported algorithms at startup, so, as the page says, an API that
@@ -52,9 +52,9 @@ func TestMoving(t *testing.T) {
 
 // TestLongMigration is TestMigration with six verifiers from docs/verifying.md, configured
 // with the former issuer's JWKS URL and token type.
-func TestLongMoving(t *testing.T) {
+func TestLongMigration(t *testing.T) {
 	t.Parallel()
-	m := newMove(t)
+	m := newMigration(t)
 	p := readPage(t, "verifying.md", m.issuer)
 	forFormerIssuer := strings.NewReplacer(
 		"/.well-known/jwks.json", "/keys.json", "at+jwt", "JWT", `"ES256"`, `"RS256", "ES256"`,
@@ -80,7 +80,7 @@ func TestLongMoving(t *testing.T) {
 }
 
 // A migration is a deployment moving from a former issuer to Signet, both behind HAProxy.
-type move struct {
+type migration struct {
 	page    page
 	issuer  string // HAProxy's URL, the iss of all tokens
 	former  *formerIssuer
@@ -93,17 +93,17 @@ type move struct {
 	verifiers []example
 
 	issued  []string // all access tokens so far; none expires during the test
-	answers table
+	results table
 	steps   []string // columns of results
 }
 
-func newMove(t *testing.T) *move {
+func newMigration(t *testing.T) *migration {
 	t.Helper()
 	for _, program := range []string{"haproxy", "nginx", "openssl", "curl"} {
 		_, err := exec.LookPath(program)
 		integration.Need(t, err == nil, program)
 	}
-	m := &move{
+	m := &migration{
 		issuer:  "http://" + integration.FreeAddr(t),
 		clients: []integration.Client{{ID: "orders", Secret: "tiger"}, {ID: "shipping", Secret: "of 1999: ü"}},
 		login:   integration.Client{ID: "login", Secret: "a+b=c"},
@@ -145,7 +145,7 @@ const (
 
 // run performs the migration. waitForKeys must block until all verifiers have both issuers'
 // keys, as the page requires after step 1.
-func (m *move) run(t *testing.T, waitForKeys func()) {
+func (m *migration) run(t *testing.T, waitForKeys func()) {
 	t.Helper()
 	m.rehearse(t)
 	m.check(t, "before", true)
@@ -169,24 +169,24 @@ func (m *move) run(t *testing.T, waitForKeys func()) {
 	for _, e := range m.verifiers {
 		rows = append(rows, e.name)
 	}
-	t.Log(m.answers.markdown(rows, m.steps))
+	t.Log(m.results.markdown(rows, m.steps))
 }
 
 // check exercises every client and session. wantFormer says whether client tokens must come
 // from the former issuer.
-func (m *move) check(t *testing.T, step string, byFormer bool) {
+func (m *migration) check(t *testing.T, step string, wantFormer bool) {
 	t.Helper()
 	for _, c := range m.clients {
 		token := m.post(t, "/token", c, formType, "grant_type=client_credentials").String(t, "access_token")
-		if isFormer := kidOf(t, token) == formerKID; isFormer != byFormer {
-			t.Errorf("%s: %s: token is from the former issuer = %t, want %t", step, c.ID, isFormer, byFormer)
+		if fromFormer := kidOf(t, token) == formerKID; fromFormer != wantFormer {
+			t.Errorf("%s: %s: token is from the former issuer = %t, want %t", step, c.ID, fromFormer, wantFormer)
 		}
 		m.issued = append(m.issued, token)
 	}
 	for user, refreshToken := range m.sessions {
-		answer := m.post(t, "/token", m.login, formType, "grant_type=refresh_token&refresh_token="+refreshToken)
-		m.sessions[user] = answer.String(t, "refresh_token")
-		m.issued = append(m.issued, answer.String(t, "access_token"))
+		result := m.post(t, "/token", m.login, formType, "grant_type=refresh_token&refresh_token="+refreshToken)
+		m.sessions[user] = result.String(t, "refresh_token")
+		m.issued = append(m.issued, result.String(t, "access_token"))
 	}
 	for _, token := range m.issued {
 		if active := m.post(t, "/introspect", m.login, formType, "token="+token).JSON["active"]; active != true {
@@ -196,7 +196,7 @@ func (m *move) check(t *testing.T, step string, byFormer bool) {
 	m.verify(t, step)
 }
 
-func (m *move) verify(t *testing.T, step string) {
+func (m *migration) verify(t *testing.T, step string) {
 	t.Helper()
 	m.steps = append(m.steps, step)
 	inParallel(m.verifiers, func(e example) {
@@ -208,13 +208,13 @@ func (m *move) verify(t *testing.T, step string) {
 			}
 			accepted++
 		}
-		m.answers.set(e.name, step, fmt.Sprintf("%d of %d", accepted, len(m.issued)))
+		m.results.set(e.name, step, fmt.Sprintf("%d of %d", accepted, len(m.issued)))
 	})
 }
 
 const formType = "application/x-www-form-urlencoded"
 
-func (m *move) post(t *testing.T, path string, as integration.Client, contentType, body string) integration.Reply {
+func (m *migration) post(t *testing.T, path string, as integration.Client, contentType, body string) integration.Reply {
 	t.Helper()
 	return postTo(t, m.issuer+path, as, contentType, body).Want(t, http.StatusOK)
 }
@@ -230,19 +230,19 @@ func postTo(t *testing.T, address string, as integration.Client, contentType, bo
 	if as.ID != "" {
 		req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
 	}
-	resp, err := http.DefaultClient.Do(req)
+	httpResp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer closeBody(t, resp)
-	reply := integration.Reply{Status: resp.StatusCode, Header: resp.Header}
-	if reply.Body, err = io.ReadAll(resp.Body); err != nil {
+	defer closeBody(t, httpResp)
+	resp := integration.Reply{Status: httpResp.StatusCode, Header: httpResp.Header}
+	if resp.Body, err = io.ReadAll(httpResp.Body); err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(reply.Body, &reply.JSON); err != nil {
-		t.Fatalf("%s: %v in %s", address, err, reply.Body)
+	if err := json.Unmarshal(resp.Body, &resp.JSON); err != nil {
+		t.Fatalf("%s: %v in %s", address, err, resp.Body)
 	}
-	return reply
+	return resp
 }
 
 // These functions derive each step's HAProxy configuration from the one on the page.
@@ -257,7 +257,7 @@ func step1(config string) string {
 
 func step2(config string) string { return config }
 
-func (m *move) startProxy(t *testing.T, forStep func(config string) string) {
+func (m *migration) startProxy(t *testing.T, forStep func(config string) string) {
 	t.Helper()
 	signet := strings.TrimPrefix(m.issuer, "http://") // nothing is routed here yet
 	if m.stack != nil {
@@ -269,7 +269,7 @@ func (m *move) startProxy(t *testing.T, forStep func(config string) string) {
 	m.startHAProxy(t, forStep(config))
 }
 
-func (m *move) startHAProxy(t *testing.T, config string) {
+func (m *migration) startHAProxy(t *testing.T, config string) {
 	t.Helper()
 	const defaults = "defaults\n    mode http\n    timeout connect 5s\n    timeout client 10s\n    timeout server 10s\n    log stdout format raw local0\n"
 	if m.haproxy != nil {
@@ -287,7 +287,7 @@ func (m *move) startHAProxy(t *testing.T, config string) {
 }
 
 // learnSecrets has HAProxy log the hash of each client secret and returns them by client ID.
-func (m *move) learnSecrets(t *testing.T) (hashes map[string]string) {
+func (m *migration) learnSecrets(t *testing.T) (hashes map[string]string) {
 	t.Helper()
 	m.startHAProxy(t, m.page.gatewayFile(t, "haproxy-secrets.cfg", "bind :8080", "bind "+strings.TrimPrefix(m.issuer, "http://"))+
 		"backend former\n    server former "+m.former.Listener.Addr().String()+"\n")
@@ -309,7 +309,7 @@ func (m *move) learnSecrets(t *testing.T) (hashes map[string]string) {
 }
 
 // rehearse mirrors a request from a client unknown to Signet, which must record it.
-func (m *move) rehearse(t *testing.T) {
+func (m *migration) rehearse(t *testing.T) {
 	t.Helper()
 	address, dir := integration.FreeAddr(t), t.TempDir()
 	config := "daemon off; master_process off; pid pid; error_log stderr;\nevents {}\nhttp {\naccess_log off;\n" +
@@ -327,8 +327,8 @@ func (m *move) rehearse(t *testing.T) {
 		}
 		return err == nil
 	})
-	answer := postTo(t, "http://"+address+"/token", forgotten, formType, "grant_type=client_credentials").Want(t, http.StatusOK)
-	if kid := kidOf(t, answer.String(t, "access_token")); kid != formerKID {
+	result := postTo(t, "http://"+address+"/token", forgotten, formType, "grant_type=client_credentials").Want(t, http.StatusOK)
+	if kid := kidOf(t, result.String(t, "access_token")); kid != formerKID {
 		t.Errorf("got kid %s, want the former issuer's", kid)
 	}
 	command := m.page.code(t, beforeSection, 4, "issuance.jsonl", m.stack.Records(0)+" || true")
@@ -339,7 +339,7 @@ func (m *move) rehearse(t *testing.T) {
 }
 
 // signWithoutSignet uses the page's commands to sign a token directly with the key in Vault.
-func (m *move) signWithoutSignet(t *testing.T) string {
+func (m *migration) signWithoutSignet(t *testing.T) string {
 	t.Helper()
 	programs := t.TempDir()
 	installVaultCommand(t, programs)
@@ -350,7 +350,7 @@ func (m *move) signWithoutSignet(t *testing.T) string {
 
 // stopSignet stops Signet after giving HAProxy a copy of the JWKS, and adds a verifier that
 // can fetch only that copy.
-func (m *move) stopSignet(t *testing.T) {
+func (m *migration) stopSignet(t *testing.T) {
 	t.Helper()
 	signet := m.stack.Signet(0)
 	copied := write(t, t.TempDir(), "both.json", string(signet.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body))
@@ -446,9 +446,9 @@ func newFormerIssuer(t *testing.T, issuer string, clients ...integration.Client)
 	}
 	public := jose.JSONWebKey{Key: f.key.Public(), KeyID: formerKID, Algorithm: "RS256", Use: "sig"}
 	mux := http.NewServeMux()
-	serve := func(pattern string, answer func(r *http.Request) any) {
+	serve := func(pattern string, result func(r *http.Request) any) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			body := answer(r)
+			body := result(r)
 			if body == nil {
 				w.WriteHeader(http.StatusBadRequest)
 			}
@@ -482,8 +482,8 @@ func (f *formerIssuer) token(r *http.Request) any {
 	}
 	subject, refreshToken := id, r.PostFormValue("refresh_token")
 	if r.PostFormValue("grant_type") == "refresh_token" {
-		user, isOwn := strings.CutPrefix(refreshToken, formerSession)
-		if !isOwn {
+		user, ok := strings.CutPrefix(refreshToken, formerSession)
+		if !ok {
 			return nil
 		}
 		subject = user

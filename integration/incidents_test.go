@@ -30,7 +30,7 @@ func signal(t *testing.T, s *integration.Signet, sig syscall.Signal) {
 // TestPausedReplicaDoesNotRevokeSession pauses a replica with a refresh request pending
 // while the user keeps refreshing at another. The stale request must not revoke the
 // session. A few seconds after the replica resumes, the same token counts as a replay again.
-func TestStandstill(t *testing.T) {
+func TestPausedReplicaDoesNotRevokeSession(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
 	stopped, other := stack.Signet(0), stack.Signet(1)
@@ -38,11 +38,11 @@ func TestStandstill(t *testing.T) {
 
 	signal(t, stopped, syscall.SIGSTOP)
 	defer signal(t, stopped, syscall.SIGCONT)
-	began := time.Now()
+	start := time.Now()
 	lateStatus := make(chan int, 1)
 	go func() {
-		reply, _ := stopped.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {first}})
-		lateStatus <- reply.Status
+		resp, _ := stopped.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {first}})
+		lateStatus <- resp.Status
 	}()
 	newest := first
 	refresh := func() {
@@ -50,7 +50,7 @@ func TestStandstill(t *testing.T) {
 	}
 	refresh()
 	refresh()
-	integration.Eventually(t, time.Minute, "the pause is long enough to detect", func() bool { return time.Since(began) > 2500*time.Millisecond })
+	integration.Eventually(t, time.Minute, "the pause is long enough to detect", func() bool { return time.Since(start) > 2500*time.Millisecond })
 	signal(t, stopped, syscall.SIGCONT)
 
 	if status := <-lateStatus; status != http.StatusServiceUnavailable {
@@ -67,26 +67,26 @@ func TestStandstill(t *testing.T) {
 }
 
 // TestFirstRequestSucceeds checks that a new replica serves its very first token request.
-func TestFirstCaller(t *testing.T) {
+func TestFirstRequestSucceeds(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, nil)
-	var reply integration.Reply
+	var resp integration.Reply
 	var waited time.Duration
 	starting := stack.StartSignet(t)
-	for deadline := time.Now().Add(time.Minute); reply.Status == 0 && time.Now().Before(deadline); {
-		began := time.Now()
-		reply, _ = starting.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}}) // fails until the replica listens
-		waited = time.Since(began)
+	for deadline := time.Now().Add(time.Minute); resp.Status == 0 && time.Now().Before(deadline); {
+		start := time.Now()
+		resp, _ = starting.TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}}) // fails until the replica listens
+		waited = time.Since(start)
 	}
 	// On a busy machine the replica may time out waiting for Vault.
-	if hasWaited := reply.Status == http.StatusServiceUnavailable && waited > time.Second/2; !hasWaited {
-		reply.Want(t, http.StatusOK)
+	if timedOut := resp.Status == http.StatusServiceUnavailable && waited > time.Second/2; !timedOut {
+		resp.Want(t, http.StatusOK)
 	}
 }
 
 // TestRedisOutOfMemory checks that a replica reports a full Redis before any request
 // arrives, and that the API and CLI can still revoke tokens, sessions and keys.
-func TestFullRedis(t *testing.T) {
+func TestRedisOutOfMemory(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Docker, integration.Process)
 	realtest.NeedProgram(t, "redis-server", "redis-server") // miniredis has no memory limit
@@ -98,11 +98,11 @@ func TestFullRedis(t *testing.T) {
 		t.Helper()
 		integration.Command{VaultToken: stack.Vault.RootToken}.Run(t, append(args, "--config", stack.Config(0), "--yes")...).Want(t, 0)
 	}
-	ofService := s.ClientCredentials(t, stack.Demo)
-	ofAlice, refreshOfAlice := s.Pair(t, stack.Demo, "user:alice")
-	ofBob, _ := s.Pair(t, stack.Demo, "user:bob")
-	ofCarol, _ := s.Pair(t, stack.Demo, "user:carol")
-	ofKeys := []string{s.IssueOn(t, stack.Demo, "user:dave", esRing), s.IssueOn(t, stack.Demo, "user:dave", hsRing)}
+	serviceToken := s.ClientCredentials(t, stack.Demo)
+	aliceToken, aliceRefresh := s.Pair(t, stack.Demo, "user:alice")
+	bobToken, _ := s.Pair(t, stack.Demo, "user:bob")
+	carolToken, _ := s.Pair(t, stack.Demo, "user:carol")
+	ringTokens := []string{s.IssueOn(t, stack.Demo, "user:dave", esRing), s.IssueOn(t, stack.Demo, "user:dave", hsRing)}
 
 	if err := stack.Redis.Client.ConfigSet(t.Context(), "maxmemory", "1").Err(); err != nil {
 		t.Fatal(err)
@@ -110,18 +110,18 @@ func TestFullRedis(t *testing.T) {
 	integration.Eventually(t, time.Minute, "/status and the gauge report that Redis is full", func() bool {
 		return strings.Contains(s.Ops(t, "/status"), "Redis is full") && strings.Contains(s.Ops(t, "/metrics"), "\nsignet_redis_up 0\n")
 	})
-	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {ofService}}).Want(t, http.StatusOK)
-	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {refreshOfAlice}}).Want(t, http.StatusOK)
+	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {serviceToken}}).Want(t, http.StatusOK)
+	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {aliceRefresh}}).Want(t, http.StatusOK)
 	s.Ask(t, http.MethodDelete, "/v1/sessions?subject=user:bob", stack.Demo).Want(t, http.StatusOK)
 	command("sessions", "revoke", "--subject", "user:carol")
-	for name, token := range map[string]string{"the service": ofService, "alice": ofAlice, "bob": ofBob, "carol": ofCarol} {
+	for name, token := range map[string]string{"the service": serviceToken, "alice": aliceToken, "bob": bobToken, "carol": carolToken} {
 		if s.Active(t, stack.Demo, token) {
 			t.Errorf("token of %s is still active", name)
 		}
 	}
 
 	command("keys", "revoke", "--all")
-	for _, token := range ofKeys {
+	for _, token := range ringTokens {
 		integration.Eventually(t, time.Minute, "the revoked key's token is inactive", func() bool { return !s.Active(t, stack.Demo, token) })
 	}
 	for _, ring := range []string{esRing, hsRing} {

@@ -109,7 +109,7 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // enableAuthMethods enables the kubernetes, jwt and cert auth methods, each with a role
 // that grants the signet-issuer policy.
-func enableLogins(t *testing.T, vault *integration.Vault, c *cluster, apiServer, certificateFile string) {
+func enableAuthMethods(t *testing.T, vault *integration.Vault, c *cluster, apiServer, certificateFile string) {
 	t.Helper()
 	certificate := filetest.Read(t, certificateFile)
 	for _, method := range []string{"kubernetes", "jwt", "cert"} {
@@ -133,7 +133,7 @@ var vaultSection = regexp.MustCompile(`(?m)^vault:\n(  .*\n)+`)
 
 // TestVaultAuthMethods starts replicas that authenticate to Vault with the kubernetes, jwt
 // and cert methods. All must sign, and a replica must pick up a rotated JWT file.
-func TestLoginsOfTheOrchestrator(t *testing.T) {
+func TestVaultAuthMethods(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
 	key, _ := newClusterKey(t)
@@ -151,7 +151,7 @@ func TestLoginsOfTheOrchestrator(t *testing.T) {
 	stack := integration.New(t, &integration.Options{
 		TLS: &files,
 		BeforeServe: func(s *integration.Stack) {
-			enableLogins(t, s.Vault, kubernetes, apiServer.URL, files.Cert)
+			enableAuthMethods(t, s.Vault, kubernetes, apiServer.URL, files.Cert)
 			section = "vault:\n  address: " + s.Vault.Addr + "\n  insecure: true\n  auth: {method: kubernetes, role: signet-issuer, jwt_file: " + jwtFile + "}\n"
 		},
 		EditConfig: func(config string) string {
@@ -235,13 +235,13 @@ func checkRoleForCertificates(t *testing.T, vault *integration.Vault, config str
 			InsecureSkipVerify: true,
 			Certificates:       []tls.Certificate{{Certificate: [][]byte{issue(3, name)}, PrivateKey: key}},
 		}}}
-		answer, err := client.Post(vault.TLSAddr+"/v1/auth/cert/login", "application/json", strings.NewReader(`{"name":"signet-issuer"}`)) //nolint:noctx // bounded by the test
+		resp, err := client.Post(vault.TLSAddr+"/v1/auth/cert/login", "application/json", strings.NewReader(`{"name":"signet-issuer"}`)) //nolint:noctx // bounded by the test
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = answer.Body.Close()
-		if answer.StatusCode != want {
-			t.Errorf("reissued certificate for %s: status %d, want %d", name, answer.StatusCode, want)
+		_ = resp.Body.Close()
+		if resp.StatusCode != want {
+			t.Errorf("reissued certificate for %s: status %d, want %d", name, resp.StatusCode, want)
 		}
 	}
 }

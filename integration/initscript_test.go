@@ -36,7 +36,7 @@ keeper:
 // signet vault init --dry-run prints a script for that team. The test runs it with the root
 // token and installs the resulting credentials, after which signet vault check must pass. A
 // second host gets its credentials the same way.
-func TestTicket(t *testing.T) {
+func TestInitByTicket(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
 	openssl := integration.NeedProgram(t, "openssl", "openssl")
