@@ -44,7 +44,7 @@ func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 // Pause suspends the replica with SIGSTOP, like a paused container. Its connections stay
 // open but unresponsive until resume is called or the test ends. It requires the Process
 // backend.
-func (s *Signet) StandStill(t testing.TB) (resume func()) {
+func (s *Signet) Pause(t testing.TB) (resume func()) {
 	t.Helper()
 	process := s.process.cmd.Process
 	if err := process.Signal(syscall.SIGSTOP); err != nil {

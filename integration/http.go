@@ -24,7 +24,7 @@ var httpClient = &http.Client{
 }
 
 // A Response is an HTTP response from Signet with its body fully read.
-type Reply struct {
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
@@ -32,7 +32,7 @@ type Reply struct {
 }
 
 // Post sends a form with HTTP Basic client authentication.
-func (s *Signet) Post(t testing.TB, path string, as Client, form url.Values) Reply {
+func (s *Signet) Post(t testing.TB, path string, as Client, form url.Values) Response {
 	t.Helper()
 	resp, err := s.TryPost(path, as, form)
 	if err != nil {
@@ -42,10 +42,10 @@ func (s *Signet) Post(t testing.TB, path string, as Client, form url.Values) Rep
 }
 
 // TryPost is like Post but returns the error, for goroutines that must not call t.Fatal.
-func (s *Signet) TryPost(path string, as Client, form url.Values) (Reply, error) {
+func (s *Signet) TryPost(path string, as Client, form url.Values) (Response, error) {
 	req, err := http.NewRequest(http.MethodPost, s.URL+path, strings.NewReader(form.Encode())) //nolint:noctx // the client has a timeout
 	if err != nil {
-		return Reply{}, fmt.Errorf("building request: %w", err)
+		return Response{}, fmt.Errorf("building request: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	// RFC 6749 section 2.3.1 requires form-encoding the ID and secret.
@@ -54,7 +54,7 @@ func (s *Signet) TryPost(path string, as Client, form url.Values) (Reply, error)
 }
 
 // PostJSON sends a JSON body with the client's credentials.
-func (s *Signet) PostJSON(t testing.TB, path string, as Client, body any) Reply {
+func (s *Signet) PostJSON(t testing.TB, path string, as Client, body any) Response {
 	t.Helper()
 	resp, err := s.TryPostJSON(path, as, body)
 	if err != nil {
@@ -64,14 +64,14 @@ func (s *Signet) PostJSON(t testing.TB, path string, as Client, body any) Reply 
 }
 
 // TryPostJSON is like PostJSON but returns the error.
-func (s *Signet) TryPostJSON(path string, as Client, body any) (Reply, error) {
+func (s *Signet) TryPostJSON(path string, as Client, body any) (Response, error) {
 	raw, err := json.Marshal(body)
 	if err != nil {
-		return Reply{}, fmt.Errorf("encoding: %w", err)
+		return Response{}, fmt.Errorf("encoding: %w", err)
 	}
 	req, err := http.NewRequest(http.MethodPost, s.URL+path, bytes.NewReader(raw)) //nolint:noctx // the client has a timeout
 	if err != nil {
-		return Reply{}, fmt.Errorf("building request: %w", err)
+		return Response{}, fmt.Errorf("building request: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
@@ -79,7 +79,7 @@ func (s *Signet) TryPostJSON(path string, as Client, body any) (Reply, error) {
 }
 
 // Request sends a request with the client's credentials and no body.
-func (s *Signet) Ask(t testing.TB, method, path string, as Client) Reply {
+func (s *Signet) Request(t testing.TB, method, path string, as Client) Response {
 	t.Helper()
 	req, err := http.NewRequest(method, s.URL+path, http.NoBody) //nolint:noctx // the client has a timeout
 	if err != nil {
@@ -94,7 +94,7 @@ func (s *Signet) Ask(t testing.TB, method, path string, as Client) Reply {
 }
 
 // Get fetches a public document, without credentials.
-func (s *Signet) Get(t testing.TB, path string) Reply {
+func (s *Signet) Get(t testing.TB, path string) Response {
 	t.Helper()
 	resp, err := s.tryGet(s.URL + path)
 	if err != nil {
@@ -104,17 +104,17 @@ func (s *Signet) Get(t testing.TB, path string) Reply {
 }
 
 // tryGet fetches a URL on the public or ops listener.
-func (s *Signet) tryGet(fullURL string) (Reply, error) {
+func (s *Signet) tryGet(fullURL string) (Response, error) {
 	req, err := http.NewRequest(http.MethodGet, fullURL, http.NoBody) //nolint:noctx // the client has a timeout
 	if err != nil {
-		return Reply{}, fmt.Errorf("building request: %w", err)
+		return Response{}, fmt.Errorf("building request: %w", err)
 	}
 	return s.Send(req)
 }
 
 // Send sends a request and validates the exchange against docs/openapi.yaml. With
 // Options.RetryOn503 it retries up to nine times.
-func (s *Signet) Send(req *http.Request) (Reply, error) {
+func (s *Signet) Send(req *http.Request) (Response, error) {
 	resp, err := s.sendOnce(req)
 	if !s.retryOn503 {
 		return resp, err
@@ -128,7 +128,7 @@ func (s *Signet) Send(req *http.Request) (Reply, error) {
 		}
 		<-tick.C
 		if err := rewindBody(req); err != nil {
-			return Reply{}, err
+			return Response{}, err
 		}
 		resp, err = s.sendOnce(req)
 	}
@@ -150,20 +150,20 @@ func rewindBody(req *http.Request) error {
 
 // sendOnce sends a request, validates the exchange, and records any tokens in the
 // response for Stack.checkLogs.
-func (s *Signet) sendOnce(req *http.Request) (Reply, error) {
+func (s *Signet) sendOnce(req *http.Request) (Response, error) {
 	httpResp, err := httpClient.Do(req)
 	if err != nil {
-		return Reply{}, fmt.Errorf("%s %s: %w", req.Method, req.URL.Path, err)
+		return Response{}, fmt.Errorf("%s %s: %w", req.Method, req.URL.Path, err)
 	}
 	defer func() { _ = httpResp.Body.Close() }()
 	body, err := io.ReadAll(httpResp.Body)
 	if err != nil {
-		return Reply{}, fmt.Errorf("%s %s: reading: %w", req.Method, req.URL.Path, err)
+		return Response{}, fmt.Errorf("%s %s: reading: %w", req.Method, req.URL.Path, err)
 	}
 	s.watcher.Check(openapitest.Exchange{
 		Request: req, Ops: "http://"+req.URL.Host == s.OpsURL, Status: httpResp.StatusCode, Header: httpResp.Header, Body: body,
 	})
-	resp := Reply{Status: httpResp.StatusCode, Header: httpResp.Header, Body: body}
+	resp := Response{Status: httpResp.StatusCode, Header: httpResp.Header, Body: body}
 	if json.Unmarshal(body, &resp.JSON) != nil {
 		resp.JSON = nil
 	}
@@ -187,7 +187,7 @@ func (s *Signet) recordTokens(members map[string]any) {
 }
 
 // Want fails the test unless r has the given status. It returns r.
-func (r Reply) Want(t testing.TB, status int) Reply {
+func (r Response) Want(t testing.TB, status int) Response {
 	t.Helper()
 	if r.Status != status {
 		t.Fatalf("status %d, want %d; body: %s", r.Status, status, r.Body)
@@ -197,7 +197,7 @@ func (r Reply) Want(t testing.TB, status int) Reply {
 
 // WantError fails the test unless r has the given status and OAuth error code (RFC 6749
 // section 5.2). It returns r.
-func (r Reply) WantError(t testing.TB, status int, code string) Reply {
+func (r Response) WantError(t testing.TB, status int, code string) Response {
 	t.Helper()
 	r.Want(t, status)
 	if r.JSON["error"] != code {
@@ -207,7 +207,7 @@ func (r Reply) WantError(t testing.TB, status int, code string) Reply {
 }
 
 // String returns a member of the JSON body, failing the test if it is not a string.
-func (r Reply) String(t testing.TB, name string) string {
+func (r Response) String(t testing.TB, name string) string {
 	t.Helper()
 	value, ok := r.JSON[name].(string)
 	if !ok {
@@ -238,7 +238,7 @@ func (s *Signet) IssueOn(t testing.TB, as Client, subject, ring string) string {
 }
 
 // Refresh redeems a refresh token and returns the response, whatever its status.
-func (s *Signet) Refresh(t testing.TB, as Client, token string) Reply {
+func (s *Signet) Refresh(t testing.TB, as Client, token string) Response {
 	t.Helper()
 	return s.Post(t, "/oauth2/token", as, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {token}})
 }

@@ -70,7 +70,7 @@ func TestPausedReplicaDoesNotRevokeSession(t *testing.T) {
 func TestFirstRequestSucceeds(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, nil)
-	var resp integration.Reply
+	var resp integration.Response
 	var waited time.Duration
 	starting := stack.StartSignet(t)
 	for deadline := time.Now().Add(time.Minute); resp.Status == 0 && time.Now().Before(deadline); {
@@ -112,7 +112,7 @@ func TestRedisOutOfMemory(t *testing.T) {
 	})
 	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {serviceToken}}).Want(t, http.StatusOK)
 	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {aliceRefresh}}).Want(t, http.StatusOK)
-	s.Ask(t, http.MethodDelete, "/v1/sessions?subject=user:bob", stack.Demo).Want(t, http.StatusOK)
+	s.Request(t, http.MethodDelete, "/v1/sessions?subject=user:bob", stack.Demo).Want(t, http.StatusOK)
 	command("sessions", "revoke", "--subject", "user:carol")
 	for name, token := range map[string]string{"the service": serviceToken, "alice": aliceToken, "bob": bobToken, "carol": carolToken} {
 		if s.Active(t, stack.Demo, token) {

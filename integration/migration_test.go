@@ -214,12 +214,12 @@ func (m *migration) verify(t *testing.T, step string) {
 
 const formType = "application/x-www-form-urlencoded"
 
-func (m *migration) post(t *testing.T, path string, as integration.Client, contentType, body string) integration.Reply {
+func (m *migration) post(t *testing.T, path string, as integration.Client, contentType, body string) integration.Response {
 	t.Helper()
 	return postTo(t, m.issuer+path, as, contentType, body).Want(t, http.StatusOK)
 }
 
-func postTo(t *testing.T, address string, as integration.Client, contentType, body string) integration.Reply {
+func postTo(t *testing.T, address string, as integration.Client, contentType, body string) integration.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, address, strings.NewReader(body))
 	if err != nil {
@@ -235,7 +235,7 @@ func postTo(t *testing.T, address string, as integration.Client, contentType, bo
 		t.Fatal(err)
 	}
 	defer closeBody(t, httpResp)
-	resp := integration.Reply{Status: httpResp.StatusCode, Header: httpResp.Header}
+	resp := integration.Response{Status: httpResp.StatusCode, Header: httpResp.Header}
 	if resp.Body, err = io.ReadAll(httpResp.Body); err != nil {
 		t.Fatal(err)
 	}

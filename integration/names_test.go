@@ -23,11 +23,11 @@ func TestLongDeploymentIsolation(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default name too
 	first := &deployment{
-		Stack: integration.New(t, &integration.Options{Keeper: true, Audit: true, Patient: true}),
+		Stack: integration.New(t, &integration.Options{Keeper: true, Audit: true, RetryOn503: true}),
 		name:  "signet",
 	}
 	second := &deployment{
-		Stack: integration.New(t, &integration.Options{Keeper: true, Patient: true, ServersOf: first.Stack, Name: "shop"}),
+		Stack: integration.New(t, &integration.Options{Keeper: true, RetryOn503: true, ServersOf: first.Stack, Name: "shop"}),
 		name:  "shop",
 	}
 	t.Run("ShopDoesNotAffectSignet", func(t *testing.T) { newIsolationTest(t, first, second).run(t) })
@@ -166,12 +166,12 @@ func (i *isolationTest) listClients(t *testing.T) {
 func (i *isolationTest) revokeSessions(t *testing.T) {
 	t.Helper()
 	client := i.neighbor.Demo
-	listed := i.neighborSignet.Ask(t, http.MethodGet, "/v1/sessions?subject="+i.subject, client).Want(t, http.StatusOK).Body
+	listed := i.neighborSignet.Request(t, http.MethodGet, "/v1/sessions?subject="+i.subject, client).Want(t, http.StatusOK).Body
 	if strings.Contains(string(listed), i.subject) {
 		t.Errorf("sessions of the other deployment are listed: %s", listed)
 	}
 	for _, query := range []string{"subject=" + i.subject, "client=" + i.owner.Demo.ID} {
-		i.neighborSignet.Ask(t, http.MethodDelete, "/v1/sessions?"+query, client).Want(t, http.StatusOK)
+		i.neighborSignet.Request(t, http.MethodDelete, "/v1/sessions?"+query, client).Want(t, http.StatusOK)
 	}
 	i.checkOwner(t, "DELETE /v1/sessions")
 	out := i.neighbor.run(t, "sessions", "list", "--subject", i.subject, "-o", "json").Want(t, 0).Output()

@@ -143,7 +143,7 @@ func exampleClients(t *testing.T, doc *openapi3.T) (entries string, credentials 
 // substitutes its tokens and sid for the example values in docs/openapi.yaml.
 func liveSession(t *testing.T, doc *openapi3.T, s *integration.Signet, login integration.Client, request string) *strings.Replacer {
 	t.Helper()
-	s.Ask(t, http.MethodDelete, "/v1/sessions?subject=user:alice", login).Want(t, http.StatusOK)
+	s.Request(t, http.MethodDelete, "/v1/sessions?subject=user:alice", login).Want(t, http.StatusOK)
 	tokens := s.PostJSON(t, "/v1/tokens", login, json.RawMessage(request)).Want(t, http.StatusOK)
 	introspection := s.Post(t, "/oauth2/introspect", login, map[string][]string{"token": {tokens.String(t, "refresh_token")}}).Want(t, http.StatusOK)
 	example := func(schema string) string { return fmt.Sprint(doc.Components.Schemas[schema].Value.Examples[0]) }

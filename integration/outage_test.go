@@ -120,7 +120,7 @@ func servedBy(t *testing.T, stack *integration.Stack, s *integration.Signet, tok
 		{"refresh", s.Refresh(t, stack.Demo, tokens.refresh).Status},
 		{"introspection", post("/oauth2/introspect", url.Values{"token": {tokens.access}})},
 		{"revocation", post("/oauth2/revoke", url.Values{"token": {tokens.toRevoke}})},
-		{"list of sessions", s.Ask(t, http.MethodGet, "/v1/sessions?subject=user:alice", stack.Demo).Status},
+		{"list of sessions", s.Request(t, http.MethodGet, "/v1/sessions?subject=user:alice", stack.Demo).Status},
 		{"/livez", s.Probe("/livez")},
 		{"/readyz", s.Probe("/readyz")},
 	} {

@@ -28,7 +28,7 @@ func TestTwoReplicas(t *testing.T) {
 	}
 
 	// A logout revokes all of alice's tokens, and she can log in again immediately.
-	one.Ask(t, http.MethodDelete, "/v1/sessions?subject=user:alice", stack.Demo).Want(t, http.StatusOK)
+	one.Request(t, http.MethodDelete, "/v1/sessions?subject=user:alice", stack.Demo).Want(t, http.StatusOK)
 	two.Refresh(t, stack.Demo, refreshed.String(t, "refresh_token")).WantError(t, http.StatusBadRequest, "invalid_grant")
 	for _, token := range []string{sessionToken, withoutSession} {
 		if two.Active(t, stack.Demo, token) {

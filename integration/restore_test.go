@@ -116,7 +116,7 @@ func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []
 }
 
 // tryToken requests an access token and returns the response, whatever its status.
-func tryToken(t *testing.T, stack *integration.Stack, s *integration.Signet) integration.Reply {
+func tryToken(t *testing.T, stack *integration.Stack, s *integration.Signet) integration.Response {
 	t.Helper()
 	return s.Post(t, "/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 }
@@ -145,7 +145,7 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 	tr := &traffic{
 		stack: stack, replicas: replicas, unverified: true,
 		checkKID: func(kid string, start, _ time.Time) error { return current.Load().checkKID(kid, start) },
-		checkRejection: func(replica int, r integration.Reply) error {
+		checkRejection: func(replica int, r integration.Response) error {
 			return current.Load().checkRejection(replica, r)
 		},
 	}
@@ -226,7 +226,7 @@ func (r *revocation) checkKID(kid string, sent time.Time) error {
 }
 
 // checkRejection records a 503 and returns an error for any other status.
-func (r *revocation) checkRejection(replica int, resp integration.Reply) error {
+func (r *revocation) checkRejection(replica int, resp integration.Response) error {
 	if resp.Status != http.StatusServiceUnavailable {
 		return fmt.Errorf("replica %d: status %d: %s", replica, resp.Status, resp.Body)
 	}

@@ -150,7 +150,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 	tr := &traffic{
 		stack: stack, replicas: sites, unverified: true,
 		checkKID:       func(kid string, sent, _ time.Time) error { return current.Load().checkKID(kid, sent) },
-		checkRejection: func(site int, r integration.Reply) error { return current.Load().checkRejection(site, r) },
+		checkRejection: func(site int, r integration.Response) error { return current.Load().checkRejection(site, r) },
 	}
 	tr.start(t, 2)
 	revoke := func(kid string, configs ...string) integration.Result {

@@ -41,7 +41,7 @@ func (s *Stack) StartSignet(t testing.TB) *Signet {
 	signet := &Signet{
 		URL: "http://" + publicAddr, OpsURL: "http://" + opsAddr,
 		config: config, records: s.recordsFile(config),
-		watcher: openapitest.Watch(t), retryOn503: s.options.Patient,
+		watcher: openapitest.Watch(t), retryOn503: s.options.RetryOn503,
 	}
 	signet.process = s.startServe(t, config)
 	s.signets = append(s.signets, signet)

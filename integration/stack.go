@@ -67,7 +67,7 @@ type Options struct {
 	BeforeServe func(*Stack)
 	// RetryOn503 makes Signet's methods retry on 503, as real clients do. Replicas
 	// return 503 when Redis is slow, which happens on a busy machine.
-	Patient bool
+	RetryOn503 bool
 }
 
 // RedisServers describes the redis section of the replicas' configuration.

@@ -31,7 +31,7 @@ type traffic struct {
 	checkKID func(kid string, sent, received time.Time) error
 	// checkRejection returns an error if a response without a token is unacceptable. If nil,
 	// every request must succeed.
-	checkRejection func(replica int, r integration.Reply) error
+	checkRejection func(replica int, r integration.Response) error
 	// unverified disables token verification.
 	unverified bool
 

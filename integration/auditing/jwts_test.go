@@ -19,7 +19,7 @@ func TestStolenKeyOfJWTs(t *testing.T) {
 		EditConfig: func(config string) string { return config + "jwts: [{name: okta, key: okta, claims: {iss: 0oa1}}]\n" },
 	})
 	for range 3 {
-		stack.Signet(0).Ask(t, http.MethodPost, "/v1/jwts/okta", release).Want(t, http.StatusOK)
+		stack.Signet(0).Request(t, http.MethodPost, "/v1/jwts/okta", release).Want(t, http.StatusOK)
 	}
 	a := newAuditor(t, stack)
 	a.wantClean(t, "three JWTs")

@@ -122,7 +122,7 @@ func (c *caller) ask() {
 // take adds the token in the answer to a request, and remembers the refresh token if there is one. It
 // returns false if the request failed. reply and err are the results of the request. issued has the grant
 // and the session of the token, and take adds the token itself.
-func (c *caller) take(reply integration.Reply, err error, issued issuedToken) bool {
+func (c *caller) take(reply integration.Response, err error, issued issuedToken) bool {
 	if err != nil || reply.Status != http.StatusOK {
 		c.load.addFailure()
 		return false

@@ -46,7 +46,7 @@ func TestLongNights(t *testing.T) {
 			slow := times
 			slow.RefreshInterval = time.Second // the log is read for each night, so it must stay short
 			slow.PublishDelay, slow.RetireMargin = time.Minute, time.Minute
-			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &slow, LogLevel: "error", Raft: true, Patient: true})
+			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &slow, LogLevel: "error", Raft: true, RetryOn503: true})
 			a := newAuditor(t, stack)
 			a.wantClean(t, "the first night")
 			for _, c := range slices.Concat(honestNights, misusedNights, lastNights) {

@@ -41,7 +41,7 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 	s.Post(t, "/oauth2/revoke", demo, url.Values{"token": {revoked}}).Want(t, http.StatusOK)
 	for _, query := range []string{"subject=user:bob", "client=other", "subject=user:bob&client=demo"} {
 		s.Pair(t, demo, "user:bob")
-		s.Ask(t, http.MethodDelete, "/v1/sessions?"+query, demo).Want(t, http.StatusOK)
+		s.Request(t, http.MethodDelete, "/v1/sessions?"+query, demo).Want(t, http.StatusOK)
 	}
 
 	// The access token is signed but undelivered because the session cannot be stored.

@@ -218,7 +218,7 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 		withoutSession := first.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject}).Want(t, http.StatusOK).String(t, "access_token")
 		names := strings.NewReplacer("SID", verify(t, first, access).SID, "SUBJECT", subject, "CLIENT", client.ID)
 		path := "/v1/sessions" + names.Replace(sessions)
-		first.Ask(t, http.MethodDelete, path, i.Demo).Want(t, http.StatusOK)
+		first.Request(t, http.MethodDelete, path, i.Demo).Want(t, http.StatusOK)
 		i.wantRevoked(t, second, client, access, refresh)
 		// Only a single-session logout leaves the subject's other tokens active.
 		wantActive := sessions == "/SID"
@@ -245,7 +245,7 @@ func (i *installation) checkSessionList(t *testing.T) {
 		var page struct {
 			Sessions []session `json:"sessions"`
 		}
-		resp := r.Ask(t, http.MethodGet, "/v1/sessions?subject=user:carol", i.Demo).Want(t, http.StatusOK)
+		resp := r.Request(t, http.MethodGet, "/v1/sessions?subject=user:carol", i.Demo).Want(t, http.StatusOK)
 		if err := json.Unmarshal(resp.Body, &page); err != nil {
 			t.Fatal(err)
 		}
