@@ -77,11 +77,11 @@ func TestOutcomeOf(t *testing.T) {
 		{all: audit.OutcomeIssued, index: 1, want: audit.OutcomeIssued},
 		{each: each, index: 0, want: audit.OutcomeIssued},
 		{each: each, index: 1, want: audit.OutcomeDiscarded},
-		{each: each, index: 2, want: ""}, // too few
+		{each: each, index: 2, want: ""}, // out of range
 	} {
 		t.Run(fmt.Sprint(c.index, " of ", c.all, c.each), func(t *testing.T) {
 			if got := records.OutcomeOf(c.all, c.each, c.index); got != c.want {
-				t.Errorf("%q, want %q", got, c.want)
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}

@@ -22,48 +22,48 @@ import (
 
 // Config configures [New].
 type Config struct {
-	// Only what happened from Since on and before Until is counted. Zero = no limit.
+	// Since and Until bound the counted interval, [Since, Until). A zero bound is open.
 	Since, Until time.Time
-	// Unit is the length of the periods. "" = hours for up to three days, days for up to 92 days,
-	// else weeks.
+	// Unit is the period length. The default is hours for up to three days, days for up to
+	// 92 days, and weeks beyond that.
 	Unit  Unit
-	Rings []lifecycle.RingConfig // whose versions' ages are reported
-	Keys  []reconcile.Key        // whose origins are reported
+	Rings []lifecycle.RingConfig // rings whose version ages are reported
+	Keys  []reconcile.Key        // keys whose origins are reported
 	Now   time.Time              // required
-	// Shown is how many values of a dimension are listed, the largest first. 0 = 50.
+	// Shown is the number of top values listed per dimension. The default is 50.
 	Shown    int
-	Distinct int // how many values of a dimension are counted separately; 0 = 100,000
+	Distinct int // values tracked separately per dimension; default 100,000
 }
 
-// Collector counts issuance records and requests to Vault. It gets them as a [reconcile.Listener]. Then the caller adds
-// what Vault says of the keys, and calls [Collector.Report]. A Collector must not be used by several goroutines at once.
+// A Collector aggregates issuance records and Vault requests, which it receives as a
+// [reconcile.Listener]. The caller then adds key states and calls [Collector.Report]. A
+// Collector is not safe for concurrent use.
 //
-// What it counts are dimensions, such as tokens by client. A dimension has a count for each value, such as a client id,
-// and for each period, such as an hour.
+// Counts are grouped in dimensions, such as tokens by client, and then by value and period.
 type Collector struct {
 	cfg   Config
 	notes []string
 
 	dimensions map[string]*dimension
-	unit       Unit         // of the periods; it grows with span, unless Config.Unit is set
-	span       logscan.Span // from the first to the last thing that was counted
-	events     Events       // without logouts
+	unit       Unit         // grows with span unless Config.Unit is set
+	span       logscan.Span // of everything counted
+	events     Events       // excluding logouts
 	logouts    Events
 
-	// The issuance records.
-	open       records.Batches[[]audit.Record] // the declarations without an outcome so far
-	undeclared int                             // batches with an outcome, and no declaration
+	// From the issuance records.
+	open       records.Batches[[]audit.Record] // intent records awaiting an outcome
+	undeclared int                             // batches with an outcome but no intent record
 	replicas   map[string]*Replica
 	breaks     Breaks
-	lastSigned map[version]time.Time // of tokens that were issued
+	lastSigned map[version]time.Time // issued tokens only
 
-	// Vault's log and Vault's answers.
+	// From Vault and its audit log.
 	keys     map[string]*key
 	changes  Changes
 	vaultLog logscan.Span // zero if nothing was read
 }
 
-// New returns a Collector that has counted nothing.
+// New returns an empty Collector.
 func New(cfg Config) *Collector {
 	cfg.Shown = cmp.Or(cfg.Shown, 50)
 	cfg.Distinct = cmp.Or(cfg.Distinct, 100_000)
@@ -77,15 +77,15 @@ func New(cfg Config) *Collector {
 	return c
 }
 
-// Reset forgets all that was added.
+// Reset discards everything that was added.
 func (c *Collector) Reset() { *c = *New(c.cfg) }
 
-// Observe adds an issuance record, or a request to Vault that changes a key under Signet's mount.
+// Observe adds an issuance record or a Vault request that changes a key in Signet's mount.
 func (c *Collector) Observe(f *logmerge.Reader) {
 	r := f.Record()
 	if r == nil {
 		request := f.Request()
-		// Two audit devices log a request twice. Mount is empty for Signet's own.
+		// Skip copies from a second audit device. Mount is empty for Signet's own mount.
 		change, isKeyChange := keychange.FromEntry(request)
 		if isKeyChange && !request.Duplicate && request.Mount == "" {
 			c.KeyRequest(&change)
@@ -100,16 +100,16 @@ func (c *Collector) Observe(f *logmerge.Reader) {
 	c.Record(&full, r.Chain)
 }
 
-// Finish adds what is known only after both logs were read.
+// Finish adds the totals that are available once both logs have been read.
 func (c *Collector) Finish(log *vaultlog.Stats, read *records.Summary) {
 	c.notes = append(c.notes, read.Notes...)
 	c.vaultLog = logscan.Span{From: log.From.UTC(), To: log.To.UTC()}
 	if log.Problems > 0 {
-		c.Note("%d lines of Vault's audit log could not be read, so changes of keys may be missing here; the first: %s", log.Problems, log.FirstProblems[0])
+		c.Note("%d lines of Vault's audit log could not be read, so key changes may be missing from this report; the first: %s", log.Problems, log.FirstProblems[0])
 	}
 }
 
-// Note adds a sentence to the notes of the report.
+// Note adds a note to the report.
 func (c *Collector) Note(format string, args ...any) {
 	c.notes = append(c.notes, fmt.Sprintf(format, args...))
 }
@@ -118,7 +118,7 @@ func (c *Collector) isCounted(t time.Time) bool {
 	return !t.Before(c.cfg.Since) && (c.cfg.Until.IsZero() || t.Before(c.cfg.Until))
 }
 
-// none stands for a member that a record does not have.
+// none is the value counted for a missing member.
 const none = "(none)"
 
 func (c *Collector) count(name, value string, at time.Time, n uint64) {
@@ -134,8 +134,8 @@ func (c *Collector) count(name, value string, at time.Time, n uint64) {
 	d.add(bounded(cmp.Or(value, none)), c.unit.Floor(at).Unix(), n)
 }
 
-// adjustUnit changes to a longer unit if the span has become too long for the current one. That is exact, because a day
-// is made up of whole hours, and a week of whole days.
+// adjustUnit switches to a longer unit once the span outgrows the current one. No precision
+// is lost, because each unit is a whole multiple of the previous one.
 func (c *Collector) adjustUnit() {
 	want := unitFor(c.span.To.Sub(c.span.From))
 	if want.Length() <= c.unit.Length() {
@@ -147,10 +147,10 @@ func (c *Collector) adjustUnit() {
 	c.unit = want
 }
 
-// Unit is the length of the periods, in UTC.
+// Unit is the length of a reporting period. Periods are aligned to UTC.
 type Unit string
 
-// The units. A week begins on Monday.
+// Period units. Weeks start on Monday.
 const (
 	Hour Unit = "hour"
 	Day  Unit = "day"
@@ -159,7 +159,7 @@ const (
 
 var lengths = map[Unit]time.Duration{Hour: time.Hour, Day: 24 * time.Hour, Week: 7 * 24 * time.Hour}
 
-// Length returns the length of a period; 0 if u is not one of the units.
+// Length returns the duration of u, or 0 if u is invalid.
 func (u Unit) Length() time.Duration { return lengths[u] }
 
 func unitFor(span time.Duration) Unit {
@@ -172,11 +172,11 @@ func unitFor(span time.Duration) Unit {
 	return Week
 }
 
-// Floor returns the start of the period that t is in. Weeks begin on Monday, because Truncate
-// counts from the zero time, which is a Monday.
+// Floor returns the start of the period containing t. Weeks start on Monday because Truncate
+// counts from the zero time, a Monday.
 func (u Unit) Floor(t time.Time) time.Time { return t.UTC().Truncate(u.Length()) }
 
-// series has a count for each period, by its start in seconds since 1970.
+// A series maps each period's start, in Unix seconds, to a count.
 type series map[int64]uint64
 
 func (s series) total() (n uint64) {
@@ -202,12 +202,12 @@ func (s series) periods() []Count {
 	return out
 }
 
-// dimension has a count for each value and period. Its memory is bounded, because callers can send any number of
-// different client ids: further counts are added up in untracked, by period only.
+// A dimension counts by value and period. Callers can send any number of client IDs, so
+// its size is bounded; the overflow is counted in untracked, by period only.
 type dimension struct {
 	distinct  int
 	values    map[string]series
-	cells     int // counts in values
+	cells     int // total entries across values
 	untracked series
 }
 
@@ -243,14 +243,14 @@ func (d *dimension) fold(to Unit) {
 
 const valueMax = 200
 
-// bounded cuts a long value, because anybody can send a client id of any length. A hash keeps values with the same
-// beginning apart.
+// bounded truncates a long value, such as an attacker-supplied client ID. A hash keeps
+// values with a common prefix distinct.
 func bounded(value string) string {
 	if len(value) <= valueMax {
 		return value
 	}
 	cut := valueMax
-	// Do not cut within a character. The second condition ends the search if the value is not UTF-8.
+	// Cut at a rune boundary. The second condition handles invalid UTF-8.
 	for !utf8.RuneStart(value[cut]) && cut > valueMax-utf8.UTFMax {
 		cut--
 	}

@@ -11,27 +11,27 @@ import (
 	"signet/audit"
 )
 
-// Coverage says which logs the report was made from.
+// Coverage describes the logs that a report is based on.
 type Coverage struct {
 	Replicas []Replica     `json:"replicas"` // by name
 	Breaks   Breaks        `json:"chain_breaks"`
 	VaultLog *logscan.Span `json:"vault_log"` // nil if none was read
 }
 
-// Replica says what was read of one replica, also from before or after the time of the report.
+// A Replica summarizes all records read from one replica, even outside the reporting period.
 type Replica struct {
 	Name string `json:"replica"`
 	logscan.Span
 	Records  uint64 `json:"records"`
-	FirstSeq uint64 `json:"first_seq"` // above 1 = there are older records
+	FirstSeq uint64 `json:"first_seq"` // above 1 if older records exist
 	LastSeq  uint64 `json:"last_seq"`
-	Starts   int    `json:"starts"` // of processes
-	Stops    int    `json:"stops"`  // of processes that did not crash
-	Torn     int    `json:"torn"`   // processes that died while they wrote a record
+	Starts   int    `json:"starts"` // process starts
+	Stops    int    `json:"stops"`  // clean shutdowns
+	Torn     int    `json:"torn"`   // crashes while writing a record
 	Breaks   int    `json:"chain_breaks"`
 }
 
-// Services returns the number of replicas, without Signet's commands.
+// Services returns the number of replicas, excluding CLI commands.
 func (c *Coverage) Services() (n int) {
 	for i := range c.Replicas {
 		if !strings.HasSuffix(c.Replicas[i].Name, audit.CommandsSuffix) {
@@ -41,7 +41,7 @@ func (c *Coverage) Services() (n int) {
 	return n
 }
 
-// reaches reports whether any replica has records from between two times. If to is zero, the time has no end.
+// reaches reports whether any replica's records overlap the interval. A zero to is unbounded.
 func (c *Coverage) reaches(from, to time.Time) bool {
 	return slices.ContainsFunc(c.Replicas, func(replica Replica) bool {
 		endsBefore := replica.To.Before(from)
@@ -50,20 +50,20 @@ func (c *Coverage) reaches(from, to time.Time) bool {
 	})
 }
 
-// CoveredBy reports whether a part of Vault's log covers the time of the report. A minute may be missing at each end,
-// because the logs are not copied at the same moment.
+// CoveredBy reports whether part of Vault's audit log covers the reporting period. It allows
+// a minute at each end, because the two logs are not copied at the same moment.
 func (r *Report) CoveredBy(part logscan.Span) bool {
 	const margin = time.Minute
 	return !part.From.After(r.From.Add(margin)) && !part.To.Before(r.To.Add(-margin))
 }
 
-// Breaks has the places where the chain of records is broken.
+// Breaks lists the breaks in the hash chains.
 type Breaks struct {
 	Count  int     `json:"count"`
 	Listed []Break `json:"listed"` // the first breaksMax
 }
 
-// Break is a place where the chain is broken.
+// A Break is a break in a hash chain.
 type Break struct {
 	Replica string `json:"replica,omitempty"`
 	logscan.Place
@@ -72,7 +72,7 @@ type Break struct {
 
 const breaksMax = 100
 
-// Problem adds a place where the chain of records is broken, or a record cannot be read.
+// Problem adds a chain break or an unreadable record.
 func (c *Collector) Problem(p records.Problem) {
 	c.breaks.Count++
 	if len(c.breaks.Listed) < breaksMax {
@@ -101,10 +101,10 @@ func (c *Collector) cover(r *audit.Record) {
 	}
 	replica.LastSeq = max(replica.LastSeq, r.Seq)
 	replica.Records++
-	switch r.Event { //nolint:exhaustive // the others are within a process
+	switch r.Event { //nolint:exhaustive // only starts and stops matter
 	case audit.EventStart:
 		replica.Starts++
-		if r.Torn > 0 { // the process before this one left half a record
+		if r.Torn > 0 { // the previous process left a torn record
 			replica.Torn++
 		}
 	case audit.EventStop:

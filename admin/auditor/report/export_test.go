@@ -1,4 +1,4 @@
 package report
 
-// DimensionNames has all dimensions that a report may have, in its order.
+// DimensionNames lists all dimensions in report order.
 var DimensionNames = order

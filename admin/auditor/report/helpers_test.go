@@ -22,10 +22,10 @@ var ring = lifecycle.RingConfig{Name: "es", Policy: lifecycle.Policy{
 	RefreshInterval: 10 * time.Second, ClockSkew: 5 * time.Second,
 }}
 
-// journal passes records to a Collector, and numbers them for each replica.
+// journal feeds a Collector, numbering the records per replica.
 type journal struct {
 	*report.Collector
-	seq map[string]uint64 // the last number, by replica
+	seq map[string]uint64 // last sequence number, by replica
 }
 
 func newJournal(cfg report.Config) *journal {
@@ -37,7 +37,7 @@ func newJournal(cfg report.Config) *journal {
 
 const onlyChain = 0
 
-// The replica is signet-0, unless the record has another.
+// add adds r. The replica defaults to signet-0.
 func (j *journal) add(at time.Time, r audit.Record) {
 	if r.Replica == "" {
 		r.Replica = "signet-0"
@@ -47,7 +47,7 @@ func (j *journal) add(at time.Time, r audit.Record) {
 	j.Record(&r, onlyChain)
 }
 
-// declare adds the declarations of one batch, and returns its number.
+// addIntents adds the intent records of one batch and returns its number.
 func (j *journal) declare(at time.Time, tokens ...audit.Record) (batch uint64) {
 	batch = j.seq["signet-0"] + 1
 	for _, r := range tokens {
@@ -60,7 +60,7 @@ func (j *journal) declare(at time.Time, tokens ...audit.Record) (batch uint64) {
 	return batch
 }
 
-// outcome adds the record with the outcomes of a batch: a single one for all items, or one for each.
+// outcome adds a batch's outcome record, with one shared outcome or one per item.
 func (j *journal) outcome(at time.Time, batch uint64, items int, outcomes ...audit.Outcome) {
 	r := audit.Record{Event: audit.EventBatch, Batch: batch, Items: items}
 	if len(outcomes) == 1 {
@@ -91,6 +91,6 @@ func totals(r *report.Report, dimension string) map[string]uint64 {
 func wantTotals(t *testing.T, r *report.Report, dimension string, want map[string]uint64) {
 	t.Helper()
 	if got := totals(r, dimension); !maps.Equal(got, want) {
-		t.Errorf("%s: %v, want %v", dimension, got, want)
+		t.Errorf("%s = %v, want %v", dimension, got, want)
 	}
 }

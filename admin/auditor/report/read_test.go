@@ -23,7 +23,7 @@ import (
 
 var november = time.Date(2026, 11, 27, 0, 0, 0, 0, time.UTC)
 
-// chained returns the text of a chain with these records, a second apart.
+// chained encodes the records as a hash chain, a second apart.
 func chained(all ...audit.Record) []byte {
 	chain := recordstest.Chain{Replica: "signet-0"}
 	for i, r := range all {
@@ -39,7 +39,7 @@ func declaration(client string, batch uint64) audit.Record {
 	}
 }
 
-// someRecords returns nine records: two batches, of whose four tokens three were issued, and some events.
+// someRecords returns nine records: two batches with three of four tokens issued, and events.
 func someRecords() []audit.Record {
 	return []audit.Record{
 		{Event: audit.EventStart, Build: "v1"},
@@ -85,7 +85,7 @@ func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, i
 	c.Finish(&log, in.Finish())
 }
 
-// TestRecords: the file may have been rotated after the fourth record, within a batch.
+// The file may be rotated in the middle of a batch.
 func TestRecords(t *testing.T) {
 	all := chained(someRecords()...)
 	rows := bytes.SplitAfter(all, []byte{'\n'})
@@ -106,7 +106,7 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// TestBrokenRecords: the report must have one break of the chain, at the line that shows it.
+// Each case must yield one chain break, at the line that reveals it.
 func TestBrokenRecords(t *testing.T) {
 	all := chained(someRecords()...)
 	rows := bytes.SplitAfter(all, []byte{'\n'})
@@ -114,9 +114,9 @@ func TestBrokenRecords(t *testing.T) {
 		content []byte
 		line    int
 	}{
-		"a value changed":             {bytes.Replace(all, []byte("invalid_scope"), []byte("invalid_grant"), 1), 8}, // the line after it
-		"a text for a number":         {bytes.Replace(all, []byte(`"kind":"reuse"`), []byte(`"kind":"reuse","items":"one"`), 1), 9},
-		"a record of a later version": {slices.Concat(bytes.Join(rows[:3], nil), []byte("{\"v\":2}\n"), bytes.Join(rows[3:], nil)), 4},
+		"a value changed":           {bytes.Replace(all, []byte("invalid_scope"), []byte("invalid_grant"), 1), 8}, // the following line
+		"string instead of number":  {bytes.Replace(all, []byte(`"kind":"reuse"`), []byte(`"kind":"reuse","items":"one"`), 1), 9},
+		"record of a newer version": {slices.Concat(bytes.Join(rows[:3], nil), []byte("{\"v\":2}\n"), bytes.Join(rows[3:], nil)), 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filetest.New(t, "records.jsonl", c.content)
@@ -131,8 +131,7 @@ func TestBrokenRecords(t *testing.T) {
 	}
 }
 
-// TestMissingRecords: a note must say that older records are missing. If the declarations of a batch are, another note
-// must say that its tokens were not counted.
+// Notes must mention missing older records, and any batches left uncounted as a result.
 func TestMissingRecords(t *testing.T) {
 	rows := bytes.SplitAfter(chained(someRecords()...), []byte{'\n'})
 	r := reportOfRecords(t, filetest.New(t, "without the first", bytes.Join(rows[1:], nil)))
@@ -147,7 +146,7 @@ func TestMissingRecords(t *testing.T) {
 
 const realLog = "testdata/vault-1.21.2.log"
 
-// TestVaultLog reads the hashed log of a real Vault, in which a key was changed in every way that Vault allows.
+// The fixture is a real, hashed audit log with every kind of key change that Vault allows.
 func TestVaultLog(t *testing.T) {
 	policy := lifecycle.Policy{PublishDelay: time.Hour, RotationPeriod: 24 * time.Hour}
 	c := report.New(report.Config{Now: november, Rings: []lifecycle.RingConfig{{Name: "signet-hs256", Policy: policy}}})
@@ -157,7 +156,7 @@ func TestVaultLog(t *testing.T) {
 	for _, change := range r.Keys.Changes.Listed {
 		got = append(got, fmt.Sprintf("%s %s: %s", change.Key, change.Kind, change.Detail))
 		if change.DisplayName != "token" || change.RemoteAddress != "127.0.0.1" || change.RequestID == "" || change.Accessor == "" {
-			t.Errorf("the report does not say who made the change: %+v", change)
+			t.Errorf("change has no principal: %+v", change)
 		}
 	}
 	want := []string{
@@ -180,8 +179,7 @@ func TestVaultLog(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n  %s\nwant\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
-	// The emergency is both_minimums_raised. The alarms are the six changes from minimums_lowered
-	// to deleted.
+	// both_minimums_raised is the emergency; minimums_lowered through deleted are the alarms.
 	if s := r.Summary; s.Rotations != 3 || s.Emergencies != 1 || s.Alarms != 6 {
 		t.Errorf("%+v, want 3 rotations, 1 emergency, 6 alarms", s)
 	}
@@ -193,8 +191,8 @@ func TestVaultLog(t *testing.T) {
 	}
 }
 
-// TestReadDuringChange: a read is answered before the request that raises the key's minimums, and has the new ones
-// already. The report must list the change all the same.
+// A concurrent read can return the new minimums before the change's own response is logged.
+// The change must still be listed.
 func TestReadDuringChange(t *testing.T) {
 	var log bytes.Buffer
 	writer := vaultlogtest.New(&log, vaultlogtest.Config{})
@@ -210,7 +208,7 @@ func TestReadDuringChange(t *testing.T) {
 	request(vaultlogtest.Request{
 		Time: november.Add(time.Second), Took: time.Second, Path: path + "/config", Data: []byte(`{"min_decryption_version":2,"min_encryption_version":2}`),
 	}, 2)
-	// Behind the read.
+	// Move the change's response after the read.
 	answerAt := bytes.LastIndex(log.Bytes(), []byte(`{"auth"`))
 	answer := bytes.Clone(log.Bytes()[answerAt:])
 	log.Truncate(answerAt)
@@ -234,7 +232,7 @@ func TestVaultLogWithProblems(t *testing.T) {
 	}
 }
 
-// TestCreationTimes reads the real log up to the first trim. Vault does not hash the creation times of versions.
+// Vault does not hash creation times. The test reads the real log up to the first trim.
 func TestCreationTimes(t *testing.T) {
 	untilTrim, _, _ := bytes.Cut(filetest.Read(t, realLog), []byte(`/trim"`))
 	wholeLines := untilTrim[:bytes.LastIndexByte(untilTrim, '\n')+1]

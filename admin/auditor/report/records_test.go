@@ -16,7 +16,7 @@ import (
 func TestOnlyIssuedTokensCount(t *testing.T) {
 	j := newJournal(report.Config{})
 	j.issue(begin, token("a"), token("b"))
-	// Vault refused to sign this token, so it was declared again.
+	// Vault rejects this token, so it is recorded again.
 	refused := j.declare(begin, token("a"))
 	j.outcome(begin, refused, 1, audit.OutcomeDiscarded)
 	j.issue(begin, token("a"))
@@ -31,7 +31,7 @@ func TestOnlyIssuedTokensCount(t *testing.T) {
 	}
 }
 
-// TestTokensByAllDimensions: the last token has no client, grant and audience, and must be counted for "(none)".
+// The last token has no client, grant or audience and counts under "(none)".
 func TestTokensByAllDimensions(t *testing.T) {
 	j := newJournal(report.Config{})
 	j.issue(begin,
@@ -50,7 +50,7 @@ func TestTokensByAllDimensions(t *testing.T) {
 	}
 }
 
-// TestOtherEvents adds records of each event that is no token, and canaries with every outcome.
+// Covers every non-token event, and canaries with every outcome.
 func TestOtherEvents(t *testing.T) {
 	j := newJournal(report.Config{})
 	for _, r := range []audit.Record{
@@ -101,7 +101,7 @@ func TestOtherEvents(t *testing.T) {
 		t.Errorf("summary %+v\nwant    %+v", s, want)
 	}
 	if want := s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + alarms; s.Events() != want {
-		t.Errorf("%d events to look at, want %d", s.Events(), want)
+		t.Errorf("got %d events needing review, want %d", s.Events(), want)
 	}
 	wantTotals(t, r, report.Revoked, map[string]uint64{"subject": 1, "session": 1, "token": 1, "client": 1})
 	wantTotals(t, r, report.SessionsEnded, map[string]uint64{"subject": 3, "session": 1, "client": 2})
@@ -109,16 +109,14 @@ func TestOtherEvents(t *testing.T) {
 	wantTotals(t, r, report.Withheld, map[string]uint64{"redis": 1})
 	wantTotals(t, r, report.ClientsFile, map[string]uint64{"refused": 1})
 	wantTotals(t, r, report.RingsSeen, map[string]uint64{"published": 1, "signing": 1, "retired": 1, "version_vanished": 1})
-	// 4 revocations, 4 refresh events (not grace and roll_forward), 1 withheld, 1 lost, 1 of a
-	// ring.
+	// 4 revocations, 4 refresh security events, 1 undelivered, 1 lost and 1 ring alarm.
 	if n := len(r.Events.Listed); n != 11 {
-		t.Errorf("%d events listed, want 11", n)
+		t.Errorf("got %d listed events, want 11", n)
 	}
 }
 
-// TestSameNumbersAgain: two processes write to standard output, and number their records from 1, so their batches have
-// the same number. The first process died before it wrote an outcome. That of the second must not count for the first
-// one's token.
+// Two successive processes on standard output use the same batch number. The first crashes
+// before writing an outcome and must not be credited with the second's.
 func TestSameNumbersAgain(t *testing.T) {
 	j := newJournal(report.Config{})
 	for process := range 2 {
@@ -134,10 +132,9 @@ func TestSameNumbersAgain(t *testing.T) {
 	wantTotals(t, r, report.Declarations, map[string]uint64{"issued": 1, report.NoOutcome: 1})
 }
 
-// TestHalfABatch: of two declarations, the first is in an older file that was not given. The second must get the second
-// outcome, "unknown".
+// The batch's first intent record was not provided. The second must still get the second outcome.
 func TestHalfABatch(t *testing.T) {
-	const batch, items = 4, 2 // the declarations are the records 4 and 5
+	const batch, items = 4, 2 // the intent records are 4 and 5
 	j := newJournal(report.Config{})
 	second := token("second")
 	second.Event, second.Batch = audit.EventToken, batch
@@ -147,7 +144,7 @@ func TestHalfABatch(t *testing.T) {
 	wantTotals(t, j.Report(), report.Declarations, map[string]uint64{"unknown": 1})
 }
 
-// TestSinceAndUntil: only hours 1 and 2 of 0 to 4 must be counted, but the coverage is that of all records.
+// Only hours 1 and 2 are counted, but coverage spans all records.
 func TestSinceAndUntil(t *testing.T) {
 	j := newJournal(report.Config{Since: begin.Add(hour), Until: begin.Add(3 * hour)})
 	for i := range 5 {
@@ -158,7 +155,7 @@ func TestSinceAndUntil(t *testing.T) {
 	r := j.Report()
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"hour 1": 1, "hour 2": 1})
 	wantTotals(t, r, report.RefusedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
-	const perHour = 3 // declaration, outcome and refusal
+	const perHour = 3 // intent, outcome and rejection
 	if c := r.Coverage.Replicas[0]; c.Records != 5*perHour || !c.From.Equal(begin) || !c.To.Equal(begin.Add(4*hour)) {
 		t.Errorf("coverage %+v", c)
 	}
@@ -167,7 +164,7 @@ func TestSinceAndUntil(t *testing.T) {
 	}
 }
 
-// TestOthers: of seven clients, the Collector counts four separately, and lists two.
+// Of seven clients, four are tracked and two are listed.
 func TestOthers(t *testing.T) {
 	tokens := []int{5, 4, 3, 2, 1, 1, 1} // by client
 	j := newJournal(report.Config{Shown: 2, Distinct: 4})
@@ -181,8 +178,8 @@ func TestOthers(t *testing.T) {
 		t.Errorf("values %+v, total %d", d.Values, d.Total)
 	}
 	const (
-		hidden    = 3 + 2     // of the third and the fourth client
-		untracked = 1 + 1 + 1 // of the last three
+		hidden    = 3 + 2     // third and fourth clients
+		untracked = 1 + 1 + 1 // last three clients
 	)
 	o := d.Others
 	if o == nil || o.Values != 2 || o.Untracked != untracked || o.Total != hidden+untracked {
@@ -193,10 +190,10 @@ func TestOthers(t *testing.T) {
 	}
 }
 
-// TestLongValuesAreCut: names that differ only in the last character must stay different.
+// Truncated names that differ only in the last character must remain distinct.
 func TestLongValuesAreCut(t *testing.T) {
 	j := newJournal(report.Config{})
-	long := strings.Repeat("é", 5000) // of two bytes
+	long := strings.Repeat("é", 5000) // two bytes each
 	j.issue(begin, token(long+"1"), token(long+"2"))
 	values := j.Report().Dimension(report.TokensByClient).Values
 	if len(values) != 2 {
@@ -207,7 +204,7 @@ func TestLongValuesAreCut(t *testing.T) {
 	}
 }
 
-// TestManyValues: nothing may be missing in the totals.
+// Totals must include untracked values.
 func TestManyValues(t *testing.T) {
 	const many, distinct = 100_000, 1000
 	j := newJournal(report.Config{Distinct: distinct})
@@ -228,12 +225,12 @@ func TestManyValues(t *testing.T) {
 		t.Errorf("total %d, others %+v", d.Total, d.Others)
 	}
 	if e := r.Events; len(e.Listed)+e.LeftOut != many || len(e.Listed) > 1000 {
-		t.Errorf("%d events listed, %d left out", len(e.Listed), e.LeftOut)
+		t.Errorf("got %d listed and %d omitted events", len(e.Listed), e.LeftOut)
 	}
 }
 
-// TestNothingIsLost: the counts by period must add up to the totals, and the totals to what was added, at any times, in
-// any order and with any configuration.
+// For any times, order and configuration, period counts must sum to the totals, and the
+// totals must match the input.
 func TestNothingIsLost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom([]report.Unit{"", report.Hour, report.Day, report.Week}).Draw(t, "unit")
@@ -260,12 +257,12 @@ func TestNothingIsLost(t *testing.T) {
 			checkSums(t, r, r.Dimension(name), want)
 		}
 		if unit != "" && r.Period != unit {
-			t.Fatalf("counted by the %s instead of the %s", r.Period, unit)
+			t.Fatalf("period = %s, want %s", r.Period, unit)
 		}
 	})
 }
 
-// checkSums fails the test if a dimension's periods are not in order, or if its counts do not add up to want.
+// checkSums checks that d's periods are ordered and that its counts sum to want.
 func checkSums(t *rapid.T, r *report.Report, d *report.Dimension, want uint64) {
 	var all uint64
 	checkValue := func(value string, total uint64, periods []report.Count) {
@@ -276,11 +273,11 @@ func checkSums(t *rapid.T, r *report.Report, d *report.Dimension, want uint64) {
 				t.Fatalf("%s of %s: %v is not the start of a period", value, d.Name, p.Start)
 			}
 			if i > 0 && !periods[i-1].Start.Before(p.Start) {
-				t.Fatalf("%s of %s: period %v is not in order", value, d.Name, p.Start)
+				t.Fatalf("%s of %s: period %v is out of order", value, d.Name, p.Start)
 			}
 		}
 		if sum != total {
-			t.Fatalf("%s of %s: the periods have %d, the total is %d", value, d.Name, sum, total)
+			t.Fatalf("%s of %s: periods sum to %d, want %d", value, d.Name, sum, total)
 		}
 		all += sum
 	}
@@ -304,16 +301,16 @@ func TestUnitBySpan(t *testing.T) {
 		j.issue(begin, token("a"))
 		j.issue(begin.Add(c.span), token("a"))
 		if r := j.Report(); r.Period != c.want {
-			t.Errorf("%v is counted by the %s, want %s", c.span, r.Period, c.want)
+			t.Errorf("span %v: period = %s, want %s", c.span, r.Period, c.want)
 		}
 		given := newJournal(report.Config{Since: begin, Until: begin.Add(c.span)}).Report()
 		if given.Period != c.want {
-			t.Errorf("--since and --until %v apart are counted by the %s, want %s", c.span, given.Period, c.want)
+			t.Errorf("--since and --until %v apart: period = %s, want %s", c.span, given.Period, c.want)
 		}
 	}
 }
 
-// TestFloor: 2 March 2026 is a Monday.
+// March 2, 2026 is a Monday.
 func TestFloor(t *testing.T) {
 	for _, c := range []struct {
 		unit     report.Unit
@@ -330,7 +327,7 @@ func TestFloor(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := c.unit.Floor(at).Format(time.RFC3339); got != c.want {
-			t.Errorf("the %s of %s begins %s, want %s", c.unit, c.at, got, c.want)
+			t.Errorf("%s.Floor(%s) = %s, want %s", c.unit, c.at, got, c.want)
 		}
 	}
 }

@@ -1,9 +1,9 @@
-// Package report makes a report for auditors from Signet's issuance records, and from the changes of keys in Vault's
-// audit log. It counts who got how many tokens, signed by which key version, what was refused, and which sessions were
-// misused. It says how old the keys are, who rotated them, and which replicas and times the records cover.
+// Package report builds an audit report from issuance records and the key changes in
+// Vault's audit log. It covers tokens by client and key version, rejections, session abuse,
+// key ages and rotations, and the replicas and periods that the records span.
 //
-// The report only counts, and does not call Vault: the caller passes everything to a [Collector]. Package page draws the
-// report.
+// The package does not call Vault; the caller feeds a [Collector]. Package page renders the
+// report as HTML.
 package report
 
 import (
@@ -26,19 +26,19 @@ import (
 	"signet/refresh"
 )
 
-// Version is the version of the report's JSON, its member "v". Within a version members may be
-// added, but none is renamed, removed or given another meaning.
+// Version is the JSON format version, in member "v". Within a version, members may be added
+// but are never renamed, removed or redefined.
 const Version = 1
 
-// Report is everything that was counted.
+// A Report is the output of a [Collector].
 type Report struct {
 	V    int       `json:"v"`
 	Made time.Time `json:"made"`
-	// From and To are the time that the caller asked for, or else that of the first and the last thing that was counted.
-	// They are zero if nothing was counted.
+	// From and To are the requested interval. They default to the span of the counted
+	// events, and are zero if there are none.
 	From       time.Time      `json:"from,omitzero"`
 	To         time.Time      `json:"to,omitzero"`
-	Period     Unit           `json:"period"` // of all counts
+	Period     Unit           `json:"period"`
 	Rules      logmerge.Rules `json:"rules"`
 	Sources    Sources        `json:"sources"`
 	Comparison Comparison     `json:"comparison"`
@@ -50,22 +50,22 @@ type Report struct {
 	Events     Events         `json:"events"`
 }
 
-// Summary has the figures that matter most.
+// Summary holds the headline figures.
 type Summary struct {
 	Tokens uint64 `json:"tokens"` // issued
-	// Declared also counts the tokens that were not issued.
+	// IntentRecords includes tokens that were not issued.
 	Declared  uint64 `json:"declared"`
 	NoOutcome uint64 `json:"no_outcome"`
 	Replicas  int    `json:"replicas"`
 	Chain     Chain  `json:"chain"`
-	// Reuse counts refresh tokens that were used twice. OtherSecurity counts the other events of refresh tokens that an
-	// operator should look at.
+	// Reuse counts replayed refresh tokens, and OtherSecurity the other refresh token events
+	// that need review.
 	Reuse         uint64 `json:"reuse"`
 	OtherSecurity uint64 `json:"other_security"`
 	Revocations   uint64 `json:"revocations"`
 	Logouts       uint64 `json:"logouts"` // revocations of a token, a session, or all sessions of a user
-	// Alarms counts lost records, failed canaries, changes of keys that Signet never makes, and the alarms of replicas
-	// about key rings. Emergencies counts key versions that were ended while their tokens might still be valid.
+	// Alarms counts lost records, failed canaries, key changes that Signet never makes, and
+	// key ring alarms. Emergencies counts versions retired while their tokens may have been valid.
 	Alarms               uint64     `json:"alarms"`
 	Emergencies          uint64     `json:"emergencies"`
 	Refused              uint64     `json:"refused"`
@@ -73,55 +73,55 @@ type Summary struct {
 	Rotations            uint64     `json:"rotations"`
 	Canaries             uint64     `json:"canaries"`
 	CanariesFailed       uint64     `json:"canaries_failed"`
-	Keys                 AgeVerdict `json:"keys"` // the worst
+	Keys                 AgeVerdict `json:"keys"` // worst verdict
 }
 
-// Events returns how many of the counted events an operator should look at.
+// Events returns the number of events that need review.
 func (s *Summary) Events() uint64 {
 	return s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + s.Alarms + s.Emergencies
 }
 
-// Chain says whether the records follow each other without a gap.
+// Chain is the state of the records' hash chains.
 type Chain string
 
-// The states of the chain.
+// Chain states.
 const (
 	ChainIntact Chain = "intact"
 	ChainBroken Chain = "broken"
-	ChainNone   Chain = "no_records" // of the time that was asked for
+	ChainNone   Chain = "no_records" // in the requested interval
 )
 
-// Dimension has the counts of one kind, such as tokens by client.
+// A Dimension is one breakdown of counts, such as tokens by client.
 type Dimension struct {
 	Name   string  `json:"name"`
 	Total  uint64  `json:"total"`
-	Values []Value `json:"values"` // with the largest totals, in that order
+	Values []Value `json:"values"` // top values, in descending order
 	Others *Others `json:"others"` // nil if there are none
 }
 
-// Value has the counts of one value.
+// A Value holds the counts for one value of a dimension.
 type Value struct {
 	Value   string  `json:"value"`
 	Total   uint64  `json:"total"`
 	Periods []Count `json:"periods"`
 }
 
-// Count is the count of one period. Periods with a count of 0 are left out.
+// A Count is the count for one period. Empty periods are omitted.
 type Count struct {
 	Start time.Time `json:"start"`
 	Count uint64    `json:"count"`
 }
 
-// Others has the counts of the values that are not listed.
+// Others aggregates the values that are not listed.
 type Others struct {
-	Values int `json:"values"` // without those of Untracked
-	// Untracked is the part of Total that was counted without its values, because there were too many.
+	Values int `json:"values"` // excluding untracked values
+	// Untracked is the part of Total whose values were too numerous to track.
 	Untracked uint64  `json:"untracked"`
 	Total     uint64  `json:"total"`
 	Periods   []Count `json:"periods"`
 }
 
-// Dimension returns an empty dimension if nothing was counted.
+// Dimension returns the named dimension, which is empty if nothing was counted in it.
 func (r *Report) Dimension(name string) *Dimension {
 	for i := range r.Dimensions {
 		if r.Dimensions[i].Name == name {
@@ -141,15 +141,15 @@ func (d *Dimension) Of(value string) uint64 {
 	return 0
 }
 
-// Sources says what the report was made of.
+// Sources lists the report's inputs.
 type Sources struct {
 	Issuer  string       `json:"issuer"`
 	Files   []SourceFile `json:"files"`
-	Command string       `json:"command,omitempty"` // that made the report, with its flags
+	Command string       `json:"command,omitempty"` // command line that created the report
 }
 
-// SourceFile is one file that the report was made of. Bytes and SHA256 are of the part that was read, because a file may
-// still grow. Both are missing for standard input.
+// A SourceFile is an input file. Because a file may still grow, Bytes and SHA256 cover only
+// the part that was read. Both are omitted for standard input.
 type SourceFile struct {
 	File   string `json:"file"` // "-" is standard input
 	Log    string `json:"log"`  // "records", "vault_log" or "seen"
@@ -160,29 +160,29 @@ type SourceFile struct {
 // Comparison is the result of package reconcile.
 type Comparison struct {
 	Verdict string `json:"verdict"` // a [reconcile.Verdict] or [NotCompared]
-	// Signatures are those in Vault's log, Declarations those in the records, and Seen those in the logs of APIs: see
-	// [reconcile.Summary].
+	// Signatures counts signatures in Vault's audit log, IntentRecords those in the
+	// issuance records, and Seen those in API logs. See [reconcile.Summary].
 	Signatures   int `json:"signatures,omitempty"`
 	Declarations int `json:"declarations,omitempty"`
 	Seen         int `json:"seen,omitempty"`
-	// Undeclared counts the signatures in Vault's log that no record declares. Findings counts everything that was found,
-	// by kind.
+	// Unrecorded counts signatures with no issuance record. Findings counts findings by kind.
 	Undeclared int                    `json:"undeclared"`
 	Findings   map[reconcile.Kind]int `json:"findings,omitempty"`
 	Timeline   []reconcile.Row        `json:"timeline,omitempty"`
-	// Listed are the first findings, kind by kind.
+	// Listed holds the first findings of each kind.
 	Listed   []reconcile.Finding `json:"listed,omitempty"`
 	Accepted []reconcile.Row     `json:"accepted,omitempty"`
 	Notes    []string            `json:"notes,omitempty"`
-	From     time.Time           `json:"from,omitzero"` // what the verdict is about
+	From     time.Time           `json:"from,omitzero"` // period of the verdict
 	To       time.Time           `json:"to,omitzero"`
-	// Why says why nothing was compared, or not every signature could be checked.
+	// Reason explains why the comparison was skipped or incomplete.
 	Why string `json:"why,omitempty"`
-	// Command compares the logs, if they were not compared only because Vault's is hashed.
+	// Command is the command to compare the logs, if only hashing prevented the comparison.
 	Command string `json:"command,omitempty"`
 }
 
-// Compared adds the result of package reconcile. It may have found a second chain of records, which is whole by itself.
+// Compared adds the result of package reconcile, which may have found a second chain that
+// is intact in itself.
 func (r *Report) Compared(c Comparison) {
 	r.Comparison = c
 	if c.Findings[reconcile.BrokenChain] > 0 {
@@ -193,29 +193,29 @@ func (r *Report) Compared(c Comparison) {
 // NotCompared is the verdict if the logs were not compared.
 const NotCompared = "not_compared"
 
-// Events are the latest security events and revocations, one by one.
+// Events lists the most recent security events and revocations.
 type Events = Latest[Event]
 
-// Event is a record that an auditor may want to look at.
+// An Event is a record that may need an auditor's review.
 type Event struct {
 	Time     time.Time `json:"time"`
 	Kind     string    `json:"kind"`
 	Replica  string    `json:"replica"`
 	Seq      uint64    `json:"seq"`
 	ClientID string    `json:"client_id,omitempty"`
-	User     string    `json:"user,omitempty"` // of the operating system, who ran a command
+	User     string    `json:"user,omitempty"` // OS user who ran a command
 	Subject  string    `json:"sub,omitempty"`
-	Owner    string    `json:"owner,omitempty"` // the client whose sessions were ended
+	Owner    string    `json:"owner,omitempty"` // client whose sessions were revoked
 	SID      string    `json:"sid,omitempty"`
 	JTI      string    `json:"jti,omitempty"`
 	Reason   string    `json:"reason,omitempty"`
 	Count    int       `json:"count,omitempty"`
 }
 
-// logouts has the values of [Revoked] that an ordinary logout has.
+// logouts holds the [Revoked] values of a routine logout.
 var logouts = []string{revokedToken, revokedSession, revokedSubject}
 
-// Logout reports whether a client ended a token, a session, or all sessions of a user.
+// Logout reports whether a client revoked a token, a session, or all of a user's sessions.
 func (e *Event) Logout() bool {
 	what, isRevocation := strings.CutPrefix(e.Kind, "revoked ")
 	return e.Reason == "" && isRevocation && slices.Contains(logouts, what)
@@ -237,14 +237,13 @@ func (c *Collector) addEvent(r *audit.Record, kind string) {
 
 func (e Event) at() time.Time { return e.Time }
 
-// Latest lists the latest items of a kind, in the order of time.
+// Latest holds the most recent items, in chronological order.
 type Latest[T interface{ at() time.Time }] struct {
 	Listed  []T `json:"listed"`
-	LeftOut int `json:"left_out"` // earlier items, which were only counted
+	LeftOut int `json:"left_out"` // earlier items, counted but not listed
 }
 
-// add adds an item. limit is how many will be listed in the end. To sort seldom, add lets the list grow to twice the
-// limit before it cuts the list.
+// add appends item. To amortize sorting, it trims to limit only at twice that length.
 func (l *Latest[T]) add(item T, limit int) {
 	l.Listed = append(l.Listed, item)
 	if len(l.Listed) > 2*limit {
@@ -252,7 +251,7 @@ func (l *Latest[T]) add(item T, limit int) {
 	}
 }
 
-// cut keeps the latest items, sorted by time. It copies them, so that the memory of the others is freed.
+// trim sorts the items and keeps the latest. It copies them to release the rest.
 func (l *Latest[T]) cut(limit int) {
 	slices.SortStableFunc(l.Listed, func(a, b T) int { return a.at().Compare(b.at()) })
 	removed := max(0, len(l.Listed)-limit)
@@ -260,11 +259,11 @@ func (l *Latest[T]) cut(limit int) {
 	l.LeftOut += removed
 }
 
-// Report returns everything that was counted. Nothing may be added to the Collector after it.
+// Report returns the report. Nothing may be added to the Collector afterward.
 func (c *Collector) Report() *Report {
 	c.giveUp(records.Forever)
 	if c.undeclared > 0 {
-		c.Note("The tokens of %d batches were not counted, for their declarations were not found: older records were not given, or some are missing.", c.undeclared)
+		c.Note("The tokens of %d batches were not counted because their issuance records were not found. Older records were not provided, or some are missing.", c.undeclared)
 	}
 	c.changes.cut(changesMax)
 	out := &Report{
@@ -280,13 +279,12 @@ func (c *Collector) Report() *Report {
 	return out
 }
 
-// allEvents lets logouts fill only the room that the other events leave, because there are many of them, and few need a
-// look.
+// allEvents merges the events. Logouts are numerous and routine, so they only fill spare room.
 func (c *Collector) allEvents() Events {
 	c.events.cut(eventsMax)
 	c.logouts.cut(eventsMax - len(c.events.Listed))
 	all := Events{Listed: append(c.events.Listed, c.logouts.Listed...), LeftOut: c.events.LeftOut + c.logouts.LeftOut}
-	all.cut(eventsMax) // sorts them
+	all.cut(eventsMax) // sorts the items
 	return all
 }
 
@@ -324,7 +322,7 @@ func (r *Report) summary() Summary {
 	canaries := r.Dimension(Canaries)
 	refreshes := r.Dimension(Refresh)
 	revoked := r.Dimension(Revoked)
-	// A canary without an outcome does not count as failed: its process ended, or the records end.
+	// A canary without an outcome has not failed; its process exited or the records end.
 	s := Summary{
 		Replicas: r.Coverage.Services(), Chain: ChainIntact, Keys: r.Keys.Verdict,
 
@@ -365,10 +363,10 @@ func (r *Report) summary() Summary {
 	return s
 }
 
-// OthersValue stands in CSV for the values that are not listed.
+// OthersValue is the CSV value that aggregates unlisted values.
 const OthersValue = "(others)"
 
-// CSV writes all counts as one long table. A period is written as its start, and values by [Plain].
+// CSV writes all counts in long format. Periods appear as their start; values are sanitized.
 func (r *Report) CSV(out io.Writer) error {
 	rows := [][]string{{"period", "dimension", "value", "count"}}
 	add := func(dimension, value string, counts []Count) {
@@ -393,9 +391,9 @@ func (r *Report) CSV(out io.Writer) error {
 	return nil
 }
 
-// Plain returns a value in a form that is safe to show in a spreadsheet or on a terminal. It puts an apostrophe before a
-// value that a spreadsheet would take for a formula (https://owasp.org/www-community/attacks/CSV_Injection). It writes
-// characters that cannot be printed as \u and their number.
+// Sanitize makes a value safe for spreadsheets and terminals. It prefixes would-be formulas
+// with an apostrophe (https://owasp.org/www-community/attacks/CSV_Injection) and writes
+// unprintable characters as \u escapes.
 func Plain(value string) string {
 	var b strings.Builder
 	if value != "" && strings.ContainsRune("=+-@", rune(value[0])) {

@@ -11,23 +11,22 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// Bypass is a logged request that explains how a token could be signed although Vault's log does not have the signature.
+// A Bypass is a logged request that could have allowed signing without an audit log entry.
 type Bypass struct {
 	Time      time.Time `json:"time"`
-	What      string    `json:"what"`          // a sentence without its end
-	Key       string    `json:"key,omitempty"` // "" = all keys
+	What      string    `json:"what"`          // no final period
+	Key       string    `json:"key,omitempty"` // empty for all keys
 	RequestID string    `json:"request_id"`
 	vaultlog.Who
 	logscan.Place
 
-	// deviceEnabled says that the request switched an audit device on. Earlier requests may not be logged.
+	// deviceEnabled is set if the request enabled an audit device, so logging may have been off.
 	deviceEnabled bool
 }
 
 const maxBypasses = 10_000
 
-// mayBeBypass reports whether a line has the path of a [Bypass]. Only such lines are parsed, because parsing takes much
-// longer.
+// mayBeBypass cheaply reports whether a raw line has the path of a [Bypass].
 func mayBeBypass(line []byte) bool {
 	for {
 		_, rest, found := bytes.Cut(line, []byte(`"path":`))
@@ -42,7 +41,7 @@ func mayBeBypass(line []byte) bool {
 	}
 }
 
-// keepBypass keeps a request if it is a Bypass.
+// keepBypass records e if it is a Bypass.
 func (s *logSearch) keepBypass(e *vaultlog.Entry) {
 	what, isBypass := reconcile.LogBypass(e)
 	if !isBypass || e.Duplicate || len(s.bypasses) >= maxBypasses {
@@ -56,8 +55,8 @@ func (s *logSearch) keepBypass(e *vaultlog.Entry) {
 	s.bypasses = append(s.bypasses, b)
 }
 
-// bypassesOf returns the bypasses up to the time when a token was issued; zero = all. It adds the first audit device that
-// was switched on afterwards, because the token may have been signed while no audit device was on.
+// bypassesOf returns the bypasses up to issuedAt, or all if it is zero. It includes the next
+// audit device enabled after that, because logging may have been off until then.
 func (s *logSearch) bypassesOf(issuedAt time.Time) []Bypass {
 	slices.SortStableFunc(s.bypasses, func(a, b Bypass) int { return a.Time.Compare(b.Time) })
 	if issuedAt.IsZero() {

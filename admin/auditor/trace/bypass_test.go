@@ -18,28 +18,27 @@ import (
 	"signet/vaultkeys"
 )
 
-// TestBypasses traces a token that was issued at noon, and whose signature is not in Vault's log. The report must list
-// another request if it explains that. One after noon does so only if it switched an audit device on: until then,
-// signatures may not have been logged.
+// A token issued at noon has no logged signature, so the report must list requests that could
+// explain it. A later request qualifies only if it enabled an audit device.
 func TestBypasses(t *testing.T) {
 	beforeToken, afterToken := noon.Add(-time.Minute), noon.Add(time.Hour)
 	for name, c := range map[string]struct {
 		operation, path string
 		at              time.Time
-		want            string // "" = no bypass
+		want            string // empty if no bypass is expected
 	}{
 		"key exported":         {"read", "transit/export/signing-key/signet-es256", beforeToken, "taken out of Vault"},
 		"key backed up":        {"read", "transit/backup/signet-es256", beforeToken, "with all its versions"},
 		"key restored":         {"update", "transit/restore/signet-es256", beforeToken, "was restored"},
 		"raw storage read":     {"read", "sys/raw/logical/x", beforeToken, "storage was read directly"},
-		"device switched off":  {"delete", "sys/audit/file", beforeToken, "an audit device was disabled"},
-		"device on again":      {"update", "sys/audit/file", afterToken, "an audit device was enabled"},
+		"device disabled":      {"delete", "sys/audit/file", beforeToken, "an audit device was disabled"},
+		"device reenabled":     {"update", "sys/audit/file", afterToken, "an audit device was enabled"},
 		"key exported later":   {"read", "transit/export/signing-key/signet-es256", afterToken, ""},
 		"public key exported":  {"read", "transit/export/public-key/signet-es256", beforeToken, ""},
 		"mounts read":          {"read", "sys/mounts", beforeToken, ""},
 		"hash of a value read": {"update", "sys/audit-hash/file", beforeToken, ""},
 	} {
-		// Other tokens are signed an hour before and two hours after noon, so the log covers noon.
+		// Other signatures before and after noon make the log cover it.
 		w := newWorld(t, true)
 		w.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
 		admin := vaultlogtest.Login{Role: "admin", Address: "10.0.0.5"}
@@ -53,24 +52,24 @@ func TestBypasses(t *testing.T) {
 		}
 		if c.want == "" {
 			if len(r.Bypasses) != 0 {
-				t.Errorf("%s: %+v, want no bypass", name, r.Bypasses)
+				t.Errorf("%s: got %+v, want no bypass", name, r.Bypasses)
 			}
 			continue
 		}
 		if len(r.Bypasses) != 1 {
-			t.Errorf("%s: %+v, want one bypass", name, r.Bypasses)
+			t.Errorf("%s: got %+v, want one bypass", name, r.Bypasses)
 			continue
 		}
 		b := r.Bypasses[0]
 		if !strings.Contains(b.What, c.want) || b.Name() != admin.Role || b.RemoteAddress != admin.Address {
-			t.Errorf("%s: %+v, want %q by %+v", name, b, c.want, admin)
+			t.Errorf("%s: got %+v, want %q by %+v", name, b, c.want, admin)
 		}
 	}
 }
 
 func TestSignatureCheck(t *testing.T) {
 	own, other := newKey(t), newKey(t)
-	// As if a signature by the other key had been replaced.
+	// Simulate replacing a signature made by the other key.
 	kid, err := vaultkeys.Thumbprint(other.Public())
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +95,7 @@ func TestSignatureCheck(t *testing.T) {
 	w.sign(noon, batchWith("b3RoZXI=", "jti-2"))
 	log := logscan.Source{Paths: []string{filetest.New(t, "audit.log", w.logText.Bytes())}}
 	for name, c := range map[string]struct {
-		keys []jose.JSONWebKey // nil = no source of keys
+		keys []jose.JSONWebKey // nil for no key source
 		want trace.CheckResult
 	}{
 		"its key":                  {[]jose.JSONWebKey{{Key: own.Public(), KeyID: kid}}, trace.SignatureValid},
@@ -117,7 +116,7 @@ func TestSignatureCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r.Check.Result != c.want || r.Check.Detail == "" {
-			t.Errorf("%s: %+v, want %s and a reason", name, r.Check, c.want)
+			t.Errorf("%s: got %+v, want %s and a reason", name, r.Check, c.want)
 		}
 	}
 }

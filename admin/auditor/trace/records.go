@@ -17,8 +17,8 @@ import (
 
 const maxRecords = 10_000
 
-// searchRecords finds the declarations of the subject and of the other tokens of its session, their outcomes, and the
-// records of revocations that ended these tokens.
+// searchRecords finds the intent records of the subject and its session, their outcomes, and
+// the revocations that affect them.
 func (r *Report) searchRecords(ctx context.Context, source logscan.Source) error {
 	if len(source.Paths) == 0 {
 		return nil
@@ -37,12 +37,12 @@ func (r *Report) searchRecords(ctx context.Context, source logscan.Source) error
 	return r.collectRecords(ctx, files, sid)
 }
 
-// findSession returns the sid of a jti, or of a token without the claim sid; "" if there is no session.
+// findSession looks up the sid of a subject that carries none. It returns "" if there is no session.
 func (r *Report) findSession(ctx context.Context, files *logscan.Files) (sid string, err error) {
 	s := &r.Subject
 	err = r.eachRecord(ctx, files, quoted(s.JTI, s.input), func(record *Record) {
 		if record.Event == audit.EventToken && s.isMentionedIn(record) {
-			sid = cmp.Or(sid, record.SID) // of the first record that has one
+			sid = cmp.Or(sid, record.SID) // the first one wins
 		}
 	})
 	return sid, err
@@ -53,14 +53,13 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 	s := &r.Subject
 	var open records.Batches[[]*Record]
 	var keyRevocations []*Record
-	// These may concern the subject without its jti or sid: a batch has the outcomes, and the others may have ended all
-	// tokens of a user, a client or a key.
+	// Outcomes and bulk revocations can affect the subject without naming its jti or sid.
 	texts := [][]byte{[]byte(`"event":"batch"`), []byte(`"event":"revoked"`), []byte(`"event":"command"`)}
 	texts = append(texts, quoted(s.JTI, s.input, sid)...)
 	err := r.eachRecord(ctx, files, texts, func(record *Record) {
 		isMentioned := s.isMentionedIn(record)
 		inSession := sid != "" && record.SID == sid
-		switch record.Event { //nolint:exhaustive // default has the others
+		switch record.Event { //nolint:exhaustive // default handles the rest
 		case audit.EventCanary:
 		case audit.EventBatch:
 			declared, _ := open.Settle(record.chain, record.Batch)
@@ -89,15 +88,15 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 	}
 	r.addKeyRevocations(keyRevocations)
 	slices.SortStableFunc(r.Events, func(a, b *Record) int { return a.Time.Compare(b.Time) })
-	// By time first: if a refresh was repeated, several tokens have the same generation.
+	// Sort by time first, because a retried refresh yields several tokens of one generation.
 	slices.SortStableFunc(r.Lineage, func(a, b Step) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Generation, b.Generation))
 	})
 	return nil
 }
 
-// addKeyRevocations is called after all records were read, because only the outcomes show which declaration led to the
-// issued token.
+// addKeyRevocations must run after all records are read, because only the outcomes show which
+// intent record produced the issued token.
 func (r *Report) addKeyRevocations(revocations []*Record) {
 	for _, revocation := range revocations {
 		isRevoked := func(declaration *Record) bool {
@@ -109,8 +108,8 @@ func (r *Report) addKeyRevocations(revocations []*Record) {
 	}
 }
 
-// eachRecord calls found for each record whose JSON has one of the texts. It also notes which records could not be read,
-// and whether the chain of records is broken.
+// eachRecord calls found for each record that contains one of texts. It also tracks unreadable
+// records and chain breaks.
 func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][]byte, found func(*Record)) error {
 	r.unread = 0 // the files may have been read before
 	in := records.NewReader(ctx, files, func(p records.Problem) {
@@ -126,7 +125,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 			if !isCut {
 				break
 			}
-			r.broken = true // a packed file is damaged; the other files are still read
+			r.broken = true // corrupt gzip file; continue with the others
 			r.unread++
 			continue
 		}
@@ -135,7 +134,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 			continue
 		}
 		full, err := record.Full()
-		if err != nil { // a member has a value of a type that Signet does not write
+		if err != nil { // a member has an unexpected type
 			r.broken = true
 			r.unread++
 			continue
@@ -143,7 +142,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 		found(&Record{Record: full, Place: record.Place, chain: record.Chain})
 	}
 	read := in.Finish()
-	// Signet's commands issue no tokens, so a missing declaration cannot be in their records.
+	// CLI commands issue no tokens, so their records cannot hold a missing intent record.
 	r.replicas = slices.DeleteFunc(read.Replicas, func(one records.Replica) bool {
 		return strings.HasSuffix(one.Name, audit.CommandsSuffix)
 	})
@@ -165,23 +164,23 @@ func (r *Report) keepDeclaration(record *Record, isMentioned, inSession bool) {
 	r.Lineage = append(r.Lineage, Step{Record: record})
 }
 
-// isMentionedIn reports whether a record has the jti or the input of the subject. With the jti alone, it may be the
-// record of another token, whose jti the subject has copied.
+// isMentionedIn reports whether r has the subject's jti or input. A match on the jti alone may
+// be another token whose jti the subject copied.
 func (s *Subject) isMentionedIn(r *Record) bool {
 	return s.JTI != "" && r.JTI == s.JTI || s.input != "" && r.Input == s.input
 }
 
-// wasIssuedBy reports whether a declaration led to the issued token. If Vault refuses to sign a token, Signet declares it
-// again with another key.
+// wasIssuedBy reports whether an intent record produced the issued token. If Vault rejects a
+// signing request, Signet records the token again with another key.
 func (s *Subject) wasIssuedBy(declaration *Record) bool {
 	if s.input != "" {
 		return declaration.Input == s.input
 	}
-	// A declaration without a known outcome may have led to the issued token.
+	// An intent record without an outcome may have been issued.
 	return declaration.BatchOutcome == audit.OutcomeIssued || declaration.BatchOutcome == ""
 }
 
-// revokesKeyOf reports whether a `signet keys revoke` revoked the key of a declaration. With --version, the command
+// revokesKeyOf reports whether a `signet keys revoke` covers an intent record's key. --version
 // revokes that version and all earlier ones.
 func revokesKeyOf(revocation, declaration *Record) bool {
 	if revocation.Time.Before(declaration.Time) {
@@ -204,8 +203,8 @@ func revokesKeyOf(revocation, declaration *Record) bool {
 	return flags["--all"] == "true"
 }
 
-// isEndedBy reports whether a revocation of all tokens of a user (Subject) or of a client (Owner) also ended the traced
-// token or another one of its session.
+// isRevokedBy reports whether a revocation by user (Subject) or client (Owner) covers the
+// traced token or another token of its session.
 func (r *Report) isEndedBy(end *Record) bool {
 	endsOneOnly := end.JTI != "" || end.SID != ""
 	if endsOneOnly || end.Subject+end.Owner == "" {

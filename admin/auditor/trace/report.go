@@ -13,113 +13,113 @@ import (
 	"signet/internal/logsafe"
 )
 
-// Report is what a trace found about its subject: a token, or a jti. The input of a token is the text or the digest that
-// Vault signs. Both the token's record and Vault's log have it.
+// A Report is the result of tracing a token or jti. A token's input is the string or digest
+// that Vault signs, and appears in both the issuance record and Vault's audit log.
 type Report struct {
 	Subject Subject `json:"subject"`
 	Verdict Verdict `json:"verdict"`
-	// Doubt says which issuance records may be missing or changed, if the verdict is [Undeclared]: one of
-	// them may declare the token. It is empty for the other verdicts, and if Signet asked for none of the
-	// signatures, as [Signature.Outside] says: no record explains these.
+	// Caveat describes missing or modified records that could explain an [Unrecorded]
+	// verdict. It is empty for other verdicts, and if Signet cannot have requested any of
+	// the signatures (see [Signature.Outside]).
 	Doubt string `json:"doubt,omitempty"`
-	// Found says that Vault's log has a signature of the subject, or a request for one.
+	// Found is set if the audit log has a signature of the subject, or a request for one.
 	Found      bool        `json:"found"`
-	Signatures []Signature `json:"signatures"`        // with the subject's input or jti, in the order of time
-	Records    []*Record   `json:"records"`           // declare a token with the subject's jti or input
-	Lineage    []Step      `json:"lineage,omitempty"` // the tokens of the session, from the login on
+	Signatures []Signature `json:"signatures"`        // matching the input or jti, in chronological order
+	Records    []*Record   `json:"records"`           // intent records matching the input or jti
+	Lineage    []Step      `json:"lineage,omitempty"` // the session's tokens, starting at login
 	Claims     []Claim     `json:"claims,omitempty"`  // compared with the token's record
-	// Events are the other records of this jti and session, such as its revocation.
+	// Events are the other records for this jti and session, such as a revocation.
 	Events []*Record `json:"events,omitempty"`
-	// Bypasses say how the token could be signed although Vault's log does not have its signature.
+	// Bypasses are ways in which the token could have been signed without being logged.
 	Bypasses []Bypass `json:"ways,omitempty"`
 	// Check is nil for a jti.
 	Check *Check         `json:"signature_check,omitempty"`
 	Log   LogSummary     `json:"log"`
-	Notes []string       `json:"notes,omitempty"` // limit or explain the verdict
+	Notes []string       `json:"notes,omitempty"` // qualify or explain the verdict
 	Rules logmerge.Rules `json:"rules"`           // set by the caller of Run
 
 	Covered logmerge.Coverage `json:"-"`
 
-	replicas []records.Replica // whose records were given, without Signet's commands
-	broken   bool              // the chain of records is broken, or records could not be read
-	unread   int               // lines of the records that could not be read
+	replicas []records.Replica // replicas whose records were provided, excluding CLI commands
+	broken   bool              // a chain is broken or records are unreadable
+	unread   int               // unreadable record lines
 	isCut    bool              // the session has more than maxRecords tokens
 }
 
-// Verdict says whether Vault signed the subject.
+// A Verdict states whether Vault signed the subject.
 type Verdict string
 
-// The verdicts.
+// Trace verdicts.
 const (
 	Signed        Verdict = "signed"
-	NotAsDeclared Verdict = "not_as_declared" // signed, but its record has other claims
-	Undeclared    Verdict = "undeclared"      // signed, but the given records do not explain the signature
-	NotGenuine    Verdict = "not_genuine"     // the log has its header and claims, but its signature is not valid
-	PerhapsSigned Verdict = "perhaps_signed"  // the log has a request for the signature, and no answer
-	AnotherToken  Verdict = "another_token"   // the log has a signature with its jti, of another token
+	NotAsDeclared Verdict = "not_as_declared" // signed, but the record has different claims
+	Undeclared    Verdict = "undeclared"      // signed, but no provided record explains it
+	NotGenuine    Verdict = "not_genuine"     // header and claims were signed, but this signature is invalid
+	PerhapsSigned Verdict = "perhaps_signed"  // a request was logged without a response
+	AnotherToken  Verdict = "another_token"   // a different token with the same jti was signed
 	NotFound      Verdict = "not_found"
 )
 
-// Claim is a claim of the token, and what the token's record says instead.
+// A Claim pairs a token's claim with the recorded value.
 type Claim struct {
 	Name   string `json:"name"`
 	Token  string `json:"token"` // empty if the token does not have the claim
 	Record string `json:"record"`
 
-	// isOptional says that the token need not have the claim. For example, a JWT for another server does not
-	// name the client that asked for the JWT, but its record does.
+	// isOptional is set if the token may omit the claim. For example, a JWT for a third-party
+	// service does not name the requesting client, but its record does.
 	isOptional bool
 }
 
-// Differs reports whether the token says something else than its record.
+// Differs reports whether the token contradicts its record.
 func (c Claim) Differs() bool {
 	isLeftOut := c.Token == "" && c.isOptional
 	return c.Token != c.Record && !isLeftOut
 }
 
-// LogSummary says what was read of Vault's log.
+// LogSummary describes the part of Vault's audit log that was read.
 type LogSummary struct {
 	First         time.Time          `json:"first,omitzero"`
 	Last          time.Time          `json:"last,omitzero"`
 	Lines         int                `json:"lines"`
 	Hashed        bool               `json:"hashed"`
-	Problems      int                `json:"problems"` // lines that could not be read
+	Problems      int                `json:"problems"` // unreadable lines
 	FirstProblems []vaultlog.Problem `json:"problem_lines,omitempty"`
 }
 
 // Values of [Signature.By].
 const (
-	ByInput     = "input"     // what was signed
+	ByInput     = "input"     // the signed input
 	ByReference = "reference" // the jti, which Signet sends to Vault with each input
 	ByBoth      = "input and reference"
 )
 
-// Result says whether Vault made a signature.
+// Result is the outcome of a signing request.
 type Result string
 
-// The results.
+// Signing results.
 const (
 	ResultSigned   Result = "signed"
 	ResultRefused  Result = "refused"
 	ResultNoAnswer Result = "no answer in the log" // Vault may or may not have signed
 )
 
-// Signature is an item of a request to sign in Vault's log.
+// A Signature is one item of a signing request in Vault's audit log.
 type Signature struct {
 	Time       time.Time `json:"time"`
 	RequestID  string    `json:"request_id"`
 	Path       string    `json:"path"`
 	Key        string    `json:"key"`
-	KeyVersion int       `json:"key_version,omitempty"` // 0 if the log does not have it
+	KeyVersion int       `json:"key_version,omitempty"` // zero if not logged
 	Result     Result    `json:"result"`
 	Error      string    `json:"error,omitempty"` // of the request; may be hashed
-	Item       int       `json:"item"`            // from 1
-	Items      int       `json:"items"`           // of the request
+	Item       int       `json:"item"`            // 1-based
+	Items      int       `json:"items"`           // in the request
 	By         string    `json:"found_by"`
-	// Outside says why Signet cannot have asked for the signature; empty if it can.
+	// Outside, if not empty, explains why Signet cannot have requested the signature.
 	Outside string `json:"outside,omitempty"`
 
-	Role        string   `json:"role"` // or another name of the login: see [vaultlog.Who.Name]
+	Role        string   `json:"role"` // see [vaultlog.Principal.Name]
 	Accessor    string   `json:"accessor"`
 	EntityID    string   `json:"entity_id"`
 	DisplayName string   `json:"display_name"`
@@ -129,25 +129,25 @@ type Signature struct {
 	logscan.Place
 }
 
-// Record is an issuance record and its place.
+// A Record is an issuance record and its location.
 type Record struct {
 	audit.Record
 	logscan.Place
-	// BatchOutcome is the outcome of a declaration; empty if no record has it.
+	// BatchOutcome is an intent record's outcome, or empty if none was recorded.
 	BatchOutcome audit.Outcome `json:"batch_outcome,omitempty"`
-	// BatchRequestID is Vault's request id, from the record of the outcome.
+	// BatchRequestID is Vault's request ID, from the outcome record.
 	BatchRequestID string `json:"batch_request_id,omitempty"`
 
 	chain int // see [records.Record.Chain]
 }
 
-// Step is a token of a session and its signatures in Vault's log.
+// A Step is one token of a session, with its logged signatures.
 type Step struct {
 	*Record
 	Signatures []Signature `json:"signatures"`
 }
 
-// compareClaims returns the claims of a token, each with what its record says.
+// compareClaims pairs the token's claims with those in r.
 func (s *Subject) compareClaims(r *Record) []Claim {
 	if !s.Token {
 		return nil
@@ -167,7 +167,7 @@ func (s *Subject) compareClaims(r *Record) []Claim {
 	for i := range all {
 		// The journal sanitizes records, so compare both sides in that form.
 		all[i].Token, all[i].Record = logsafe.Text(all[i].Token), logsafe.Text(all[i].Record)
-		all[i].isOptional = r.Profile != "" // only a JWT for another server has a profile
+		all[i].isOptional = r.Profile != "" // only JWTs for third-party services have a profile
 	}
 	return all
 }

@@ -12,33 +12,31 @@ import (
 	"signet/internal/deployment"
 )
 
-// logSearch looks for the signatures of several tokens in one reading of Vault's log, by their inputs and their
-// references, which are the jtis.
-//
-// At the first hashed value in the log, it asks Vault for the hashes of its own values.
+// A logSearch finds the signatures of several tokens in one pass over Vault's audit log, by
+// input and by reference (the jti). It requests the hashes of its values from Vault when it
+// first encounters a hashed value.
 type logSearch struct {
 	hasher vaultlog.Hasher
 	values []string
-	// isNamed says that the name of the deployment is known, and so the names of its policies.
+	// isNamed is set if the deployment name, and hence its policy names, are known.
 	isNamed bool
-	// valueOf has the value for each text that stands for it in the log: the value itself or its
-	// hash.
+	// valueOf maps each value and its hash to the value.
 	valueOf map[string]string
-	// Several goroutines read lines. nil = all lines have to be parsed.
+	// lines is read concurrently. If it is nil, every line is parsed.
 	lines atomic.Pointer[lineFilter]
 
-	hashed  bool  // and Vault was asked for the hashes of values
-	hashErr error // why Vault did not return them
+	hashed  bool  // hashes have been requested
+	hashErr error // from that request
 
 	found    map[string][]Signature // by value
 	bypasses []Bypass
 }
 
-// lineFilter says which lines of the log have to be parsed.
+// A lineFilter selects the lines to parse.
 type lineFilter struct {
-	texts [][]byte // a line has to be parsed if it contains one of them
-	// anyHashed also selects all lines with a hashed input or reference. It is true until the first of them was parsed,
-	// because then the search asks Vault for the hashes of its values.
+	texts [][]byte // substrings to match
+	// anyHashed also selects lines with a hashed input or reference, until the first such
+	// line has triggered the request for hashes.
 	anyHashed bool
 }
 
@@ -48,8 +46,7 @@ func newLogSearch(values []string, hasher vaultlog.Hasher) *logSearch {
 	return s
 }
 
-// matters is the [vaultlog.Interest.Matters] of the search. Looking for texts in the bytes of a line is much faster than
-// parsing it.
+// prefilter implements [vaultlog.Filter.Prefilter]. A substring search is much faster than parsing.
 func (s *logSearch) matters(line []byte) bool {
 	filter := s.lines.Load()
 	if filter == nil {
@@ -65,20 +62,20 @@ func containsAny(line []byte, texts [][]byte) bool {
 	return slices.ContainsFunc(texts, func(text []byte) bool { return bytes.Contains(line, text) })
 }
 
-// The beginnings of a hashed input and of a hashed reference, as Vault and log shippers write them.
+// Prefixes of a hashed input and reference, as written by Vault and by log shippers.
 var (
 	hashedInput     = [][]byte{[]byte(`"input":"hmac-`), []byte(`"input": "hmac-`)}
 	hashedReference = [][]byte{[]byte(`"reference":"hmac-`), []byte(`"reference": "hmac-`)}
 )
 
-// hasHashedValue looks at the request only: Vault always hashes the references in its answer.
+// hasHashedValue ignores references in the response, which Vault always hashes.
 func hasHashedValue(line []byte) bool {
 	beforeAnswer, _, _ := bytes.Cut(line, []byte(`"response":`))
 	return containsAny(line, hashedInput) || containsAny(beforeAnswer, hashedReference)
 }
 
-// searchFor adds the texts that stand for the values in the log: inLog[i] stands for values[i]. If a text has a character
-// that JSON may write as an escape, looking for the bytes could miss it, so all lines are parsed.
+// searchFor adds inLog[i] as a logged form of s.values[i]. If a form contains a character
+// that JSON may escape, a substring search could miss it, so every line is parsed.
 func (s *logSearch) searchFor(inLog []string) {
 	for i, text := range inLog {
 		s.valueOf[text] = s.values[i]
@@ -94,26 +91,25 @@ func (s *logSearch) searchFor(inLog []string) {
 	s.lines.Store(filter)
 }
 
-// mayBeEscaped reports whether a JSON encoder may write a character as an escape, such as \u003c for "<".
+// mayBeEscaped reports whether a JSON encoder may escape r, as in \u003c for "<".
 func mayBeEscaped(r rune) bool {
 	isPrintableASCII := r > ' ' && r <= '~'
 	return !isPrintableASCII || strings.ContainsRune(`"\<>&`, r)
 }
 
-// searchForHashes asks Vault for the hashes of the values, and adds them to the search. Without them, the search
-// continues: other lines may have the values unhashed. searchForHashes returns an error only if ctx has ended.
+// searchForHashes adds the hashes of the values to the search. It fails only if ctx is done,
+// because even without hashes the values may appear unhashed on other lines.
 func (s *logSearch) searchForHashes(ctx context.Context) error {
 	s.hashed = true
 	hashes, err := s.hasher.All(ctx, s.values)
 	if err != nil {
-		s.hashErr = fmt.Errorf("values in Vault's log are hashed: %w", err)
+		s.hashErr = fmt.Errorf("values in Vault's audit log are hashed: %w", err)
 	}
-	s.searchFor(hashes) // even if there are none: this ends the parsing of every line with a hashed value
+	s.searchFor(hashes) // even if empty, to clear anyHashed
 	return ctx.Err()
 }
 
-// entry keeps the request's signatures whose input or reference is one of the values, and the request itself if it is a
-// [Bypass].
+// entry records e's matching signatures, and e itself if it is a [Bypass].
 func (s *logSearch) entry(ctx context.Context, e *vaultlog.Entry) error {
 	s.keepBypass(e)
 	for i := range e.Items {
@@ -139,7 +135,7 @@ func (s *logSearch) entry(ctx context.Context, e *vaultlog.Entry) error {
 	return nil
 }
 
-// add keeps a signature for a value, unless another audit device has logged the same one.
+// add records a signature for value, ignoring copies from another audit device.
 func (s *logSearch) add(value string, sig Signature) {
 	isCopy := func(other Signature) bool {
 		return other.RequestID == sig.RequestID && other.Item == sig.Item && other.Result == sig.Result
@@ -149,8 +145,7 @@ func (s *logSearch) add(value string, sig Signature) {
 	}
 }
 
-// signatureOf returns the i-th item of a request as a [Signature] of the report. foundBy is
-// ByInput, ByReference or ByBoth.
+// signatureOf converts item i of e. foundBy is ByInput, ByReference or ByBoth.
 func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signature {
 	it := &e.Items[i]
 	result := ResultRefused
@@ -169,11 +164,11 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 	}
 }
 
-// outside says why Signet cannot have made a request; "" if it can. Each line of Vault's log has the policies
-// of the token that made the request.
+// outside explains, from the token's logged policies, why Signet cannot have made a request.
+// It returns "" if Signet may have.
 func (s *logSearch) outside(e *vaultlog.Entry) string {
 	isSignets := e.HasRights
-	if !s.isNamed { // it may be any deployment, and the names of their policies end alike
+	if !s.isNamed { // unknown deployment: match any by policy suffix
 		isSignets = slices.ContainsFunc(e.Policies, func(policy string) bool {
 			return strings.HasSuffix(policy, deployment.Name("").Issuer()) || strings.HasSuffix(policy, deployment.Name("").Keeper())
 		})
@@ -181,5 +176,5 @@ func (s *logSearch) outside(e *vaultlog.Entry) string {
 	if isSignets {
 		return ""
 	}
-	return "its login has none of Signet's policies"
+	return "the requesting Vault token has none of Signet's policies"
 }

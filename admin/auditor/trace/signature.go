@@ -11,46 +11,46 @@ import (
 	"signet/vaultkeys"
 )
 
-// KeySource returns the public keys that tokens may be signed with, and where they are from.
+// A KeySource returns the candidate public keys and a description of their source.
 type KeySource func(ctx context.Context) (keys []jose.JSONWebKey, from string, err error)
 
-// Check says whether the signature of a token is valid.
+// A Check is the result of verifying a token's signature.
 type Check struct {
 	Result CheckResult `json:"result"`
-	Detail string      `json:"detail"` // the key that was used, or why there was no check
+	Detail string      `json:"detail"` // the key used, or why verification was skipped
 }
 
-// CheckResult is the result of a [Check].
+// CheckResult is the outcome of a [Check].
 type CheckResult string
 
-// The results of a check.
+// Verification outcomes.
 const (
 	SignatureValid      CheckResult = "valid"
 	SignatureInvalid    CheckResult = "invalid"
 	SignatureNotChecked CheckResult = "not_checked"
 )
 
-// check verifies the token's signature with the key that source returns for it.
+// check verifies the token's signature with the keys from source.
 func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 	notChecked := func(format string, args ...any) *Check {
 		return &Check{Result: SignatureNotChecked, Detail: fmt.Sprintf(format, args...)}
 	}
 	if signature := s.compact[strings.LastIndexByte(s.compact, '.')+1:]; !jws.ValidSignatureLength(signature, s.Alg) {
-		return notChecked("its signature has not the length of %s: copy the whole token, and nothing more", s.Alg)
+		return notChecked("the signature has the wrong length for %s; copy the whole token and nothing else", s.Alg)
 	}
 	token, err := jws.Parse(s.compact)
 	if err != nil {
-		return &Check{Result: SignatureInvalid, Detail: "it is no well-formed JWT: " + err.Error()}
+		return &Check{Result: SignatureInvalid, Detail: "malformed JWT: " + err.Error()}
 	}
 	if source == nil {
-		return notChecked("its key is not known: give --jwks FILE, or a configuration and a Vault token")
+		return notChecked("no public key is available; pass --jwks FILE, or a configuration and a Vault token")
 	}
 	keys, from, err := source(ctx)
 	if err != nil {
-		return notChecked("%v: give --jwks FILE", err)
+		return notChecked("%v; pass --jwks FILE", err)
 	}
 	for i := range keys {
-		// Keys from PEM have no kid. The kid in a token of Signet is the thumbprint of its key.
+		// Keys from PEM have no kid. Signet uses the key's thumbprint as the kid.
 		thumbprint, err := vaultkeys.Thumbprint(keys[i].Key)
 		if keys[i].KeyID == "" && err == nil && thumbprint == token.KeyID {
 			keys[i].KeyID = thumbprint
@@ -58,15 +58,15 @@ func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 	}
 	candidates, isNamed := token.CandidateKeys(keys)
 	if len(candidates) == 0 {
-		return notChecked("%s has no key %q for %s: give a JWK set that has it by --jwks FILE", from, token.KeyID, token.Algorithm)
+		return notChecked("%s has no key %q for %s; pass a JWKS that contains it with --jwks FILE", from, token.KeyID, token.Algorithm)
 	}
 	for _, key := range candidates {
 		if err = token.Verify(key); err == nil {
-			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("by the key %s of %s", key.KeyID, from)}
+			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("verified with key %s from %s", key.KeyID, from)}
 		}
 	}
-	if !isNamed { // a JWT for another server may have no kid, and a key that is not among these
-		return notChecked("no key of %s fits it, and no kid says which key is its own", from)
+	if !isNamed { // a JWT for a third-party service may lack a kid and use another key
+		return notChecked("no key from %s verifies the token, and no kid identifies its key", from)
 	}
-	return &Check{Result: SignatureInvalid, Detail: fmt.Sprintf("by the key %q of %s: %v", token.KeyID, from, err)}
+	return &Check{Result: SignatureInvalid, Detail: fmt.Sprintf("checked with key %q from %s: %v", token.KeyID, from, err)}
 }

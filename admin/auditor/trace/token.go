@@ -15,9 +15,9 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// Subject is the token or the jti to look for.
+// A Subject is the token or jti to trace.
 type Subject struct {
-	Token bool      `json:"token"` // false = only a jti was given
+	Token bool      `json:"token"` // false for a bare jti
 	JTI   string    `json:"jti,omitempty"`
 	SID   string    `json:"sid,omitempty"`
 	KID   string    `json:"kid,omitempty"`
@@ -27,9 +27,9 @@ type Subject struct {
 
 	// Empty for a jti.
 	compact string
-	input   string // what Signet sent to Vault to have the token signed, in base64
-	// text is the signing input in base64, if Signet sends only its digest. Others can have the text signed: without the
-	// parameter "prehashed", Vault makes the digest itself
+	input   string // base64 input that Signet sends to Vault
+	// text is the base64 signing input, if Signet sends only its digest. Another caller could
+	// have it signed directly, because without "prehashed" Vault computes the digest
 	// (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
 	text   string
 	claims claims
@@ -40,19 +40,19 @@ type claims struct {
 	SID    string  `json:"sid"`
 	Sub    string  `json:"sub"`
 	Client string  `json:"client_id"`
-	Aud    any     `json:"aud"` // a text or a list (RFC 7519 section 4.1.3)
+	Aud    any     `json:"aud"` // string or array (RFC 7519 section 4.1.3)
 	Scope  string  `json:"scope"`
 	IAT    float64 `json:"iat"`
 	EXP    float64 `json:"exp"`
 }
 
-// Find finds the tokens in a text that somebody copied, such as a mail, a header or the answer to a request. A text
-// without a token may be a jti. The errors never repeat the text, which may be a secret.
+// Find extracts the tokens from pasted text, such as an email, header or HTTP response. Text
+// without a token is treated as a jti. Errors never include the text, which may be secret.
 func Find(text string) (all []*Subject, err error) {
 	for _, token := range jws.Find(text) {
 		s, parseErr := Parse(token)
 		if parseErr != nil {
-			err = parseErr // it matters only if the text has no other token
+			err = parseErr // reported only if no token parses
 			continue
 		}
 		all = append(all, s)
@@ -70,7 +70,7 @@ func Find(text string) (all []*Subject, err error) {
 	return []*Subject{s}, nil
 }
 
-// copiedJTI returns the jti in a text such as `"jti": "..."`; all of the text if it has no jti of Signet, or several.
+// extractJTI returns the only Signet jti in text such as `"jti": "..."`, or else the trimmed text.
 func copiedJTI(text string) string {
 	isOther := func(c rune) bool {
 		return c > unicode.MaxASCII || !unicode.IsLetter(c) && !unicode.IsDigit(c) && c != '-' && c != '_'
@@ -83,28 +83,28 @@ func copiedJTI(text string) string {
 }
 
 const (
-	// jtiLen is the length of the jti that Signet gives its tokens.
+	// jtiLen is the length of Signet's jti values.
 	jtiLen = 22
-	// maxJTI only keeps out texts that are surely no jti.
+	// maxJTI rejects only strings that clearly are not a jti.
 	maxJTI = 256
 )
 
-// Parse reads a compact JWS (RFC 7515 section 3.1) or a jti. Its errors never repeat the text,
-// which may be a secret.
+// Parse parses a compact JWS (RFC 7515 section 3.1) or a jti. Errors never include the text,
+// which may be secret.
 func Parse(text string) (*Subject, error) {
 	text = strings.TrimSpace(text)
 	const beginOfJSON = "eyJ" // {" in base64
-	// Signet's own jti may begin like a refresh token or a client secret by chance, but is shorter.
+	// A jti may share a refresh token's or client secret's prefix by chance, but is shorter.
 	hasSecretPrefix := strings.HasPrefix(text, "sgr_") || strings.HasPrefix(text, "sgc_")
 	switch {
 	case text == "":
-		return nil, errors.New("neither a token nor a jti is given")
+		return nil, errors.New("input is empty; want a token or a jti")
 	case strings.Count(text, ".") == 2 || strings.HasPrefix(text, beginOfJSON):
 		return parseToken(text)
 	case hasSecretPrefix && len(text) > jtiLen:
-		return nil, errors.New("this is a refresh token or a client secret, of which no log has a word: give an access token or its jti")
+		return nil, errors.New("this is a refresh token or a client secret, which are never logged; provide an access token or its jti")
 	case len(text) > maxJTI || strings.ContainsAny(text, " \t\r\n"):
-		return nil, fmt.Errorf("a text of %d bytes is neither a token nor a jti", len(text))
+		return nil, fmt.Errorf("the %d-byte input is neither a token nor a jti", len(text))
 	}
 	return &Subject{JTI: text}, nil
 }
@@ -117,18 +117,18 @@ func parseToken(text string) (*Subject, error) {
 	var c claims
 	parts := strings.Split(text, ".")
 	if len(parts) != 3 || decode(parts[0], &header) != nil || decode(parts[1], &c) != nil {
-		return nil, errors.New("this looks like a token and is none: three parts in base64url with a dot between them are needed, header and payload of JSON; was it cut off?")
+		return nil, errors.New("malformed token: want three dot-separated base64url parts with a JSON header and payload; check whether it was truncated")
 	}
 	params := transit.ParamsOf(header.Alg, 0)
 	if params.KeyType == "" {
-		return nil, fmt.Errorf("the token's alg %.20q is none that Signet signs with", string(header.Alg))
+		return nil, fmt.Errorf("Signet does not sign with the token's alg %.20q", string(header.Alg))
 	}
 	s := &Subject{
 		Token: true, JTI: c.JTI, SID: c.SID, KID: header.KID, Alg: string(header.Alg), Iat: seconds(c.IAT), Exp: seconds(c.EXP),
 		compact: text, claims: c,
 	}
-	// Signet sends the digest of the signing input (RFC 7515 section 5.1) to Vault. For algorithms
-	// with which Vault makes the digest, it sends the signing input itself.
+	// Signet sends Vault the digest of the signing input (RFC 7515 section 5.1), or the
+	// input itself for algorithms that Vault hashes.
 	signed := []byte(parts[0] + "." + parts[1])
 	s.input = base64.StdEncoding.EncodeToString(signed)
 	if params.Prehashed {
@@ -146,7 +146,7 @@ func decode(part string, into any) error {
 	return json.Unmarshal(raw, into)
 }
 
-// seconds returns the time of a claim; zero if the claim is missing or no time.
+// seconds converts a NumericDate claim. It returns the zero time if it is missing or out of range.
 func seconds(claim float64) time.Time {
 	if claim <= 0 || claim > 1e11 { // 1e11 seconds is after the year 5000
 		return time.Time{}

@@ -1,8 +1,9 @@
-// Package trace finds out where one token comes from: who had Vault sign it, when, with which version of which key, and
-// in which request; what the issuance records say of the token; and from which login the token's session came.
+// Package trace establishes the provenance of one token: who requested its signature, when,
+// and with which key version; what its issuance record says; and which login started its
+// session.
 //
-// The token is found in both logs by its input, not by its claims, which anybody can copy. The claims are compared with
-// those in the token's record. The token may have expired. The report never repeats the token.
+// Tokens are matched by signing input, because anyone can copy claims. The claims are then
+// compared with the record. Expired tokens can be traced. Reports never include the token.
 package trace
 
 import (
@@ -18,22 +19,22 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// Config says where [Run] looks.
+// Config holds the inputs of [Run].
 type Config struct {
 	Log logscan.Source
-	// Interest says which mount, namespace and deployment are Signet's. Its Keys must be empty, because the token may
-	// have been signed with a key that is not Signet's. Run replaces its Matters.
+	// Filter identifies Signet's mount, namespace and deployment. Its Keys must be empty,
+	// because a foreign key may have signed the token. Run overwrites its Prefilter.
 	Interest vaultlog.Interest
-	// Records are the issuance records of all replicas, if any. Run may read them twice, so TempDir must be set if one of
-	// the files is a pipe or the standard input.
+	// Records holds the issuance records of all replicas, if available. Run may read them
+	// twice, so TempDir is required for a pipe or standard input.
 	Records logscan.Source
-	// Hasher is used only if Vault's log has hashed values.
+	// Hasher is used only if the audit log has hashed values.
 	Hasher vaultlog.Hasher
-	// Keys has the keys by which the token's signature is checked. nil = no key is known.
+	// Keys, if not nil, supplies the keys that verify the token's signature.
 	Keys KeySource
 }
 
-// Run looks for a token or a jti in the logs. If neither has it, the report says so, and there is no error.
+// Run traces a token or jti. Not finding it is a verdict, not an error.
 func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	r := &Report{Subject: *s, Signatures: []Signature{}, Records: []*Record{}}
 	if err := r.searchRecords(ctx, cfg.Records); err != nil {
@@ -72,10 +73,10 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	return r, nil
 }
 
-// hasRecords reports whether records of any replica were given.
+// hasRecords reports whether any replica's records were provided.
 func (r *Report) hasRecords() bool { return len(r.replicas) > 0 }
 
-// removeInputs keeps the token out of the report: under EdDSA and HS256, an input is the token without its signature.
+// removeInputs redacts the inputs, which for EdDSA and HS256 are the token minus its signature.
 func (r *Report) removeInputs() {
 	for _, record := range r.Records {
 		record.Input = ""
@@ -85,7 +86,7 @@ func (r *Report) removeInputs() {
 	}
 }
 
-// values returns the texts to look for in Vault's log.
+// values returns the strings to search for in the audit log.
 func (r *Report) values() []string {
 	all := []string{r.Subject.input, r.Subject.text, r.Subject.JTI}
 	for _, record := range r.Records {
@@ -103,7 +104,7 @@ func (r *Report) addSignatures(search *logSearch) {
 		r.Signatures = append(r.Signatures, search.found[input]...)
 	}
 	for _, sig := range search.found[r.Subject.text] {
-		sig.Outside = cmp.Or(sig.Outside, "the token's text was signed, and Signet has only digests signed")
+		sig.Outside = cmp.Or(sig.Outside, "the raw signing input was signed, but Signet sends only digests")
 		r.Signatures = append(r.Signatures, sig)
 	}
 	for _, sig := range search.found[r.Subject.JTI] {
@@ -111,9 +112,8 @@ func (r *Report) addSignatures(search *logSearch) {
 		if slices.ContainsFunc(r.Signatures, isListed) {
 			continue
 		}
-		// The signature has the subject's jti, but not its input. It may still say ByBoth, because the search also looked
-		// for the inputs of all records with this jti. Such an input proves nothing for the subject, which may be a
-		// forged token with a copied jti.
+		// Only the jti matches. The search may say ByBoth because it included the inputs of all
+		// records with this jti, but the subject could be a forgery with a copied jti.
 		sig.By = ByReference
 		r.Signatures = append(r.Signatures, sig)
 	}
@@ -123,9 +123,8 @@ func (r *Report) addSignatures(search *logSearch) {
 	}
 }
 
-// ownInputs returns the inputs of Signet's requests to sign the subject. For a token, that is only
-// its own input: the jti may be copied from another token. For a jti, they are the inputs in its
-// records.
+// ownInputs returns the subject's signing inputs. For a token that is its own input only,
+// because its jti may be copied. For a jti it is the inputs of its records.
 func (r *Report) ownInputs() []string {
 	if r.Subject.Token {
 		return []string{r.Subject.input}
@@ -135,21 +134,21 @@ func (r *Report) ownInputs() []string {
 		inputs = append(inputs, record.Input)
 	}
 	slices.Sort(inputs)
-	return slices.Compact(inputs) // a repeated request has a second record with the same input
+	return slices.Compact(inputs) // a retry repeats the input
 }
 
 func (r *Report) isOfAnotherToken(sig Signature) bool {
 	return r.Subject.Token && sig.By == ByReference
 }
 
-// OwnSignatures returns the Signatures with a result, without those of other tokens that have the same jti.
+// OwnSignatures returns the signatures with the given result, excluding other tokens with the same jti.
 func (r *Report) OwnSignatures(result Result) []Signature {
 	return slices.DeleteFunc(slices.Clone(r.Signatures), func(sig Signature) bool {
 		return sig.Result != result || r.isOfAnotherToken(sig)
 	})
 }
 
-// verdictOfLog returns the verdict by Vault's log alone. The signature that proves most decides.
+// verdictOfLog returns the verdict from the audit log alone, based on the strongest evidence.
 func (r *Report) verdictOfLog() Verdict {
 	mayBeSigned := func(sig Signature) bool { return sig.Result != ResultRefused }
 	switch {
@@ -163,27 +162,26 @@ func (r *Report) verdictOfLog() Verdict {
 	return NotFound
 }
 
-// ownRecords returns the Records that declare the subject itself, without those of other tokens that have the same jti.
+// ownRecords returns the subject's records, excluding other tokens with the same jti.
 func (r *Report) ownRecords() []*Record {
 	return slices.DeleteFunc(slices.Clone(r.Records), func(record *Record) bool {
 		return r.Subject.Token && record.Input != r.Subject.input
 	})
 }
 
-// mayBeSignets reports whether Signet may have asked for a signature of the subject.
+// mayBeFromSignet reports whether sig is a signature of the subject that Signet may have requested.
 func (r *Report) mayBeSignets(sig Signature) bool {
 	return sig.Result == ResultSigned && sig.Outside == "" && !r.isOfAnotherToken(sig)
 }
 
-// verdictOfRecords returns the verdict on a token that Vault signed: Signed, or NotAsDeclared if the
-// token's record has other claims, or Undeclared if no record explains the signature. It also sets Claims
-// and Doubt, which explain the verdict.
+// verdictOfRecords refines a Signed verdict to ClaimsMismatch if the record has different
+// claims, or to Unrecorded if no record explains the signature. It sets Claims and Caveat.
 func (r *Report) verdictOfRecords() Verdict {
 	own := r.ownRecords()
 	if len(own) > 0 {
 		r.Claims = r.Subject.compareClaims(own[0])
 	}
-	// Whoever can write records can declare what another login had signed.
+	// Anyone who can write records could forge one for another identity's signature.
 	if !slices.ContainsFunc(r.Signatures, r.mayBeSignets) {
 		return Undeclared
 	}
@@ -195,17 +193,17 @@ func (r *Report) verdictOfRecords() Verdict {
 	}
 	signedAt, isCovered := r.lastCoveredSignature()
 	if !isCovered {
-		return Signed // without records of that time, a missing declaration means nothing
+		return Signed // the records do not cover that time, so absence proves nothing
 	}
 	r.Doubt = r.doubtOfRecords(signedAt)
 	return Undeclared
 }
 
-// doubtOfRecords says which records may declare a token that was signed at a time, although the given records do not.
-// Whoever had the token signed may have removed them, so they do not change the verdict.
+// recordsCaveat describes absent records that could explain a signature at signedAt. They do
+// not change the verdict, because an attacker may have removed them.
 func (r *Report) doubtOfRecords(signedAt time.Time) string {
 	if r.broken {
-		return "the chain of records is broken: signet audit reconcile says where"
+		return "the hash chain of the records is broken; run signet audit reconcile for details"
 	}
 	var given []string
 	for _, replica := range r.replicas {
@@ -216,12 +214,12 @@ func (r *Report) doubtOfRecords(signedAt time.Time) string {
 			given = append(given, replica.Name)
 		}
 	}
-	// Nothing in the records says how many replicas there are, so another one may have issued the token.
-	return "records of that time were given of " + cmp.Or(strings.Join(given, ", "), "no replica") + ": give those of all other replicas before you accuse anybody"
+	// The records do not list all replicas, so another may have issued the token.
+	return "records for that time were provided from " + cmp.Or(strings.Join(given, ", "), "no replica") + "; provide those of all other replicas before drawing conclusions"
 }
 
-// lastCoveredSignature returns the time of the subject's last signature in the time of the given records. The last one
-// gives the least doubt: only older records can be missing.
+// lastCoveredSignature returns the time of the subject's last signature that the records
+// cover. The last is the most conclusive, because only older records can be missing.
 func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 	for _, sig := range slices.Backward(r.OwnSignatures(ResultSigned)) {
 		if len(r.missingAt(sig.Time, 0)) == 0 {
@@ -231,13 +229,12 @@ func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// missingAt returns a sentence for each log that does not reach a moment, by more than the tolerance.
+// missingAt describes each log that falls short of moment by more than tolerance.
 func (r *Report) missingAt(moment time.Time, tolerance time.Duration) []string {
-	return r.Covered.Missing(logscan.Span{From: moment}, tolerance) // without an end, only the beginning is checked
+	return r.Covered.Missing(logscan.Span{From: moment}, tolerance) // with no end, only the start is checked
 }
 
-// slack is how far the times of the same signature in the two logs may differ: the clocks of Signet and Vault are not the
-// same, and lines may be out of order.
+// slack allows for clock skew and reordered lines when comparing times across the two logs.
 const slack = 10 * time.Second
 
 func (r *Report) addNotes(search *logSearch) {
@@ -246,18 +243,18 @@ func (r *Report) addNotes(search *logSearch) {
 	r.noteOtherAddress()
 	r.noteCoverage()
 	if search.hashErr != nil {
-		r.note("%v; only what is clear in the log was compared", search.hashErr)
+		r.note("%v; only unhashed values were compared", search.hashErr)
 	} else if search.hashed && len(r.Signatures) == 0 {
-		r.note("values in this log are hashed, and only those of the audit device that --audit-device names can be found. If the device was disabled and enabled again, those from before cannot be found either")
+		r.note("values in this log are hashed, so only entries from the audit device named by --audit-device can be found. If that device was disabled and reenabled, its earlier entries cannot be found either")
 	}
 	if r.Log.Problems > 0 {
-		r.note("%d lines of Vault's log could not be read, the first: %v", r.Log.Problems, r.Log.FirstProblems[0])
+		r.note("%d lines of Vault's audit log could not be read; the first: %v", r.Log.Problems, r.Log.FirstProblems[0])
 	}
 	if r.unread > 0 {
-		r.note("%d lines of the issuance records could not be read; signet audit reconcile says which", r.unread)
+		r.note("%d lines of the issuance records could not be read; run signet audit reconcile for details", r.unread)
 	}
 	if r.isCut {
-		r.note("the session has more than %d records; the others are not shown", maxRecords)
+		r.note("the session has more than %d records; the rest are not shown", maxRecords)
 	}
 	if r.hasRecords() {
 		r.noteLineage()
@@ -270,7 +267,7 @@ func (r *Report) note(format string, args ...any) {
 
 func (r *Report) noteSignatures() {
 	for _, sig := range r.OwnSignatures(ResultNoAnswer) {
-		r.note("Vault's log has request %s without its answer: Vault may or may not have signed", sig.RequestID)
+		r.note("request %s has no response in Vault's audit log, so Vault may or may not have signed", sig.RequestID)
 	}
 	if signed := len(r.OwnSignatures(ResultSigned)); signed > 1 {
 		r.noteRepetition(signed)
@@ -278,23 +275,23 @@ func (r *Report) noteSignatures() {
 	switch {
 	case !slices.ContainsFunc(r.Signatures, r.isOfAnotherToken):
 	case r.Found:
-		r.note("its jti is also in Vault's log with another input: if Vault refuses a key version, Signet makes another token with the same jti for another version")
+		r.note("the jti also appears in Vault's audit log with a different input; when Vault rejects a key version, Signet retries with the same jti and another version")
 	default:
-		r.note("its jti is in Vault's log, but with another input: this token is not what Vault signed there")
+		r.note("the jti appears in Vault's audit log with a different input, so this token is not what Vault signed")
 	}
 }
 
-// noteRepetition explains why Vault signed the subject several times. Signet repeats a request if the answer is late,
-// lost or faulty, and declares the token anew each time.
+// noteRepetition explains multiple signatures. Signet retries if a response is late, lost or
+// invalid, and writes a new intent record each time.
 func (r *Report) noteRepetition(signed int) {
 	declared := len(r.ownRecords())
 	switch {
 	case !r.hasRecords():
-		r.note("it was signed %d times: Signet may have repeated a request whose answer was lost, or another program had Vault sign it too: give the issuance records to find out", signed)
+		r.note("the token was signed %d times, either because Signet retried after a lost response or because another program also requested it; provide the issuance records to find out", signed)
 	case signed > declared:
-		r.note("it was signed %d times, and the records declare %d: another program may have had Vault sign it too, or records are missing: run signet audit reconcile", signed, declared)
+		r.note("the token was signed %d times, but the records account for %d; another program may have requested it, or records are missing; run signet audit reconcile", signed, declared)
 	default:
-		r.note("it was signed %d times, and the records declare each signature: Signet repeated a request whose answer was late, lost or faulty", signed)
+		r.note("the token was signed %d times and each signature has a record; Signet retried after a late, lost or invalid response", signed)
 	}
 }
 
@@ -307,14 +304,14 @@ func (r *Report) noteForeignKeys() {
 			return record.Ring == sig.Key && (sig.KeyVersion == 0 || record.KeyVersion == sig.KeyVersion)
 		}
 		if sig.Result == ResultSigned && sig.Key != "" && !slices.ContainsFunc(r.Records, namesKey) {
-			r.note("request %s signed with %s, version %d, which no record of this token declares: run signet audit reconcile", sig.RequestID, sig.Key, sig.KeyVersion)
+			r.note("request %s signed with %s, version %d, which appears in no record of this token; run signet audit reconcile", sig.RequestID, sig.Key, sig.KeyVersion)
 		}
 	}
 }
 
-// noteOtherAddress adds a note for each signature that was asked for from another address than those of the
-// session's other tokens by the same replica. That changes no verdict: a replica can move, and Vault may see the
-// addresses of several proxies.
+// noteOtherAddress flags signatures requested from an address that the replica did not use for
+// the session's other tokens. The verdict is unaffected, because replicas move and Vault may
+// see several proxies.
 func (r *Report) noteOtherAddress() {
 	own := r.ownRecords()
 	if len(own) == 0 {
@@ -332,13 +329,13 @@ func (r *Report) noteOtherAddress() {
 	}
 	for _, sig := range r.Signatures {
 		if r.mayBeSignets(sig) && len(known) > 0 && !slices.Contains(known, sig.RemoteAddr) {
-			r.note("request %s came from %s, and those of %s for the other tokens of this session from %s: unless %s has moved, a thief may have used its login", sig.RequestID, sig.RemoteAddr, replica, known[len(known)-1], replica)
+			r.note("request %s came from %s, but %s requested the session's other tokens from %s; unless %s has moved, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, known[len(known)-1], replica)
 		}
 	}
 }
 
-// noteCoverage adds a note if Vault's log does not have the subject's signature. The note says whether
-// the given logs cover the time when the token was made, because the signature may be in another file.
+// noteCoverage explains a missing signature by stating whether the logs cover the time of
+// issuance, because the signature may be in another file.
 func (r *Report) noteCoverage() {
 	at := r.Subject.Iat // zero for a jti
 	if len(r.Records) > 0 {
@@ -347,39 +344,39 @@ func (r *Report) noteCoverage() {
 	missing := r.missingAt(at, slack)
 	switch {
 	case r.Log.First.IsZero():
-		r.note("Vault's log, as it was given, has no line of an audit device")
+		r.note("the provided Vault audit log contains no audit entries")
 	case r.Found || at.IsZero():
 	case len(missing) > 0:
-		r.note("the token was made at %s, and %s", rfc3339(at), missing[0])
-	case len(r.Bypasses) > 0: // which are printed above the notes
-		r.note("Vault's log has the time of this token (%s), and not its signature: it can have been signed in one of the ways above", rfc3339(at))
+		r.note("the token was issued at %s, and %s", rfc3339(at), missing[0])
+	case len(r.Bypasses) > 0: // printed above the notes
+		r.note("Vault's audit log covers the time of issuance (%s) but lacks the signature; the token may have been signed in one of the ways above", rfc3339(at))
 	default:
-		r.note("Vault's log has the time of this token (%s): it was not signed by this Vault, or a node's log or a file in the middle is missing", rfc3339(at))
+		r.note("Vault's audit log covers the time of issuance (%s), so either the token was not signed by this Vault, or a node's log or an intermediate file is missing", rfc3339(at))
 	}
 }
 
 func (r *Report) noteLineage() {
 	switch {
 	case len(r.Records) == 0 && !r.Found:
-		r.note("neither the records nor Vault's log have it: compare the jti, and give the logs of its time, the records of all replicas")
+		r.note("the token appears in neither the records nor Vault's audit log; check the jti, and provide the logs for its time, including the records of all replicas")
 	case len(r.Records) == 0:
-		r.note("no issuance record declares it: give the records of all replicas, or it was signed outside Signet")
+		r.note("the token has no issuance record; either it was signed outside Signet, or you need to provide the records of all replicas")
 	case len(r.ownRecords()) == 0:
-		r.note("the records with its jti declare another input: they are of another token, whose jti this one has, or this one was changed")
+		r.note("the records with this jti have a different input; either this token reuses another token's jti, or it was modified")
 	}
 	if len(r.Lineage) == 0 {
 		return
 	}
 	oldest := r.Lineage[0]
 	if oldest.Generation != 0 { // the login's token has generation 0
-		r.note("the records do not reach back to the login of this session: the oldest is of generation %d (%s); give the older files too", oldest.Generation, oldest.Place)
+		r.note("the records do not reach back to this session's login; the oldest is generation %d (%s); provide the older files too", oldest.Generation, oldest.Place)
 	}
 	if missing := r.missingAt(oldest.Time, slack); len(missing) > 0 {
-		r.note("the oldest token of this session was made at %s, and %s", rfc3339(oldest.Time), missing[0])
+		r.note("the oldest token of this session was issued at %s, and %s", rfc3339(oldest.Time), missing[0])
 	}
 }
 
-// rfc3339 returns "" for the zero time.
+// rfc3339 formats t in UTC, or returns "" for the zero time.
 func rfc3339(t time.Time) string {
 	if t.IsZero() {
 		return ""

@@ -29,7 +29,7 @@ import (
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// token returns a compact JWS that was issued at noon, with a signature that is not valid.
+// token returns a compact JWS issued at noon, with an invalid signature.
 func token(alg, jti, sid string) string {
 	header := fmt.Sprintf(`{"alg":%q,"kid":"k1","typ":"at+jwt"}`, alg)
 	claims := fmt.Sprintf(`{"jti":%q,"sid":%q,"iat":%d,"exp":%d}`, jti, sid, noon.Unix(), noon.Add(time.Hour).Unix())
@@ -41,8 +41,8 @@ func compact(header, claims string) string {
 	return encode(header) + "." + encode(claims) + "." + encode("sig")
 }
 
-// input returns what Signet sends to Vault to have a token signed: the signing input (RFC 7515 section 5.1), or its
-// digest if hash is not 0.
+// input returns what Signet sends to Vault: the signing input (RFC 7515 section 5.1), or its
+// digest if hash is nonzero.
 func input(tb testing.TB, token string, hash crypto.Hash) string {
 	tb.Helper()
 	sent := []byte(token[:strings.LastIndexByte(token, '.')])
@@ -54,10 +54,10 @@ func input(tb testing.TB, token string, hash crypto.Hash) string {
 	return base64.StdEncoding.EncodeToString(sent)
 }
 
-// clearKeys are not hashed in a readable log.
+// clearKeys are the parameters left unhashed in a readable log.
 var clearKeys = []string{"input", "reference", "key_version"}
 
-// world has the two logs that a trace reads: Vault's audit log, and the issuance records of the replica signet-1.
+// fixture holds Vault's audit log and the issuance records of replica signet-1.
 type world struct {
 	t       *testing.T
 	cfg     vaultlogtest.Config
@@ -65,13 +65,13 @@ type world struct {
 	logText bytes.Buffer // written by log
 
 	records []audit.Record
-	seq     uint64 // of the last record; 0 = the next record begins a chain
-	// Its older records are missing.
+	seq     uint64 // of the last record; zero starts a new chain
+	// hasOtherReplica adds a replica whose older records are missing.
 	hasOtherReplica bool
-	deployment      deployment.Name // "" = the trace does not know it
+	deployment      deployment.Name // empty if unknown to the trace
 }
 
-// If readable is false, Vault's log has hashes in place of the inputs and references.
+// newFixture returns empty logs. Unless readable is set, inputs and references are hashed.
 func newWorld(t *testing.T, readable bool) *world {
 	w := &world{t: t}
 	if readable {
@@ -81,7 +81,7 @@ func newWorld(t *testing.T, readable bool) *world {
 	return w
 }
 
-// sign logs a request to sign, by version 3 of signet-es256 unless the batch has another key.
+// sign logs a signing request. The key defaults to signet-es256 version 3.
 func (w *world) sign(at time.Time, b vaultlogtest.Batch) {
 	w.t.Helper()
 	b.Time = at
@@ -93,9 +93,9 @@ func (w *world) sign(at time.Time, b vaultlogtest.Batch) {
 	}
 }
 
-// declare records the declarations of one batch, and its outcome.
+// addBatch adds a batch's intent records and outcome.
 func (w *world) declare(at time.Time, outcome audit.Outcome, tokens ...audit.Record) {
-	batch := w.seq + 1 // which is its first record's
+	batch := w.seq + 1 // Seq of the batch's first record
 	for _, r := range tokens {
 		r.Event, r.Batch, r.Ring, r.KeyVersion = audit.EventToken, batch, "signet-es256", 3
 		w.record(at, r)
@@ -109,7 +109,7 @@ func (w *world) record(at time.Time, r audit.Record) {
 	w.records = append(w.records, r)
 }
 
-// All makes the world a [vaultlog.Hasher].
+// All implements [vaultlog.Hasher].
 func (w *world) All(_ context.Context, values []string) ([]string, error) {
 	var all []string
 	for _, v := range values {
@@ -118,7 +118,7 @@ func (w *world) All(_ context.Context, values []string) ([]string, error) {
 	return all, nil
 }
 
-// run writes the records to two files, the older half packed, as after a log rotation. A nil hasher has no Vault.
+// run traces text against rotated record files, the older one gzipped. A nil hasher always fails.
 func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) {
 	w.t.Helper()
 	subject, err := trace.Parse(text)
@@ -131,7 +131,7 @@ func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) 
 		}
 	}
 	if hasher == nil {
-		hasher = refusingHasher{errors.New("no Vault is named")}
+		hasher = refusingHasher{errors.New("no Vault configured")}
 	}
 	cfg := trace.Config{Log: logscan.Source{Paths: []string{filetest.New(w.t, "audit.log", w.logText.Bytes())}}, Hasher: hasher}
 	cfg.Interest.Name = w.deployment
@@ -142,7 +142,7 @@ func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) 
 		}
 	}
 	if w.hasOtherReplica {
-		const seq = 3131 // above 1 = there are older records
+		const seq = 3131 // above 1, so older records exist
 		r := audit.Record{V: audit.Version, Seq: seq, Time: noon.Add(time.Minute), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
 		cfg.Records.Paths = append(cfg.Records.Paths, filetest.New(w.t, "other-replica", textOf([]audit.Record{r})))
 	}
@@ -165,8 +165,8 @@ func textOf(records []audit.Record) (b []byte) {
 	return b
 }
 
-// batchWith returns a batch of three items, of which the second has the input, and the jti as its reference. Where a test
-// traces a jti, the input can be any base64.
+// batchWith returns a three-item batch whose second item has the given input and jti. Any
+// base64 input will do when tracing a jti.
 func batchWith(input, jti string) vaultlogtest.Batch {
 	return vaultlogtest.Batch{Items: []vaultlogtest.Item{
 		{Input: "YQ==", Reference: "other-1"}, {Input: input, Reference: jti}, {Input: "Yg==", Reference: "other-2"},
@@ -180,15 +180,15 @@ func otherBatch() vaultlogtest.Batch {
 func wantNote(t *testing.T, r *trace.Report, part string) {
 	t.Helper()
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, part) }) {
-		t.Errorf("no note has %q: %q", part, r.Notes)
+		t.Errorf("no note contains %q: %q", part, r.Notes)
 	}
 }
 
-// TestByToken traces a token of every algorithm, in a readable and in a hashed log.
+// Covers every algorithm, with readable and hashed logs.
 func TestByToken(t *testing.T) {
 	for _, c := range []struct {
 		alg  string
-		hash crypto.Hash // 0 = Vault gets the signing input itself
+		hash crypto.Hash // zero if Vault receives the raw signing input
 		verb string
 	}{
 		{"ES256", crypto.SHA256, "sign"},
@@ -217,35 +217,34 @@ func TestByToken(t *testing.T) {
 				}
 				got := r.Signatures[0]
 				if got.EntityID == "" {
-					t.Error("no entity id")
+					t.Error("EntityID is empty")
 				}
-				// Any entity id, port and file will do.
+				// Ignore the entity ID, port and file.
 				want := trace.Signature{
 					Time: noon.Add(time.Millisecond), RequestID: "request-1", Path: "transit/" + c.verb + "/signet-es256", Key: "signet-es256", KeyVersion: 3,
 					Result: trace.ResultSigned, Item: 2, Items: 3, By: trace.ByBoth,
 					Role: "the issuer (signet-issuer)", Accessor: w.log.Hash("accessor"), EntityID: got.EntityID, DisplayName: "approle",
 					Policies: []string{"signet-issuer"}, RemoteAddr: "127.0.0.1", RemotePort: got.RemotePort,
-					Place: logscan.Place{File: got.File, Line: 4}, // the answer in the second request
+					Place: logscan.Place{File: got.File, Line: 4}, // response to the second request
 				}
 				if c.verb == "hmac" {
-					want.KeyVersion = 0 // which is not in the answer to an HMAC
+					want.KeyVersion = 0 // HMAC responses omit it
 				}
 				if !reflect.DeepEqual(got, want) {
 					t.Errorf("got  %+v\nwant %+v", got, want)
 				}
 				if r.Log.Hashed == readable && c.verb == "sign" {
-					t.Errorf("hashed: %v, want %v", r.Log.Hashed, !readable)
+					t.Errorf("Hashed = %v, want %v", r.Log.Hashed, !readable)
 				}
 			})
 		}
 	}
 }
 
-// root is the login of Vault's administrator, as Vault logs it.
+// root is the logged identity of Vault's root token.
 var root = vaultlogtest.Login{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
 
-// TestSignedAsText traces tokens whose signing input somebody sent to Vault as it is, and not its digest, as
-// Signet does.
+// A token must be found if its raw signing input was signed instead of the digest.
 func TestSignedAsText(t *testing.T) {
 	for _, alg := range []string{"ES256", "ES384", "ES512", "RS256", "PS512"} {
 		for _, readable := range []bool{true, false} {
@@ -255,14 +254,13 @@ func TestSignedAsText(t *testing.T) {
 			w.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: input(t, text, 0)}}, By: root})
 			r := w.mustRun(text)
 			if r.Verdict != trace.Signed || len(r.Signatures) != 1 || r.Signatures[0].RequestID != "by-hand" || r.Signatures[0].By != trace.ByInput {
-				t.Errorf("%s, readable %v: %s, %+v, want the signature of the text", alg, readable, r.Verdict, r.Signatures)
+				t.Errorf("%s, readable %v: got %s, %+v; want the raw input's signature", alg, readable, r.Verdict, r.Signatures)
 			}
 		}
 	}
 }
 
-// TestByJTI traces a jti, which is found by the reference in Vault's log. If a record declares the
-// jti, the record's input finds the signature as well, and the report has the record.
+// A jti is found by its reference and, if it has a record, also by the recorded input.
 func TestByJTI(t *testing.T) {
 	for _, readable := range []bool{true, false} {
 		w := newWorld(t, readable)
@@ -284,13 +282,13 @@ func TestByJTI(t *testing.T) {
 			t.Errorf("%+v", record)
 		}
 		if record.Input != "" { // it may be the token without its signature
-			t.Errorf("the report has the input %s", record.Input)
+			t.Errorf("report leaks the input %s", record.Input)
 		}
 	}
 }
 
-// TestRetries traces a token that Signet declared twice, because Vault's answer to the first request did not arrive.
-// Vault's log has three requests to sign it: the first without an answer. The report must list and explain all three.
+// The first response was lost, so there are two intent records. The audit log has three
+// requests, the first without a response, and the report must explain all three.
 func TestRetries(t *testing.T) {
 	w := newWorld(t, true)
 	text := token("ES256", "jti-1", "")
@@ -305,18 +303,17 @@ func TestRetries(t *testing.T) {
 	w.declare(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
 	r := w.mustRun(text)
 	if !r.Found || len(r.Signatures) != 3 || len(r.Records) != 2 || r.Signatures[0].Result != trace.ResultNoAnswer {
-		t.Fatalf("%+v, want three signatures, the first without an answer, and two records", r)
+		t.Fatalf("got %+v, want three signatures, the first without a response, and two records", r)
 	}
 	if r.Records[0].BatchOutcome != audit.OutcomeUnknown || r.Records[1].BatchOutcome != audit.OutcomeIssued {
-		t.Errorf("%+v, want the outcomes unknown and issued", r.Records)
+		t.Errorf("got %+v, want outcomes unknown and issued", r.Records)
 	}
 	wantNote(t, r, "signed 2 times")
-	wantNote(t, r, "lost without its answer")
+	wantNote(t, r, "lost has no response")
 }
 
-// TestOutcomeOfNextProcess traces a token whose process died before it wrote the outcome. Both this process and the next
-// one write to standard output, so both number their records from 1. The outcome of the next process's batch 2 must not
-// count for the traced token, which is in batch 2 of the first process.
+// Two successive processes on standard output both have a batch 2. The first crashes before
+// writing its outcome and must not be credited with the second's.
 func TestOutcomeOfNextProcess(t *testing.T) {
 	w := newWorld(t, true)
 	w.record(noon, audit.Record{Event: audit.EventStart})
@@ -328,11 +325,11 @@ func TestOutcomeOfNextProcess(t *testing.T) {
 
 	r := w.mustRun("jti-1")
 	if len(r.Records) != 1 || r.Records[0].BatchOutcome != "" {
-		t.Errorf("%+v, want one record without an outcome", r.Records)
+		t.Errorf("got %+v, want one record without an outcome", r.Records)
 	}
 }
 
-// TestSignedMoreOftenThanDeclared: the report must warn, and not call one of the signatures a retry.
+// An unrecorded extra signature must be flagged rather than attributed to a retry.
 func TestSignedMoreOftenThanDeclared(t *testing.T) {
 	w := newWorld(t, true)
 	text := token("ES256", "jti-1", "")
@@ -340,17 +337,17 @@ func TestSignedMoreOftenThanDeclared(t *testing.T) {
 	for range 2 {
 		w.sign(noon, batchWith(in, "jti-1"))
 	}
-	wantNote(t, w.mustRun(text), "give the issuance records to find out")
+	wantNote(t, w.mustRun(text), "provide the issuance records to find out")
 
 	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
-	wantNote(t, w.mustRun(text), "signed 2 times, and the records declare 0")
+	wantNote(t, w.mustRun(text), "signed 2 times, but the records account for 0")
 
 	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
-	wantNote(t, w.mustRun(text), "signed 2 times, and the records declare 1")
-	wantNote(t, w.mustRun("jti-1"), "signed 2 times, and the records declare 1")
+	wantNote(t, w.mustRun(text), "signed 2 times, but the records account for 1")
+	wantNote(t, w.mustRun("jti-1"), "signed 2 times, but the records account for 1")
 }
 
-// wantEvents traces jti-1, which Vault signed.
+// wantEvents traces jti-1, which must be signed, and checks whether it has events.
 func wantEvents(t *testing.T, w *world, want bool) {
 	t.Helper()
 	r := w.mustRun("jti-1")
@@ -362,14 +359,13 @@ func wantEvents(t *testing.T, w *world, want bool) {
 	}
 }
 
-// TestRevokedWithOthers traces a token of alice at the client shop. All tokens of a subject, a client or both may have
-// been revoked.
+// The token belongs to alice at client shop. Revocations target a subject, a client or both.
 func TestRevokedWithOthers(t *testing.T) {
 	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
 	for name, c := range map[string]struct {
 		at    time.Time
-		event audit.Record // Subject and Owner: whose tokens were revoked, and at which client
-		ends  bool         // it revoked the traced token
+		event audit.Record // Subject and Owner select the tokens
+		ends  bool         // covers the traced token
 	}{
 		"its subject":          {after, audit.Record{Event: audit.EventRevoked, Subject: "alice"}, true},
 		"its client":           {after, audit.Record{Event: audit.EventRevoked, Owner: "shop"}, true},
@@ -390,8 +386,7 @@ func TestRevokedWithOthers(t *testing.T) {
 	}
 }
 
-// TestKeyRevoked traces a token that was signed with version 3 of signet-es256, whose kid is k1. The flag --version of
-// `signet keys revoke` revokes a version and all earlier ones.
+// The token was signed by signet-es256 version 3, kid k1. --version also revokes earlier versions.
 func TestKeyRevoked(t *testing.T) {
 	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
 	for name, c := range map[string]struct {
@@ -423,8 +418,8 @@ func TestKeyRevoked(t *testing.T) {
 	}
 }
 
-// TestKeyRevokedWhileSigning: a token was declared with version 3 of a key, which then was revoked, and issued with
-// version 4. The report must not say that the token's key was revoked.
+// Version 3 is revoked during signing and the token is issued with version 4, so the report
+// must not list the revocation.
 func TestKeyRevokedWhileSigning(t *testing.T) {
 	const oldInput, newInput = "b2xk", "aW4=" // the kid is in the token's header
 	w := newWorld(t, true)
@@ -432,19 +427,19 @@ func TestKeyRevokedWhileSigning(t *testing.T) {
 	w.record(noon.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: []string{"--version=3"}})
 	secondDeclaration := len(w.records)
 	w.declare(noon.Add(2*time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: newInput})
-	w.records[secondDeclaration].KeyVersion = 4 // declare has set 3
+	w.records[secondDeclaration].KeyVersion = 4 // addBatch sets 3
 	w.sign(noon.Add(2*time.Second), batchWith(newInput, "jti-1"))
 
 	r := w.mustRun("jti-1")
 	if len(r.Records) != 2 {
-		t.Errorf("%d records, want 2", len(r.Records))
+		t.Errorf("got %d records, want 2", len(r.Records))
 	}
 	if len(r.Events) != 0 {
 		t.Errorf("events %+v, want none", r.Events)
 	}
 }
 
-// TestForgedToken has the jti of an honest token, whose signature and record must not count as its own.
+// A forgery with a copied jti must not be credited with the original's signature or record.
 func TestForgedToken(t *testing.T) {
 	for _, readable := range []bool{true, false} {
 		t.Run(fmt.Sprint("readable ", readable), func(t *testing.T) {
@@ -460,32 +455,32 @@ func TestForgedToken(t *testing.T) {
 
 			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
 			if r := w.mustRun(honest); !r.Found || r.Signatures[0].By != trace.ByBoth || len(r.Notes) != 0 {
-				t.Errorf("honest: %+v, want a signature found by both, and no note", r)
+				t.Errorf("genuine: got %+v, want a signature found by both, and no note", r)
 			}
 			r = w.mustRun(forged)
 			if r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference || len(r.Records) != 1 {
-				t.Errorf("forged: %+v, want the honest token's signature, found by reference, and its record", r)
+				t.Errorf("forged: got %+v, want the genuine token's signature, found by reference, and its record", r)
 			}
 			wantNote(t, r, "not what Vault signed")
-			wantNote(t, r, "declare another input")
+			wantNote(t, r, "have a different input")
 		})
 	}
 }
 
-// TestRefusedItemsAreNoSignatures: the report must list the request, but not say that the token was signed.
+// A rejected item is listed but does not count as signed.
 func TestRefusedItemsAreNoSignatures(t *testing.T) {
 	w := newWorld(t, true)
 	text := token("ES256", "jti-1", "")
 	b := batchWith(input(t, text, crypto.SHA256), "jti-1")
-	b.Items[1].Error = "refused"
+	b.Items[1].Error = "rejected"
 	w.sign(noon, b)
 	r := w.mustRun(text)
 	if r.Found || len(r.Signatures) != 1 || r.Signatures[0].Result != trace.ResultRefused {
-		t.Errorf("%+v, want one refused signature", r)
+		t.Errorf("got %+v, want one rejected item", r)
 	}
 }
 
-// TestAnotherKey: a token was declared with Signet's key and signed with another one.
+// The token is recorded with Signet's key but signed with another.
 func TestAnotherKey(t *testing.T) {
 	w := newWorld(t, true)
 	text := token("ES256", "jti-1", "")
@@ -498,10 +493,10 @@ func TestAnotherKey(t *testing.T) {
 	if !r.Found || r.Signatures[0].Key != "rogue" || r.Signatures[0].Path != "transit/sign/rogue/sha2-256" {
 		t.Errorf("%+v", r)
 	}
-	wantNote(t, r, "which no record of this token declares")
+	wantNote(t, r, "which appears in no record of this token")
 }
 
-// TestLineage traces the third of a session's four tokens. Vault's log lacks the signature of the second.
+// Traces the third of a session's four tokens. The second's signature is not in the log.
 func TestLineage(t *testing.T) {
 	// Generations count the refreshes.
 	const traced, unsigned = 2, 1
@@ -550,20 +545,20 @@ func TestLineage(t *testing.T) {
 		}
 	}
 
-	const perLogin = 3 // two declarations and an outcome
+	const perLogin = 3 // two intent records and an outcome
 	w.records = w.records[perLogin:]
-	wantNote(t, w.mustRun(text), "do not reach back to the login")
+	wantNote(t, w.mustRun(text), "do not reach back to this session's login")
 }
 
-// TestCoverage: the notes must say whether the log reaches to noon, when the token was issued.
+// The notes must state whether the log covers noon, when the token was issued.
 func TestCoverage(t *testing.T) {
 	for name, c := range map[string]struct {
-		from, to time.Duration // of the log, from noon
+		from, to time.Duration // log span, relative to noon
 		want     string
 	}{
 		"log begins later": {time.Hour, 2 * time.Hour, "give the older files too"},
 		"log ends before":  {-2 * time.Hour, -time.Hour, "give the newer files too"},
-		"log has noon":     {-time.Hour, time.Hour, "was not signed by this Vault"},
+		"log covers noon":  {-time.Hour, time.Hour, "was not signed by this Vault"},
 	} {
 		w := newWorld(t, true)
 		w.sign(noon.Add(c.from), otherBatch())
@@ -579,21 +574,20 @@ func TestCoverage(t *testing.T) {
 func TestNothingInTheLogs(t *testing.T) {
 	w := newWorld(t, true)
 	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "other"})
-	wantNote(t, w.mustRun("jti-1"), "neither the records nor Vault's log have it")
+	wantNote(t, w.mustRun("jti-1"), "neither the records nor Vault's audit log")
 
 	w = newWorld(t, true)
 	w.logText.WriteString("nothing of Vault\n")
 	r := w.mustRun("jti-1")
-	wantNote(t, r, "no line of an audit device")
-	wantNote(t, r, "1 lines of Vault's log could not be read")
+	wantNote(t, r, "contains no audit entries")
+	wantNote(t, r, "1 lines of Vault's audit log could not be read")
 }
 
 type refusingHasher struct{ err error }
 
 func (r refusingHasher) All(context.Context, []string) ([]string, error) { return nil, r.err }
 
-// TestHashedWithoutVault: without the hashes there must be an error, unless another part of the log is readable and has
-// the token.
+// If hashes are unavailable, Run must fail unless the token appears unhashed elsewhere in the log.
 func TestHashedWithoutVault(t *testing.T) {
 	w := newWorld(t, false)
 	text := token("ES256", "jti-1", "")
@@ -601,14 +595,14 @@ func TestHashedWithoutVault(t *testing.T) {
 	w.sign(noon, batchWith(in, "jti-1"))
 
 	if _, err := w.run(text, nil); err == nil || !strings.Contains(err.Error(), "hashed") {
-		t.Errorf("without a Vault: %v", err)
+		t.Errorf("without Vault: got %v, want an error about hashing", err)
 	}
 	denied := errors.New("denied")
 	if _, err := w.run(text, refusingHasher{denied}); !errors.Is(err, denied) {
-		t.Errorf("with a Vault that refuses: %v", err)
+		t.Errorf("with permission denied: got %v", err)
 	}
 
-	// Then the mount's setting was changed.
+	// The mount is then tuned to log inputs unhashed.
 	w.cfg.Clear = clearKeys
 	w.log = vaultlogtest.New(&w.logText, w.cfg)
 	w.sign(noon, batchWith(in, "jti-1"))
@@ -622,7 +616,7 @@ func TestHashedWithoutVault(t *testing.T) {
 	wantNote(t, r, "denied")
 }
 
-// TestHashedReferences: Vault writes such a log if the mount's audit_non_hmac_request_keys has only "input".
+// References are hashed if the mount's audit_non_hmac_request_keys lists only "input".
 func TestHashedReferences(t *testing.T) {
 	w := newWorld(t, true)
 	w.cfg.Clear = []string{"input"}
@@ -635,8 +629,7 @@ func TestHashedReferences(t *testing.T) {
 	}
 }
 
-// TestNeverRepeatsTheToken: for EdDSA and HS256, Vault gets the token without its signature as the input. The report must
-// have neither.
+// For EdDSA and HS256 the input is the token minus its signature. The report must contain neither.
 func TestNeverRepeatsTheToken(t *testing.T) {
 	for alg, hash := range map[string]crypto.Hash{"EdDSA": 0, "HS256": 0, "ES256": crypto.SHA256} {
 		w := newWorld(t, true)
@@ -654,14 +647,13 @@ func TestNeverRepeatsTheToken(t *testing.T) {
 		}
 		for _, part := range append(strings.Split(text, ".")[:2], in) {
 			if bytes.Contains(report, []byte(part)) {
-				t.Errorf("%s: the report has %q", alg, part)
+				t.Errorf("%s: report leaks %q", alg, part)
 			}
 		}
 	}
 }
 
-// TestComparisonWithRecords: if the records do not reach to noon, when the token was signed, a missing declaration proves
-// nothing.
+// A missing intent record proves nothing unless the records cover the time of signing.
 func TestComparisonWithRecords(t *testing.T) {
 	claims := fmt.Sprintf(`{"jti":"jti-1","sub":"user:alice","client_id":"shop","aud":["https://[::1]/","b"],"iat":%d,"exp":%d}`, noon.Unix(), noon.Add(time.Hour).Unix())
 	text := compact(`{"alg":"ES256"}`, claims)
@@ -672,25 +664,25 @@ func TestComparisonWithRecords(t *testing.T) {
 	ofBob, ofAnotherToken := honest, honest
 	ofBob.Subject = "user:bob"
 	ofAnotherToken.Input = "b3RoZXI="
-	const onlyFirstReplica = "records of that time were given of signet-1: give those of all other replicas"
+	const onlyFirstReplica = "records for that time were provided from signet-1; provide those of all other replicas"
 	for name, c := range map[string]struct {
-		record *audit.Record // nil = none declares the token
+		record *audit.Record // nil if the token has no record
 		// The records begin after the signature.
 		beginLater bool
-		// They may have the declaration.
+		// Another replica's missing records may explain the token.
 		hasOtherReplica bool
 		verdict         trace.Verdict
-		differs         string // the name of the claim
-		doubt           string // its beginning
+		differs         string // claim name
+		doubt           string // expected prefix
 	}{
-		"as declared":                   {record: &honest, verdict: trace.Signed},
+		"claims match":                  {record: &honest, verdict: trace.Signed},
 		"another subject":               {record: &ofBob, verdict: trace.NotAsDeclared, differs: "subject"},
 		"another token with its jti":    {record: &ofAnotherToken, verdict: trace.Undeclared, doubt: onlyFirstReplica},
 		"no record":                     {verdict: trace.Undeclared, doubt: onlyFirstReplica},
-		"no record, perhaps elsewhere":  {hasOtherReplica: true, verdict: trace.Undeclared, doubt: "replica signet-9: records before number 3131 were not given"},
+		"no record, perhaps elsewhere":  {hasOtherReplica: true, verdict: trace.Undeclared, doubt: "replica signet-9: records before number 3131 were not provided"},
 		"no record, and none from noon": {beginLater: true, verdict: trace.Signed},
 	} {
-		for _, devices := range []int{1, 2} { // they log the same, which must count once
+		for _, devices := range []int{1, 2} { // duplicate entries must count once
 			w := newWorld(t, true)
 			w.sign(noon, batchWith(honest.Input, "jti-1"))
 			w.logText.Write(bytes.Repeat(w.logText.Bytes(), devices-1))
@@ -701,11 +693,11 @@ func TestComparisonWithRecords(t *testing.T) {
 			if c.record != nil {
 				w.declare(noon, audit.OutcomeIssued, *c.record)
 			}
-			// The records reach beyond noon.
+			// The records extend past noon.
 			w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart})
 
 			r := w.mustRun(text)
-			differs := "" // the names of the claims
+			differs := "" // claim names
 			for _, claim := range r.Claims {
 				if claim.Differs() {
 					differs += claim.Name
@@ -713,20 +705,20 @@ func TestComparisonWithRecords(t *testing.T) {
 			}
 			name := fmt.Sprintf("%s, %d devices", name, devices)
 			if r.Verdict != c.verdict || differs != c.differs {
-				t.Errorf("%s: %s, other claims: %q, want %s, %q", name, r.Verdict, differs, c.verdict, c.differs)
+				t.Errorf("%s: got %s with differing claims %q, want %s and %q", name, r.Verdict, differs, c.verdict, c.differs)
 			}
 			if !strings.HasPrefix(r.Doubt, c.doubt) || c.doubt == "" && r.Doubt != "" {
-				t.Errorf("%s: the doubt is %q, want %q", name, r.Doubt, c.doubt)
+				t.Errorf("%s: caveat = %q, want %q", name, r.Doubt, c.doubt)
 			}
 			if len(r.Signatures) != 1 {
-				t.Errorf("%s: %d signatures", name, len(r.Signatures))
+				t.Errorf("%s: got %d signatures, want 1", name, len(r.Signatures))
 			}
 		}
 	}
 }
 
-// TestMadeUpRecord traces a token that Vault signed at noon, and that a record declares. The record explains the
-// signature only if a login with Signet's policies asked for it, and as Signet does.
+// A record explains a signature only if it was requested with Signet's policies and in the way
+// that Signet requests it.
 func TestMadeUpRecord(t *testing.T) {
 	text := token("ES256", "jti-1", "sid-1")
 	digest := vaultlogtest.Item{Input: input(t, text, crypto.SHA256), Reference: "jti-1"}
@@ -739,9 +731,9 @@ func TestMadeUpRecord(t *testing.T) {
 	ofClient.ClientID = "shop"
 	ofProfile := ofClient
 	ofProfile.Profile = "github"
-	const noPolicy = "its login has none of Signet's policies"
+	const noPolicy = "the requesting Vault token has none of Signet's policies"
 	for name, c := range map[string]struct {
-		deployment deployment.Name // "" = not known
+		deployment deployment.Name // empty if unknown
 		item       vaultlogtest.Item
 		by         vaultlogtest.Login
 		record     audit.Record
@@ -749,17 +741,17 @@ func TestMadeUpRecord(t *testing.T) {
 		outside    string
 	}{
 		"by Signet":                      {"signet", digest, vaultlogtest.Login{}, honest, trace.Signed, ""},
-		"by a role of the operator's":    {"signet", digest, vaultlogtest.Login{Role: "ours", Policies: []string{"default", "signet-issuer"}}, honest, trace.Signed, ""},
+		"by a custom role":               {"signet", digest, vaultlogtest.Login{Role: "ours", Policies: []string{"default", "signet-issuer"}}, honest, trace.Signed, ""},
 		"by an unknown deployment":       {"", digest, vaultlogtest.Login{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Signed, ""},
 		"by another deployment":          {"signet", digest, vaultlogtest.Login{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Undeclared, noPolicy},
 		"by root":                        {"signet", digest, root, honest, trace.Undeclared, noPolicy},
 		"by root, unknown deployment":    {"", digest, root, honest, trace.Undeclared, noPolicy},
-		"by root, as a text":             {"signet", asText, root, honest, trace.Undeclared, noPolicy},
-		"by a thief, as a text":          {"signet", asText, vaultlogtest.Login{}, honest, trace.Undeclared, "the token's text was signed"},
+		"by root, raw input":             {"signet", asText, root, honest, trace.Undeclared, noPolicy},
+		"by an attacker, raw input":      {"signet", asText, vaultlogtest.Login{}, honest, trace.Undeclared, "the raw signing input was signed"},
 		"the record has another session": {"signet", digest, vaultlogtest.Login{}, ofOtherSession, trace.NotAsDeclared, ""},
 		"the record has no session":      {"signet", digest, vaultlogtest.Login{}, withoutSession, trace.NotAsDeclared, ""},
 		"the record has a client":        {"signet", digest, vaultlogtest.Login{}, ofClient, trace.NotAsDeclared, ""},
-		"a JWT for another server":       {"signet", digest, vaultlogtest.Login{}, ofProfile, trace.Signed, ""},
+		"JWT for a third-party service":  {"signet", digest, vaultlogtest.Login{}, ofProfile, trace.Signed, ""},
 	} {
 		for _, readable := range []bool{true, false} {
 			w := newWorld(t, readable)
@@ -768,17 +760,17 @@ func TestMadeUpRecord(t *testing.T) {
 			w.sign(noon, vaultlogtest.Batch{Single: c.item == asText, Items: []vaultlogtest.Item{c.item}, By: c.by})
 			r := w.mustRun(text)
 			if r.Verdict != c.verdict || r.Doubt != "" || len(r.Signatures) != 1 {
-				t.Errorf("%s, readable %v: %s, doubt %q, %+v, want %s", name, readable, r.Verdict, r.Doubt, r.Signatures, c.verdict)
+				t.Errorf("%s, readable %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Doubt, r.Signatures, c.verdict)
 				continue
 			}
 			if got := r.Signatures[0].Outside; !strings.HasPrefix(got, c.outside) || c.outside == "" && got != "" {
-				t.Errorf("%s, readable %v: outside Signet: %q, want %q", name, readable, got, c.outside)
+				t.Errorf("%s, readable %v: Outside = %q, want %q", name, readable, got, c.outside)
 			}
 		}
 	}
 }
 
-// TestOtherAddress traces the second token of a session. The first one was signed for the same replica from 127.0.0.1.
+// Traces a session's second token. The same replica requested the first from 127.0.0.1.
 func TestOtherAddress(t *testing.T) {
 	for address, wantsNote := range map[string]bool{"127.0.0.1": false, "10.0.0.66": true} {
 		w := newWorld(t, true)
@@ -791,7 +783,7 @@ func TestOtherAddress(t *testing.T) {
 		}
 		r := w.mustRun("jti-2")
 		hasNote := slices.ContainsFunc(r.Notes, func(n string) bool {
-			return strings.Contains(n, "came from 10.0.0.66, and those of signet-1 for the other tokens of this session from 127.0.0.1")
+			return strings.Contains(n, "came from 10.0.0.66, but signet-1 requested the session's other tokens from 127.0.0.1")
 		})
 		if r.Verdict != trace.Signed || hasNote != wantsNote {
 			t.Errorf("from %s: %s, %q, want a note: %v", address, r.Verdict, r.Notes, wantsNote)
@@ -799,27 +791,26 @@ func TestOtherAddress(t *testing.T) {
 	}
 }
 
-// TestReplicasOfDoubt traces a token that was signed at noon, and that the records of two replicas do not
-// declare. The records of signet-2 end before noon, so the doubt must not name signet-2 among the replicas
-// whose records are there.
+// The records of signet-2 end before the token was signed, so the caveat must not list that
+// replica as covered.
 func TestReplicasOfDoubt(t *testing.T) {
 	w := newWorld(t, true)
 	text := token("ES256", "jti-1", "")
 	w.sign(noon, batchWith(input(t, text, crypto.SHA256), "jti-1"))
 	w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
 	w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStop})
-	w.seq = 0 // in a chain of its own
+	w.seq = 0 // start a new chain
 	w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
 	w.records[2].Replica = "signet-2"
 
 	r := w.mustRun(text)
-	if r.Verdict != trace.Undeclared || !strings.Contains(r.Doubt, "given of signet-1:") {
-		t.Errorf("verdict %s, doubt %q, want %s, and signet-1 alone", r.Verdict, r.Doubt, trace.Undeclared)
+	if r.Verdict != trace.Undeclared || !strings.Contains(r.Doubt, "provided from signet-1;") {
+		t.Errorf("got verdict %s and caveat %q, want %s and only signet-1", r.Verdict, r.Doubt, trace.Undeclared)
 	}
 }
 
-// TestSignedBeforeTheRecords traces a token that was signed an hour before the first given record. At noon another token
-// with the same jti was signed and declared, which says nothing of the traced one.
+// The token was signed an hour before the first record. A later, recorded token with the same
+// jti must not affect the verdict.
 func TestSignedBeforeTheRecords(t *testing.T) {
 	w := newWorld(t, true)
 	traced, another := token("ES256", "jti-1", ""), token("ES256", "jti-1", "sid-1")
@@ -827,13 +818,13 @@ func TestSignedBeforeTheRecords(t *testing.T) {
 	anotherInput := input(t, another, crypto.SHA256)
 	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: anotherInput})
 	w.sign(noon, batchWith(anotherInput, "jti-1"))
-	w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart}) // beyond noon
+	w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart}) // extends the records past noon
 	if r := w.mustRun(traced); r.Verdict != trace.Signed {
 		t.Errorf("verdict %s, want %s", r.Verdict, trace.Signed)
 	}
 }
 
-// TestBadRecordFiles: a file that cannot be opened is an error, and a note says how many lines cannot be read.
+// A file that cannot be opened is an error; unreadable lines only produce a note.
 func TestBadRecordFiles(t *testing.T) {
 	w := newWorld(t, true)
 	w.sign(noon, batchWith("aW4=", "jti-1"))
@@ -848,7 +839,7 @@ func TestBadRecordFiles(t *testing.T) {
 	if _, err := run(filepath.Join(t.TempDir(), "missing")); !errors.Is(err, os.ErrNotExist) {
 		t.Error(err)
 	}
-	if _, err := run(t.TempDir()); err == nil || !strings.Contains(err.Error(), "is a directory: name the files in it") {
+	if _, err := run(t.TempDir()); err == nil || !strings.Contains(err.Error(), "is a directory; specify the files in it") {
 		t.Error(err)
 	}
 
@@ -862,22 +853,22 @@ func TestBadRecordFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantNote(t, r, "3 lines of the issuance records") // without those of other programs
+	wantNote(t, r, "3 lines of the issuance records") // excluding other programs' lines
 }
 
-// TestParseErrors: the errors must not repeat the text.
+// Errors must not include the input.
 func TestParseErrors(t *testing.T) {
 	parts := strings.Split(token("ES256", "jti-1", "sid-1"), ".")
 	for name, c := range map[string]struct{ text, want string }{
-		"empty":                {" \n", "neither"},
-		"two parts":            {parts[0] + "." + parts[1], "is none"},
-		"cut header":           {parts[0][:10], "is none"},
-		"header no base64":     {"a!." + parts[1] + ".c", "is none"},
-		"header no JSON":       {"YQ." + parts[1] + ".c", "is none"},
-		"claims no JSON":       {parts[0] + ".YQ.c", "is none"},
+		"empty":                {" \n", "input is empty"},
+		"two parts":            {parts[0] + "." + parts[1], "malformed token"},
+		"truncated header":     {parts[0][:10], "malformed token"},
+		"header not base64":    {"a!." + parts[1] + ".c", "malformed token"},
+		"header not JSON":      {"YQ." + parts[1] + ".c", "malformed token"},
+		"claims not JSON":      {parts[0] + ".YQ.c", "malformed token"},
 		"alg none":             {token("none", "j", ""), "alg"},
-		"alg of an encryption": {token("RSA-OAEP", "j", ""), "alg"},
-		"five parts, as a JWE": {parts[0] + ".a.b.c.d", "is none"},
+		"encryption alg":       {token("RSA-OAEP", "j", ""), "alg"},
+		"five parts, as a JWE": {parts[0] + ".a.b.c.d", "malformed token"},
 		"two jtis":             {"jti-1 jti-2", "neither a token nor a jti"},
 		"too long":             {strings.Repeat("a", 300), "neither a token nor a jti"},
 		"refresh token":        {"sgr_" + strings.Repeat("a", 73), "refresh token"},
@@ -887,7 +878,7 @@ func TestParseErrors(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err != nil && len(c.text) > 20 && strings.Contains(err.Error(), c.text[:20]) {
-			t.Errorf("%s: the error repeats the text: %v", name, err)
+			t.Errorf("%s: error leaks the input: %v", name, err)
 		}
 	}
 }
@@ -906,7 +897,7 @@ func TestParseSubject(t *testing.T) {
 	}
 }
 
-// FuzzParse: an error must not repeat the text.
+// Errors must not include the input.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{token("ES256", "j", "s"), token("EdDSA", "", ""), "jti", "", "a.b.c", "eyJ"} {
 		f.Add(s)
@@ -914,10 +905,10 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := trace.Parse(text)
 		if err == nil && !s.Token && s.JTI == "" {
-			t.Errorf("%q is nothing to look for", text)
+			t.Errorf("Parse(%q) returned an empty subject", text)
 		}
 		if err != nil && len(text) > 40 && strings.Contains(err.Error(), text) {
-			t.Errorf("the error repeats the text: %v", err)
+			t.Errorf("error leaks the input: %v", err)
 		}
 	})
 }

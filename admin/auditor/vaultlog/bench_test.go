@@ -16,10 +16,10 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 )
 
-// clearKeys are not hashed if Signet has a transit mount of its own.
+// clearKeys are the parameters left unhashed when Signet has a dedicated transit mount.
 var clearKeys = []string{"input", "reference", "key_version"}
 
-// fill writes a log of at least size bytes. It returns how many signatures the log has.
+// fill writes a log of at least size bytes and returns the number of signatures in it.
 func fill(tb testing.TB, w io.Writer, cfg vaultlogtest.Config, perBatch int, size int64) (signatures int) {
 	tb.Helper()
 	buf := bufio.NewWriterSize(w, 1<<20)
@@ -81,14 +81,14 @@ func BenchmarkScan(b *testing.B) {
 					return nil
 				})
 				if err != nil || n != signatures {
-					b.Fatalf("%d of %d signatures, %v", n, signatures, err)
+					b.Fatalf("got %d signatures, want %d (error: %v)", n, signatures, err)
 				}
 			}
 		})
 	}
 }
 
-// benchLog writes a log of 128 MiB, and reports its size to the benchmark.
+// benchLog writes a 128 MiB log and reports its size to b.
 func benchLog(b *testing.B, cfg vaultlogtest.Config, perBatch int) (path string, signatures int) {
 	b.Helper()
 	path = filepath.Join(b.TempDir(), "audit.log")

@@ -1,4 +1,4 @@
 package vaultlog
 
-// MaxPending bounds the bytes of requests that wait for their answers.
+// MaxPending exposes maxPending to tests.
 const MaxPending = maxPending

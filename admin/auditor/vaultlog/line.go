@@ -8,12 +8,12 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// parsedLine is a line that parse passes to the Reader. Its memory is used again for later lines.
+// A parsedLine is the output of parse. It is reused for later lines.
 type parsedLine struct {
 	kind  lineKind
-	entry Entry  // if the line is unreadable, only its Place is set
-	text  []byte // only of a request
-	// problem may be set even if the line can be read: it has NUL bytes.
+	entry Entry  // only the location is set if the line is unreadable
+	text  []byte // requests only
+	// problem is also set for a readable line that contains NUL bytes.
 	problem Problem
 }
 
@@ -21,21 +21,21 @@ type lineKind int
 
 const (
 	unreadable    lineKind = iota
-	uninteresting          // passed to the Reader only because the line has NUL bytes
+	uninteresting          // kept only because it contains NUL bytes
 	request
 	answer
 )
 
-// isOfDevice reports whether a JSON object is a line of an audit device. Shippers may have sorted its members, or added
-// some.
+// isAuditLine reports whether object is an audit device line, even if a shipper has reordered
+// or added members.
 func isOfDevice(object []byte) bool {
-	if bytes.HasPrefix(object, []byte(`{"auth":{`)) { // as Vault begins nearly all lines
+	if bytes.HasPrefix(object, []byte(`{"auth":{`)) { // how nearly all of Vault's lines start
 		return true
 	}
-	hasPart, hasType := false, object[len(object)-1] != '}' // if the line is cut off, its type may be missing
+	hasPart, hasType := false, object[len(object)-1] != '}' // a truncated line may lack its type
 	for name, value := range logscan.Members(object) {
 		switch name {
-		case "auth", "request": // one of them may be cut off
+		case "auth", "request": // either may be truncated
 			hasPart = hasPart || value[0] == '{'
 		case "type":
 			hasType = bytes.HasPrefix(value, []byte(`"request"`)) || bytes.HasPrefix(value, []byte(`"response"`))
@@ -47,12 +47,12 @@ func isOfDevice(object []byte) bool {
 	return false
 }
 
-// deviceTest is the path of the request by which Vault tests a new audit device. The log never has an answer to it.
+// deviceTest is the path of Vault's probe of a new audit device, which has no logged response.
 const deviceTest = "sys/audit/test"
 
-// parse is the [logscan.Parser] of the log. Several goroutines call it.
+// parse implements [logscan.Parser]. It is safe for concurrent use.
 func (f *filter) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep bool) {
-	hasNoHole := line.Text != nil && line.Hole == logscan.NoHole // a hole must be reported
+	hasNoHole := line.Text != nil && line.Hole == logscan.NoHole // gaps must be reported
 	isSkipped := hasNoHole && f.Matters != nil && !f.Matters(line.Text)
 	if isSkipped {
 		at = quickTime(line.Text)
@@ -87,15 +87,15 @@ func (f *filter) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep b
 	case e.Answered:
 		to.kind = answer
 		e.readData()
-	default: // the data are not parsed here, because the answer's line has them too: see giveUnanswered
+	default: // the response repeats the data, so leave parsing to nextUnanswered
 		to.kind = request
 		to.text = line.Text
 	}
 	return e.Time, true
 }
 
-// quickTime returns the time of a line without parsing the line. Audit devices write the time near the end or at the
-// beginning. quickTime returns zero if it is not there.
+// quickTime extracts the timestamp from either end of a line without parsing it. It returns
+// the zero time if there is none.
 func quickTime(line []byte) time.Time {
 	const near = 128
 	if !bytes.Contains(line, []byte(`"type":"re`)) { // "request" or "response"
@@ -111,29 +111,29 @@ func quickTime(line []byte) time.Time {
 	return time.Time{}
 }
 
-const zerosProblem = "NUL bytes, as a loss of power leaves them"
+const zerosProblem = "NUL bytes, typical of a power failure"
 
-// check reads a line into e. It returns what is wrong with the line. damaged says that the audit device wrote the line,
-// and it was lost.
+// check parses line into e and describes any problem. damaged indicates that an audit device
+// line was lost.
 func (e *Entry) check(line *logscan.Line) (problem string, damaged bool) {
 	switch {
 	case line.State == logscan.TooLong:
-		return fmt.Sprintf("a line of more than %d MiB was not read", logscan.MaxLine>>20), true
+		return fmt.Sprintf("skipped a line longer than %d MiB", logscan.MaxLine>>20), true
 	case line.State == logscan.Zeros:
 		return zerosProblem, false
 	case line.Loss != "":
 		return line.Loss, true
 	case line.Text == nil:
-		return "no JSON", false
+		return "not JSON", false
 	}
 	isJSON, ofDevice := e.read(line.Text)
 	switch {
 	case isJSON && ofDevice:
 		return "", false
 	case isJSON:
-		return "JSON, but no line of Vault's audit log", false
+		return "JSON, but not a Vault audit log entry", false
 	case !bytes.HasPrefix(line.Text, []byte(`{"`)):
-		return "no JSON", false
+		return "not JSON", false
 	}
-	return "the line is torn: it is no whole JSON", line.State != logscan.Unended
+	return "torn line: incomplete JSON", line.State != logscan.Unended
 }

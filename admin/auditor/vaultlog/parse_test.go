@@ -15,8 +15,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// realLines returns the lines of two logs of a real Vault 1.21.2: that at [realLog] has requests for signatures, and the
-// other one those of an operator, such as rotations and policies.
+// realLines returns two logs from a real Vault 1.21.2: signing requests from [realLog], then
+// operator requests such as rotations and policy changes.
 func realLines(tb testing.TB) [][]byte {
 	tb.Helper()
 	packed := filetest.Read(tb, "testdata/vault-1.21.2.log.gz")
@@ -30,7 +30,7 @@ func realLines(tb testing.TB) [][]byte {
 	}
 	all := append(filetest.Read(tb, realLog), ofOperator...)
 	lines := bytes.Split(bytes.TrimSpace(all), []byte("\n"))
-	if len(lines) < 150 { // the files have been cut
+	if len(lines) < 150 { // guards against truncated fixtures
 		tb.Fatalf("only %d lines", len(lines))
 	}
 	return lines
@@ -42,12 +42,11 @@ type decodedLine struct {
 	Error   string
 	Request *struct {
 		ID, Path, Operation string
-		Data                map[string]any // Vault distinguishes upper and lower case in names
+		Data                map[string]any // parameter names are case-sensitive
 	}
 }
 
-// compareWithEncodingJSON fails the test if an entry has other values than encoding/json finds. It returns how many
-// entries were compared.
+// compareWithEncodingJSON checks each entry against encoding/json and returns their number.
 func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
 	tb.Helper()
 	all, _ := scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(line)}, vaultlog.Interest{})
@@ -55,15 +54,15 @@ func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
 		e := &all[i]
 		var want decodedLine
 		if json.Unmarshal(line, &want) != nil || want.Request == nil {
-			continue // fuzzing has made several lines, or JSON that Vault would not write
+			continue // the fuzzer produced several lines, or JSON that Vault would not write
 		}
 		if e.ID != want.Request.ID || e.Path != want.Request.Path || e.Operation != want.Request.Operation {
 			tb.Errorf("%q:\n%+v, encoding/json: %+v", line, e.Entry, want.Request)
 		}
-		if want.Error != "" && e.Error != want.Error { // else e.Error may be from the answer's data
+		if want.Error != "" && e.Error != want.Error { // otherwise e.Error may come from the response data
 			tb.Errorf("%q: error %q, encoding/json: %q", line, e.Error, want.Error)
 		}
-		check(tb, "answered", e.Answered, want.Type == "response")
+		check(tb, "has response", e.Answered, want.Type == "response")
 		batch, _ := want.Request.Data["batch_input"].([]any)
 		for j := range min(len(batch), len(e.items)) {
 			fields, _ := batch[j].(map[string]any)
@@ -86,8 +85,7 @@ func TestRealLinesAreReadAsByEncodingJSON(t *testing.T) {
 	}
 }
 
-// TestMembersInAnyOrder scans a real log, and the same log with the members of all its JSON objects in the opposite
-// order.
+// Reversing the member order of every object must not change the result.
 func TestMembersInAnyOrder(t *testing.T) {
 	var log, backwards []byte
 	for _, line := range realLines(t) {
@@ -95,19 +93,19 @@ func TestMembersInAnyOrder(t *testing.T) {
 		backwards = append(append(backwards, logscantest.Backwards(line)...), '\n')
 	}
 	if !bytes.HasPrefix(backwards, []byte(`{"type":"`)) { // Vault writes "type" last
-		t.Fatalf("the order is not the opposite one: %.100s", backwards)
+		t.Fatalf("members were not reversed: %.100s", backwards)
 	}
 	want, wantStats := scanText(t, log, vaultlog.Interest{})
 	got, stats := scanText(t, backwards, vaultlog.Interest{})
 	if len(got) != len(want) || len(got) == 0 {
-		t.Fatalf("%d entries, want %d", len(got), len(want))
+		t.Fatalf("got %d entries, want %d", len(got), len(want))
 	}
 	if stats.Problems != wantStats.Problems || !stats.From.Equal(wantStats.From) || !stats.To.Equal(wantStats.To) {
-		t.Errorf("%+v, want %+v", stats, wantStats)
+		t.Errorf("got %+v, want %+v", stats, wantStats)
 	}
 	for i := range got {
 		if !sameEntry(got[i], want[i]) {
-			t.Errorf("%+v, want %+v", got[i], want[i])
+			t.Errorf("got %+v, want %+v", got[i], want[i])
 		}
 	}
 }
@@ -117,9 +115,8 @@ func scanLine(tb testing.TB, line string) ([]entry, vaultlog.Stats) {
 	return scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: strings.NewReader(line + "\n")}, vaultlog.Interest{})
 }
 
-// TestUnexpectedValues: a value of another type than Vault expects counts as missing, or is kept as its JSON text, but
-// each element of the batch must still be an item. The answers have no result, as if Vault had wrapped them, so all items
-// count as signed.
+// Values of unexpected types are treated as missing or kept as raw JSON, but every batch
+// element must yield an item. The responses look wrapped, so all items count as signed.
 func TestUnexpectedValues(t *testing.T) {
 	for request, want := range map[string][]item{
 		`{"batch_input":[{"reference":"r","input":"i"},{},null,7,{"input":null,"x":{"input":"no"}}]}`: {
@@ -129,14 +126,14 @@ func TestUnexpectedValues(t *testing.T) {
 		`{"batch_input":[],"input":5.5e3}`:                             nil,
 		`{"input":5.5e3,"reference":[1]}`:                              {{input: "5.5e3", reference: "[1]", signed: true}},
 		`{ "input" : "a\u0062\ud83d\ude00" , "reference" : "\"\\\/" }`: {{input: "ab😀", reference: `"\/`, signed: true}},
-		`{"Input":"no","input":"i"}`:                                   {{input: "i", signed: true}}, // Vault distinguishes the case
+		`{"Input":"no","input":"i"}`:                                   {{input: "i", signed: true}}, // names are case-sensitive
 		`null`:                                                         {{signed: true}},
 		`"x"`:                                                          {{signed: true}},
 	} {
 		line := `{"request":{"id":"i","path":"transit/sign/k","data":` + request + `},"response":{},"time":"2026-03-01T12:00:00Z","type":"response"}`
 		all, stats := scanLine(t, line)
 		if len(all) != 1 || stats.Problems != 0 || !slices.Equal(all[0].items, want) {
-			t.Errorf("%s: %+v, %+v, want the items %+v", request, all, stats, want)
+			t.Errorf("%s: got %+v and %+v, want items %+v", request, all, stats, want)
 		}
 	}
 }
@@ -154,16 +151,16 @@ func TestInvalidLines(t *testing.T) {
 
 func FuzzLog(f *testing.F) {
 	for i, line := range realLines(f) {
-		if i%8 < 2 { // a quarter of the requests, with their answers
+		if i%8 < 2 { // a quarter of the requests and their responses
 			f.Add(line)
 		}
 	}
-	// As container runtimes log it: CRI, in two parts, and Docker.
+	// Container runtime framing: CRI in two fragments, and Docker.
 	f.Add([]byte("2026-03-01T12:00:00.1Z stdout P {\"request\":{\"id\"\n2026-03-01T12:00:00.1Z stdout F :\"x\"}}\n"))
 	f.Add([]byte(`{"log":"{\"request\":{}}\n","stream":"stdout","time":"t"}`))
 	f.Fuzz(func(t *testing.T, log []byte) {
 		isGzip := bytes.HasPrefix(log, []byte{0x1f, 0x8b})
-		if !isGzip { // a damaged gzip header is an error
+		if !isGzip { // a corrupt gzip header is an expected error
 			compareWithEncodingJSON(t, log)
 		}
 	})

@@ -1,11 +1,11 @@
-// Package vaultlog reads Vault's audit log as its file device writes it: a line of JSON before a request and one after,
-// with the same request id.
+// Package vaultlog reads the output of Vault's file audit device, which logs one JSON line
+// for each request and one for its response, linked by the request ID.
 //
-// [Scan] calls a function for each request of interest, with its answer, and a [Reader] returns them one by one. It reads the log in bounded memory, and several
-// times as fast as a JSON decoder.
+// [Scan] and [Reader] pair matching requests with their responses. They use bounded memory
+// and are several times faster than a JSON decoder.
 //
-// This package does not judge requests, and does not call Vault. Package audithash finds out what a hashed value stands
-// for.
+// The package neither evaluates requests nor calls Vault. Package audithash computes the
+// hashes of known values.
 package vaultlog
 
 import (
@@ -19,14 +19,13 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// Log is an open log, which can be read more than once.
+// A Log is an open audit log. It can be read more than once.
 type Log struct {
 	*logscan.Files
 	filter *filter
 }
 
-// Open opens the files of a log. They may be from all nodes of a cluster, and from several audit devices that each logged
-// every request.
+// Open opens the files of a log, which may come from several cluster nodes and audit devices.
 func Open(source logscan.Source, interest Interest) (*Log, error) {
 	positionOf := func(record []byte) logscan.Position {
 		var e Entry
@@ -42,50 +41,49 @@ func Open(source logscan.Source, interest Interest) (*Log, error) {
 	return &Log{Files: files, filter: newFilter(interest)}, nil
 }
 
-// Reader returns requests with their answers, in the order of the answers. It keeps a request until its answer is read.
-// Requests without an answer come last.
+// A Reader returns requests in response order. Requests without a response come last.
 type Reader struct {
 	filter *filter
 	in     *logscan.Reader[parsedLine]
 	stats  Stats
 
 	entry *Entry
-	at    time.Time // of the last answer
+	at    time.Time // of the last response
 	ended bool      // all files were read
 	err   error
 
-	// Requests whose answers were not read yet, by id.
+	// Requests awaiting a response, by ID.
 	pending      logscan.Queue[string, pendingRequest]
-	pendingBytes int          // of the texts in pending
-	answered     logscan.Seen // by hashOf of their ids
+	pendingBytes int          // total size of pending
+	answered     logscan.Seen // keyed by hashOf(ID)
 	seed         maphash.Seed
 	emptyHash    emptyHash
 
 	trailingZeros []Problem // at the ends of files
-	gapOpen       bool      // the last gap lasts until the next line that can be read
+	gapOpen       bool      // the last gap extends to the next readable line
 	doubtful      []doubtful
-	closed        int // how many of doubtful a readable line follows
+	closed        int // suspects already followed by a readable line
 }
 
 type pendingRequest struct {
 	logscan.Place
 	asked time.Time
-	text  []byte // is parsed again if no answer comes
+	text  []byte // parsed again if there is no response
 }
 
-// maxPending bounds the bytes of pending requests. Vault handles some hundreds of requests at a time, which take much
-// less. More are pending only if the log lacks answers.
+// maxPending bounds the bytes of pending requests. Vault's few hundred concurrent requests
+// need far less, so it is reached only if responses are missing.
 const maxPending = 32 << 20
 
-// Read returns a Reader that starts at the beginning of the log.
+// Read returns a Reader positioned at the start of the log.
 func (l *Log) Read(ctx context.Context) *Reader {
 	return &Reader{filter: l.filter, in: logscan.Read(ctx, l.Files, l.filter.parse), seed: maphash.MakeSeed()}
 }
 
-// Close ends the reading.
+// Close stops the Reader.
 func (r *Reader) Close() { r.in.Close() }
 
-// More goes to the next request. It returns false after the last one, and at an error.
+// More advances to the next request. It returns false at the end or on error.
 func (r *Reader) More() bool {
 	for !r.ended && r.pendingBytes <= maxPending {
 		if r.in.More() {
@@ -100,9 +98,9 @@ func (r *Reader) More() bool {
 			r.ended = true
 			r.judgeDoubtful()
 			r.stats.Silences = r.in.Silences()
-		case errors.As(err, &cut): // the other files are still read
+		case errors.As(err, &cut): // continue with the other files
 			r.addProblem(Problem{
-				File: cut.File, Line: cut.Line + 1, What: fmt.Sprintf("the packed file is damaged here (%v): nothing after this was read", cut.Err),
+				File: cut.File, Line: cut.Line + 1, What: fmt.Sprintf("gzip file is truncated or corrupt (%v); the rest was not read", cut.Err),
 				damaged: true, toEnd: true,
 			})
 		default:
@@ -114,7 +112,7 @@ func (r *Reader) More() bool {
 	return r.giveUnanswered()
 }
 
-// take handles the next line. If it is an answer, take makes its request the current one, and returns true.
+// take processes a line. For a response, it sets the current entry and returns true.
 func (r *Reader) take(line *parsedLine) (isAnswer bool) {
 	e := &line.entry
 	if line.problem.What != "" {
@@ -138,8 +136,8 @@ func (r *Reader) take(line *parsedLine) (isAnswer bool) {
 	return true
 }
 
-// addPending keeps a request until its answer is read. Of two audit devices, both log every request. So the copy replaces
-// a request that is still pending, and is dropped if the answer was read already.
+// addPending buffers a request until its response is read. A second audit device's copy
+// replaces a pending request, or is dropped if the response was already read.
 func (r *Reader) addPending(e *Entry, text []byte) {
 	r.removePending(e.ID)
 	if r.wasAnswered(e) {
@@ -151,7 +149,7 @@ func (r *Reader) addPending(e *Entry, text []byte) {
 	r.pendingBytes += len(p.text)
 }
 
-// removePending returns when the request was logged; zero if none with this id is pending.
+// removePending removes a request and returns its time, or the zero time if it is not pending.
 func (r *Reader) removePending(id string) (asked time.Time) {
 	p := r.pending.Get(id)
 	if p == nil {
@@ -167,7 +165,7 @@ func (r *Reader) hashOf(id string) uint64 { return maphash.String(r.seed, id) }
 
 func (r *Reader) wasAnswered(e *Entry) bool { return r.answered.Has(r.hashOf(e.ID)) }
 
-// giveUnanswered makes the oldest pending request the current one. It returns false if there is none.
+// nextUnanswered makes the oldest pending request current. It returns false if there is none.
 func (r *Reader) giveUnanswered() bool {
 	id, p := r.pending.Oldest()
 	if p == nil {
@@ -177,7 +175,7 @@ func (r *Reader) giveUnanswered() bool {
 		r.stats.Overflow++
 	}
 	r.entry = &Entry{}
-	r.entry.read(bytes.Clone(p.text)) // it cannot fail: the line was read before
+	r.entry.read(bytes.Clone(p.text)) // cannot fail: the line has been parsed before
 	r.filter.classify(r.entry)
 	r.entry.readData()
 	r.entry.Place = p.Place
@@ -185,22 +183,22 @@ func (r *Reader) giveUnanswered() bool {
 	return true
 }
 
-// Entry returns the current request. It is valid until the next call of More.
+// Entry returns the current request, which is valid until the next call to More.
 func (r *Reader) Entry() *Entry { return r.entry }
 
-// At returns how far the log was read: the time of the last answer.
+// At returns the time of the last response read.
 func (r *Reader) At() time.Time { return r.at }
 
-// Err returns the error that ended the reading; nil at the end of the log.
+// Err returns the error that stopped More, or nil at the end of the log.
 func (r *Reader) Err() error { return r.err }
 
-// Stats returns what was read so far.
+// Stats returns the statistics so far.
 func (r *Reader) Stats() Stats {
 	r.stats.Span, r.stats.Lines = r.in.Span()
 	return r.stats
 }
 
-// Scan calls fn for every request of interest. It returns the first error of fn.
+// Scan calls fn for every matching request, stopping at its first error.
 func Scan(ctx context.Context, source logscan.Source, interest Interest, fn func(*Entry) error) (Stats, error) {
 	log, err := Open(source, interest)
 	if err != nil {

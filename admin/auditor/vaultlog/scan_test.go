@@ -27,7 +27,7 @@ type item struct {
 	signed           bool
 }
 
-// entry is a copy of a [vaultlog.Entry], whose memory the scan uses again.
+// entry is a deep copy of a [vaultlog.Entry], which the scan reuses.
 type entry struct {
 	vaultlog.Entry
 	items []item
@@ -66,12 +66,12 @@ func scanText(tb testing.TB, log []byte, interest vaultlog.Interest) ([]entry, v
 func check[T comparable](tb testing.TB, what string, got, want T) {
 	tb.Helper()
 	if got != want {
-		tb.Errorf("%s is %v, want %v", what, got, want)
+		tb.Errorf("%s = %v, want %v", what, got, want)
 	}
 }
 
-// batches returns the log of n requests, a second apart, of which the first has the number from. Each asks for two
-// signatures, of which Vault makes the first. The request's id, and the input and the reference of that signature,
+// batches returns a log of n requests a second apart, numbered starting at from. Each has two
+// items, of which only the first is signed. Its input and reference, and the request ID,
 // contain the number.
 func batches(tb testing.TB, cfg vaultlogtest.Config, from, n int) []byte {
 	tb.Helper()
@@ -102,9 +102,9 @@ func oneRequest(tb testing.TB, cfg vaultlogtest.Config, r vaultlogtest.Request) 
 	return b.Bytes()
 }
 
-// numbers returns the numbers that batches gave the requests, in hexadecimal.
+// numbers returns the requests' numbers, in hexadecimal.
 func numbers(all []entry) (out []string) {
-	for i := range all { // 00000000-0000-0000-0000-00000000003c is the id of number 3c
+	for i := range all { // number 3c has ID 00000000-0000-0000-0000-00000000003c
 		out = append(out, strings.TrimLeft(all[i].ID, "0-"))
 	}
 	return out
@@ -112,7 +112,7 @@ func numbers(all []entry) (out []string) {
 
 func unanswered(e entry) bool { return !e.Answered }
 
-// sameEntry does not compare RequestData and ResponseData.
+// sameEntry compares entries, ignoring RequestData and ResponseData.
 func sameEntry(a, b entry) bool {
 	return a.ID == b.ID && a.Line == b.Line && a.Time.Equal(b.Time) && a.Path == b.Path && a.Error == b.Error &&
 		a.Accessor == b.Accessor && slices.Equal(a.items, b.items)
@@ -136,7 +136,7 @@ func TestEntry(t *testing.T) {
 	check(t, "rest", e.Rest, "")
 	check(t, "error", e.Error, "")
 	check(t, "line", e.Line, 2)
-	check(t, "answered", e.Answered, true)
+	check(t, "has response", e.Answered, true)
 
 	check(t, "accessor", e.Accessor, vaultlogtest.New(nil, cfg).Hash("accessor"))
 	check(t, "display name", e.DisplayName, "approle")
@@ -144,13 +144,13 @@ func TestEntry(t *testing.T) {
 	check(t, "remote address", e.RemoteAddress, "127.0.0.1")
 	check(t, "remote port", e.RemotePort, 4711)
 	if e.EntityID == "" {
-		t.Error("no entity id")
+		t.Error("EntityID is empty")
 	}
 
 	check(t, "key version", string(e.KeyVersion), "3")
 	want := []item{{input: "in1", reference: "jti1", version: 3, signed: true}, {input: "x", reference: "y"}}
 	if !slices.Equal(e.items, want) {
-		t.Errorf("items are %+v, want %+v", e.items, want)
+		t.Errorf("items = %+v, want %+v", e.items, want)
 	}
 	if !bytes.HasPrefix(e.RequestData, []byte(`{"batch_input":[{"input":"in1"`)) {
 		t.Errorf("request data %s", e.RequestData)
@@ -159,18 +159,18 @@ func TestEntry(t *testing.T) {
 		t.Errorf("response data %s", e.ResponseData)
 	}
 	if !stats.From.Equal(asked) || !stats.To.Equal(answered) {
-		t.Errorf("the log is from %v to %v", stats.From, stats.To)
+		t.Errorf("unexpected log span %v to %v", stats.From, stats.To)
 	}
 }
 
 const realLog = "vaultlogtest/testdata/vault-1.21.2.log"
 
-// TestRealLog reads what a real Vault wrote about requests of every form. The same requests were sent to two mounts:
-// "clear", whose inputs are logged readably, and "transit", whose inputs are hashed.
+// The fixture is a real Vault's log of every request form, sent to two mounts: "clear" logs
+// inputs unhashed, and "transit" hashes them.
 func TestRealLog(t *testing.T) {
 	ofMount := func(mount string) []entry {
 		all, stats := scan(t, logscan.Source{Paths: []string{realLog}}, vaultlog.Interest{Mount: mount})
-		// The scan also returns signatures by keys of the other mount.
+		// Drop signatures from the other mount.
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Mount != "" })
 		if stats.Problems != 0 || slices.ContainsFunc(all, unanswered) {
 			t.Fatalf("%+v", stats)
@@ -191,7 +191,7 @@ func TestRealLog(t *testing.T) {
 			{input: "i1udsME9skJWyCmqNkqpDG0uujGLkjKkq5MTuVTTVV8=", reference: "jti-three", version: 1, signed: true},
 			{input: "!!", reference: "jti-four"},
 		}},
-		{path: "sign/signet-es256", items: []item{ // the key does not have this version
+		{path: "sign/signet-es256", items: []item{ // nonexistent version
 			{input: "IisL1R/O9+ZcLmLbLtZUVwE7q1a+b6/rGe4R1FMVPIA=", reference: "jti-five"},
 		}},
 		{path: "sign/signet-es256/sha2-512", rest: "sha2-512", items: []item{
@@ -201,8 +201,8 @@ func TestRealLog(t *testing.T) {
 			{input: "b25l", reference: "<jti-ä&seven>\u2028\"\\\n\t\x01\x7f", version: 1, signed: true},
 		}},
 		{path: "hmac/signet-hs256", items: []item{{input: "b25l", reference: "jti-eight", signed: true}, {input: "!", reference: "jti-nine"}}},
-		{path: "sign/signet-none", err: refused, items: []item{{input: "b25l", reference: "jti-ten"}}}, // there is no such key
-		{path: "sign/signet-es256", err: refused}, // the batch is empty
+		{path: "sign/signet-none", err: refused, items: []item{{input: "b25l", reference: "jti-ten"}}}, // nonexistent key
+		{path: "sign/signet-es256", err: refused}, // empty batch
 		// The last two requests have no batch_input.
 		{path: "sign/signet-eddsa", items: []item{{input: "b25l", version: 1, signed: true}}},
 		{path: "hmac/signet-hs256", items: []item{{input: "b25l", signed: true}}},
@@ -213,26 +213,25 @@ func TestRealLog(t *testing.T) {
 		}
 	}
 	if len(hashed) != len(readable) {
-		t.Fatalf("%d hashed entries, %d readable ones", len(hashed), len(readable))
+		t.Fatalf("got %d hashed and %d unhashed entries", len(hashed), len(readable))
 	}
 	for i := range hashed {
 		for j, it := range hashed[i].items {
 			want := readable[i].items[j]
 			if !vaultlog.Hashed([]byte(it.input)) || it.version != want.version || it.signed != want.signed {
-				t.Errorf("item %d of entry %d is %+v, and readably %+v", j, i, it, want)
+				t.Errorf("item %d of entry %d: hashed %+v, unhashed %+v", j, i, it, want)
 			}
 		}
 	}
 }
 
-// TestInterest logs a request to each of these paths, and scans the log four times. After each path, the table names the
-// scans that must return the request.
+// The log is scanned with four filters. Each path lists the scans that must return it.
 func TestInterest(t *testing.T) {
 	const (
 		allKeys    = 1 << iota // of the mount "transit"
 		oneKey                 // "signet-es256" of that mount
 		otherMount             // "transit2"
-		namespace              // "team", which has transit mounts of its own
+		namespace              // "team", which has its own transit mounts
 
 		none = 0
 		all  = allKeys | oneKey | otherMount | namespace
@@ -241,8 +240,7 @@ func TestInterest(t *testing.T) {
 		path  string
 		scans int
 	}{
-		// Requests that sign, or bring a key into Vault: it may be a copy of Signet's, so its name and its mount do not
-		// matter.
+		// Signing, importing and restoring match for any key or mount, as the key may be a copy.
 		{"transit/sign/signet-es256", allKeys | oneKey | otherMount},
 		{"transit/sign/signet-es256/sha2-512", allKeys | oneKey | otherMount},
 		{"transit/sign/other", allKeys | oneKey | otherMount},
@@ -269,8 +267,8 @@ func TestInterest(t *testing.T) {
 		{"transit/backup/other", allKeys},
 		{"transit/datakey/plaintext/other", allKeys},
 
-		// Requests outside transit that can change keys, the rights to use them, or the logging. Vault ignores the case
-		// in the names of policies and roles. \u212a is the Kelvin sign, whose lower case is also k.
+		// Non-transit requests that can affect keys, permissions or logging. Policy and role
+		// names are case-insensitive; \u212a is the Kelvin sign, which lowercases to k.
 		{"sys/audit", all},
 		{"sys/audit/file", all},
 		{"sys/policies/acl/signet-issuer", all},
@@ -294,7 +292,7 @@ func TestInterest(t *testing.T) {
 		{"sys/plugins/catalog/secret/transit", all},
 		{"sys/storage/raft/bootstrap/answer", all},
 
-		// Requests that change nothing of that.
+		// Irrelevant requests.
 		{"sys/audit-hash/file", none},
 		{"sys/policies/acl/other", none},
 		{"auth/approle/role/other", none},
@@ -354,8 +352,8 @@ func TestPathParts(t *testing.T) {
 	}
 }
 
-// TestNamespaces: each namespace has transit mounts of its own. But a request to a namespace above Signet's may name the
-// rest of the namespace in its path, or concern audit devices, which belong to the root namespace.
+// Each namespace has its own transit mounts. A request to an ancestor namespace may still
+// address Signet's through its path, or configure audit devices in the root namespace.
 func TestNamespaces(t *testing.T) {
 	for _, c := range []struct {
 		requestNamespace, path, signetNamespace string
@@ -377,16 +375,16 @@ func TestNamespaces(t *testing.T) {
 	} {
 		log := oneRequest(t, vaultlogtest.Config{Namespace: c.requestNamespace}, vaultlogtest.Request{Path: c.path})
 		all, _ := scanText(t, log, vaultlog.Interest{Namespace: c.signetNamespace, Keys: []string{"k"}})
-		name := fmt.Sprintf("%q in %q for a Signet in %q", c.path, c.requestNamespace, c.signetNamespace)
-		check(t, name+": of interest", len(all) == 1, c.ofInterest)
+		name := fmt.Sprintf("%q in %q with Signet in %q", c.path, c.requestNamespace, c.signetNamespace)
+		check(t, name+": matched", len(all) == 1, c.ofInterest)
 		if len(all) == 1 && strings.HasSuffix(c.path, "/k") {
 			check(t, name+": key", all[0].Key, "k")
 		}
 	}
 }
 
-// TestUnanswered scans 400 requests. Number 10 stands at the very beginning of the log, far from its answer, which may
-// also be in another file. The answer of number 141 is missing: that request must come last.
+// Request 10 is moved to the start of the log, far from its response and possibly to another
+// file. Request 141 has no response and must come last.
 func TestUnanswered(t *testing.T) {
 	const n, moved, unansweredNumber = 400, 10, 141
 	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Clear: clearKeys}, 1, n), []byte("\n"))
@@ -401,26 +399,26 @@ func TestUnanswered(t *testing.T) {
 	movedRequest := cut(requestRow(moved))
 	whole := slices.Concat(movedRequest, bytes.Join(rows, nil))
 
-	// The log must be so long that the moved request and its answer are not read together.
-	const readAtOnce = 256 << 10 // by package logscan
+	// The log must be long enough to need several reads.
+	const readAtOnce = 256 << 10 // logscan's buffer size
 	if len(whole) < 2*readAtOnce {
 		t.Fatalf("the log has only %d bytes", len(whole))
 	}
 
 	middle := bytes.IndexByte(whole[len(whole)/2:], '\n') + len(whole)/2 + 1 // the second half
 	path, first, second := filetest.New(t, "all", whole), filetest.New(t, "first", whole[:middle]), filetest.New(t, "second", whole[middle:])
-	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "in another order": {second, first}} {
+	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "two files, reversed": {second, first}} {
 		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Interest{})
 		if len(all) != n || slices.IndexFunc(all, unanswered) != n-1 || stats.Overflow != 0 {
 			t.Fatalf("%s: %d entries, %+v", name, len(all), stats)
 		}
 		last := all[n-1]
-		check(t, name+": id of the last one", last.ID, vaultlogtest.ID(unansweredNumber))
+		check(t, name+": last ID", last.ID, vaultlogtest.ID(unansweredNumber))
 		if want := []item{{input: "in141", reference: "jti141"}, {input: "x", reference: "y"}}; !slices.Equal(last.items, want) {
-			t.Errorf("%s: its items are %+v, want %+v", name, last.items, want)
+			t.Errorf("%s: items = %+v, want %+v", name, last.items, want)
 		}
 		if last.Line == 0 || last.File == "" {
-			t.Errorf("%s: its place is %s:%d", name, last.File, last.Line)
+			t.Errorf("%s: incomplete location %s:%d", name, last.File, last.Line)
 		}
 		if !slices.IsSortedFunc(all[:n-1], func(a, b entry) int { return a.Time.Compare(b.Time) }) {
 			t.Errorf("%s: out of order", name)
@@ -428,11 +426,10 @@ func TestUnanswered(t *testing.T) {
 	}
 }
 
-// TestMissingAnswersAreBounded scans more requests without answers than may be pending. The oldest must be returned
-// before the end, so that the memory stays bounded.
+// When too many requests are pending, the oldest are returned early to bound memory.
 func TestMissingAnswersAreBounded(t *testing.T) {
 	const requestLen = 1 << 20
-	const tooMany = 8 // more than fit
+	const tooMany = 8 // beyond the limit
 	const n = vaultlog.MaxPending/requestLen + tooMany
 	var b bytes.Buffer
 	log := vaultlogtest.New(&b, vaultlogtest.Config{})
@@ -449,15 +446,15 @@ func TestMissingAnswersAreBounded(t *testing.T) {
 	padded := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
 	all, stats := scanText(t, padded, vaultlog.Interest{})
 	if len(all) != n || !unanswered(all[0]) || !unanswered(all[n-1]) {
-		t.Errorf("%d entries, want %d without answers", len(all), n)
+		t.Errorf("got %d entries, want %d without responses", len(all), n)
 	}
 	// Each line is a little longer than requestLen.
 	if stats.Overflow < tooMany || stats.Overflow > tooMany+2 {
-		t.Errorf("%d were returned early, want %d or a little more", stats.Overflow, tooMany)
+		t.Errorf("Overflow = %d, want %d or slightly more", stats.Overflow, tooMany)
 	}
 }
 
-// TestProblems scans logs of three requests, most of them with a line that is torn or is not from an audit device.
+// Most cases add a torn or foreign line to a log of three requests.
 func TestProblems(t *testing.T) {
 	good := batches(t, vaultlogtest.Config{}, 1, 3)
 	rows := bytes.SplitAfter(good, []byte("\n"))
@@ -466,7 +463,7 @@ func TestProblems(t *testing.T) {
 		log     []byte
 		entries int
 		line    int    // of the problem
-		problem string // "" = none
+		problem string // empty if none
 		damaged bool   // see [vaultlog.Stats]
 	}{
 		"no newline at the end": {log: bytes.TrimSuffix(good, []byte("\n")), entries: 3},
@@ -476,18 +473,18 @@ func TestProblems(t *testing.T) {
 			log: slices.Concat(rows[0], rows[1][:500], []byte("\n"), rows[2], rows[3]), entries: 2,
 			line: 2, problem: "torn", damaged: true,
 		},
-		"text":            {log: slices.Concat([]byte("hello\n\n"), good), entries: 3, line: 1, problem: "no JSON"},
+		"text":            {log: slices.Concat([]byte("hello\n\n"), good), entries: 3, line: 1, problem: "not JSON"},
 		"prefix":          {log: slices.Concat([]byte("vault: "), good), entries: 3},
-		"another program": {log: slices.Concat([]byte("{\"level\":\"info\"}\n"), good), entries: 3, line: 1, problem: "no line of Vault's audit log"},
+		"another program": {log: slices.Concat([]byte("{\"level\":\"info\"}\n"), good), entries: 3, line: 1, problem: "not a Vault audit log entry"},
 		"NULs":            {log: slices.Concat(make([]byte, 600<<10), []byte("\n"), good), entries: 3, line: 1, problem: "NUL bytes"},
 		"empty lines":     {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\n\n")), entries: 3},
 		"CRLF":            {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), entries: 3},
-		"nothing":         {},
+		"empty":           {},
 		"too long": {
 			log: slices.Concat(rows[0], rows[1], []byte(`{"a":"`), tooLong, []byte("\"}\n"), rows[2], rows[3]), entries: 2,
 			line: 3, problem: "32 MiB", damaged: true,
 		},
-		// Even at the end: when Vault has written the rest, the line is still too long.
+		// Unlike a torn last line, an oversized one cannot become valid.
 		"too long, at the end": {log: slices.Concat(rows[0], rows[1], tooLong), entries: 1, line: 3, problem: "32 MiB", damaged: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -499,17 +496,17 @@ func TestProblems(t *testing.T) {
 				return
 			}
 			if stats.Problems != 1 || len(stats.FirstProblems) != 1 {
-				t.Fatalf("%d problems, want 1: %v", stats.Problems, stats.FirstProblems)
+				t.Fatalf("got %d problems, want 1: %v", stats.Problems, stats.FirstProblems)
 			}
 			p := stats.FirstProblems[0]
 			if p.File != path || p.Line != c.line || !strings.Contains(p.What, c.problem) || !strings.HasPrefix(p.String(), path+":") {
-				t.Errorf("%v, want %q at line %d", p, c.problem, c.line)
+				t.Errorf("got %v, want %q at line %d", p, c.problem, c.line)
 			}
 			check(t, "damaged", stats.Damaged == 1, c.damaged)
-			check(t, "number of damages listed", len(stats.FirstDamaged), stats.Damaged)
+			check(t, "len(FirstDamaged)", len(stats.FirstDamaged), stats.Damaged)
 		})
 	}
-	t.Run("many", func(t *testing.T) { // the first 20 are described
+	t.Run("many", func(t *testing.T) { // only the first 20 are listed
 		_, stats := scanText(t, bytes.Repeat([]byte("x\n"), 5_000), vaultlog.Interest{})
 		if stats.Problems != 5_000 || len(stats.FirstProblems) != 20 || stats.FirstProblems[19].Line != 20 {
 			t.Errorf("%d, %v", stats.Problems, stats.FirstProblems)
@@ -517,13 +514,12 @@ func TestProblems(t *testing.T) {
 	})
 }
 
-// TestLostText: a shipper has left out the text of one line. It is damage if it is of the same unit as the others, or if
-// it names none.
+// An omitted message counts as damage if it comes from Vault's unit or an unknown one.
 func TestLostText(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	for name, c := range map[string]struct {
-		format string // with %s in place of the text
-		lost   string // instead of the text; "" = the whole member is missing
+		format string // %s is the message
+		lost   string // replaces the message; if empty, the member is removed
 	}{
 		"journalctl":             {`{"PRIORITY":"6","MESSAGE":%s,"_SYSTEMD_UNIT":"vault.service"}`, `null`},
 		"Filebeat":               {`{"message":%s,"systemd":{"unit":"vault.service"},"event":{"kind":"event"}}`, `null`},
@@ -548,16 +544,16 @@ func TestLostText(t *testing.T) {
 			}
 			all, stats := scanText(t, []byte(strings.Join(log, "\n")+"\n"), vaultlog.Interest{})
 			if len(all) != 3 || stats.Damaged != want {
-				t.Errorf("%s, %s: %d requests, want 3, and %d damaged lines, want %d: %v", name, unit, len(all), stats.Damaged, want, stats.FirstProblems)
+				t.Errorf("%s, %s: got %d requests and %d damaged lines, want 3 and %d: %v", name, unit, len(all), stats.Damaged, want, stats.FirstProblems)
 			}
 			if want == 1 && !strings.Contains(fmt.Sprint(stats.FirstDamaged), "journalctl --all") {
-				t.Errorf("%s: it does not say what to do: %v", name, stats.FirstDamaged)
+				t.Errorf("%s: problem lacks a remedy: %v", name, stats.FirstDamaged)
 			}
 		}
 	}
 }
 
-// TestNotices: a notice stands in place of one of Vault's lines, or of another program's.
+// A journald notice counts as damage only if it replaces one of Vault's lines.
 func TestNotices(t *testing.T) {
 	const (
 		short   = "Dec 18 15:21:04 host %s[12]: %s"
@@ -567,10 +563,10 @@ func TestNotices(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	for name, c := range map[string]struct {
 		format         string
-		program, other string // who wrote the notice
+		program, other string // authors of the notices
 		notice         string
 		otherNotice    string
-		want           string // what to do
+		want           string // expected remedy
 	}{
 		"not printable": {short, "vault", "backup", "[4.2K blob data]", "[4.2K blob data]", "journalctl --all"},
 		"dropped": {
@@ -593,35 +589,35 @@ func TestNotices(t *testing.T) {
 		for _, matters := range []func([]byte) bool{nil, func([]byte) bool { return false }} {
 			_, stats := scanText(t, logWith(c.program, c.notice), vaultlog.Interest{Matters: matters})
 			if stats.Damaged != 1 || !strings.Contains(fmt.Sprint(stats.FirstDamaged), c.want) {
-				t.Errorf("%s: %d damaged lines, want 1 with %q: %v", name, stats.Damaged, c.want, stats.FirstProblems)
+				t.Errorf("%s: got %d damaged lines, want 1 with %q: %v", name, stats.Damaged, c.want, stats.FirstProblems)
 			}
 			if _, stats = scanText(t, logWith(c.other, c.otherNotice), vaultlog.Interest{Matters: matters}); stats.Damaged != 0 {
-				t.Errorf("%s, of another program: %d damaged lines: %v", name, stats.Damaged, stats.FirstProblems)
+				t.Errorf("%s, other program: got %d damaged lines, want 0: %v", name, stats.Damaged, stats.FirstProblems)
 			}
 		}
 	}
 }
 
-// TestCutLineWithoutInterest: a line that was cut off may have had what the caller looks for.
+// A truncated line is damage even if the prefilter rejects it, because the lost part may match.
 func TestCutLineWithoutInterest(t *testing.T) {
 	rows := strings.SplitAfter(string(batches(t, vaultlogtest.Config{}, 1, 3)), "\n")
 	rows[2] = rows[2][:len(rows[2])/2] + "\n"
 	all, stats := scanText(t, []byte(strings.Join(rows, "")), vaultlog.Interest{Matters: func([]byte) bool { return false }})
 	if len(all) > 0 || stats.Damaged != 1 {
-		t.Errorf("%d requests, want none, and %d damaged lines, want 1: %v", len(all), stats.Damaged, stats.FirstProblems)
+		t.Errorf("got %d requests and %d damaged lines, want 0 and 1: %v", len(all), stats.Damaged, stats.FirstProblems)
 	}
 }
 
-// TestCutLines: a shipper has cut off one long line, anywhere.
+// A line truncated by a shipper must be detected at any offset.
 func TestCutLines(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
-	timeFirst := func(row string) string { // as OpenBao writes lines
+	timeFirst := func(row string) string { // OpenBao's member order
 		auth, rest, _ := strings.Cut(row, `,"time":`)
 		return `{"time":` + strings.TrimSuffix(rest, "}") + "," + auth[1:] + "}"
 	}
 	for name, c := range map[string]struct {
 		wrap func(text string) string
-		mark string // in place of the rest
+		mark string // replaces the truncated part
 	}{
 		"plain":   {wrap: func(text string) string { return text }},
 		"rsyslog": {wrap: func(text string) string { return "<134>Dec 18 15:21:04 host vault[12]: " + text }},
@@ -654,14 +650,14 @@ func TestCutLines(t *testing.T) {
 					log += c.wrap(row) + "\n"
 				}
 				if _, stats := scanText(t, []byte(log), vaultlog.Interest{}); stats.Damaged != 1 {
-					t.Errorf("%s, cut after %d bytes: %d damaged lines, want 1: %v\n%s", name, cut, stats.Damaged, stats.FirstProblems, order(rows[2])[:cut])
+					t.Errorf("%s, truncated at %d bytes: got %d damaged lines, want 1: %v\n%s", name, cut, stats.Damaged, stats.FirstProblems, order(rows[2])[:cut])
 				}
 			}
 		}
 	}
 }
 
-// TestLongLine is just below the limit of 32 MiB.
+// The line is just under the 32 MiB limit.
 func TestLongLine(t *testing.T) {
 	good := batches(t, vaultlogtest.Config{}, 1, 2)
 	long := bytes.Replace(good, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
@@ -671,7 +667,7 @@ func TestLongLine(t *testing.T) {
 	}
 }
 
-// TestDamagedGzip: the damage must be reported, and the other file read.
+// A corrupt file must be reported without preventing the other file from being read.
 func TestDamagedGzip(t *testing.T) {
 	packed := logscantest.Packed(batches(t, vaultlogtest.Config{}, 1, 50))
 	corrupt := bytes.Clone(packed)
@@ -679,23 +675,22 @@ func TestDamagedGzip(t *testing.T) {
 	const goodNumber = 60
 	good := filetest.New(t, "good", batches(t, vaultlogtest.Config{}, goodNumber, 1))
 	for name, content := range map[string][]byte{
-		"cut":      packed[:len(packed)-20],
-		"corrupt":  corrupt,
-		"checksum": slices.Concat(packed[:len(packed)-8], make([]byte, 8)),
-		"trailing": slices.Concat(packed, []byte("not gzip")),
+		"truncated": packed[:len(packed)-20],
+		"corrupt":   corrupt,
+		"checksum":  slices.Concat(packed[:len(packed)-8], make([]byte, 8)),
+		"trailing":  slices.Concat(packed, []byte("not gzip")),
 	} {
 		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), good}}, vaultlog.Interest{})
-		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "damaged") {
+		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "truncated or corrupt") {
 			t.Errorf("%s: the damage is not reported: %s", name, problems)
 		}
 		if !slices.Contains(numbers(all), fmt.Sprintf("%x", goodNumber)) {
-			t.Errorf("%s: the request of the good file is not among %d entries", name, len(all))
+			t.Errorf("%s: the intact file's request is not among the %d entries", name, len(all))
 		}
 	}
 }
 
-// TestHashedHMACs checks [vaultlog.Item.Signed] for HMACs in a hashed log, see emptyHash. Until the hash of the empty
-// text is known, every HMAC counts as made.
+// In a hashed log, every HMAC counts as signed until the empty string's hash is known.
 func TestHashedHMACs(t *testing.T) {
 	good, failed := vaultlogtest.Item{Input: "i"}, vaultlogtest.Item{Input: "j", Error: "no"}
 	signature := vaultlogtest.Batch{Key: "k", Version: 1, Items: []vaultlogtest.Item{good}}
@@ -709,7 +704,7 @@ func TestHashedHMACs(t *testing.T) {
 		"hash not known":          {batches: []vaultlogtest.Batch{hmacs(failed)}, signed: []bool{true}},
 		"from a signature":        {batches: []vaultlogtest.Batch{signature, hmacs(failed), hmacs(good)}, signed: []bool{true, false, true}},
 		"from the same request":   {batches: []vaultlogtest.Batch{hmacs(good, failed)}, signed: []bool{true, false}},
-		"from the request before": {batches: []vaultlogtest.Batch{hmacs(failed, failed, good), hmacs(failed)}, signed: []bool{false, false, true, false}},
+		"from an earlier request": {batches: []vaultlogtest.Batch{hmacs(failed, failed, good), hmacs(failed)}, signed: []bool{false, false, true, false}},
 	} {
 		var b bytes.Buffer
 		log := vaultlogtest.New(&b, vaultlogtest.Config{})
@@ -727,7 +722,7 @@ func TestHashedHMACs(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, c.signed) {
-			t.Errorf("%s: %v, want %v", name, got, c.signed)
+			t.Errorf("%s: got %v, want %v", name, got, c.signed)
 		}
 	}
 }
@@ -741,11 +736,11 @@ func onlyEntry(t *testing.T, line string) entry {
 	return all[0]
 }
 
-// TestUnevenResults: an input without a result, and a result without an input, must each be an item of its own, so that
-// no signature is missed. An input without a result counts as signed, unless there is an error.
+// Unpaired inputs and results each yield an item, so that no signature is missed. An input
+// without a result counts as signed unless there is an error.
 func TestUnevenResults(t *testing.T) {
 	for name, c := range map[string]struct {
-		request, response string // the members "data"
+		request, response string // the "data" members
 		items             []item
 		err               string
 	}{
@@ -759,17 +754,17 @@ func TestUnevenResults(t *testing.T) {
 			response: `{"batch_results":[{"key_version":1}]}`,
 			items:    []item{{input: "a", version: 1, signed: true}, {input: "b", signed: true}},
 		},
-		"input in another case": { // Vault distinguishes upper and lower case
+		"input in another case": { // names are case-sensitive
 			request:  `{"batch_input":[{"input":"a"},{"Input":"b"}]}`,
 			response: `{"batch_results":[{"key_version":1}]}`,
 			items:    []item{{input: "a", version: 1, signed: true}, {signed: true}},
 		},
-		"batch_input in another case": { // a request for a single signature, without an input
+		"batch_input in another case": { // a single request without an input
 			request:  `{"Batch_Input":[{"input":"a"}]}`,
 			response: `{"key_version":1,"signature":"s"}`,
 			items:    []item{{version: 1, signed: true}},
 		},
-		"an input that is no string": {
+		"non-string input": {
 			request:  `{"input":["a"]}`,
 			response: `{"error":"hmac-sha256:x"}`,
 			items:    []item{{input: `["a"]`}},
@@ -779,14 +774,14 @@ func TestUnevenResults(t *testing.T) {
 		e := onlyEntry(t, fmt.Sprintf(`{"request":{"data":%s,"id":"i","operation":"update","path":"transit/sign/k"},`+
 			`"response":{"data":%s},"time":"2026-03-01T12:00:00Z","type":"response"}`, c.request, c.response))
 		if !slices.Equal(e.items, c.items) {
-			t.Errorf("%s: the items are %+v, want %+v", name, e.items, c.items)
+			t.Errorf("%s: items = %+v, want %+v", name, e.items, c.items)
 		}
 		check(t, name+": error", e.Error, c.err)
 	}
 }
 
-// TestWrapped reads answers that were wrapped (X-Vault-Wrap-TTL). They have no result in the log, and yet Vault has
-// signed, unless there is an error. The lines are as Vault 1.21.2 writes them.
+// A wrapped response (X-Vault-Wrap-TTL) has no logged result but counts as signed unless it
+// has an error. The lines follow Vault 1.21.2.
 func TestWrapped(t *testing.T) {
 	const (
 		wrapped = `"response":{"mount_point":"transit/","mount_type":"transit","wrap_info":{"creation_path":"transit/sign/k","ttl":60}}`
@@ -810,7 +805,7 @@ func TestWrapped(t *testing.T) {
 		line := fmt.Sprintf(`{"request":{"data":%s,"id":"i","operation":"update","path":"transit/%s/k","wrap_ttl":60},`+
 			`%s,"time":"2026-03-01T12:00:00Z","type":"response"}`, c.data, c.verb, c.answer)
 		if e := onlyEntry(t, line); !slices.Equal(e.items, c.items) {
-			t.Errorf("%s: the items are %+v, want %+v", line, e.items, c.items)
+			t.Errorf("%s: items = %+v, want %+v", line, e.items, c.items)
 		}
 	}
 }
@@ -833,15 +828,14 @@ func TestProcessorsDoNotMatter(t *testing.T) {
 		}
 		for i := range got {
 			if !bytes.Equal(got[i].RequestData, want[i].RequestData) || !bytes.Equal(got[i].ResponseData, want[i].ResponseData) {
-				t.Errorf("%d processors: entry %d has other data", processors, i)
+				t.Errorf("%d processors: entry %d has different data", processors, i)
 			}
 		}
-		check(t, fmt.Sprint("what was read with ", processors, " processors"), fmt.Sprint(stats), fmt.Sprint(wantStats))
+		check(t, fmt.Sprint("stats with ", processors, " processors"), fmt.Sprint(stats), fmt.Sprint(wantStats))
 	}
 }
 
-// TestDuplicate scans logs that have a request more than once: in a copy of a file, in the log of another audit device,
-// and in files that overlap.
+// Duplicates arise from copied files, a second audit device and overlapping files.
 func TestDuplicate(t *testing.T) {
 	log := batches(t, vaultlogtest.Config{}, 1, 5)
 	otherDevice := batches(t, vaultlogtest.Config{Clear: clearKeys}, 1, 5)
@@ -850,11 +844,11 @@ func TestDuplicate(t *testing.T) {
 	for name, files := range map[string][]string{
 		"the file twice": {path, path},
 		"a copy":         pathAnd(log),
-		"a packed copy":  pathAnd(logscantest.Packed(log)),
+		"gzipped copy":   pathAnd(logscantest.Packed(log)),
 		"the beginning":  pathAnd(log[:len(log)/2]),
 		"the end":        pathAnd(log[bytes.IndexByte(log, '\n')+1:]),
 		"another device": pathAnd(otherDevice),
-		"joined":         {filetest.New(t, "b", slices.Concat(log, log))},
+		"concatenated":   {filetest.New(t, "b", slices.Concat(log, log))},
 	} {
 		all, _ := scan(t, logscan.Source{Paths: files}, vaultlog.Interest{})
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Duplicate })
@@ -864,11 +858,11 @@ func TestDuplicate(t *testing.T) {
 	}
 }
 
-// TestScanEnds with the error of the caller, the context or the reader.
+// Scan stops on a callback error, cancellation or a read error.
 func TestScanEnds(t *testing.T) {
 	const n = 400
 	source := logscan.Source{Paths: []string{filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))}}
-	t.Run("by the caller", func(t *testing.T) {
+	t.Run("callback error", func(t *testing.T) {
 		enough := errors.New("enough")
 		calls := 0
 		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Interest{}, func(*vaultlog.Entry) error {
@@ -882,7 +876,7 @@ func TestScanEnds(t *testing.T) {
 			t.Errorf("%d calls, %v", calls, err)
 		}
 	})
-	t.Run("by the context", func(t *testing.T) {
+	t.Run("canceled", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		calls := 0
 		_, err := vaultlog.Scan(ctx, source, vaultlog.Interest{}, func(*vaultlog.Entry) error {
@@ -894,7 +888,7 @@ func TestScanEnds(t *testing.T) {
 			t.Errorf("%d calls, %v", calls, err)
 		}
 	})
-	t.Run("by the disk", func(t *testing.T) {
+	t.Run("read error", func(t *testing.T) {
 		broken := errors.New("broken")
 		source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: &failingReader{content: []byte("{}\n"), err: broken}}
 		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Interest{}, nil)
@@ -936,7 +930,7 @@ func TestHashed(t *testing.T) {
 	}
 }
 
-// TestNames of logins for a deployment called "shop". Only the names of its own roles say what the role is for.
+// Only the roles of this deployment, "shop", get a title.
 func TestNames(t *testing.T) {
 	for role, want := range map[string]string{
 		"shop-issuer": "the issuer (shop-issuer)", "shop-keeper": "the keeper (shop-keeper)", "Shop-Issuer": "the issuer (Shop-Issuer)",
@@ -952,7 +946,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestTokenMadeByHand: whoever makes a token without an auth method also writes its metadata, so these name nobody.
+// The creator of a manual token controls its metadata, so the metadata must be ignored.
 func TestTokenMadeByHand(t *testing.T) {
 	for want, by := range map[string]vaultlogtest.Login{
 		"the issuer (signet-issuer) of app1": {Host: "app1"},

@@ -13,33 +13,33 @@ import (
 	"signet/internal/htmlpage"
 )
 
-// boardSections are the first page, for a reader who has never seen Signet and has to sign.
+// boardSections returns the executive summary, for a signatory who does not know Signet.
 func boardSections(r *report.Report) []htmlpage.Section {
 	verdict := htmlpage.Section{
 		ID: "verdict", Title: "Verdict",
-		Lead: "Signet issues the tokens by which services and users prove who they are. It writes an issuance record of each, and has Vault " +
-			"sign it with a key that stays there. Vault keeps a log of its own. This report compares the two.",
+		Lead: "Signet issues the tokens that services and users authenticate with. It writes an issuance record for each token and has Vault " +
+			"sign it with a key held in Vault. Vault keeps an independent audit log. This report reconciles the two logs.",
 		Cards:  []htmlpage.Card{verdictCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), outsideCard(r), seenCard(&r.Comparison), exceptionCard(&r.Comparison)},
 		Tables: []htmlpage.Table{originTable(r.Keys.Origins)},
 	}
 	if len(r.Comparison.Accepted) > 0 {
 		verdict.Tables = slices.Insert(verdict.Tables, 0, exceptionTable(r.Comparison.Accepted))
 	}
-	limits := htmlpage.Section{ID: "limits", Title: "What no log can show", Notes: []string{
-		"A token that was signed outside Vault, with a key from a stolen copy of its storage. It shows only in the log of an API that accepted it.",
-		"What a writer of both logs has removed, and what Vault did while it logged nothing.",
-		"What an administrator of a Signet host or of Redis changed there, such as a token other than its record says, or a logout undone.",
-		"Whether a client that got a token was its rightful owner, or a thief of its secret.",
+	limits := htmlpage.Section{ID: "limits", Title: "Limitations of this report", Notes: []string{
+		"A token signed outside Vault, with a key from a stolen copy of Vault's storage, appears only in the log of an API that accepted it.",
+		"The logs cannot show entries deleted by someone with write access to both, or activity while Vault's audit logging was disabled.",
+		"The logs cannot show changes by an administrator of a Signet host or of Redis, such as issuing a token that differs from its record or undoing a logout.",
+		"The logs cannot show whether a token went to the legitimate client or to an attacker with the client's secret.",
 	}}
 	return []htmlpage.Section{verdict, limits}
 }
 
 func verdictCard(c *report.Comparison) htmlpage.Card {
-	card := htmlpage.Card{Name: "Records and logs"}
+	card := htmlpage.Card{Name: "Records and audit log"}
 	switch reconcile.Verdict(c.Verdict) {
 	case reconcile.Clean:
 		card.Value, card.Class = "agree", "good"
-		card.Details = []string{"every signature has its record, and every issued token its signature" + butExceptions(c)}
+		card.Details = []string{"every signature has an issuance record, and every issued token has a signature" + butExceptions(c)}
 	case reconcile.Found:
 		card.Value, card.Class = "DISAGREE", "bad"
 		for _, kind := range reconcile.Kinds {
@@ -49,7 +49,7 @@ func verdictCard(c *report.Comparison) htmlpage.Card {
 		}
 		card.Details = append(card.Details, "listed under Findings")
 	case reconcile.Inconclusive:
-		card.Value, card.Class = "not proven", "warn"
+		card.Value, card.Class = "inconclusive", "warn"
 	default:
 		card.Value, card.Class = "not compared", "warn"
 	}
@@ -63,38 +63,38 @@ func butExceptions(c *report.Comparison) string {
 	if len(c.Accepted) == 0 {
 		return ""
 	}
-	return ", but for the exceptions"
+	return ", apart from the accepted exceptions"
 }
 
-// periodCard has the time that the verdict is about, or else that of the counts.
+// periodCard shows the period of the verdict or, failing that, of the counts.
 func periodCard(r *report.Report) htmlpage.Card {
 	from, to := cmp.Or(r.Comparison.From, r.From), cmp.Or(r.Comparison.To, r.To)
 	if from.IsZero() || to.IsZero() {
-		return htmlpage.Card{Name: "Period", Value: "nothing", Class: "warn", Details: []string{"nothing was counted"}}
+		return htmlpage.Card{Name: "Period", Value: "none", Class: "warn", Details: []string{"no activity was recorded"}}
 	}
 	return htmlpage.Card{Name: "Period", Value: htmlpage.Age(max(0, to.Sub(from))), Details: []string{"from " + htmlpage.Timestamp(from), "to " + htmlpage.Timestamp(to)}}
 }
 
 func signatureCard(c *report.Comparison) htmlpage.Card {
-	card := htmlpage.Card{Name: "Signatures in Vault's log", Value: "not compared", Class: "warn"}
+	card := htmlpage.Card{Name: "Signatures in Vault's audit log", Value: "not compared", Class: "warn"}
 	if c.From.IsZero() { // nothing was compared
 		return card
 	}
 	card.Value, card.Class = grouped.Thousands(c.Signatures), ""
-	card.Details = []string{htmlpage.Plural(c.Declarations, "issuance record", "issuance records") + ", of tokens and trial signatures"}
+	card.Details = []string{htmlpage.Plural(c.Declarations, "issuance record", "issuance records") + ", for tokens and test signatures"}
 	if c.Undeclared > 0 {
 		card.Class = "bad"
-		card.Details = append(card.Details, htmlpage.Plural(c.Undeclared, "signature", "signatures")+" that no record declares")
+		card.Details = append(card.Details, htmlpage.Plural(c.Undeclared, "signature", "signatures")+" without an issuance record")
 	} else if c.Declarations > c.Signatures {
-		card.Details = append(card.Details, "there are more, for an attempt that failed has one too")
+		card.Details = append(card.Details, "records outnumber signatures because failed attempts are also recorded")
 	}
 	return card
 }
 
-// outsideCard says whether a key was or can be outside Vault. Vault shows that for ever in the state of a key, so it does not
-// matter where its log begins.
+// exposureCard shows whether a key has left or can leave Vault. A key's state records this
+// permanently, so the start of the audit log does not matter.
 func outsideCard(r *report.Report) htmlpage.Card {
-	card := htmlpage.Card{Name: "Was a key outside Vault?"}
+	card := htmlpage.Card{Name: "Key exposure outside Vault"}
 	var exposed, planned, unknown []string
 	for i := range r.Keys.Origins {
 		origin := &r.Keys.Origins[i]
@@ -110,7 +110,7 @@ func outsideCard(r *report.Report) htmlpage.Card {
 	}
 	requests := r.Dimension(report.KeyRequests)
 	if taken := requests.Of(string(keychange.Exported)) + requests.Of(string(keychange.BackedUp)); taken > 0 {
-		exposed = append(exposed, htmlpage.Plural(taken, "export or backup", "exports and backups")+" in Vault's log")
+		exposed = append(exposed, htmlpage.Plural(taken, "export or backup", "exports and backups")+" in Vault's audit log")
 	}
 	switch {
 	case len(exposed) > 0:
@@ -118,40 +118,40 @@ func outsideCard(r *report.Report) htmlpage.Card {
 	case r.Comparison.Findings[reconcile.UnknownToken] > 0:
 		card.Value, card.Class, card.Details = "POSSIBLY", "bad", []string{"an API accepted a token that Signet did not issue"}
 	case len(unknown) > 0 || len(r.Keys.Origins) == 0:
-		card.Value, card.Class, card.Details = "not known", "warn", []string{"neither Vault nor its log has shown every key at the end of the period"}
+		card.Value, card.Class, card.Details = "unknown", "warn", []string{"for some keys, neither Vault nor its audit log shows the state at the end of the period"}
 	case len(planned) > 0:
-		card.Value, card.Details = "only as planned", []string{"imported: " + strings.Join(planned, ", ")}
+		card.Value, card.Details = "planned import only", []string{"imported: " + strings.Join(planned, ", ")}
 	default:
-		card.Value, card.Class, card.Details = "no", "good", []string{"Vault made each key, and lets none out"}
+		card.Value, card.Class, card.Details = "no", "good", []string{"all keys were generated in Vault, and none is exportable"}
 	}
 	return card
 }
 
 func seenCard(c *report.Comparison) htmlpage.Card {
-	card := htmlpage.Card{Name: "Tokens in the logs of APIs", Value: htmlpage.Plural(c.Seen, "use", "uses")}
+	card := htmlpage.Card{Name: "Tokens in API logs", Value: htmlpage.Plural(c.Seen, "use", "uses")}
 	switch unknown := c.Findings[reconcile.UnknownToken]; {
 	case unknown > 0:
-		card.Class, card.Details = "bad", []string{grouped.Thousands(unknown) + " that Signet did not issue"}
+		card.Class, card.Details = "bad", []string{grouped.Thousands(unknown) + " not issued by Signet"}
 	case c.Seen == 0:
-		card.Value, card.Details = "not compared", []string{"give these logs with --seen"}
+		card.Value, card.Details = "not compared", []string{"provide API logs with --seen"}
 	case reconcile.Verdict(c.Verdict) == reconcile.Clean:
-		card.Class, card.Details = "good", []string{"each token of this period has its record" + butExceptions(c)}
+		card.Class, card.Details = "good", []string{"every token from this period has an issuance record" + butExceptions(c)}
 	}
 	return card
 }
 
 func exceptionCard(c *report.Comparison) htmlpage.Card {
 	if len(c.Accepted) == 0 {
-		return htmlpage.Card{Name: "Exceptions", Value: "none", Details: []string{"no finding was excused"}}
+		return htmlpage.Card{Name: "Exceptions", Value: "none", Details: []string{"no findings were accepted as exceptions"}}
 	}
-	return htmlpage.Card{Name: "Exceptions", Value: grouped.Thousands(len(c.Accepted)), Class: "warn", Details: []string{"accepted, and so not in the verdict"}}
+	return htmlpage.Card{Name: "Exceptions", Value: grouped.Thousands(len(c.Accepted)), Class: "warn", Details: []string{"accepted and excluded from the verdict"}}
 }
 
 func exceptionTable(accepted []reconcile.Row) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Exceptions",
-		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Found", "Done by", "Accepted by", "Reason")),
-		Note:    `Names and reasons are as the file of --accept has them. A line "# accepted by NAME" in it gives the name.`,
+		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "Performed by", "Accepted by", "Reason")),
+		Note:    `Names and reasons are quoted from the --accept file, where a "# accepted by NAME" line sets the name.`,
 	}
 	for i := range accepted {
 		r := &accepted[i]
@@ -160,18 +160,18 @@ func exceptionTable(accepted []reconcile.Row) htmlpage.Table {
 			by += " from " + r.Address + ": " + r.Request
 		}
 		t.Rows = append(t.Rows, row(
-			r.First, r.Count, foreign(r.Description, 300), foreign(by, 260), foreign(cmp.Or(r.AcceptedBy, "not named"), 80), foreign(cmp.Or(r.Reason, "no reason was given"), 300),
+			r.First, r.Count, foreign(r.Description, 300), foreign(by, 260), foreign(cmp.Or(r.AcceptedBy, "not specified"), 80), foreign(cmp.Or(r.Reason, "no reason given"), 300),
 		))
 	}
 	return t
 }
 
 var origins = map[string]string{
-	"": "not known", report.MadeInVault: "made in Vault", report.PlannedImport: "imported, as signet.yaml says", report.Import: "imported", report.Backup: "a backup",
+	"": "unknown", report.MadeInVault: "generated in Vault", report.PlannedImport: "imported, as declared in signet.yaml", report.Import: "imported", report.Backup: "restored from a backup",
 }
 
 func originTable(all []report.Origin) htmlpage.Table {
-	t := htmlpage.Table{Caption: "Where each key came from", Head: htmlpage.TextColumns("Key", "Came from", "Outside Vault", "Told by")}
+	t := htmlpage.Table{Caption: "Key origins", Head: htmlpage.TextColumns("Key", "Origin", "Outside Vault", "Source")}
 	for i := range all {
 		origin := &all[i]
 		outside, source := htmlpage.Plain("never"), sources[origin.Source]+", "+htmlpage.Timestamp(origin.AsOf)
@@ -179,9 +179,9 @@ func originTable(all []report.Origin) htmlpage.Table {
 		case len(origin.Exposures) > 0:
 			outside = htmlpage.Field{Text: strings.Join(origin.Exposures, ", and "), Class: "bad"}
 		case origin.From == report.PlannedImport:
-			outside = htmlpage.Plain("before its import")
+			outside = htmlpage.Plain("before import")
 		case origin.From == "":
-			outside, source = htmlpage.Field{Text: "not known", Class: "warn"}, ""
+			outside, source = htmlpage.Field{Text: "unknown", Class: "warn"}, ""
 		}
 		t.Rows = append(t.Rows, row(foreign(origin.Key, 60), origins[origin.From], outside, source))
 	}

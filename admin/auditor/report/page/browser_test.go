@@ -21,7 +21,6 @@ import (
 
 var aBreak = records.Problem{Replica: "signet-0", Place: logscan.Place{File: "records.jsonl", Line: 41}, What: "record seq 40 was changed"}
 
-// TestPageInBrowser has package browsertest check five pages.
 func TestPageInBrowser(t *testing.T) {
 	broken := month(t)
 	broken.Problem(aBreak)
@@ -34,7 +33,7 @@ func TestPageInBrowser(t *testing.T) {
 	)
 }
 
-// withFindings returns a report after a key was taken out of Vault, with two of ten findings.
+// withFindings returns a report with a key backup and two of its ten findings listed.
 func withFindings(t *testing.T) *report.Report {
 	t.Helper()
 	const key, requestID = "signet-es256", "8d5b3a52-2f7e-4a35-9d51-d8ab3c1f5a11"
@@ -42,7 +41,7 @@ func withFindings(t *testing.T) *report.Report {
 	r := small(t)
 	r.Keys.Changes.Listed = append(r.Keys.Changes.Listed, report.Change{Time: begin, Key: key, Kind: keychange.BackedUp, Who: mallory, RequestID: requestID})
 	found := []reconcile.Finding{
-		{Kind: reconcile.Backup, Time: begin, Key: key, Principal: mallory, RequestID: requestID, Description: "a key was taken out of Vault, with all its versions"},
+		{Kind: reconcile.Backup, Time: begin, Key: key, Principal: mallory, RequestID: requestID, Description: "a key was backed up with all its versions"},
 		{Kind: reconcile.UndeclaredSignature, Time: begin.Add(hour), Key: key, Principal: vaultlog.Who{Role: "signet-issuer"}, Count: 9, Description: hostile[0]},
 	}
 	r.Comparison = report.Comparison{
@@ -52,7 +51,7 @@ func withFindings(t *testing.T) *report.Report {
 	return r
 }
 
-// TestColumnWhat: on a screen of 1,200 pixels, the column that says what was found must be visible without scrolling.
+// At 1,200 pixels, the findings' description column must be visible without scrolling.
 func TestColumnWhat(t *testing.T) {
 	file := filetest.New(t, "report.html", string(render(t, withFindings(t))))
 	browser := browsertest.Start(t)
@@ -60,12 +59,12 @@ func TestColumnWhat(t *testing.T) {
 		t.Fatal(err)
 	}
 	const hiddenPart = `(() => {
-	  const column = [...document.querySelectorAll("th")].find(e => e.textContent === "What");
+	  const column = [...document.querySelectorAll("th")].find(e => e.textContent === "Description");
 	  return column.getBoundingClientRect().right - column.closest(".scroll").getBoundingClientRect().right;
 	})()`
 	hidden, err := chromedp.Run(browser, chromedp.Evaluate[float64](hiddenPart))
 	if err != nil || hidden > 0 {
-		t.Errorf("%v pixels of the column are hidden: %v", hidden, err)
+		t.Errorf("%v pixels of the column are hidden (error: %v)", hidden, err)
 	}
 }
 
@@ -78,17 +77,17 @@ func TestRules(t *testing.T) {
 	page := string(render(t, r))
 	for _, want := range []string{"0.6.0", "signet.yaml", "00fe", "accepted.txt", "00fd", "a key was restored", "&lt;the move&gt;", ">Ada<", "--since=yesterday", "the records are those of app1"} {
 		if !strings.Contains(page, want) {
-			t.Errorf("the page does not have %q", want)
+			t.Errorf("page lacks %q", want)
 		}
 	}
 }
 
 func TestOrderOfFindings(t *testing.T) {
 	page := string(render(t, withFindings(t)))
-	for _, want := range []string{"Key taken out of Vault", "DISAGREE", "What no log can show", "signet-issuer", "revoke the login"} {
+	for _, want := range []string{"Key exported from Vault", "DISAGREE", "Limitations of this report", "signet-issuer", "revoke the login"} {
 		at := strings.Index(page, want)
 		if at < 0 {
-			t.Fatalf("the page does not have %q, or not in this order", want)
+			t.Fatalf("%q is missing or out of order", want)
 		}
 		page = page[at:]
 	}

@@ -13,14 +13,14 @@ import (
 	"signet/internal/htmlpage"
 )
 
-// columns are the columns of all plots over time. Each stands for one period of the report, or for several if there are
-// too many to draw.
+// columns is the time axis shared by all plots. A column spans one period, or several if
+// there are too many to draw.
 type columns struct {
 	htmlpage.Columns
 	per string // such as "hour" or "3 hours"
 }
 
-// columnsOf returns no columns if nothing was counted.
+// columnsOf returns the time axis of r, which is empty if nothing was counted.
 func columnsOf(r *report.Report) columns {
 	c := columns{Columns: htmlpage.Columns{Length: r.Period.Length(), ShortLayout: "Jan 2, 2006", LongLayout: "2006-01-02"}, per: string(r.Period)}
 	if r.Period == report.Hour {
@@ -33,7 +33,7 @@ func columnsOf(r *report.Report) columns {
 	periods := int64(r.To.Sub(from)/c.Length) + 1
 	lastStart := from.Add(time.Duration(periods-1) * c.Length)
 	if lastStart.Equal(r.To) && periods > 1 {
-		periods-- // the time of the report ends before To, so a period that starts at To is empty
+		periods-- // To is exclusive
 	}
 	n := periods
 	perColumn := (periods + htmlpage.MaxColumns - 1) / htmlpage.MaxColumns // rounded up
@@ -48,7 +48,7 @@ func columnsOf(r *report.Report) columns {
 	return c
 }
 
-// sum adds up several lists of counts, for each column.
+// sum totals the counts by column.
 func (c *columns) sum(periods ...[]report.Count) []uint64 {
 	sums := make([]uint64, len(c.Starts))
 	if len(sums) == 0 {
@@ -62,12 +62,12 @@ func (c *columns) sum(periods ...[]report.Count) []uint64 {
 	return sums
 }
 
-// ringSections returns a section for each ring, with a plot of its tokens over time by key version. One or two columns
-// would show no course of time: then it returns one section with a bar for each key version.
+// ringSections returns one section per ring, plotting tokens over time by key version. With
+// fewer than three columns there is no trend to show, so it returns a single bar chart.
 func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
 	versions := r.Dimension(report.TokensByKeyVersion)
 	if len(c.Starts) < 3 {
-		return []htmlpage.Section{barSection(versions, "versions", "Tokens by key version", "Issued tokens by the key version that signed them.", "Key version")}
+		return []htmlpage.Section{barSection(versions, "versions", "Tokens by key version", "Issued tokens by signing key version.", "Key version")}
 	}
 	rings := map[string]map[int]htmlpage.Series{} // by name and version
 	for _, v := range versions.Values {
@@ -88,13 +88,13 @@ func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
 		out = append(out, ringSection(len(out), htmlpage.Display(name, 60), all, c))
 	}
 	if versions.Others != nil && len(out) > 0 {
-		out[0].Lead += fmt.Sprintf(" Not drawn: %s of other key versions.", htmlpage.Plural(versions.Others.Total, "token", "tokens"))
+		out[0].Lead += fmt.Sprintf(" Not shown: %s from other key versions.", htmlpage.Plural(versions.Others.Total, "token", "tokens"))
 	}
 	return out
 }
 
-// splitVersion splits a value of [report.TokensByKeyVersion], such as "signet-es256 v3". ok is false if the report has
-// cut it, because the ring's name is too long.
+// splitVersion parses a [report.TokensByKeyVersion] value such as "signet-es256 v3". ok is
+// false if a long ring name caused the value to be truncated.
 func splitVersion(value string) (ring string, version int, ok bool) {
 	i := strings.LastIndex(value, " v")
 	if i < 0 {
@@ -104,12 +104,12 @@ func splitVersion(value string) (ring string, version int, ok bool) {
 	return value[:i], version, err == nil
 }
 
-// all has the versions, the oldest first.
+// ringSection plots one ring. all holds its versions, oldest first.
 func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.Section {
-	const inLegend = 12 // the highest number of versions in the legend
+	const inLegend = 12 // maximum versions in the legend
 	s := htmlpage.Section{
 		ID: fmt.Sprintf("ring-%d", i), Title: "Tokens by key version: " + name,
-		Lead: fmt.Sprintf("Issued tokens, a column for every %s and a colour for every key version. A rotation is one colour handing over to the next.", c.per),
+		Lead: fmt.Sprintf("Issued tokens per %s, colored by key version. A change of color marks a rotation.", c.per),
 	}
 	older := max(0, len(all)-inLegend)
 	for _, v := range all[older:] {
@@ -118,21 +118,21 @@ func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.
 	if older > 0 {
 		s.Legend = append(s.Legend, htmlpage.LegendEntry{Text: fmt.Sprintf("and %d older", older)})
 	}
-	s.Plot = c.Stack(s.ID+"-plot", "Tokens of "+name+" over time by key version", all, "token", "tokens")
-	s.Tables = []htmlpage.Table{c.Table("Tokens of "+name+", a row for every "+c.per, all, true)}
+	s.Plot = c.Stack(s.ID+"-plot", "Tokens signed by "+name+" over time by key version", all, "token", "tokens")
+	s.Tables = []htmlpage.Table{c.Table("Tokens signed by "+name+" per "+c.per, all, true)}
 	return s
 }
 
 const barsShown = 10
 
-// what is the heading of the table's column of values, such as "Key version".
+// barSection charts the top values of d. heading labels the value column.
 func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Section {
 	shown := d.Values
 	var others report.Others
 	if d.Others != nil {
 		others = *d.Others
 	}
-	if len(shown) > barsShown+1 { // a single value takes no more room than "1 other"
+	if len(shown) > barsShown+1 { // one value takes no more room than "1 other"
 		for _, v := range shown[barsShown:] {
 			others.Values++
 			others.Total += v.Total
@@ -142,7 +142,7 @@ func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Sect
 	s := htmlpage.Section{ID: id, Title: title, Lead: lead}
 	t := htmlpage.Table{Caption: title, Head: append(htmlpage.TextColumns(what), htmlpage.NumberColumns("Tokens", "Share")...)}
 	share := func(n uint64) htmlpage.Field {
-		return htmlpage.Field{Text: fmt.Sprintf("%.1f %%", 100*float64(n)/float64(max(1, d.Total))), Number: true}
+		return htmlpage.Field{Text: fmt.Sprintf("%.1f%%", 100*float64(n)/float64(max(1, d.Total))), Number: true}
 	}
 	var values []htmlpage.Value
 	for _, v := range shown {
@@ -152,7 +152,7 @@ func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Sect
 	if others.Total > 0 {
 		name := htmlpage.Plural(others.Values, "other", "others")
 		if others.Untracked > 0 {
-			name = fmt.Sprintf("others: %s, and more that were too many to tell apart (%s)", grouped.Thousands(others.Values), htmlpage.Plural(others.Untracked, "token", "tokens"))
+			name = fmt.Sprintf("others: %s, plus more that were too numerous to track individually (%s)", grouped.Thousands(others.Values), htmlpage.Plural(others.Untracked, "token", "tokens"))
 		}
 		t.Rows = append(t.Rows, row(name, others.Total, share(others.Total)))
 	}
@@ -163,18 +163,18 @@ func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Sect
 	return s
 }
 
-// securitySection draws each kind with its own scale, so that a thousand refusals do not hide one reuse.
+// securitySection scales each row separately, so that many rejections cannot hide one reuse.
 func securitySection(r *report.Report, c columns) htmlpage.Section {
 	s := htmlpage.Section{
-		ID: "security", Title: "Refusals and security events",
-		Lead: fmt.Sprintf("Each row has its own scale; a column for every %s.", c.per),
+		ID: "security", Title: "Rejections and security events",
+		Lead: fmt.Sprintf("Counts per %s. Each row has its own scale.", c.per),
 	}
 	if len(c.Starts) == 0 {
 		return s
 	}
 	var all []htmlpage.Series
 	for _, row := range []struct{ name, class, dimension string }{
-		{"Refusals", "c1", report.RefusedByCode},
+		{"Rejections", "c1", report.RefusedByCode},
 		{"Authentication failures", "c2", report.AuthenticationFailedByCode},
 		{"Security events", "bad", report.Refresh},
 		{"Revocations", "c5", report.Revoked},
@@ -182,7 +182,7 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 		d := r.Dimension(row.dimension)
 		var periods [][]report.Count
 		for _, v := range d.Values {
-			// Most unusual refreshes come from lost answers.
+			// Most irregular refreshes result from lost responses.
 			if row.dimension != report.Refresh || report.Security(v.Value) {
 				periods = append(periods, v.Periods)
 			}
@@ -192,25 +192,25 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 		}
 		all = append(all, htmlpage.Series{Name: row.name, Class: row.class, Sums: c.sum(periods...)})
 	}
-	s.Plot = c.Strips("security-plot", "Refusals and security events over time", all)
-	s.Tables = []htmlpage.Table{c.Table("Refusals and security events, a row for every "+c.per, all, false)}
+	s.Plot = c.Strips("security-plot", "Rejections and security events over time", all)
+	s.Tables = []htmlpage.Table{c.Table("Rejections and security events per "+c.per, all, false)}
 	return s
 }
 
 func countTables(r *report.Report) (out []htmlpage.Table) {
 	for _, d := range []struct{ name, caption, what string }{
-		{report.RefusedByCode, "Refusals by code", "Code"},
-		{report.RefusedByClient, "Refusals by client", "Client"},
-		{report.AuthenticationFailedByCode, "Authentication failures by code", "Code"},
-		{report.AuthenticationFailedByClient, "Authentication failures by the client claimed", "Client as claimed"},
-		{report.Refresh, "Refreshes that were not plain", "Kind"},
-		{report.Revoked, "Revocations", "What was ended"},
-		{report.SessionsEnded, "Sessions ended by revocations", "What was ended"},
-		{report.Withheld, "Signed and not handed out", "Reason"},
-		{report.LostRecords, "Records lost", "Replica"},
-		{report.ClientsFile, "The clients file was read", "Result"},
-		{report.Commands, "Commands that changed something", "Command"},
-		{report.RingsSeen, "Changes of rings as replicas saw them", "Change"},
+		{report.RefusedByCode, "Rejections by error code", "Code"},
+		{report.RefusedByClient, "Rejections by client", "Client"},
+		{report.AuthenticationFailedByCode, "Authentication failures by error code", "Code"},
+		{report.AuthenticationFailedByClient, "Authentication failures by claimed client ID", "Claimed client ID"},
+		{report.Refresh, "Irregular token refreshes", "Type"},
+		{report.Revoked, "Revocations", "Target"},
+		{report.SessionsEnded, "Sessions revoked", "Revocation target"},
+		{report.Withheld, "Tokens signed but not delivered", "Reason"},
+		{report.LostRecords, "Lost records", "Replica"},
+		{report.ClientsFile, "Client configuration loads", "Result"},
+		{report.Commands, "Administrative commands that made changes", "Command"},
+		{report.RingsSeen, "Key ring changes observed by replicas", "Change"},
 	} {
 		if counts := r.Dimension(d.name); counts.Total > 0 {
 			out = append(out, countTable(counts, 120, d.caption, d.what, "Count"))

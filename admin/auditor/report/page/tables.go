@@ -17,7 +17,7 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// row returns a row of a table. The values may be texts, numbers, times and fields.
+// row builds a table row from strings, numbers, times and fields.
 func row(values ...any) []htmlpage.Field {
 	out := make([]htmlpage.Field, 0, len(values))
 	for _, v := range values {
@@ -37,20 +37,20 @@ func row(values ...any) []htmlpage.Field {
 	return out
 }
 
-// foreign returns a field with a text that Signet's callers or Vault's users chose.
+// untrusted returns a field for a string chosen by a Signet client or a Vault user.
 func foreign(text string, limit int) htmlpage.Field {
 	return htmlpage.Plain(htmlpage.Display(text, limit))
 }
 
-// leftOut returns the note below a table that lacks the n earliest entries.
+// omittedNote returns the footnote for a table that omits its n earliest entries.
 func leftOut(n int) string {
 	if n == 0 {
 		return ""
 	}
-	return grouped.Thousands(n) + " earlier ones are counted and not listed."
+	return grouped.Thousands(n) + " earlier entries are counted but not listed."
 }
 
-// what and counted are the headings of the columns. Values are cut to limit characters.
+// countTable lists the totals of d, truncating values to limit characters.
 func countTable(d *report.Dimension, limit int, caption, what, counted string) htmlpage.Table {
 	t := htmlpage.Table{Caption: caption, Head: append(htmlpage.TextColumns(what), htmlpage.NumberColumns(counted)...)}
 	for _, v := range d.Values {
@@ -65,12 +65,12 @@ func countTable(d *report.Dimension, limit int, caption, what, counted string) h
 var verdicts = map[report.AgeVerdict]struct{ text, class string }{
 	report.WithinLimits:       {"OK", "good"},
 	report.UnknownAge:         {"age unknown", "warn"},
-	report.OverRotationPeriod: {"over the rotation period", "warn"},
-	report.OverCryptoperiod:   {"OVER THE CRYPTOPERIOD", "bad"},
+	report.OverRotationPeriod: {"rotation period exceeded", "warn"},
+	report.OverCryptoperiod:   {"CRYPTOPERIOD EXCEEDED", "bad"},
 }
 
 var sources = map[report.Source]string{
-	report.FromVault: "Vault", report.FromLog: "Vault's log", report.FromRecords: "the records",
+	report.FromVault: "Vault", report.FromLog: "Vault's audit log", report.FromRecords: "issuance records",
 }
 
 func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }
@@ -78,7 +78,7 @@ func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }
 func ageSection(k *report.Keys) htmlpage.Section {
 	t := htmlpage.Table{
 		Caption: "Key versions",
-		Head:    htmlpage.TextColumns("Key version", "State", "Created (UTC)", "Age", "Rotation period", "Last token", "Age by then", "Verdict", "Told by"),
+		Head:    htmlpage.TextColumns("Key version", "State", "Created (UTC)", "Age", "Rotation period", "Last token", "Age at last token", "Verdict", "Source"),
 	}
 	var bars []htmlpage.AgeItem
 	for i := range k.Versions {
@@ -90,8 +90,8 @@ func ageSection(k *report.Keys) htmlpage.Section {
 	}
 	return htmlpage.Section{
 		ID: "ages", Title: "Key ages", Wide: true,
-		Lead: "The age of each key version against its ring's rotation period and the cryptoperiod: the two years for which a key may sign at most (NIST SP 800-57). " +
-			"A version that only verifies is not judged, but for its age at its last token.",
+		Lead: "Each key version's age is compared with its ring's rotation period and with the cryptoperiod, the two-year limit on signing with one key (NIST SP 800-57). " +
+			"A verify-only version is evaluated by its age when it signed its last token.",
 		Legend: htmlpage.AgeLegend, Tables: []htmlpage.Table{t},
 		Plot: htmlpage.Ages("ages-plot", "Key ages against the cryptoperiod", bars, seconds(k.CryptoperiodSeconds), "cryptoperiod"),
 	}
@@ -104,7 +104,7 @@ func ageRow(v *report.VersionAge) []htmlpage.Field {
 		}
 		return htmlpage.Age(seconds(*n))
 	}
-	lastToken, ageByThen := htmlpage.Plain("none counted"), ""
+	lastToken, ageByThen := htmlpage.Plain("none recorded"), ""
 	if !v.LastSigned.IsZero() {
 		lastToken, ageByThen = htmlpage.At(v.LastSigned), age(v.AgeLastSigned)
 	}
@@ -119,13 +119,13 @@ func ageRow(v *report.VersionAge) []htmlpage.Field {
 	)
 }
 
-// ageBar needs a version whose age is known.
+// ageBar returns the bar for v, whose age must be known.
 func ageBar(v *report.VersionAge) htmlpage.AgeItem {
 	verdict := verdicts[v.Verdict]
 	class := verdict.class
 	mayStillSign := v.State == lifecycle.Active || v.State == lifecycle.Published
 	if v.Verdict == report.WithinLimits && !mayStillSign {
-		class = "idle" // the limits do not apply to a version that only verifies
+		class = "idle" // the limits do not apply to verify-only versions
 	}
 	return htmlpage.AgeItem{
 		Name: v.Ring, Suffix: strings.TrimSpace(fmt.Sprintf("v%d %s", v.Version, v.State)), Age: seconds(*v.AgeSeconds),
@@ -135,10 +135,10 @@ func ageBar(v *report.VersionAge) htmlpage.AgeItem {
 
 func findingSection(c *report.Comparison) htmlpage.Section {
 	timeline := htmlpage.Table{
-		Caption: "Findings by login, address and act",
-		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)", "Last (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "What", "Login", "Address", "Request or records")),
+		Caption: "Findings by identity, address and action",
+		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)", "Last (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "Description", "Identity", "Address", "Request or records")),
 	}
-	advice := htmlpage.Table{Caption: "What to do", Head: htmlpage.TextColumns("Finding", "Do")}
+	advice := htmlpage.Table{Caption: "Recommended actions", Head: htmlpage.TextColumns("Finding", "Action")}
 	for i := range c.Timeline {
 		r := &c.Timeline[i]
 		timeline.Rows = append(timeline.Rows, row(
@@ -155,14 +155,14 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	}
 	return htmlpage.Section{
 		ID: "findings", Title: "Findings", Wide: true, Tables: []htmlpage.Table{timeline, advice},
-		Lead: "Requests to Vault and tokens that belong to no issuance record, and records that belong to no request. With --format json, this report lists the first 500 one by one, with their ids for --accept.",
+		Lead: "Vault requests and tokens with no matching issuance record, and records with no matching request. With --format json, the report lists the first 500 findings individually, with their IDs for --accept.",
 	}
 }
 
 func spaced(kind reconcile.Kind) string { return strings.ReplaceAll(string(kind), "_", " ") }
 
 func takenTable(k *report.Keys) htmlpage.Table {
-	t := htmlpage.Table{Caption: "Keys taken out of Vault", Head: htmlpage.TextColumns("Time (UTC)", "Key", "How", "By", "Vault request")}
+	t := htmlpage.Table{Caption: "Keys exported from Vault", Head: htmlpage.TextColumns("Time (UTC)", "Key", "Method", "Identity", "Vault request")}
 	for i := range k.Changes.Listed {
 		c := &k.Changes.Listed[i]
 		if c.Kind == keychange.Exported || c.Kind == keychange.BackedUp {
@@ -174,16 +174,16 @@ func takenTable(k *report.Keys) htmlpage.Table {
 }
 
 func changeSection(r *report.Report) htmlpage.Section {
-	s := htmlpage.Section{ID: "changes", Title: "Rotations and other changes of keys", Lead: "From Vault's audit log, which names the login. " +
-		"The keeper and operators make new versions, end the signing by old ones (min encryption raised), retire them (min decryption raised) and delete them (trimmed). " +
-		"A version that is retired while its tokens may be valid is an emergency: they end with it."}
+	s := htmlpage.Section{ID: "changes", Title: "Key rotations and other changes", Lead: "Vault's audit log records the identity behind each change. " +
+		"The keeper and operators create new versions, then deactivate old ones (min encryption raised), retire them (min decryption raised) and delete them (trimmed). " +
+		"Retiring a version while its tokens may still be valid invalidates them and is marked as an emergency."}
 	if r.Coverage.VaultLog == nil {
-		s.Lead = "Vault's audit log was not read, so who changed keys is not known: give it with --vault-log."
+		s.Lead = "Vault's audit log was not read, so key changes cannot be attributed. Provide it with --vault-log."
 		return s
 	}
 	all := htmlpage.Table{
-		Caption: "Changes of keys", Note: leftOut(r.Keys.Changes.LeftOut),
-		Head: htmlpage.TextColumns("Time (UTC)", "Key", "Change", "Detail", "By", "Entity", "Address", "Vault request"),
+		Caption: "Key changes", Note: leftOut(r.Keys.Changes.LeftOut),
+		Head: htmlpage.TextColumns("Time (UTC)", "Key", "Change", "Detail", "Identity", "Entity", "Address", "Vault request"),
 	}
 	for _, c := range r.Keys.Changes.Listed {
 		kind := htmlpage.Field{Text: strings.ReplaceAll(string(c.Kind), "_", " ")}
@@ -194,18 +194,18 @@ func changeSection(r *report.Report) htmlpage.Section {
 			kind.Class, kind.Text = "warn", "emergency: "+kind.Text
 		}
 		if c.Unanswered {
-			kind.Text += " (asked; the log has no answer)"
+			kind.Text += " (requested; no response logged)"
 		}
 		all.Rows = append(all.Rows, row(
 			c.Time, foreign(c.Key, 60), kind, foreign(c.Detail, 120), foreign(c.Name(), 80), identity(c.EntityID),
 			foreign(c.RemoteAddress, 60), foreign(c.RequestID, 60),
 		))
 	}
-	s.Tables = []htmlpage.Table{countTable(r.Dimension(report.Rotations), 160, "Rotations by who made them", "Who", "Rotations"), all}
+	s.Tables = []htmlpage.Table{countTable(r.Dimension(report.Rotations), 160, "Rotations by identity", "Identity", "Rotations"), all}
 	return s
 }
 
-// identity returns a field with the id of an entity in Vault, or the beginning of its hash, which must stay on one line.
+// identity returns a non-wrapping field with a Vault entity ID or a prefix of its hash.
 func identity(text string) htmlpage.Field {
 	const kept = len("hmac-sha256:") + 8
 	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > kept {
@@ -216,8 +216,8 @@ func identity(text string) htmlpage.Field {
 
 func eventTable(e *report.Events) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Security events and revocations, one by one", Note: leftOut(e.LeftOut),
-		Head: htmlpage.TextColumns("Time (UTC)", "Event", "By", "Subject", "Session or token", "Reason", "Record"),
+		Caption: "Security events and revocations", Note: leftOut(e.LeftOut),
+		Head: htmlpage.TextColumns("Time (UTC)", "Event", "Actor", "Subject", "Session or token", "Reason", "Record"),
 	}
 	for _, event := range e.Listed {
 		if event.Logout() {
@@ -235,7 +235,7 @@ func coverageTable(c *report.Coverage) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Records by replica",
 		Head:    append(htmlpage.TextColumns("Replica", "From (UTC)", "To (UTC)"), htmlpage.NumberColumns("Records", "First seq", "Starts", "Stops", "Torn ends", "Chain breaks")...),
-		Note:    "First seq above 1: the records begin in the middle of a chain, older files were not given. Torn ends: a process died while it wrote.",
+		Note:    "A first seq above 1 means that older files were not provided. A torn end means that a process crashed while writing a record.",
 	}
 	for _, r := range c.Replicas {
 		broken := htmlpage.Number(r.Breaks)
@@ -252,29 +252,29 @@ func coverageTable(c *report.Coverage) htmlpage.Table {
 
 func breakTable(b *report.Breaks) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Where the chain is broken",
-		Head:    slices.Concat(htmlpage.TextColumns("File"), htmlpage.NumberColumns("Line"), htmlpage.TextColumns("Replica", "What")),
+		Caption: "Hash chain breaks",
+		Head:    slices.Concat(htmlpage.TextColumns("File"), htmlpage.NumberColumns("Line"), htmlpage.TextColumns("Replica", "Problem")),
 	}
 	for _, listed := range b.Listed {
 		line := htmlpage.Field{Text: fmt.Sprint(listed.Line), Number: true}
 		t.Rows = append(t.Rows, row(foreign(listed.File, 160), line, foreign(listed.Replica, 80), foreign(listed.Problem, 300)))
 	}
 	if hidden := b.Count - len(b.Listed); hidden > 0 {
-		t.Note = fmt.Sprintf("and %s more: `signet audit reconcile` lists all.", grouped.Thousands(hidden))
+		t.Note = fmt.Sprintf("%s more are not shown. `signet audit reconcile` lists them all.", grouped.Thousands(hidden))
 	}
 	return t
 }
 
 func outcomeTable(r *report.Report) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Issuance records by what became of them",
+		Caption: "Issuance records by outcome",
 		Head:    append(htmlpage.TextColumns("Outcome"), htmlpage.NumberColumns("Tokens", "Test signatures")...),
 	}
 	for _, o := range []struct{ name, text string }{
 		{string(audit.OutcomeIssued), "issued"},
-		{string(audit.OutcomeDiscarded), "discarded: handed to nobody"},
-		{string(audit.OutcomeUnknown), "unknown: Vault's answer did not arrive"},
-		{report.NoOutcome, "none: the process died, or the records end before it"},
+		{string(audit.OutcomeDiscarded), "discarded: never delivered"},
+		{string(audit.OutcomeUnknown), "unknown: no response from Vault"},
+		{report.NoOutcome, "none: the process crashed, or the records end before the outcome"},
 	} {
 		t.Rows = append(t.Rows, row(o.text, r.Dimension(report.Declarations).Of(o.name), r.Dimension(report.Canaries).Of(o.name)))
 	}
@@ -282,7 +282,7 @@ func outcomeTable(r *report.Report) htmlpage.Table {
 }
 
 func rulesTable(rules *logmerge.Rules) htmlpage.Table {
-	t := htmlpage.Table{Caption: "Rules by which the logs were judged", Head: htmlpage.TextColumns("Rules", "Version or SHA-256")}
+	t := htmlpage.Table{Caption: "Rules used to evaluate the logs", Head: htmlpage.TextColumns("Rules", "Version or SHA-256")}
 	t.Rows = append(t.Rows, row("Signet", rules.Signet))
 	for _, f := range []*logmerge.File{rules.Config, rules.Accepted} {
 		if f != nil {
@@ -294,7 +294,7 @@ func rulesTable(rules *logmerge.Rules) htmlpage.Table {
 
 func sourceTable(s *report.Sources) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Files, as far as they reached when they were read",
+		Caption: "Input files, as of the time they were read",
 		Head:    slices.Concat(htmlpage.TextColumns("File", "Log"), htmlpage.NumberColumns("Bytes"), htmlpage.TextColumns("SHA-256")),
 	}
 	for _, f := range s.Files {

@@ -11,13 +11,13 @@ import (
 	"signet/testutil/filetest"
 )
 
-// recording is testdata/vault-1.21.2.json: the requests that were sent to a real Vault 1.21.2, and its answers.
-// testdata/vault-1.21.2.log is the audit log of these requests.
+// recording is testdata/vault-1.21.2.json, which holds requests to a real Vault 1.21.2 and
+// its responses. testdata/vault-1.21.2.log is the corresponding audit log.
 type recording struct {
 	EntityID string    `json:"entity_id"`
 	Issued   time.Time `json:"issued"`
-	// Hashes are from that Vault's sys/audit-hash. It refuses to hash the empty text, whose hash is from the log, where
-	// every signed item has it as its error.
+	// Hashes come from sys/audit-hash, except that of the empty string, which Vault rejects.
+	// It was taken from the error of a signed item in the log.
 	Hashes map[string]string `json:"hashes"`
 	Cases  []recordedCase    `json:"cases"`
 }
@@ -27,7 +27,7 @@ type recordedCase struct {
 	Mount   string            `json:"mount"`
 	Verb    string            `json:"verb"`
 	Key     string            `json:"key"`
-	Rest    string            `json:"rest"` // behind the key's name in the path, such as /sha2-512
+	Rest    string            `json:"rest"` // path after the key name, such as /sha2-512
 	Version int               `json:"version"`
 	Params  map[string]string `json:"params"`
 	Single  bool              `json:"single"`
@@ -53,12 +53,12 @@ type loggedLine struct {
 	} `json:"request"`
 }
 
-// TestLinesAreVaults: each line must be the same as Vault's, byte by byte.
+// Generated lines must match Vault's byte for byte.
 func TestLinesAreVaults(t *testing.T) {
 	var rec recording
 	decode(t, filetest.Read(t, "testdata/vault-1.21.2.json"), &rec)
 	lines := bytes.SplitAfter(filetest.Read(t, "testdata/vault-1.21.2.log"), []byte("\n"))
-	if len(rec.Cases) < 20 { // the file has been cut
+	if len(rec.Cases) < 20 { // guards against a truncated fixture
 		t.Fatalf("only %d cases", len(rec.Cases))
 	}
 	for i := range rec.Cases {
@@ -92,7 +92,7 @@ func configOf(t *testing.T, rec *recording, c *recordedCase, request *loggedLine
 			return h
 		},
 	}
-	if c.Mount == "clear" { // these parameters are in its audit_non_hmac_request_keys
+	if c.Mount == "clear" { // the mount's audit_non_hmac_request_keys
 		cfg.Clear = []string{"input", "reference", "key_version"}
 	}
 	return cfg
@@ -103,8 +103,8 @@ func batchOf(c *recordedCase, request, response *loggedLine) vaultlogtest.Batch 
 		Time: request.Time, Took: response.Time.Sub(request.Time), ID: request.Request.ID,
 		Verb: c.Verb, Key: c.Key, Hash: strings.TrimPrefix(c.Rest, "/"), Version: c.Version, Params: c.Params,
 		Single: c.Single,
-		// If Vault refuses the whole request, its log has two texts: a general one such as "invalid request" in the
-		// clear, and the hash of the reason that Vault answered to the caller.
+		// For a rejected request, Vault logs a generic error such as "invalid request" in
+		// plaintext, and the hash of the reason that it returned to the caller.
 		Error:   response.Error,
 		Refused: strings.Join(c.Errors, ""),
 	}
@@ -120,7 +120,7 @@ func batchOf(c *recordedCase, request, response *loggedLine) vaultlogtest.Batch 
 	return b
 }
 
-// TestDefaults: the lines must have the defaults that Config, Batch and Request promise.
+// Checks the documented defaults of Config, Batch and Request.
 func TestDefaults(t *testing.T) {
 	var got bytes.Buffer
 	log := vaultlogtest.New(&got, vaultlogtest.Config{})
@@ -133,7 +133,7 @@ func TestDefaults(t *testing.T) {
 	}
 	lines := strings.Split(got.String(), "\n")
 	if len(lines) != 4 || lines[3] != "" {
-		t.Fatalf("%d lines, want 3", len(lines)-1)
+		t.Fatalf("got %d lines, want 3", len(lines)-1)
 	}
 	for i, want := range []string{
 		`"time":"2026-03-01T12:00:00Z","type":"request"}`,
@@ -141,7 +141,7 @@ func TestDefaults(t *testing.T) {
 		`"mount_type":"system"`,
 	} {
 		if !json.Valid([]byte(lines[i])) || !strings.Contains(lines[i], want) {
-			t.Errorf("line %d has no %s: %s", i, want, lines[i])
+			t.Errorf("line %d lacks %s: %s", i, want, lines[i])
 		}
 	}
 	const hashLen = len("hmac-sha256:") + 64
