@@ -197,7 +197,7 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 func scanLog(t *testing.T, stack *integration.Stack, visit func(*vaultlog.Entry)) {
 	t.Helper()
 	log := logscan.Source{Paths: []string{stack.Vault.AuditLog(t)}}
-	_, err := vaultlog.Scan(t.Context(), log, vaultlog.Interest{}, func(e *vaultlog.Entry) error {
+	_, err := vaultlog.Scan(t.Context(), log, vaultlog.Filter{}, func(e *vaultlog.Entry) error {
 		visit(e)
 		return nil
 	})

@@ -236,7 +236,7 @@ func rotate(t *testing.T, dir, path string) []string {
 	rows := bytes.SplitAfter(filetest.Read(t, path), []byte("\n"))
 	older := filepath.Join(dir, filepath.Base(path)+".1.gz")
 	newer := filepath.Join(dir, filepath.Base(path))
-	filetest.Write(t, older, logscantest.Packed(bytes.Join(rows[:len(rows)/2], nil)))
+	filetest.Write(t, older, logscantest.Gzip(bytes.Join(rows[:len(rows)/2], nil)))
 	filetest.Write(t, newer, bytes.Join(rows[len(rows)/3:], nil))
 	return []string{older, newer}
 }

@@ -23,7 +23,7 @@ import (
 // A Token is a token that appears in a log. It is valid only during the callback that
 // receives it.
 type Token struct {
-	logscan.Place
+	logscan.Location
 
 	JTI []byte
 	// KID is empty if it was not logged.
@@ -47,7 +47,7 @@ type Stats struct {
 	// Malformed counts the CSV rows that could not be parsed. FirstMalformed is the
 	// location of the first.
 	Malformed      int
-	FirstMalformed logscan.Place
+	FirstMalformed logscan.Location
 }
 
 // Read calls fn for each token in the file at path, in file order. ownKIDs is the set of
@@ -86,7 +86,7 @@ func (r *reader) read(in *bufio.Reader) error {
 // emit reports the tokens of the scanned entry, which starts at the given line.
 func (r *reader) emit(line int) {
 	for token := range r.scanner.tokens() {
-		token.Place = logscan.Place{File: r.path, Line: line + token.record.line}
+		token.Location = logscan.Location{File: r.path, Line: line + token.record.line}
 		r.stats.Tokens++
 		r.fn(token)
 	}

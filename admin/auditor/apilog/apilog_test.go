@@ -83,7 +83,7 @@ func TestFormats(t *testing.T) {
 		"complete tokens":         {"Bearer " + compactToken("ES256", "a") + ".c2ln jti=a\nx=" + compactToken("EdDSA", "b") + ".***\n", "1 a k; 2 b k"},
 		"header with whitespace":  {"Bearer%20" + compactToken("ES256", "a") + " eyAiYWxnIjogIkVTMjU2IiB9.eyJqdGkiOiJiIn0.", "1 a k; 1 b"},
 		"truncated token":         {compactToken("ES256", "a")[:45] + "...", ""},
-		"gzip":                    {string(logscantest.Packed("jti=a\n")), "1 a"},
+		"gzip":                    {string(logscantest.Gzip("jti=a\n")), "1 a"},
 		"comma in the first line": {"starting, please wait\nsaid \"x\" jti=a", "2 a"},
 	}.run(t)
 }
@@ -211,11 +211,11 @@ func TestCSV(t *testing.T) {
 }
 
 func TestStats(t *testing.T) {
-	at := func(line int) logscan.Place { return logscan.Place{File: logscan.Stdin, Line: line} }
+	at := func(line int) logscan.Location { return logscan.Location{File: logscan.Stdin, Line: line} }
 	for log, want := range map[string]apilog.Stats{
 		"":                               {Empty: true},
 		"\ufeff \r\n\n":                  {Empty: true},
-		string(logscantest.Packed("")):   {Empty: true},
+		string(logscantest.Gzip("")):     {Empty: true},
 		"GET /health 200":                {},
 		"time,jti\n":                     {},
 		"n,jti\n1,a\n\"open,b\n2,c\n":    {Tokens: 1, Malformed: 1, FirstMalformed: at(3)},
@@ -230,7 +230,7 @@ func TestStats(t *testing.T) {
 }
 
 func TestUnreadableFiles(t *testing.T) {
-	compressed := string(logscantest.Packed(strings.Repeat("jti=a\n", 100)))
+	compressed := string(logscantest.Gzip(strings.Repeat("jti=a\n", 100)))
 	for want, log := range map[string]string{
 		"UTF-16":         "\xff\xfej\x00t\x00i\x00",
 		"unexpected EOF": compressed[:len(compressed)-10],

@@ -126,6 +126,6 @@ func (r *reader) readRow(t *table, row []string, line int) {
 
 func (r *reader) addMalformed(line int) {
 	if r.stats.Malformed++; r.stats.Malformed == 1 {
-		r.stats.FirstMalformed = logscan.Place{File: r.path, Line: line}
+		r.stats.FirstMalformed = logscan.Location{File: r.path, Line: line}
 	}
 }

@@ -26,7 +26,7 @@ type Logs struct {
 //
 // Data appended after Open is not read. Signet writes a record before it signs, so opening
 // the audit log first ensures that every signature in it has its record.
-func Open(issued, vault logscan.Source, interest vaultlog.Interest) (*Logs, error) {
+func Open(issued, vault logscan.Source, interest vaultlog.Filter) (*Logs, error) {
 	l := &Logs{vault: &vaultlog.Log{Files: &logscan.Files{}}}
 	var logErr, recordsErr error
 	if len(vault.Paths) > 0 {

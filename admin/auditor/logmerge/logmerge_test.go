@@ -39,7 +39,7 @@ func TestRecordsWrittenDuringOpenAreRead(t *testing.T) {
 		chain.Add(now.Add(time.Second), audit.Record{Event: audit.EventStop})
 		filetest.Write(t, path, chain.Text())
 	}}
-	logs, err := logmerge.Open(logscan.Source{Paths: []string{path}}, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: log}, vaultlog.Interest{Mount: "transit"})
+	logs, err := logmerge.Open(logscan.Source{Paths: []string{path}}, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: log}, vaultlog.Filter{Mount: "transit"})
 	if err != nil {
 		t.Fatal(err)
 	}

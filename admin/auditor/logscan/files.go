@@ -39,12 +39,12 @@ type Source struct {
 }
 
 // A Location identifies a line in a file.
-type Place struct {
+type Location struct {
 	File string `json:"file"`
 	Line int    `json:"line"` // 1-based
 }
 
-func (p Place) String() string { return p.File + ":" + strconv.Itoa(p.Line) }
+func (p Location) String() string { return p.File + ":" + strconv.Itoa(p.Line) }
 
 // A Format defines how a log's records are recognized and ordered.
 type Format struct {

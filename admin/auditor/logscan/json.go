@@ -176,12 +176,12 @@ func (t Text) Time() time.Time {
 
 // Int parses t as an integer. It returns 0 if t is negative or invalid.
 func (t Text) Int() int {
-	n, _ := t.WholeNumber()
+	n, _ := t.Integer()
 	return max(0, int(n))
 }
 
 // Integer parses an integer in any notation that log stores use: 1795780000, 1.0, 1.79578e+09.
-func (t Text) WholeNumber() (n int64, ok bool) {
+func (t Text) Integer() (n int64, ok bool) {
 	n, err := strconv.ParseInt(string(t), 10, 64)
 	if err == nil {
 		return n, true

@@ -18,9 +18,9 @@ var newline = []byte{'\n'}
 // and located at its last fragment. A line with several records yields one Line for each.
 type Line struct {
 	Text []byte // the record, or else any other JSON in the line, or nil
-	Place
+	Location
 	State State
-	Hole  Hole
+	Gap   Gap
 	// Origin is the container, unit or program that wrote the line, if a log shipper
 	// recorded it. See [Reader.HasRecordsOf].
 	Origin string
@@ -35,7 +35,7 @@ type State int
 const (
 	Complete State = iota
 	// Unterminated marks a last line without a newline, which may still be being written.
-	Unended
+	Unterminated
 	// Zeros marks a line of NUL bytes: space that the file system allocated but never
 	// wrote before a power failure.
 	Zeros
@@ -45,14 +45,14 @@ const (
 
 // A Gap indicates where in a file NUL bytes occur. They may replace lost data, and are
 // common at the end of a file after a power failure.
-type Hole int
+type Gap int
 
 // Gap positions.
 const (
-	NoHole Hole = iota
-	HoleFirst
-	HoleAmid
-	HoleLast
+	NoGap Gap = iota
+	GapAtStart
+	GapInMiddle
+	GapAtEnd
 )
 
 // nextLine reads a line into one.line and returns its record. It returns false for a blank
@@ -70,7 +70,7 @@ func (s *stream[T]) nextLine(one *item[T]) (Line, bool) {
 		return Line{}, false // EOF
 	}
 	s.number++
-	l := Line{Place: Place{File: s.file.name, Line: s.number}}
+	l := Line{Location: Location{File: s.file.name, Line: s.number}}
 	if s.file.numbered {
 		l.Line, text = s.file.cutNumber(text)
 	}
@@ -81,7 +81,7 @@ func (s *stream[T]) nextLine(one *item[T]) (Line, bool) {
 	if !s.findRecords(&l, text) {
 		return l, false
 	}
-	l.Hole = s.hole(text)
+	l.Gap = s.hole(text)
 	s.line = l
 	return l, true
 }
@@ -126,25 +126,25 @@ func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 	case l.Text == nil && len(bytes.Trim(line, "\x00\r")) == 0:
 		l.State = Zeros
 	case !hasNewline:
-		l.State = Unended
+		l.State = Unterminated
 	}
 	return !found.isPart && len(bytes.TrimSpace(line)) > 0
 }
 
-func (s *stream[T]) hole(line []byte) Hole {
+func (s *stream[T]) hole(line []byte) Gap {
 	first := bytes.IndexByte(line, 0)
 	if first < 0 {
-		return NoHole
+		return NoGap
 	}
 	if first == 0 && s.number == 1 {
-		return HoleFirst
+		return GapAtStart
 	}
 	// Check whether any text follows the NUL bytes.
 	endsLine := bytes.IndexByte(bytes.TrimRight(line, "\x00\r\n"), 0) < 0
 	if endsLine {
 		if _, err := s.in.Peek(1); err != nil { // last line
-			return HoleLast
+			return GapAtEnd
 		}
 	}
-	return HoleAmid
+	return GapInMiddle
 }

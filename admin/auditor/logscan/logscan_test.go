@@ -237,7 +237,7 @@ func TestMergedByTime(t *testing.T) {
 		go func() { written <- os.WriteFile(pipe, logOf(30, 32), 0o600) }()
 		all, err := read(t, logscan.Source{
 			Paths: []string{
-				file(t, logOf(21, 23, 31, 40)), file(t, logscantest.Packed(logOf(20, 22, 24))), noRecords, logscan.Stdin, pipe, file(t, logOf(10, 12)),
+				file(t, logOf(21, 23, 31, 40)), file(t, logscantest.Gzip(logOf(20, 22, 24))), noRecords, logscan.Stdin, pipe, file(t, logOf(10, 12)),
 			},
 			Stdin:   bytes.NewReader(logOf(8, 11, 13, 35)),
 			TempDir: tempDir,
@@ -261,7 +261,7 @@ func TestMergedByTime(t *testing.T) {
 // After a TruncatedError, the Reader can continue with the other files.
 func TestOneFileIsDamaged(t *testing.T) {
 	whole := file(t, logOf(1, 5))
-	packed := logscantest.Packed(logOf(2, 4))
+	packed := logscantest.Gzip(logOf(2, 4))
 	cut := file(t, packed[:len(packed)-8]) // drop the checksum and length
 	files, err := logscan.Open(logscan.Source{Paths: []string{whole, cut}}, format)
 	if err != nil {
@@ -280,7 +280,7 @@ func TestOneFileIsDamaged(t *testing.T) {
 		}
 	}
 	readToErrorOrEnd()
-	if _, isCut := errors.AsType[*logscan.Cut](r.Err()); !isCut {
+	if _, isCut := errors.AsType[*logscan.TruncatedError](r.Err()); !isCut {
 		t.Errorf("got %v, want a TruncatedError", r.Err())
 	}
 	readToErrorOrEnd() // clears the error
@@ -332,7 +332,7 @@ func TestLinesOfAnyLength(t *testing.T) {
 				t.Errorf("%s: got %d oversized lines, want %d", name, gotTooLong, wantTooLong)
 			}
 			last := all[len(all)-1]
-			isUnended := last.state == logscan.Unended
+			isUnended := last.state == logscan.Unterminated
 			if wantUnended := end == ""; isUnended != wantUnended {
 				t.Errorf("%s, file ending in %q: unexpected last line state %v", name, end, last.state)
 			}
@@ -345,7 +345,7 @@ func TestLinesOfAnyLength(t *testing.T) {
 func TestNewestFirst(t *testing.T) {
 	log := logOf(9, 8, 8, 3, 1)
 	want := []string{"1 in line 5", "3 in line 4", "8 in line 2", "8 in line 3", "9 in line 1"}
-	for name, content := range map[string][]byte{"plain": log, "gzip": logscantest.Packed(log)} {
+	for name, content := range map[string][]byte{"plain": log, "gzip": logscantest.Gzip(log)} {
 		for _, source := range []logscan.Source{
 			{Paths: []string{file(t, content)}},
 			{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(content)},
@@ -436,7 +436,7 @@ func TestProgress(t *testing.T) {
 		all = append(all, 2*n)
 	}
 	log := logOf(append(all, 401, 403, 405, 407, 409, 411)...)
-	packed := logscantest.Packed(logOf(2, 4))
+	packed := logscantest.Gzip(logOf(2, 4))
 	size := int64(len(log) + len(packed))
 	for name, c := range map[string]struct {
 		files       []string

@@ -154,7 +154,7 @@ func (s *stream[T]) noteOrigin(origin string) {
 
 // MaxSuspect limits the damaged lines that callers buffer until [Reader.HasRecordsOf] can
 // tell whether they were records.
-const MaxDoubtful = 100_000
+const MaxSuspect = 100_000
 
 // maxOrigins exceeds the number of containers and units in any deployment.
 const maxOrigins = 10_000
@@ -187,7 +187,7 @@ func Plausible(at time.Time) bool {
 
 // MaxSilence exceeds the longest interval between a running replica's lines in either log,
 // because each replica signs a canary every 45 seconds.
-const MaxSilent = time.Minute
+const MaxSilence = time.Minute
 
 // widenLast merges next into the last span, or appends it if they are over MaxSilence apart.
 func widenLast(spans []Span, next Span) []Span {
@@ -198,7 +198,7 @@ func widenLast(spans []Span, next Span) []Span {
 		return []Span{next}
 	}
 	last := &spans[len(spans)-1]
-	if next.From.Sub(last.To) > MaxSilent || last.From.Sub(next.To) > MaxSilent {
+	if next.From.Sub(last.To) > MaxSilence || last.From.Sub(next.To) > MaxSilence {
 		return append(spans, next)
 	}
 	last.Widen(next.From)
@@ -278,7 +278,7 @@ func (r *Reader[T]) finish(s *stream[T]) {
 	switch {
 	case errors.Is(err, io.EOF):
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, gzip.ErrHeader), errors.Is(err, gzip.ErrChecksum), errors.As(err, &corrupt):
-		r.err = &Cut{Place: Place{File: s.file.name, Line: s.number}, Err: err}
+		r.err = &TruncatedError{Location: Location{File: s.file.name, Line: s.number}, Err: err}
 	default:
 		r.err = fmt.Errorf("%s: after line %d: %w", s.file.name, s.number, err)
 	}
@@ -351,13 +351,13 @@ func (s *Span) Widen(at time.Time) {
 }
 
 // A TruncatedError reports a truncated or corrupt gzip file, located at the last line read.
-type Cut struct {
-	Place
+type TruncatedError struct {
+	Location
 	Err error
 }
 
-func (c *Cut) Error() string {
+func (c *TruncatedError) Error() string {
 	return fmt.Sprintf("%s: after line %d: gzip file is truncated or corrupt: %v", c.File, c.Line, c.Err)
 }
 
-func (c *Cut) Unwrap() error { return c.Err }
+func (c *TruncatedError) Unwrap() error { return c.Err }

@@ -62,17 +62,17 @@ func (w *world) issueWithClock(ahead time.Duration) {
 // r2's last records have not arrived. Signatures with its credentials in the following hour are
 // not evaluated. Later ones, and those with other credentials, are findings.
 func TestLateRecords(t *testing.T) {
-	login := func(replica string) vaultlogtest.Login {
-		return vaultlogtest.Login{Accessor: replica, SecretID: replica}
+	login := func(replica string) vaultlogtest.Identity {
+		return vaultlogtest.Identity{Accessor: replica, SecretID: replica}
 	}
 	for name, c := range map[string]struct {
 		after time.Duration // from r2's last record to the signatures
-		by    vaultlogtest.Login
+		by    vaultlogtest.Identity
 		want  kinds
 	}{
 		"with its credentials":        {after: 30 * time.Second, by: login("r2"), want: kinds{reconcile.NotEvaluated}},
-		"immediately after a restart": {after: 5 * time.Second, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"after a restart":             {after: 2 * time.Minute, by: vaultlogtest.Login{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
+		"immediately after a restart": {after: 5 * time.Second, by: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"after a restart":             {after: 2 * time.Minute, by: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
 		"an hour later":               {after: 61 * time.Minute, by: login("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"with other credentials":      {after: 30 * time.Second, by: attacker, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"with r1's credentials":       {after: 30 * time.Second, by: login("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},

@@ -17,7 +17,7 @@ func TestIsCopy(t *testing.T) {
 	vault.CreateKey("hmac", "hmac")
 	cfg := Config{
 		Vault:    vault,
-		Interest: vaultlog.Interest{Mount: "transit"},
+		Interest: vaultlog.Filter{Mount: "transit"},
 		Keys:     []Key{{Name: "es"}, {Name: "hmac", HMAC: true}},
 	}
 	for name, c := range map[string]struct {

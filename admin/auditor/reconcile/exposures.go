@@ -64,7 +64,7 @@ func (x *exposures) addCause(f *Finding) {
 }
 
 func (x *exposures) evaluateEntry(e *vaultlog.Entry) {
-	if e.HasClearToken {
+	if e.HasRawToken {
 		x.add(e, Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "the audit device of " + e.File + " " + logsSecrets})
 	}
 }

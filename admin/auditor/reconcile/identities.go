@@ -30,14 +30,14 @@ func (l *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 		return // handled in vaultchanges.go
 	case e.Granted != nil && created:
 		l.findings.aggregate(OtherLogin, e, 1, foreignToken)
-	case e.Granted != nil || e.HasRights:
+	case e.Granted != nil || e.HasSignetPolicy:
 		l.evaluateHolder(e, 1, foreignToken)
 	}
 	from := origin{address: e.RemoteAddress, identity: e.Name()}
 	// For a login, Vault logs the new token as the requester, even if the response is wrapped.
 	login := strings.Contains(path, "/login") && slices.Contains(e.Policies, l.cfg.Interest.Name.Issuer()) && l.cfg.inPeriod(e.Time)
 	if login && l.issuers[from] == nil && len(l.issuers) < maxFindings {
-		l.issuers[from] = &Finding{Time: e.Time, Principal: e.Who}
+		l.issuers[from] = &Finding{Time: e.Time, Principal: e.Principal}
 	}
 }
 
@@ -45,7 +45,7 @@ const foreignToken = "a token with Signet's permissions was created other than t
 
 // evaluateHolder reports n signatures or requests if the request's token is not Signet's.
 func (l *identities) evaluateHolder(e *vaultlog.Entry, n int, description string) {
-	if l.cfg.isOwn(&e.Who) {
+	if l.cfg.isOwn(&e.Principal) {
 		return
 	}
 	if e.Role != "" && !l.cfg.hasOwnName(e.Role) {

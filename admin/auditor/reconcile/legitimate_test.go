@@ -158,12 +158,12 @@ var legitimate = map[string]func(w *world){
 	},
 	"logins without signatures, and a renewal": func(w *world) {
 		w.logIn("auth/approle/login", attacker)
-		w.logIn("auth/token/renew-self", vaultlogtest.Login{})
+		w.logIn("auth/token/renew-self", vaultlogtest.Identity{})
 	},
 	"a replica behind a gateway with two addresses": func(w *world) {
 		for i := range 6 {
 			b := w.recordIntents("r1", w.newToken(ring))
-			w.sign(b).sender = vaultlogtest.Login{Accessor: "r1", Address: fmt.Sprint("10.0.0.", 1+i%2)}
+			w.sign(b).sender = vaultlogtest.Identity{Accessor: "r1", Address: fmt.Sprint("10.0.0.", 1+i%2)}
 			w.outcome(b, audit.OutcomeIssued)
 		}
 	},

@@ -19,8 +19,8 @@ type logProfile struct {
 	signingMounts map[string]bool // accessors of the mounts that made recorded signatures
 	remounted     bool            // so another mount at Signet's path may belong to the same Vault
 
-	firstSigner *vaultlog.Who // of the first recorded signature, or nil
-	firstByOwn  time.Time     // first recorded signature by a configured identity, or zero
+	firstSigner *vaultlog.Principal // of the first recorded signature, or nil
+	firstByOwn  time.Time           // first recorded signature by a configured identity, or zero
 }
 
 func (w *logProfile) add(e *vaultlog.Entry, path string) {
@@ -32,7 +32,7 @@ func (w *logProfile) add(e *vaultlog.Entry, path string) {
 	if isAtOwnMount(e) {
 		file.mounts[e.MountAccessor] = true
 	}
-	w.hasResponses = w.hasResponses || e.Answered
+	w.hasResponses = w.hasResponses || e.HasResponse
 	unmount := e.Operation == "delete" && path == "sys/mounts/"+w.cfg.Interest.Mount
 	w.remounted = w.remounted || unmount || path == "sys/remount"
 
@@ -54,9 +54,9 @@ func isAtOwnMount(e *vaultlog.Entry) bool {
 func (w *logProfile) addRecorded(r *signRequest) {
 	w.signingMounts[r.MountAccessor] = true
 	if w.firstSigner == nil {
-		w.firstSigner = new(r.Who)
+		w.firstSigner = new(r.Principal)
 	}
-	if w.firstByOwn.IsZero() && w.cfg.isOwn(&r.Who) {
+	if w.firstByOwn.IsZero() && w.cfg.isOwn(&r.Principal) {
 		w.firstByOwn = r.Time
 	}
 }
@@ -64,7 +64,7 @@ func (w *logProfile) addRecorded(r *signRequest) {
 // isMisdated reports whether an entry dated outside the audit period belongs to it: the entry
 // lies among the period's entries, or follows them with an earlier time. After clock skew or
 // late delivery, the run for its own date might never see it.
-func (w *logProfile) isMisdated(place logscan.Place, at time.Time) bool {
+func (w *logProfile) isMisdated(place logscan.Location, at time.Time) bool {
 	file := w.files[place.File]
 	nearBoundary := w.cfg.inPeriod(at.Add(w.cfg.Margin)) || w.cfg.inPeriod(at.Add(-w.cfg.Margin)) // concurrent requests are logged out of order
 	if file == nil || nearBoundary {

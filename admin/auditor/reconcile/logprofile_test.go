@@ -188,14 +188,14 @@ func TestAuthMethodMigration(t *testing.T) {
 	got.wantNote(t, "migration", "Signet authenticated only with auth/approle")
 
 	w.requestWith("update", role.Path, role.Body).sender = admin
-	w.logIn("auth/jwt/login", vaultlogtest.Login{DisplayName: "jwt-me", Address: insiderAddress})
+	w.logIn("auth/jwt/login", vaultlogtest.Identity{DisplayName: "jwt-me", Address: insiderAddress})
 	compareNow().wantKinds(t, "another workload, and a third method", reconcile.RoleChanged, reconcile.OtherLogin)
 }
 
 // workAs has a replica issue a token with its own SecretID.
 func (w *world) workAs(replica string) {
 	b := w.recordIntents(replica, w.newToken(ring))
-	w.sign(b).sender = vaultlogtest.Login{Accessor: replica, SecretID: replica, Host: replica}
+	w.sign(b).sender = vaultlogtest.Identity{Accessor: replica, SecretID: replica, Host: replica}
 	w.outcome(b, audit.OutcomeIssued)
 }
 
@@ -209,7 +209,7 @@ func TestRetiredReplica(t *testing.T) {
 	w.workAs("r2")
 	w.write("r2", audit.Record{Event: audit.EventStop})
 	w.advance(time.Minute)
-	w.signUndeclared(ring).sender = vaultlogtest.Login{Accessor: "stolen", SecretID: "r2", Host: "r2", Address: insiderAddress}
+	w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "stolen", SecretID: "r2", Host: "r2", Address: insiderAddress}
 	w.workAs("r1")
 	w.compare(t).wantKinds(t, "immediately", reconcile.NotEvaluated)
 	w.advance(61 * time.Minute)
@@ -223,7 +223,7 @@ func TestSpoofedHost(t *testing.T) {
 		w := newWorld(unhashedLog)
 		w.start("r1")
 		w.workAs("r1")
-		w.signUndeclared(ring).sender = vaultlogtest.Login{Accessor: "stolen", SecretID: secretID, Host: "r1", Address: insiderAddress}
+		w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "stolen", SecretID: secretID, Host: "r1", Address: insiderAddress}
 		w.workAs("r1")
 		got := w.compare(t)
 		got.wantKinds(t, secretID, reconcile.UndeclaredSignature)
@@ -242,7 +242,7 @@ func TestSpoofedHost(t *testing.T) {
 // come from `signet vault check`. Two distinct inputs cannot, and implicate only their sender.
 func TestOlderSalt(t *testing.T) {
 	w := worldWith(hashedLog, func(w *world) {
-		w.signUndeclared(ring).sender = vaultlogtest.Login{Accessor: "check"}
+		w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "check"}
 		w.signUndeclared(ring).sender = attacker
 		w.signUndeclared(ring).sender = attacker
 	})

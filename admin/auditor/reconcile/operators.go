@@ -20,19 +20,19 @@ type operatorActions struct {
 }
 
 type operatorAction struct {
-	who         vaultlog.Who
+	who         vaultlog.Principal
 	description string
 	count       int
 
 	// The first such request.
 	requestID string
 	at        time.Time
-	location  logscan.Place
+	location  logscan.Location
 }
 
 // add adds a request. description is a verb phrase, such as "rotated the key es".
 func (o *operatorActions) add(e *vaultlog.Entry, description string) {
-	action := operatorAction{who: e.Who, description: description, requestID: e.ID, at: e.Time, location: e.Place}
+	action := operatorAction{who: e.Principal, description: description, requestID: e.ID, at: e.Time, location: e.Location}
 	switch {
 	case e.Duplicate:
 	case o.cfg.inPeriod(e.Time):

@@ -58,8 +58,8 @@ func methodOf(role vaultinit.Role) string {
 }
 
 // otherRolesOf returns the [Config.OtherRoles] of who's auth method, or nil if who used none of them.
-func (c *Config) otherRolesOf(who *vaultlog.Who) []vaultinit.Role {
-	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultinit.Role) bool { return !who.IsOf(methodOf(role)) })
+func (c *Config) otherRolesOf(who *vaultlog.Principal) []vaultinit.Role {
+	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultinit.Role) bool { return !who.MatchesAuthMethod(methodOf(role)) })
 	if !slices.ContainsFunc(roles, func(role vaultinit.Role) bool { return strings.EqualFold(role.Name, who.Role) }) {
 		return nil
 	}
@@ -68,10 +68,10 @@ func (c *Config) otherRolesOf(who *vaultlog.Who) []vaultinit.Role {
 
 // isOwn reports whether who may be one of Signet's identities. The name is not enough, because a
 // user or a role of another auth method can share it.
-func (c *Config) isOwn(who *vaultlog.Who) bool {
+func (c *Config) isOwn(who *vaultlog.Principal) bool {
 	inNamespace := strings.Trim(c.Interest.Namespace, "/") + "/auth/"
 	matchesRole := func(own OwnRole) bool {
-		matchesMethod := own.Method == "" || who.IsOf(own.Method) || who.IsOf(inNamespace+own.Method)
+		matchesMethod := own.Method == "" || who.MatchesAuthMethod(own.Method) || who.MatchesAuthMethod(inNamespace+own.Method)
 		return matchesMethod && own.Name == strings.ToLower(who.Role)
 	}
 	return c.OwnRoles == nil || who.Role != "" && slices.ContainsFunc(c.OwnRoles, matchesRole)

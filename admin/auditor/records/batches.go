@@ -39,7 +39,7 @@ const (
 )
 
 // AddIntent returns the state of an intent record's batch, for the caller to update.
-func (bs *Batches[B]) Declare(chain int, first uint64, at time.Time) (kept *B, isNew bool) {
+func (bs *Batches[B]) AddIntent(chain int, first uint64, at time.Time) (kept *B, isNew bool) {
 	id := batchID{chain: chain, first: first}
 	if b := bs.open.Get(id); b != nil {
 		return &b.kept, false
@@ -61,7 +61,7 @@ func (bs *Batches[B]) Settle(chain int, first uint64) (kept B, ok bool) {
 
 // Expire removes and yields the batches whose process died before writing an outcome. Call
 // it with each intent record's time before adding the record, and finally with [Forever].
-func (bs *Batches[B]) GiveUp(now time.Time) iter.Seq[B] {
+func (bs *Batches[B]) Expire(now time.Time) iter.Seq[B] {
 	return func(yield func(B) bool) {
 		for id, oldest := bs.open.Oldest(); oldest != nil; id, oldest = bs.open.Oldest() {
 			hasExpired := now.Sub(oldest.begun) > maxWait

@@ -15,7 +15,7 @@ func batchesWith(n int, begin time.Time) *records.Batches[uint64] {
 	var bs records.Batches[uint64]
 	for i := range n {
 		number := uint64(i) + 1
-		kept, _ := bs.Declare(1, number, begin.Add(time.Duration(i)*time.Minute))
+		kept, _ := bs.AddIntent(1, number, begin.Add(time.Duration(i)*time.Minute))
 		*kept = number
 	}
 	return &bs
@@ -24,10 +24,10 @@ func batchesWith(n int, begin time.Time) *records.Batches[uint64] {
 func TestBatchesSettle(t *testing.T) {
 	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	bs := batchesWith(3, begin)
-	if kept, isNew := bs.Declare(1, 2, begin); isNew || *kept != 2 {
+	if kept, isNew := bs.AddIntent(1, 2, begin); isNew || *kept != 2 {
 		t.Errorf("second intent of batch 2: isNew = %t, state = %d; want false, 2", isNew, *kept)
 	}
-	if kept, isNew := bs.Declare(2, 2, begin); !isNew || *kept != 0 {
+	if kept, isNew := bs.AddIntent(2, 2, begin); !isNew || *kept != 0 {
 		t.Errorf("batch 2 of another chain: isNew = %t, state = %d; want true, 0", isNew, *kept)
 	}
 	for _, want := range []bool{true, false} { // a batch settles only once
@@ -35,7 +35,7 @@ func TestBatchesSettle(t *testing.T) {
 			t.Errorf("Settle(batch 2): ok = %t, state = %d", ok, kept)
 		}
 	}
-	if kept, isNew := bs.Declare(1, 4, begin); !isNew || *kept != 0 {
+	if kept, isNew := bs.AddIntent(1, 4, begin); !isNew || *kept != 0 {
 		t.Errorf("new batch has state %d, want 0", *kept)
 	}
 }
@@ -59,7 +59,7 @@ func TestBatchesGiveUp(t *testing.T) {
 			for i := range c.want {
 				want = append(want, uint64(i)+1)
 			}
-			if got := slices.Collect(batchesWith(c.declared, begin).GiveUp(c.now)); !slices.Equal(got, want) {
+			if got := slices.Collect(batchesWith(c.declared, begin).Expire(c.now)); !slices.Equal(got, want) {
 				t.Errorf("expired %d, want %d", got, want)
 			}
 		})

@@ -37,11 +37,11 @@ func set(field reflect.Value, member logscan.Text) bool {
 	case reflect.String:
 		field.SetString(string(member))
 	case reflect.Int, reflect.Int64:
-		n, ok := member.WholeNumber()
+		n, ok := member.Integer()
 		field.SetInt(n)
 		return ok
 	case reflect.Uint32, reflect.Uint64:
-		n, ok := member.WholeNumber()
+		n, ok := member.Integer()
 		if !ok || n < 0 || field.OverflowUint(uint64(n)) {
 			return false
 		}

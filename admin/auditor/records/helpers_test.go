@@ -91,7 +91,7 @@ func readTexts(t *testing.T, contents ...string) result {
 	}
 	var out result
 	problem := func(p records.Problem) {
-		out.problems = append(out.problems, fmt.Sprintf("%s %s:%d %s/%d: %s", p.Kind, filepath.Base(p.Place.File), p.Place.Line, p.Replica, p.Seq, p.What))
+		out.problems = append(out.problems, fmt.Sprintf("%s %s:%d %s/%d: %s", p.Kind, filepath.Base(p.Location.File), p.Location.Line, p.Replica, p.Seq, p.Description))
 	}
 	var err error
 	out.summary, err = records.Read(t.Context(), logscan.Source{Paths: paths}, problem, func(*records.Record) error {

@@ -33,7 +33,7 @@ func TestHonestRecords(t *testing.T) {
 		"gzip, several members": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{string(logscantest.Packed(text(l[:4]...), text(l[4:]...)))}
+				return []string{string(logscantest.Gzip(text(l[:4]...), text(l[4:]...)))}
 			},
 			records: inFiveTokens,
 		},
@@ -46,7 +46,7 @@ func TestHonestRecords(t *testing.T) {
 		"rotated, in any order": {
 			files: func() []string {
 				l := fiveTokens().Lines
-				return []string{text(l[8:]...), string(logscantest.Packed(text(l[:3]...))), text(l[3:8]...)}
+				return []string{text(l[8:]...), string(logscantest.Gzip(text(l[:3]...))), text(l[3:8]...)}
 			},
 			records: inFiveTokens,
 		},
@@ -228,7 +228,7 @@ func TestHonestRecords(t *testing.T) {
 		"file and its gzipped copy": {
 			files: func() []string {
 				all := text(fiveTokens().Lines...)
-				return []string{all, string(logscantest.Packed(all))}
+				return []string{all, string(logscantest.Gzip(all))}
 			},
 			records: inFiveTokens, note: "skipped 11 duplicate records",
 		},
@@ -362,7 +362,7 @@ func TestReadingEnds(t *testing.T) {
 // A truncated gzip file yields its readable records and then an error.
 func TestCutGzip(t *testing.T) {
 	c := newChain("r").start().tokens(5000)
-	packed := logscantest.Packed(text(c.Lines...))
+	packed := logscantest.Gzip(text(c.Lines...))
 	path := filetest.New(t, "cut.gz", packed[:len(packed)/2])
 	read := 0
 	_, err := records.Read(t.Context(), logscan.Source{Paths: []string{path}}, nil, func(*records.Record) error {

@@ -12,7 +12,7 @@ import (
 // A Record holds the commonly used members of an issuance record. Its byte slices are valid
 // until the Reader advances.
 type Record struct {
-	logscan.Place `json:"-"`
+	logscan.Location `json:"-"`
 
 	V          int           `json:"v"`
 	Seq        uint64        `json:"seq"`

@@ -157,7 +157,7 @@ func TestLostText(t *testing.T) {
 // Beyond MaxSuspect, an omitted message counts as a record whatever its origin.
 func TestManyLostTexts(t *testing.T) {
 	const other = `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
-	got := readTexts(t, text(append(fiveTokens().Lines, slices.Repeat([]string{other}, logscan.MaxDoubtful+1)...)...)).problems
+	got := readTexts(t, text(append(fiveTokens().Lines, slices.Repeat([]string{other}, logscan.MaxSuspect+1)...)...)).problems
 	if len(got) != 1 || !strings.HasPrefix(got[0], "damaged_log") {
 		t.Errorf("got %d problems, want 1: %.200q", len(got), got)
 	}

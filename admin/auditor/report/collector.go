@@ -94,7 +94,7 @@ func (c *Collector) Observe(f *logmerge.Reader) {
 	}
 	full, err := r.Full()
 	if err != nil {
-		c.Problem(records.Problem{Replica: string(r.Replica), Place: r.Place, What: err.Error()})
+		c.Problem(records.Problem{Replica: string(r.Replica), Location: r.Location, Description: err.Error()})
 		return
 	}
 	c.Record(&full, r.Chain)

@@ -66,7 +66,7 @@ type Breaks struct {
 // A Break is a break in a hash chain.
 type Break struct {
 	Replica string `json:"replica,omitempty"`
-	logscan.Place
+	logscan.Location
 	Problem string `json:"problem"`
 }
 
@@ -76,7 +76,7 @@ const breaksMax = 100
 func (c *Collector) Problem(p records.Problem) {
 	c.breaks.Count++
 	if len(c.breaks.Listed) < breaksMax {
-		c.breaks.Listed = append(c.breaks.Listed, Break{Replica: bounded(p.Replica), Place: p.Place, Problem: p.What})
+		c.breaks.Listed = append(c.breaks.Listed, Break{Replica: bounded(p.Replica), Location: p.Location, Problem: p.Description})
 	}
 	if p.Replica != "" {
 		c.replica(p.Replica).Breaks++

@@ -55,18 +55,18 @@ func someRecords() []audit.Record {
 func reportOfRecords(t *testing.T, paths ...string) *report.Report {
 	t.Helper()
 	c := report.New(report.Config{Now: november})
-	readLogs(t, c, logscan.Source{Paths: paths}, logscan.Source{}, vaultlog.Interest{})
+	readLogs(t, c, logscan.Source{Paths: paths}, logscan.Source{}, vaultlog.Filter{})
 	return c.Report()
 }
 
-func readVaultLog(t *testing.T, c *report.Collector, path string, interest vaultlog.Interest) {
+func readVaultLog(t *testing.T, c *report.Collector, path string, interest vaultlog.Filter) {
 	t.Helper()
 	noRecords := logscan.Source{Paths: []string{filetest.New(t, "none", "")}}
 	readLogs(t, c, noRecords, logscan.Source{Paths: []string{path}}, interest)
 }
 
 // readLogs passes both logs to a Collector, as package reconcile does.
-func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, interest vaultlog.Interest) {
+func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, interest vaultlog.Filter) {
 	t.Helper()
 	logs, err := logmerge.Open(issued, vault, interest)
 	if err != nil {
@@ -92,11 +92,11 @@ func TestRecords(t *testing.T) {
 	older, newer := bytes.Join(rows[:4], nil), bytes.Join(rows[4:], nil)
 	for name, paths := range map[string][]string{
 		"one file":                   {filetest.New(t, "a", all)},
-		"two files, the newer first": {filetest.New(t, "b.gz", logscantest.Packed(newer)), filetest.New(t, "a", older)},
+		"two files, the newer first": {filetest.New(t, "b.gz", logscantest.Gzip(newer)), filetest.New(t, "a", older)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := reportOfRecords(t, paths...)
-			want := report.Summary{Tokens: 3, Declared: 4, Replicas: 1, Chain: report.ChainIntact, Reuse: 1, Refused: 1, Keys: report.UnknownAge}
+			want := report.Summary{Tokens: 3, IntentRecords: 4, Replicas: 1, Chain: report.ChainIntact, Reuse: 1, Rejected: 1, Keys: report.UnknownAge}
 			if r.Summary != want {
 				t.Errorf("summary %+v\nwant    %+v", r.Summary, want)
 			}
@@ -150,7 +150,7 @@ const realLog = "testdata/vault-1.21.2.log"
 func TestVaultLog(t *testing.T) {
 	policy := lifecycle.Policy{PublishDelay: time.Hour, RotationPeriod: 24 * time.Hour}
 	c := report.New(report.Config{Now: november, Rings: []lifecycle.RingConfig{{Name: "signet-hs256", Policy: policy}}})
-	readVaultLog(t, c, realLog, vaultlog.Interest{Keys: []string{"signet-es256", "signet-hs256"}})
+	readVaultLog(t, c, realLog, vaultlog.Filter{Keys: []string{"signet-es256", "signet-hs256"}})
 	r := c.Report()
 	var got []string
 	for _, change := range r.Keys.Changes.Listed {
@@ -216,7 +216,7 @@ func TestReadDuringChange(t *testing.T) {
 	log.Write(answer)
 
 	c := report.New(report.Config{Now: november})
-	readVaultLog(t, c, filetest.New(t, "audit.log", log.Bytes()), vaultlog.Interest{})
+	readVaultLog(t, c, filetest.New(t, "audit.log", log.Bytes()), vaultlog.Filter{})
 	if all := c.Report().Keys.Changes.Listed; len(all) != 1 || all[0].Kind != keychange.BothMinimumsRaised || !all[0].Emergency {
 		t.Errorf("%+v", all)
 	}
@@ -225,7 +225,7 @@ func TestReadDuringChange(t *testing.T) {
 func TestVaultLogWithProblems(t *testing.T) {
 	path := filetest.New(t, "audit.log", append([]byte("no JSON\n"), filetest.Read(t, realLog)...))
 	c := report.New(report.Config{Now: november})
-	readVaultLog(t, c, path, vaultlog.Interest{})
+	readVaultLog(t, c, path, vaultlog.Filter{})
 	notes := c.Report().Notes
 	if len(notes) != 1 || !strings.Contains(notes[0], "1 lines of Vault's audit log could not be read") || !strings.Contains(notes[0], path+":1") {
 		t.Errorf("%q", notes)
@@ -237,7 +237,7 @@ func TestCreationTimes(t *testing.T) {
 	untilTrim, _, _ := bytes.Cut(filetest.Read(t, realLog), []byte(`/trim"`))
 	wholeLines := untilTrim[:bytes.LastIndexByte(untilTrim, '\n')+1]
 	c := report.New(report.Config{Now: november, Rings: []lifecycle.RingConfig{{Name: "signet-es256", Policy: lifecycle.Policy{RotationPeriod: time.Hour}}}})
-	readVaultLog(t, c, filetest.New(t, "audit.log", wholeLines), vaultlog.Interest{})
+	readVaultLog(t, c, filetest.New(t, "audit.log", wholeLines), vaultlog.Filter{})
 	v := c.Report().Keys.Versions
 	if len(v) != 1 || v[0].Version != 2 || v[0].State != lifecycle.Active || v[0].CreatedAt.Format(time.RFC3339Nano) != "2026-11-27T22:39:55.65895Z" {
 		t.Errorf("%+v", v)

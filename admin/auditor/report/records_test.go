@@ -25,8 +25,8 @@ func TestOnlyIssuedTokensCount(t *testing.T) {
 	j.declare(begin, token("without outcome"))
 	r := j.Report()
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"a": 2, "b": 1, "c": 1, "e": 1})
-	wantTotals(t, r, report.Declarations, map[string]uint64{"issued": 5, "discarded": 1, "unknown": 1, report.NoOutcome: 1})
-	if s := r.Summary; s.Tokens != 5 || s.Declared != 8 || s.NoOutcome != 1 {
+	wantTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 5, "discarded": 1, "unknown": 1, report.NoOutcome: 1})
+	if s := r.Summary; s.Tokens != 5 || s.IntentRecords != 8 || s.NoOutcome != 1 {
 		t.Errorf("summary %+v", s)
 	}
 }
@@ -94,7 +94,7 @@ func TestOtherEvents(t *testing.T) {
 		alarms         = lost + failedCanaries + ringAlarms
 	)
 	want := report.Summary{
-		Replicas: 1, Chain: report.ChainIntact, Reuse: 1, OtherSecurity: 3, Revocations: 4, Logouts: 3, Alarms: alarms, Refused: 1 + 6,
+		Replicas: 1, Chain: report.ChainIntact, Reuse: 1, OtherSecurity: 3, Revocations: 4, Logouts: 3, Alarms: alarms, Rejected: 1 + 6,
 		AuthenticationFailed: 40 + 1, Canaries: 3, CanariesFailed: failedCanaries, Keys: report.UnknownAge,
 	}
 	if s != want {
@@ -104,9 +104,9 @@ func TestOtherEvents(t *testing.T) {
 		t.Errorf("got %d events needing review, want %d", s.Events(), want)
 	}
 	wantTotals(t, r, report.Revoked, map[string]uint64{"subject": 1, "session": 1, "token": 1, "client": 1})
-	wantTotals(t, r, report.SessionsEnded, map[string]uint64{"subject": 3, "session": 1, "client": 2})
+	wantTotals(t, r, report.SessionsRevoked, map[string]uint64{"subject": 3, "session": 1, "client": 2})
 	wantTotals(t, r, report.Processes, map[string]uint64{"started": 1, "torn": 1, "stopped": 1})
-	wantTotals(t, r, report.Withheld, map[string]uint64{"redis": 1})
+	wantTotals(t, r, report.Undelivered, map[string]uint64{"redis": 1})
 	wantTotals(t, r, report.ClientsFile, map[string]uint64{"refused": 1})
 	wantTotals(t, r, report.RingsSeen, map[string]uint64{"published": 1, "signing": 1, "retired": 1, "version_vanished": 1})
 	// 4 revocations, 4 refresh security events, 1 undelivered, 1 lost and 1 ring alarm.
@@ -129,7 +129,7 @@ func TestSameNumbersAgain(t *testing.T) {
 	j.outcome(begin.Add(hour), batch, items, audit.OutcomeIssued)
 	r := j.Report()
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"process 1": 1})
-	wantTotals(t, r, report.Declarations, map[string]uint64{"issued": 1, report.NoOutcome: 1})
+	wantTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 1, report.NoOutcome: 1})
 }
 
 // The batch's first intent record was not provided. The second must still get the second outcome.
@@ -141,7 +141,7 @@ func TestHalfABatch(t *testing.T) {
 	j.seq["signet-0"] = batch
 	j.add(begin, second)
 	j.outcome(begin, batch, items, audit.OutcomeIssued, audit.OutcomeUnknown)
-	wantTotals(t, j.Report(), report.Declarations, map[string]uint64{"unknown": 1})
+	wantTotals(t, j.Report(), report.IntentRecords, map[string]uint64{"unknown": 1})
 }
 
 // Only hours 1 and 2 are counted, but coverage spans all records.
@@ -154,7 +154,7 @@ func TestSinceAndUntil(t *testing.T) {
 	}
 	r := j.Report()
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"hour 1": 1, "hour 2": 1})
-	wantTotals(t, r, report.RefusedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
+	wantTotals(t, r, report.RejectedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
 	const perHour = 3 // intent, outcome and rejection
 	if c := r.Coverage.Replicas[0]; c.Records != 5*perHour || !c.From.Equal(begin) || !c.To.Equal(begin.Add(4*hour)) {
 		t.Errorf("coverage %+v", c)
@@ -211,7 +211,7 @@ func TestManyValues(t *testing.T) {
 	for i := range many {
 		j.declare(begin, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
 	}
-	if s := j.Report().Summary; s.Declared != many || s.NoOutcome != many {
+	if s := j.Report().Summary; s.IntentRecords != many || s.NoOutcome != many {
 		t.Errorf("summary %+v", s)
 	}
 
@@ -224,8 +224,8 @@ func TestManyValues(t *testing.T) {
 	if d := r.Dimension(report.AuthenticationFailedByClient); d.Total != many || d.Others.Untracked != many-distinct {
 		t.Errorf("total %d, others %+v", d.Total, d.Others)
 	}
-	if e := r.Events; len(e.Listed)+e.LeftOut != many || len(e.Listed) > 1000 {
-		t.Errorf("got %d listed and %d omitted events", len(e.Listed), e.LeftOut)
+	if e := r.Events; len(e.Listed)+e.Omitted != many || len(e.Listed) > 1000 {
+		t.Errorf("got %d listed and %d omitted events", len(e.Listed), e.Omitted)
 	}
 }
 
@@ -253,7 +253,7 @@ func TestNothingIsLost(t *testing.T) {
 			refused++
 		}
 		r := j.Report()
-		for name, want := range map[string]uint64{report.TokensByClient: issued, report.TokensByAudience: issued, report.RefusedByCode: refused} {
+		for name, want := range map[string]uint64{report.TokensByClient: issued, report.TokensByAudience: issued, report.RejectedByCode: refused} {
 			checkSums(t, r, r.Dimension(name), want)
 		}
 		if unit != "" && r.Period != unit {

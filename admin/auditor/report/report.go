@@ -32,8 +32,8 @@ const Version = 1
 
 // A Report is the output of a [Collector].
 type Report struct {
-	V    int       `json:"v"`
-	Made time.Time `json:"made"`
+	V       int       `json:"v"`
+	Created time.Time `json:"made"`
 	// From and To are the requested interval. They default to the span of the counted
 	// events, and are zero if there are none.
 	From       time.Time      `json:"from,omitzero"`
@@ -54,10 +54,10 @@ type Report struct {
 type Summary struct {
 	Tokens uint64 `json:"tokens"` // issued
 	// IntentRecords includes tokens that were not issued.
-	Declared  uint64 `json:"declared"`
-	NoOutcome uint64 `json:"no_outcome"`
-	Replicas  int    `json:"replicas"`
-	Chain     Chain  `json:"chain"`
+	IntentRecords uint64 `json:"declared"`
+	NoOutcome     uint64 `json:"no_outcome"`
+	Replicas      int    `json:"replicas"`
+	Chain         Chain  `json:"chain"`
 	// Reuse counts replayed refresh tokens, and OtherSecurity the other refresh token events
 	// that need review.
 	Reuse         uint64 `json:"reuse"`
@@ -68,7 +68,7 @@ type Summary struct {
 	// key ring alarms. Emergencies counts versions retired while their tokens may have been valid.
 	Alarms               uint64     `json:"alarms"`
 	Emergencies          uint64     `json:"emergencies"`
-	Refused              uint64     `json:"refused"`
+	Rejected             uint64     `json:"refused"`
 	AuthenticationFailed uint64     `json:"authentication_failed"`
 	Rotations            uint64     `json:"rotations"`
 	Canaries             uint64     `json:"canaries"`
@@ -162,11 +162,11 @@ type Comparison struct {
 	Verdict string `json:"verdict"` // a [reconcile.Verdict] or [NotCompared]
 	// Signatures counts signatures in Vault's audit log, IntentRecords those in the
 	// issuance records, and Seen those in API logs. See [reconcile.Summary].
-	Signatures   int `json:"signatures,omitempty"`
-	Declarations int `json:"declarations,omitempty"`
-	Seen         int `json:"seen,omitempty"`
+	Signatures    int `json:"signatures,omitempty"`
+	IntentRecords int `json:"declarations,omitempty"`
+	Seen          int `json:"seen,omitempty"`
 	// Unrecorded counts signatures with no issuance record. Findings counts findings by kind.
-	Undeclared int                    `json:"undeclared"`
+	Unrecorded int                    `json:"undeclared"`
 	Findings   map[reconcile.Kind]int `json:"findings,omitempty"`
 	Timeline   []reconcile.Row        `json:"timeline,omitempty"`
 	// Listed holds the first findings of each kind.
@@ -176,7 +176,7 @@ type Comparison struct {
 	From     time.Time           `json:"from,omitzero"` // period of the verdict
 	To       time.Time           `json:"to,omitzero"`
 	// Reason explains why the comparison was skipped or incomplete.
-	Why string `json:"why,omitempty"`
+	Reason string `json:"why,omitempty"`
 	// Command is the command to compare the logs, if only hashing prevented the comparison.
 	Command string `json:"command,omitempty"`
 }
@@ -240,7 +240,7 @@ func (e Event) at() time.Time { return e.Time }
 // Latest holds the most recent items, in chronological order.
 type Latest[T interface{ at() time.Time }] struct {
 	Listed  []T `json:"listed"`
-	LeftOut int `json:"left_out"` // earlier items, counted but not listed
+	Omitted int `json:"left_out"` // earlier items, counted but not listed
 }
 
 // add appends item. To amortize sorting, it trims to limit only at twice that length.
@@ -256,7 +256,7 @@ func (l *Latest[T]) cut(limit int) {
 	slices.SortStableFunc(l.Listed, func(a, b T) int { return a.at().Compare(b.at()) })
 	removed := max(0, len(l.Listed)-limit)
 	l.Listed = append([]T{}, l.Listed[removed:]...)
-	l.LeftOut += removed
+	l.Omitted += removed
 }
 
 // Report returns the report. Nothing may be added to the Collector afterward.
@@ -267,7 +267,7 @@ func (c *Collector) Report() *Report {
 	}
 	c.changes.cut(changesMax)
 	out := &Report{
-		V: Version, Made: c.cfg.Now.UTC(), From: cmp.Or(c.cfg.Since, c.span.From).UTC(), To: cmp.Or(c.cfg.Until, c.span.To).UTC(), Period: c.unit,
+		V: Version, Created: c.cfg.Now.UTC(), From: cmp.Or(c.cfg.Since, c.span.From).UTC(), To: cmp.Or(c.cfg.Until, c.span.To).UTC(), Period: c.unit,
 		Notes: append([]string{}, c.notes...), Coverage: c.coverage(), Dimensions: []Dimension{}, Keys: c.keyAges(), Events: c.allEvents(),
 	}
 	for _, name := range order {
@@ -283,7 +283,7 @@ func (c *Collector) Report() *Report {
 func (c *Collector) allEvents() Events {
 	c.events.cut(eventsMax)
 	c.logouts.cut(eventsMax - len(c.events.Listed))
-	all := Events{Listed: append(c.events.Listed, c.logouts.Listed...), LeftOut: c.events.LeftOut + c.logouts.LeftOut}
+	all := Events{Listed: append(c.events.Listed, c.logouts.Listed...), Omitted: c.events.Omitted + c.logouts.Omitted}
 	all.cut(eventsMax) // sorts the items
 	return all
 }
@@ -318,7 +318,7 @@ func (d *dimension) report(name string, shown int) Dimension {
 }
 
 func (r *Report) summary() Summary {
-	declared := r.Dimension(Declarations)
+	declared := r.Dimension(IntentRecords)
 	canaries := r.Dimension(Canaries)
 	refreshes := r.Dimension(Refresh)
 	revoked := r.Dimension(Revoked)
@@ -326,12 +326,12 @@ func (r *Report) summary() Summary {
 	s := Summary{
 		Replicas: r.Coverage.Services(), Chain: ChainIntact, Keys: r.Keys.Verdict,
 
-		Tokens: declared.Of(string(audit.OutcomeIssued)), Declared: declared.Total, NoOutcome: declared.Of(NoOutcome),
+		Tokens: declared.Of(string(audit.OutcomeIssued)), IntentRecords: declared.Total, NoOutcome: declared.Of(NoOutcome),
 		Canaries: canaries.Total, CanariesFailed: canaries.Total - canaries.Of(string(audit.OutcomeIssued)) - canaries.Of(NoOutcome),
 
 		Reuse:       refreshes.Of(string(refresh.EventReuse)),
 		Revocations: revoked.Total,
-		Refused:     r.Dimension(RefusedByCode).Total, AuthenticationFailed: r.Dimension(AuthenticationFailedByCode).Total,
+		Rejected:    r.Dimension(RejectedByCode).Total, AuthenticationFailed: r.Dimension(AuthenticationFailedByCode).Total,
 		Rotations: r.Dimension(Rotations).Total, Emergencies: r.Dimension(Emergencies).Total,
 	}
 	for _, what := range logouts {
@@ -375,11 +375,11 @@ func (r *Report) CSV(out io.Writer) error {
 		}
 	}
 	for _, rule := range r.Rules.Strings() {
-		add("rules", Plain(rule), []Count{{Start: r.Made, Count: 1}})
+		add("rules", Sanitize(rule), []Count{{Start: r.Created, Count: 1}})
 	}
 	for _, d := range r.Dimensions {
 		for _, v := range d.Values {
-			add(d.Name, Plain(v.Value), v.Periods)
+			add(d.Name, Sanitize(v.Value), v.Periods)
 		}
 		if d.Others != nil {
 			add(d.Name, OthersValue, d.Others.Periods)
@@ -394,7 +394,7 @@ func (r *Report) CSV(out io.Writer) error {
 // Sanitize makes a value safe for spreadsheets and terminals. It prefixes would-be formulas
 // with an apostrophe (https://owasp.org/www-community/attacks/CSV_Injection) and writes
 // unprintable characters as \u escapes.
-func Plain(value string) string {
+func Sanitize(value string) string {
 	var b strings.Builder
 	if value != "" && strings.ContainsRune("=+-@", rune(value[0])) {
 		b.WriteByte('\'')

@@ -13,12 +13,12 @@ import (
 
 // A Bypass is a logged request that could have allowed signing without an audit log entry.
 type Bypass struct {
-	Time      time.Time `json:"time"`
-	What      string    `json:"what"`          // no final period
-	Key       string    `json:"key,omitempty"` // empty for all keys
-	RequestID string    `json:"request_id"`
-	vaultlog.Who
-	logscan.Place
+	Time        time.Time `json:"time"`
+	Description string    `json:"what"`          // no final period
+	Key         string    `json:"key,omitempty"` // empty for all keys
+	RequestID   string    `json:"request_id"`
+	vaultlog.Principal
+	logscan.Location
 
 	// deviceEnabled is set if the request enabled an audit device, so logging may have been off.
 	deviceEnabled bool
@@ -47,7 +47,7 @@ func (s *logSearch) keepBypass(e *vaultlog.Entry) {
 	if !isBypass || e.Duplicate || len(s.bypasses) >= maxBypasses {
 		return
 	}
-	b := Bypass{Time: e.Time, What: what, RequestID: e.ID, Who: e.Who, Place: e.Place}
+	b := Bypass{Time: e.Time, Description: what, RequestID: e.ID, Principal: e.Principal, Location: e.Location}
 	if e.Key != "" {
 		b.Key = e.Mount + e.Key
 	}

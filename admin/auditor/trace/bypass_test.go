@@ -41,7 +41,7 @@ func TestBypasses(t *testing.T) {
 		// Other signatures before and after noon make the log cover it.
 		w := newWorld(t, true)
 		w.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
-		admin := vaultlogtest.Login{Role: "admin", Address: "10.0.0.5"}
+		admin := vaultlogtest.Identity{Role: "admin", Address: "10.0.0.5"}
 		if err := w.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, By: admin}); err != nil {
 			t.Fatal(err)
 		}
@@ -61,7 +61,7 @@ func TestBypasses(t *testing.T) {
 			continue
 		}
 		b := r.Bypasses[0]
-		if !strings.Contains(b.What, c.want) || b.Name() != admin.Role || b.RemoteAddress != admin.Address {
+		if !strings.Contains(b.Description, c.want) || b.Name() != admin.Role || b.RemoteAddress != admin.Address {
 			t.Errorf("%s: got %+v, want %q by %+v", name, b, c.want, admin)
 		}
 	}

@@ -70,7 +70,7 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 		case audit.EventToken:
 			if isMentioned || inSession {
 				r.keepDeclaration(record, isMentioned, inSession)
-				declared, _ := open.Declare(record.chain, record.Batch, record.Time)
+				declared, _ := open.AddIntent(record.chain, record.Batch, record.Time)
 				*declared = append(*declared, record)
 			}
 		default:
@@ -121,7 +121,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 	defer in.Close()
 	for {
 		if !in.More() {
-			isCut := errors.As(in.Err(), new(*logscan.Cut))
+			isCut := errors.As(in.Err(), new(*logscan.TruncatedError))
 			if !isCut {
 				break
 			}
@@ -139,7 +139,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 			r.unread++
 			continue
 		}
-		found(&Record{Record: full, Place: record.Place, chain: record.Chain})
+		found(&Record{Record: full, Location: record.Location, chain: record.Chain})
 	}
 	read := in.Finish()
 	// CLI commands issue no tokens, so their records cannot hold a missing intent record.

@@ -21,7 +21,7 @@ type Report struct {
 	// Caveat describes missing or modified records that could explain an [Unrecorded]
 	// verdict. It is empty for other verdicts, and if Signet cannot have requested any of
 	// the signatures (see [Signature.Outside]).
-	Doubt string `json:"doubt,omitempty"`
+	Caveat string `json:"doubt,omitempty"`
 	// Found is set if the audit log has a signature of the subject, or a request for one.
 	Found      bool        `json:"found"`
 	Signatures []Signature `json:"signatures"`        // matching the input or jti, in chronological order
@@ -51,13 +51,13 @@ type Verdict string
 
 // Trace verdicts.
 const (
-	Signed        Verdict = "signed"
-	NotAsDeclared Verdict = "not_as_declared" // signed, but the record has different claims
-	Undeclared    Verdict = "undeclared"      // signed, but no provided record explains it
-	NotGenuine    Verdict = "not_genuine"     // header and claims were signed, but this signature is invalid
-	PerhapsSigned Verdict = "perhaps_signed"  // a request was logged without a response
-	AnotherToken  Verdict = "another_token"   // a different token with the same jti was signed
-	NotFound      Verdict = "not_found"
+	Signed         Verdict = "signed"
+	ClaimsMismatch Verdict = "not_as_declared" // signed, but the record has different claims
+	Unrecorded     Verdict = "undeclared"      // signed, but no provided record explains it
+	NotGenuine     Verdict = "not_genuine"     // header and claims were signed, but this signature is invalid
+	PossiblySigned Verdict = "perhaps_signed"  // a request was logged without a response
+	AnotherToken   Verdict = "another_token"   // a different token with the same jti was signed
+	NotFound       Verdict = "not_found"
 )
 
 // A Claim pairs a token's claim with the recorded value.
@@ -99,9 +99,9 @@ type Result string
 
 // Signing results.
 const (
-	ResultSigned   Result = "signed"
-	ResultRefused  Result = "refused"
-	ResultNoAnswer Result = "no answer in the log" // Vault may or may not have signed
+	ResultSigned     Result = "signed"
+	ResultRejected   Result = "refused"
+	ResultNoResponse Result = "no answer in the log" // Vault may or may not have signed
 )
 
 // A Signature is one item of a signing request in Vault's audit log.
@@ -126,13 +126,13 @@ type Signature struct {
 	Policies    []string `json:"policies"`
 	RemoteAddr  string   `json:"remote_address"`
 	RemotePort  int      `json:"remote_port,omitempty"`
-	logscan.Place
+	logscan.Location
 }
 
 // A Record is an issuance record and its location.
 type Record struct {
 	audit.Record
-	logscan.Place
+	logscan.Location
 	// BatchOutcome is an intent record's outcome, or empty if none was recorded.
 	BatchOutcome audit.Outcome `json:"batch_outcome,omitempty"`
 	// BatchRequestID is Vault's request ID, from the outcome record.

@@ -148,10 +148,10 @@ func (s *logSearch) add(value string, sig Signature) {
 // signatureOf converts item i of e. foundBy is ByInput, ByReference or ByBoth.
 func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signature {
 	it := &e.Items[i]
-	result := ResultRefused
+	result := ResultRejected
 	switch {
-	case !e.Answered:
-		result = ResultNoAnswer
+	case !e.HasResponse:
+		result = ResultNoResponse
 	case it.Signed && e.Error == "":
 		result = ResultSigned
 	}
@@ -160,14 +160,14 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 		Error: strings.Join(strings.Fields(e.Error), " "), // on one line
 		Item:  i + 1, Items: len(e.Items), By: foundBy, Outside: s.outside(e),
 		Role: e.Name(), Accessor: e.Accessor, EntityID: e.EntityID, DisplayName: e.DisplayName, Policies: e.Policies,
-		RemoteAddr: e.RemoteAddress, RemotePort: e.RemotePort, Place: e.Place,
+		RemoteAddr: e.RemoteAddress, RemotePort: e.RemotePort, Location: e.Location,
 	}
 }
 
 // outside explains, from the token's logged policies, why Signet cannot have made a request.
 // It returns "" if Signet may have.
 func (s *logSearch) outside(e *vaultlog.Entry) string {
-	isSignets := e.HasRights
+	isSignets := e.HasSignetPolicy
 	if !s.isNamed { // unknown deployment: match any by policy suffix
 		isSignets = slices.ContainsFunc(e.Policies, func(policy string) bool {
 			return strings.HasSuffix(policy, deployment.Name("").Issuer()) || strings.HasSuffix(policy, deployment.Name("").Keeper())

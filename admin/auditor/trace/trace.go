@@ -24,7 +24,7 @@ type Config struct {
 	Log logscan.Source
 	// Filter identifies Signet's mount, namespace and deployment. Its Keys must be empty,
 	// because a foreign key may have signed the token. Run overwrites its Prefilter.
-	Interest vaultlog.Interest
+	Interest vaultlog.Filter
 	// Records holds the issuance records of all replicas, if available. Run may read them
 	// twice, so TempDir is required for a pipe or standard input.
 	Records logscan.Source
@@ -42,7 +42,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	}
 	search := newLogSearch(r.values(), cfg.Hasher)
 	search.isNamed = cfg.Interest.Name != ""
-	cfg.Interest.Matters = search.matters
+	cfg.Interest.Prefilter = search.matters
 	stats, err := vaultlog.Scan(ctx, cfg.Log, cfg.Interest, func(e *vaultlog.Entry) error { return search.entry(ctx, e) })
 	if err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	r.Covered = logmerge.NewCoverage(stats.Span, r.replicas)
 	r.addSignatures(search)
 	r.Verdict = r.verdictOfLog()
-	r.Found = r.Verdict == Signed || r.Verdict == PerhapsSigned
+	r.Found = r.Verdict == Signed || r.Verdict == PossiblySigned
 	if search.hashErr != nil && !r.Found {
 		return nil, search.hashErr // a hashed line may have the signature, so "not found" would be a guess
 	}
@@ -63,7 +63,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	}
 	if s.Token {
 		r.Check = s.check(ctx, cfg.Keys)
-		seemsGenuine := r.Verdict == Signed || r.Verdict == PerhapsSigned
+		seemsGenuine := r.Verdict == Signed || r.Verdict == PossiblySigned
 		if seemsGenuine && r.Check.Result == SignatureInvalid {
 			r.Verdict = NotGenuine
 		}
@@ -108,7 +108,7 @@ func (r *Report) addSignatures(search *logSearch) {
 		r.Signatures = append(r.Signatures, sig)
 	}
 	for _, sig := range search.found[r.Subject.JTI] {
-		isListed := func(other Signature) bool { return other.Place == sig.Place && other.Item == sig.Item }
+		isListed := func(other Signature) bool { return other.Location == sig.Location && other.Item == sig.Item }
 		if slices.ContainsFunc(r.Signatures, isListed) {
 			continue
 		}
@@ -150,12 +150,12 @@ func (r *Report) OwnSignatures(result Result) []Signature {
 
 // verdictOfLog returns the verdict from the audit log alone, based on the strongest evidence.
 func (r *Report) verdictOfLog() Verdict {
-	mayBeSigned := func(sig Signature) bool { return sig.Result != ResultRefused }
+	mayBeSigned := func(sig Signature) bool { return sig.Result != ResultRejected }
 	switch {
 	case len(r.OwnSignatures(ResultSigned)) > 0:
 		return Signed
-	case len(r.OwnSignatures(ResultNoAnswer)) > 0:
-		return PerhapsSigned
+	case len(r.OwnSignatures(ResultNoResponse)) > 0:
+		return PossiblySigned
 	case slices.ContainsFunc(r.Signatures, mayBeSigned):
 		return AnotherToken
 	}
@@ -183,10 +183,10 @@ func (r *Report) verdictOfRecords() Verdict {
 	}
 	// Anyone who can write records could forge one for another identity's signature.
 	if !slices.ContainsFunc(r.Signatures, r.mayBeSignets) {
-		return Undeclared
+		return Unrecorded
 	}
 	if slices.ContainsFunc(r.Claims, Claim.Differs) {
-		return NotAsDeclared
+		return ClaimsMismatch
 	}
 	if len(own) > 0 {
 		return Signed
@@ -195,8 +195,8 @@ func (r *Report) verdictOfRecords() Verdict {
 	if !isCovered {
 		return Signed // the records do not cover that time, so absence proves nothing
 	}
-	r.Doubt = r.doubtOfRecords(signedAt)
-	return Undeclared
+	r.Caveat = r.doubtOfRecords(signedAt)
+	return Unrecorded
 }
 
 // recordsCaveat describes absent records that could explain a signature at signedAt. They do
@@ -266,7 +266,7 @@ func (r *Report) note(format string, args ...any) {
 }
 
 func (r *Report) noteSignatures() {
-	for _, sig := range r.OwnSignatures(ResultNoAnswer) {
+	for _, sig := range r.OwnSignatures(ResultNoResponse) {
 		r.note("request %s has no response in Vault's audit log, so Vault may or may not have signed", sig.RequestID)
 	}
 	if signed := len(r.OwnSignatures(ResultSigned)); signed > 1 {
@@ -369,7 +369,7 @@ func (r *Report) noteLineage() {
 	}
 	oldest := r.Lineage[0]
 	if oldest.Generation != 0 { // the login's token has generation 0
-		r.note("the records do not reach back to this session's login; the oldest is generation %d (%s); provide the older files too", oldest.Generation, oldest.Place)
+		r.note("the records do not reach back to this session's login; the oldest is generation %d (%s); provide the older files too", oldest.Generation, oldest.Location)
 	}
 	if missing := r.missingAt(oldest.Time, slack); len(missing) > 0 {
 		r.note("the oldest token of this session was issued at %s, and %s", rfc3339(oldest.Time), missing[0])

@@ -75,7 +75,7 @@ type world struct {
 func newWorld(t *testing.T, readable bool) *world {
 	w := &world{t: t}
 	if readable {
-		w.cfg.Clear = clearKeys
+		w.cfg.Unhashed = clearKeys
 	}
 	w.log = vaultlogtest.New(&w.logText, w.cfg)
 	return w
@@ -137,7 +137,7 @@ func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) 
 	cfg.Interest.Name = w.deployment
 	if half := len(w.records) / 2; len(w.records) > 0 {
 		cfg.Records.Paths = []string{
-			filetest.New(w.t, "records.1.gz", logscantest.Packed(textOf(w.records[:half]))),
+			filetest.New(w.t, "records.1.gz", logscantest.Gzip(textOf(w.records[:half]))),
 			filetest.New(w.t, "records", textOf(w.records[half:])),
 		}
 	}
@@ -225,7 +225,7 @@ func TestByToken(t *testing.T) {
 					Result: trace.ResultSigned, Item: 2, Items: 3, By: trace.ByBoth,
 					Role: "the issuer (signet-issuer)", Accessor: w.log.Hash("accessor"), EntityID: got.EntityID, DisplayName: "approle",
 					Policies: []string{"signet-issuer"}, RemoteAddr: "127.0.0.1", RemotePort: got.RemotePort,
-					Place: logscan.Place{File: got.File, Line: 4}, // response to the second request
+					Location: logscan.Location{File: got.File, Line: 4}, // response to the second request
 				}
 				if c.verb == "hmac" {
 					want.KeyVersion = 0 // HMAC responses omit it
@@ -242,7 +242,7 @@ func TestByToken(t *testing.T) {
 }
 
 // root is the logged identity of Vault's root token.
-var root = vaultlogtest.Login{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
+var root = vaultlogtest.Identity{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
 
 // A token must be found if its raw signing input was signed instead of the digest.
 func TestSignedAsText(t *testing.T) {
@@ -302,7 +302,7 @@ func TestRetries(t *testing.T) {
 	w.declare(noon, audit.OutcomeUnknown, audit.Record{JTI: "jti-1", Input: in})
 	w.declare(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
 	r := w.mustRun(text)
-	if !r.Found || len(r.Signatures) != 3 || len(r.Records) != 2 || r.Signatures[0].Result != trace.ResultNoAnswer {
+	if !r.Found || len(r.Signatures) != 3 || len(r.Records) != 2 || r.Signatures[0].Result != trace.ResultNoResponse {
 		t.Fatalf("got %+v, want three signatures, the first without a response, and two records", r)
 	}
 	if r.Records[0].BatchOutcome != audit.OutcomeUnknown || r.Records[1].BatchOutcome != audit.OutcomeIssued {
@@ -475,7 +475,7 @@ func TestRefusedItemsAreNoSignatures(t *testing.T) {
 	b.Items[1].Error = "rejected"
 	w.sign(noon, b)
 	r := w.mustRun(text)
-	if r.Found || len(r.Signatures) != 1 || r.Signatures[0].Result != trace.ResultRefused {
+	if r.Found || len(r.Signatures) != 1 || r.Signatures[0].Result != trace.ResultRejected {
 		t.Errorf("got %+v, want one rejected item", r)
 	}
 }
@@ -603,7 +603,7 @@ func TestHashedWithoutVault(t *testing.T) {
 	}
 
 	// The mount is then tuned to log inputs unhashed.
-	w.cfg.Clear = clearKeys
+	w.cfg.Unhashed = clearKeys
 	w.log = vaultlogtest.New(&w.logText, w.cfg)
 	w.sign(noon, batchWith(in, "jti-1"))
 	r, err := w.run(text, refusingHasher{denied})
@@ -619,7 +619,7 @@ func TestHashedWithoutVault(t *testing.T) {
 // References are hashed if the mount's audit_non_hmac_request_keys lists only "input".
 func TestHashedReferences(t *testing.T) {
 	w := newWorld(t, true)
-	w.cfg.Clear = []string{"input"}
+	w.cfg.Unhashed = []string{"input"}
 	w.log = vaultlogtest.New(&w.logText, w.cfg)
 	w.sign(noon.Add(-time.Hour), otherBatch())
 	w.sign(noon, batchWith("aW4=", "jti-1"))
@@ -676,10 +676,10 @@ func TestComparisonWithRecords(t *testing.T) {
 		doubt           string // expected prefix
 	}{
 		"claims match":                  {record: &honest, verdict: trace.Signed},
-		"another subject":               {record: &ofBob, verdict: trace.NotAsDeclared, differs: "subject"},
-		"another token with its jti":    {record: &ofAnotherToken, verdict: trace.Undeclared, doubt: onlyFirstReplica},
-		"no record":                     {verdict: trace.Undeclared, doubt: onlyFirstReplica},
-		"no record, perhaps elsewhere":  {hasOtherReplica: true, verdict: trace.Undeclared, doubt: "replica signet-9: records before number 3131 were not provided"},
+		"another subject":               {record: &ofBob, verdict: trace.ClaimsMismatch, differs: "subject"},
+		"another token with its jti":    {record: &ofAnotherToken, verdict: trace.Unrecorded, doubt: onlyFirstReplica},
+		"no record":                     {verdict: trace.Unrecorded, doubt: onlyFirstReplica},
+		"no record, perhaps elsewhere":  {hasOtherReplica: true, verdict: trace.Unrecorded, doubt: "replica signet-9: records before number 3131 were not provided"},
 		"no record, and none from noon": {beginLater: true, verdict: trace.Signed},
 	} {
 		for _, devices := range []int{1, 2} { // duplicate entries must count once
@@ -707,8 +707,8 @@ func TestComparisonWithRecords(t *testing.T) {
 			if r.Verdict != c.verdict || differs != c.differs {
 				t.Errorf("%s: got %s with differing claims %q, want %s and %q", name, r.Verdict, differs, c.verdict, c.differs)
 			}
-			if !strings.HasPrefix(r.Doubt, c.doubt) || c.doubt == "" && r.Doubt != "" {
-				t.Errorf("%s: caveat = %q, want %q", name, r.Doubt, c.doubt)
+			if !strings.HasPrefix(r.Caveat, c.doubt) || c.doubt == "" && r.Caveat != "" {
+				t.Errorf("%s: caveat = %q, want %q", name, r.Caveat, c.doubt)
 			}
 			if len(r.Signatures) != 1 {
 				t.Errorf("%s: got %d signatures, want 1", name, len(r.Signatures))
@@ -735,23 +735,23 @@ func TestMadeUpRecord(t *testing.T) {
 	for name, c := range map[string]struct {
 		deployment deployment.Name // empty if unknown
 		item       vaultlogtest.Item
-		by         vaultlogtest.Login
+		by         vaultlogtest.Identity
 		record     audit.Record
 		verdict    trace.Verdict
 		outside    string
 	}{
-		"by Signet":                      {"signet", digest, vaultlogtest.Login{}, honest, trace.Signed, ""},
-		"by a custom role":               {"signet", digest, vaultlogtest.Login{Role: "ours", Policies: []string{"default", "signet-issuer"}}, honest, trace.Signed, ""},
-		"by an unknown deployment":       {"", digest, vaultlogtest.Login{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Signed, ""},
-		"by another deployment":          {"signet", digest, vaultlogtest.Login{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Undeclared, noPolicy},
-		"by root":                        {"signet", digest, root, honest, trace.Undeclared, noPolicy},
-		"by root, unknown deployment":    {"", digest, root, honest, trace.Undeclared, noPolicy},
-		"by root, raw input":             {"signet", asText, root, honest, trace.Undeclared, noPolicy},
-		"by an attacker, raw input":      {"signet", asText, vaultlogtest.Login{}, honest, trace.Undeclared, "the raw signing input was signed"},
-		"the record has another session": {"signet", digest, vaultlogtest.Login{}, ofOtherSession, trace.NotAsDeclared, ""},
-		"the record has no session":      {"signet", digest, vaultlogtest.Login{}, withoutSession, trace.NotAsDeclared, ""},
-		"the record has a client":        {"signet", digest, vaultlogtest.Login{}, ofClient, trace.NotAsDeclared, ""},
-		"JWT for a third-party service":  {"signet", digest, vaultlogtest.Login{}, ofProfile, trace.Signed, ""},
+		"by Signet":                      {"signet", digest, vaultlogtest.Identity{}, honest, trace.Signed, ""},
+		"by a custom role":               {"signet", digest, vaultlogtest.Identity{Role: "ours", Policies: []string{"default", "signet-issuer"}}, honest, trace.Signed, ""},
+		"by an unknown deployment":       {"", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Signed, ""},
+		"by another deployment":          {"signet", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Unrecorded, noPolicy},
+		"by root":                        {"signet", digest, root, honest, trace.Unrecorded, noPolicy},
+		"by root, unknown deployment":    {"", digest, root, honest, trace.Unrecorded, noPolicy},
+		"by root, raw input":             {"signet", asText, root, honest, trace.Unrecorded, noPolicy},
+		"by an attacker, raw input":      {"signet", asText, vaultlogtest.Identity{}, honest, trace.Unrecorded, "the raw signing input was signed"},
+		"the record has another session": {"signet", digest, vaultlogtest.Identity{}, ofOtherSession, trace.ClaimsMismatch, ""},
+		"the record has no session":      {"signet", digest, vaultlogtest.Identity{}, withoutSession, trace.ClaimsMismatch, ""},
+		"the record has a client":        {"signet", digest, vaultlogtest.Identity{}, ofClient, trace.ClaimsMismatch, ""},
+		"JWT for a third-party service":  {"signet", digest, vaultlogtest.Identity{}, ofProfile, trace.Signed, ""},
 	} {
 		for _, readable := range []bool{true, false} {
 			w := newWorld(t, readable)
@@ -759,8 +759,8 @@ func TestMadeUpRecord(t *testing.T) {
 			w.declare(noon, audit.OutcomeIssued, c.record)
 			w.sign(noon, vaultlogtest.Batch{Single: c.item == asText, Items: []vaultlogtest.Item{c.item}, By: c.by})
 			r := w.mustRun(text)
-			if r.Verdict != c.verdict || r.Doubt != "" || len(r.Signatures) != 1 {
-				t.Errorf("%s, readable %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Doubt, r.Signatures, c.verdict)
+			if r.Verdict != c.verdict || r.Caveat != "" || len(r.Signatures) != 1 {
+				t.Errorf("%s, readable %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Caveat, r.Signatures, c.verdict)
 				continue
 			}
 			if got := r.Signatures[0].Outside; !strings.HasPrefix(got, c.outside) || c.outside == "" && got != "" {
@@ -804,8 +804,8 @@ func TestReplicasOfDoubt(t *testing.T) {
 	w.records[2].Replica = "signet-2"
 
 	r := w.mustRun(text)
-	if r.Verdict != trace.Undeclared || !strings.Contains(r.Doubt, "provided from signet-1;") {
-		t.Errorf("got verdict %s and caveat %q, want %s and only signet-1", r.Verdict, r.Doubt, trace.Undeclared)
+	if r.Verdict != trace.Unrecorded || !strings.Contains(r.Caveat, "provided from signet-1;") {
+		t.Errorf("got verdict %s and caveat %q, want %s and only signet-1", r.Verdict, r.Caveat, trace.Unrecorded)
 	}
 }
 

@@ -65,14 +65,14 @@ func BenchmarkScan(b *testing.B) {
 		perBatch int
 	}{
 		{"hashed/128", vaultlogtest.Config{}, 128},
-		{"clear/128", vaultlogtest.Config{Clear: clearKeys}, 128},
+		{"clear/128", vaultlogtest.Config{Unhashed: clearKeys}, 128},
 		{"hashed/1", vaultlogtest.Config{}, 1},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			path, signatures := benchLog(b, c.cfg, c.perBatch)
 			for b.Loop() {
 				n := 0
-				_, err := vaultlog.Scan(b.Context(), logscan.Source{Paths: []string{path}}, vaultlog.Interest{}, func(e *vaultlog.Entry) error {
+				_, err := vaultlog.Scan(b.Context(), logscan.Source{Paths: []string{path}}, vaultlog.Filter{}, func(e *vaultlog.Entry) error {
 					for i := range e.Items {
 						if e.Items[i].Signed {
 							n++

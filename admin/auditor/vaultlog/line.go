@@ -52,8 +52,8 @@ const deviceTest = "sys/audit/test"
 
 // parse implements [logscan.Parser]. It is safe for concurrent use.
 func (f *filter) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep bool) {
-	hasNoHole := line.Text != nil && line.Hole == logscan.NoHole // gaps must be reported
-	isSkipped := hasNoHole && f.Matters != nil && !f.Matters(line.Text)
+	hasNoHole := line.Text != nil && line.Gap == logscan.NoGap // gaps must be reported
+	isSkipped := hasNoHole && f.Prefilter != nil && !f.Prefilter(line.Text)
 	if isSkipped {
 		at = quickTime(line.Text)
 	}
@@ -68,23 +68,23 @@ func (f *filter) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep b
 		return e.Time, false
 	}
 	isReadable := problem == ""
-	if line.Hole != logscan.NoHole {
+	if line.Gap != logscan.NoGap {
 		problem = zerosProblem
 	}
 	if problem != "" {
-		to.problem = Problem{File: line.File, Line: line.Line, What: problem, damaged: damaged, hole: line.Hole, origin: line.Origin}
+		to.problem = Problem{File: line.File, Line: line.Line, What: problem, damaged: damaged, hole: line.Gap, origin: line.Origin}
 	}
-	e.Place = line.Place
+	e.Location = line.Location
 	if !isReadable {
 		to.kind = unreadable
 		return time.Time{}, true
 	}
-	isDeviceTest := e.Path == deviceTest && !e.Answered
+	isDeviceTest := e.Path == deviceTest && !e.HasResponse
 	switch {
 	case !f.classify(e) || isDeviceTest:
 		to.kind = uninteresting
-		return e.Time, line.Hole != logscan.NoHole
-	case e.Answered:
+		return e.Time, line.Gap != logscan.NoGap
+	case e.HasResponse:
 		to.kind = answer
 		e.readData()
 	default: // the response repeats the data, so leave parsing to nextUnanswered
@@ -135,5 +135,5 @@ func (e *Entry) check(line *logscan.Line) (problem string, damaged bool) {
 	case !bytes.HasPrefix(line.Text, []byte(`{"`)):
 		return "not JSON", false
 	}
-	return "torn line: incomplete JSON", line.State != logscan.Unended
+	return "torn line: incomplete JSON", line.State != logscan.Unterminated
 }

@@ -49,7 +49,7 @@ type decodedLine struct {
 // compareWithEncodingJSON checks each entry against encoding/json and returns their number.
 func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
 	tb.Helper()
-	all, _ := scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(line)}, vaultlog.Interest{})
+	all, _ := scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(line)}, vaultlog.Filter{})
 	for i := range all {
 		e := &all[i]
 		var want decodedLine
@@ -62,7 +62,7 @@ func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
 		if want.Error != "" && e.Error != want.Error { // otherwise e.Error may come from the response data
 			tb.Errorf("%q: error %q, encoding/json: %q", line, e.Error, want.Error)
 		}
-		check(tb, "has response", e.Answered, want.Type == "response")
+		check(tb, "has response", e.HasResponse, want.Type == "response")
 		batch, _ := want.Request.Data["batch_input"].([]any)
 		for j := range min(len(batch), len(e.items)) {
 			fields, _ := batch[j].(map[string]any)
@@ -90,13 +90,13 @@ func TestMembersInAnyOrder(t *testing.T) {
 	var log, backwards []byte
 	for _, line := range realLines(t) {
 		log = append(append(log, line...), '\n')
-		backwards = append(append(backwards, logscantest.Backwards(line)...), '\n')
+		backwards = append(append(backwards, logscantest.ReverseMembers(line)...), '\n')
 	}
 	if !bytes.HasPrefix(backwards, []byte(`{"type":"`)) { // Vault writes "type" last
 		t.Fatalf("members were not reversed: %.100s", backwards)
 	}
-	want, wantStats := scanText(t, log, vaultlog.Interest{})
-	got, stats := scanText(t, backwards, vaultlog.Interest{})
+	want, wantStats := scanText(t, log, vaultlog.Filter{})
+	got, stats := scanText(t, backwards, vaultlog.Filter{})
 	if len(got) != len(want) || len(got) == 0 {
 		t.Fatalf("got %d entries, want %d", len(got), len(want))
 	}
@@ -112,7 +112,7 @@ func TestMembersInAnyOrder(t *testing.T) {
 
 func scanLine(tb testing.TB, line string) ([]entry, vaultlog.Stats) {
 	tb.Helper()
-	return scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: strings.NewReader(line + "\n")}, vaultlog.Interest{})
+	return scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: strings.NewReader(line + "\n")}, vaultlog.Filter{})
 }
 
 // Values of unexpected types are treated as missing or kept as raw JSON, but every batch

@@ -26,7 +26,7 @@ type Log struct {
 }
 
 // Open opens the files of a log, which may come from several cluster nodes and audit devices.
-func Open(source logscan.Source, interest Interest) (*Log, error) {
+func Open(source logscan.Source, interest Filter) (*Log, error) {
 	positionOf := func(record []byte) logscan.Position {
 		var e Entry
 		if isJSON, ofDevice := e.read(record); !isJSON || !ofDevice {
@@ -66,7 +66,7 @@ type Reader struct {
 }
 
 type pendingRequest struct {
-	logscan.Place
+	logscan.Location
 	asked time.Time
 	text  []byte // parsed again if there is no response
 }
@@ -92,7 +92,7 @@ func (r *Reader) More() bool {
 			}
 			continue
 		}
-		var cut *logscan.Cut
+		var cut *logscan.TruncatedError
 		switch err := r.in.Err(); {
 		case err == nil:
 			r.ended = true
@@ -129,7 +129,7 @@ func (r *Reader) take(line *parsedLine) (isAnswer bool) {
 	if line.kind != answer {
 		return false
 	}
-	e.Asked = r.removePending(e.ID)
+	e.RequestTime = r.removePending(e.ID)
 	e.Duplicate = r.answered.Add(r.hashOf(e.ID))
 	r.emptyHash.judge(e)
 	r.entry, r.at = e, r.in.At()
@@ -144,7 +144,7 @@ func (r *Reader) addPending(e *Entry, text []byte) {
 		return
 	}
 	p := r.pending.Add(e.ID)
-	p.Place, p.asked = e.Place, e.Time
+	p.Location, p.asked = e.Location, e.Time
 	p.text = append(p.text[:0], text...)
 	r.pendingBytes += len(p.text)
 }
@@ -178,7 +178,7 @@ func (r *Reader) giveUnanswered() bool {
 	r.entry.read(bytes.Clone(p.text)) // cannot fail: the line has been parsed before
 	r.filter.classify(r.entry)
 	r.entry.readData()
-	r.entry.Place = p.Place
+	r.entry.Location = p.Location
 	r.removePending(id)
 	return true
 }
@@ -199,7 +199,7 @@ func (r *Reader) Stats() Stats {
 }
 
 // Scan calls fn for every matching request, stopping at its first error.
-func Scan(ctx context.Context, source logscan.Source, interest Interest, fn func(*Entry) error) (Stats, error) {
+func Scan(ctx context.Context, source logscan.Source, interest Filter, fn func(*Entry) error) (Stats, error) {
 	log, err := Open(source, interest)
 	if err != nil {
 		return Stats{}, err

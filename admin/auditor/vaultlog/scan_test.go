@@ -45,7 +45,7 @@ func copyOf(e *vaultlog.Entry) entry {
 	return c
 }
 
-func scan(tb testing.TB, source logscan.Source, interest vaultlog.Interest) ([]entry, vaultlog.Stats) {
+func scan(tb testing.TB, source logscan.Source, interest vaultlog.Filter) ([]entry, vaultlog.Stats) {
 	tb.Helper()
 	var all []entry
 	stats, err := vaultlog.Scan(tb.Context(), source, interest, func(e *vaultlog.Entry) error {
@@ -58,7 +58,7 @@ func scan(tb testing.TB, source logscan.Source, interest vaultlog.Interest) ([]e
 	return all, stats
 }
 
-func scanText(tb testing.TB, log []byte, interest vaultlog.Interest) ([]entry, vaultlog.Stats) {
+func scanText(tb testing.TB, log []byte, interest vaultlog.Filter) ([]entry, vaultlog.Stats) {
 	tb.Helper()
 	return scan(tb, logscan.Source{Paths: []string{filetest.New(tb, "audit.log", log)}}, interest)
 }
@@ -110,7 +110,7 @@ func numbers(all []entry) (out []string) {
 	return out
 }
 
-func unanswered(e entry) bool { return !e.Answered }
+func unanswered(e entry) bool { return !e.HasResponse }
 
 // sameEntry compares entries, ignoring RequestData and ResponseData.
 func sameEntry(a, b entry) bool {
@@ -119,8 +119,8 @@ func sameEntry(a, b entry) bool {
 }
 
 func TestEntry(t *testing.T) {
-	cfg := vaultlogtest.Config{Clear: clearKeys, RemotePort: 4711}
-	all, stats := scanText(t, batches(t, cfg, 1, 1), vaultlog.Interest{})
+	cfg := vaultlogtest.Config{Unhashed: clearKeys, RemotePort: 4711}
+	all, stats := scanText(t, batches(t, cfg, 1, 1), vaultlog.Filter{})
 	if len(all) != 1 || stats.Lines != 2 || stats.Problems != 0 {
 		t.Fatalf("%d entries, %+v", len(all), stats)
 	}
@@ -136,7 +136,7 @@ func TestEntry(t *testing.T) {
 	check(t, "rest", e.Rest, "")
 	check(t, "error", e.Error, "")
 	check(t, "line", e.Line, 2)
-	check(t, "has response", e.Answered, true)
+	check(t, "has response", e.HasResponse, true)
 
 	check(t, "accessor", e.Accessor, vaultlogtest.New(nil, cfg).Hash("accessor"))
 	check(t, "display name", e.DisplayName, "approle")
@@ -169,7 +169,7 @@ const realLog = "vaultlogtest/testdata/vault-1.21.2.log"
 // inputs unhashed, and "transit" hashes them.
 func TestRealLog(t *testing.T) {
 	ofMount := func(mount string) []entry {
-		all, stats := scan(t, logscan.Source{Paths: []string{realLog}}, vaultlog.Interest{Mount: mount})
+		all, stats := scan(t, logscan.Source{Paths: []string{realLog}}, vaultlog.Filter{Mount: mount})
 		// Drop signatures from the other mount.
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Mount != "" })
 		if stats.Problems != 0 || slices.ContainsFunc(all, unanswered) {
@@ -304,18 +304,18 @@ func TestInterest(t *testing.T) {
 	var b bytes.Buffer
 	log := vaultlogtest.New(&b, vaultlogtest.Config{})
 	for _, r := range requests {
-		if err := log.Request(vaultlogtest.Request{Time: noon, Path: r.path, By: vaultlogtest.Login{Policies: []string{"others"}}}); err != nil {
+		if err := log.Request(vaultlogtest.Request{Time: noon, Path: r.path, By: vaultlogtest.Identity{Policies: []string{"others"}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for name, c := range map[string]struct {
 		scan     int
-		interest vaultlog.Interest
+		interest vaultlog.Filter
 	}{
-		"all keys":    {scan: allKeys, interest: vaultlog.Interest{}},
-		"one key":     {scan: oneKey, interest: vaultlog.Interest{Keys: []string{"signet-es256"}}},
-		"other mount": {scan: otherMount, interest: vaultlog.Interest{Mount: "transit2"}},
-		"namespace":   {scan: namespace, interest: vaultlog.Interest{Namespace: "team"}},
+		"all keys":    {scan: allKeys, interest: vaultlog.Filter{}},
+		"one key":     {scan: oneKey, interest: vaultlog.Filter{Keys: []string{"signet-es256"}}},
+		"other mount": {scan: otherMount, interest: vaultlog.Filter{Mount: "transit2"}},
+		"namespace":   {scan: namespace, interest: vaultlog.Filter{Namespace: "team"}},
 	} {
 		var got, want []string
 		entries, _ := scanText(t, b.Bytes(), c.interest)
@@ -347,7 +347,7 @@ func TestPathParts(t *testing.T) {
 		"transit/random/32":            {"random", "", "32"},
 		"transit/":                     {"", "", ""},
 	} {
-		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: path}), vaultlog.Interest{})
+		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: path}), vaultlog.Filter{})
 		check(t, path, parts{all[0].Verb, all[0].Key, all[0].Rest}, want)
 	}
 }
@@ -374,7 +374,7 @@ func TestNamespaces(t *testing.T) {
 		{"team/b", "sys/policies/acl/signet-x", "team/a", false},
 	} {
 		log := oneRequest(t, vaultlogtest.Config{Namespace: c.requestNamespace}, vaultlogtest.Request{Path: c.path})
-		all, _ := scanText(t, log, vaultlog.Interest{Namespace: c.signetNamespace, Keys: []string{"k"}})
+		all, _ := scanText(t, log, vaultlog.Filter{Namespace: c.signetNamespace, Keys: []string{"k"}})
 		name := fmt.Sprintf("%q in %q with Signet in %q", c.path, c.requestNamespace, c.signetNamespace)
 		check(t, name+": matched", len(all) == 1, c.ofInterest)
 		if len(all) == 1 && strings.HasSuffix(c.path, "/k") {
@@ -387,7 +387,7 @@ func TestNamespaces(t *testing.T) {
 // file. Request 141 has no response and must come last.
 func TestUnanswered(t *testing.T) {
 	const n, moved, unansweredNumber = 400, 10, 141
-	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Clear: clearKeys}, 1, n), []byte("\n"))
+	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Unhashed: clearKeys}, 1, n), []byte("\n"))
 	requestRow := func(number int) int { return 2 * (number - 1) }
 	answerRow := func(number int) int { return requestRow(number) + 1 }
 	cut := func(row int) []byte { // removes and returns a row
@@ -408,7 +408,7 @@ func TestUnanswered(t *testing.T) {
 	middle := bytes.IndexByte(whole[len(whole)/2:], '\n') + len(whole)/2 + 1 // the second half
 	path, first, second := filetest.New(t, "all", whole), filetest.New(t, "first", whole[:middle]), filetest.New(t, "second", whole[middle:])
 	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "two files, reversed": {second, first}} {
-		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Interest{})
+		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		if len(all) != n || slices.IndexFunc(all, unanswered) != n-1 || stats.Overflow != 0 {
 			t.Fatalf("%s: %d entries, %+v", name, len(all), stats)
 		}
@@ -444,7 +444,7 @@ func TestMissingAnswersAreBounded(t *testing.T) {
 	}
 	userAgent := []byte("Go-http-client/1.1") // in every line
 	padded := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
-	all, stats := scanText(t, padded, vaultlog.Interest{})
+	all, stats := scanText(t, padded, vaultlog.Filter{})
 	if len(all) != n || !unanswered(all[0]) || !unanswered(all[n-1]) {
 		t.Errorf("got %d entries, want %d without responses", len(all), n)
 	}
@@ -489,7 +489,7 @@ func TestProblems(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filetest.New(t, "audit.log", c.log)
-			all, stats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Interest{})
+			all, stats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Filter{})
 			check(t, "number of entries", len(all), c.entries)
 			if c.problem == "" {
 				check(t, "number of problems", stats.Problems, 0)
@@ -507,7 +507,7 @@ func TestProblems(t *testing.T) {
 		})
 	}
 	t.Run("many", func(t *testing.T) { // only the first 20 are listed
-		_, stats := scanText(t, bytes.Repeat([]byte("x\n"), 5_000), vaultlog.Interest{})
+		_, stats := scanText(t, bytes.Repeat([]byte("x\n"), 5_000), vaultlog.Filter{})
 		if stats.Problems != 5_000 || len(stats.FirstProblems) != 20 || stats.FirstProblems[19].Line != 20 {
 			t.Errorf("%d, %v", stats.Problems, stats.FirstProblems)
 		}
@@ -542,7 +542,7 @@ func TestLostText(t *testing.T) {
 			if unit == "backup.service" && name != "no unit" {
 				want = 0
 			}
-			all, stats := scanText(t, []byte(strings.Join(log, "\n")+"\n"), vaultlog.Interest{})
+			all, stats := scanText(t, []byte(strings.Join(log, "\n")+"\n"), vaultlog.Filter{})
 			if len(all) != 3 || stats.Damaged != want {
 				t.Errorf("%s, %s: got %d requests and %d damaged lines, want 3 and %d: %v", name, unit, len(all), stats.Damaged, want, stats.FirstProblems)
 			}
@@ -587,11 +587,11 @@ func TestNotices(t *testing.T) {
 			return []byte(log.String())
 		}
 		for _, matters := range []func([]byte) bool{nil, func([]byte) bool { return false }} {
-			_, stats := scanText(t, logWith(c.program, c.notice), vaultlog.Interest{Matters: matters})
+			_, stats := scanText(t, logWith(c.program, c.notice), vaultlog.Filter{Prefilter: matters})
 			if stats.Damaged != 1 || !strings.Contains(fmt.Sprint(stats.FirstDamaged), c.want) {
 				t.Errorf("%s: got %d damaged lines, want 1 with %q: %v", name, stats.Damaged, c.want, stats.FirstProblems)
 			}
-			if _, stats = scanText(t, logWith(c.other, c.otherNotice), vaultlog.Interest{Matters: matters}); stats.Damaged != 0 {
+			if _, stats = scanText(t, logWith(c.other, c.otherNotice), vaultlog.Filter{Prefilter: matters}); stats.Damaged != 0 {
 				t.Errorf("%s, other program: got %d damaged lines, want 0: %v", name, stats.Damaged, stats.FirstProblems)
 			}
 		}
@@ -602,7 +602,7 @@ func TestNotices(t *testing.T) {
 func TestCutLineWithoutInterest(t *testing.T) {
 	rows := strings.SplitAfter(string(batches(t, vaultlogtest.Config{}, 1, 3)), "\n")
 	rows[2] = rows[2][:len(rows[2])/2] + "\n"
-	all, stats := scanText(t, []byte(strings.Join(rows, "")), vaultlog.Interest{Matters: func([]byte) bool { return false }})
+	all, stats := scanText(t, []byte(strings.Join(rows, "")), vaultlog.Filter{Prefilter: func([]byte) bool { return false }})
 	if len(all) > 0 || stats.Damaged != 1 {
 		t.Errorf("got %d requests and %d damaged lines, want 0 and 1: %v", len(all), stats.Damaged, stats.FirstProblems)
 	}
@@ -649,7 +649,7 @@ func TestCutLines(t *testing.T) {
 					}
 					log += c.wrap(row) + "\n"
 				}
-				if _, stats := scanText(t, []byte(log), vaultlog.Interest{}); stats.Damaged != 1 {
+				if _, stats := scanText(t, []byte(log), vaultlog.Filter{}); stats.Damaged != 1 {
 					t.Errorf("%s, truncated at %d bytes: got %d damaged lines, want 1: %v\n%s", name, cut, stats.Damaged, stats.FirstProblems, order(rows[2])[:cut])
 				}
 			}
@@ -661,7 +661,7 @@ func TestCutLines(t *testing.T) {
 func TestLongLine(t *testing.T) {
 	good := batches(t, vaultlogtest.Config{}, 1, 2)
 	long := bytes.Replace(good, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
-	all, stats := scanText(t, long, vaultlog.Interest{})
+	all, stats := scanText(t, long, vaultlog.Filter{})
 	if len(all) != 2 || stats.Problems != 0 || all[1].Line != 4 {
 		t.Errorf("%d entries, %+v", len(all), stats)
 	}
@@ -669,7 +669,7 @@ func TestLongLine(t *testing.T) {
 
 // A corrupt file must be reported without preventing the other file from being read.
 func TestDamagedGzip(t *testing.T) {
-	packed := logscantest.Packed(batches(t, vaultlogtest.Config{}, 1, 50))
+	packed := logscantest.Gzip(batches(t, vaultlogtest.Config{}, 1, 50))
 	corrupt := bytes.Clone(packed)
 	corrupt[len(corrupt)/2] ^= 0xff
 	const goodNumber = 60
@@ -680,7 +680,7 @@ func TestDamagedGzip(t *testing.T) {
 		"checksum":  slices.Concat(packed[:len(packed)-8], make([]byte, 8)),
 		"trailing":  slices.Concat(packed, []byte("not gzip")),
 	} {
-		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), good}}, vaultlog.Interest{})
+		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), good}}, vaultlog.Filter{})
 		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "truncated or corrupt") {
 			t.Errorf("%s: the damage is not reported: %s", name, problems)
 		}
@@ -714,7 +714,7 @@ func TestHashedHMACs(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		all, _ := scanText(t, b.Bytes(), vaultlog.Interest{})
+		all, _ := scanText(t, b.Bytes(), vaultlog.Filter{})
 		var got []bool
 		for i := range all {
 			for _, it := range all[i].items {
@@ -815,13 +815,13 @@ func TestProcessorsDoNotMatter(t *testing.T) {
 	path := filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))
 	before := runtime.GOMAXPROCS(1)
 	defer runtime.GOMAXPROCS(before)
-	want, wantStats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Interest{})
+	want, wantStats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Filter{})
 	if first := numbers(want)[:3]; !slices.Equal(first, []string{"1", "2", "3"}) {
 		t.Fatal(first)
 	}
 	for _, processors := range []int{2, 7} {
 		runtime.GOMAXPROCS(processors)
-		got, stats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Interest{})
+		got, stats := scan(t, logscan.Source{Paths: []string{path}}, vaultlog.Filter{})
 		if len(got) != n || !slices.EqualFunc(got, want, sameEntry) {
 			t.Errorf("%d processors: the %d entries differ from those with one processor", processors, len(got))
 			continue
@@ -838,19 +838,19 @@ func TestProcessorsDoNotMatter(t *testing.T) {
 // Duplicates arise from copied files, a second audit device and overlapping files.
 func TestDuplicate(t *testing.T) {
 	log := batches(t, vaultlogtest.Config{}, 1, 5)
-	otherDevice := batches(t, vaultlogtest.Config{Clear: clearKeys}, 1, 5)
+	otherDevice := batches(t, vaultlogtest.Config{Unhashed: clearKeys}, 1, 5)
 	path := filetest.New(t, "a", log)
 	pathAnd := func(content []byte) []string { return []string{path, filetest.New(t, "b", content)} }
 	for name, files := range map[string][]string{
 		"the file twice": {path, path},
 		"a copy":         pathAnd(log),
-		"gzipped copy":   pathAnd(logscantest.Packed(log)),
+		"gzipped copy":   pathAnd(logscantest.Gzip(log)),
 		"the beginning":  pathAnd(log[:len(log)/2]),
 		"the end":        pathAnd(log[bytes.IndexByte(log, '\n')+1:]),
 		"another device": pathAnd(otherDevice),
 		"concatenated":   {filetest.New(t, "b", slices.Concat(log, log))},
 	} {
-		all, _ := scan(t, logscan.Source{Paths: files}, vaultlog.Interest{})
+		all, _ := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Duplicate })
 		if got := numbers(all); !slices.Equal(got, []string{"1", "2", "3", "4", "5"}) {
 			t.Errorf("%s: %q", name, got)
@@ -865,7 +865,7 @@ func TestScanEnds(t *testing.T) {
 	t.Run("callback error", func(t *testing.T) {
 		enough := errors.New("enough")
 		calls := 0
-		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Interest{}, func(*vaultlog.Entry) error {
+		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Filter{}, func(*vaultlog.Entry) error {
 			calls++
 			if calls == 10 {
 				return enough
@@ -879,7 +879,7 @@ func TestScanEnds(t *testing.T) {
 	t.Run("canceled", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		calls := 0
-		_, err := vaultlog.Scan(ctx, source, vaultlog.Interest{}, func(*vaultlog.Entry) error {
+		_, err := vaultlog.Scan(ctx, source, vaultlog.Filter{}, func(*vaultlog.Entry) error {
 			calls++
 			cancel()
 			return nil
@@ -891,7 +891,7 @@ func TestScanEnds(t *testing.T) {
 	t.Run("read error", func(t *testing.T) {
 		broken := errors.New("broken")
 		source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: &failingReader{content: []byte("{}\n"), err: broken}}
-		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Interest{}, nil)
+		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Filter{}, nil)
 		if !errors.Is(err, broken) {
 			t.Error(err)
 		}
@@ -937,8 +937,8 @@ func TestNames(t *testing.T) {
 		"nightly-issuer": "nightly-issuer", "signet-issuer": "signet-issuer",
 		vaultlogtest.NoRole: "approle", // the display name
 	} {
-		request := vaultlogtest.Request{Path: "transit/sign/k", By: vaultlogtest.Login{Role: role}}
-		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, request), vaultlog.Interest{Name: "shop"})
+		request := vaultlogtest.Request{Path: "transit/sign/k", By: vaultlogtest.Identity{Role: role}}
+		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, request), vaultlog.Filter{Name: "shop"})
 		if len(all) != 1 {
 			t.Fatalf("%s: %d entries", role, len(all))
 		}
@@ -948,13 +948,13 @@ func TestNames(t *testing.T) {
 
 // The creator of a manual token controls its metadata, so the metadata must be ignored.
 func TestTokenMadeByHand(t *testing.T) {
-	for want, by := range map[string]vaultlogtest.Login{
+	for want, by := range map[string]vaultlogtest.Identity{
 		"the issuer (signet-issuer) of app1": {Host: "app1"},
 		"a token made by hand":               {Host: "app1", DisplayName: "token-approle"},
 		"a root token":                       {Host: "app1", DisplayName: "token", Policies: []string{"root"}},
 		"root":                               {Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}},
 	} {
-		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: "transit/sign/k", By: by}), vaultlog.Interest{})
+		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: "transit/sign/k", By: by}), vaultlog.Filter{})
 		if len(all) != 1 {
 			t.Fatalf("%s: %d entries", want, len(all))
 		}

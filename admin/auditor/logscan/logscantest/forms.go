@@ -100,7 +100,7 @@ var Forms = []Form{
 		if chained {
 			return log
 		}
-		return convertLines(log, func(b []byte, line []byte, _ string) []byte { return append(append(b, Backwards(line)...), '\n') })
+		return convertLines(log, func(b []byte, line []byte, _ string) []byte { return append(append(b, ReverseMembers(line)...), '\n') })
 	}},
 	{"numbers with a fraction", func(log []byte, chained bool) []byte {
 		if chained {
@@ -243,14 +243,14 @@ func prefixed(log []byte, prefix string) []byte {
 
 // ReverseMembers sorts the members of each object in reverse order. Vault writes "time" and
 // "type" last, whereas OpenBao writes them first.
-func Backwards(raw []byte) []byte {
+func ReverseMembers(raw []byte) []byte {
 	switch {
 	case bytes.HasPrefix(raw, []byte{'['}):
 		var elements []json.RawMessage
 		must(json.Unmarshal(raw, &elements))
 		var out [][]byte
 		for _, element := range elements {
-			out = append(out, Backwards(element))
+			out = append(out, ReverseMembers(element))
 		}
 		return joined('[', out, ']')
 	case bytes.HasPrefix(raw, []byte{'{'}):
@@ -258,7 +258,7 @@ func Backwards(raw []byte) []byte {
 		must(json.Unmarshal(raw, &members))
 		var out [][]byte
 		for _, name := range slices.Backward(slices.Sorted(maps.Keys(members))) {
-			out = append(out, slices.Concat(quoted(name), []byte{':'}, Backwards(members[name])))
+			out = append(out, slices.Concat(quoted(name), []byte{':'}, ReverseMembers(members[name])))
 		}
 		return joined('{', out, '}')
 	}
@@ -283,7 +283,7 @@ func must(err error) {
 }
 
 // Gzip compresses each part as a separate gzip member, like `cat a.gz b.gz`.
-func Packed[T ~string | ~[]byte](parts ...T) []byte {
+func Gzip[T ~string | ~[]byte](parts ...T) []byte {
 	var b bytes.Buffer
 	for _, part := range parts {
 		z := gzip.NewWriter(&b)

@@ -53,8 +53,8 @@ func verdictCard(c *report.Comparison) htmlpage.Card {
 	default:
 		card.Value, card.Class = "not compared", "warn"
 	}
-	if c.Why != "" {
-		card.Details = append(card.Details, htmlpage.Display(c.Why, 300))
+	if c.Reason != "" {
+		card.Details = append(card.Details, htmlpage.Display(c.Reason, 300))
 	}
 	return card
 }
@@ -81,11 +81,11 @@ func signatureCard(c *report.Comparison) htmlpage.Card {
 		return card
 	}
 	card.Value, card.Class = grouped.Thousands(c.Signatures), ""
-	card.Details = []string{htmlpage.Plural(c.Declarations, "issuance record", "issuance records") + ", for tokens and test signatures"}
-	if c.Undeclared > 0 {
+	card.Details = []string{htmlpage.Plural(c.IntentRecords, "issuance record", "issuance records") + ", for tokens and test signatures"}
+	if c.Unrecorded > 0 {
 		card.Class = "bad"
-		card.Details = append(card.Details, htmlpage.Plural(c.Undeclared, "signature", "signatures")+" without an issuance record")
-	} else if c.Declarations > c.Signatures {
+		card.Details = append(card.Details, htmlpage.Plural(c.Unrecorded, "signature", "signatures")+" without an issuance record")
+	} else if c.IntentRecords > c.Signatures {
 		card.Details = append(card.Details, "records outnumber signatures because failed attempts are also recorded")
 	}
 	return card
@@ -102,7 +102,7 @@ func outsideCard(r *report.Report) htmlpage.Card {
 		switch {
 		case len(origin.Exposures) > 0:
 			exposed = append(exposed, key+" "+strings.Join(origin.Exposures, ", and "))
-		case origin.From == "" || origin.AsOf.Before(r.To.Add(-logscan.MaxSilent)):
+		case origin.From == "" || origin.AsOf.Before(r.To.Add(-logscan.MaxSilence)):
 			unknown = append(unknown, key)
 		case origin.From == report.PlannedImport:
 			planned = append(planned, key)
@@ -167,7 +167,7 @@ func exceptionTable(accepted []reconcile.Row) htmlpage.Table {
 }
 
 var origins = map[string]string{
-	"": "unknown", report.MadeInVault: "generated in Vault", report.PlannedImport: "imported, as declared in signet.yaml", report.Import: "imported", report.Backup: "restored from a backup",
+	"": "unknown", report.CreatedInVault: "generated in Vault", report.PlannedImport: "imported, as declared in signet.yaml", report.Import: "imported", report.Backup: "restored from a backup",
 }
 
 func originTable(all []report.Origin) htmlpage.Table {

@@ -19,7 +19,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-var aBreak = records.Problem{Replica: "signet-0", Place: logscan.Place{File: "records.jsonl", Line: 41}, What: "record seq 40 was changed"}
+var aBreak = records.Problem{Replica: "signet-0", Location: logscan.Location{File: "records.jsonl", Line: 41}, Description: "record seq 40 was changed"}
 
 func TestPageInBrowser(t *testing.T) {
 	broken := month(t)
@@ -37,15 +37,15 @@ func TestPageInBrowser(t *testing.T) {
 func withFindings(t *testing.T) *report.Report {
 	t.Helper()
 	const key, requestID = "signet-es256", "8d5b3a52-2f7e-4a35-9d51-d8ab3c1f5a11"
-	mallory := vaultlog.Who{DisplayName: "userpass-mallory", Role: hostile[0], EntityID: "0b5f4c1e-6a44-4f0f-9a9c-4e4b7e3a2d10", RemoteAddress: "10.0.0.9"}
+	mallory := vaultlog.Principal{DisplayName: "userpass-mallory", Role: hostile[0], EntityID: "0b5f4c1e-6a44-4f0f-9a9c-4e4b7e3a2d10", RemoteAddress: "10.0.0.9"}
 	r := small(t)
-	r.Keys.Changes.Listed = append(r.Keys.Changes.Listed, report.Change{Time: begin, Key: key, Kind: keychange.BackedUp, Who: mallory, RequestID: requestID})
+	r.Keys.Changes.Listed = append(r.Keys.Changes.Listed, report.Change{Time: begin, Key: key, Kind: keychange.BackedUp, Principal: mallory, RequestID: requestID})
 	found := []reconcile.Finding{
 		{Kind: reconcile.Backup, Time: begin, Key: key, Principal: mallory, RequestID: requestID, Description: "a key was backed up with all its versions"},
-		{Kind: reconcile.UndeclaredSignature, Time: begin.Add(hour), Key: key, Principal: vaultlog.Who{Role: "signet-issuer"}, Count: 9, Description: hostile[0]},
+		{Kind: reconcile.UndeclaredSignature, Time: begin.Add(hour), Key: key, Principal: vaultlog.Principal{Role: "signet-issuer"}, Count: 9, Description: hostile[0]},
 	}
 	r.Comparison = report.Comparison{
-		Verdict: string(reconcile.Found), Undeclared: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: begin, To: begin.Add(hour),
+		Verdict: string(reconcile.Found), Unrecorded: 1, Findings: map[reconcile.Kind]int{"backup": 1, "undeclared_signature": 9}, From: begin, To: begin.Add(hour),
 		Timeline: reconcile.Timeline(found), Listed: found,
 	}
 	return r

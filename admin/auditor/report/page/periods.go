@@ -174,7 +174,7 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 	}
 	var all []htmlpage.Series
 	for _, row := range []struct{ name, class, dimension string }{
-		{"Rejections", "c1", report.RefusedByCode},
+		{"Rejections", "c1", report.RejectedByCode},
 		{"Authentication failures", "c2", report.AuthenticationFailedByCode},
 		{"Security events", "bad", report.Refresh},
 		{"Revocations", "c5", report.Revoked},
@@ -183,7 +183,7 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 		var periods [][]report.Count
 		for _, v := range d.Values {
 			// Most irregular refreshes result from lost responses.
-			if row.dimension != report.Refresh || report.Security(v.Value) {
+			if row.dimension != report.Refresh || report.IsSecurityEvent(v.Value) {
 				periods = append(periods, v.Periods)
 			}
 		}
@@ -199,14 +199,14 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 
 func countTables(r *report.Report) (out []htmlpage.Table) {
 	for _, d := range []struct{ name, caption, what string }{
-		{report.RefusedByCode, "Rejections by error code", "Code"},
-		{report.RefusedByClient, "Rejections by client", "Client"},
+		{report.RejectedByCode, "Rejections by error code", "Code"},
+		{report.RejectedByClient, "Rejections by client", "Client"},
 		{report.AuthenticationFailedByCode, "Authentication failures by error code", "Code"},
 		{report.AuthenticationFailedByClient, "Authentication failures by claimed client ID", "Claimed client ID"},
 		{report.Refresh, "Irregular token refreshes", "Type"},
 		{report.Revoked, "Revocations", "Target"},
-		{report.SessionsEnded, "Sessions revoked", "Revocation target"},
-		{report.Withheld, "Tokens signed but not delivered", "Reason"},
+		{report.SessionsRevoked, "Sessions revoked", "Revocation target"},
+		{report.Undelivered, "Tokens signed but not delivered", "Reason"},
 		{report.LostRecords, "Lost records", "Replica"},
 		{report.ClientsFile, "Client configuration loads", "Result"},
 		{report.Commands, "Administrative commands that made changes", "Command"},

@@ -182,7 +182,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 		return s
 	}
 	all := htmlpage.Table{
-		Caption: "Key changes", Note: leftOut(r.Keys.Changes.LeftOut),
+		Caption: "Key changes", Note: leftOut(r.Keys.Changes.Omitted),
 		Head: htmlpage.TextColumns("Time (UTC)", "Key", "Change", "Detail", "Identity", "Entity", "Address", "Vault request"),
 	}
 	for _, c := range r.Keys.Changes.Listed {
@@ -193,7 +193,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 		case c.Emergency:
 			kind.Class, kind.Text = "warn", "emergency: "+kind.Text
 		}
-		if c.Unanswered {
+		if c.NoResponse {
 			kind.Text += " (requested; no response logged)"
 		}
 		all.Rows = append(all.Rows, row(
@@ -216,7 +216,7 @@ func identity(text string) htmlpage.Field {
 
 func eventTable(e *report.Events) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Security events and revocations", Note: leftOut(e.LeftOut),
+		Caption: "Security events and revocations", Note: leftOut(e.Omitted),
 		Head: htmlpage.TextColumns("Time (UTC)", "Event", "Actor", "Subject", "Session or token", "Reason", "Record"),
 	}
 	for _, event := range e.Listed {
@@ -276,7 +276,7 @@ func outcomeTable(r *report.Report) htmlpage.Table {
 		{string(audit.OutcomeUnknown), "unknown: no response from Vault"},
 		{report.NoOutcome, "none: the process crashed, or the records end before the outcome"},
 	} {
-		t.Rows = append(t.Rows, row(o.text, r.Dimension(report.Declarations).Of(o.name), r.Dimension(report.Canaries).Of(o.name)))
+		t.Rows = append(t.Rows, row(o.text, r.Dimension(report.IntentRecords).Of(o.name), r.Dimension(report.Canaries).Of(o.name)))
 	}
 	return t
 }

@@ -93,7 +93,7 @@ func configOf(t *testing.T, rec *recording, c *recordedCase, request *loggedLine
 		},
 	}
 	if c.Mount == "clear" { // the mount's audit_non_hmac_request_keys
-		cfg.Clear = []string{"input", "reference", "key_version"}
+		cfg.Unhashed = []string{"input", "reference", "key_version"}
 	}
 	return cfg
 }
@@ -105,8 +105,8 @@ func batchOf(c *recordedCase, request, response *loggedLine) vaultlogtest.Batch 
 		Single: c.Single,
 		// For a rejected request, Vault logs a generic error such as "invalid request" in
 		// plaintext, and the hash of the reason that it returned to the caller.
-		Error:   response.Error,
-		Refused: strings.Join(c.Errors, ""),
+		Error:    response.Error,
+		Rejected: strings.Join(c.Errors, ""),
 	}
 	for i, recorded := range c.Items {
 		it := vaultlogtest.Item{Input: recorded.Input, Reference: recorded.Reference}

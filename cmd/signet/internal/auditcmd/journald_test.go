@@ -34,7 +34,7 @@ func journalOf(t *testing.T, log, unit string) string {
 func TestJournalWithoutLongLines(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	benign := journalOf(t, f.vaultLog.String(), "vault.service") + journalOf(t, strings.Repeat("x", 5000)+"\n", "backup.service")
-	attack := vaultlogtest.Batch{Time: f.now, Key: "es", Version: 1, By: vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66"}}
+	attack := vaultlogtest.Batch{Time: f.now, Key: "es", Version: 1, By: vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66"}}
 	for range 100 {
 		attack.Items = append(attack.Items, vaultlogtest.Item{Input: "Zm9yZ2Vk", Reference: "x"})
 	}

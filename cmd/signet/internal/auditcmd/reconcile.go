@@ -214,7 +214,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Until:      o.span.To,
 		Issuer:     cfg.Issuer,
 		MaxTTL:     cfg.LongestTTL(),
-		Interest:   vaultlog.Interest{Mount: cfg.Vault.TransitMount, Namespace: cfg.Vault.Namespace, Name: cfg.Name},
+		Interest:   vaultlog.Filter{Mount: cfg.Vault.TransitMount, Namespace: cfg.Vault.Namespace, Name: cfg.Name},
 		Keys:       reconcile.KeysOf(cfg.Rings, cfg.Refresh.MACKey, cfg.JWTs),
 		Policies:   policies,
 		Roles:      roles,

@@ -34,7 +34,7 @@ type auditFixture struct {
 	dir     string
 	now     time.Time // time of the next record or request
 	records recordstest.Chain
-	by      vaultlogtest.Login // identity for the next request
+	by      vaultlogtest.Identity // identity for the next request
 
 	vaultLog bytes.Buffer
 	log      *vaultlogtest.Log // writes to vaultLog
@@ -69,7 +69,7 @@ rings:
   - {name: es}
 redis: {insecure: true}
 `)
-	f.log = vaultlogtest.New(&f.vaultLog, vaultlogtest.Config{Clear: unhashed})
+	f.log = vaultlogtest.New(&f.vaultLog, vaultlogtest.Config{Unhashed: unhashed})
 	f.addRecord(audit.Record{Event: audit.EventStart})
 	for i := range 5 {
 		f.now = f.now.Add(10 * time.Second)
@@ -111,9 +111,9 @@ func (f *auditFixture) sign(input, reference string) {
 // signUnrecorded adds a signature by an attacker, with no issuance record.
 func (f *auditFixture) signUnrecorded(reference string) {
 	f.t.Helper()
-	f.by = vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66"}
+	f.by = vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66"}
 	f.sign("Zm9yZ2Vk", reference) // "forged" in base64
-	f.by = vaultlogtest.Login{}
+	f.by = vaultlogtest.Identity{}
 }
 
 func (f *auditFixture) hashOf(name string) string {
@@ -224,7 +224,7 @@ func TestReplicasFlag(t *testing.T) {
 func TestRevocationAdvice(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	for _, host := range []string{"app1", "a'; reboot #"} {
-		f.by = vaultlogtest.Login{Accessor: "attacker", Address: "10.0.0.66", Host: host}
+		f.by = vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66", Host: host}
 		f.sign("Zm9yZ2Vk", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)
@@ -269,7 +269,7 @@ func TestAuditFindsRecords(t *testing.T) {
 
 	f.signUnrecorded("x")
 	f.writeLogs()
-	if got := f.reportComparison(clitest.ExitFound); got.Verdict != string(reconcile.Found) || got.Undeclared != 1 {
+	if got := f.reportComparison(clitest.ExitFound); got.Verdict != string(reconcile.Found) || got.Unrecorded != 1 {
 		t.Errorf("got %+v, want verdict %s and 1 unrecorded signature", got, reconcile.Found)
 	}
 }
@@ -321,7 +321,7 @@ func TestTimeline(t *testing.T) {
 		f.signUnrecorded("x")
 	}
 	for i := range 103 {
-		f.by = vaultlogtest.Login{Accessor: "attacker", Address: fmt.Sprint("10.0.1.", i)}
+		f.by = vaultlogtest.Identity{Accessor: "attacker", Address: fmt.Sprint("10.0.1.", i)}
 		f.sign("Zm9yZ2Vk", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)

@@ -91,7 +91,7 @@ func reportError(r *report.Report) error {
 	if n := r.Coverage.Breaks.Count; n > 0 {
 		return fmt.Errorf("%w: the record chain is broken in %s; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(n, "place"))
 	}
-	if n := r.Comparison.Undeclared; n > 0 {
+	if n := r.Comparison.Unrecorded; n > 0 {
 		return fmt.Errorf("%w: Vault made %s with no issuance record; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(n, "signature"))
 	}
 	if r.Summary.Chain == report.ChainNone {
@@ -168,7 +168,7 @@ func (o *reportOptions) write(cmd *cobra.Command, r *report.Report) error {
 func summaryLine(r *report.Report) string {
 	s := &r.Summary
 	parts := []string{
-		cli.Plural(s.Tokens, "token") + " from " + cli.Plural(s.Declared, "intent record"),
+		cli.Plural(s.Tokens, "token") + " from " + cli.Plural(s.IntentRecords, "intent record"),
 		"chain " + strings.ReplaceAll(string(s.Chain), "_", " "),
 		cli.Plural(s.Events(), "event") + " to review",
 		"key ages " + strings.ReplaceAll(string(s.Keys), "_", " "),

@@ -77,9 +77,9 @@ func (o *reportOptions) compare(cmd *cobra.Command, reconcileCfg *reconcile.Conf
 	if !canReport {
 		return report.Comparison{}, err
 	}
-	c := report.Comparison{Verdict: report.NotCompared, Why: err.Error()}
+	c := report.Comparison{Verdict: report.NotCompared, Reason: err.Error()}
 	if errors.Is(err, reconcile.ErrHashed) {
-		c.Why = "Vault's log is hashed; use --reconcile to compare it"
+		c.Reason = "Vault's log is hashed; use --reconcile to compare it"
 		c.Command = o.command + " --reconcile"
 	}
 	return c, nil
@@ -91,21 +91,21 @@ const maxListed = 500
 func comparisonForReport(result *reconcile.Result) report.Comparison {
 	s := &result.Summary
 	c := report.Comparison{
-		Verdict:      string(s.Verdict),
-		Signatures:   s.Signatures,
-		Declarations: s.Declarations,
-		Seen:         s.Seen,
-		Undeclared:   s.Undeclared,
-		Findings:     s.Findings,
-		Timeline:     reconcile.Timeline(result.Findings),
-		Listed:       result.Findings[:min(len(result.Findings), maxListed)],
-		Accepted:     reconcile.Timeline(result.Accepted),
-		Notes:        s.Notes,
-		From:         s.From,
-		To:           s.To,
+		Verdict:       string(s.Verdict),
+		Signatures:    s.Signatures,
+		IntentRecords: s.Declarations,
+		Seen:          s.Seen,
+		Unrecorded:    s.Undeclared,
+		Findings:      s.Findings,
+		Timeline:      reconcile.Timeline(result.Findings),
+		Listed:        result.Findings[:min(len(result.Findings), maxListed)],
+		Accepted:      reconcile.Timeline(result.Accepted),
+		Notes:         s.Notes,
+		From:          s.From,
+		To:            s.To,
 	}
 	if s.Verdict == reconcile.Inconclusive {
-		c.Why = result.Findings[0].Message // every finding then describes something that could not be evaluated
+		c.Reason = result.Findings[0].Message // every finding then describes something that could not be evaluated
 	}
 	return c
 }

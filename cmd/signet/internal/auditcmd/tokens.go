@@ -102,7 +102,7 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	var pending records.Batches[[]audit.Record] // batches still waiting for an outcome
 	// A process that died could not record an outcome, but its tokens may have been issued.
 	showWithoutOutcome := func(before time.Time) {
-		for intents := range pending.GiveUp(before) {
+		for intents := range pending.Expire(before) {
 			for i := range intents {
 				show(&intents[i], "")
 			}
@@ -123,7 +123,7 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 		full, err := r.Full()
 		if err == nil && o.matchesFully(&full) {
 			showWithoutOutcome(r.Time)
-			intents, _ := pending.Declare(r.Chain, r.Batch, r.Time)
+			intents, _ := pending.AddIntent(r.Chain, r.Batch, r.Time)
 			*intents = append(*intents, full)
 		}
 		return err
@@ -192,7 +192,7 @@ func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcom
 		add = func(r *audit.Record, outcome string) {
 			var cells []string
 			for _, value := range tokenValues(r, outcome) {
-				cells = append(cells, report.Plain(fmt.Sprint(value)))
+				cells = append(cells, report.Sanitize(fmt.Sprint(value)))
 			}
 			_ = w.Write(cells)
 		}

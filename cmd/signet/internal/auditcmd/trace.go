@@ -113,7 +113,7 @@ func runTrace(cmd *cobra.Command, o traceOptions) error {
 	c := trace.Config{
 		Log:     logSource(cmd, o.vaultLogs, "Vault's log", progress),
 		Records: logSource(cmd, o.records, "issuance records", progress),
-		Interest: vaultlog.Interest{
+		Interest: vaultlog.Filter{
 			Mount:     cfg.Vault.TransitMount,
 			Namespace: login.Vault.Namespace,
 			Name:      cfg.Name,
@@ -150,10 +150,10 @@ func runTrace(cmd *cobra.Command, o traceOptions) error {
 
 func traceError(report *trace.Report) error {
 	switch report.Verdict { //nolint:exhaustive // report.Found tells the others apart
-	case trace.NotAsDeclared:
+	case trace.ClaimsMismatch:
 		return fmt.Errorf("%w: the token does not match its issuance record", cli.ErrFound)
-	case trace.Undeclared:
-		if report.Doubt == "" {
+	case trace.Unrecorded:
+		if report.Caveat == "" {
 			return fmt.Errorf("%w: the token appears to have been signed outside Signet", cli.ErrFound)
 		}
 		return fmt.Errorf("%w: the token was signed outside Signet, or the records of some replicas are missing", cli.ErrFound)

@@ -53,7 +53,7 @@ func describeCheck(c *trace.Check) string {
 }
 
 func describeBypass(b *trace.Bypass) string {
-	text := fmt.Sprintf("%s, at %s by %s from %s, request %s", b.What, cli.UTC(b.Time), cli.OrNone(b.Name()), cli.OrNone(b.RemoteAddress), b.RequestID)
+	text := fmt.Sprintf("%s, at %s by %s from %s, request %s", b.Description, cli.UTC(b.Time), cli.OrNone(b.Name()), cli.OrNone(b.RemoteAddress), b.RequestID)
 	if b.Key != "" {
 		text = b.Key + ": " + text
 	}
@@ -73,26 +73,26 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 			ended += "; no issuance records were checked" // command records may still have revoked the token
 		}
 		return "SIGNED: Vault signed " + subject + ended, nil
-	case trace.NotAsDeclared:
+	case trace.ClaimsMismatch:
 		for _, c := range r.Claims {
 			if c.Differs() {
 				reasons = append(reasons, fmt.Sprintf("The token has %s %s, but its record has %s", c.Name, c.Token, cli.OrNone(c.Record)))
 			}
 		}
 		return "SIGNED, NOT AS RECORDED: the token does not match its issuance record" + ended, reasons
-	case trace.Undeclared:
-		if r.Doubt == "" {
+	case trace.Unrecorded:
+		if r.Caveat == "" {
 			return "SIGNED, PERHAPS OUTSIDE SIGNET: no record explains the signature of " + subject, []string{"Vault signed it" + signedFor(r)}
 		}
 		return "SIGNED, PERHAPS OUTSIDE SIGNET: the given records do not include " + subject,
-			[]string{"Vault signed it" + signedFor(r), "Its record may be missing: " + r.Doubt}
+			[]string{"Vault signed it" + signedFor(r), "Its record may be missing: " + r.Caveat}
 	case trace.NotGenuine:
 		did := "was asked to sign"
 		if len(r.OwnSignatures(trace.ResultSigned)) > 0 {
 			did = "signed"
 		}
 		return "NOT GENUINE: the token's signature is not valid, although Vault " + did + " its header and claims", nil
-	case trace.PerhapsSigned:
+	case trace.PossiblySigned:
 		return "PERHAPS SIGNED: Vault was asked to sign " + subject + ", but its log has no response" + ended, nil
 	case trace.AnotherToken:
 		return "NOT SIGNED: Vault signed a different token with this jti", nil
@@ -187,7 +187,7 @@ func writeSignature(t cli.Table, s *trace.Signature) {
 	if s.Error != "" {
 		result += ": " + s.Error
 	}
-	t.Row("VAULT'S LOG", s.Place)
+	t.Row("VAULT'S LOG", s.Location)
 	t.Row("  result", result)
 	t.Row("  time", exactTime(s.Time))
 	t.Row("  Vault request ID", s.RequestID)
@@ -224,7 +224,7 @@ func writeClaims(t cli.Table, all []trace.Claim) {
 }
 
 func writeRecord(t cli.Table, r *trace.Record) {
-	t.Row("ISSUANCE RECORD", r.Place)
+	t.Row("ISSUANCE RECORD", r.Location)
 	t.Row("  outcome", r.BatchOutcome)
 	t.Row("  time", exactTime(r.Time))
 	t.Row("  replica", r.Replica)
@@ -269,7 +269,7 @@ func writeLineage(t cli.Table, steps []trace.Step) {
 		if len(s.Signatures) > 1 {
 			signedAt += fmt.Sprintf(" and %d more", len(s.Signatures)-1)
 		}
-		t.Row(exactTime(s.Time), s.Generation, grantOf(s.Record), s.JTI, s.BatchOutcome, cli.KeyVersion(s.KeyVersion), request, signedAt, s.Place)
+		t.Row(exactTime(s.Time), s.Generation, grantOf(s.Record), s.JTI, s.BatchOutcome, cli.KeyVersion(s.KeyVersion), request, signedAt, s.Location)
 	}
 	t.Row()
 }
@@ -289,7 +289,7 @@ func writeEvents(t cli.Table, events []*trace.Record) {
 	}
 	t.Row("EVENT", "AT", "KIND", "BY", "REASON", "RECORD")
 	for _, e := range events {
-		t.Row(e.Event, exactTime(e.Time), e.Kind, cmp.Or(e.FromIssuer, e.ClientID, e.User), e.Reason, e.Place)
+		t.Row(e.Event, exactTime(e.Time), e.Kind, cmp.Or(e.FromIssuer, e.ClientID, e.User), e.Reason, e.Location)
 	}
 	t.Row()
 }

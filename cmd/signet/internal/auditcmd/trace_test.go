@@ -54,7 +54,7 @@ func newTraceFixture(t *testing.T, unhashed []string) *traceFixture {
 	input := base64.StdEncoding.EncodeToString([]byte(signed))
 
 	var log bytes.Buffer
-	err := vaultlogtest.New(&log, vaultlogtest.Config{Clear: unhashed}).Write(vaultlogtest.Batch{
+	err := vaultlogtest.New(&log, vaultlogtest.Config{Unhashed: unhashed}).Write(vaultlogtest.Batch{
 		Time: at, ID: "request-1", Key: "signet-eddsa", Version: 7, Items: []vaultlogtest.Item{{Input: input, Reference: "-jti"}},
 	})
 	if err != nil {
@@ -291,7 +291,7 @@ func TestTraceInstalledConfig(t *testing.T) {
 func TestTraceSignedForOtherIdentity(t *testing.T) {
 	report := trace.Report{
 		Subject: trace.Subject{Token: true, JTI: "j"},
-		Verdict: trace.Undeclared,
+		Verdict: trace.Unrecorded,
 		Signatures: []trace.Signature{
 			{Result: trace.ResultSigned, By: trace.ByReference, Role: "the issuer", RemoteAddr: "10.0.0.1"},
 			{Result: trace.ResultSigned, By: trace.ByInput, Role: "root", RemoteAddr: "10.0.0.9", Outside: "its login has none of Signet's policies"},
