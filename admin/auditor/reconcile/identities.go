@@ -29,9 +29,9 @@ func (l *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	case slices.Contains(e.Granted, "root"):
 		return // handled in vaultchanges.go
 	case e.Granted != nil && created:
-		l.findings.aggregate(OtherLogin, e, 1, foreignToken)
+		l.findings.aggregate(OtherLogin, e, 1, foreignIdentity)
 	case e.Granted != nil || e.HasSignetPolicy:
-		l.evaluateHolder(e, 1, foreignToken)
+		l.evaluateHolder(e, 1, foreignIdentity)
 	}
 	from := origin{address: e.RemoteAddress, identity: e.Name()}
 	// For a login, Vault logs the new token as the requester, even if the response is wrapped.
@@ -41,7 +41,7 @@ func (l *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	}
 }
 
-const foreignToken = "a token with Signet's permissions was created other than through Signet's roles"
+const foreignIdentity = "a token with Signet's permissions was created other than through Signet's roles"
 
 // evaluateHolder reports n signatures or requests if the request's token is not Signet's.
 func (l *identities) evaluateHolder(e *vaultlog.Entry, n int, description string) {
