@@ -123,7 +123,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 // advises: it configures a new key name and runs the command that creates the key.
 func useAnotherKey(t *testing.T, c *checkedSetup, finding string) {
 	t.Helper()
-	if !strings.Contains(finding, "write another key name under rings") {
+	if !strings.Contains(finding, "set a different key name under rings") {
 		t.Errorf("the finding does not advise another key name: %s", finding)
 	}
 	c.ring += "-2"
@@ -142,7 +142,7 @@ func keyFaults() []fault {
 	}
 	return []fault{
 		{name: "Exportable", inject: setTrue("exportable"), finding: "fail M/keys/R: is exportable", repair: useAnotherKey},
-		{name: "DeletionAllowed", inject: setTrue("deletion_allowed"), finding: "warn M/keys/R: may be deleted"},
+		{name: "DeletionAllowed", inject: setTrue("deletion_allowed"), finding: "warn M/keys/R: can be deleted"},
 		{name: "MissingKey", inject: deleteKey, finding: "fail M/keys/R: the key does not exist"},
 	}
 }
@@ -176,31 +176,31 @@ func policyFaults() []fault {
 	return []fault{
 		// The issuer must pin key_version, because the token header already has that
 		// version's kid. If it is omitted or empty, Vault signs with the latest version.
-		{name: "UnpinnedByOmission", inject: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer may sign with whatever version is the latest"},
-		{name: "UnpinnedByAnEmptyString", inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer may sign with whatever version is the latest, which no header can name: Vault lets key_version "" through`},
+		{name: "UnpinnedByOmission", inject: edit(issuer, `required_parameters = \["key_version", `, `required_parameters = [`), finding: "fail M/sign/R: the issuer can sign without pinning a key version"},
+		{name: "UnpinnedByAnEmptyString", inject: edit(issuer, `(?s)denied_parameters = \{.*?\}`, ""), finding: `fail M/sign/R: the issuer can sign without pinning a key version, so the kid could be wrong: its policy allows requests with key_version ""`},
 		// The only HMAC the issuer may compute with K is that of "signet refresh v1",
 		// which appears in the policy as base64.
-		{name: "AnyLabel", inject: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer may derive more than the one secret"},
+		{name: "AnyLabel", inject: edit(issuer, `"input"       = \["c2lnbmV0IHJlZnJlc2ggdjE="\]`, `"input" = []`), finding: "fail M/hmac/K: the issuer can derive values other than the refresh token secret"},
 		// Vault also signs at sign/R/HASH, where the parameter constraints on sign/R do
 		// not apply.
-		{name: "SignsWithHashPath", inject: allow(issuer, "M/sign/R/+", `"update"`), finding: "fail issuer: may sign past the lock of its policy: M/sign/R/sha1 (update)"},
+		{name: "SignsWithHashPath", inject: allow(issuer, "M/sign/R/+", `"update"`), finding: "fail issuer: can bypass its policy's signing restrictions: M/sign/R/sha1 (update)"},
 		// The issuer must not modify or export keys, or escalate its privileges.
-		{name: "Deletes", inject: allow(issuer, "M/keys/R", `"delete"`), finding: "fail issuer: may make, overwrite or delete a key: M/keys/R (delete)"},
-		{name: "Exports", inject: allow(issuer, "M/export/*", `"read"`), finding: "fail issuer: may export a key: M/export/signing-key/R (read)"},
-		{name: "WritesPolicies", inject: allow(issuer, "sys/policies/acl/*", `"update"`), finding: "fail issuer: may change policies: sys/policies/acl/signet-issuer (update)"},
-		{name: "AnotherPolicy", inject: addPolicy, finding: "fail issuer: may configure a key: M/keys/R/config (update)"},
+		{name: "Deletes", inject: allow(issuer, "M/keys/R", `"delete"`), finding: "fail issuer: can create, overwrite or delete a key: M/keys/R (delete)"},
+		{name: "Exports", inject: allow(issuer, "M/export/*", `"read"`), finding: "fail issuer: can export a key: M/export/signing-key/R (read)"},
+		{name: "WritesPolicies", inject: allow(issuer, "sys/policies/acl/*", `"update"`), finding: "fail issuer: can change policies: sys/policies/acl/signet-issuer (update)"},
+		{name: "AnotherPolicy", inject: addPolicy, finding: "fail issuer: can configure a key: M/keys/R/config (update)"},
 		// The issuer lacks a required permission.
-		{name: "CannotSign", inject: edit(issuer, `(?s)path "[^"]*/sign/.*?\n\}`, ""), finding: "fail M/sign/R: Vault refuses the issuer what it needs"},
-		{name: "CannotDerive", inject: edit(issuer, `(?s)path "[^"]*/hmac/[^"]*-refresh".*?\n\}`, ""), finding: "fail M/hmac/K: Vault refuses the issuer what it needs"},
+		{name: "CannotSign", inject: edit(issuer, `(?s)path "[^"]*/sign/.*?\n\}`, ""), finding: "fail M/sign/R: Vault rejected a request that the issuer needs"},
+		{name: "CannotDerive", inject: edit(issuer, `(?s)path "[^"]*/hmac/[^"]*-refresh".*?\n\}`, ""), finding: "fail M/hmac/K: Vault rejected a request that the issuer needs"},
 		// The keeper must not use or export keys. It must be able to rotate them and to
 		// raise min_encryption_version (deactivate), min_decryption_version (retire) and
 		// min_available_version (trim).
-		{name: "KeeperSigns", inject: allow(keeper, "M/sign/R", `"update"`), finding: "fail keeper: may sign: M/sign/R (update)"},
+		{name: "KeeperSigns", inject: allow(keeper, "M/sign/R", `"update"`), finding: "fail keeper: can sign: M/sign/R (update)"},
 		// Add exportable to the keeper's allowed_parameters.
-		{name: "KeeperExports", inject: edit(keeper, `"min_decryption_version" = \["1\*"`, `"exportable" = []`+"\n    $0"), finding: "fail M/keys/R/config: the keeper may open the key: Vault lets exportable through"},
-		{name: "KeeperCannotDeactivate", inject: edit(keeper, `"min_encryption_version" = \[.*\]\n`, ""), finding: "fail M/keys/R/config: the keeper may not raise min_encryption_version"},
+		{name: "KeeperExports", inject: edit(keeper, `"min_decryption_version" = \["1\*"`, `"exportable" = []`+"\n    $0"), finding: "fail M/keys/R/config: the keeper can make the key exportable or deletable: its policy allows requests with exportable"},
+		{name: "KeeperCannotDeactivate", inject: edit(keeper, `"min_encryption_version" = \[.*\]\n`, ""), finding: "fail M/keys/R/config: the keeper cannot raise min_encryption_version"},
 		// The keeper may write to trim, but only with a parameter unknown to Vault.
-		{name: "KeeperTrimsNoVersion", inject: edit(keeper, `(?s)path ("[^"]*/trim") .*?\n\}`, `path $1 { capabilities = ["update"] allowed_parameters = { "other" = [] } }`), finding: "fail M/keys/R/trim: the keeper may not raise min_available_version"},
+		{name: "KeeperTrimsNoVersion", inject: edit(keeper, `(?s)path ("[^"]*/trim") .*?\n\}`, `path $1 { capabilities = ["update"] allowed_parameters = { "other" = [] } }`), finding: "fail M/keys/R/trim: the keeper cannot raise min_available_version"},
 	}
 }
 
@@ -216,17 +216,17 @@ func credentialFaults() []fault {
 	return []fault{
 		{name: "DefaultPolicy", inject: func(t *testing.T, c *checkedSetup) {
 			c.write(t, "auth/approle/role/signet-issuer", map[string]any{"token_no_default_policy": false})
-		}, finding: "warn issuer: its token has the policy default"},
-		{name: "RootAsIssuer", inject: func(t *testing.T, c *checkedSetup) { c.issuerAuth = c.tokenAuth(t, c.vault.RootToken) }, finding: "fail issuer: its token is a root token", repair: useNewCredentials},
+		}, finding: "warn issuer: its token has the default policy"},
+		{name: "RootAsIssuer", inject: func(t *testing.T, c *checkedSetup) { c.issuerAuth = c.tokenAuth(t, c.vault.RootToken) }, finding: "fail issuer: uses a root token", repair: useNewCredentials},
 		{name: "RoleDeleted", inject: func(t *testing.T, c *checkedSetup) {
 			c.vault.Must(t, http.MethodDelete, "auth/approle/role/signet-issuer", nil)
-		}, finding: "fail issuer: Vault refuses the login of vault.auth", repair: useNewCredentials},
+		}, finding: "fail issuer: Vault rejected the credentials under vault.auth", repair: useNewCredentials},
 		{name: "SingleUseSecretID", inject: func(t *testing.T, c *checkedSetup) {
 			c.write(t, "auth/approle/role/signet-issuer", map[string]any{"secret_id_num_uses": 1})
 			resp := c.vault.Must(t, http.MethodPost, "auth/approle/role/signet-issuer/secret-id", nil)
 			secretID, _ := resp["secret_id"].(string)
 			filetest.Write(t, filepath.Join(c.dir, c.issuerDir, "secret_id"), secretID)
-		}, finding: "fail issuer: its credentials are good for one login only", repair: useNewCredentials},
+		}, finding: "fail issuer: its credentials are single-use", repair: useNewCredentials},
 		// The keeper authenticates with a copy of the issuer's credentials.
 		{name: "SharedIdentity", inject: func(t *testing.T, c *checkedSetup) {
 			if err := os.CopyFS(filepath.Join(c.dir, "copy"), os.DirFS(filepath.Join(c.dir, c.issuerDir))); err != nil {
@@ -239,7 +239,7 @@ func credentialFaults() []fault {
 			c.runCommandsOf(t, strings.ReplaceAll(finding, "DIR", filepath.Join(c.dir, "keepers")))
 			c.keeperAuth = c.appRoleAuth("keepers")
 		}},
-		{name: "UnprivilegedOperator", inject: func(t *testing.T, c *checkedSetup) { c.operatorToken = c.vault.NewToken(t, "default") }, finding: "unknown sys/audit: the operator's token may not read it", repair: useAuditorToken},
+		{name: "UnprivilegedOperator", inject: func(t *testing.T, c *checkedSetup) { c.operatorToken = c.vault.NewToken(t, "default") }, finding: "unknown sys/audit: the operator's token cannot read it", repair: useAuditorToken},
 	}
 }
 
@@ -264,11 +264,11 @@ func auditFaults() []fault {
 		{name: "NoAuditDevice", inject: func(t *testing.T, c *checkedSetup) { c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil) }, finding: "warn sys/audit: no audit device is enabled"},
 		// The hmac in a response is the refresh token MAC secret. The advised command
 		// removes hmac from the list and must keep key_version.
-		{name: "SecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac,key_version"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys has hmac, so Vault's audit log holds the secret"},
+		{name: "SecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac,key_version"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
 		// With no other entry, the command must empty the list.
-		{name: "OnlySecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys has hmac, so Vault's audit log holds the secret"},
+		{name: "OnlySecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
 		// Vault verifies HS256 tokens, so the hmac in a request is a token's signature.
-		{name: "VerifiedMACsInTheLog", inject: tune("audit_non_hmac_request_keys", "input,hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_request_keys has hmac, so Vault's audit log holds signatures"},
+		{name: "VerifiedMACsInTheLog", inject: tune("audit_non_hmac_request_keys", "input,hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_request_keys includes hmac, so Vault's audit log contains signatures"},
 		{name: "RawLog", inject: func(t *testing.T, c *checkedSetup) {
 			c.vault.Must(t, http.MethodPut, "sys/audit/raw", map[string]any{"type": "file", "options": map[string]string{"file_path": "/dev/null", "log_raw": "true"}})
 		}, finding: "fail sys/audit/raw/: log_raw is set"},

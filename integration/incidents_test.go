@@ -61,7 +61,7 @@ func TestPausedReplicaDoesNotRevokeSession(t *testing.T) {
 		return stopped.Refresh(t, stack.Demo, first).Status == http.StatusBadRequest
 	})
 	other.Refresh(t, stack.Demo, newest).WantError(t, http.StatusBadRequest, "invalid_grant")
-	if !strings.Contains(stopped.Log(), "has stood still") {
+	if !strings.Contains(stopped.Log(), "process pause detected") {
 		t.Error("the log does not mention the pause")
 	}
 }
@@ -108,7 +108,7 @@ func TestRedisOutOfMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	integration.Eventually(t, time.Minute, "/status and the gauge report that Redis is full", func() bool {
-		return strings.Contains(s.Ops(t, "/status"), "Redis is full") && strings.Contains(s.Ops(t, "/metrics"), "\nsignet_redis_up 0\n")
+		return strings.Contains(s.Ops(t, "/status"), "Redis is out of memory") && strings.Contains(s.Ops(t, "/metrics"), "\nsignet_redis_up 0\n")
 	})
 	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {serviceToken}}).Want(t, http.StatusOK)
 	s.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {aliceRefresh}}).Want(t, http.StatusOK)

@@ -73,7 +73,7 @@ func TestInitByTicket(t *testing.T) {
 	// signet vault init --dry-run.
 	initTicket := run(nil, "", signet, "init", "--dir", "new", "--issuer", "http://127.0.0.1:8080", "--vault", vault.Addr, "--redis", "127.0.0.1:6379", "--ticket")
 	dryRun := run(nil, "", signet, "vault", "init", "--config", filepath.Join(dir, "new", "signet.yaml"), "--dry-run")
-	if !strings.HasSuffix(initTicket, dryRun) || !strings.Contains(initTicket, "secret of the client app") {
+	if !strings.HasSuffix(initTicket, dryRun) || !strings.Contains(initTicket, "Secret for client app") {
 		t.Errorf("signet init --ticket:\n%s\nand signet vault init:\n%s", initTicket, dryRun)
 	}
 

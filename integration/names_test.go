@@ -188,7 +188,7 @@ func (i *isolationTest) changeKeys(t *testing.T) {
 		t.Errorf("keys list shows a ring of the other deployment:\n%s", out)
 	}
 	for _, verb := range []string{"rotate", "retire", "trim"} {
-		i.neighbor.run(t, "keys", verb, "--ring", i.owner.ring(), "--force", "--yes").Want(t, 2, "the configuration has no ring")
+		i.neighbor.run(t, "keys", verb, "--ring", i.owner.ring(), "--force", "--yes").Want(t, 2, "unknown ring")
 	}
 	i.neighbor.run(t, "keys", "rotate", "--yes").Want(t, 0)
 	integration.Eventually(t, time.Minute, "the new version signs and older versions are retired", func() bool {
@@ -231,7 +231,7 @@ func (i *isolationTest) replaceSecretIDs(t *testing.T) {
 	if !accessor.MatchString(out) || strings.Contains(out, owners[1]) {
 		t.Errorf("secret-id list must show only this deployment's SecretIDs: %s", out)
 	}
-	i.neighbor.run(t, "vault", "secret-id", "revoke", "--accessor", owners[1], "--yes").Want(t, 1, "or is another role's")
+	i.neighbor.run(t, "vault", "secret-id", "revoke", "--accessor", owners[1], "--yes").Want(t, 1, "or belongs to another role")
 	wrappingToken := i.neighbor.run(t, "vault", "secret-id", "new", "--for", "app2").Want(t, 0).Stdout
 	i.neighbor.runWithInput(t, wrappingToken, "vault", "secret-id", "unwrap").Want(t, 0)
 }

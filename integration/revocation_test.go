@@ -40,7 +40,7 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 		wantCode int
 		want     string
 	}{
-		{policy: "signet-operator", wantCode: 1, want: "nothing was done to it, and its key still signs"},
+		{policy: "signet-operator", wantCode: 1, want: "was left unchanged, and its key still signs"},
 		{policy: "signet-keeper", want: "signs now"},
 		{policy: "signet-key-operator", want: "signs now"},
 		{policy: "root", want: "signs now"},
@@ -81,7 +81,7 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 		want          string
 		wantOldTokens bool
 	}{
-		{sealedAt: "/rotate", wantCode: 1, want: "nothing was done to it, and its key still signs", wantOldTokens: true},
+		{sealedAt: "/rotate", wantCode: 1, want: "was left unchanged, and its key still signs", wantOldTokens: true},
 		{sealedAt: "/config", wantCode: 0, want: "signs now"},
 	} {
 		token := replica.ClientCredentials(t, stack.Demo)

@@ -142,17 +142,17 @@ func TestSecretIDs(t *testing.T) {
 	if len(ids) != 2 || !ids[0].ThisHost || ids[1].ThisHost || ids[1].Host != "app2" {
 		t.Fatalf("want the SecretIDs of this host and app2, got %s", listed)
 	}
-	m.secretID(t, "revoke", "--accessor", ids[0].Accessor, "--yes").Want(t, 1, "this host uses the secret id")
+	m.secretID(t, "revoke", "--accessor", ids[0].Accessor, "--yes").Want(t, 1, "this host uses SecretID")
 	m.unwrap(t, wrappingToken).Want(t, 0) // this host stands in for app2
 	app2Login := m.login(t, readSecretID())
 	if app2Login == "" {
 		t.Error("app2's SecretID does not work")
 	}
-	m.unwrap(t, wrappingToken).Want(t, 1, "was used before")
+	m.unwrap(t, wrappingToken).Want(t, 1, "was already used")
 
 	// `revoke --for` revokes a lost host's access.
 	m.secretID(t, "new").Want(t, 0) // replace app2's SecretID with one for this host
-	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 0, "No secret id is left for app2: replicas there cannot log in")
+	m.secretID(t, "revoke", "--for", "app2", "--yes").Want(t, 0, "No SecretID is left for app2: replicas there cannot log in")
 	if m.tokenWorks(t, app2Login) {
 		t.Error("app2's token still works")
 	}
@@ -238,7 +238,7 @@ func TestSecretIDWithWrongRoleID(t *testing.T) {
 	m.vault.Must(t, http.MethodPost, "auth/logins/signet/role/own", map[string]string{"role_id": "own-role"})
 	filetest.Write(t, roleIDFile, "own-role")
 	for command, stdin := range map[string]string{"new": "", "unwrap": wrappingToken} {
-		m.run(t, stdin, "vault", "secret-id", command).Want(t, 1, "another role")
+		m.run(t, stdin, "vault", "secret-id", command).Want(t, 1, "rejected the new SecretID with the RoleID")
 		if !bytes.Equal(filetest.Read(t, secretIDFile), secretID) {
 			t.Errorf("%s replaced the SecretID", command)
 		}

@@ -186,7 +186,7 @@ func TestVaultAuthMethods(t *testing.T) {
 		return tryToken(t, stack, byKubernetes).Status == http.StatusOK
 	})
 	log := byKubernetes.Log()
-	if !strings.Contains(log, jwtFile) || !strings.Contains(log, "must bind its service account") {
+	if !strings.Contains(log, jwtFile) || !strings.Contains(log, "the role binds its service account") {
 		t.Errorf("the log does not identify the rejected JWT:\n%s", log)
 	}
 	if strings.Contains(log, firstJWT) || strings.Contains(log, secondJWT) {
