@@ -45,19 +45,19 @@ func TestFindsInstalledConfig(t *testing.T) {
 		},
 		"dangling symlink": {
 			dir: withLink, args: "serve --check",
-			want: "signet: reading the configuration: open signet.yaml: no such file or directory; name it with --config, or have `signet init` write one\n",
+			want: "signet: reading the configuration: open signet.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
 		"--config": {
 			dir: empty, args: "serve --check --config other.yaml",
-			want: "signet: reading the configuration: open other.yaml: no such file or directory; name it with --config, or have `signet init` write one\n",
+			want: "signet: reading the configuration: open other.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
 		"replica": {
 			dir: empty, args: "serve",
-			want: "signet: reading the configuration: open signet.yaml: no such file or directory; name it with --config, or have `signet init` write one\n",
+			want: "signet: reading the configuration: open signet.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
 		"keeper": {
 			dir: empty, args: "keeper",
-			want: "signet: reading the configuration: open signet.yaml: no such file or directory; name it with --config, or have `signet init` write one\n",
+			want: "signet: reading the configuration: open signet.yaml: no such file or directory; pass its path with --config, or create one with `signet init`\n",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

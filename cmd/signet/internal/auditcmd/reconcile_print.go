@@ -150,7 +150,7 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 	t.Row(fmt.Sprintf("%d signatures, %d intent records: %d legitimate retries, %d discarded, %d with unknown outcome, %d with no outcome, %d canaries; %d signatures for checks and derivation labels; %d not covered by the log; %d accepted",
 		s.Signatures, s.Declarations, s.Retries, s.Discarded, s.Unknown, s.NoOutcome, s.Canaries, s.Known, s.NotCovered, s.Accepted))
 	if s.Seen > 0 {
-		t.Row("Signet tokens appear in the API logs " + cli.Plural(s.Seen, "time"))
+		t.Row("the API logs contain " + cli.Plural(s.Seen, "occurrence") + " of Signet tokens")
 	}
 	t.Row(&r.Rules)
 	period := fmt.Sprintf("from %s to %s", cli.UTC(s.From), cli.UTC(s.To))

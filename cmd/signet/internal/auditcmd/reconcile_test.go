@@ -156,7 +156,7 @@ func TestAuditReconcile(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	stdout, stderr := f.reconcile(clitest.ExitOK)
 	clitest.WantContains(t, stdout,
-		"Vault's log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, chains: 1\n",
+		"Vault's audit log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, chains: 1\n",
 		"signet-1: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, 11 records, chain intact", // the start record, plus two per token
 		"5 signatures, 5 intent records: 0 legitimate retries",
 		"\nno findings from 2026-03-01 12:00:10 to 2026-03-01 12:00:50\n",
@@ -168,7 +168,7 @@ func TestAuditReconcile(t *testing.T) {
 	const red = "\x1b[31m" // terminal escape sequence
 	f.signUnrecorded(red + "red")
 	stdout, _ = f.reconcile(clitest.ExitFound)
-	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  signed by Vault, and no record declares it", "\n1 finding from ")
+	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  signed by Vault without an issuance record", "\n1 finding from ")
 	if strings.Contains(stdout, "\x1b") {
 		t.Errorf("%q contains control characters", stdout)
 	}
@@ -191,8 +191,8 @@ func TestAuditReconcile(t *testing.T) {
 		f.writeFile("accepted", byteOrderMark+result.Findings[0].RequestID+reason+"\n# looked at\n\n")
 		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted")
 		clitest.WantContains(t, stdout,
-			"REASON  FINDING\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault, and no record declares it\n",
-			"1 accepted\njudged by signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\nno findings",
+			"REASON  FINDING\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault without an issuance record\n",
+			"1 accepted\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\nno findings",
 		)
 	}
 	stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted", "-o", "json")
@@ -207,12 +207,12 @@ func TestAuditReconcile(t *testing.T) {
 func TestReplicasFlag(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
-	clitest.WantContains(t, stdout, "the records are those of signet-1: whether others ran is not known, unless --replicas names all")
+	clitest.WantContains(t, stdout, "the records come from signet-1; list all replicas with --replicas")
 	f.reconcile(clitest.ExitOK, "--replicas", "signet-1")
 	stdout, _ = f.reconcile(clitest.ExitFailed, "--replicas", "signet-1,signet-2")
-	clitest.WantContains(t, stdout, "--replicas names signet-2, and no given record is of it in this time")
+	clitest.WantContains(t, stdout, "--replicas lists signet-2, which has no records")
 	stdout, _ = f.reconcile(clitest.ExitFailed, "--replicas", "signet-2")
-	clitest.WantContains(t, stdout, "there are records of signet-1, which --replicas does not name")
+	clitest.WantContains(t, stdout, "records of signet-1, which --replicas does not list")
 	for _, empty := range []string{"", "signet-1,"} {
 		_, stderr := f.reconcile(clitest.ExitUsage, "--replicas", empty)
 		clitest.WantContains(t, stderr, "--replicas has an empty name")
@@ -349,7 +349,7 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 
 	f.signUnrecorded("x")
 	stdout, stderr := f.reconcile(clitest.ExitFailed)
-	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN and --audit-device are missing or wrong", ", but inconclusive: see not_judged above")
+	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN or --audit-device is missing or wrong", ", but inconclusive: see not_judged above")
 	clitest.WantContains(t, stderr, "inconclusive")
 
 	hashingVault(t, "second")
@@ -493,9 +493,9 @@ func (f *auditFixture) signJWT(jti string, mode recordMode) (token string) {
 func TestAuditReconcileInvalidLog(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	for content, wantError := range map[string]string{
-		"":                "there is no line of an audit device in audit.log",
+		"":                "found no audit log entry in audit.log",
 		`{"v":1}` + "\n":  "audit.log:1",
-		"\x00\x01 no log": "could not be read",
+		"\x00\x01 no log": "NUL bytes",
 	} {
 		f.vaultLog.Reset()
 		f.vaultLog.WriteString(content)
@@ -546,7 +546,7 @@ func TestAuditSeenTokens(t *testing.T) {
 		return signet.Run(t, exitCode, slices.Concat([]string{"audit"}, args, logs)...)
 	}
 	stdout, _ := run(clitest.ExitFound, "reconcile", "--seen", "api*")
-	clitest.WantContains(t, stdout, "no record has the token forged in api.log:2", "unknown_token: 1")
+	clitest.WantContains(t, stdout, "no issuance record for token forged in api.log:2", "unknown_token: 1")
 
 	f.writeFile("accepted.txt", "# Accepted by: Ada\r\njti:forged, a drill\r\n")
 	stdout, _ = run(clitest.ExitOK, "reconcile", "--seen", "api.log", "--accept", "accepted.txt")

@@ -177,10 +177,10 @@ func TestAuditReportErrors(t *testing.T) {
 		"--records /nowhere/r --format csv":                     {clitest.ExitFailed, "/nowhere/r"},
 		"--records RECORDS --vault-log /nowhere/v --format csv": {clitest.ExitFailed, "/nowhere/v"},
 		"--records RECORDS --out /nowhere/report.html":          {clitest.ExitFailed, "/nowhere"},
-		"--records LOG --vault-log RECORDS --format csv":        {clitest.ExitFailed, "there is no issuance record in " + vaultLog + ": was the right file named?"},
-		"--records RECORDS --vault-log RECORDS --format csv":    {clitest.ExitFailed, "there is no line of an audit device in " + recordsFile + ": was the right file named?"},
-		"--records EMPTY --format csv":                          {clitest.ExitFailed, "there is no issuance record in " + empty},
-		"--records RECORDS --vault-log EMPTY --format csv":      {clitest.ExitFailed, "there is no line of an audit device in " + empty},
+		"--records LOG --vault-log RECORDS --format csv":        {clitest.ExitFailed, "found no issuance record in " + vaultLog + "; check that this is the right file"},
+		"--records RECORDS --vault-log RECORDS --format csv":    {clitest.ExitFailed, "found no audit log entry in " + recordsFile + "; check that this is the right file"},
+		"--records EMPTY --format csv":                          {clitest.ExitFailed, "found no issuance record in " + empty},
+		"--records RECORDS --vault-log EMPTY --format csv":      {clitest.ExitFailed, "found no audit log entry in " + empty},
 	} {
 		flags := strings.Fields(strings.NewReplacer("RECORDS", recordsFile, "LOG", vaultLog, "EMPTY", empty).Replace(line))
 		stdout, stderr := signet.Run(t, c.code, append([]string{"audit", "report", "--config", f.Config}, flags...)...)

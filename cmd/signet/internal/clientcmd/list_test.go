@@ -123,9 +123,9 @@ func TestClientNewWarns(t *testing.T) {
 	f := newClientsFixture(t, map[string]string{"shop.yaml": "clients: [{id: orders}]\n", "broken.yaml": "clients: ["})
 	for _, c := range []struct{ id, flags, file, want string }{
 		{"slow", "--ttl 9h", f.file("bank.yaml"), "bank.yaml:6: clients[slow].ttl: 9h is longer than max_ttl 1h"},
-		{"batch", "--ring x", f.file("bank.yaml"), `clients[batch].ring: there is no ring "x"`},
-		{"portal", `--grant token_exchange --users {"issuer":"okta"}`, f.file("bank.yaml"), `there is no issuer "okta"`},
-		{"orders", "", f.file("bank.yaml"), `"orders" is taken by a client in shop.yaml`},
+		{"batch", "--ring x", f.file("bank.yaml"), `clients[batch].ring: unknown ring "x"`},
+		{"portal", `--grant token_exchange --users {"issuer":"okta"}`, f.file("bank.yaml"), `unknown issuer "okta"`},
+		{"orders", "", f.file("bank.yaml"), `"orders" is already used by a client in shop.yaml`},
 		{"good", "", f.file("bank.yaml"), ""},
 		{"elsewhere", "--ttl 9h", filepath.Join(f.dir, "other.yaml"), ""},
 	} {

@@ -88,10 +88,10 @@ func TestClientSecretErrors(t *testing.T) {
 		"--file DIR --id orders":                         {clitest.ExitUsage, "is a directory: specify a file in it, such as "},
 		"--file DIR/none.yaml --id orders":               {clitest.ExitFailed, dir + "/none.yaml does not exist: "},
 		"--file DIR/link --id orders":                    {clitest.ExitFailed, dir + "/link does not exist: "},
-		"--file DIR/clients.yaml --id a":                 {clitest.ExitFailed, dir + `/clients.yaml stays as it is: it has no client "a"`},
+		"--file DIR/clients.yaml --id a":                 {clitest.ExitFailed, dir + `/clients.yaml was not changed: client "a" is not in this file`},
 		"--file DIR/wrong.yaml --id orders":              {clitest.ExitFailed, "wrong.yaml:1: clients[orders].grant: unknown key"},
 		"--file DIR/clients.yaml --drop-old":             {clitest.ExitUsage, `required flag(s) "id" not set`},
-		"--file DIR/clients.yaml --drop-old --id orders": {clitest.ExitFailed, "the client orders has no secret"},
+		"--file DIR/clients.yaml --drop-old --id orders": {clitest.ExitFailed, "client orders has no secret"},
 	} {
 		args := strings.Fields("client secret " + strings.ReplaceAll(line, "DIR", dir))
 		stdout, stderr := signet.Run(t, c.code, args...)

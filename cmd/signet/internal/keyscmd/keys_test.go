@@ -234,7 +234,7 @@ func TestKeysDryRun(t *testing.T) {
 	f.Vault.SetCreationTime("es", 2, time.Now().Add(-50*time.Hour))
 	f.keys(t, clitest.ExitOK, []string{"rotate", "--dry-run"}, "transit/keys/es/rotate", "version 3")
 	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run"}, "min_encryption_version=2")
-	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run", "--force"}, "min_decryption_version=2", "live tokens of version 1 die")
+	f.keys(t, clitest.ExitOK, []string{"retire", "--dry-run", "--force"}, "min_decryption_version=2", "live tokens of version 1 would be invalidated")
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--all"}, "transit/keys/es/rotate", "min_available_version=3", "before its publish_delay has passed")
 
 	f.Vault.Retire("es", 2) // so that version 1 can be trimmed
@@ -279,7 +279,7 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 		"signet-key-operator": func() { t.Setenv("VAULT_TOKEN", "other"); f.deny("transit/keys/es") },
 	} {
 		prepare()
-		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, wantReason, "nothing was done to kid "+kid, "--kid "+kid+" --force")
+		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, wantReason, "kid "+kid+" was not revoked", "--kid "+kid+" --force")
 		f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--kid", kid}, wantReason)
 		f.wantRevoked(t, kid, false)
 		f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid, "--force"}, wantReason, "cannot issue tokens")
@@ -303,10 +303,10 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
 	force := "signet keys revoke --config '" + spaced + "' --ring es --version 1 --force\n"
 	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"},
-		`ring "es": nothing was done to it, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", force)
+		`ring "es" was left unchanged, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", force)
 	f.wantRevoked(t, kid, false)
 
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "es", "--version", "1", "--force"}, "with --force its key is barred", "cannot issue tokens")
+	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "es", "--version", "1", "--force"}, "with --force, its key is revoked", "cannot issue tokens")
 	f.wantRevoked(t, kid, true)
 	f.Vault.Fail(nil)
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--ring", "es", "--version", "1"}, "Version 2 signs now")

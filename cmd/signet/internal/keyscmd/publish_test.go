@@ -177,7 +177,7 @@ func TestKeysPublishErrors(t *testing.T) {
 		"replica not ready": {
 			change:    func(p *publisher) { p.status = http.StatusServiceUnavailable },
 			code:      clitest.ExitFailed,
-			wantError: "jwks.json: it is answered with 503",
+			wantError: "jwks.json: it returned 503",
 		},
 		"private key": {
 			change:    func(p *publisher) { p.set.Keys[0].Key = private },
@@ -187,7 +187,7 @@ func TestKeysPublishErrors(t *testing.T) {
 		"different issuer": {
 			change:    func(p *publisher) { p.issuer = "https://staging.example.com/eu" },
 			code:      clitest.ExitFailed,
-			wantError: `documents of "https://tokens.example.com/eu"`,
+			wantError: `documents for the issuer "https://tokens.example.com/eu"`,
 		},
 		"no issuer": {
 			change:    func(p *publisher) { p.issuer = "" },

@@ -238,7 +238,7 @@ func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 		if v.Suspect {
 			outcome = "is revoked, invalidating its live tokens"
 		}
-		k.cmd.Printf("Ring %s: version %d, %s, kid %s %s.\n", r.Ring, v.Version, v.State, cli.OrNone(v.KID), outcome)
+		k.cmd.Printf("Ring %s: version %d (%s, kid %s) %s.\n", r.Ring, v.Version, v.State, cli.OrNone(v.KID), outcome)
 	}
 	early := ""
 	if r.Early {

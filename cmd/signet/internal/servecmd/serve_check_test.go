@@ -101,7 +101,7 @@ func TestServeCheck(t *testing.T) {
 		},
 		"invalid configuration": {
 			files:      map[string]string{"signet.yaml": "isuer: x\nrings: []\n"},
-			wantErrors: []string{"violations found", ":1: isuer", "rings: there is no key ring"},
+			wantErrors: []string{"violations found", ":1: isuer", "rings: at least one key ring is required"},
 		},
 		"malformed YAML": {
 			files:      map[string]string{"signet.yaml": "{"},
@@ -126,7 +126,7 @@ func TestServeCheck(t *testing.T) {
 		},
 		"invalid client": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: 'a:b'}]\n"},
-			wantErrors: []string{"clients.yaml:1", "client id"},
+			wantErrors: []string{"clients.yaml:1", "client ID"},
 		},
 		"client with unknown ring": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig, "token": "x", "clients.yaml": "clients: [{id: a, ring: other}]\n"},
@@ -138,15 +138,15 @@ func TestServeCheck(t *testing.T) {
 		},
 		"audit.file is the clients file": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: clients.yaml}\n", "token": "x", "clients.yaml": noClients},
-			wantErrors: []string{"audit.file: ", "clients.yaml: it does not end in an issuance record"},
+			wantErrors: []string{"audit.file: ", "clients.yaml: the file does not end in an issuance record"},
 		},
 		"audit.file is the configuration": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: signet.yaml}\n", "token": "x", "clients.yaml": noClients},
-			wantErrors: []string{"audit.file: ", "signet.yaml: it does not end in an issuance record"},
+			wantErrors: []string{"audit.file: ", "signet.yaml: the file does not end in an issuance record"},
 		},
 		"audit.file is a device": {
 			files:      map[string]string{"signet.yaml": clitest.ValidConfig + "audit: {file: /dev/null}\n", "token": "x", "clients.yaml": noClients},
-			wantErrors: []string{"audit.file: /dev/null: it is not a regular file", "audit.stdout: true"},
+			wantErrors: []string{"audit.file: /dev/null: not a regular file", "audit.stdout: true"},
 		},
 		"several problems": {
 			files:      map[string]string{"signet.yaml": withTLS, "clients.yaml": "clients: [{id: 'a:b'}]\n"},
@@ -195,9 +195,9 @@ func TestServeCheck(t *testing.T) {
 func TestCheckWarnsAboutConvertedNumbers(t *testing.T) {
 	t.Parallel()
 	for claims, wantWarning := range map[string]string{
-		"claims: {iss: 0012345}":                                 "claims.iss: YAML reads the number 0012345 as 5349, and the JWT says so too; write it in quotes, or 5349 if that is meant\n",
-		"claims: {iss: a, ids: [7, {id: 0x1F}]}":                 "claims.ids: YAML reads the number 0x1F as 31,",
-		"header: {ver: 1_000}, claims: {iss: a}":                 "header.ver: YAML reads the number 1_000 as 1000,",
+		"claims: {iss: 0012345}":                                 "claims.iss: YAML parses the number 0012345 as 5349, which is the value the JWT will contain; quote it, or use 5349 if that is what you mean\n",
+		"claims: {iss: a, ids: [7, {id: 0x1F}]}":                 "claims.ids: YAML parses the number 0x1F as 31,",
+		"header: {ver: 1_000}, claims: {iss: a}":                 "header.ver: YAML parses the number 1_000 as 1000,",
 		"claims: {iss: 12345, sub: \"0012345\", n: -17, r: 1.5}": "", // no warning
 	} {
 		path := clitest.WriteConfig(t, map[string]string{

@@ -204,7 +204,7 @@ func TestServe(t *testing.T) {
 	if code := r.probe("/metrics"); code != 200 {
 		t.Errorf("metrics: got %d, want 200", code)
 	}
-	clitest.WantContains(t, r.page("/status"), `<dd><span class="value">signs</span>`, "1 token in the last hour")
+	clitest.WantContains(t, r.page("/status"), `<dd><span class="value">signing</span>`, "1 token in the last hour")
 	if code, err := r.jwks(); code != 200 || err != nil {
 		t.Errorf("JWKS: got %d, %v, want 200", code, err)
 	}
@@ -291,7 +291,7 @@ func TestServeReloadsVaultCA(t *testing.T) {
 	r := startServe(t, path, secret)
 	r.waitListening()
 	r.waitUntil("the remedy is logged", func() bool {
-		return strings.Contains(r.log.String(), `"remedy":"trust the server's certificate: put its authority into vault.ca_cert`)
+		return strings.Contains(r.log.String(), `"remedy":"add the server's CA to vault.ca_cert`)
 	})
 	newCA := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	filetest.Write(t, filepath.Join(filepath.Dir(path), "ca.pem"), newCA)
@@ -311,7 +311,7 @@ func TestServeWaitsForVault(t *testing.T) {
 	r := startServe(t, clitest.WriteConfig(t, files), secret)
 	r.waitListening()
 	clitest.WantContains(t, r.log.String(), `"level":"WARN","msg":"rings[0].publish_delay: 10m is shorter`) // same warning as `serve --check`
-	r.waitUntil("the replica reports a failure", func() bool { return strings.Contains(r.log.String(), "not read yet") })
+	r.waitUntil("the replica reports a failure", func() bool { return strings.Contains(r.log.String(), "initial load failed") })
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/readyz/sign": 503} {
 		if code := r.probe(path); code != want {
 			t.Errorf("%s: got %d, want %d", path, code, want)
@@ -362,7 +362,7 @@ func TestServeFatalErrors(t *testing.T) {
 		"wrong key type":            {good, "does not match the configuration"},
 		"port in use":               {replace(`listen: {address: "127.0.0.1:0"`, `listen: {address: `+takenAddress), "listen.address"},
 		"ops port in use":           {replace(`ops: {address: "127.0.0.1:0"`, `ops: {address: `+takenAddress), "ops.address"},
-		"invalid client":            {replace("clients: [{id: orders", "clients: [{id: 'a:b'"), "client id"},
+		"malformed clients file":    {replace("clients: [{id: orders", "clients: [[{id: orders"), "opening the client registry"},
 		"missing certificate":       {replace(`drain: 5m`, `tls: {cert: /nowhere.pem, key: /nowhere.key}`), "listen.tls"},
 		"missing Redis password":    {replace(`redis: {`, `redis: {password: {file: nothing}, `), "redis.password"},
 		"missing Sentinel password": {replace(`redis: {`, `redis: {master_name: m, sentinel_password: {file: nothing}, `), "redis.sentinel_password"},
@@ -477,9 +477,9 @@ func TestServeLogsOutageOnce(t *testing.T) {
 	r.waitListening()
 	r.waitUntil("the replica has retried", func() bool { return requests.Load() >= 15 })
 	for text, want := range map[string]int{
-		"reading a key ring":            1,
-		"reading the refresh token key": 1,
-		`"remedy":"it goes on once Vault answers; if Vault is running, vault.address may be wrong: ` + proxy.URL: 2, // once per message
+		"failed to read key ring":          1,
+		"failed to read refresh token key": 1,
+		`"remedy":"startup continues once Vault responds; if Vault is running, check vault.address: ` + proxy.URL: 2, // once per message
 	} {
 		if got := strings.Count(r.log.String(), `"`+strings.TrimPrefix(text, `"`)); got != want {
 			t.Errorf("%q was logged %d times, want %d: %s", text, got, want, r.log)

@@ -42,14 +42,14 @@ func TestSessionPolicy(t *testing.T) {
 		{
 			refresh: "{grace: 30s}", entry: "grace: 24h",
 			want:        refresh.SessionPolicy{Idle: defaultIdle, Grace: 30 * time.Second},
-			wantWarning: "so 30s applies",
+			wantWarning: "so 30s is used",
 		},
 
 		{refresh: "{}", entry: "idle: 720h", want: refresh.SessionPolicy{Idle: 30 * day, Grace: defaultGrace}},
 		{
 			refresh: "{idle: 24h}", entry: "idle: 48h",
 			want:        refresh.SessionPolicy{Idle: day, Grace: defaultGrace},
-			wantWarning: "so 24h applies",
+			wantWarning: "so 24h is used",
 		},
 	} {
 		name := fmt.Sprintf("refresh: %s, entry: %s", c.refresh, c.entry)

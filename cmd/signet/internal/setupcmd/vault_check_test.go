@@ -38,7 +38,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 			wantFindings: []string{
 				// 1h5m20s is jwks_max_age 5m + stale_if_error 1h + refresh_interval 10s + 2
 				// * clock_skew 5s.
-				"signet.yaml:4: rings[0].publish_delay: 10m is shorter than a verifier may keep an old key set", "write publish_delay: 1h5m20s or more",
+				"signet.yaml:4: rings[0].publish_delay: 10m is shorter than a verifier may cache the JWKS", "set publish_delay to 1h5m20s or more",
 				"unknown  vault: not checked, because the configuration is invalid", "0 checks passed, ",
 			},
 		},
@@ -52,7 +52,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 		},
 		"rejected token": {
 			files:        map[string]string{"signet.yaml": rejecting, "token": "x"},
-			wantFindings: []string{"fail     issuer: Vault refuses the login of vault.auth"},
+			wantFindings: []string{"fail     issuer: Vault rejected the credentials under vault.auth"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
