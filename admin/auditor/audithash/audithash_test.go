@@ -108,7 +108,7 @@ func TestDefaults(t *testing.T) {
 	})
 }
 
-func TestErrorsSayWhatToDo(t *testing.T) {
+func TestErrorsIncludeRemedy(t *testing.T) {
 	denied := fmt.Errorf("write: %w", vaultapi.ErrPermissionDenied)
 	unknownDevice := &vaultapi.Error{Op: "write", Status: 400, Messages: []string{`unknown audit backend "disk/"`}}
 	for name, c := range map[string]struct {
@@ -135,7 +135,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 }
 
 // After an error, the Hasher must start no more calls and leak no goroutines.
-func TestStopsAtAnError(t *testing.T) {
+func TestStopsOnError(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {
 		bad := errors.New("bad")
@@ -163,7 +163,7 @@ func TestStopsAtAnError(t *testing.T) {
 }
 
 // All must return when ctx is done, even if Vault never responds.
-func TestStopsWithItsContext(t *testing.T) {
+func TestStopsOnCancel(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

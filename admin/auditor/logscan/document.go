@@ -19,7 +19,7 @@ type document struct {
 	in       io.Reader
 	isRecord func(object []byte) bool
 
-	memory []byte // backing array of rest
+	buf    []byte // backing array of rest
 	rest   []byte // unconsumed input
 	err    error  // from in
 	number int    // line number at the start of rest
@@ -30,9 +30,9 @@ type document struct {
 const maxValue = MaxLine - 32
 
 func isDocument(head []byte, isRecord func([]byte) bool) bool {
-	head = bytes.TrimLeft(bytes.TrimPrefix(head, []byte("\ufeff")), blanks)
+	head = bytes.TrimLeft(bytes.TrimPrefix(head, []byte("\ufeff")), whitespace)
 	first, _, hasNewline := bytes.Cut(head, newline)
-	if begin := bytes.TrimRight(first, blanks); bytes.HasSuffix(begin, []byte{'{'}) {
+	if begin := bytes.TrimRight(first, whitespace); bytes.HasSuffix(begin, []byte{'{'}) {
 		return beginsValue(head[len(begin)-1:]) // aws logs tail --format json prefixes each value with a timestamp
 	}
 	if len(head) == 0 || head[0] != '{' && head[0] != '[' {
@@ -40,7 +40,7 @@ func isDocument(head []byte, isRecord func([]byte) bool) bool {
 	}
 	end := (&scanner{}).end(first)
 	if end >= 0 {
-		next := bytes.TrimLeft(first[end:], blanks+",")
+		next := bytes.TrimLeft(first[end:], whitespace+",")
 		return len(next) > 0 && next[0] == '{'
 	}
 	if !hasNewline { // the line is longer than the head, or is still being written
@@ -81,10 +81,10 @@ func (d *document) next() bool {
 	for {
 		// Skip the text between values, which cannot hold a record.
 		if begin := bytes.IndexAny(d.rest, `{["`); begin >= 0 {
-			d.use(begin)
+			d.consume(begin)
 			break
 		}
-		d.use(len(d.rest))
+		d.consume(len(d.rest))
 		if !d.fill() {
 			return false
 		}
@@ -115,7 +115,7 @@ func (d *document) take(length int) {
 	if bytes.IndexByte(value, '{') >= 0 {
 		d.setLine(value)
 	}
-	d.use(len(value))
+	d.consume(len(value))
 }
 
 func (d *document) setLine(value []byte) {
@@ -133,23 +133,23 @@ func (d *document) open(s *scanner) {
 	case newlineAt >= 0 && !beginsValue(d.rest):
 		d.take(newlineAt + 1)
 	case d.rest[0] != '"' && !d.isRecord(d.rest):
-		d.use(1)
+		d.consume(1)
 	default:
 		d.setLine(d.rest[:min(len(d.rest), MaxLine+1)])
 		for s.end(d.rest) < 0 {
 			// Keep trailing backslashes, which may escape the next character.
 			kept := len(d.rest) - len(bytes.TrimRight(d.rest, `\`))
-			d.use(len(d.rest) - kept)
+			d.consume(len(d.rest) - kept)
 			s.at = kept
 			if !d.fill() {
 				break
 			}
 		}
-		d.use(min(s.at, len(d.rest)))
+		d.consume(min(s.at, len(d.rest)))
 	}
 }
 
-func (d *document) use(length int) {
+func (d *document) consume(length int) {
 	d.number += bytes.Count(d.rest[:length], newline)
 	d.rest = d.rest[length:]
 }
@@ -160,10 +160,10 @@ func (d *document) fill() bool {
 		return false
 	}
 	if cap(d.rest)-len(d.rest) < bufferLen {
-		if len(d.memory)-len(d.rest) < bufferLen {
-			d.memory = make([]byte, 2*len(d.rest)+2*bufferLen)
+		if len(d.buf)-len(d.rest) < bufferLen {
+			d.buf = make([]byte, 2*len(d.rest)+2*bufferLen)
 		}
-		d.rest = append(d.memory[:0], d.rest...)
+		d.rest = append(d.buf[:0], d.rest...)
 	}
 	n, err := d.in.Read(d.rest[len(d.rest):cap(d.rest)])
 	d.rest = d.rest[:len(d.rest)+n]

@@ -127,11 +127,11 @@ func openFile(path string, source *Source, format *Format) ([]*file, error) {
 	if err := f.open(source); err != nil {
 		return []*file{f}, err
 	}
-	isSorted, err := f.readHead(format)
+	inOrder, err := f.readHead(format)
 	if err != nil {
 		return []*file{f}, err
 	}
-	if isSorted {
+	if inOrder {
 		return []*file{f}, nil
 	}
 	defer f.close() // replaced by its sorted parts
@@ -176,14 +176,14 @@ func (f *file) open(source *Source) error {
 		f.pipe = in
 		return nil
 	}
-	if err := f.keepCopy(in, source.TempDir); err != nil {
+	if err := f.spool(in, source.TempDir); err != nil {
 		return fmt.Errorf("copying to a temporary file: %w", err)
 	}
 	return nil
 }
 
 // spool copies in to a temporary file, which f then reads instead.
-func (f *file) keepCopy(in io.Reader, dir string) error {
+func (f *file) spool(in io.Reader, dir string) error {
 	copied, err := tempFile(dir)
 	if err != nil {
 		return err
@@ -211,17 +211,17 @@ func tempFile(dir string) (*os.File, error) {
 }
 
 // unsupportedFormats lists the archive and compression formats that Signet rejects.
-var packings = []struct {
-	name   string
-	magic  string
-	offset int // of magic
-	unpack string
+var unsupportedFormats = []struct {
+	name    string
+	magic   string
+	offset  int // of magic
+	command string
 }{
-	{name: "xz", magic: "\xfd7zXZ\x00", unpack: "xz -dk"},
-	{name: "bzip2", magic: "BZh", unpack: "bzip2 -dk"},
-	{name: "zstd", magic: "\x28\xb5\x2f\xfd", unpack: "zstd -dk"},
-	{name: "zip", magic: "PK\x03\x04", unpack: "unzip"},
-	{name: "tar", magic: "ustar", offset: 257, unpack: "tar -xf"},
+	{name: "xz", magic: "\xfd7zXZ\x00", command: "xz -dk"},
+	{name: "bzip2", magic: "BZh", command: "bzip2 -dk"},
+	{name: "zstd", magic: "\x28\xb5\x2f\xfd", command: "zstd -dk"},
+	{name: "zip", magic: "PK\x03\x04", command: "unzip"},
+	{name: "tar", magic: "ustar", offset: 257, command: "tar -xf"},
 }
 
 // headLen is the number of bytes that Open inspects in each file.
@@ -229,7 +229,7 @@ const headLen = 1 << 20
 
 // readHead validates the head of the file and sets f.first. If the records in the head are
 // in chronological order, the whole file is assumed to be sorted.
-func (f *file) readHead(format *Format) (isSorted bool, err error) {
+func (f *file) readHead(format *Format) (inOrder bool, err error) {
 	head, err := f.peekHead(format)
 	if err != nil {
 		return false, err
@@ -244,8 +244,8 @@ func (f *file) readHead(format *Format) (isSorted bool, err error) {
 			return false, err
 		}
 	}
-	f.first, isSorted = f.orderOf(head, format)
-	return isSorted, nil
+	f.first, inOrder = f.orderOf(head, format)
+	return inOrder, nil
 }
 
 func (f *file) peekHead(format *Format) ([]byte, error) {
@@ -268,9 +268,9 @@ func (f *file) checkFormat(head []byte) error {
 	if bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff")) {
 		return errors.New("file is UTF-16, as written by PowerShell; save it as UTF-8")
 	}
-	for _, p := range packings {
+	for _, p := range unsupportedFormats {
 		if len(head) > p.offset && bytes.HasPrefix(head[p.offset:], []byte(p.magic)) {
-			return fmt.Errorf("unsupported %s file; extract it first with %s %s", p.name, p.unpack, f.name)
+			return fmt.Errorf("unsupported %s file; extract it first with %s %s", p.name, p.command, f.name)
 		}
 	}
 	return nil
@@ -289,11 +289,11 @@ func (f *file) reader(buffer int, done *atomic.Int64, format *Format) (*bufio.Re
 		return nil, err
 	}
 	if string(magic) == "\x1f\x8b" { // gzip
-		unpacked, err := gzip.NewReader(in)
+		decompressed, err := gzip.NewReader(in)
 		if err != nil {
 			return nil, fmt.Errorf("decompressing: %w", err)
 		}
-		in = bufio.NewReaderSize(unpacked, buffer)
+		in = bufio.NewReaderSize(decompressed, buffer)
 	}
 	if f.isDocument {
 		in = bufio.NewReaderSize(&document{in: in, isRecord: format.IsRecord, number: 1}, buffer)

@@ -67,14 +67,14 @@ func isEscaped(text []byte) bool {
 	return n%2 == 1
 }
 
-const blanks = " \t\r\n"
+const whitespace = " \t\r\n"
 
 // values yields an array's elements, or an object's names and values. The last may be truncated.
 func values(container []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		rest := container[1:]
 		for {
-			rest = bytes.TrimLeft(rest, blanks+",:")
+			rest = bytes.TrimLeft(rest, whitespace+",:")
 			if len(rest) == 0 || rest[0] == '}' || rest[0] == ']' {
 				return
 			}
@@ -82,7 +82,7 @@ func values(container []byte) iter.Seq[[]byte] {
 			if end < 0 {
 				end = len(rest)
 			}
-			if !yield(bytes.TrimRight(rest[:end], blanks)) {
+			if !yield(bytes.TrimRight(rest[:end], whitespace)) {
 				return
 			}
 			rest = rest[end:]

@@ -81,7 +81,7 @@ func (s *stream[T]) nextLine(one *item[T]) (Line, bool) {
 	if !s.findRecords(&l, text) {
 		return l, false
 	}
-	l.Gap = s.hole(text)
+	l.Gap = s.gap(text)
 	s.line = l
 	return l, true
 }
@@ -117,7 +117,7 @@ func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 	l.Loss = found.loss
 	if len(found.records) > 0 {
 		l.Text = found.records[0]
-		s.noteOrigin(found.origin)
+		s.addOrigin(found.origin)
 	}
 	for _, record := range found.records[min(1, len(found.records)):] {
 		s.more = append(s.more, bytes.Clone(record)) // the line buffer is reused before they are read
@@ -131,7 +131,7 @@ func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 	return !found.isPart && len(bytes.TrimSpace(line)) > 0
 }
 
-func (s *stream[T]) hole(line []byte) Gap {
+func (s *stream[T]) gap(line []byte) Gap {
 	first := bytes.IndexByte(line, 0)
 	if first < 0 {
 		return NoGap

@@ -153,7 +153,7 @@ func TestForms(t *testing.T) {
 
 // want joins the extracted lines with "|". A record spans from the first { to the last },
 // or to the end of a truncated line. "2026Z" stands for the runtime's timestamp.
-func TestFromContainers(t *testing.T) {
+func TestContainerFraming(t *testing.T) {
 	for name, c := range map[string]struct{ log, want string }{
 		"kubectl logs --prefix --timestamps": {
 			log:  `[pod/signet-0/signet] 2026-12-18T15:21:04.601545000Z {"v":1}`,
@@ -201,7 +201,7 @@ func TestFromContainers(t *testing.T) {
 }
 
 // A record on stderr must survive between the fragments of an oversized line on stdout.
-func TestTooLongInParts(t *testing.T) {
+func TestOversizedFragmentedLine(t *testing.T) {
 	record := `{"a":"` + strings.Repeat("b", 20) + `"}`
 	log := "2026Z stdout P " + strings.Repeat("x", logscan.MaxLine-20) + "\n" +
 		"2026Z stdout P " + strings.Repeat("x", 21) + "\n" + // exceeds MaxLine by one byte
@@ -259,10 +259,10 @@ func TestMergedByTime(t *testing.T) {
 }
 
 // After a TruncatedError, the Reader can continue with the other files.
-func TestOneFileIsDamaged(t *testing.T) {
+func TestContinuesAfterTruncatedFile(t *testing.T) {
 	whole := file(t, logOf(1, 5))
-	packed := logscantest.Gzip(logOf(2, 4))
-	cut := file(t, packed[:len(packed)-8]) // drop the checksum and length
+	gzipped := logscantest.Gzip(logOf(2, 4))
+	cut := file(t, gzipped[:len(gzipped)-8]) // drop the checksum and length
 	files, err := logscan.Open(logscan.Source{Paths: []string{whole, cut}}, format)
 	if err != nil {
 		t.Fatal(err)
@@ -280,7 +280,7 @@ func TestOneFileIsDamaged(t *testing.T) {
 		}
 	}
 	readToErrorOrEnd()
-	if _, isCut := errors.AsType[*logscan.TruncatedError](r.Err()); !isCut {
+	if _, truncated := errors.AsType[*logscan.TruncatedError](r.Err()); !truncated {
 		t.Errorf("got %v, want a TruncatedError", r.Err())
 	}
 	readToErrorOrEnd() // clears the error
@@ -292,14 +292,14 @@ func TestOneFileIsDamaged(t *testing.T) {
 // Lines of extreme lengths lie between two records, with zero, one or more final newlines.
 func TestLinesOfAnyLength(t *testing.T) {
 	const tooLong = "too long"
-	const readAtOnce = 256 << 10 // bufferLen in line.go
+	const bufferSize = 256 << 10 // bufferLen in line.go
 	x := func(n int) string { return strings.Repeat("x", n) }
 	// "buffer size" puts the newline just past, at, and just before the end of the buffer.
 	for name, between := range map[string][]string{
 		"empty":           make([]string, 3_000),
 		"one byte":        slices.Repeat([]string{"x"}, 3_000),
-		"buffer size":     {x(readAtOnce), x(readAtOnce - 1), x(readAtOnce - 2), "", "x"},
-		"several buffers": {x(4 * readAtOnce), "", "x"},
+		"buffer size":     {x(bufferSize), x(bufferSize - 1), x(bufferSize - 2), "", "x"},
+		"several buffers": {x(4 * bufferSize), "", "x"},
 		tooLong:           {x(logscan.MaxLine + 1), "", "x"},
 	} {
 		texts := slices.Concat([]string{`{"N":1}`}, between, []string{`{"N":2}`})
@@ -332,8 +332,8 @@ func TestLinesOfAnyLength(t *testing.T) {
 				t.Errorf("%s: got %d oversized lines, want %d", name, gotTooLong, wantTooLong)
 			}
 			last := all[len(all)-1]
-			isUnended := last.state == logscan.Unterminated
-			if wantUnended := end == ""; isUnended != wantUnended {
+			unterminated := last.state == logscan.Unterminated
+			if wantUnterminated := end == ""; unterminated != wantUnterminated {
 				t.Errorf("%s, file ending in %q: unexpected last line state %v", name, end, last.state)
 			}
 		}
@@ -436,13 +436,13 @@ func TestProgress(t *testing.T) {
 		all = append(all, 2*n)
 	}
 	log := logOf(append(all, 401, 403, 405, 407, 409, 411)...)
-	packed := logscantest.Gzip(logOf(2, 4))
-	size := int64(len(log) + len(packed))
+	gzipped := logscantest.Gzip(logOf(2, 4))
+	size := int64(len(log) + len(gzipped))
 	for name, c := range map[string]struct {
 		files       []string
 		done, total int64
 	}{
-		"plain and gzip": {files: []string{file(t, log), file(t, packed)}, done: size, total: size},
+		"plain and gzip": {files: []string{file(t, log), file(t, gzipped)}, done: size, total: size},
 		"standard input": {files: []string{logscan.Stdin}, done: int64(len(log)), total: 0},
 	} {
 		var dones, totals []int64
@@ -459,7 +459,7 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-func TestPacked(t *testing.T) {
+func TestUnsupportedFormats(t *testing.T) {
 	tar := string(make([]byte, 257)) + "ustar\x0000" // tar's magic is at offset 257
 	for command, content := range map[string]string{
 		"xz -dk":    "\xfd7zXZ\x00\x00",
@@ -476,16 +476,16 @@ func TestPacked(t *testing.T) {
 	}
 }
 
-func TestRefusedFiles(t *testing.T) {
+func TestOpenErrors(t *testing.T) {
 	good := file(t, logOf(1))
 	dir := t.TempDir()
 	badGzip := file(t, []byte("\x1f\x8bxxxxxxxxxxxxxxxx"))
 	for want, paths := range map[string][]string{
-		"no file":           nil,
-		"no such file":      {good, filepath.Join(dir, "absent")},
-		"is a directory":    {good, dir},
-		"decompressing":     {good, badGzip},
-		"no standard input": {logscan.Stdin},
+		"no files specified": nil,
+		"no such file":       {good, filepath.Join(dir, "absent")},
+		"is a directory":     {good, dir},
+		"decompressing":      {good, badGzip},
+		"no standard input":  {logscan.Stdin},
 	} {
 		if _, err := logscan.Open(logscan.Source{Paths: paths}, format); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -504,7 +504,7 @@ func TestUTF16(t *testing.T) {
 }
 
 // More and Close must return on cancellation even if standard input is open and idle.
-func TestSilentStdin(t *testing.T) {
+func TestCancelWithIdleStdin(t *testing.T) {
 	in, out := io.Pipe()
 	defer out.Close() //nolint:errcheck // it never fails
 	go func() { _, _ = out.Write(bytes.Repeat(logOf(2), 100_000)) }()
@@ -526,7 +526,7 @@ func TestSilentStdin(t *testing.T) {
 
 // A unit with records in one file remains a record origin even if a later, unsorted file
 // has only other output from it.
-func TestOriginsOfSeveralFiles(t *testing.T) {
+func TestOriginsAcrossFiles(t *testing.T) {
 	entry := func(unit string, text []byte) string {
 		return fmt.Sprintf(`{"_SYSTEMD_UNIT":%q,"MESSAGE":%q}`+"\n", unit, bytes.TrimSpace(text))
 	}

@@ -8,27 +8,27 @@ import (
 
 // Values of [Line.Loss].
 const (
-	leftOut = "the content of this line was omitted, as journalctl does for long lines; export the log again with journalctl --all"
-	dropped = "journald dropped lines here because of its rate limit; set LogRateLimitIntervalSec=0 in the unit that wrote them"
+	lossOmitted = "the content of this line was omitted, as journalctl does for long lines; export the log again with journalctl --all"
+	lossDropped = "journald dropped lines here because of its rate limit; set LogRateLimitIntervalSec=0 in the unit that wrote them"
 )
 
 // Notices that replace a program's lines. Without --all, journalctl elides messages with
 // unprintable characters. See systemd's src/shared/logs-show.c and
 // src/journal/journald-manager.c.
 var (
-	noticeOfBlob = regexp.MustCompile(`\[[0-9.]+[A-Z] blob data\]`)
-	noticeOfDrop = regexp.MustCompile(`Suppressed [0-9]+ messages from ([^\s"]+)`)
+	blobNotice = regexp.MustCompile(`\[[0-9.]+[A-Z] blob data\]`)
+	dropNotice = regexp.MustCompile(`Suppressed [0-9]+ messages from ([^\s"]+)`)
 )
 
 func (s *search) readNotice(line []byte) {
-	if bytes.Contains(line, []byte(" blob data]")) && noticeOfBlob.Match(line) {
-		s.loss = leftOut
+	if bytes.Contains(line, []byte(" blob data]")) && blobNotice.Match(line) {
+		s.loss = lossOmitted
 	}
 	if !bytes.Contains(line, []byte("Suppressed ")) {
 		return
 	}
-	if found := noticeOfDrop.FindSubmatch(line); found != nil {
-		s.loss = dropped
+	if found := dropNotice.FindSubmatch(line); found != nil {
+		s.loss = lossDropped
 		s.rank = 0 // the notice itself comes from systemd-journald
 		s.setOrigin(1, string(found[1]))
 	}
@@ -39,11 +39,11 @@ func (s *search) readNotice(line []byte) {
 var ranks = map[string]int{
 	"CONTAINER_NAME": 1, "container_name": 1,
 	"_SYSTEMD_UNIT": 2, "unit": 2,
-	"SYSLOG_IDENTIFIER": rankOfProgram, "identifier": rankOfProgram, "appname": rankOfProgram, "programname": rankOfProgram, "program": rankOfProgram,
+	"SYSLOG_IDENTIFIER": programRank, "identifier": programRank, "appname": programRank, "programname": programRank, "program": programRank,
 	"_COMM": 4,
 }
 
-const rankOfProgram = 3
+const programRank = 3
 
 func (s *search) setOrigin(rank int, origin string) {
 	if s.rank == 0 || rank < s.rank {
@@ -52,10 +52,10 @@ func (s *search) setOrigin(rank int, origin string) {
 	}
 }
 
-func (s *search) noteMember(name string, member []byte) {
+func (s *search) inspectMember(name string, member []byte) {
 	isText := name == "message" || name == "MESSAGE"
 	if isText && string(member) == "null" {
-		s.loss = leftOut
+		s.loss = lossOmitted
 	}
 	if rank := ranks[name]; rank > 0 && member[0] == '"' {
 		s.setOrigin(rank, string(bytes.Trim(member, `"`)))
@@ -63,7 +63,7 @@ func (s *search) noteMember(name string, member []byte) {
 }
 
 // parseSyslogTag takes the origin from a prefix such as "Dec 18 15:21:04 host vault[12]: ".
-func (s *search) noteProgram(line []byte) {
+func (s *search) parseSyslogTag(line []byte) {
 	const longest = 256
 	before, _, _ := bytes.Cut(line[:min(len(line), longest)], []byte{'{'})
 	before, _, hasEnd := bytes.Cut(before, []byte("]: "))
@@ -72,5 +72,5 @@ func (s *search) noteProgram(line []byte) {
 		return
 	}
 	program := before[bytes.LastIndexByte(before[:process], ' ')+1 : process]
-	s.setOrigin(rankOfProgram, string(program))
+	s.setOrigin(programRank, string(program))
 }

@@ -94,7 +94,7 @@ func (s *Seen) Has(key uint64) bool {
 }
 
 // Add inserts key and reports whether it was already present.
-func (s *Seen) Add(key uint64) (again bool) {
+func (s *Seen) Add(key uint64) (dup bool) {
 	if s.Has(key) {
 		return true
 	}

@@ -33,9 +33,9 @@ type Reader[T any] struct {
 	files   *Files
 	parse   Parser[T]
 
-	waiting []*file      // not yet started, ordered by first record
-	open    []*stream[T] // being read
-	last    *stream[T]   // source of the current item, or nil
+	queued []*file      // not yet started, ordered by first record
+	open   []*stream[T] // being read
+	last   *stream[T]   // source of the current item, or nil
 
 	err      error
 	done     atomic.Int64 // bytes read
@@ -82,13 +82,13 @@ type item[T any] struct {
 }
 
 const (
-	chunkLen  = 32
-	maxPassed = 1024
+	chunkLen   = 32
+	maxSkipped = 1024
 )
 
 // Read returns a Reader positioned at the start of the files.
 func Read[T any](ctx context.Context, fs *Files, parse Parser[T]) *Reader[T] {
-	r := &Reader[T]{files: fs, parse: parse, waiting: fs.all, origins: map[string]bool{}}
+	r := &Reader[T]{files: fs, parse: parse, queued: fs.all, origins: map[string]bool{}}
 	r.ctx, r.cancel = context.WithCancel(ctx) //nolint:gosec // G118: Close calls it
 	return r
 }
@@ -101,8 +101,8 @@ func (r *Reader[T]) Close() {
 }
 
 func (r *Reader[T]) openNext() {
-	f := r.waiting[0]
-	r.waiting = r.waiting[1:]
+	f := r.queued[0]
+	r.queued = r.queued[1:]
 	in, err := f.reader(bufferLen, &r.done, &r.files.format)
 	if err != nil {
 		r.err = fmt.Errorf("%s: %w", f.name, err)
@@ -146,7 +146,7 @@ func (s *stream[T]) run(ctx context.Context, parse Parser[T]) {
 
 // addOrigin remembers a record's origin. The set is bounded because a shipper may use the
 // same member for something else.
-func (s *stream[T]) noteOrigin(origin string) {
+func (s *stream[T]) addOrigin(origin string) {
 	if origin != "" && len(s.origins) < maxOrigins {
 		s.origins[origin] = true
 	}
@@ -162,7 +162,7 @@ const maxOrigins = 10_000
 func (s *stream[T]) read(one *item[T], parse Parser[T]) {
 	one.kept = false
 	one.span = Span{}
-	for n := 0; n < maxPassed && !one.kept && !one.isLast; n++ {
+	for n := 0; n < maxSkipped && !one.kept && !one.isLast; n++ {
 		l, ok := s.nextLine(one)
 		one.isLast = s.err != nil && len(s.more) == 0
 		if !ok {
@@ -295,8 +295,8 @@ func (r *Reader[T]) More() bool {
 		r.last = r.oldest()
 		// Open a file before returning any item at or after its first record, which would
 		// otherwise be out of order.
-		isDue := len(r.waiting) > 0 && (r.last == nil || !r.waiting[0].first.After(r.last.at))
-		if !isDue {
+		due := len(r.queued) > 0 && (r.last == nil || !r.queued[0].first.After(r.last.at))
+		if !due {
 			return r.last != nil
 		}
 		r.openNext()

@@ -24,7 +24,7 @@ const maxDepth = 32
 
 // text searches all JSON in text. Truncated JSON may be a record or a wrapper.
 func (s *search) text(text []byte, depth int) {
-	if isTable(text) {
+	if isCSVRow(text) {
 		s.row(text, depth)
 		return
 	}
@@ -49,7 +49,7 @@ func (s *search) text(text []byte, depth int) {
 			s.value(text[:end], depth)
 			text = text[end:]
 		case text[0] == '"': // truncated string
-			s.text(unquoteBegin(text), depth+1)
+			s.text(unquotePrefix(text), depth+1)
 			return
 		case s.isRecord(text):
 			s.found = append(s.found, trimObject(text))
@@ -60,7 +60,7 @@ func (s *search) text(text []byte, depth int) {
 	}
 }
 
-func unquoteBegin(text []byte) []byte {
+func unquotePrefix(text []byte) []byte {
 	const longestEscape = len(`\u0000`)
 	last := max(1, len(text)-longestEscape)
 	if escape := bytes.IndexByte(text[last:], '\\'); escape >= 0 { // the escape may be truncated too
@@ -80,7 +80,7 @@ func valueWithRecord(text []byte) int {
 			return -1
 		}
 		at += next
-		inside := bytes.TrimLeft(text[at+1:], blanks)
+		inside := bytes.TrimLeft(text[at+1:], whitespace)
 		if bytes.HasPrefix(inside, []byte{'"'}) {
 			return at
 		}
@@ -102,7 +102,7 @@ func (s *search) value(value []byte, depth int) {
 		}
 		s.object(value, depth+1)
 	case '[':
-		if text := textOfNumbers(value); text != nil {
+		if text := decodeByteArray(value); text != nil {
 			s.text(text, depth+1)
 			return
 		}
@@ -124,7 +124,7 @@ func (s *search) object(object []byte, depth int) {
 		if name == "timestamp" && member[0] == '"' {
 			timestamp = member
 		}
-		s.noteMember(name, member)
+		s.inspectMember(name, member)
 		n := len(s.found)
 		s.value(member, depth)
 		if len(s.found) > n {
@@ -135,7 +135,7 @@ func (s *search) object(object []byte, depth int) {
 		s.removeParts(before)
 	}
 	if len(s.found) == before {
-		s.noteEntry(object)
+		s.inspectEntry(object)
 	}
 	if timestamp != nil && len(s.found) == before+1 {
 		s.found[before] = withTime(s.found[before], timestamp)
@@ -156,9 +156,9 @@ func withTime(record, timestamp []byte) []byte {
 // inspectEntry finds origins and losses that member names alone do not reveal.
 // OpenTelemetry encodes attributes as key-value objects, and a journal entry that was read
 // too early has no MESSAGE.
-func (s *search) noteEntry(object []byte) {
+func (s *search) inspectEntry(object []byte) {
 	var key, value []byte
-	isOfJournal, hasText := false, false
+	fromJournal, hasText := false, false
 	for name, member := range Members(object) {
 		switch name {
 		case "key":
@@ -166,21 +166,21 @@ func (s *search) noteEntry(object []byte) {
 		case "value":
 			value = member
 		case "__REALTIME_TIMESTAMP":
-			isOfJournal = true
+			fromJournal = true
 		}
 		wasRenamed := strings.ContainsFunc(name, unicode.IsLower) // a shipper may have renamed MESSAGE
 		hasText = hasText || wasRenamed || name == "MESSAGE"
 	}
 	if len(key) > 0 && len(value) > 0 && value[0] == '{' {
-		s.noteMember(string(bytes.Trim(key, `"`)), valueOfOpenTelemetry(value))
+		s.inspectMember(string(bytes.Trim(key, `"`)), openTelemetryValue(value))
 	}
-	if isOfJournal && !hasText {
-		s.loss = leftOut
+	if fromJournal && !hasText {
+		s.loss = lossOmitted
 	}
 }
 
 // openTelemetryValue unwraps an object such as {"stringValue":"a"}. An empty object is null.
-func valueOfOpenTelemetry(object []byte) []byte {
+func openTelemetryValue(object []byte) []byte {
 	for _, value := range Members(object) {
 		return value
 	}
@@ -207,16 +207,16 @@ func (s *search) removeParts(before int) {
 		}
 	}
 	whole := slices.DeleteFunc(s.found[before:], func(record []byte) bool {
-		isKnown := isPart[string(record)]
+		seen := isPart[string(record)]
 		isPart[string(record)] = true // another member may repeat the record
-		return isKnown
+		return seen
 	})
 	s.found = s.found[:before+len(whole)]
 }
 
 // decodeByteArray decodes a JSON array of bytes, or returns nil for other values.
 // journalctl uses this encoding for messages with unprintable characters.
-func textOfNumbers(value []byte) []byte {
+func decodeByteArray(value []byte) []byte {
 	if len(value) < 2 || value[1] < '0' || value[1] > '9' {
 		return nil
 	}
@@ -232,7 +232,7 @@ func textOfNumbers(value []byte) []byte {
 }
 
 // isCSVRow reports whether text is a CSV row with JSON in a cell, where quotes are doubled.
-func isTable(text []byte) bool {
+func isCSVRow(text []byte) bool {
 	_, inside, ok := bytes.Cut(text, []byte(`{""`))
 	return ok && len(inside) > 0 && bytes.IndexByte([]byte(`:,}" `), inside[0]) < 0
 }

@@ -21,11 +21,11 @@ type Position struct {
 
 // maxReorder is how far timestamps may step back between lines of a sorted log, because
 // several threads or replicas may write to it concurrently.
-const concurrent = 10 * time.Second
+const maxReorder = 10 * time.Second
 
 // orderOf returns the time of the first record in head, if any, and whether head is in
 // chronological order. Log store exports are usually reversed or unordered.
-func (f *file) orderOf(head []byte, format *Format) (first time.Time, isSorted bool) {
+func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bool) {
 	var last time.Time
 	lastOf := map[string]Position{} // by Position.Writer
 	u := unwrapper{isRecord: format.IsRecord}
@@ -38,8 +38,8 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, isSorted b
 			}
 			// Log stores shuffle ties. A lower number at a later time starts a new sequence.
 			before := lastOf[p.Writer]
-			isOlder := p.Number < before.Number && !p.At.After(before.At)
-			if isOlder || p.At.Before(last.Add(-concurrent)) {
+			older := p.Number < before.Number && !p.At.After(before.At)
+			if older || p.At.Before(last.Add(-maxReorder)) {
 				return first, false
 			}
 			first = cmp.Or(first, p.At)
@@ -91,7 +91,7 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 				f.origins[found.origin] = true
 			}
 			texts := found.records
-			if hasHole := bytes.IndexByte(text, 0) >= 0; len(texts) == 0 && !found.isPart || hasHole {
+			if hasGap := bytes.IndexByte(text, 0) >= 0; len(texts) == 0 && !found.isPart || hasGap {
 				texts = [][]byte{text}
 			}
 			for _, text := range texts {
@@ -103,9 +103,9 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 				size += len(text)
 			}
 		}
-		isFull := size >= partLen
-		isRest := readErr != nil && len(lines) > 0
-		if isFull || isRest {
+		full := size >= partLen
+		final := readErr != nil && len(lines) > 0
+		if full || final {
 			part, err := f.writePart(dir, lines)
 			if err != nil {
 				return parts, err

@@ -43,7 +43,7 @@ func (u *unwrapper) read(line []byte) content {
 		}
 	}
 	s := search{isRecord: u.isRecord}
-	s.noteProgram(line)
+	s.parseSyslogTag(line)
 	s.text(line, 0)
 	if len(s.found) > 0 {
 		return content{records: s.found, origin: s.origin}
@@ -97,15 +97,15 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isPart, ok
 	switch {
 	case len(line) == 0:
 	case line[0] == '{':
-		mayBeCut := len(u.parts) > 0 || slices.ContainsFunc(marksOfParts, func(mark []byte) bool { return bytes.Contains(line, mark) })
-		if !mayBeCut {
+		maybeFragment := len(u.parts) > 0 || slices.ContainsFunc(fragmentMarkers, func(mark []byte) bool { return bytes.Contains(line, mark) })
+		if !maybeFragment {
 			break
 		}
 		var w wrapped
 		Decode(line, &w)
 		stream, text = w.stream(), w.text()
 		isPart = w.isPart(text)
-		isDocker := bytes.HasPrefix(line, marksOfParts[0])
+		isDocker := bytes.HasPrefix(line, fragmentMarkers[0])
 		ok = stream != "" && text != nil && (isDocker || isPart || u.parts[stream] != nil)
 		return stream, text, isPart, ok
 	case line[0] >= '0' && line[0] <= '9':
@@ -125,7 +125,7 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isPart, ok
 }
 
 // fragmentMarkers are substrings of which every JSON-wrapped fragment contains at least one.
-var marksOfParts = [][]byte{[]byte(`{"log":"`), []byte(`"line-max"`), []byte(`artial_`), []byte(`_PARTIAL_`), []byte(`"P"`)}
+var fragmentMarkers = [][]byte{[]byte(`{"log":"`), []byte(`"line-max"`), []byte(`artial_`), []byte(`_PARTIAL_`), []byte(`"P"`)}
 
 // wrapped is the JSON envelope of a line or fragment.
 type wrapped struct {
@@ -135,7 +135,7 @@ type wrapped struct {
 
 	Stream Text `json:"stream"` // Docker, Fluent Bit
 	Tag    Text `json:"logtag"` // P (partial) or F (full); Fluent Bit, from containerd
-	TagToo Text `json:"_p"`     // same as Tag
+	AltTag Text `json:"_p"`     // same as Tag
 
 	// journald splits long lines on standard output.
 	// https://www.freedesktop.org/software/systemd/man/latest/systemd.journal-fields.html
@@ -173,11 +173,11 @@ func (w *wrapped) stream() string {
 }
 
 func (w *wrapped) isPart(text []byte) bool {
-	if string(w.FluentdLast) == "false" || string(w.JournalLast) == "false" || string(w.Break) == "line-max" || string(w.Tag) == "P" || string(w.TagToo) == "P" {
+	if string(w.FluentdLast) == "false" || string(w.JournalLast) == "false" || string(w.Break) == "line-max" || string(w.Tag) == "P" || string(w.AltTag) == "P" {
 		return true
 	}
 	// Docker keeps the trailing newline, so a payload without one is a fragment, unless it
 	// is valid JSON: Fluent Bit strips the newline from complete lines.
-	fromDocker := w.Log != nil && w.Stream != nil && w.Tag == nil && w.TagToo == nil
+	fromDocker := w.Log != nil && w.Stream != nil && w.Tag == nil && w.AltTag == nil
 	return fromDocker && !bytes.HasSuffix(text, newline) && !jsontext.Value(text).IsValid()
 }

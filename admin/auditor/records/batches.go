@@ -25,8 +25,8 @@ type batchID struct {
 }
 
 type openBatch[B any] struct {
-	begun time.Time
-	kept  B
+	started time.Time
+	state   B
 }
 
 // Forever is later than any timestamp in a log, because RFC 3339 years have four digits.
@@ -39,22 +39,22 @@ const (
 )
 
 // AddIntent returns the state of an intent record's batch, for the caller to update.
-func (bs *Batches[B]) AddIntent(chain int, first uint64, at time.Time) (kept *B, isNew bool) {
+func (bs *Batches[B]) AddIntent(chain int, first uint64, at time.Time) (state *B, isNew bool) {
 	id := batchID{chain: chain, first: first}
 	if b := bs.open.Get(id); b != nil {
-		return &b.kept, false
+		return &b.state, false
 	}
 	b := bs.open.Add(id)
-	b.begun = at
-	return &b.kept, true
+	b.started = at
+	return &b.state, true
 }
 
 // Settle removes and returns a batch whose outcome was read. ok is false if it is not pending.
-func (bs *Batches[B]) Settle(chain int, first uint64) (kept B, ok bool) {
+func (bs *Batches[B]) Settle(chain int, first uint64) (state B, ok bool) {
 	id := batchID{chain: chain, first: first}
 	b := bs.open.Get(id)
 	if b == nil {
-		return kept, false
+		return state, false
 	}
 	return bs.take(id, b), true
 }
@@ -64,8 +64,8 @@ func (bs *Batches[B]) Settle(chain int, first uint64) (kept B, ok bool) {
 func (bs *Batches[B]) Expire(now time.Time) iter.Seq[B] {
 	return func(yield func(B) bool) {
 		for id, oldest := bs.open.Oldest(); oldest != nil; id, oldest = bs.open.Oldest() {
-			hasExpired := now.Sub(oldest.begun) > maxWait
-			if !hasExpired && bs.open.Len() < maxOpen {
+			expired := now.Sub(oldest.started) > maxWait
+			if !expired && bs.open.Len() < maxOpen {
 				return
 			}
 			if !yield(bs.take(id, oldest)) {
@@ -76,10 +76,10 @@ func (bs *Batches[B]) Expire(now time.Time) iter.Seq[B] {
 }
 
 func (bs *Batches[B]) take(id batchID, b *openBatch[B]) B {
-	kept := b.kept
+	state := b.state
 	*b = openBatch[B]{} // the queue retains this element
 	bs.open.Delete(id)
-	return kept
+	return state
 }
 
 // OutcomeOf returns the outcome of the intent record at a zero-based index in its batch.

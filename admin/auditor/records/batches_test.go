@@ -15,8 +15,8 @@ func batchesWith(n int, begin time.Time) *records.Batches[uint64] {
 	var bs records.Batches[uint64]
 	for i := range n {
 		number := uint64(i) + 1
-		kept, _ := bs.AddIntent(1, number, begin.Add(time.Duration(i)*time.Minute))
-		*kept = number
+		state, _ := bs.AddIntent(1, number, begin.Add(time.Duration(i)*time.Minute))
+		*state = number
 	}
 	return &bs
 }
@@ -24,42 +24,42 @@ func batchesWith(n int, begin time.Time) *records.Batches[uint64] {
 func TestBatchesSettle(t *testing.T) {
 	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	bs := batchesWith(3, begin)
-	if kept, isNew := bs.AddIntent(1, 2, begin); isNew || *kept != 2 {
-		t.Errorf("second intent of batch 2: isNew = %t, state = %d; want false, 2", isNew, *kept)
+	if state, isNew := bs.AddIntent(1, 2, begin); isNew || *state != 2 {
+		t.Errorf("second intent of batch 2: isNew = %t, state = %d; want false, 2", isNew, *state)
 	}
-	if kept, isNew := bs.AddIntent(2, 2, begin); !isNew || *kept != 0 {
-		t.Errorf("batch 2 of another chain: isNew = %t, state = %d; want true, 0", isNew, *kept)
+	if state, isNew := bs.AddIntent(2, 2, begin); !isNew || *state != 0 {
+		t.Errorf("batch 2 of another chain: isNew = %t, state = %d; want true, 0", isNew, *state)
 	}
 	for _, want := range []bool{true, false} { // a batch settles only once
-		if kept, ok := bs.Settle(1, 2); ok != want || ok && kept != 2 {
-			t.Errorf("Settle(batch 2): ok = %t, state = %d", ok, kept)
+		if state, ok := bs.Settle(1, 2); ok != want || ok && state != 2 {
+			t.Errorf("Settle(batch 2): ok = %t, state = %d", ok, state)
 		}
 	}
-	if kept, isNew := bs.AddIntent(1, 4, begin); !isNew || *kept != 0 {
-		t.Errorf("new batch has state %d, want 0", *kept)
+	if state, isNew := bs.AddIntent(1, 4, begin); !isNew || *state != 0 {
+		t.Errorf("new batch has state %d, want 0", *state)
 	}
 }
 
-func TestBatchesGiveUp(t *testing.T) {
+func TestBatchesExpire(t *testing.T) {
 	const bound = 8192 // maximum pending batches
 	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
-		declared int
-		now      time.Time
-		want     int // expired batches
+		batches int
+		now     time.Time
+		want    int // expired batches
 	}{
-		"empty":                           {declared: 0, now: records.Forever, want: 0},
-		"none expired":                    {declared: 3, now: begin.Add(5 * time.Minute), want: 0},
-		"two are older than five minutes": {declared: 3, now: begin.Add(6*time.Minute + time.Second), want: 2},
-		"after the last record":           {declared: 3, now: records.Forever, want: 3},
-		"too many":                        {declared: bound + 1, now: begin, want: 2}, // makes room for the next batch
+		"empty":                           {batches: 0, now: records.Forever, want: 0},
+		"none expired":                    {batches: 3, now: begin.Add(5 * time.Minute), want: 0},
+		"two are older than five minutes": {batches: 3, now: begin.Add(6*time.Minute + time.Second), want: 2},
+		"after the last record":           {batches: 3, now: records.Forever, want: 3},
+		"too many":                        {batches: bound + 1, now: begin, want: 2}, // makes room for the next batch
 	} {
 		t.Run(name, func(t *testing.T) {
 			var want []uint64
 			for i := range c.want {
 				want = append(want, uint64(i)+1)
 			}
-			if got := slices.Collect(batchesWith(c.declared, begin).Expire(c.now)); !slices.Equal(got, want) {
+			if got := slices.Collect(batchesWith(c.batches, begin).Expire(c.now)); !slices.Equal(got, want) {
 				t.Errorf("expired %d, want %d", got, want)
 			}
 		})

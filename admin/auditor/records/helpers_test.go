@@ -56,7 +56,7 @@ func (c *chain) tokens(n int) *chain {
 
 func fiveTokens() *chain { return newChain("r1").start().tokens(5) }
 
-const inFiveTokens = 1 + 5*recordsPerToken
+const fiveTokenRecords = 1 + 5*recordsPerToken
 
 // newProcess starts a new chain, like a process that writes to standard output.
 func (c *chain) newProcess() *chain {

@@ -13,7 +13,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-func everyMember() audit.Record {
+func fullRecord() audit.Record {
 	return audit.Record{
 		V: 1, Seq: 12, Time: time.Date(2028, 2, 29, 23, 59, 59, 123456000, time.UTC), Replica: "r", Event: audit.EventToken, Batch: 11, JTI: "j", Grant: "issue",
 		SID: "s", Generation: 4294967295, ClientID: "c", Auth: "basic", Subject: "zoë", Audience: []string{"a", "b"}, Scope: "x y", IssuedAt: 1, Expiry: 1795780000,
@@ -50,7 +50,7 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 }
 
 func TestEveryMember(t *testing.T) {
-	r := everyMember()
+	r := fullRecord()
 	for _, value := range []string{"a", `a\b`, `a"`, "ä", "a\tb", "\xff", "\x00", ""} {
 		for _, member := range []*string{&r.JTI, &r.Grant, &r.ClientID, &r.Ring, &r.Input, &r.RequestID, &r.Audience[1]} {
 			*member = value
@@ -68,7 +68,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(text(c.Lines...)))
 	// The tail of a chain, junk, an empty line and a torn record.
 	f.Add([]byte(text(c.Lines[2:]...) + "x\n\n" + c.Lines[0][:20]))
-	r := everyMember()
+	r := fullRecord()
 	f.Add(r.Append(nil))
 	// A record split in two by a container runtime (CRI log format).
 	f.Add([]byte("2026-11-27T12:00:00.1Z stdout P " + c.Lines[0][:30] + "\n2026-11-27T12:00:00.1Z stdout F " + c.Lines[0][30:]))

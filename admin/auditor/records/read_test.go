@@ -19,7 +19,7 @@ import (
 )
 
 // Rotation, crashes and copying must not cause problems or duplicate records.
-func TestHonestRecords(t *testing.T) {
+func TestIntactRecords(t *testing.T) {
 	for name, c := range map[string]struct {
 		files   func() []string // file contents
 		records int
@@ -28,18 +28,18 @@ func TestHonestRecords(t *testing.T) {
 	}{
 		"one file": {
 			files:   func() []string { return []string{text(fiveTokens().Lines...)} },
-			records: inFiveTokens,
+			records: fiveTokenRecords,
 		},
 		"gzip, several members": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{string(logscantest.Gzip(text(l[:4]...), text(l[4:]...)))}
 			},
-			records: inFiveTokens,
+			records: fiveTokenRecords,
 		},
 		"no newline at the end": {
 			files:   func() []string { return []string{strings.TrimSuffix(text(fiveTokens().Lines...), "\n")} },
-			records: inFiveTokens,
+			records: fiveTokenRecords,
 		},
 		"empty": {files: func() []string { return []string{""} }},
 
@@ -48,7 +48,7 @@ func TestHonestRecords(t *testing.T) {
 				l := fiveTokens().Lines
 				return []string{text(l[8:]...), string(logscantest.Gzip(text(l[:3]...))), text(l[3:8]...)}
 			},
-			records: inFiveTokens,
+			records: fiveTokenRecords,
 		},
 		"rotated across a backward clock step": {
 			files: func() []string {
@@ -57,11 +57,11 @@ func TestHonestRecords(t *testing.T) {
 				c.at = c.at.Add(-time.Minute)
 				return []string{first, text(c.tokens(2).take()...)}
 			},
-			records: inFiveTokens + 2*recordsPerToken,
+			records: fiveTokenRecords + 2*recordsPerToken,
 		},
 		"older files not provided": {
 			files:   func() []string { return []string{text(fiveTokens().Lines[4:]...)} },
-			records: inFiveTokens - 4, note: "replica r1: records before number 5 were not provided",
+			records: fiveTokenRecords - 4, note: "replica r1: records before number 5 were not provided",
 		},
 		"two replicas in one stream": {
 			files: func() []string {
@@ -72,16 +72,16 @@ func TestHonestRecords(t *testing.T) {
 				}
 				return []string{text(mixed...)}
 			},
-			records: 2 * inFiveTokens,
+			records: 2 * fiveTokenRecords,
 		},
 
 		"process appends to its predecessor's file": {
 			files:   func() []string { return []string{text(fiveTokens().start().tokens(1).Lines...)} },
-			records: inFiveTokens + 1 + recordsPerToken,
+			records: fiveTokenRecords + 1 + recordsPerToken,
 		},
 		"a process on standard output": {
 			files:   func() []string { return []string{text(fiveTokens().newProcess().start().tokens(1).Lines...)} },
-			records: inFiveTokens + 1 + recordsPerToken,
+			records: fiveTokenRecords + 1 + recordsPerToken,
 		},
 		"overlapping processes": {
 			files: func() []string {
@@ -90,7 +90,7 @@ func TestHonestRecords(t *testing.T) {
 				next.start().tokens(2)
 				return []string{text(slices.Concat(ending.Lines[:9], next.Lines[:2], ending.Lines[9:], next.Lines[2:])...)}
 			},
-			records: inFiveTokens + 1 + 2*recordsPerToken,
+			records: fiveTokenRecords + 1 + 2*recordsPerToken,
 		},
 
 		// Crashes in mid-write. A prefix of the last of fiveTokens' 11 records serves as the
@@ -103,7 +103,7 @@ func TestHonestRecords(t *testing.T) {
 				after := c.startAfterTorn(len(half)).tokens(1).take()
 				return []string{text(before...) + text(half) + text(after...)}
 			},
-			records: inFiveTokens + 1 + recordsPerToken, torn: 1,
+			records: fiveTokenRecords + 1 + recordsPerToken, torn: 1,
 		},
 		"torn twice, then a start": {
 			files: func() []string {
@@ -113,14 +113,14 @@ func TestHonestRecords(t *testing.T) {
 				after := c.startAfterTorn(len(secondHalf)).take()
 				return []string{text(before...) + text(firstHalf, secondHalf) + text(after...)}
 			},
-			records: inFiveTokens + 1, torn: 2,
+			records: fiveTokenRecords + 1, torn: 2,
 		},
 		"torn in the file's first record": {
 			files: func() []string {
 				c := fiveTokens()
 				return []string{text(c.Lines[0][:30]) + text(c.Lines...)}
 			},
-			records: inFiveTokens, torn: 1,
+			records: fiveTokenRecords, torn: 1,
 		},
 		"torn on standard output": { // the next process starts on the same line
 			files: func() []string {
@@ -130,7 +130,7 @@ func TestHonestRecords(t *testing.T) {
 				after := c.newProcess().start().tokens(1).take()
 				return []string{text(before...) + half + text(after...)}
 			},
-			records: inFiveTokens + 1 + recordsPerToken, torn: 1,
+			records: fiveTokenRecords + 1 + recordsPerToken, torn: 1,
 		},
 		"complete record without a newline": {
 			// next treats c's last record as torn, so its start record reuses that record's
@@ -144,14 +144,14 @@ func TestHonestRecords(t *testing.T) {
 				next.startAfterTorn(len(last)).tokens(1)
 				return []string{text(c.Lines...) + text(next.Lines...)}
 			},
-			records: inFiveTokens + 1 + 1 + recordsPerToken,
+			records: fiveTokenRecords + 1 + 1 + recordsPerToken,
 		},
 		"still being written": {
 			files: func() []string {
 				c := fiveTokens()
 				return []string{text(c.Lines...) + c.Lines[3][:77]} // partial record
 			},
-			records: inFiveTokens, torn: 1,
+			records: fiveTokenRecords, torn: 1,
 		},
 
 		// Reordered, as in log store exports.
@@ -160,7 +160,7 @@ func TestHonestRecords(t *testing.T) {
 				l := fiveTokens().tokens(50).Lines
 				return []string{text(slices.Concat(l[40:], l[:40])...)}
 			},
-			records: inFiveTokens + 50*recordsPerToken,
+			records: fiveTokenRecords + 50*recordsPerToken,
 		},
 		"newest first": {
 			files: func() []string {
@@ -168,7 +168,7 @@ func TestHonestRecords(t *testing.T) {
 				slices.Reverse(l)
 				return []string{text(l...)}
 			},
-			records: inFiveTokens + 50*recordsPerToken,
+			records: fiveTokenRecords + 50*recordsPerToken,
 		},
 		"newest first, five per second": {
 			files: func() []string {
@@ -179,7 +179,7 @@ func TestHonestRecords(t *testing.T) {
 				slices.Reverse(c.Lines)
 				return []string{text(c.Lines...)}
 			},
-			records: inFiveTokens + 20,
+			records: fiveTokenRecords + 20,
 		},
 		"shuffled": {
 			files: func() []string {
@@ -187,7 +187,7 @@ func TestHonestRecords(t *testing.T) {
 				rand.New(rand.NewPCG(1, 1)).Shuffle(len(l), func(i, j int) { l[i], l[j] = l[j], l[i] })
 				return []string{text(l...)}
 			},
-			records: inFiveTokens + 50*recordsPerToken,
+			records: fiveTokenRecords + 50*recordsPerToken,
 		},
 
 		"concatenated with itself": {
@@ -195,49 +195,49 @@ func TestHonestRecords(t *testing.T) {
 				l := fiveTokens().Lines
 				return []string{text(slices.Concat(l, l)...)}
 			},
-			records: inFiveTokens, note: "skipped 11 duplicate records",
+			records: fiveTokenRecords, note: "skipped 11 duplicate records",
 		},
 		"concatenated with itself, two processes": {
 			files: func() []string {
 				l := fiveTokens().newProcess().start().tokens(1).Lines
 				return []string{text(slices.Concat(l, l)...)}
 			},
-			records: inFiveTokens + 1 + recordsPerToken, note: "skipped 14 duplicate records",
+			records: fiveTokenRecords + 1 + recordsPerToken, note: "skipped 14 duplicate records",
 		},
 		"overlapping files": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(l[:8]...), text(l[4:]...)}
 			},
-			records: inFiveTokens, note: "skipped 4 duplicate records",
+			records: fiveTokenRecords, note: "skipped 4 duplicate records",
 		},
 		"overlapping files, concatenated": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(slices.Concat(l[:8], l[4:])...)}
 			},
-			records: inFiveTokens, note: "skipped 4 duplicate records",
+			records: fiveTokenRecords, note: "skipped 4 duplicate records",
 		},
 		"overlapping files, concatenated out of order": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(slices.Concat(l[4:], l[:8])...)}
 			},
-			records: inFiveTokens, note: "skipped 4 duplicate records",
+			records: fiveTokenRecords, note: "skipped 4 duplicate records",
 		},
 		"file and its gzipped copy": {
 			files: func() []string {
 				all := text(fiveTokens().Lines...)
 				return []string{all, string(logscantest.Gzip(all))}
 			},
-			records: inFiveTokens, note: "skipped 11 duplicate records",
+			records: fiveTokenRecords, note: "skipped 11 duplicate records",
 		},
 		"line shipped twice": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(slices.Insert(l, 4, l[3])...)}
 			},
-			records: inFiveTokens, note: "skipped 1 duplicate record",
+			records: fiveTokenRecords, note: "skipped 1 duplicate record",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -308,7 +308,7 @@ func TestProblems(t *testing.T) {
 }
 
 // The hashes match, but the sequence numbers jump from 3 to 9.
-func TestSeqMustCount(t *testing.T) {
+func TestSeqMustBeConsecutive(t *testing.T) {
 	c := newChain("r1").start().tokens(1)
 	c.Seq += 5
 	got := readTexts(t, text(c.tokens(1).Lines...))
@@ -335,7 +335,7 @@ func TestOtherLines(t *testing.T) {
 	} {
 		c := fiveTokens()
 		got := readTexts(t, text(slices.Concat(c.Lines[:3], []string{line}, c.Lines[3:], []string{line})...))
-		if len(got.problems) != 0 || got.summary.Others != 2 || got.summary.Records != inFiveTokens {
+		if len(got.problems) != 0 || got.summary.Others != 2 || got.summary.Records != fiveTokenRecords {
 			t.Errorf("%s: got %d records, %d other lines and problems %q", name, got.summary.Records, got.summary.Others, got.problems)
 		}
 		notes := strings.Join(got.summary.Notes, "\n")
@@ -346,7 +346,7 @@ func TestOtherLines(t *testing.T) {
 }
 
 // Read stops on the callback's error and on cancellation.
-func TestReadingEnds(t *testing.T) {
+func TestReadStopsOnError(t *testing.T) {
 	c := newChain("r").start().tokens(3)
 	source := logscan.Source{Paths: []string{filetest.New(t, "records", text(c.Lines...)+"junk\n"+c.Lines[0]+"\n")}}
 	if _, err := records.Read(t.Context(), source, nil, func(*records.Record) error { return io.ErrClosedPipe }); !errors.Is(err, io.ErrClosedPipe) {
@@ -360,10 +360,10 @@ func TestReadingEnds(t *testing.T) {
 }
 
 // A truncated gzip file yields its readable records and then an error.
-func TestCutGzip(t *testing.T) {
+func TestTruncatedGzip(t *testing.T) {
 	c := newChain("r").start().tokens(5000)
-	packed := logscantest.Gzip(text(c.Lines...))
-	path := filetest.New(t, "cut.gz", packed[:len(packed)/2])
+	gzipped := logscantest.Gzip(text(c.Lines...))
+	path := filetest.New(t, "cut.gz", gzipped[:len(gzipped)/2])
 	read := 0
 	_, err := records.Read(t.Context(), logscan.Source{Paths: []string{path}}, nil, func(*records.Record) error {
 		read++

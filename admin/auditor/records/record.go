@@ -49,8 +49,8 @@ type Record struct {
 	// that appends to an existing file continues its chain. Batch is unique within a chain.
 	Chain int `json:"-"`
 
-	prev audit.Hash // Prev, decoded
-	own  audit.Hash // see [hashes]; zero until computed
+	prev      audit.Hash // Prev, decoded
+	canonical audit.Hash // see [hashes]; zero until computed
 }
 
 func (r *Record) read(text []byte) (isJSON, isRecord bool) {
@@ -94,7 +94,7 @@ func (r *Record) decodePrev() (ok bool) {
 func (r *Record) Full() (audit.Record, error) { return decode(r.Text) }
 
 // canonicalHash hashes the record as this version would encode it, or text itself if it is invalid.
-func ownHash(text []byte) audit.Hash {
+func canonicalHash(text []byte) audit.Hash {
 	full, err := decode(text)
 	if err != nil {
 		return sha256.Sum256(text)

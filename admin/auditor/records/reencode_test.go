@@ -15,7 +15,7 @@ import (
 )
 
 // reencode applies change to each member of a record and marshals it with sorted members.
-func changed(t *testing.T, line string, change func(value any) any) string {
+func reencode(t *testing.T, line string, change func(value any) any) string {
 	t.Helper()
 	d := json.NewDecoder(strings.NewReader(line))
 	d.UseNumber()
@@ -35,14 +35,14 @@ func changed(t *testing.T, line string, change func(value any) any) string {
 
 func unchanged(value any) any { return value }
 
-func backwards(lines []string) []string {
+func reversed(lines []string) []string {
 	lines = slices.Clone(lines)
 	slices.Reverse(lines)
 	return lines
 }
 
 // stringify converts a number to a string and a list to a comma-separated string.
-func withoutTypes(value any) any {
+func stringify(value any) any {
 	switch value := value.(type) {
 	case json.Number:
 		return value.String()
@@ -70,9 +70,9 @@ func withExponents(value any) any {
 
 // When a shipper re-encodes some or all records, the chain must stay intact, tampering must
 // still be detected, and a record that is also present in its original form counts once.
-func TestWrittenAnew(t *testing.T) {
+func TestReencodedRecords(t *testing.T) {
 	for name, write := range map[string]func(line string) string{
-		"sorted": func(line string) string { return changed(t, line, unchanged) },
+		"sorted": func(line string) string { return reencode(t, line, unchanged) },
 		"whitespace": func(line string) string {
 			var b bytes.Buffer
 			if err := json.Indent(&b, []byte(line), "", " "); err != nil {
@@ -86,9 +86,9 @@ func TestWrittenAnew(t *testing.T) {
 		"null for unset members":       func(line string) string { return `{"sid":null,"outcomes":[],"count":0,` + line[1:] },
 		"escaped characters":           func(line string) string { return strings.NewReplacer("/", `\/`, "ë", `\u00eb`).Replace(line) },
 		"time with nanoseconds":        func(line string) string { return strings.Replace(line, `00Z"`, `00000+00:00"`, 1) },
-		"numbers and lists as strings": func(line string) string { return changed(t, line, withoutTypes) },
-		"numbers with an exponent":     func(line string) string { return changed(t, line, withExponents) },
-		"nested in an event":           func(line string) string { return `{"insertId":"a","jsonPayload":` + changed(t, line, unchanged) + `}` },
+		"numbers and lists as strings": func(line string) string { return reencode(t, line, stringify) },
+		"numbers with an exponent":     func(line string) string { return reencode(t, line, withExponents) },
+		"nested in an event":           func(line string) string { return `{"insertId":"a","jsonPayload":` + reencode(t, line, unchanged) + `}` },
 	} {
 		asWritten := fiveTokens().Lines
 		var all, some, forged []string
@@ -102,11 +102,11 @@ func TestWrittenAnew(t *testing.T) {
 		}
 		for what, files := range map[string][]string{
 			"all": {text(all...)}, "some": {text(some...)}, "both": {text(asWritten...), text(all...)}, "both, re-encoded first": {text(all...), text(asWritten...)},
-			"newest first": {text(backwards(all)...)},
+			"newest first": {text(reversed(all)...)},
 		} {
 			got := readTexts(t, files...)
-			if len(got.problems) > 0 || got.records != inFiveTokens {
-				t.Errorf("%s, %s: got %d records, want %d (problems: %q)", name, what, got.records, inFiveTokens, got.problems)
+			if len(got.problems) > 0 || got.records != fiveTokenRecords {
+				t.Errorf("%s, %s: got %d records, want %d (problems: %q)", name, what, got.records, fiveTokenRecords, got.problems)
 			}
 		}
 		got := readTexts(t, text(forged...)).problems
@@ -117,7 +117,7 @@ func TestWrittenAnew(t *testing.T) {
 }
 
 // A newer Signet may write members that this version does not know.
-func TestMembersOfALaterVersion(t *testing.T) {
+func TestUnknownMembers(t *testing.T) {
 	var later []string
 	prev := "null"
 	for _, line := range fiveTokens().Lines {
@@ -126,13 +126,13 @@ func TestMembersOfALaterVersion(t *testing.T) {
 		prev = `"` + audit.Hash(sha256.Sum256([]byte(line))).String() + `"`
 		later = append(later, line)
 	}
-	if got := readTexts(t, text(later...)); len(got.problems) > 0 || got.records != inFiveTokens {
-		t.Errorf("got %d records, want %d (problems: %q)", got.records, inFiveTokens, got.problems)
+	if got := readTexts(t, text(later...)); len(got.problems) > 0 || got.records != fiveTokenRecords {
+		t.Errorf("got %d records, want %d (problems: %q)", got.records, fiveTokenRecords, got.problems)
 	}
 }
 
 // A message that journalctl omitted counts as damage only if it may have been a record.
-func TestLostText(t *testing.T) {
+func TestOmittedMessage(t *testing.T) {
 	for lost, want := range map[string]string{
 		`{"_SYSTEMD_UNIT":"signet.service","MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
 		`{"MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
@@ -155,7 +155,7 @@ func TestLostText(t *testing.T) {
 }
 
 // Beyond MaxSuspect, an omitted message counts as a record whatever its origin.
-func TestManyLostTexts(t *testing.T) {
+func TestOmittedMessageLimit(t *testing.T) {
 	const other = `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
 	got := readTexts(t, text(append(fiveTokens().Lines, slices.Repeat([]string{other}, logscan.MaxSuspect+1)...)...)).problems
 	if len(got) != 1 || !strings.HasPrefix(got[0], "damaged_log") {

@@ -51,11 +51,11 @@ type Collector struct {
 	logouts    Events
 
 	// From the issuance records.
-	open       records.Batches[[]audit.Record] // intent records awaiting an outcome
-	undeclared int                             // batches with an outcome but no intent record
-	replicas   map[string]*Replica
-	breaks     Breaks
-	lastSigned map[version]time.Time // issued tokens only
+	open          records.Batches[[]audit.Record] // intent records awaiting an outcome
+	orphanBatches int                             // batches with an outcome but no intent record
+	replicas      map[string]*Replica
+	breaks        Breaks
+	lastSigned    map[version]time.Time // issued tokens only
 
 	// From Vault and its audit log.
 	keys     map[string]*key
@@ -211,7 +211,7 @@ type dimension struct {
 	untracked series
 }
 
-const cellsMax = 1 << 20
+const maxCells = 1 << 20
 
 func (d *dimension) add(value string, period int64, n uint64) {
 	s := d.values[value]
@@ -220,7 +220,7 @@ func (d *dimension) add(value string, period int64, n uint64) {
 		return
 	}
 	isNew := s == nil
-	if d.cells >= cellsMax || isNew && len(d.values) >= d.distinct {
+	if d.cells >= maxCells || isNew && len(d.values) >= d.distinct {
 		d.untracked[period] += n
 		return
 	}
@@ -241,17 +241,17 @@ func (d *dimension) fold(to Unit) {
 	d.untracked = d.untracked.fold(to)
 }
 
-const valueMax = 200
+const maxValueLen = 200
 
 // bounded truncates a long value, such as an attacker-supplied client ID. A hash keeps
 // values with a common prefix distinct.
 func bounded(value string) string {
-	if len(value) <= valueMax {
+	if len(value) <= maxValueLen {
 		return value
 	}
-	cut := valueMax
+	cut := maxValueLen
 	// Cut at a rune boundary. The second condition handles invalid UTF-8.
-	for !utf8.RuneStart(value[cut]) && cut > valueMax-utf8.UTFMax {
+	for !utf8.RuneStart(value[cut]) && cut > maxValueLen-utf8.UTFMax {
 		cut--
 	}
 	hash := sha256.Sum256([]byte(value))

@@ -60,7 +60,7 @@ func (r *Report) CoveredBy(part logscan.Span) bool {
 // Breaks lists the breaks in the hash chains.
 type Breaks struct {
 	Count  int     `json:"count"`
-	Listed []Break `json:"listed"` // the first breaksMax
+	Listed []Break `json:"listed"` // the first maxBreaks
 }
 
 // A Break is a break in a hash chain.
@@ -70,12 +70,12 @@ type Break struct {
 	Problem string `json:"problem"`
 }
 
-const breaksMax = 100
+const maxBreaks = 100
 
 // Problem adds a chain break or an unreadable record.
 func (c *Collector) Problem(p records.Problem) {
 	c.breaks.Count++
-	if len(c.breaks.Listed) < breaksMax {
+	if len(c.breaks.Listed) < maxBreaks {
 		c.breaks.Listed = append(c.breaks.Listed, Break{Replica: bounded(p.Replica), Location: p.Location, Problem: p.Description})
 	}
 	if p.Replica != "" {

@@ -48,7 +48,7 @@ func (j *journal) add(at time.Time, r audit.Record) {
 }
 
 // addIntents adds the intent records of one batch and returns its number.
-func (j *journal) declare(at time.Time, tokens ...audit.Record) (batch uint64) {
+func (j *journal) addIntents(at time.Time, tokens ...audit.Record) (batch uint64) {
 	batch = j.seq["signet-0"] + 1
 	for _, r := range tokens {
 		if r.Event == "" {
@@ -72,7 +72,7 @@ func (j *journal) outcome(at time.Time, batch uint64, items int, outcomes ...aud
 }
 
 func (j *journal) issue(at time.Time, tokens ...audit.Record) {
-	batch := j.declare(at, tokens...)
+	batch := j.addIntents(at, tokens...)
 	j.outcome(at, batch, len(tokens), audit.OutcomeIssued)
 }
 

@@ -32,7 +32,7 @@ func chained(all ...audit.Record) []byte {
 	return []byte(chain.Text())
 }
 
-func declaration(client string, batch uint64) audit.Record {
+func intentRecord(client string, batch uint64) audit.Record {
 	return audit.Record{
 		Event: audit.EventToken, Batch: batch, JTI: client, Grant: "client_credentials", ClientID: client, Auth: "client_secret_basic",
 		Audience: []string{"https://a.example", "b"}, Ring: "signet-es256", KID: "k", KeyVersion: 2, Input: "aW5wdXQ=",
@@ -43,9 +43,9 @@ func declaration(client string, batch uint64) audit.Record {
 func someRecords() []audit.Record {
 	return []audit.Record{
 		{Event: audit.EventStart, Build: "v1"},
-		declaration("orders", 2), declaration("<script>", 2), declaration("orders", 2),
+		intentRecord("orders", 2), intentRecord("<script>", 2), intentRecord("orders", 2),
 		{Event: audit.EventBatch, Batch: 2, Items: 3, Outcomes: []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued}},
-		declaration("billing", 6),
+		intentRecord("billing", 6),
 		{Event: audit.EventRejected, ClientID: "orders", Endpoint: "token", Code: "invalid_scope"},
 		{Event: audit.EventBatch, Batch: 6, Items: 1, Outcome: audit.OutcomeIssued, RequestID: "r"},
 		{Event: audit.EventRefresh, Kind: "reuse", SID: "s", ClientID: "login"},
@@ -59,16 +59,16 @@ func reportOfRecords(t *testing.T, paths ...string) *report.Report {
 	return c.Report()
 }
 
-func readVaultLog(t *testing.T, c *report.Collector, path string, interest vaultlog.Filter) {
+func readVaultLog(t *testing.T, c *report.Collector, path string, filter vaultlog.Filter) {
 	t.Helper()
 	noRecords := logscan.Source{Paths: []string{filetest.New(t, "none", "")}}
-	readLogs(t, c, noRecords, logscan.Source{Paths: []string{path}}, interest)
+	readLogs(t, c, noRecords, logscan.Source{Paths: []string{path}}, filter)
 }
 
 // readLogs passes both logs to a Collector, as package reconcile does.
-func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, interest vaultlog.Filter) {
+func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, filter vaultlog.Filter) {
 	t.Helper()
-	logs, err := logmerge.Open(issued, vault, interest)
+	logs, err := logmerge.Open(issued, vault, filter)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,11 +209,11 @@ func TestReadDuringChange(t *testing.T) {
 		Time: november.Add(time.Second), Took: time.Second, Path: path + "/config", Data: []byte(`{"min_decryption_version":2,"min_encryption_version":2}`),
 	}, 2)
 	// Move the change's response after the read.
-	answerAt := bytes.LastIndex(log.Bytes(), []byte(`{"auth"`))
-	answer := bytes.Clone(log.Bytes()[answerAt:])
-	log.Truncate(answerAt)
+	responseAt := bytes.LastIndex(log.Bytes(), []byte(`{"auth"`))
+	response := bytes.Clone(log.Bytes()[responseAt:])
+	log.Truncate(responseAt)
 	request(vaultlogtest.Request{Time: november.Add(1500 * time.Millisecond), Operation: "read", Path: path}, 2)
-	log.Write(answer)
+	log.Write(response)
 
 	c := report.New(report.Config{Now: november})
 	readVaultLog(t, c, filetest.New(t, "audit.log", log.Bytes()), vaultlog.Filter{})

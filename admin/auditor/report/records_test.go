@@ -17,12 +17,12 @@ func TestOnlyIssuedTokensCount(t *testing.T) {
 	j := newJournal(report.Config{})
 	j.issue(begin, token("a"), token("b"))
 	// Vault rejects this token, so it is recorded again.
-	refused := j.declare(begin, token("a"))
-	j.outcome(begin, refused, 1, audit.OutcomeDiscarded)
+	rejected := j.addIntents(begin, token("a"))
+	j.outcome(begin, rejected, 1, audit.OutcomeDiscarded)
 	j.issue(begin, token("a"))
-	mixed := j.declare(begin, token("c"), token("d"), token("e"))
+	mixed := j.addIntents(begin, token("c"), token("d"), token("e"))
 	j.outcome(begin, mixed, 3, audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeIssued)
-	j.declare(begin, token("without outcome"))
+	j.addIntents(begin, token("without outcome"))
 	r := j.Report()
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"a": 2, "b": 1, "c": 1, "e": 1})
 	wantTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 5, "discarded": 1, "unknown": 1, report.NoOutcome: 1})
@@ -81,7 +81,7 @@ func TestOtherEvents(t *testing.T) {
 		j.add(begin, r)
 	}
 	for _, outcome := range []audit.Outcome{audit.OutcomeIssued, audit.OutcomeUnknown, audit.OutcomeDiscarded} {
-		batch := j.declare(begin, audit.Record{Event: audit.EventCanary})
+		batch := j.addIntents(begin, audit.Record{Event: audit.EventCanary})
 		j.outcome(begin, batch, 1, outcome)
 	}
 
@@ -117,13 +117,13 @@ func TestOtherEvents(t *testing.T) {
 
 // Two successive processes on standard output use the same batch number. The first crashes
 // before writing an outcome and must not be credited with the second's.
-func TestSameNumbersAgain(t *testing.T) {
+func TestBatchNumberReusedAfterRestart(t *testing.T) {
 	j := newJournal(report.Config{})
 	for process := range 2 {
 		at := begin.Add(time.Duration(process) * hour)
 		j.seq["signet-0"] = 0
 		j.add(at, audit.Record{Event: audit.EventStart})
-		j.declare(at, token(fmt.Sprint("process ", process)))
+		j.addIntents(at, token(fmt.Sprint("process ", process)))
 	}
 	const batch, items = 2, 1 // record 1 is the start
 	j.outcome(begin.Add(hour), batch, items, audit.OutcomeIssued)
@@ -133,7 +133,7 @@ func TestSameNumbersAgain(t *testing.T) {
 }
 
 // The batch's first intent record was not provided. The second must still get the second outcome.
-func TestHalfABatch(t *testing.T) {
+func TestPartialBatch(t *testing.T) {
 	const batch, items = 4, 2 // the intent records are 4 and 5
 	j := newJournal(report.Config{})
 	second := token("second")
@@ -191,7 +191,7 @@ func TestOthers(t *testing.T) {
 }
 
 // Truncated names that differ only in the last character must remain distinct.
-func TestLongValuesAreCut(t *testing.T) {
+func TestLongValuesAreTruncated(t *testing.T) {
 	j := newJournal(report.Config{})
 	long := strings.Repeat("é", 5000) // two bytes each
 	j.issue(begin, token(long+"1"), token(long+"2"))
@@ -209,7 +209,7 @@ func TestManyValues(t *testing.T) {
 	const many, distinct = 100_000, 1000
 	j := newJournal(report.Config{Distinct: distinct})
 	for i := range many {
-		j.declare(begin, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
+		j.addIntents(begin, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
 	}
 	if s := j.Report().Summary; s.IntentRecords != many || s.NoOutcome != many {
 		t.Errorf("summary %+v", s)
@@ -231,12 +231,12 @@ func TestManyValues(t *testing.T) {
 
 // For any times, order and configuration, period counts must sum to the totals, and the
 // totals must match the input.
-func TestNothingIsLost(t *testing.T) {
+func TestCountsSumToTotals(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom([]report.Unit{"", report.Hour, report.Day, report.Week}).Draw(t, "unit")
 		j := newJournal(report.Config{Unit: unit, Shown: rapid.IntRange(1, 4).Draw(t, "shown"), Distinct: rapid.IntRange(1, 6).Draw(t, "distinct")})
 		span := rapid.SampledFrom([]time.Duration{hour, 3 * day, 90 * day, 1000 * day}).Draw(t, "span")
-		var issued, refused uint64
+		var issued, rejected uint64
 		for range rapid.IntRange(0, 60).Draw(t, "events") {
 			at := begin.Add(time.Duration(rapid.Int64Range(-int64(span), int64(span)).Draw(t, "at")))
 			if rapid.Bool().Draw(t, "token") {
@@ -250,10 +250,10 @@ func TestNothingIsLost(t *testing.T) {
 				continue
 			}
 			j.add(at, audit.Record{Event: audit.EventRejected, Code: fmt.Sprint(rapid.IntRange(0, 9).Draw(t, "code"))})
-			refused++
+			rejected++
 		}
 		r := j.Report()
-		for name, want := range map[string]uint64{report.TokensByClient: issued, report.TokensByAudience: issued, report.RejectedByCode: refused} {
+		for name, want := range map[string]uint64{report.TokensByClient: issued, report.TokensByAudience: issued, report.RejectedByCode: rejected} {
 			checkSums(t, r, r.Dimension(name), want)
 		}
 		if unit != "" && r.Period != unit {

@@ -217,11 +217,11 @@ var logouts = []string{revokedToken, revokedSession, revokedSubject}
 
 // Logout reports whether a client revoked a token, a session, or all of a user's sessions.
 func (e *Event) Logout() bool {
-	what, isRevocation := strings.CutPrefix(e.Kind, "revoked ")
-	return e.Reason == "" && isRevocation && slices.Contains(logouts, what)
+	target, isRevocation := strings.CutPrefix(e.Kind, "revoked ")
+	return e.Reason == "" && isRevocation && slices.Contains(logouts, target)
 }
 
-const eventsMax = 200
+const maxEvents = 200
 
 func (c *Collector) addEvent(r *audit.Record, kind string) {
 	e := Event{
@@ -229,10 +229,10 @@ func (c *Collector) addEvent(r *audit.Record, kind string) {
 		Owner: bounded(r.Owner), SID: bounded(r.SID), JTI: bounded(r.JTI), Reason: bounded(r.Reason), Count: r.Count,
 	}
 	if e.Logout() {
-		c.logouts.add(e, eventsMax)
+		c.logouts.add(e, maxEvents)
 		return
 	}
-	c.events.add(e, eventsMax)
+	c.events.add(e, maxEvents)
 }
 
 func (e Event) at() time.Time { return e.Time }
@@ -247,12 +247,12 @@ type Latest[T interface{ at() time.Time }] struct {
 func (l *Latest[T]) add(item T, limit int) {
 	l.Listed = append(l.Listed, item)
 	if len(l.Listed) > 2*limit {
-		l.cut(limit)
+		l.trim(limit)
 	}
 }
 
 // trim sorts the items and keeps the latest. It copies them to release the rest.
-func (l *Latest[T]) cut(limit int) {
+func (l *Latest[T]) trim(limit int) {
 	slices.SortStableFunc(l.Listed, func(a, b T) int { return a.at().Compare(b.at()) })
 	removed := max(0, len(l.Listed)-limit)
 	l.Listed = append([]T{}, l.Listed[removed:]...)
@@ -261,11 +261,11 @@ func (l *Latest[T]) cut(limit int) {
 
 // Report returns the report. Nothing may be added to the Collector afterward.
 func (c *Collector) Report() *Report {
-	c.giveUp(records.Forever)
-	if c.undeclared > 0 {
-		c.Note("The tokens of %d batches were not counted because their issuance records were not found. Older records were not provided, or some are missing.", c.undeclared)
+	c.expire(records.Forever)
+	if c.orphanBatches > 0 {
+		c.Note("The tokens of %d batches were not counted because their issuance records were not found. Older records were not provided, or some are missing.", c.orphanBatches)
 	}
-	c.changes.cut(changesMax)
+	c.changes.trim(maxChanges)
 	out := &Report{
 		V: Version, Created: c.cfg.Now.UTC(), From: cmp.Or(c.cfg.Since, c.span.From).UTC(), To: cmp.Or(c.cfg.Until, c.span.To).UTC(), Period: c.unit,
 		Notes: append([]string{}, c.notes...), Coverage: c.coverage(), Dimensions: []Dimension{}, Keys: c.keyAges(), Events: c.allEvents(),
@@ -281,10 +281,10 @@ func (c *Collector) Report() *Report {
 
 // allEvents merges the events. Logouts are numerous and routine, so they only fill spare room.
 func (c *Collector) allEvents() Events {
-	c.events.cut(eventsMax)
-	c.logouts.cut(eventsMax - len(c.events.Listed))
+	c.events.trim(maxEvents)
+	c.logouts.trim(maxEvents - len(c.events.Listed))
 	all := Events{Listed: append(c.events.Listed, c.logouts.Listed...), Omitted: c.events.Omitted + c.logouts.Omitted}
-	all.cut(eventsMax) // sorts the items
+	all.trim(maxEvents) // sorts the items
 	return all
 }
 
@@ -318,7 +318,7 @@ func (d *dimension) report(name string, shown int) Dimension {
 }
 
 func (r *Report) summary() Summary {
-	declared := r.Dimension(IntentRecords)
+	intents := r.Dimension(IntentRecords)
 	canaries := r.Dimension(Canaries)
 	refreshes := r.Dimension(Refresh)
 	revoked := r.Dimension(Revoked)
@@ -326,7 +326,7 @@ func (r *Report) summary() Summary {
 	s := Summary{
 		Replicas: r.Coverage.Services(), Chain: ChainIntact, Keys: r.Keys.Verdict,
 
-		Tokens: declared.Of(string(audit.OutcomeIssued)), IntentRecords: declared.Total, NoOutcome: declared.Of(NoOutcome),
+		Tokens: intents.Of(string(audit.OutcomeIssued)), IntentRecords: intents.Total, NoOutcome: intents.Of(NoOutcome),
 		Canaries: canaries.Total, CanariesFailed: canaries.Total - canaries.Of(string(audit.OutcomeIssued)) - canaries.Of(NoOutcome),
 
 		Reuse:       refreshes.Of(string(refresh.EventReuse)),
@@ -334,8 +334,8 @@ func (r *Report) summary() Summary {
 		Rejected:    r.Dimension(RejectedByCode).Total, AuthenticationFailed: r.Dimension(AuthenticationFailedByCode).Total,
 		Rotations: r.Dimension(Rotations).Total, Emergencies: r.Dimension(Emergencies).Total,
 	}
-	for _, what := range logouts {
-		s.Logouts += revoked.Of(what)
+	for _, target := range logouts {
+		s.Logouts += revoked.Of(target)
 	}
 	for kind := range security {
 		if kind != refresh.EventReuse {
@@ -345,7 +345,7 @@ func (r *Report) summary() Summary {
 
 	s.Alarms = r.Dimension(LostRecords).Total + s.CanariesFailed
 	for _, v := range r.Dimension(RingsSeen).Values {
-		if !everyday[v.Value] {
+		if !routine[v.Value] {
 			s.Alarms += v.Total
 		}
 	}

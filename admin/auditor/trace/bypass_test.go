@@ -39,7 +39,7 @@ func TestBypasses(t *testing.T) {
 		"hash of a value read": {"update", "sys/audit-hash/file", beforeToken, ""},
 	} {
 		// Other signatures before and after noon make the log cover it.
-		w := newWorld(t, true)
+		w := newFixture(t, true)
 		w.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
 		admin := vaultlogtest.Identity{Role: "admin", Address: "10.0.0.5"}
 		if err := w.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, By: admin}); err != nil {
@@ -91,7 +91,7 @@ func TestSignatureCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A trace needs a log.
-	w := newWorld(t, true)
+	w := newFixture(t, true)
 	w.sign(noon, batchWith("b3RoZXI=", "jti-2"))
 	log := logscan.Source{Paths: []string{filetest.New(t, "audit.log", w.logText.Bytes())}}
 	for name, c := range map[string]struct {

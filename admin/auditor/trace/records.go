@@ -57,27 +57,27 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 	texts := [][]byte{[]byte(`"event":"batch"`), []byte(`"event":"revoked"`), []byte(`"event":"command"`)}
 	texts = append(texts, quoted(s.JTI, s.input, sid)...)
 	err := r.eachRecord(ctx, files, texts, func(record *Record) {
-		isMentioned := s.isMentionedIn(record)
+		mentioned := s.isMentionedIn(record)
 		inSession := sid != "" && record.SID == sid
 		switch record.Event { //nolint:exhaustive // default handles the rest
 		case audit.EventCanary:
 		case audit.EventBatch:
-			declared, _ := open.Settle(record.chain, record.Batch)
-			for _, declaration := range declared {
-				declaration.BatchOutcome = records.OutcomeOf(record.Outcome, record.Outcomes, declaration.Seq-record.Batch)
-				declaration.BatchRequestID = record.RequestID
+			intents, _ := open.Settle(record.chain, record.Batch)
+			for _, intent := range intents {
+				intent.BatchOutcome = records.OutcomeOf(record.Outcome, record.Outcomes, intent.Seq-record.Batch)
+				intent.BatchRequestID = record.RequestID
 			}
 		case audit.EventToken:
-			if isMentioned || inSession {
-				r.keepDeclaration(record, isMentioned, inSession)
-				declared, _ := open.AddIntent(record.chain, record.Batch, record.Time)
-				*declared = append(*declared, record)
+			if mentioned || inSession {
+				r.keepIntent(record, mentioned, inSession)
+				intents, _ := open.AddIntent(record.chain, record.Batch, record.Time)
+				*intents = append(*intents, record)
 			}
 		default:
 			if record.Event == audit.EventCommand && record.Kind == audit.KeysRevoke {
 				keyRevocations = append(keyRevocations, record)
 			}
-			matters := isMentioned || inSession || r.isEndedBy(record)
+			matters := mentioned || inSession || r.isRevokedBy(record)
 			if matters && len(r.Events) < maxRecords {
 				r.Events = append(r.Events, record)
 			}
@@ -99,8 +99,8 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 // intent record produced the issued token.
 func (r *Report) addKeyRevocations(revocations []*Record) {
 	for _, revocation := range revocations {
-		isRevoked := func(declaration *Record) bool {
-			return r.Subject.wasIssuedBy(declaration) && revokesKeyOf(revocation, declaration)
+		isRevoked := func(intent *Record) bool {
+			return r.Subject.wasIssuedBy(intent) && revokesKeyOf(revocation, intent)
 		}
 		if slices.ContainsFunc(r.Records, isRevoked) {
 			r.Events = append(r.Events, revocation)
@@ -150,15 +150,15 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 	return in.Err()
 }
 
-func (r *Report) keepDeclaration(record *Record, isMentioned, inSession bool) {
-	if isMentioned {
+func (r *Report) keepIntent(record *Record, mentioned, inSession bool) {
+	if mentioned {
 		r.Records = append(r.Records, record)
 	}
 	if !inSession {
 		return
 	}
 	if len(r.Lineage) == maxRecords {
-		r.isCut = true
+		r.truncated = true
 		return
 	}
 	r.Lineage = append(r.Lineage, Step{Record: record})
@@ -172,18 +172,18 @@ func (s *Subject) isMentionedIn(r *Record) bool {
 
 // wasIssuedBy reports whether an intent record produced the issued token. If Vault rejects a
 // signing request, Signet records the token again with another key.
-func (s *Subject) wasIssuedBy(declaration *Record) bool {
+func (s *Subject) wasIssuedBy(intent *Record) bool {
 	if s.input != "" {
-		return declaration.Input == s.input
+		return intent.Input == s.input
 	}
 	// An intent record without an outcome may have been issued.
-	return declaration.BatchOutcome == audit.OutcomeIssued || declaration.BatchOutcome == ""
+	return intent.BatchOutcome == audit.OutcomeIssued || intent.BatchOutcome == ""
 }
 
 // revokesKeyOf reports whether a `signet keys revoke` covers an intent record's key. --version
 // revokes that version and all earlier ones.
-func revokesKeyOf(revocation, declaration *Record) bool {
-	if revocation.Time.Before(declaration.Time) {
+func revokesKeyOf(revocation, intent *Record) bool {
+	if revocation.Time.Before(intent.Time) {
 		return false
 	}
 	flags := map[string]string{}
@@ -192,30 +192,30 @@ func revokesKeyOf(revocation, declaration *Record) bool {
 		flags[name] = value
 	}
 	if kid := flags["--kid"]; kid != "" {
-		return kid == declaration.KID
+		return kid == intent.KID
 	}
-	if ring := flags["--ring"]; ring != "" && ring != declaration.Ring {
+	if ring := flags["--ring"]; ring != "" && ring != intent.Ring {
 		return false
 	}
 	if version, err := strconv.Atoi(flags["--version"]); err == nil && version > 0 {
-		return declaration.KeyVersion <= version
+		return intent.KeyVersion <= version
 	}
 	return flags["--all"] == "true"
 }
 
 // isRevokedBy reports whether a revocation by user (Subject) or client (Owner) covers the
 // traced token or another token of its session.
-func (r *Report) isEndedBy(end *Record) bool {
-	endsOneOnly := end.JTI != "" || end.SID != ""
-	if endsOneOnly || end.Subject+end.Owner == "" {
+func (r *Report) isRevokedBy(revocation *Record) bool {
+	targeted := revocation.JTI != "" || revocation.SID != ""
+	if targeted || revocation.Subject+revocation.Owner == "" {
 		return false
 	}
-	ends := func(declaration *Record) bool {
-		return !end.Time.Before(declaration.Time) &&
-			(end.Subject == "" || end.Subject == declaration.Subject) &&
-			(end.Owner == "" || end.Owner == declaration.ClientID)
+	covers := func(intent *Record) bool {
+		return !revocation.Time.Before(intent.Time) &&
+			(revocation.Subject == "" || revocation.Subject == intent.Subject) &&
+			(revocation.Owner == "" || revocation.Owner == intent.ClientID)
 	}
-	return slices.ContainsFunc(r.Records, ends) || slices.ContainsFunc(r.Lineage, func(s Step) bool { return ends(s.Record) })
+	return slices.ContainsFunc(r.Records, covers) || slices.ContainsFunc(r.Lineage, func(s Step) bool { return covers(s.Record) })
 }
 
 func quoted(texts ...string) (all [][]byte) {

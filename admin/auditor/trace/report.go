@@ -40,10 +40,10 @@ type Report struct {
 
 	Covered logmerge.Coverage `json:"-"`
 
-	replicas []records.Replica // replicas whose records were provided, excluding CLI commands
-	broken   bool              // a chain is broken or records are unreadable
-	unread   int               // unreadable record lines
-	isCut    bool              // the session has more than maxRecords tokens
+	replicas  []records.Replica // replicas whose records were provided, excluding CLI commands
+	broken    bool              // a chain is broken or records are unreadable
+	unread    int               // unreadable record lines
+	truncated bool              // the session has more than maxRecords tokens
 }
 
 // A Verdict states whether Vault signed the subject.
@@ -73,8 +73,8 @@ type Claim struct {
 
 // Differs reports whether the token contradicts its record.
 func (c Claim) Differs() bool {
-	isLeftOut := c.Token == "" && c.isOptional
-	return c.Token != c.Record && !isLeftOut
+	omitted := c.Token == "" && c.isOptional
+	return c.Token != c.Record && !omitted
 }
 
 // LogSummary describes the part of Vault's audit log that was read.

@@ -47,7 +47,7 @@ func newLogSearch(values []string, hasher vaultlog.Hasher) *logSearch {
 }
 
 // prefilter implements [vaultlog.Filter.Prefilter]. A substring search is much faster than parsing.
-func (s *logSearch) matters(line []byte) bool {
+func (s *logSearch) prefilter(line []byte) bool {
 	filter := s.lines.Load()
 	if filter == nil {
 		return true
@@ -70,8 +70,8 @@ var (
 
 // hasHashedValue ignores references in the response, which Vault always hashes.
 func hasHashedValue(line []byte) bool {
-	beforeAnswer, _, _ := bytes.Cut(line, []byte(`"response":`))
-	return containsAny(line, hashedInput) || containsAny(beforeAnswer, hashedReference)
+	request, _, _ := bytes.Cut(line, []byte(`"response":`))
+	return containsAny(line, hashedInput) || containsAny(request, hashedReference)
 }
 
 // searchFor adds inLog[i] as a logged form of s.values[i]. If a form contains a character
@@ -167,13 +167,13 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 // outside explains, from the token's logged policies, why Signet cannot have made a request.
 // It returns "" if Signet may have.
 func (s *logSearch) outside(e *vaultlog.Entry) string {
-	isSignets := e.HasSignetPolicy
+	fromSignet := e.HasSignetPolicy
 	if !s.isNamed { // unknown deployment: match any by policy suffix
-		isSignets = slices.ContainsFunc(e.Policies, func(policy string) bool {
+		fromSignet = slices.ContainsFunc(e.Policies, func(policy string) bool {
 			return strings.HasSuffix(policy, deployment.Name("").Issuer()) || strings.HasSuffix(policy, deployment.Name("").Keeper())
 		})
 	}
-	if isSignets {
+	if fromSignet {
 		return ""
 	}
 	return "the requesting Vault token has none of Signet's policies"

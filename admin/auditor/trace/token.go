@@ -63,7 +63,7 @@ func Find(text string) (all []*Subject, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := Parse(copiedJTI(text))
+	s, err := Parse(extractJTI(text))
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func Find(text string) (all []*Subject, err error) {
 }
 
 // extractJTI returns the only Signet jti in text such as `"jti": "..."`, or else the trimmed text.
-func copiedJTI(text string) string {
+func extractJTI(text string) string {
 	isOther := func(c rune) bool {
 		return c > unicode.MaxASCII || !unicode.IsLetter(c) && !unicode.IsDigit(c) && c != '-' && c != '_'
 	}
@@ -93,13 +93,13 @@ const (
 // which may be secret.
 func Parse(text string) (*Subject, error) {
 	text = strings.TrimSpace(text)
-	const beginOfJSON = "eyJ" // {" in base64
+	const jsonPrefix = "eyJ" // {" in base64
 	// A jti may share a refresh token's or client secret's prefix by chance, but is shorter.
 	hasSecretPrefix := strings.HasPrefix(text, "sgr_") || strings.HasPrefix(text, "sgc_")
 	switch {
 	case text == "":
 		return nil, errors.New("input is empty; want a token or a jti")
-	case strings.Count(text, ".") == 2 || strings.HasPrefix(text, beginOfJSON):
+	case strings.Count(text, ".") == 2 || strings.HasPrefix(text, jsonPrefix):
 		return parseToken(text)
 	case hasSecretPrefix && len(text) > jtiLen:
 		return nil, errors.New("this is a refresh token or a client secret, which are never logged; provide an access token or its jti")

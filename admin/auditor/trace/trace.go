@@ -22,7 +22,7 @@ import (
 // Config holds the inputs of [Run].
 type Config struct {
 	Log logscan.Source
-	// Filter identifies Signet's mount, namespace and deployment. Its Keys must be empty,
+	// Interest identifies Signet's mount, namespace and deployment. Its Keys must be empty,
 	// because a foreign key may have signed the token. Run overwrites its Prefilter.
 	Interest vaultlog.Filter
 	// Records holds the issuance records of all replicas, if available. Run may read them
@@ -42,7 +42,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	}
 	search := newLogSearch(r.values(), cfg.Hasher)
 	search.isNamed = cfg.Interest.Name != ""
-	cfg.Interest.Prefilter = search.matters
+	cfg.Interest.Prefilter = search.prefilter
 	stats, err := vaultlog.Scan(ctx, cfg.Log, cfg.Interest, func(e *vaultlog.Entry) error { return search.entry(ctx, e) })
 	if err != nil {
 		return nil, err
@@ -137,14 +137,14 @@ func (r *Report) ownInputs() []string {
 	return slices.Compact(inputs) // a retry repeats the input
 }
 
-func (r *Report) isOfAnotherToken(sig Signature) bool {
+func (r *Report) isOtherToken(sig Signature) bool {
 	return r.Subject.Token && sig.By == ByReference
 }
 
 // OwnSignatures returns the signatures with the given result, excluding other tokens with the same jti.
 func (r *Report) OwnSignatures(result Result) []Signature {
 	return slices.DeleteFunc(slices.Clone(r.Signatures), func(sig Signature) bool {
-		return sig.Result != result || r.isOfAnotherToken(sig)
+		return sig.Result != result || r.isOtherToken(sig)
 	})
 }
 
@@ -170,8 +170,8 @@ func (r *Report) ownRecords() []*Record {
 }
 
 // mayBeFromSignet reports whether sig is a signature of the subject that Signet may have requested.
-func (r *Report) mayBeSignets(sig Signature) bool {
-	return sig.Result == ResultSigned && sig.Outside == "" && !r.isOfAnotherToken(sig)
+func (r *Report) mayBeFromSignet(sig Signature) bool {
+	return sig.Result == ResultSigned && sig.Outside == "" && !r.isOtherToken(sig)
 }
 
 // verdictOfRecords refines a Signed verdict to ClaimsMismatch if the record has different
@@ -182,7 +182,7 @@ func (r *Report) verdictOfRecords() Verdict {
 		r.Claims = r.Subject.compareClaims(own[0])
 	}
 	// Anyone who can write records could forge one for another identity's signature.
-	if !slices.ContainsFunc(r.Signatures, r.mayBeSignets) {
+	if !slices.ContainsFunc(r.Signatures, r.mayBeFromSignet) {
 		return Unrecorded
 	}
 	if slices.ContainsFunc(r.Claims, Claim.Differs) {
@@ -195,13 +195,13 @@ func (r *Report) verdictOfRecords() Verdict {
 	if !isCovered {
 		return Signed // the records do not cover that time, so absence proves nothing
 	}
-	r.Caveat = r.doubtOfRecords(signedAt)
+	r.Caveat = r.recordsCaveat(signedAt)
 	return Unrecorded
 }
 
 // recordsCaveat describes absent records that could explain a signature at signedAt. They do
 // not change the verdict, because an attacker may have removed them.
-func (r *Report) doubtOfRecords(signedAt time.Time) string {
+func (r *Report) recordsCaveat(signedAt time.Time) string {
 	if r.broken {
 		return "the hash chain of the records is broken; run signet audit reconcile for details"
 	}
@@ -253,7 +253,7 @@ func (r *Report) addNotes(search *logSearch) {
 	if r.unread > 0 {
 		r.note("%d lines of the issuance records could not be read; run signet audit reconcile for details", r.unread)
 	}
-	if r.isCut {
+	if r.truncated {
 		r.note("the session has more than %d records; the rest are not shown", maxRecords)
 	}
 	if r.hasRecords() {
@@ -273,7 +273,7 @@ func (r *Report) noteSignatures() {
 		r.noteRepetition(signed)
 	}
 	switch {
-	case !slices.ContainsFunc(r.Signatures, r.isOfAnotherToken):
+	case !slices.ContainsFunc(r.Signatures, r.isOtherToken):
 	case r.Found:
 		r.note("the jti also appears in Vault's audit log with a different input; when Vault rejects a key version, Signet retries with the same jti and another version")
 	default:
@@ -284,12 +284,12 @@ func (r *Report) noteSignatures() {
 // noteRepetition explains multiple signatures. Signet retries if a response is late, lost or
 // invalid, and writes a new intent record each time.
 func (r *Report) noteRepetition(signed int) {
-	declared := len(r.ownRecords())
+	recorded := len(r.ownRecords())
 	switch {
 	case !r.hasRecords():
 		r.note("the token was signed %d times, either because Signet retried after a lost response or because another program also requested it; provide the issuance records to find out", signed)
-	case signed > declared:
-		r.note("the token was signed %d times, but the records account for %d; another program may have requested it, or records are missing; run signet audit reconcile", signed, declared)
+	case signed > recorded:
+		r.note("the token was signed %d times, but the records account for %d; another program may have requested it, or records are missing; run signet audit reconcile", signed, recorded)
 	default:
 		r.note("the token was signed %d times and each signature has a record; Signet retried after a late, lost or invalid response", signed)
 	}
@@ -328,7 +328,7 @@ func (r *Report) noteOtherAddress() {
 		}
 	}
 	for _, sig := range r.Signatures {
-		if r.mayBeSignets(sig) && len(known) > 0 && !slices.Contains(known, sig.RemoteAddr) {
+		if r.mayBeFromSignet(sig) && len(known) > 0 && !slices.Contains(known, sig.RemoteAddr) {
 			r.note("request %s came from %s, but %s requested the session's other tokens from %s; unless %s has moved, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, known[len(known)-1], replica)
 		}
 	}

@@ -58,7 +58,7 @@ func input(tb testing.TB, token string, hash crypto.Hash) string {
 var clearKeys = []string{"input", "reference", "key_version"}
 
 // fixture holds Vault's audit log and the issuance records of replica signet-1.
-type world struct {
+type fixture struct {
 	t       *testing.T
 	cfg     vaultlogtest.Config
 	log     *vaultlogtest.Log
@@ -72,8 +72,8 @@ type world struct {
 }
 
 // newFixture returns empty logs. Unless readable is set, inputs and references are hashed.
-func newWorld(t *testing.T, readable bool) *world {
-	w := &world{t: t}
+func newFixture(t *testing.T, readable bool) *fixture {
+	w := &fixture{t: t}
 	if readable {
 		w.cfg.Unhashed = clearKeys
 	}
@@ -82,7 +82,7 @@ func newWorld(t *testing.T, readable bool) *world {
 }
 
 // sign logs a signing request. The key defaults to signet-es256 version 3.
-func (w *world) sign(at time.Time, b vaultlogtest.Batch) {
+func (w *fixture) sign(at time.Time, b vaultlogtest.Batch) {
 	w.t.Helper()
 	b.Time = at
 	if b.Key == "" {
@@ -94,7 +94,7 @@ func (w *world) sign(at time.Time, b vaultlogtest.Batch) {
 }
 
 // addBatch adds a batch's intent records and outcome.
-func (w *world) declare(at time.Time, outcome audit.Outcome, tokens ...audit.Record) {
+func (w *fixture) addBatch(at time.Time, outcome audit.Outcome, tokens ...audit.Record) {
 	batch := w.seq + 1 // Seq of the batch's first record
 	for _, r := range tokens {
 		r.Event, r.Batch, r.Ring, r.KeyVersion = audit.EventToken, batch, "signet-es256", 3
@@ -103,14 +103,14 @@ func (w *world) declare(at time.Time, outcome audit.Outcome, tokens ...audit.Rec
 	w.record(at.Add(time.Millisecond), audit.Record{Event: audit.EventBatch, Batch: batch, Items: len(tokens), Outcome: outcome, RequestID: "vault-request"})
 }
 
-func (w *world) record(at time.Time, r audit.Record) {
+func (w *fixture) record(at time.Time, r audit.Record) {
 	w.seq++
 	r.V, r.Seq, r.Time, r.Replica = audit.Version, w.seq, at, "signet-1"
 	w.records = append(w.records, r)
 }
 
 // All implements [vaultlog.Hasher].
-func (w *world) All(_ context.Context, values []string) ([]string, error) {
+func (w *fixture) All(_ context.Context, values []string) ([]string, error) {
 	var all []string
 	for _, v := range values {
 		all = append(all, w.log.Hash(v))
@@ -119,7 +119,7 @@ func (w *world) All(_ context.Context, values []string) ([]string, error) {
 }
 
 // run traces text against rotated record files, the older one gzipped. A nil hasher always fails.
-func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) {
+func (w *fixture) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) {
 	w.t.Helper()
 	subject, err := trace.Parse(text)
 	if err != nil {
@@ -131,7 +131,7 @@ func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) 
 		}
 	}
 	if hasher == nil {
-		hasher = refusingHasher{errors.New("no Vault configured")}
+		hasher = failingHasher{errors.New("no Vault configured")}
 	}
 	cfg := trace.Config{Log: logscan.Source{Paths: []string{filetest.New(w.t, "audit.log", w.logText.Bytes())}}, Hasher: hasher}
 	cfg.Interest.Name = w.deployment
@@ -149,7 +149,7 @@ func (w *world) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) 
 	return trace.Run(w.t.Context(), cfg, subject)
 }
 
-func (w *world) mustRun(text string) *trace.Report {
+func (w *fixture) mustRun(text string) *trace.Report {
 	w.t.Helper()
 	r, err := w.run(text, w)
 	if err != nil {
@@ -205,7 +205,7 @@ func TestByToken(t *testing.T) {
 	} {
 		for _, readable := range []bool{true, false} {
 			t.Run(fmt.Sprint(c.alg, " readable ", readable), func(t *testing.T) {
-				w := newWorld(t, readable)
+				w := newFixture(t, readable)
 				text := token(c.alg, "jti-1", "")
 				b := batchWith(input(t, text, c.hash), "jti-1")
 				b.Verb, b.ID = c.verb, "request-1"
@@ -245,10 +245,10 @@ func TestByToken(t *testing.T) {
 var root = vaultlogtest.Identity{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
 
 // A token must be found if its raw signing input was signed instead of the digest.
-func TestSignedAsText(t *testing.T) {
+func TestRawInputSigned(t *testing.T) {
 	for _, alg := range []string{"ES256", "ES384", "ES512", "RS256", "PS512"} {
 		for _, readable := range []bool{true, false} {
-			w := newWorld(t, readable)
+			w := newFixture(t, readable)
 			text := token(alg, "jti-1", "")
 			w.sign(noon.Add(-time.Hour), otherBatch())
 			w.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: input(t, text, 0)}}, By: root})
@@ -263,14 +263,14 @@ func TestSignedAsText(t *testing.T) {
 // A jti is found by its reference and, if it has a record, also by the recorded input.
 func TestByJTI(t *testing.T) {
 	for _, readable := range []bool{true, false} {
-		w := newWorld(t, readable)
+		w := newFixture(t, readable)
 		w.sign(noon, batchWith("aW4=", "jti-1"))
 		r := w.mustRun("jti-1")
 		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
 			t.Errorf("readable %v, without records: %+v, want one signature, found by reference", readable, r)
 		}
 
-		w.declare(noon, audit.OutcomeIssued,
+		w.addBatch(noon, audit.OutcomeIssued,
 			audit.Record{JTI: "other", Input: "YQ=="},
 			audit.Record{JTI: "jti-1", Input: "aW4=", ClientID: "shop", Subject: "alice", Grant: "client_credentials"})
 		r = w.mustRun("jti-1")
@@ -290,7 +290,7 @@ func TestByJTI(t *testing.T) {
 // The first response was lost, so there are two intent records. The audit log has three
 // requests, the first without a response, and the report must explain all three.
 func TestRetries(t *testing.T) {
-	w := newWorld(t, true)
+	w := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	in := input(t, text, crypto.SHA256)
 	lost := batchWith(in, "jti-1")
@@ -299,8 +299,8 @@ func TestRetries(t *testing.T) {
 	for range 2 {
 		w.sign(noon.Add(time.Second), batchWith(in, "jti-1"))
 	}
-	w.declare(noon, audit.OutcomeUnknown, audit.Record{JTI: "jti-1", Input: in})
-	w.declare(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	w.addBatch(noon, audit.OutcomeUnknown, audit.Record{JTI: "jti-1", Input: in})
+	w.addBatch(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
 	r := w.mustRun(text)
 	if !r.Found || len(r.Signatures) != 3 || len(r.Records) != 2 || r.Signatures[0].Result != trace.ResultNoResponse {
 		t.Fatalf("got %+v, want three signatures, the first without a response, and two records", r)
@@ -315,12 +315,12 @@ func TestRetries(t *testing.T) {
 // Two successive processes on standard output both have a batch 2. The first crashes before
 // writing its outcome and must not be credited with the second's.
 func TestOutcomeOfNextProcess(t *testing.T) {
-	w := newWorld(t, true)
+	w := newFixture(t, true)
 	w.record(noon, audit.Record{Event: audit.EventStart})
 	w.record(noon, audit.Record{Event: audit.EventToken, Batch: 2, JTI: "jti-1", Input: "aW4="})
 	w.seq = 0
 	w.record(noon.Add(time.Second), audit.Record{Event: audit.EventStart})
-	w.declare(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
+	w.addBatch(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
 	w.sign(noon, otherBatch())
 
 	r := w.mustRun("jti-1")
@@ -330,8 +330,8 @@ func TestOutcomeOfNextProcess(t *testing.T) {
 }
 
 // An unrecorded extra signature must be flagged rather than attributed to a retry.
-func TestSignedMoreOftenThanDeclared(t *testing.T) {
-	w := newWorld(t, true)
+func TestMoreSignaturesThanRecords(t *testing.T) {
+	w := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	in := input(t, text, crypto.SHA256)
 	for range 2 {
@@ -339,16 +339,16 @@ func TestSignedMoreOftenThanDeclared(t *testing.T) {
 	}
 	wantNote(t, w.mustRun(text), "provide the issuance records to find out")
 
-	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
+	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
 	wantNote(t, w.mustRun(text), "signed 2 times, but the records account for 0")
 
-	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
 	wantNote(t, w.mustRun(text), "signed 2 times, but the records account for 1")
 	wantNote(t, w.mustRun("jti-1"), "signed 2 times, but the records account for 1")
 }
 
 // wantEvents traces jti-1, which must be signed, and checks whether it has events.
-func wantEvents(t *testing.T, w *world, want bool) {
+func wantEvents(t *testing.T, w *fixture, want bool) {
 	t.Helper()
 	r := w.mustRun("jti-1")
 	if r.Verdict != trace.Signed {
@@ -360,12 +360,12 @@ func wantEvents(t *testing.T, w *world, want bool) {
 }
 
 // The token belongs to alice at client shop. Revocations target a subject, a client or both.
-func TestRevokedWithOthers(t *testing.T) {
+func TestBulkRevocation(t *testing.T) {
 	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
 	for name, c := range map[string]struct {
-		at    time.Time
-		event audit.Record // Subject and Owner select the tokens
-		ends  bool         // covers the traced token
+		at      time.Time
+		event   audit.Record // Subject and Owner select the tokens
+		revokes bool         // covers the traced token
 	}{
 		"its subject":          {after, audit.Record{Event: audit.EventRevoked, Subject: "alice"}, true},
 		"its client":           {after, audit.Record{Event: audit.EventRevoked, Owner: "shop"}, true},
@@ -377,11 +377,11 @@ func TestRevokedWithOthers(t *testing.T) {
 		"another command":      {after, audit.Record{Event: audit.EventCommand, Ring: "es"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, true)
+			w := newFixture(t, true)
 			w.sign(noon, batchWith("aW4=", "jti-1"))
-			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", Subject: "alice", ClientID: "shop"})
+			w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", Subject: "alice", ClientID: "shop"})
 			w.record(c.at, c.event)
-			wantEvents(t, w, c.ends)
+			wantEvents(t, w, c.revokes)
 		})
 	}
 }
@@ -390,9 +390,9 @@ func TestRevokedWithOthers(t *testing.T) {
 func TestKeyRevoked(t *testing.T) {
 	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
 	for name, c := range map[string]struct {
-		at    time.Time
-		flags string
-		ends  bool
+		at      time.Time
+		flags   string
+		revokes bool
 	}{
 		"its version":                {after, "--ring=signet-es256 --version=3 --yes=true", true},
 		"its version, without ring":  {after, "--version=3", true},
@@ -409,11 +409,11 @@ func TestKeyRevoked(t *testing.T) {
 		"a command without any flag": {after, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, true)
+			w := newFixture(t, true)
 			w.sign(noon, batchWith("aW4=", "jti-1"))
-			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", KID: "k1"})
+			w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", KID: "k1"})
 			w.record(c.at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: strings.Fields(c.flags)})
-			wantEvents(t, w, c.ends)
+			wantEvents(t, w, c.revokes)
 		})
 	}
 }
@@ -422,12 +422,12 @@ func TestKeyRevoked(t *testing.T) {
 // must not list the revocation.
 func TestKeyRevokedWhileSigning(t *testing.T) {
 	const oldInput, newInput = "b2xk", "aW4=" // the kid is in the token's header
-	w := newWorld(t, true)
-	w.declare(noon, audit.OutcomeDiscarded, audit.Record{JTI: "jti-1", Input: oldInput})
+	w := newFixture(t, true)
+	w.addBatch(noon, audit.OutcomeDiscarded, audit.Record{JTI: "jti-1", Input: oldInput})
 	w.record(noon.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: []string{"--version=3"}})
-	secondDeclaration := len(w.records)
-	w.declare(noon.Add(2*time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: newInput})
-	w.records[secondDeclaration].KeyVersion = 4 // addBatch sets 3
+	secondIntent := len(w.records)
+	w.addBatch(noon.Add(2*time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: newInput})
+	w.records[secondIntent].KeyVersion = 4 // addBatch sets 3
 	w.sign(noon.Add(2*time.Second), batchWith(newInput, "jti-1"))
 
 	r := w.mustRun("jti-1")
@@ -443,9 +443,9 @@ func TestKeyRevokedWhileSigning(t *testing.T) {
 func TestForgedToken(t *testing.T) {
 	for _, readable := range []bool{true, false} {
 		t.Run(fmt.Sprint("readable ", readable), func(t *testing.T) {
-			w := newWorld(t, readable)
-			honest, forged := token("ES256", "jti-1", ""), token("ES256", "jti-1", "admin")
-			in := input(t, honest, crypto.SHA256)
+			w := newFixture(t, readable)
+			genuine, forged := token("ES256", "jti-1", ""), token("ES256", "jti-1", "admin")
+			in := input(t, genuine, crypto.SHA256)
 			w.sign(noon, batchWith(in, "jti-1"))
 
 			r := w.mustRun(forged)
@@ -453,8 +453,8 @@ func TestForgedToken(t *testing.T) {
 				t.Errorf("forged, without records: %+v, want another token's signature, found by reference", r)
 			}
 
-			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
-			if r := w.mustRun(honest); !r.Found || r.Signatures[0].By != trace.ByBoth || len(r.Notes) != 0 {
+			w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+			if r := w.mustRun(genuine); !r.Found || r.Signatures[0].By != trace.ByBoth || len(r.Notes) != 0 {
 				t.Errorf("genuine: got %+v, want a signature found by both, and no note", r)
 			}
 			r = w.mustRun(forged)
@@ -468,8 +468,8 @@ func TestForgedToken(t *testing.T) {
 }
 
 // A rejected item is listed but does not count as signed.
-func TestRefusedItemsAreNoSignatures(t *testing.T) {
-	w := newWorld(t, true)
+func TestRejectedItemIsNotSigned(t *testing.T) {
+	w := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	b := batchWith(input(t, text, crypto.SHA256), "jti-1")
 	b.Items[1].Error = "rejected"
@@ -482,13 +482,13 @@ func TestRefusedItemsAreNoSignatures(t *testing.T) {
 
 // The token is recorded with Signet's key but signed with another.
 func TestAnotherKey(t *testing.T) {
-	w := newWorld(t, true)
+	w := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	in := input(t, text, crypto.SHA256)
 	b := batchWith(in, "jti-1")
 	b.Key, b.Version, b.Hash = "rogue", 1, "sha2-256"
 	w.sign(noon, b)
-	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
 	r := w.mustRun(text)
 	if !r.Found || r.Signatures[0].Key != "rogue" || r.Signatures[0].Path != "transit/sign/rogue/sha2-256" {
 		t.Errorf("%+v", r)
@@ -500,7 +500,7 @@ func TestAnotherKey(t *testing.T) {
 func TestLineage(t *testing.T) {
 	// Generations count the refreshes.
 	const traced, unsigned = 2, 1
-	w := newWorld(t, false)
+	w := newFixture(t, false)
 	text := token("ES256", "jti-2", "sid-1")
 	for generation := range 4 {
 		at := noon.Add(time.Duration(generation) * time.Minute)
@@ -511,7 +511,7 @@ func TestLineage(t *testing.T) {
 		if generation == 0 {
 			grant = "issue"
 		}
-		w.declare(at, audit.OutcomeIssued,
+		w.addBatch(at, audit.OutcomeIssued,
 			audit.Record{JTI: jti, SID: "sid-1", Generation: uint32(generation), Grant: grant, Input: in},
 			audit.Record{JTI: "x" + jti, SID: "sid-2", Input: "eA=="})
 		if generation != unsigned {
@@ -560,7 +560,7 @@ func TestCoverage(t *testing.T) {
 		"log ends before":  {-2 * time.Hour, -time.Hour, "give the newer files too"},
 		"log covers noon":  {-time.Hour, time.Hour, "was not signed by this Vault"},
 	} {
-		w := newWorld(t, true)
+		w := newFixture(t, true)
 		w.sign(noon.Add(c.from), otherBatch())
 		w.sign(noon.Add(c.to), otherBatch())
 		r := w.mustRun(token("ES256", "jti-1", ""))
@@ -571,25 +571,25 @@ func TestCoverage(t *testing.T) {
 	}
 }
 
-func TestNothingInTheLogs(t *testing.T) {
-	w := newWorld(t, true)
-	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "other"})
+func TestNotFound(t *testing.T) {
+	w := newFixture(t, true)
+	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "other"})
 	wantNote(t, w.mustRun("jti-1"), "neither the records nor Vault's audit log")
 
-	w = newWorld(t, true)
+	w = newFixture(t, true)
 	w.logText.WriteString("nothing of Vault\n")
 	r := w.mustRun("jti-1")
 	wantNote(t, r, "contains no audit entries")
 	wantNote(t, r, "1 lines of Vault's audit log could not be read")
 }
 
-type refusingHasher struct{ err error }
+type failingHasher struct{ err error }
 
-func (r refusingHasher) All(context.Context, []string) ([]string, error) { return nil, r.err }
+func (r failingHasher) All(context.Context, []string) ([]string, error) { return nil, r.err }
 
 // If hashes are unavailable, Run must fail unless the token appears unhashed elsewhere in the log.
 func TestHashedWithoutVault(t *testing.T) {
-	w := newWorld(t, false)
+	w := newFixture(t, false)
 	text := token("ES256", "jti-1", "")
 	in := input(t, text, crypto.SHA256)
 	w.sign(noon, batchWith(in, "jti-1"))
@@ -598,7 +598,7 @@ func TestHashedWithoutVault(t *testing.T) {
 		t.Errorf("without Vault: got %v, want an error about hashing", err)
 	}
 	denied := errors.New("denied")
-	if _, err := w.run(text, refusingHasher{denied}); !errors.Is(err, denied) {
+	if _, err := w.run(text, failingHasher{denied}); !errors.Is(err, denied) {
 		t.Errorf("with permission denied: got %v", err)
 	}
 
@@ -606,7 +606,7 @@ func TestHashedWithoutVault(t *testing.T) {
 	w.cfg.Unhashed = clearKeys
 	w.log = vaultlogtest.New(&w.logText, w.cfg)
 	w.sign(noon, batchWith(in, "jti-1"))
-	r, err := w.run(text, refusingHasher{denied})
+	r, err := w.run(text, failingHasher{denied})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -618,7 +618,7 @@ func TestHashedWithoutVault(t *testing.T) {
 
 // References are hashed if the mount's audit_non_hmac_request_keys lists only "input".
 func TestHashedReferences(t *testing.T) {
-	w := newWorld(t, true)
+	w := newFixture(t, true)
 	w.cfg.Unhashed = []string{"input"}
 	w.log = vaultlogtest.New(&w.logText, w.cfg)
 	w.sign(noon.Add(-time.Hour), otherBatch())
@@ -630,13 +630,13 @@ func TestHashedReferences(t *testing.T) {
 }
 
 // For EdDSA and HS256 the input is the token minus its signature. The report must contain neither.
-func TestNeverRepeatsTheToken(t *testing.T) {
+func TestReportOmitsToken(t *testing.T) {
 	for alg, hash := range map[string]crypto.Hash{"EdDSA": 0, "HS256": 0, "ES256": crypto.SHA256} {
-		w := newWorld(t, true)
+		w := newFixture(t, true)
 		text := token(alg, "jti-1", "sid-1")
 		in := input(t, text, hash)
 		w.sign(noon, batchWith(in, "jti-1"))
-		w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", SID: "sid-1", Input: in})
+		w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", SID: "sid-1", Input: in})
 		r := w.mustRun(text)
 		if !r.Found || len(r.Records) != 1 || len(r.Lineage) != 1 {
 			t.Errorf("%s: %+v", alg, r)
@@ -657,13 +657,13 @@ func TestNeverRepeatsTheToken(t *testing.T) {
 func TestComparisonWithRecords(t *testing.T) {
 	claims := fmt.Sprintf(`{"jti":"jti-1","sub":"user:alice","client_id":"shop","aud":["https://[::1]/","b"],"iat":%d,"exp":%d}`, noon.Unix(), noon.Add(time.Hour).Unix())
 	text := compact(`{"alg":"ES256"}`, claims)
-	honest := audit.Record{
+	genuine := audit.Record{
 		JTI: "jti-1", Subject: "user:alice", ClientID: "shop", Audience: []string{"https://[::1]/", "b"}, IssuedAt: noon.Unix(), Expiry: noon.Add(time.Hour).Unix(),
 		Input: input(t, text, crypto.SHA256),
 	}
-	ofBob, ofAnotherToken := honest, honest
-	ofBob.Subject = "user:bob"
-	ofAnotherToken.Input = "b3RoZXI="
+	bobRecord, otherToken := genuine, genuine
+	bobRecord.Subject = "user:bob"
+	otherToken.Input = "b3RoZXI="
 	const onlyFirstReplica = "records for that time were provided from signet-1; provide those of all other replicas"
 	for name, c := range map[string]struct {
 		record *audit.Record // nil if the token has no record
@@ -673,25 +673,25 @@ func TestComparisonWithRecords(t *testing.T) {
 		hasOtherReplica bool
 		verdict         trace.Verdict
 		differs         string // claim name
-		doubt           string // expected prefix
+		caveat          string // expected prefix
 	}{
-		"claims match":                  {record: &honest, verdict: trace.Signed},
-		"another subject":               {record: &ofBob, verdict: trace.ClaimsMismatch, differs: "subject"},
-		"another token with its jti":    {record: &ofAnotherToken, verdict: trace.Unrecorded, doubt: onlyFirstReplica},
-		"no record":                     {verdict: trace.Unrecorded, doubt: onlyFirstReplica},
-		"no record, perhaps elsewhere":  {hasOtherReplica: true, verdict: trace.Unrecorded, doubt: "replica signet-9: records before number 3131 were not provided"},
+		"claims match":                  {record: &genuine, verdict: trace.Signed},
+		"another subject":               {record: &bobRecord, verdict: trace.ClaimsMismatch, differs: "subject"},
+		"another token with its jti":    {record: &otherToken, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
+		"no record":                     {verdict: trace.Unrecorded, caveat: onlyFirstReplica},
+		"no record, perhaps elsewhere":  {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9: records before number 3131 were not provided"},
 		"no record, and none from noon": {beginLater: true, verdict: trace.Signed},
 	} {
 		for _, devices := range []int{1, 2} { // duplicate entries must count once
-			w := newWorld(t, true)
-			w.sign(noon, batchWith(honest.Input, "jti-1"))
+			w := newFixture(t, true)
+			w.sign(noon, batchWith(genuine.Input, "jti-1"))
 			w.logText.Write(bytes.Repeat(w.logText.Bytes(), devices-1))
 			w.hasOtherReplica = c.hasOtherReplica
 			if !c.beginLater {
 				w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
 			}
 			if c.record != nil {
-				w.declare(noon, audit.OutcomeIssued, *c.record)
+				w.addBatch(noon, audit.OutcomeIssued, *c.record)
 			}
 			// The records extend past noon.
 			w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart})
@@ -707,8 +707,8 @@ func TestComparisonWithRecords(t *testing.T) {
 			if r.Verdict != c.verdict || differs != c.differs {
 				t.Errorf("%s: got %s with differing claims %q, want %s and %q", name, r.Verdict, differs, c.verdict, c.differs)
 			}
-			if !strings.HasPrefix(r.Caveat, c.doubt) || c.doubt == "" && r.Caveat != "" {
-				t.Errorf("%s: caveat = %q, want %q", name, r.Caveat, c.doubt)
+			if !strings.HasPrefix(r.Caveat, c.caveat) || c.caveat == "" && r.Caveat != "" {
+				t.Errorf("%s: caveat = %q, want %q", name, r.Caveat, c.caveat)
 			}
 			if len(r.Signatures) != 1 {
 				t.Errorf("%s: got %d signatures, want 1", name, len(r.Signatures))
@@ -719,18 +719,18 @@ func TestComparisonWithRecords(t *testing.T) {
 
 // A record explains a signature only if it was requested with Signet's policies and in the way
 // that Signet requests it.
-func TestMadeUpRecord(t *testing.T) {
+func TestForgedRecord(t *testing.T) {
 	text := token("ES256", "jti-1", "sid-1")
 	digest := vaultlogtest.Item{Input: input(t, text, crypto.SHA256), Reference: "jti-1"}
-	asText := vaultlogtest.Item{Input: input(t, text, 0)}
-	honest := audit.Record{JTI: "jti-1", SID: "sid-1", IssuedAt: noon.Unix(), Expiry: noon.Add(time.Hour).Unix(), Input: digest.Input}
-	ofOtherSession, withoutSession := honest, honest
-	ofOtherSession.SID = "sid-2"
+	rawInput := vaultlogtest.Item{Input: input(t, text, 0)}
+	genuine := audit.Record{JTI: "jti-1", SID: "sid-1", IssuedAt: noon.Unix(), Expiry: noon.Add(time.Hour).Unix(), Input: digest.Input}
+	otherSession, withoutSession := genuine, genuine
+	otherSession.SID = "sid-2"
 	withoutSession.SID = ""
-	ofClient := honest // which the token does not name
-	ofClient.ClientID = "shop"
-	ofProfile := ofClient
-	ofProfile.Profile = "github"
+	withClient := genuine // which the token does not name
+	withClient.ClientID = "shop"
+	withProfile := withClient
+	withProfile.Profile = "github"
 	const noPolicy = "the requesting Vault token has none of Signet's policies"
 	for name, c := range map[string]struct {
 		deployment deployment.Name // empty if unknown
@@ -740,24 +740,24 @@ func TestMadeUpRecord(t *testing.T) {
 		verdict    trace.Verdict
 		outside    string
 	}{
-		"by Signet":                      {"signet", digest, vaultlogtest.Identity{}, honest, trace.Signed, ""},
-		"by a custom role":               {"signet", digest, vaultlogtest.Identity{Role: "ours", Policies: []string{"default", "signet-issuer"}}, honest, trace.Signed, ""},
-		"by an unknown deployment":       {"", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Signed, ""},
-		"by another deployment":          {"signet", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, honest, trace.Unrecorded, noPolicy},
-		"by root":                        {"signet", digest, root, honest, trace.Unrecorded, noPolicy},
-		"by root, unknown deployment":    {"", digest, root, honest, trace.Unrecorded, noPolicy},
-		"by root, raw input":             {"signet", asText, root, honest, trace.Unrecorded, noPolicy},
-		"by an attacker, raw input":      {"signet", asText, vaultlogtest.Identity{}, honest, trace.Unrecorded, "the raw signing input was signed"},
-		"the record has another session": {"signet", digest, vaultlogtest.Identity{}, ofOtherSession, trace.ClaimsMismatch, ""},
+		"by Signet":                      {"signet", digest, vaultlogtest.Identity{}, genuine, trace.Signed, ""},
+		"by a custom role":               {"signet", digest, vaultlogtest.Identity{Role: "ours", Policies: []string{"default", "signet-issuer"}}, genuine, trace.Signed, ""},
+		"by an unknown deployment":       {"", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Signed, ""},
+		"by another deployment":          {"signet", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Unrecorded, noPolicy},
+		"by root":                        {"signet", digest, root, genuine, trace.Unrecorded, noPolicy},
+		"by root, unknown deployment":    {"", digest, root, genuine, trace.Unrecorded, noPolicy},
+		"by root, raw input":             {"signet", rawInput, root, genuine, trace.Unrecorded, noPolicy},
+		"by an attacker, raw input":      {"signet", rawInput, vaultlogtest.Identity{}, genuine, trace.Unrecorded, "the raw signing input was signed"},
+		"the record has another session": {"signet", digest, vaultlogtest.Identity{}, otherSession, trace.ClaimsMismatch, ""},
 		"the record has no session":      {"signet", digest, vaultlogtest.Identity{}, withoutSession, trace.ClaimsMismatch, ""},
-		"the record has a client":        {"signet", digest, vaultlogtest.Identity{}, ofClient, trace.ClaimsMismatch, ""},
-		"JWT for a third-party service":  {"signet", digest, vaultlogtest.Identity{}, ofProfile, trace.Signed, ""},
+		"the record has a client":        {"signet", digest, vaultlogtest.Identity{}, withClient, trace.ClaimsMismatch, ""},
+		"JWT for a third-party service":  {"signet", digest, vaultlogtest.Identity{}, withProfile, trace.Signed, ""},
 	} {
 		for _, readable := range []bool{true, false} {
-			w := newWorld(t, readable)
+			w := newFixture(t, readable)
 			w.deployment = c.deployment
-			w.declare(noon, audit.OutcomeIssued, c.record)
-			w.sign(noon, vaultlogtest.Batch{Single: c.item == asText, Items: []vaultlogtest.Item{c.item}, By: c.by})
+			w.addBatch(noon, audit.OutcomeIssued, c.record)
+			w.sign(noon, vaultlogtest.Batch{Single: c.item == rawInput, Items: []vaultlogtest.Item{c.item}, By: c.by})
 			r := w.mustRun(text)
 			if r.Verdict != c.verdict || r.Caveat != "" || len(r.Signatures) != 1 {
 				t.Errorf("%s, readable %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Caveat, r.Signatures, c.verdict)
@@ -773,10 +773,10 @@ func TestMadeUpRecord(t *testing.T) {
 // Traces a session's second token. The same replica requested the first from 127.0.0.1.
 func TestOtherAddress(t *testing.T) {
 	for address, wantsNote := range map[string]bool{"127.0.0.1": false, "10.0.0.66": true} {
-		w := newWorld(t, true)
+		w := newFixture(t, true)
 		for jti, from := range map[string]string{"jti-1": "127.0.0.1", "jti-2": address} {
 			in := base64.StdEncoding.EncodeToString([]byte(jti))
-			w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: jti, SID: "sid-1", Input: in})
+			w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: jti, SID: "sid-1", Input: in})
 			b := batchWith(in, jti)
 			b.By.Address = from
 			w.sign(noon, b)
@@ -793,8 +793,8 @@ func TestOtherAddress(t *testing.T) {
 
 // The records of signet-2 end before the token was signed, so the caveat must not list that
 // replica as covered.
-func TestReplicasOfDoubt(t *testing.T) {
-	w := newWorld(t, true)
+func TestCaveatListsCoveredReplicas(t *testing.T) {
+	w := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	w.sign(noon, batchWith(input(t, text, crypto.SHA256), "jti-1"))
 	w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
@@ -812,11 +812,11 @@ func TestReplicasOfDoubt(t *testing.T) {
 // The token was signed an hour before the first record. A later, recorded token with the same
 // jti must not affect the verdict.
 func TestSignedBeforeTheRecords(t *testing.T) {
-	w := newWorld(t, true)
+	w := newFixture(t, true)
 	traced, another := token("ES256", "jti-1", ""), token("ES256", "jti-1", "sid-1")
 	w.sign(noon.Add(-time.Hour), batchWith(input(t, traced, crypto.SHA256), "jti-1"))
 	anotherInput := input(t, another, crypto.SHA256)
-	w.declare(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: anotherInput})
+	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: anotherInput})
 	w.sign(noon, batchWith(anotherInput, "jti-1"))
 	w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart}) // extends the records past noon
 	if r := w.mustRun(traced); r.Verdict != trace.Signed {
@@ -826,7 +826,7 @@ func TestSignedBeforeTheRecords(t *testing.T) {
 
 // A file that cannot be opened is an error; unreadable lines only produce a note.
 func TestBadRecordFiles(t *testing.T) {
-	w := newWorld(t, true)
+	w := newFixture(t, true)
 	w.sign(noon, batchWith("aW4=", "jti-1"))
 	log := filetest.New(t, "audit.log", w.logText.Bytes())
 	subject, err := trace.Parse("jti-1")
@@ -847,9 +847,9 @@ func TestBadRecordFiles(t *testing.T) {
 		anotherProgram = `{"msg":"jti-1"}`
 		torn           = `{"v":1,"jti":"jti-1",`
 		laterVersion   = `{"v":9,"jti":"jti-1"}`
-		expiryNoNumber = `{"v":1,"seq":1,"time":"2026-03-01T12:00:00.000000Z","replica":"r","event":"token","batch":1,"jti":"jti-1","exp":"soon","prev":null}`
+		invalidExpiry  = `{"v":1,"seq":1,"time":"2026-03-01T12:00:00.000000Z","replica":"r","event":"token","batch":1,"jti":"jti-1","exp":"soon","prev":null}`
 	)
-	r, err := run(filetest.New(t, "records", strings.Join([]string{anotherProgram, torn, laterVersion, expiryNoNumber, "other\n"}, "\n")))
+	r, err := run(filetest.New(t, "records", strings.Join([]string{anotherProgram, torn, laterVersion, invalidExpiry, "other\n"}, "\n")))
 	if err != nil {
 		t.Fatal(err)
 	}

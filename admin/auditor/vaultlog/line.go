@@ -23,12 +23,12 @@ const (
 	unreadable    lineKind = iota
 	uninteresting          // kept only because it contains NUL bytes
 	request
-	answer
+	response
 )
 
 // isAuditLine reports whether object is an audit device line, even if a shipper has reordered
 // or added members.
-func isOfDevice(object []byte) bool {
+func isAuditLine(object []byte) bool {
 	if bytes.HasPrefix(object, []byte(`{"auth":{`)) { // how nearly all of Vault's lines start
 		return true
 	}
@@ -51,10 +51,10 @@ func isOfDevice(object []byte) bool {
 const deviceTest = "sys/audit/test"
 
 // parse implements [logscan.Parser]. It is safe for concurrent use.
-func (f *filter) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep bool) {
-	hasNoHole := line.Text != nil && line.Gap == logscan.NoGap // gaps must be reported
-	isSkipped := hasNoHole && f.Prefilter != nil && !f.Prefilter(line.Text)
-	if isSkipped {
+func (f *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep bool) {
+	intact := line.Text != nil && line.Gap == logscan.NoGap // gaps must be reported
+	skipped := intact && f.Prefilter != nil && !f.Prefilter(line.Text)
+	if skipped {
 		at = quickTime(line.Text)
 	}
 	if !at.IsZero() {
@@ -64,18 +64,18 @@ func (f *filter) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep b
 	to.text = nil
 	to.problem = Problem{}
 	problem, damaged := e.check(line)
-	if isSkipped && !damaged {
+	if skipped && !damaged {
 		return e.Time, false
 	}
-	isReadable := problem == ""
+	readable := problem == ""
 	if line.Gap != logscan.NoGap {
 		problem = zerosProblem
 	}
 	if problem != "" {
-		to.problem = Problem{File: line.File, Line: line.Line, What: problem, damaged: damaged, hole: line.Gap, origin: line.Origin}
+		to.problem = Problem{File: line.File, Line: line.Line, What: problem, damaged: damaged, nuls: line.Gap, origin: line.Origin}
 	}
 	e.Location = line.Location
-	if !isReadable {
+	if !readable {
 		to.kind = unreadable
 		return time.Time{}, true
 	}
@@ -85,7 +85,7 @@ func (f *filter) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep b
 		to.kind = uninteresting
 		return e.Time, line.Gap != logscan.NoGap
 	case e.HasResponse:
-		to.kind = answer
+		to.kind = response
 		e.readData()
 	default: // the response repeats the data, so leave parsing to nextUnanswered
 		to.kind = request
@@ -126,9 +126,9 @@ func (e *Entry) check(line *logscan.Line) (problem string, damaged bool) {
 	case line.Text == nil:
 		return "not JSON", false
 	}
-	isJSON, ofDevice := e.read(line.Text)
+	isJSON, fromDevice := e.read(line.Text)
 	switch {
-	case isJSON && ofDevice:
+	case isJSON && fromDevice:
 		return "", false
 	case isJSON:
 		return "JSON, but not a Vault audit log entry", false

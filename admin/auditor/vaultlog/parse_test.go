@@ -19,16 +19,16 @@ import (
 // operator requests such as rotations and policy changes.
 func realLines(tb testing.TB) [][]byte {
 	tb.Helper()
-	packed := filetest.Read(tb, "testdata/vault-1.21.2.log.gz")
-	unpacked, err := gzip.NewReader(bytes.NewReader(packed))
+	gzipped := filetest.Read(tb, "testdata/vault-1.21.2.log.gz")
+	gz, err := gzip.NewReader(bytes.NewReader(gzipped))
 	if err != nil {
 		tb.Fatal(err)
 	}
-	ofOperator, err := io.ReadAll(unpacked)
+	operatorLog, err := io.ReadAll(gz)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	all := append(filetest.Read(tb, realLog), ofOperator...)
+	all := append(filetest.Read(tb, realLog), operatorLog...)
 	lines := bytes.Split(bytes.TrimSpace(all), []byte("\n"))
 	if len(lines) < 150 { // guards against truncated fixtures
 		tb.Fatalf("only %d lines", len(lines))
@@ -75,7 +75,7 @@ func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
 	return compared
 }
 
-func TestRealLinesAreReadAsByEncodingJSON(t *testing.T) {
+func TestParseMatchesEncodingJSON(t *testing.T) {
 	compared := 0
 	for _, line := range realLines(t) {
 		compared += compareWithEncodingJSON(t, line)
@@ -87,16 +87,16 @@ func TestRealLinesAreReadAsByEncodingJSON(t *testing.T) {
 
 // Reversing the member order of every object must not change the result.
 func TestMembersInAnyOrder(t *testing.T) {
-	var log, backwards []byte
+	var log, reversed []byte
 	for _, line := range realLines(t) {
 		log = append(append(log, line...), '\n')
-		backwards = append(append(backwards, logscantest.ReverseMembers(line)...), '\n')
+		reversed = append(append(reversed, logscantest.ReverseMembers(line)...), '\n')
 	}
-	if !bytes.HasPrefix(backwards, []byte(`{"type":"`)) { // Vault writes "type" last
-		t.Fatalf("members were not reversed: %.100s", backwards)
+	if !bytes.HasPrefix(reversed, []byte(`{"type":"`)) { // Vault writes "type" last
+		t.Fatalf("members were not reversed: %.100s", reversed)
 	}
 	want, wantStats := scanText(t, log, vaultlog.Filter{})
-	got, stats := scanText(t, backwards, vaultlog.Filter{})
+	got, stats := scanText(t, reversed, vaultlog.Filter{})
 	if len(got) != len(want) || len(got) == 0 {
 		t.Fatalf("got %d entries, want %d", len(got), len(want))
 	}

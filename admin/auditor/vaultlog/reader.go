@@ -22,28 +22,28 @@ import (
 // A Log is an open audit log. It can be read more than once.
 type Log struct {
 	*logscan.Files
-	filter *filter
+	filter *matcher
 }
 
 // Open opens the files of a log, which may come from several cluster nodes and audit devices.
-func Open(source logscan.Source, interest Filter) (*Log, error) {
+func Open(source logscan.Source, filter Filter) (*Log, error) {
 	positionOf := func(record []byte) logscan.Position {
 		var e Entry
-		if isJSON, ofDevice := e.read(record); !isJSON || !ofDevice {
+		if isJSON, fromDevice := e.read(record); !isJSON || !fromDevice {
 			return logscan.Position{}
 		}
 		return logscan.Position{At: e.Time}
 	}
-	files, err := logscan.Open(source, logscan.Format{Log: "Vault's audit log", IsRecord: isOfDevice, PositionOf: positionOf})
+	files, err := logscan.Open(source, logscan.Format{Log: "Vault's audit log", IsRecord: isAuditLine, PositionOf: positionOf})
 	if err != nil {
 		return nil, err
 	}
-	return &Log{Files: files, filter: newFilter(interest)}, nil
+	return &Log{Files: files, filter: newMatcher(filter)}, nil
 }
 
 // A Reader returns requests in response order. Requests without a response come last.
 type Reader struct {
-	filter *filter
+	filter *matcher
 	in     *logscan.Reader[parsedLine]
 	stats  Stats
 
@@ -61,14 +61,14 @@ type Reader struct {
 
 	trailingZeros []Problem // at the ends of files
 	gapOpen       bool      // the last gap extends to the next readable line
-	doubtful      []doubtful
+	suspects      []suspectLine
 	closed        int // suspects already followed by a readable line
 }
 
 type pendingRequest struct {
 	logscan.Location
-	asked time.Time
-	text  []byte // parsed again if there is no response
+	requested time.Time
+	text      []byte // parsed again if there is no response
 }
 
 // maxPending bounds the bytes of pending requests. Vault's few hundred concurrent requests
@@ -87,7 +87,7 @@ func (r *Reader) Close() { r.in.Close() }
 func (r *Reader) More() bool {
 	for !r.ended && r.pendingBytes <= maxPending {
 		if r.in.More() {
-			if isAnswer := r.take(r.in.Item()); isAnswer {
+			if isResponse := r.take(r.in.Item()); isResponse {
 				return true
 			}
 			continue
@@ -96,7 +96,7 @@ func (r *Reader) More() bool {
 		switch err := r.in.Err(); {
 		case err == nil:
 			r.ended = true
-			r.judgeDoubtful()
+			r.evaluateSuspects()
 			r.stats.Silences = r.in.Silences()
 		case errors.As(err, &cut): // continue with the other files
 			r.addProblem(Problem{
@@ -109,11 +109,11 @@ func (r *Reader) More() bool {
 		}
 	}
 	// All files were read, or too many requests are pending.
-	return r.giveUnanswered()
+	return r.nextUnanswered()
 }
 
 // take processes a line. For a response, it sets the current entry and returns true.
-func (r *Reader) take(line *parsedLine) (isAnswer bool) {
+func (r *Reader) take(line *parsedLine) (isResponse bool) {
 	e := &line.entry
 	if line.problem.What != "" {
 		r.addProblem(line.problem)
@@ -121,17 +121,17 @@ func (r *Reader) take(line *parsedLine) (isAnswer bool) {
 	if line.kind == unreadable {
 		return false
 	}
-	r.judgeTrailingZeros(e)
+	r.evaluateTrailingZeros(e)
 	r.closeGap(e.Time)
 	if line.kind == request {
 		r.addPending(e, line.text)
 	}
-	if line.kind != answer {
+	if line.kind != response {
 		return false
 	}
 	e.RequestTime = r.removePending(e.ID)
 	e.Duplicate = r.answered.Add(r.hashOf(e.ID))
-	r.emptyHash.judge(e)
+	r.emptyHash.apply(e)
 	r.entry, r.at = e, r.in.At()
 	return true
 }
@@ -144,21 +144,21 @@ func (r *Reader) addPending(e *Entry, text []byte) {
 		return
 	}
 	p := r.pending.Add(e.ID)
-	p.Location, p.asked = e.Location, e.Time
+	p.Location, p.requested = e.Location, e.Time
 	p.text = append(p.text[:0], text...)
 	r.pendingBytes += len(p.text)
 }
 
 // removePending removes a request and returns its time, or the zero time if it is not pending.
-func (r *Reader) removePending(id string) (asked time.Time) {
+func (r *Reader) removePending(id string) (requested time.Time) {
 	p := r.pending.Get(id)
 	if p == nil {
 		return time.Time{}
 	}
-	asked = p.asked
+	requested = p.requested
 	r.pendingBytes -= len(p.text)
 	r.pending.Delete(id)
-	return asked
+	return requested
 }
 
 func (r *Reader) hashOf(id string) uint64 { return maphash.String(r.seed, id) }
@@ -166,7 +166,7 @@ func (r *Reader) hashOf(id string) uint64 { return maphash.String(r.seed, id) }
 func (r *Reader) wasAnswered(e *Entry) bool { return r.answered.Has(r.hashOf(e.ID)) }
 
 // nextUnanswered makes the oldest pending request current. It returns false if there is none.
-func (r *Reader) giveUnanswered() bool {
+func (r *Reader) nextUnanswered() bool {
 	id, p := r.pending.Oldest()
 	if p == nil {
 		return false
@@ -199,8 +199,8 @@ func (r *Reader) Stats() Stats {
 }
 
 // Scan calls fn for every matching request, stopping at its first error.
-func Scan(ctx context.Context, source logscan.Source, interest Filter, fn func(*Entry) error) (Stats, error) {
-	log, err := Open(source, interest)
+func Scan(ctx context.Context, source logscan.Source, filter Filter, fn func(*Entry) error) (Stats, error) {
+	log, err := Open(source, filter)
 	if err != nil {
 		return Stats{}, err
 	}

@@ -45,10 +45,10 @@ func copyOf(e *vaultlog.Entry) entry {
 	return c
 }
 
-func scan(tb testing.TB, source logscan.Source, interest vaultlog.Filter) ([]entry, vaultlog.Stats) {
+func scan(tb testing.TB, source logscan.Source, filter vaultlog.Filter) ([]entry, vaultlog.Stats) {
 	tb.Helper()
 	var all []entry
-	stats, err := vaultlog.Scan(tb.Context(), source, interest, func(e *vaultlog.Entry) error {
+	stats, err := vaultlog.Scan(tb.Context(), source, filter, func(e *vaultlog.Entry) error {
 		all = append(all, copyOf(e))
 		return nil
 	})
@@ -58,9 +58,9 @@ func scan(tb testing.TB, source logscan.Source, interest vaultlog.Filter) ([]ent
 	return all, stats
 }
 
-func scanText(tb testing.TB, log []byte, interest vaultlog.Filter) ([]entry, vaultlog.Stats) {
+func scanText(tb testing.TB, log []byte, filter vaultlog.Filter) ([]entry, vaultlog.Stats) {
 	tb.Helper()
-	return scan(tb, logscan.Source{Paths: []string{filetest.New(tb, "audit.log", log)}}, interest)
+	return scan(tb, logscan.Source{Paths: []string{filetest.New(tb, "audit.log", log)}}, filter)
 }
 
 func check[T comparable](tb testing.TB, what string, got, want T) {
@@ -125,9 +125,9 @@ func TestEntry(t *testing.T) {
 		t.Fatalf("%d entries, %+v", len(all), stats)
 	}
 	e := all[0]
-	asked := noon.Add(time.Second)
-	answered := asked.Add(time.Millisecond)
-	check(t, "time", e.Time.UTC(), answered)
+	requested := noon.Add(time.Second)
+	responded := requested.Add(time.Millisecond)
+	check(t, "time", e.Time.UTC(), responded)
 	check(t, "id", e.ID, vaultlogtest.ID(1))
 	check(t, "operation", e.Operation, "update")
 	check(t, "path", e.Path, "transit/sign/signet-es256")
@@ -158,7 +158,7 @@ func TestEntry(t *testing.T) {
 	if !bytes.HasPrefix(e.ResponseData, []byte(`{"batch_results":[{"signature":"hmac-`)) {
 		t.Errorf("response data %s", e.ResponseData)
 	}
-	if !stats.From.Equal(asked) || !stats.To.Equal(answered) {
+	if !stats.From.Equal(requested) || !stats.To.Equal(responded) {
 		t.Errorf("unexpected log span %v to %v", stats.From, stats.To)
 	}
 }
@@ -168,7 +168,7 @@ const realLog = "vaultlogtest/testdata/vault-1.21.2.log"
 // The fixture is a real Vault's log of every request form, sent to two mounts: "clear" logs
 // inputs unhashed, and "transit" hashes them.
 func TestRealLog(t *testing.T) {
-	ofMount := func(mount string) []entry {
+	entriesFor := func(mount string) []entry {
 		all, stats := scan(t, logscan.Source{Paths: []string{realLog}}, vaultlog.Filter{Mount: mount})
 		// Drop signatures from the other mount.
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Mount != "" })
@@ -177,8 +177,8 @@ func TestRealLog(t *testing.T) {
 		}
 		return all
 	}
-	readable, hashed := ofMount("/clear/"), ofMount("")
-	const refused = "1 error occurred:\n\t* invalid request\n\n"
+	readable, hashed := entriesFor("/clear/"), entriesFor("")
+	const rejected = "1 error occurred:\n\t* invalid request\n\n"
 	for i, want := range []struct {
 		path, rest, err string
 		items           []item
@@ -201,8 +201,8 @@ func TestRealLog(t *testing.T) {
 			{input: "b25l", reference: "<jti-ä&seven>\u2028\"\\\n\t\x01\x7f", version: 1, signed: true},
 		}},
 		{path: "hmac/signet-hs256", items: []item{{input: "b25l", reference: "jti-eight", signed: true}, {input: "!", reference: "jti-nine"}}},
-		{path: "sign/signet-none", err: refused, items: []item{{input: "b25l", reference: "jti-ten"}}}, // nonexistent key
-		{path: "sign/signet-es256", err: refused}, // empty batch
+		{path: "sign/signet-none", err: rejected, items: []item{{input: "b25l", reference: "jti-ten"}}}, // nonexistent key
+		{path: "sign/signet-es256", err: rejected}, // empty batch
 		// The last two requests have no batch_input.
 		{path: "sign/signet-eddsa", items: []item{{input: "b25l", version: 1, signed: true}}},
 		{path: "hmac/signet-hs256", items: []item{{input: "b25l", signed: true}}},
@@ -226,7 +226,7 @@ func TestRealLog(t *testing.T) {
 }
 
 // The log is scanned with four filters. Each path lists the scans that must return it.
-func TestInterest(t *testing.T) {
+func TestFilter(t *testing.T) {
 	const (
 		allKeys    = 1 << iota // of the mount "transit"
 		oneKey                 // "signet-es256" of that mount
@@ -309,16 +309,16 @@ func TestInterest(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		scan     int
-		interest vaultlog.Filter
+		scan   int
+		filter vaultlog.Filter
 	}{
-		"all keys":    {scan: allKeys, interest: vaultlog.Filter{}},
-		"one key":     {scan: oneKey, interest: vaultlog.Filter{Keys: []string{"signet-es256"}}},
-		"other mount": {scan: otherMount, interest: vaultlog.Filter{Mount: "transit2"}},
-		"namespace":   {scan: namespace, interest: vaultlog.Filter{Namespace: "team"}},
+		"all keys":    {scan: allKeys, filter: vaultlog.Filter{}},
+		"one key":     {scan: oneKey, filter: vaultlog.Filter{Keys: []string{"signet-es256"}}},
+		"other mount": {scan: otherMount, filter: vaultlog.Filter{Mount: "transit2"}},
+		"namespace":   {scan: namespace, filter: vaultlog.Filter{Namespace: "team"}},
 	} {
 		var got, want []string
-		entries, _ := scanText(t, b.Bytes(), c.interest)
+		entries, _ := scanText(t, b.Bytes(), c.filter)
 		for i := range entries {
 			got = append(got, entries[i].Path)
 		}
@@ -357,7 +357,7 @@ func TestPathParts(t *testing.T) {
 func TestNamespaces(t *testing.T) {
 	for _, c := range []struct {
 		requestNamespace, path, signetNamespace string
-		ofInterest                              bool
+		matches                                 bool
 	}{
 		{"team/a", "transit/sign/k", "team/a", true},
 		{"team/a", "transit/sign/k", "/team/a/", true},
@@ -376,7 +376,7 @@ func TestNamespaces(t *testing.T) {
 		log := oneRequest(t, vaultlogtest.Config{Namespace: c.requestNamespace}, vaultlogtest.Request{Path: c.path})
 		all, _ := scanText(t, log, vaultlog.Filter{Namespace: c.signetNamespace, Keys: []string{"k"}})
 		name := fmt.Sprintf("%q in %q with Signet in %q", c.path, c.requestNamespace, c.signetNamespace)
-		check(t, name+": matched", len(all) == 1, c.ofInterest)
+		check(t, name+": matched", len(all) == 1, c.matches)
 		if len(all) == 1 && strings.HasSuffix(c.path, "/k") {
 			check(t, name+": key", all[0].Key, "k")
 		}
@@ -385,23 +385,23 @@ func TestNamespaces(t *testing.T) {
 
 // Request 10 is moved to the start of the log, far from its response and possibly to another
 // file. Request 141 has no response and must come last.
-func TestUnanswered(t *testing.T) {
+func TestMissingResponse(t *testing.T) {
 	const n, moved, unansweredNumber = 400, 10, 141
 	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Unhashed: clearKeys}, 1, n), []byte("\n"))
 	requestRow := func(number int) int { return 2 * (number - 1) }
-	answerRow := func(number int) int { return requestRow(number) + 1 }
+	responseRow := func(number int) int { return requestRow(number) + 1 }
 	cut := func(row int) []byte { // removes and returns a row
 		text := rows[row]
 		rows[row] = nil
 		return text
 	}
-	cut(answerRow(unansweredNumber))
+	cut(responseRow(unansweredNumber))
 	movedRequest := cut(requestRow(moved))
 	whole := slices.Concat(movedRequest, bytes.Join(rows, nil))
 
 	// The log must be long enough to need several reads.
-	const readAtOnce = 256 << 10 // logscan's buffer size
-	if len(whole) < 2*readAtOnce {
+	const bufferSize = 256 << 10 // logscan's buffer size
+	if len(whole) < 2*bufferSize {
 		t.Fatalf("the log has only %d bytes", len(whole))
 	}
 
@@ -427,7 +427,7 @@ func TestUnanswered(t *testing.T) {
 }
 
 // When too many requests are pending, the oldest are returned early to bound memory.
-func TestMissingAnswersAreBounded(t *testing.T) {
+func TestPendingRequestsAreBounded(t *testing.T) {
 	const requestLen = 1 << 20
 	const tooMany = 8 // beyond the limit
 	const n = vaultlog.MaxPending/requestLen + tooMany
@@ -515,7 +515,7 @@ func TestProblems(t *testing.T) {
 }
 
 // An omitted message counts as damage if it comes from Vault's unit or an unknown one.
-func TestLostText(t *testing.T) {
+func TestOmittedMessage(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	for name, c := range map[string]struct {
 		format string // %s is the message
@@ -586,12 +586,12 @@ func TestNotices(t *testing.T) {
 			}
 			return []byte(log.String())
 		}
-		for _, matters := range []func([]byte) bool{nil, func([]byte) bool { return false }} {
-			_, stats := scanText(t, logWith(c.program, c.notice), vaultlog.Filter{Prefilter: matters})
+		for _, prefilter := range []func([]byte) bool{nil, func([]byte) bool { return false }} {
+			_, stats := scanText(t, logWith(c.program, c.notice), vaultlog.Filter{Prefilter: prefilter})
 			if stats.Damaged != 1 || !strings.Contains(fmt.Sprint(stats.FirstDamaged), c.want) {
 				t.Errorf("%s: got %d damaged lines, want 1 with %q: %v", name, stats.Damaged, c.want, stats.FirstProblems)
 			}
-			if _, stats = scanText(t, logWith(c.other, c.otherNotice), vaultlog.Filter{Prefilter: matters}); stats.Damaged != 0 {
+			if _, stats = scanText(t, logWith(c.other, c.otherNotice), vaultlog.Filter{Prefilter: prefilter}); stats.Damaged != 0 {
 				t.Errorf("%s, other program: got %d damaged lines, want 0: %v", name, stats.Damaged, stats.FirstProblems)
 			}
 		}
@@ -599,7 +599,7 @@ func TestNotices(t *testing.T) {
 }
 
 // A truncated line is damage even if the prefilter rejects it, because the lost part may match.
-func TestCutLineWithoutInterest(t *testing.T) {
+func TestTruncatedLineBypassesPrefilter(t *testing.T) {
 	rows := strings.SplitAfter(string(batches(t, vaultlogtest.Config{}, 1, 3)), "\n")
 	rows[2] = rows[2][:len(rows[2])/2] + "\n"
 	all, stats := scanText(t, []byte(strings.Join(rows, "")), vaultlog.Filter{Prefilter: func([]byte) bool { return false }})
@@ -609,7 +609,7 @@ func TestCutLineWithoutInterest(t *testing.T) {
 }
 
 // A line truncated by a shipper must be detected at any offset.
-func TestCutLines(t *testing.T) {
+func TestTruncatedLines(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	timeFirst := func(row string) string { // OpenBao's member order
 		auth, rest, _ := strings.Cut(row, `,"time":`)
@@ -668,17 +668,17 @@ func TestLongLine(t *testing.T) {
 }
 
 // A corrupt file must be reported without preventing the other file from being read.
-func TestDamagedGzip(t *testing.T) {
-	packed := logscantest.Gzip(batches(t, vaultlogtest.Config{}, 1, 50))
-	corrupt := bytes.Clone(packed)
+func TestCorruptGzip(t *testing.T) {
+	gzipped := logscantest.Gzip(batches(t, vaultlogtest.Config{}, 1, 50))
+	corrupt := bytes.Clone(gzipped)
 	corrupt[len(corrupt)/2] ^= 0xff
 	const goodNumber = 60
 	good := filetest.New(t, "good", batches(t, vaultlogtest.Config{}, goodNumber, 1))
 	for name, content := range map[string][]byte{
-		"truncated": packed[:len(packed)-20],
+		"truncated": gzipped[:len(gzipped)-20],
 		"corrupt":   corrupt,
-		"checksum":  slices.Concat(packed[:len(packed)-8], make([]byte, 8)),
-		"trailing":  slices.Concat(packed, []byte("not gzip")),
+		"checksum":  slices.Concat(gzipped[:len(gzipped)-8], make([]byte, 8)),
+		"trailing":  slices.Concat(gzipped, []byte("not gzip")),
 	} {
 		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), good}}, vaultlog.Filter{})
 		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "truncated or corrupt") {
@@ -784,33 +784,33 @@ func TestUnevenResults(t *testing.T) {
 // has an error. The lines follow Vault 1.21.2.
 func TestWrapped(t *testing.T) {
 	const (
-		wrapped = `"response":{"mount_point":"transit/","mount_type":"transit","wrap_info":{"creation_path":"transit/sign/k","ttl":60}}`
-		refused = `"error":"1 error occurred: permission denied","response":{"data":{"error":"hmac-sha256:x"}}`
+		wrapped  = `"response":{"mount_point":"transit/","mount_type":"transit","wrap_info":{"creation_path":"transit/sign/k","ttl":60}}`
+		rejected = `"error":"1 error occurred: permission denied","response":{"data":{"error":"hmac-sha256:x"}}`
 	)
 	for _, c := range []struct {
 		verb, data string // of the request
-		answer     string
+		response   string
 		items      []item
 	}{
 		{
-			verb: "sign", data: `{"batch_input":[{"input":"a","reference":"r"},{"input":"b"}]}`, answer: wrapped,
+			verb: "sign", data: `{"batch_input":[{"input":"a","reference":"r"},{"input":"b"}]}`, response: wrapped,
 			items: []item{{input: "a", reference: "r", signed: true}, {input: "b", signed: true}},
 		},
-		{verb: "sign", data: `{"input":"a"}`, answer: wrapped, items: []item{{input: "a", signed: true}}},
-		{verb: "hmac", data: `{"batch_input":[{"input":"a"}]}`, answer: wrapped, items: []item{{input: "a", signed: true}}},
-		{verb: "hmac", data: `{"input":"a"}`, answer: wrapped, items: []item{{input: "a", signed: true}}},
-		{verb: "sign", data: `{"batch_input":[{"input":"a"}]}`, answer: refused, items: []item{{input: "a"}}},
-		{verb: "sign", data: `{"input":"a"}`, answer: refused, items: []item{{input: "a"}}},
+		{verb: "sign", data: `{"input":"a"}`, response: wrapped, items: []item{{input: "a", signed: true}}},
+		{verb: "hmac", data: `{"batch_input":[{"input":"a"}]}`, response: wrapped, items: []item{{input: "a", signed: true}}},
+		{verb: "hmac", data: `{"input":"a"}`, response: wrapped, items: []item{{input: "a", signed: true}}},
+		{verb: "sign", data: `{"batch_input":[{"input":"a"}]}`, response: rejected, items: []item{{input: "a"}}},
+		{verb: "sign", data: `{"input":"a"}`, response: rejected, items: []item{{input: "a"}}},
 	} {
 		line := fmt.Sprintf(`{"request":{"data":%s,"id":"i","operation":"update","path":"transit/%s/k","wrap_ttl":60},`+
-			`%s,"time":"2026-03-01T12:00:00Z","type":"response"}`, c.data, c.verb, c.answer)
+			`%s,"time":"2026-03-01T12:00:00Z","type":"response"}`, c.data, c.verb, c.response)
 		if e := onlyEntry(t, line); !slices.Equal(e.items, c.items) {
 			t.Errorf("%s: items = %+v, want %+v", line, e.items, c.items)
 		}
 	}
 }
 
-func TestProcessorsDoNotMatter(t *testing.T) {
+func TestIndependentOfGOMAXPROCS(t *testing.T) {
 	const n = 400
 	path := filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))
 	before := runtime.GOMAXPROCS(1)
@@ -859,7 +859,7 @@ func TestDuplicate(t *testing.T) {
 }
 
 // Scan stops on a callback error, cancellation or a read error.
-func TestScanEnds(t *testing.T) {
+func TestScanStopsOnError(t *testing.T) {
 	const n = 400
 	source := logscan.Source{Paths: []string{filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))}}
 	t.Run("callback error", func(t *testing.T) {
@@ -947,7 +947,7 @@ func TestNames(t *testing.T) {
 }
 
 // The creator of a manual token controls its metadata, so the metadata must be ignored.
-func TestTokenMadeByHand(t *testing.T) {
+func TestManualToken(t *testing.T) {
 	for want, by := range map[string]vaultlogtest.Identity{
 		"the issuer (signet-issuer) of app1": {Host: "app1"},
 		"a token made by hand":               {Host: "app1", DisplayName: "token-approle"},

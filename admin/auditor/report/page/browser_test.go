@@ -19,11 +19,11 @@ import (
 	"signet/testutil/filetest"
 )
 
-var aBreak = records.Problem{Replica: "signet-0", Location: logscan.Location{File: "records.jsonl", Line: 41}, Description: "record seq 40 was changed"}
+var chainBreak = records.Problem{Replica: "signet-0", Location: logscan.Location{File: "records.jsonl", Line: 41}, Description: "record seq 40 was changed"}
 
 func TestPageInBrowser(t *testing.T) {
 	broken := month(t)
-	broken.Problem(aBreak)
+	broken.Problem(chainBreak)
 	browsertest.Check(t,
 		browsertest.Page{Name: "month", HTML: render(t, month(t).Report()), Plots: 7},
 		browsertest.Page{Name: "broken", HTML: render(t, broken.Report()), Plots: 7},
@@ -52,7 +52,7 @@ func withFindings(t *testing.T) *report.Report {
 }
 
 // At 1,200 pixels, the findings' description column must be visible without scrolling.
-func TestColumnWhat(t *testing.T) {
+func TestDescriptionColumnVisible(t *testing.T) {
 	file := filetest.New(t, "report.html", string(render(t, withFindings(t))))
 	browser := browsertest.Start(t)
 	if err := chromedp.Do(browser, chromedp.EmulateViewport(1200, 900), chromedp.Navigate("file://"+file)); err != nil {

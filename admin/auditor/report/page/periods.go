@@ -126,7 +126,7 @@ func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.
 const barsShown = 10
 
 // barSection charts the top values of d. heading labels the value column.
-func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Section {
+func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.Section {
 	shown := d.Values
 	var others report.Others
 	if d.Others != nil {
@@ -140,13 +140,13 @@ func barSection(d *report.Dimension, id, title, lead, what string) htmlpage.Sect
 		shown = shown[:barsShown]
 	}
 	s := htmlpage.Section{ID: id, Title: title, Lead: lead}
-	t := htmlpage.Table{Caption: title, Head: append(htmlpage.TextColumns(what), htmlpage.NumberColumns("Tokens", "Share")...)}
+	t := htmlpage.Table{Caption: title, Head: append(htmlpage.TextColumns(heading), htmlpage.NumberColumns("Tokens", "Share")...)}
 	share := func(n uint64) htmlpage.Field {
 		return htmlpage.Field{Text: fmt.Sprintf("%.1f%%", 100*float64(n)/float64(max(1, d.Total))), Number: true}
 	}
 	var values []htmlpage.Value
 	for _, v := range shown {
-		t.Rows = append(t.Rows, row(foreign(v.Value, 120), v.Total, share(v.Total)))
+		t.Rows = append(t.Rows, row(untrusted(v.Value, 120), v.Total, share(v.Total)))
 		values = append(values, htmlpage.Value{Name: v.Value, N: v.Total})
 	}
 	if others.Total > 0 {
@@ -198,7 +198,7 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 }
 
 func countTables(r *report.Report) (out []htmlpage.Table) {
-	for _, d := range []struct{ name, caption, what string }{
+	for _, d := range []struct{ name, caption, heading string }{
 		{report.RejectedByCode, "Rejections by error code", "Code"},
 		{report.RejectedByClient, "Rejections by client", "Client"},
 		{report.AuthenticationFailedByCode, "Authentication failures by error code", "Code"},
@@ -213,7 +213,7 @@ func countTables(r *report.Report) (out []htmlpage.Table) {
 		{report.RingsSeen, "Key ring changes observed by replicas", "Change"},
 	} {
 		if counts := r.Dimension(d.name); counts.Total > 0 {
-			out = append(out, countTable(counts, 120, d.caption, d.what, "Count"))
+			out = append(out, countTable(counts, 120, d.caption, d.heading, "Count"))
 		}
 	}
 	return out

@@ -38,12 +38,12 @@ func row(values ...any) []htmlpage.Field {
 }
 
 // untrusted returns a field for a string chosen by a Signet client or a Vault user.
-func foreign(text string, limit int) htmlpage.Field {
+func untrusted(text string, limit int) htmlpage.Field {
 	return htmlpage.Plain(htmlpage.Display(text, limit))
 }
 
 // omittedNote returns the footnote for a table that omits its n earliest entries.
-func leftOut(n int) string {
+func omittedNote(n int) string {
 	if n == 0 {
 		return ""
 	}
@@ -51,10 +51,10 @@ func leftOut(n int) string {
 }
 
 // countTable lists the totals of d, truncating values to limit characters.
-func countTable(d *report.Dimension, limit int, caption, what, counted string) htmlpage.Table {
-	t := htmlpage.Table{Caption: caption, Head: append(htmlpage.TextColumns(what), htmlpage.NumberColumns(counted)...)}
+func countTable(d *report.Dimension, limit int, caption, valueHeading, countHeading string) htmlpage.Table {
+	t := htmlpage.Table{Caption: caption, Head: append(htmlpage.TextColumns(valueHeading), htmlpage.NumberColumns(countHeading)...)}
 	for _, v := range d.Values {
-		t.Rows = append(t.Rows, row(foreign(v.Value, limit), v.Total))
+		t.Rows = append(t.Rows, row(untrusted(v.Value, limit), v.Total))
 	}
 	if d.Others != nil {
 		t.Rows = append(t.Rows, row("others", d.Others.Total))
@@ -142,7 +142,7 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	for i := range c.Timeline {
 		r := &c.Timeline[i]
 		timeline.Rows = append(timeline.Rows, row(
-			r.First, r.Last, r.Count, spaced(r.Kind), foreign(r.Description, 300), foreign(r.Identity, 80), foreign(r.Address, 60), foreign(cmp.Or(r.Request, r.Replica), 120),
+			r.First, r.Last, r.Count, spaced(r.Kind), untrusted(r.Description, 300), untrusted(r.Identity, 80), untrusted(r.Address, 60), untrusted(cmp.Or(r.Request, r.Replica), 120),
 		))
 	}
 	for _, kind := range reconcile.Kinds {
@@ -150,7 +150,7 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 			advice.Rows = append(advice.Rows, row(spaced(kind), kind.Advice()))
 		}
 		for _, command := range reconcile.RevokeCommands(c.Timeline, kind) {
-			advice.Rows = append(advice.Rows, row(spaced(kind), foreign(command, 300)))
+			advice.Rows = append(advice.Rows, row(spaced(kind), untrusted(command, 300)))
 		}
 	}
 	return htmlpage.Section{
@@ -161,13 +161,13 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 
 func spaced(kind reconcile.Kind) string { return strings.ReplaceAll(string(kind), "_", " ") }
 
-func takenTable(k *report.Keys) htmlpage.Table {
+func exportTable(k *report.Keys) htmlpage.Table {
 	t := htmlpage.Table{Caption: "Keys exported from Vault", Head: htmlpage.TextColumns("Time (UTC)", "Key", "Method", "Identity", "Vault request")}
 	for i := range k.Changes.Listed {
 		c := &k.Changes.Listed[i]
 		if c.Kind == keychange.Exported || c.Kind == keychange.BackedUp {
 			how := strings.ReplaceAll(string(c.Kind), "_", " ")
-			t.Rows = append(t.Rows, row(c.Time, foreign(c.Key, 60), how, foreign(c.Name(), 80), foreign(c.RequestID, 60)))
+			t.Rows = append(t.Rows, row(c.Time, untrusted(c.Key, 60), how, untrusted(c.Name(), 80), untrusted(c.RequestID, 60)))
 		}
 	}
 	return t
@@ -182,7 +182,7 @@ func changeSection(r *report.Report) htmlpage.Section {
 		return s
 	}
 	all := htmlpage.Table{
-		Caption: "Key changes", Note: leftOut(r.Keys.Changes.Omitted),
+		Caption: "Key changes", Note: omittedNote(r.Keys.Changes.Omitted),
 		Head: htmlpage.TextColumns("Time (UTC)", "Key", "Change", "Detail", "Identity", "Entity", "Address", "Vault request"),
 	}
 	for _, c := range r.Keys.Changes.Listed {
@@ -197,8 +197,8 @@ func changeSection(r *report.Report) htmlpage.Section {
 			kind.Text += " (requested; no response logged)"
 		}
 		all.Rows = append(all.Rows, row(
-			c.Time, foreign(c.Key, 60), kind, foreign(c.Detail, 120), foreign(c.Name(), 80), identity(c.EntityID),
-			foreign(c.RemoteAddress, 60), foreign(c.RequestID, 60),
+			c.Time, untrusted(c.Key, 60), kind, untrusted(c.Detail, 120), untrusted(c.Name(), 80), identity(c.EntityID),
+			untrusted(c.RemoteAddress, 60), untrusted(c.RequestID, 60),
 		))
 	}
 	s.Tables = []htmlpage.Table{countTable(r.Dimension(report.Rotations), 160, "Rotations by identity", "Identity", "Rotations"), all}
@@ -216,7 +216,7 @@ func identity(text string) htmlpage.Field {
 
 func eventTable(e *report.Events) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Security events and revocations", Note: leftOut(e.Omitted),
+		Caption: "Security events and revocations", Note: omittedNote(e.Omitted),
 		Head: htmlpage.TextColumns("Time (UTC)", "Event", "Actor", "Subject", "Session or token", "Reason", "Record"),
 	}
 	for _, event := range e.Listed {
@@ -224,8 +224,8 @@ func eventTable(e *report.Events) htmlpage.Table {
 			continue
 		}
 		t.Rows = append(t.Rows, row(
-			event.Time, foreign(event.Kind, 60), foreign(cmp.Or(event.ClientID, event.User), 60), foreign(cmp.Or(event.Subject, event.Owner), 60),
-			foreign(cmp.Or(event.SID, event.JTI), 60), foreign(event.Reason, 80), fmt.Sprintf("%s, seq %d", htmlpage.Display(event.Replica, 40), event.Seq),
+			event.Time, untrusted(event.Kind, 60), untrusted(cmp.Or(event.ClientID, event.User), 60), untrusted(cmp.Or(event.Subject, event.Owner), 60),
+			untrusted(cmp.Or(event.SID, event.JTI), 60), untrusted(event.Reason, 80), fmt.Sprintf("%s, seq %d", htmlpage.Display(event.Replica, 40), event.Seq),
 		))
 	}
 	return t
@@ -242,7 +242,7 @@ func coverageTable(c *report.Coverage) htmlpage.Table {
 		if r.Breaks > 0 {
 			broken.Class = "bad"
 		}
-		t.Rows = append(t.Rows, row(foreign(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, broken))
+		t.Rows = append(t.Rows, row(untrusted(r.Name, 80), r.From, r.To, r.Records, r.FirstSeq, r.Starts, r.Stops, r.Torn, broken))
 	}
 	if v := c.VaultLog; v != nil {
 		t.Note += fmt.Sprintf(" Vault's audit log was read from %s to %s.", htmlpage.Timestamp(v.From), htmlpage.Timestamp(v.To))
@@ -257,7 +257,7 @@ func breakTable(b *report.Breaks) htmlpage.Table {
 	}
 	for _, listed := range b.Listed {
 		line := htmlpage.Field{Text: fmt.Sprint(listed.Line), Number: true}
-		t.Rows = append(t.Rows, row(foreign(listed.File, 160), line, foreign(listed.Replica, 80), foreign(listed.Problem, 300)))
+		t.Rows = append(t.Rows, row(untrusted(listed.File, 160), line, untrusted(listed.Replica, 80), untrusted(listed.Problem, 300)))
 	}
 	if hidden := b.Count - len(b.Listed); hidden > 0 {
 		t.Note = fmt.Sprintf("%s more are not shown. `signet audit reconcile` lists them all.", grouped.Thousands(hidden))
@@ -286,7 +286,7 @@ func rulesTable(rules *logmerge.Rules) htmlpage.Table {
 	t.Rows = append(t.Rows, row("Signet", rules.Signet))
 	for _, f := range []*logmerge.File{rules.Config, rules.Accepted} {
 		if f != nil {
-			t.Rows = append(t.Rows, row(foreign(f.File, 160), f.SHA256))
+			t.Rows = append(t.Rows, row(untrusted(f.File, 160), f.SHA256))
 		}
 	}
 	return t
@@ -298,7 +298,7 @@ func sourceTable(s *report.Sources) htmlpage.Table {
 		Head:    slices.Concat(htmlpage.TextColumns("File", "Log"), htmlpage.NumberColumns("Bytes"), htmlpage.TextColumns("SHA-256")),
 	}
 	for _, f := range s.Files {
-		t.Rows = append(t.Rows, row(foreign(f.File, 160), f.Log, f.Bytes, f.SHA256))
+		t.Rows = append(t.Rows, row(untrusted(f.File, 160), f.Log, f.Bytes, f.SHA256))
 	}
 	return t
 }

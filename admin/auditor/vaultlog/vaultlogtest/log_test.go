@@ -54,7 +54,7 @@ type loggedLine struct {
 }
 
 // Generated lines must match Vault's byte for byte.
-func TestLinesAreVaults(t *testing.T) {
+func TestMatchesVault(t *testing.T) {
 	var rec recording
 	decode(t, filetest.Read(t, "testdata/vault-1.21.2.json"), &rec)
 	lines := bytes.SplitAfter(filetest.Read(t, "testdata/vault-1.21.2.log"), []byte("\n"))

@@ -13,13 +13,13 @@ import (
 	"signet/internal/htmlpage"
 )
 
-// boardSections returns the executive summary, for a signatory who does not know Signet.
-func boardSections(r *report.Report) []htmlpage.Section {
+// summarySections returns the executive summary, for a signatory who does not know Signet.
+func summarySections(r *report.Report) []htmlpage.Section {
 	verdict := htmlpage.Section{
 		ID: "verdict", Title: "Verdict",
 		Lead: "Signet issues the tokens that services and users authenticate with. It writes an issuance record for each token and has Vault " +
 			"sign it with a key held in Vault. Vault keeps an independent audit log. This report reconciles the two logs.",
-		Cards:  []htmlpage.Card{verdictCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), outsideCard(r), seenCard(&r.Comparison), exceptionCard(&r.Comparison)},
+		Cards:  []htmlpage.Card{verdictCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), seenCard(&r.Comparison), exceptionCard(&r.Comparison)},
 		Tables: []htmlpage.Table{originTable(r.Keys.Origins)},
 	}
 	if len(r.Comparison.Accepted) > 0 {
@@ -39,7 +39,7 @@ func verdictCard(c *report.Comparison) htmlpage.Card {
 	switch reconcile.Verdict(c.Verdict) {
 	case reconcile.Clean:
 		card.Value, card.Class = "agree", "good"
-		card.Details = []string{"every signature has an issuance record, and every issued token has a signature" + butExceptions(c)}
+		card.Details = []string{"every signature has an issuance record, and every issued token has a signature" + exceptionSuffix(c)}
 	case reconcile.Found:
 		card.Value, card.Class = "DISAGREE", "bad"
 		for _, kind := range reconcile.Kinds {
@@ -59,7 +59,7 @@ func verdictCard(c *report.Comparison) htmlpage.Card {
 	return card
 }
 
-func butExceptions(c *report.Comparison) string {
+func exceptionSuffix(c *report.Comparison) string {
 	if len(c.Accepted) == 0 {
 		return ""
 	}
@@ -93,7 +93,7 @@ func signatureCard(c *report.Comparison) htmlpage.Card {
 
 // exposureCard shows whether a key has left or can leave Vault. A key's state records this
 // permanently, so the start of the audit log does not matter.
-func outsideCard(r *report.Report) htmlpage.Card {
+func exposureCard(r *report.Report) htmlpage.Card {
 	card := htmlpage.Card{Name: "Key exposure outside Vault"}
 	var exposed, planned, unknown []string
 	for i := range r.Keys.Origins {
@@ -135,7 +135,7 @@ func seenCard(c *report.Comparison) htmlpage.Card {
 	case c.Seen == 0:
 		card.Value, card.Details = "not compared", []string{"provide API logs with --seen"}
 	case reconcile.Verdict(c.Verdict) == reconcile.Clean:
-		card.Class, card.Details = "good", []string{"every token from this period has an issuance record" + butExceptions(c)}
+		card.Class, card.Details = "good", []string{"every token from this period has an issuance record" + exceptionSuffix(c)}
 	}
 	return card
 }
@@ -160,7 +160,7 @@ func exceptionTable(accepted []reconcile.Row) htmlpage.Table {
 			by += " from " + r.Address + ": " + r.Request
 		}
 		t.Rows = append(t.Rows, row(
-			r.First, r.Count, foreign(r.Description, 300), foreign(by, 260), foreign(cmp.Or(r.AcceptedBy, "not specified"), 80), foreign(cmp.Or(r.Reason, "no reason given"), 300),
+			r.First, r.Count, untrusted(r.Description, 300), untrusted(by, 260), untrusted(cmp.Or(r.AcceptedBy, "not specified"), 80), untrusted(cmp.Or(r.Reason, "no reason given"), 300),
 		))
 	}
 	return t
@@ -183,7 +183,7 @@ func originTable(all []report.Origin) htmlpage.Table {
 		case origin.From == "":
 			outside, source = htmlpage.Field{Text: "unknown", Class: "warn"}, ""
 		}
-		t.Rows = append(t.Rows, row(foreign(origin.Key, 60), origins[origin.From], outside, source))
+		t.Rows = append(t.Rows, row(untrusted(origin.Key, 60), origins[origin.From], outside, source))
 	}
 	return t
 }

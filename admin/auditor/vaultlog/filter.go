@@ -45,39 +45,39 @@ var systemPaths = []string{
 const root = "root"
 
 // A matcher is a normalized Filter.
-type filter struct {
-	Filter                         // Mount ends in a slash; Namespace has no outer slashes
-	systemPaths  []string          // including the deployment's policies
-	rolePaths    []string          // substrings of the deployment's role paths
-	rights       []string          // policies that grant use of Signet's keys
-	titleOfRoles map[string]string // such as "the issuer", by role
+type matcher struct {
+	Filter                           // Mount ends in a slash; Namespace has no outer slashes
+	systemPaths    []string          // including the deployment's policies
+	rolePaths      []string          // substrings of the deployment's role paths
+	signetPolicies []string          // policies that grant use of Signet's keys
+	roleTitles     map[string]string // such as "the issuer", by role
 }
 
-func newFilter(in Filter) *filter {
+func newMatcher(in Filter) *matcher {
 	in.Mount = cmp.Or(strings.Trim(in.Mount, "/"), "transit") + "/"
 	in.Namespace = strings.Trim(in.Namespace, "/")
 	name := cmp.Or(in.Name, deployment.Default)
 	prefix := string(name) + "-"
-	return &filter{
-		Filter:       in,
-		systemPaths:  append([]string{"sys/policies/acl/" + prefix, "sys/policy/" + prefix}, systemPaths...),
-		rolePaths:    []string{"/role/" + prefix, "/certs/" + prefix},
-		rights:       []string{name.Issuer(), name.Keeper()},
-		titleOfRoles: map[string]string{name.Issuer(): "the issuer", name.Keeper(): "the keeper", name.Auditor(): "an auditor"},
+	return &matcher{
+		Filter:         in,
+		systemPaths:    append([]string{"sys/policies/acl/" + prefix, "sys/policy/" + prefix}, systemPaths...),
+		rolePaths:      []string{"/role/" + prefix, "/certs/" + prefix},
+		signetPolicies: []string{name.Issuer(), name.Keeper()},
+		roleTitles:     map[string]string{name.Issuer(): "the issuer", name.Keeper(): "the keeper", name.Auditor(): "an auditor"},
 	}
 }
 
 // classify sets e's path parts and role title, and reports whether e matches.
-func (f *filter) classify(e *Entry) bool {
-	hasRight := func(policies []string) bool {
-		return slices.ContainsFunc(policies, func(policy string) bool { return slices.Contains(f.rights, policy) })
+func (f *matcher) classify(e *Entry) bool {
+	hasSignetPolicy := func(policies []string) bool {
+		return slices.ContainsFunc(policies, func(policy string) bool { return slices.Contains(f.signetPolicies, policy) })
 	}
 	if !e.isUser {
-		e.title = f.titleOfRoles[strings.ToLower(e.Role)]
+		e.title = f.roleTitles[strings.ToLower(e.Role)]
 	}
 	path, inNamespace, visible := f.relative(strings.Trim(e.Namespace, "/"), e.Path)
-	e.HasSignetPolicy = inNamespace && hasRight(e.Policies) // policy names are per namespace
-	if inNamespace {                                        // so are mounts
+	e.HasSignetPolicy = inNamespace && hasSignetPolicy(e.Policies) // policy names are per namespace
+	if inNamespace {                                               // so are mounts
 		if below, ok := strings.CutPrefix(path, f.Mount); ok {
 			e.Verb, e.Key, e.Rest = splitPath(below)
 			concernsKeys := len(f.Keys) == 0 || e.Key == "" || slices.Contains(f.Keys, e.Key)
@@ -90,7 +90,7 @@ func (f *filter) classify(e *Entry) bool {
 		}
 	}
 	e.NonTransitPath = path
-	if !hasRight(e.Granted) && !slices.Contains(e.Granted, root) {
+	if !hasSignetPolicy(e.Granted) && !slices.Contains(e.Granted, root) {
 		e.Granted = nil
 	}
 	return visible && (e.Granted != nil || e.HasSignetPolicy || f.matchSystemPath(path))
@@ -112,30 +112,30 @@ func (e *Entry) mayUseCopy() bool {
 //
 // inNamespace reports whether the path addresses Signet's namespace, and visible whether the
 // request was sent to that namespace or to an ancestor, where audit devices are configured.
-func (f *filter) relative(namespace, path string) (rel string, inNamespace, visible bool) {
-	path = cutFolder(path, namespace)
+func (f *matcher) relative(namespace, path string) (rel string, inNamespace, visible bool) {
+	path = trimDir(path, namespace)
 	if namespace == f.Namespace {
 		return path, true, true
 	}
 	// down is the path from the request's namespace to Signet's. It equals f.Namespace if
 	// the request's namespace is the root or is not an ancestor.
-	down := cutFolder(f.Namespace, namespace)
+	down := trimDir(f.Namespace, namespace)
 	isAbove := down != "" && (namespace == "" || down != f.Namespace)
 	if !isAbove {
 		return "", false, false
 	}
-	rel = cutFolder(path, down)
+	rel = trimDir(path, down)
 	return rel, rel != path, true // in the namespace if path starts with down
 }
 
-func cutFolder(path, folder string) string {
+func trimDir(path, folder string) string {
 	if rest, ok := strings.CutPrefix(path, folder+"/"); ok && folder != "" {
 		return rest
 	}
 	return path
 }
 
-func (f *filter) matchSystemPath(path string) bool {
+func (f *matcher) matchSystemPath(path string) bool {
 	isAuth := strings.HasPrefix(path, "auth/")
 	isPolicy := strings.HasPrefix(path, "sys/polic") // sys/policy and sys/policies
 	if isAuth || isPolicy {
