@@ -22,9 +22,9 @@ import (
 // Config holds the inputs of [Run].
 type Config struct {
 	Log logscan.Source
-	// Interest identifies Signet's mount, namespace and deployment. Its Keys must be empty,
+	// Filter identifies Signet's mount, namespace and deployment. Its Keys must be empty,
 	// because a foreign key may have signed the token. Run overwrites its Prefilter.
-	Interest vaultlog.Filter
+	Filter vaultlog.Filter
 	// Records holds the issuance records of all replicas, if available. Run may read them
 	// twice, so TempDir is required for a pipe or standard input.
 	Records logscan.Source
@@ -41,9 +41,9 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 		return nil, err
 	}
 	search := newLogSearch(r.values(), cfg.Hasher)
-	search.isNamed = cfg.Interest.Name != ""
-	cfg.Interest.Prefilter = search.prefilter
-	stats, err := vaultlog.Scan(ctx, cfg.Log, cfg.Interest, func(e *vaultlog.Entry) error { return search.entry(ctx, e) })
+	search.isNamed = cfg.Filter.Name != ""
+	cfg.Filter.Prefilter = search.prefilter
+	stats, err := vaultlog.Scan(ctx, cfg.Log, cfg.Filter, func(e *vaultlog.Entry) error { return search.entry(ctx, e) })
 	if err != nil {
 		return nil, err
 	}

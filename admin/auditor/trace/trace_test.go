@@ -134,7 +134,7 @@ func (w *fixture) run(text string, hasher vaultlog.Hasher) (*trace.Report, error
 		hasher = failingHasher{errors.New("no Vault configured")}
 	}
 	cfg := trace.Config{Log: logscan.Source{Paths: []string{filetest.New(w.t, "audit.log", w.logText.Bytes())}}, Hasher: hasher}
-	cfg.Interest.Name = w.deployment
+	cfg.Filter.Name = w.deployment
 	if half := len(w.records) / 2; len(w.records) > 0 {
 		cfg.Records.Paths = []string{
 			filetest.New(w.t, "records.1.gz", logscantest.Gzip(textOf(w.records[:half]))),

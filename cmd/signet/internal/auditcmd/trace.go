@@ -113,7 +113,7 @@ func runTrace(cmd *cobra.Command, o traceOptions) error {
 	c := trace.Config{
 		Log:     logSource(cmd, o.vaultLogs, "Vault's log", progress),
 		Records: logSource(cmd, o.records, "issuance records", progress),
-		Interest: vaultlog.Filter{
+		Filter: vaultlog.Filter{
 			Mount:     cfg.Vault.TransitMount,
 			Namespace: login.Vault.Namespace,
 			Name:      cfg.Name,
