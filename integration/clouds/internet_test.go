@@ -10,32 +10,31 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 )
 
-// issuer is the iss claim of every token. In the company's network this URL leads to Signet. On the
-// internet it leads to the published copy of the keys.
+// issuer is every token's iss claim. It resolves to Signet on the private network and to the
+// JWKS mirror on the internet.
 const issuer = "https://tokens.example.com"
 
-// internet stands in for the internet: it answers every request in this process, by the
-// request's host and path. SDKs and clouds use it as their http.RoundTripper, so that none of
-// their requests leaves the machine, whatever default endpoints an SDK has.
-type internet struct{ *http.ServeMux }
+// fakeInternet serves every request in process, routed by host and path. The SDKs and fake
+// clouds use it as their http.RoundTripper, so no request leaves the machine whatever an SDK's
+// default endpoints are.
+type fakeInternet struct{ *http.ServeMux }
 
-// newInternet returns an internet that has only the issuer's host, which serves the files of a
-// directory.
-func newInternet(publicDir string) internet {
-	net := internet{http.NewServeMux()}
+// newFakeInternet returns a fakeInternet whose only host is the issuer, served from publicDir.
+func newFakeInternet(publicDir string) fakeInternet {
+	net := fakeInternet{http.NewServeMux()}
 	net.Handle("tokens.example.com/", http.FileServerFS(os.DirFS(publicDir)))
 	return net
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (net internet) RoundTrip(r *http.Request) (*http.Response, error) {
-	// A client's request may lack the host and the body. A handler needs both.
+func (net fakeInternet) RoundTrip(r *http.Request) (*http.Response, error) {
+	// Handlers need Host and Body, which client requests may omit.
 	received := r.Clone(r.Context())
 	received.Host = r.URL.Host
 	if r.Body == nil {
 		received.Body = http.NoBody
 	}
-	defer received.Body.Close() //nolint:errcheck // the interface requires that the body is closed
+	defer received.Body.Close() //nolint:errcheck // RoundTrip must close the body
 	recorder := httptest.NewRecorder()
 	net.ServeHTTP(recorder, received)
 	response := recorder.Result()
@@ -43,9 +42,9 @@ func (net internet) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// verify verifies a token as a cloud does, and returns its subject. It reads the issuer's
-// documents, and checks the signature, the algorithm, the issuer, the audience and the times.
-func (net internet) verify(ctx context.Context, token, audience string, algorithms ...string) (subject string, err error) {
+// verify uses OIDC discovery to verify a token and validate its claims, as a cloud does. It
+// returns the subject.
+func (net fakeInternet) verify(ctx context.Context, token, audience string, algorithms ...string) (subject string, err error) {
 	ctx = oidc.ClientContext(ctx, &http.Client{Transport: net})
 	provider, err := oidc.NewProvider(ctx, issuer)
 	if err != nil {
@@ -59,8 +58,7 @@ func (net internet) verify(ctx context.Context, token, audience string, algorith
 	return verified.Subject, nil
 }
 
-// answer writes an HTTP answer, and fails the test if it cannot.
-func answer(t *testing.T, w http.ResponseWriter, status int, contentType, body string) {
+func respond(t *testing.T, w http.ResponseWriter, status int, contentType, body string) {
 	t.Helper()
 	w.Header().Set("Content-Type", contentType)
 	w.WriteHeader(status)

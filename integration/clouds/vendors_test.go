@@ -16,15 +16,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 )
 
-// cloud is a cloud whose SDK exchanges a token of Signet for the cloud's own credentials.
+// A cloud describes a provider whose SDK exchanges a Signet token for its own credentials.
 type cloud struct {
-	// login has the SDK make that exchange, with the token in a file, and returns the credentials.
-	login func(t *testing.T, net internet, tokenFile string) (credentials string, err error)
+	// login exchanges the token in tokenFile using the SDK.
+	login func(t *testing.T, net fakeInternet, tokenFile string) (credentials string, err error)
 	// audience is the aud claim that the cloud requires.
 	audience string
 	// otherAudience is the audience of another cloud.
 	otherAudience string
-	// acceptsES256 says whether the cloud accepts tokens with the algorithm ES256, beside RS256.
+	// acceptsES256 is set if the cloud accepts ES256 as well as RS256.
 	acceptsES256 bool
 }
 
@@ -40,7 +40,7 @@ const (
 	azureAudience  = "api://AzureADTokenExchange"
 )
 
-// These are the names of the resources that an operator has created in the clouds.
+// Resources that an operator would have created in each cloud.
 const (
 	awsRole        = "arn:aws:iam::123456789012:role/orders"
 	googleProvider = "//iam.googleapis.com/projects/1234/locations/global/workloadIdentityPools/company/providers/signet"
@@ -48,20 +48,19 @@ const (
 	azureApp       = "orders-app"
 )
 
-// cloudCredentials are the credentials that every cloud returns.
+// cloudCredentials is what every fake cloud returns on success.
 const cloudCredentials = "opened"
 
-// serveClouds adds the endpoints of all clouds to the internet.
-func (net internet) serveClouds(t *testing.T) {
+// serveClouds registers the endpoints of all fake clouds.
+func (net fakeInternet) serveClouds(t *testing.T) {
 	t.Helper()
 	net.serveAWS(t)
 	net.serveGoogle(t)
 	net.serveAzure(t)
 }
 
-// check returns an error if a cloud would refuse the token: if its signature or claims are not
-// valid, or if its subject is the client stranger, which no cloud trusts.
-func (net internet) check(ctx context.Context, token, audience string, algorithms ...string) error {
+// check rejects invalid tokens and those of the untrusted client "stranger".
+func (net fakeInternet) check(ctx context.Context, token, audience string, algorithms ...string) error {
 	subject, err := net.verify(ctx, token, audience, algorithms...)
 	if err != nil {
 		return err
@@ -72,7 +71,7 @@ func (net internet) check(ctx context.Context, token, audience string, algorithm
 	return nil
 }
 
-// requireForm returns an error if a request's form does not have a value.
+// requireForm checks that a form field has the value want.
 func requireForm(r *http.Request, name, want string) error {
 	if got := r.PostFormValue(name); got != want {
 		return fmt.Errorf("%s is %q, want %q", name, got, want)
@@ -80,19 +79,19 @@ func requireForm(r *http.Request, name, want string) error {
 	return nil
 }
 
-// loginAWS is cloud.login for AWS. It sets the environment variables of
+// loginAWS implements cloud.login using the environment variables described in
 // https://docs.aws.amazon.com/sdkref/latest/guide/feature-assume-role-credentials.html.
-func loginAWS(t *testing.T, net internet, tokenFile string) (string, error) {
+func loginAWS(t *testing.T, net fakeInternet, tokenFile string) (string, error) {
 	t.Helper()
 	for name, value := range map[string]string{
 		"AWS_WEB_IDENTITY_TOKEN_FILE": tokenFile, "AWS_ROLE_ARN": awsRole, "AWS_REGION": "eu-central-1",
-		// The SDK must not use an AWS account of the user who runs this test.
+		// Keep the SDK away from the developer's own AWS account.
 		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true",
 		"AWS_CA_BUNDLE": "", "AWS_PROFILE": "", "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "",
 	} {
 		t.Setenv(name, value)
 	}
-	// With one attempt, a refusal is an error at once.
+	// Disable retries so that a rejection fails immediately.
 	cfg, err := config.LoadDefaultConfig(t.Context(), config.WithHTTPClient(&http.Client{Transport: net}), config.WithRetryMaxAttempts(1))
 	if err != nil {
 		return "", err
@@ -101,9 +100,9 @@ func loginAWS(t *testing.T, net internet, tokenFile string) (string, error) {
 	return found.SessionToken, err
 }
 
-// serveAWS adds the endpoint of
+// serveAWS registers a fake of
 // https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRoleWithWebIdentity.html.
-func (net internet) serveAWS(t *testing.T) {
+func (net fakeInternet) serveAWS(t *testing.T) {
 	t.Helper()
 	check := func(r *http.Request) error {
 		if err := requireForm(r, "Action", "AssumeRoleWithWebIdentity"); err != nil {
@@ -116,18 +115,18 @@ func (net internet) serveAWS(t *testing.T) {
 	}
 	net.HandleFunc("POST sts.eu-central-1.amazonaws.com/", func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {
-			answer(t, w, http.StatusBadRequest, "text/xml", fmt.Sprintf(`<ErrorResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><Error><Type>Sender</Type><Code>InvalidIdentityToken</Code><Message>%v</Message></Error></ErrorResponse>`, err))
+			respond(t, w, http.StatusBadRequest, "text/xml", fmt.Sprintf(`<ErrorResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><Error><Type>Sender</Type><Code>InvalidIdentityToken</Code><Message>%v</Message></Error></ErrorResponse>`, err))
 			return
 		}
-		answer(t, w, http.StatusOK, "text/xml", `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult><Credentials>`+
+		respond(t, w, http.StatusOK, "text/xml", `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult><Credentials>`+
 			`<AccessKeyId>ASIA</AccessKeyId><SecretAccessKey>secret</SecretAccessKey><SessionToken>`+cloudCredentials+`</SessionToken><Expiration>2100-01-01T00:00:00Z</Expiration>`+
 			`</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`)
 	})
 }
 
-// loginGoogle is cloud.login for Google Cloud. It gives the SDK a file like the one that `gcloud
-// iam workload-identity-pools create-cred-config` writes.
-func loginGoogle(t *testing.T, net internet, tokenFile string) (string, error) {
+// loginGoogle implements cloud.login using a file like the one that
+// `gcloud iam workload-identity-pools create-cred-config` writes.
+func loginGoogle(t *testing.T, net fakeInternet, tokenFile string) (string, error) {
 	t.Helper()
 	text, err := json.Marshal(map[string]any{
 		"type":               "external_account",
@@ -159,9 +158,9 @@ func loginGoogle(t *testing.T, net internet, tokenFile string) (string, error) {
 	return token.Value, nil
 }
 
-// serveGoogle adds the endpoint of
+// serveGoogle registers a fake of
 // https://docs.cloud.google.com/iam/docs/reference/sts/rest/v1/TopLevel/token.
-func (net internet) serveGoogle(t *testing.T) {
+func (net fakeInternet) serveGoogle(t *testing.T) {
 	t.Helper()
 	check := func(r *http.Request) error {
 		if err := requireForm(r, "audience", googleProvider); err != nil {
@@ -171,21 +170,21 @@ func (net internet) serveGoogle(t *testing.T) {
 	}
 	net.HandleFunc("POST sts.googleapis.com/v1/token", func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {
-			answer(t, w, http.StatusBadRequest, "application/json", fmt.Sprintf(`{"error": "invalid_grant", "error_description": %q}`, err))
+			respond(t, w, http.StatusBadRequest, "application/json", fmt.Sprintf(`{"error": "invalid_grant", "error_description": %q}`, err))
 			return
 		}
-		answer(t, w, http.StatusOK, "application/json", `{"access_token": "`+cloudCredentials+`", "issued_token_type": "urn:ietf:params:oauth:token-type:access_token", "token_type": "Bearer", "expires_in": 3600}`)
+		respond(t, w, http.StatusOK, "application/json", `{"access_token": "`+cloudCredentials+`", "issued_token_type": "urn:ietf:params:oauth:token-type:access_token", "token_type": "Bearer", "expires_in": 3600}`)
 	})
 }
 
-// loginAzure is cloud.login for Azure. It sets the environment variables of
+// loginAzure implements cloud.login using the environment variables described in
 // https://learn.microsoft.com/azure/aks/workload-identity-overview.
-func loginAzure(t *testing.T, net internet, tokenFile string) (string, error) {
+func loginAzure(t *testing.T, net fakeInternet, tokenFile string) (string, error) {
 	t.Helper()
 	t.Setenv("AZURE_FEDERATED_TOKEN_FILE", tokenFile)
 	t.Setenv("AZURE_CLIENT_ID", azureApp)
 	t.Setenv("AZURE_TENANT_ID", azureTenant)
-	// MaxRetries -1 means no retries, so a refusal is an error at once.
+	// Disable retries so that a rejection fails immediately.
 	found, err := azidentity.NewWorkloadIdentityCredential(&azidentity.WorkloadIdentityCredentialOptions{
 		ClientOptions: azcore.ClientOptions{Transport: &http.Client{Transport: net}, Retry: policy.RetryOptions{MaxRetries: -1}},
 	})
@@ -196,19 +195,18 @@ func loginAzure(t *testing.T, net internet, tokenFile string) (string, error) {
 	return token.Token, err
 }
 
-// serveAzure adds three endpoints of Entra ID. By the documents of the first two the SDK finds the
-// third, which accepts the token. Only tokens with the algorithm RS256 are accepted, because
-// Microsoft names no other:
+// serveAzure registers a fake Entra ID: two discovery endpoints and the token endpoint. It
+// accepts only RS256, the only algorithm that Microsoft documents:
 // https://learn.microsoft.com/entra/workload-id/workload-identity-federation-considerations.
-func (net internet) serveAzure(t *testing.T) {
+func (net fakeInternet) serveAzure(t *testing.T) {
 	t.Helper()
 	const host = "login.microsoftonline.com/"
 	const tenantURL = "https://" + host + azureTenant
 	net.HandleFunc("GET "+host+"common/discovery/instance", func(w http.ResponseWriter, _ *http.Request) {
-		answer(t, w, http.StatusOK, "application/json", `{"tenant_discovery_endpoint": "`+tenantURL+`/v2.0/.well-known/openid-configuration", "metadata": []}`)
+		respond(t, w, http.StatusOK, "application/json", `{"tenant_discovery_endpoint": "`+tenantURL+`/v2.0/.well-known/openid-configuration", "metadata": []}`)
 	})
 	net.HandleFunc("GET "+host+azureTenant+"/v2.0/.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
-		answer(t, w, http.StatusOK, "application/json", `{"issuer": "`+tenantURL+`/v2.0", "authorization_endpoint": "`+tenantURL+`/oauth2/v2.0/authorize", "token_endpoint": "`+tenantURL+`/oauth2/v2.0/token"}`)
+		respond(t, w, http.StatusOK, "application/json", `{"issuer": "`+tenantURL+`/v2.0", "authorization_endpoint": "`+tenantURL+`/oauth2/v2.0/authorize", "token_endpoint": "`+tenantURL+`/oauth2/v2.0/token"}`)
 	})
 	check := func(r *http.Request) error {
 		if err := requireForm(r, "client_id", azureApp); err != nil {
@@ -218,9 +216,9 @@ func (net internet) serveAzure(t *testing.T) {
 	}
 	net.HandleFunc("POST "+host+azureTenant+"/oauth2/v2.0/token", func(w http.ResponseWriter, r *http.Request) {
 		if err := check(r); err != nil {
-			answer(t, w, http.StatusUnauthorized, "application/json", fmt.Sprintf(`{"error": "invalid_client", "error_description": %q}`, err))
+			respond(t, w, http.StatusUnauthorized, "application/json", fmt.Sprintf(`{"error": "invalid_client", "error_description": %q}`, err))
 			return
 		}
-		answer(t, w, http.StatusOK, "application/json", `{"access_token": "`+cloudCredentials+`", "token_type": "Bearer", "expires_in": 3600}`)
+		respond(t, w, http.StatusOK, "application/json", `{"access_token": "`+cloudCredentials+`", "token_type": "Bearer", "expires_in": 3600}`)
 	})
 }

@@ -13,38 +13,37 @@ import (
 	"signet/testutil/redistest"
 )
 
-const slots = 16384 // of every Redis Cluster
+const slots = 16384 // hash slots in a Redis Cluster
 
-// cluster is a Redis Cluster of three shards.
+// cluster is a three-shard Redis Cluster.
 type cluster struct {
 	nodes  []*node
-	ids    map[*node]string // the id by which the cluster knows each node
+	ids    map[*node]string // cluster node IDs
 	shards []*shard
-	owner  [slots]*shard // the shard that has each slot
+	owner  [slots]*shard // indexed by slot
 }
 
 // shard is a primary and its replica.
 type shard struct{ primary, replica *node }
 
-// newCluster starts a cluster, and returns when all of its nodes agree.
+// newCluster starts a cluster and waits for it to converge.
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{ids: map[*node]string{}}
 	for i := range 6 {
 		n := newNode(t, "redis-"+strconv.Itoa(i), "--cluster-enabled", "yes", "--cluster-port", redistest.FreePort(t),
-			// A node that does not answer for 1.5 seconds is taken for failed. A node that is only
-			// slow, because the machine is busy, answers sooner.
+			// Long enough that a node slowed by a busy machine is not marked as failed.
 			"--cluster-node-timeout", "1500",
-			// A replica may become the primary however old its data are. If some slots have no primary, the
-			// other slots keep working. A replica never moves to another shard.
+			// Promote replicas however stale they are, keep serving when some slots have no
+			// primary, and never move a replica to another shard.
 			"--cluster-replica-validity-factor", "0", "--cluster-require-full-coverage", "no", "--cluster-allow-replica-migration", "no")
 		c.nodes = append(c.nodes, n)
 		id, ok := must(t, n.client.Do(t.Context(), "CLUSTER", "MYID")).(string)
 		if !ok {
-			t.Fatal("CLUSTER MYID is no string")
+			t.Fatal("CLUSTER MYID did not return a string")
 		}
 		c.ids[n] = id
-		must(t, n.client.Do(t.Context(), "CLUSTER", "SET-CONFIG-EPOCH", i+1)) // no two nodes may have the same epoch
+		must(t, n.client.Do(t.Context(), "CLUSTER", "SET-CONFIG-EPOCH", i+1)) // epochs must be unique
 	}
 	c.meet(t)
 	for i := range 3 {
@@ -61,7 +60,7 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// meet joins all nodes into one cluster, and returns when every node knows the others.
+// meet joins the nodes into one cluster and waits until they all know each other.
 func (c *cluster) meet(t *testing.T) {
 	t.Helper()
 	for _, n := range c.nodes[1:] {
@@ -76,24 +75,22 @@ func (c *cluster) meet(t *testing.T) {
 	})
 }
 
-// waitReady returns when the replicas have all data, and every node agrees with owner about the
-// slots and takes no other node for failed.
+// waitReady waits until the replicas are in sync and every node sees the expected topology.
 func (c *cluster) waitReady(t *testing.T) {
 	t.Helper()
-	integration.Eventually(t, 60*time.Second, "the replicas have all data, and the nodes agree", func() bool {
+	integration.Eventually(t, 60*time.Second, "the replicas are in sync and the nodes agree", func() bool {
 		c.failOnUnplannedFailover(t)
 		for _, s := range c.shards {
 			if !s.replica.replicates(t, s.primary) {
 				return false
 			}
 		}
-		return !slices.ContainsFunc(c.nodes, func(n *node) bool { return !c.isKnownBy(t, n) })
+		return !slices.ContainsFunc(c.nodes, func(n *node) bool { return !c.seenHealthyBy(t, n) })
 	})
 }
 
-// isKnownBy reports whether a node describes the cluster as it is: all nodes are connected, and
-// each shard has its slots.
-func (c *cluster) isKnownBy(t *testing.T, n *node) bool {
+// seenHealthyBy reports whether n sees all nodes connected and the expected slot layout.
+func (c *cluster) seenHealthyBy(t *testing.T, n *node) bool {
 	t.Helper()
 	state, err := n.client.ClusterInfo(t.Context()).Result()
 	if err != nil || !strings.Contains(state, "cluster_state:ok") || !strings.Contains(state, "cluster_slots_ok:16384") {
@@ -107,8 +104,7 @@ func (c *cluster) isKnownBy(t *testing.T, n *node) bool {
 	return err == nil && !slices.ContainsFunc(shards, func(s redis.ClusterShard) bool { return !c.matchesLayout(s) })
 }
 
-// matchesLayout reports whether a node's description of a shard has the primary and the replica
-// that really serve the shard's slots.
+// matchesLayout reports whether described names the expected primary and replica for its slots.
 func (c *cluster) matchesLayout(described redis.ClusterShard) bool {
 	roles := map[string]string{}
 	for _, n := range described.Nodes {
@@ -125,38 +121,35 @@ func (c *cluster) matchesLayout(described redis.ClusterShard) bool {
 	return true
 }
 
-// failOnUnplannedFailover ends the test if the cluster has promoted a replica whose primary was
-// not killed. Such a failover may have lost acknowledged writes, and the test would blame Signet
-// for them.
+// failOnUnplannedFailover stops the test if a replica was promoted without its primary being
+// killed. That may lose acknowledged writes, which would be blamed on Signet.
 func (c *cluster) failOnUnplannedFailover(t *testing.T) {
 	t.Helper()
 	for _, s := range c.shards {
 		if s.primary.info(t, "replication")["role"] == "slave" {
-			t.Fatalf("the cluster took %s for dead, though nobody killed it: was this machine too busy?", s.primary.name)
+			t.Fatalf("unplanned failover of %s; the machine may be overloaded", s.primary.name)
 		}
 	}
 }
 
-// killPrimary kills a shard's primary, and returns when its replica takes writes. With lagging,
-// the replica lacks the last writes: see load.killNode.
+// killPrimary kills a shard's primary and waits until its replica accepts writes. See
+// load.killNode for lagging.
 func (c *cluster) killPrimary(t *testing.T, l *load, s *shard, lagging bool) *outage {
 	t.Helper()
 	c.waitReady(t)
-	owner := c.owner // a copy, because slots that move later still belong to this outage
+	owner := c.owner // copied so that later slot moves do not affect this outage
 	o := &outage{affects: func(slot int) bool { return owner[slot] == s }}
 	o.marker = keyInSlots(o.affects)
 	l.killNode(t, o, s.primary, []*node{s.replica}, lagging)
 	s.primary, s.replica = s.replica, s.primary
-	integration.Eventually(t, 90*time.Second, "the replica becomes the primary", func() bool { return s.primary.takesWrites(t, o.marker) })
+	integration.Eventually(t, 90*time.Second, "the replica becomes the primary", func() bool { return s.primary.acceptsWrites(t, o.marker) })
 	o.writable = time.Now()
-	o.restart = func() { s.replica.start(t) } // a file in the node's directory says to which cluster it belongs
+	o.restart = func() { s.replica.start(t) } // rejoins using the cluster config in its directory
 	return o
 }
 
-// moveSlot moves a slot to another shard, while callers refresh the sessions in the slot. As long
-// as the slot is moving, the old owner answers requests for keys that have moved with the
-// redirection ASK. moveSlot completes the move only after such an answer, so that Signet had to
-// follow one.
+// moveSlot migrates a slot to another shard under load. It completes the migration only after
+// the old owner has sent an ASK redirect, so that Signet has had to follow one.
 // https://redis.io/docs/latest/commands/cluster-setslot/
 func (c *cluster) moveSlot(t *testing.T, slot int, to *shard) {
 	t.Helper()
@@ -168,12 +161,12 @@ func (c *cluster) moveSlot(t *testing.T, slot int, to *shard) {
 	setSlot(to.primary, "IMPORTING", c.ids[from.primary])
 	setSlot(from.primary, "MIGRATING", c.ids[to.primary])
 	asksBefore := from.primary.errorCount(t, "ASK")
-	for { // move all keys, some at a time
+	for {
 		keys := must(t, from.primary.client.ClusterGetKeysInSlot(t.Context(), slot, 100))
 		if len(keys) == 0 {
 			break
 		}
-		const database, timeout = 0, 5000 // the timeout is in ms
+		const database, timeout = 0, 5000 // timeout in ms
 		migrate := []any{"MIGRATE", "127.0.0.1", to.primary.port, "", database, timeout, "KEYS"}
 		for _, key := range keys {
 			migrate = append(migrate, key)
@@ -194,9 +187,8 @@ func (c *cluster) addresses() []string {
 	return all
 }
 
-// TestLongCluster kills one primary after another of a Redis Cluster under load. Before each
-// kill it moves a slot with a live session from that primary to another shard. The package
-// comment says what must become of the sessions.
+// TestLongCluster kills Redis Cluster primaries in turn under load, first migrating a slot with
+// a live session away from each. The package documentation lists the invariants.
 func TestLongCluster(t *testing.T) {
 	parallelUnlessSoak(t)
 	redisCluster := newCluster(t)
@@ -212,31 +204,31 @@ func TestLongCluster(t *testing.T) {
 	moved := 0
 	for i := range outageCount(2) {
 		s, next := redisCluster.shards[i%3], redisCluster.shards[(i+1)%3]
-		// Move the slot of one session from s to next. A caller that is no login service has only one
-		// session, so it refreshes that session all the time, also while the slot moves.
+		// Pick a caller with only one session, so that the session is refreshed continuously
+		// while its slot moves.
 		for _, c := range l.callers {
-			if !c.isLoginService && redisCluster.owner[c.own.slot] == s {
+			if !c.loginService && redisCluster.owner[c.own.slot] == s {
 				redisCluster.moveSlot(t, c.own.slot, next)
 				moved++
 				break
 			}
 		}
-		lagging := i%2 == 1 // every second outage loses writes: see load.killNode
+		lagging := i%2 == 1 // every other outage loses writes
 		o := redisCluster.killPrimary(t, l, s, lagging)
 		l.waitRecovered(t, o)
 		o.restart()
 	}
 	redisCluster.waitReady(t)
-	t.Logf("%d slots with live sessions moved", moved)
+	t.Logf("moved %d slots with live sessions", moved)
 	l.finish(t)
 }
 
-// must returns the result of a command, and fails the test if it is an error.
+// must returns the result of a command that must succeed.
 func must[T any](t *testing.T, command interface{ Result() (T, error) }) T {
 	t.Helper()
-	answer, err := command.Result()
+	val, err := command.Result()
 	if err != nil {
 		t.Fatalf("%v: %v", command, err)
 	}
-	return answer
+	return val
 }

@@ -1,14 +1,13 @@
-// Package failover has only tests. They kill the primaries of Redis under load, with Sentinel
-// and in a Cluster, and check what becomes of the sessions:
+// Package failover kills Redis primaries under load, with Sentinel and Cluster, and checks
+// these invariants:
 //
-//   - A session may be lost only if it was created within the window of an outage. In this time,
-//     the primary may acknowledge writes that no replica of Redis gets. The window opens when the
-//     test writes a marker that all replicas of Redis then confirm (WAIT). Redis replicates writes
-//     in their order, so every replica also has whatever the primary acknowledged before the
-//     marker. The window closes when the killed process has ended.
-//   - One refresh token has one successor, however many callers present it and how often. At the
-//     end the newest token of a session works, and every older one is refused.
-//   - A caller gets only 200, 503 with Retry-After, or, for a session that is lost, 400 with
-//     invalid_grant. After a 503 it can present the same token again.
-//   - When Redis takes writes again, every replica of Signet soon answers 200 again.
+//   - A session may be lost only if it was created during an outage's loss window, when the
+//     primary may acknowledge unreplicated writes. The window opens when the test writes a
+//     marker that every Redis replica confirms (WAIT). Replication is ordered, so all earlier
+//     writes are safe. The window closes when the killed process exits.
+//   - A refresh token has exactly one successor, however often it is presented. At the end, a
+//     session's newest token works and all older ones are rejected.
+//   - Callers see only 200, 503 with Retry-After or, for a lost session, 400 invalid_grant.
+//     After a 503 they can retry with the same token.
+//   - Every Signet replica recovers soon after Redis accepts writes again.
 package failover

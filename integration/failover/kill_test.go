@@ -10,16 +10,16 @@ import (
 	"signet/testutil/realtest"
 )
 
-// outageCount returns how many primaries a test kills: ten in a soak, else the given number.
-func outageCount(usually int) int {
+// outageCount returns the number of primaries to kill: ten in a soak test, otherwise normal.
+func outageCount(normal int) int {
 	if realtest.Soak() {
 		return 10
 	}
-	return usually
+	return normal
 }
 
-// maxRecovery returns how long every replica of Signet may take to answer 200 again once Redis
-// takes writes. A soak has the machine for itself; other runs share it with other tests.
+// maxRecovery returns how long Signet may take to recover once Redis accepts writes. The limit
+// is tighter in a soak test, which has the machine to itself.
 func maxRecovery() time.Duration {
 	if realtest.Soak() {
 		return 2 * time.Second
@@ -27,7 +27,7 @@ func maxRecovery() time.Duration {
 	return 10 * time.Second
 }
 
-// replicaCount returns how many replicas of Signet run.
+// replicaCount returns the number of Signet replicas to run.
 func replicaCount() int {
 	if realtest.Soak() {
 		return 3
@@ -35,11 +35,11 @@ func replicaCount() int {
 	return 2
 }
 
-// everySlot is the value of outage.affects for a Redis with a single primary, which has all slots.
+// everySlot is the outage.affects function for a single primary.
 func everySlot(int) bool { return true }
 
-// parallelUnlessSoak lets the tests of this package run at the same time, because they mostly
-// wait. A soak measures times, so there each test runs alone.
+// parallelUnlessSoak marks t as parallel, because these tests mostly wait. Soak tests measure
+// timing and so run alone.
 func parallelUnlessSoak(t *testing.T) {
 	t.Helper()
 	if !realtest.Soak() {
@@ -47,37 +47,36 @@ func parallelUnlessSoak(t *testing.T) {
 	}
 }
 
-// outage begins when the test kills a primary of Redis, and ends when another server takes writes.
+// An outage lasts from the kill of a Redis primary until another server accepts writes.
 type outage struct {
-	affects func(slot int) bool // reports whether the killed primary had a slot
-	marker  string              // a key in a slot of the killed primary
+	affects func(slot int) bool // reports whether the killed primary owned slot
+	marker  string              // a key in an affected slot
 
-	// Sessions that were created between these times may be lost: see the package comment.
+	// The loss window; see the package documentation.
 	windowOpened, windowClosed time.Time
-	writable                   time.Time // when the new primary had answered a write
+	writable                   time.Time // when the new primary first accepted a write
 
-	restart func() // starts the killed process again, as a replica
+	restart func() // restarts the killed node as a replica
 
 	mu sync.Mutex
-	// successes has, for each replica of Signet, the times of its answers 200 in a row. Any other answer
-	// of the replica deletes these times.
+	// successes holds the times of each Signet replica's current run of 200 responses.
 	successes map[int][]time.Time
 }
 
-// closeWindow notes that the killed process has ended.
+// closeWindow records that the killed process has exited.
 func (o *outage) closeWindow() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.windowClosed = time.Now()
 }
 
-// recoverySuccesses is how many answers 200 in a row show that a replica of Signet has
-// recovered. These are enough to have used more than one of its connections to Redis.
+// recoverySuccesses is the number of consecutive 200s after which a Signet replica counts as
+// recovered. It is enough to exercise more than one of its Redis connections.
 const recoverySuccesses = 10
 
-// noteAnswer notes an answer of a replica of Signet about a session in a slot. Requests that were
-// sent before the killed primary had ended do not count, because that primary may have served them.
-func (o *outage) noteAnswer(replica, slot int, sent time.Time, ok bool) {
+// record records a Signet replica's response for a session in slot. It ignores requests sent
+// before the killed primary exited, which that primary may have served.
+func (o *outage) record(replica, slot int, sent time.Time, ok bool) {
 	if !o.affects(slot) {
 		return
 	}
@@ -90,7 +89,7 @@ func (o *outage) noteAnswer(replica, slot int, sent time.Time, ok bool) {
 		delete(o.successes, replica)
 		return
 	}
-	if len(o.successes[replica]) == recoverySuccesses { // the replica has recovered already
+	if len(o.successes[replica]) == recoverySuccesses { // already recovered
 		return
 	}
 	if o.successes == nil {
@@ -99,8 +98,7 @@ func (o *outage) noteAnswer(replica, slot int, sent time.Time, ok bool) {
 	o.successes[replica] = append(o.successes[replica], time.Now())
 }
 
-// recoveredAt returns the time from which all replicas of Signet answered only 200 again. ok is
-// false if a replica has not recovered yet.
+// recoveredAt returns when the last Signet replica recovered. ok is false if one has not yet.
 func (o *outage) recoveredAt(replicas int) (last time.Time, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -116,26 +114,23 @@ func (o *outage) recoveredAt(replicas int) (last time.Time, ok bool) {
 	return last, true
 }
 
-// mayHaveLost reports whether the outage may have cost a session.
+// mayHaveLost reports whether the outage could have lost s.
 func (o *outage) mayHaveLost(s *session) bool {
-	return o.affects(s.slot) && s.asked.Before(o.windowClosed) && s.answered.After(o.windowOpened)
+	return o.affects(s.slot) && s.requested.Before(o.windowClosed) && s.created.After(o.windowOpened)
 }
 
-// killNode kills a primary of Redis under load.
+// killNode kills a Redis primary under load.
 //
-// With lagging, killNode first cuts the replicas off. The primary then acknowledges some writes
-// that no replica gets, and that are lost with the primary. Without this step hardly a write would
-// be lost, because replication on one machine is very fast.
+// If lagging is set, it first disconnects the replicas and sends writes that are lost with the
+// primary. Local replication is otherwise too fast for writes to be lost.
 func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node, lagging bool) {
 	t.Helper()
 	if lagging {
-		// No caller may write meanwhile, so that only the writes of writeUnreplicated get lost.
+		// Pause the callers so that only writeUnreplicated's writes are lost.
 		l.turns.Lock()
 		defer l.turns.Unlock()
-		// Signet accepts the newest token of a session only if the session's record in Redis is at most
-		// two refreshes behind. An earlier outage may have left a record two refreshes behind, and this
-		// outage may lose two more. So refresh each caller's own session once: a successful refresh
-		// brings the record up to date.
+		// Signet tolerates a session record that is at most two refreshes behind. An earlier
+		// outage may have used up that margin, so refresh once to bring each record up to date.
 		for _, c := range l.callers {
 			c.refreshOwn(t, 1)
 		}
@@ -150,16 +145,15 @@ func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node
 	primary.child.Kill()
 	o.closeWindow()
 	if lagging {
-		// cutReplication has given the replicas a wrong password for their primary. Remove this
-		// password: one replica becomes the next primary, and any other must be able to connect to it.
+		// Undo cutReplication so that the remaining replicas can follow the new primary.
 		for _, r := range replicas {
 			must(t, r.client.ConfigSet(t.Context(), "masterauth", ""))
 		}
 	}
 }
 
-// cutReplication ends the replicas' connections to the primary. They cannot connect again,
-// because they now log in with a password, and the primary has none.
+// cutReplication disconnects the replicas from the primary. It keeps them from reconnecting by
+// configuring a password that the primary does not have.
 func cutReplication(t *testing.T, primary *node, replicas []*node) {
 	t.Helper()
 	for _, r := range replicas {
@@ -171,31 +165,26 @@ func cutReplication(t *testing.T, primary *node, replicas []*node) {
 	})
 }
 
-// writeUnreplicated sends writes to the primary that will be killed. These writes will be lost, because
-// the primary has no replicas. writeUnreplicated refreshes each caller's own session 0, 1 or 2 times:
-// Signet survives the loss of up to two refreshes. For each login service it also creates a session that
-// will be lost.
+// writeUnreplicated sends the writes that will be lost with the isolated primary. It refreshes
+// each caller's own session up to twice, the most that Signet tolerates losing, and creates
+// one session for each login service.
 func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 	t.Helper()
 	for i, c := range l.callers {
-		// lost is how many refreshes the session loses if it is on the killed primary: 0 for the callers
-		// 0 to 2, 1 for the callers 3 to 5, 2 for the callers 6 to 8, then 0 again. If there are three
-		// primaries, three callers in a row have their sessions on different ones. So every primary has
-		// sessions that lose 0, 1 and 2 refreshes.
+		// Consecutive callers are spread over up to three primaries, so changing the count every
+		// third caller gives each primary sessions that lose 0, 1 and 2 refreshes.
 		lost := i / 3 % 3
 		c.refreshOwn(t, lost)
-		// lostRefreshes counts the sessions that lose refreshes, and not the refreshes. Signet makes up
-		// for one or two lost refreshes of a session in a single step, which rolledForward counts.
+		// Count sessions rather than refreshes, because one roll-forward covers both losses.
 		if lost > 0 && o.affects(c.own.slot) {
 			l.lostRefreshes++
 		}
-		if !c.isLoginService {
+		if !c.loginService {
 			continue
 		}
-		// Log in again and again, until a new session is on the primary without replicas. Only this last
-		// session will be lost. The sessions that were created before it are on other primaries. The
-		// caller keeps them and refreshes them later.
-		integration.Eventually(t, 30*time.Second, "a login at the primary without replicas", func() bool {
+		// Log in until a session lands on the isolated primary. Sessions created along the way
+		// are on other primaries and survive.
+		integration.Eventually(t, 30*time.Second, "a session is created on the isolated primary", func() bool {
 			s, err := c.login()
 			if err != nil {
 				t.Fatal(err)
@@ -211,24 +200,20 @@ func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 	}
 }
 
-// refreshOwn refreshes the caller's own session a number of times, and returns when all refreshes
-// have succeeded. Each successful refresh adds a token to c.own.tokens.
-//
-// The own session is older than every outage, so it must never be lost. If it is lost, refreshOwn
-// sends no more refreshes, and the test fails after 30 seconds.
+// refreshOwn successfully refreshes the caller's own session the given number of times. That
+// session predates every outage, so the test times out if it has been lost.
 func (c *caller) refreshOwn(t *testing.T, times int) {
 	t.Helper()
-	wanted := len(c.own.tokens) + times
-	integration.Eventually(t, 30*time.Second, "a refresh of every caller's session", func() bool {
-		if len(c.own.tokens) < wanted && !c.own.lost {
+	want := len(c.own.tokens) + times
+	integration.Eventually(t, 30*time.Second, "the caller's session is refreshed", func() bool {
+		if len(c.own.tokens) < want && !c.own.lost {
 			c.refresh(c.own)
 		}
-		return len(c.own.tokens) >= wanted
+		return len(c.own.tokens) >= want
 	})
 }
 
-// rolledForward returns how often the replicas of Signet have accepted a refresh token that is
-// newer than the session's record in Redis, because Redis had lost refreshes.
+// rolledForward returns how often Signet accepted a refresh token newer than its session record.
 func (l *load) rolledForward(t *testing.T) int {
 	t.Helper()
 	sum := 0.0
@@ -238,7 +223,7 @@ func (l *load) rolledForward(t *testing.T) int {
 	return int(sum)
 }
 
-// keyInSlots returns a key in any slot for which affects returns true.
+// keyInSlots returns a key whose slot satisfies affects.
 func keyInSlots(affects func(slot int) bool) string {
 	for i := 0; ; i++ {
 		if key := "marker:" + strconv.Itoa(i); affects(slotOf(key)) {

@@ -16,15 +16,15 @@ import (
 
 const masterName = "sessions" // the Sentinels' name for the primary
 
-// replicationGroup is a Redis primary with two replicas, and three Sentinels that watch it.
+// A replicationGroup is a Redis primary, two replicas and three Sentinels.
 type replicationGroup struct {
 	nodes     []*node
 	primary   *node // one of nodes
 	sentinels []*redis.SentinelClient
-	addresses []string // of the Sentinels
+	addresses []string // Sentinel addresses
 }
 
-// newReplicationGroup starts the servers, and returns when all of them agree.
+// newReplicationGroup starts the servers and waits for them to converge.
 func newReplicationGroup(t *testing.T) *replicationGroup {
 	t.Helper()
 	g := &replicationGroup{}
@@ -40,12 +40,12 @@ func newReplicationGroup(t *testing.T) *replicationGroup {
 	return g
 }
 
-// startSentinel starts the i-th Sentinel. The Sentinel takes the primary for down if it does not
-// answer for 1.5 seconds. A primary that is only slow, because the machine is busy, answers sooner.
+// startSentinel starts the ith Sentinel. Its 1.5-second timeout is long enough that a primary
+// slowed by a busy machine is not marked as down.
 func (g *replicationGroup) startSentinel(t *testing.T, i int) {
 	t.Helper()
 	dir, port := t.TempDir(), redistest.FreePort(t)
-	config := filepath.Join(dir, "sentinel.conf") // Sentinel also writes its state into this file
+	config := filepath.Join(dir, "sentinel.conf") // Sentinel also stores its state here
 	text := fmt.Sprintf(`bind 127.0.0.1
 port %[1]s
 dir %[2]s
@@ -61,32 +61,30 @@ sentinel parallel-syncs %[3]s 2
 	t.Cleanup(func() { _ = client.Close() })
 	g.sentinels = append(g.sentinels, client)
 	g.addresses = append(g.addresses, address)
-	integration.Eventually(t, 30*time.Second, "a sentinel answers", func() bool {
+	integration.Eventually(t, 30*time.Second, "the Sentinel responds", func() bool {
 		if child.Exited() {
-			t.Fatalf("a sentinel ended at start:\n%s", child.Log())
+			t.Fatalf("Sentinel exited during startup:\n%s", child.Log())
 		}
 		return client.Ping(t.Context()).Err() == nil
 	})
 }
 
-// waitReady returns when the replicas have all data, and every Sentinel knows the primary, both
-// replicas and the other Sentinels.
+// waitReady waits until the replicas are in sync and every Sentinel sees the whole group.
 func (g *replicationGroup) waitReady(t *testing.T) {
 	t.Helper()
-	integration.Eventually(t, 60*time.Second, "the replicas have all data, and the sentinels agree", func() bool {
+	integration.Eventually(t, 60*time.Second, "the replicas are in sync and the Sentinels agree", func() bool {
 		g.failOnUnplannedFailover(t)
 		for _, n := range g.nodes {
 			if n != g.primary && !n.replicates(t, g.primary) {
 				return false
 			}
 		}
-		return !slices.ContainsFunc(g.sentinels, func(s *redis.SentinelClient) bool { return !g.isKnownBy(t, s) })
+		return !slices.ContainsFunc(g.sentinels, func(s *redis.SentinelClient) bool { return !g.seenHealthyBy(t, s) })
 	})
 }
 
-// isKnownBy reports whether a Sentinel describes the group as it is: the primary, both replicas and
-// the other Sentinels.
-func (g *replicationGroup) isKnownBy(t *testing.T, s *redis.SentinelClient) bool {
+// seenHealthyBy reports whether s sees the primary, both replicas and the other Sentinels.
+func (g *replicationGroup) seenHealthyBy(t *testing.T, s *redis.SentinelClient) bool {
 	t.Helper()
 	master, err := s.Master(t.Context(), masterName).Result()
 	if err != nil || master["port"] != g.primary.port || master["flags"] != "master" || master["num-other-sentinels"] != "2" {
@@ -104,36 +102,35 @@ func (g *replicationGroup) isKnownBy(t *testing.T, s *redis.SentinelClient) bool
 	return s.CkQuorum(t.Context(), masterName).Err() == nil
 }
 
-// failOnUnplannedFailover ends the test if the Sentinels have promoted a replica, though the
-// primary was not killed. Such a failover may have lost acknowledged writes, and the test would
-// blame Signet for them.
+// failOnUnplannedFailover stops the test if a replica was promoted without the primary being
+// killed. That may lose acknowledged writes, which would be blamed on Signet.
 func (g *replicationGroup) failOnUnplannedFailover(t *testing.T) {
 	t.Helper()
 	addr, err := g.sentinels[0].GetMasterAddrByName(t.Context(), masterName).Result()
 	if err != nil || len(addr) != 2 {
 		return
 	}
-	// After a planned kill, a Sentinel may name the killed primary for a while. So another port
-	// alone proves nothing: g.primary must also have become a replica.
+	// After a planned kill, a Sentinel may still report the old primary for a while, so also
+	// require that g.primary was demoted.
 	port := addr[1]
-	isDemoted := g.primary.info(t, "replication")["role"] == "slave"
-	if port != g.primary.port && isDemoted {
-		t.Fatalf("the sentinels took %s for dead and promoted port %s, though nobody killed it: was this machine too busy?", g.primary.name, port)
+	demoted := g.primary.info(t, "replication")["role"] == "slave"
+	if port != g.primary.port && demoted {
+		t.Fatalf("unplanned failover from %s to port %s; the machine may be overloaded", g.primary.name, port)
 	}
 }
 
-// killPrimary kills the primary, and returns when one of its replicas takes writes. With
-// lagging, the replicas lack the last writes: see load.killNode.
+// killPrimary kills the primary and waits until a replica accepts writes. See load.killNode for
+// lagging.
 func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *outage {
 	t.Helper()
 	g.waitReady(t)
 	killed := g.primary
 	replicas := slices.DeleteFunc(slices.Clone(g.nodes), func(n *node) bool { return n == killed })
-	o := &outage{affects: everySlot, marker: "marker"} // the only primary has all sessions
+	o := &outage{affects: everySlot, marker: "marker"}
 	l.killNode(t, o, killed, replicas, lagging)
 	integration.Eventually(t, 90*time.Second, "a replica becomes the primary", func() bool {
 		for _, n := range replicas {
-			if n.takesWrites(t, o.marker) {
+			if n.acceptsWrites(t, o.marker) {
 				g.primary = n
 				return true
 			}
@@ -145,8 +142,8 @@ func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *out
 	return o
 }
 
-// TestLongSentinel kills the primary of Redis again and again under load, and has the Sentinels
-// promote a replica. The package comment says what must become of the sessions.
+// TestLongSentinel repeatedly kills a Sentinel-managed primary under load. The package
+// documentation lists the invariants.
 func TestLongSentinel(t *testing.T) {
 	parallelUnlessSoak(t)
 	group := newReplicationGroup(t)
@@ -157,7 +154,7 @@ func TestLongSentinel(t *testing.T) {
 	onePrimary := []func(slot int) bool{everySlot}
 	l := startLoad(t, stack, onePrimary)
 	for i := range outageCount(3) {
-		lagging := i%2 == 1 // every second outage loses writes: see load.killNode
+		lagging := i%2 == 1 // every other outage loses writes
 		o := group.killPrimary(t, l, lagging)
 		l.waitRecovered(t, o)
 		o.restart()

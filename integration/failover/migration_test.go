@@ -15,14 +15,13 @@ import (
 	"signet/testutil/filetest"
 )
 
-// redisMove moves the data of one Redis to another by the commands of docs/redis.md.
-type redisMove struct {
+// redisMigration migrates data between Redis servers with the commands in docs/redis.md.
+type redisMigration struct {
 	from, to *node
-	commands []string // the code blocks of the page's section, with the addresses of both nodes
+	commands []string // the section's code blocks, rewritten for these nodes
 }
 
-// newRedisMove reads the commands of the page.
-func newRedisMove(t *testing.T, from, to *node) *redisMove {
+func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
 	t.Helper()
 	_, err := exec.LookPath("redis-cli")
 	integration.Need(t, err == nil, "redis-cli")
@@ -33,18 +32,18 @@ func newRedisMove(t *testing.T, from, to *node) *redisMove {
 		"redis-cli -h old.example.com", "redis-cli -p "+from.port, "old.example.com 6379", "127.0.0.1 "+from.port,
 		"redis-cli -h new.example.com", "redis-cli -p "+to.port, "new.example.com 6379", "127.0.0.1 "+to.port,
 	)
-	m := &redisMove{from: from, to: to}
+	m := &redisMigration{from: from, to: to}
 	for _, block := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllStringSubmatch(section, -1) {
 		m.commands = append(m.commands, withAddresses.Replace(block[1]))
 	}
 	if len(m.commands) != 3 {
-		t.Fatalf("docs/redis.md has %d blocks of commands for a move, want 3", len(m.commands))
+		t.Fatalf("docs/redis.md has %d migration code blocks, want 3", len(m.commands))
 	}
 	return m
 }
 
-// run runs the n-th block of commands, and returns what they print.
-func (m *redisMove) run(t *testing.T, n int) string {
+// run runs the nth code block and returns its output.
+func (m *redisMigration) run(t *testing.T, n int) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "sh", "-ec", m.commands[n]).CombinedOutput()
 	if err != nil || strings.Contains(string(out), "ERR") {
@@ -53,75 +52,75 @@ func (m *redisMove) run(t *testing.T, n int) string {
 	return string(out)
 }
 
-// takeSteps runs all commands, and repeats those that the page wants repeated.
-func (m *redisMove) takeSteps(t *testing.T) {
+// runAll runs the procedure, polling where the page says to wait.
+func (m *redisMigration) runAll(t *testing.T) {
 	t.Helper()
 	integration.Eventually(t, 30*time.Second, "the new server is a replica", func() bool {
 		return strings.Contains(m.run(t, 0), "master_link_status:up")
 	})
-	integration.Eventually(t, 30*time.Second, "both numbers are equal", func() bool {
+	integration.Eventually(t, 30*time.Second, "the replication offsets match", func() bool {
 		offsets := regexp.MustCompile(`_repl_offset:(\d+)`).FindAllStringSubmatch(m.run(t, 1), -1)
 		return len(offsets) == 2 && offsets[0][1] == offsets[1][1]
 	})
 	m.run(t, 2)
 }
 
-// endedSession has the tokens of a user who has logged out.
-type endedSession struct{ access, refresh string }
+// revokedSession holds the tokens of a user who has logged out.
+type revokedSession struct{ access, refresh string }
 
-// logOut begins a session and ends it. If the logout gets no answer, or 503, it is repeated. logOut returns nil
-// if there was no session, or if the load was stopped before a logout succeeded.
-func (l *sessionLoad) logOut() *endedSession {
-	var ended endedSession
+// logOut creates a session and revokes it, retrying on errors. It returns nil if the session
+// could not be created or the load stopped first.
+func (l *sessionLoad) logOut() *revokedSession {
+	var revoked revokedSession
 	for _, replica := range l.balancer.replicas {
 		r, err := replica.TryPostJSON("/v1/tokens", l.balancer.client, map[string]any{"subject": "user:leaving", "refresh": true})
 		if err == nil && r.Status == http.StatusOK {
-			ended.access, _ = r.JSON["access_token"].(string)
-			ended.refresh, _ = r.JSON["refresh_token"].(string)
+			revoked.access, _ = r.JSON["access_token"].(string)
+			revoked.refresh, _ = r.JSON["refresh_token"].(string)
 			break
 		}
 	}
-	if ended.refresh == "" {
+	if revoked.refresh == "" {
 		return nil
 	}
-	for tick := time.Tick(pace); !l.stopped.Load(); <-tick {
-		if l.balancer.post("/oauth2/revoke", url.Values{"token": {ended.refresh}}) != nil {
-			return &ended
+	for tick := time.Tick(requestInterval); !l.stopped.Load(); <-tick {
+		if l.balancer.post("/oauth2/revoke", url.Values{"token": {revoked.refresh}}) != nil {
+			return &revoked
 		}
 	}
 	return nil
 }
 
-// TestLongMoveRedis moves the sessions to another Redis, as docs/redis.md says, while callers refresh their
-// sessions and others log in and out. No session may be lost. After a logout a session must be over at every
-// replica of Signet, also at one that still uses the old Redis.
-func TestLongMoveRedis(t *testing.T) {
+// TestLongRedisMigration follows docs/redis.md to migrate to another Redis while callers refresh,
+// log in and log out. No session may be lost, and a logout must apply at every Signet replica,
+// including one that still uses the old Redis.
+func TestLongRedisMigration(t *testing.T) {
 	parallelUnlessSoak(t)
 	from, to := newNode(t, "redis-old"), newNode(t, "redis-new")
-	move := newRedisMove(t, from, to)
+	move := newRedisMigration(t, from, to)
 	stack := integration.New(t, &integration.Options{Replicas: 2, RedisServers: &integration.RedisServers{Addresses: []string{from.addr()}}})
 	first, second := stack.Signet(0), stack.Signet(1)
 	l := &sessionLoad{balancer: &balancer{client: stack.Demo, replicas: []*integration.Signet{first, second}}}
 	for i := range callers {
 		_, token := first.Pair(t, stack.Demo, "user:"+strconv.Itoa(i))
-		l.running.Go(func() { l.run(token) })
+		l.wg.Go(func() { l.run(token) })
 	}
-	var ended []*endedSession
-	l.running.Go(func() {
+	var revoked []*revokedSession
+	l.wg.Go(func() {
 		for !l.stopped.Load() {
 			if session := l.logOut(); session != nil {
-				ended = append(ended, session)
+				revoked = append(revoked, session)
 			}
 		}
 	})
 	t.Cleanup(func() {
 		l.stopped.Store(true)
-		l.running.Wait()
+		l.wg.Wait()
 	})
 
 	l.waitRefreshes(t)
 	access, refresh := first.Pair(t, stack.Demo, "user:alice")
-	move.takeSteps(t)
+	move.runAll(t)
 	useNewRedis := func(i int) {
 		config := stack.Config(i)
 		filetest.Write(t, config, strings.ReplaceAll(string(filetest.Read(t, config)), from.addr(), to.addr()))
@@ -129,24 +128,24 @@ func TestLongMoveRedis(t *testing.T) {
 	}
 	useNewRedis(0)
 	first.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
-	integration.Eventually(t, 10*time.Second, "the logout counts at the replica that uses the old server", func() bool { return !second.Active(t, stack.Demo, access) })
+	integration.Eventually(t, 10*time.Second, "the logout applies at the replica on the old server", func() bool { return !second.Active(t, stack.Demo, access) })
 	useNewRedis(1)
 	from.child.Kill()
 	l.waitRefreshes(t)
 	l.stopped.Store(true)
-	l.running.Wait()
+	l.wg.Wait()
 
-	t.Logf("%d refreshes, %d of %d sessions lost, the longest wait %v; %d logouts",
-		l.refreshed.Load(), l.lostSessions.Load(), callers, l.longestWait.Round(time.Millisecond), len(ended))
+	t.Logf("%d refreshes, %d of %d sessions lost, longest wait %v, %d logouts",
+		l.refreshed.Load(), l.lostSessions.Load(), callers, l.longestWait.Round(time.Millisecond), len(revoked))
 	if l.lostSessions.Load() > 0 {
 		t.Errorf("%d sessions were lost", l.lostSessions.Load())
 	}
-	for _, session := range ended {
+	for _, session := range revoked {
 		if first.Active(t, stack.Demo, session.access) {
-			t.Error("an access token is active after the logout")
+			t.Error("access token is active after logout")
 		}
 		if r := second.Refresh(t, stack.Demo, session.refresh); r.Status != http.StatusBadRequest {
-			t.Errorf("a refresh after the logout: status %d, want 400", r.Status)
+			t.Errorf("refresh after logout: got status %d, want 400", r.Status)
 		}
 	}
 }
