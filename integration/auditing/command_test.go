@@ -13,15 +13,13 @@ import (
 	"signet/testutil/filetest"
 )
 
-// auditor runs the audit commands as an auditor does, with a Vault token that has only the policy
-// signet-auditor.
+// auditor runs `signet audit` commands with a Vault token that has only the signet-auditor policy.
 type auditor struct {
 	stack  *integration.Stack
 	token  string
-	config string // the path of signet.yaml
+	config string // path to signet.yaml
 }
 
-// newAuditor returns an auditor with a new Vault token.
 func newAuditor(t *testing.T, stack *integration.Stack) *auditor {
 	t.Helper()
 	_, body := stack.Vault.Do(t, stack.Vault.RootToken, http.MethodPost, "auth/token/create",
@@ -29,19 +27,18 @@ func newAuditor(t *testing.T, stack *integration.Stack) *auditor {
 	auth, _ := body["auth"].(map[string]any)
 	token, _ := auth["client_token"].(string)
 	if token == "" {
-		t.Fatalf("no token for the auditor: %v", body)
+		t.Fatalf("creating the auditor's token: %v", body)
 	}
 	return &auditor{stack: stack, token: token, config: stack.Config(0)}
 }
 
-// noInput is the standard input of a command that does not read any.
+// noInput is an empty standard input.
 const noInput = ""
 
-// run runs `signet audit` with the given arguments and standard input, decodes its JSON output into out,
-// and returns its exit code.
+// run runs `signet audit`, decodes its JSON output into out and returns its exit code.
 func (a *auditor) run(t *testing.T, stdin string, out any, args ...string) (exitCode int) {
 	t.Helper()
-	formatFlag := "-o" // of all commands but report
+	formatFlag := "-o"
 	if args[0] == "report" {
 		formatFlag = "--format"
 	}
@@ -54,20 +51,20 @@ func (a *auditor) run(t *testing.T, stdin string, out any, args ...string) (exit
 	return result.Code
 }
 
-// The exit codes of `signet audit reconcile`.
+// Exit codes of `signet audit reconcile`.
 const (
 	exitClean = 0
 	exitFound = 3 // misuse was found
 )
 
-// comparison is the output of `signet audit reconcile`.
-type comparison struct {
+// reconcileOutput is the output of `signet audit reconcile`.
+type reconcileOutput struct {
 	Findings []finding      `json:"findings"`
 	Accepted []finding      `json:"accepted"`
 	Summary  map[string]any `json:"summary"`
 }
 
-// finding has the members of a finding that the tests need.
+// finding is the subset of a finding that the tests use.
 type finding struct {
 	Kind      string `json:"kind"`
 	RequestID string `json:"request_id"`
@@ -89,16 +86,15 @@ type finding struct {
 	} `json:"who"`
 }
 
-// first returns the first finding, for the message of a failed test. There may be very many
-// findings.
-func (c *comparison) first() finding {
+// first returns the first finding, if any, to keep failure messages short.
+func (c *reconcileOutput) first() finding {
 	if len(c.Findings) == 0 {
 		return finding{}
 	}
 	return c.Findings[0]
 }
 
-// flags returns command-line arguments that repeat a flag for each value.
+// flags repeats flag for each value.
 func flags(flag string, values []string) []string {
 	var args []string
 	for _, value := range values {
@@ -107,27 +103,26 @@ func flags(flag string, values []string) []string {
 	return args
 }
 
-// reconcile compares one file of Vault's log with files of records.
-func (a *auditor) reconcile(t *testing.T, log string, records []string, moreFlags ...string) (c comparison, exitCode int) {
+// reconcile reconciles one Vault audit log with the given records files.
+func (a *auditor) reconcile(t *testing.T, log string, records []string, moreFlags ...string) (c reconcileOutput, exitCode int) {
 	t.Helper()
 	args := slices.Concat([]string{"reconcile", "--vault-log", log}, flags("--records", records), moreFlags)
 	exitCode = a.run(t, noInput, &c, args...)
 	return c, exitCode
 }
 
-// wantClean compares the current content of both logs. It fails the test if there is any finding.
-// when says in messages at which point of the test that was.
+// wantClean asserts that reconciling the current logs yields no findings. when labels messages.
 func (a *auditor) wantClean(t *testing.T, when string) {
 	t.Helper()
-	log := a.copyLog(t) // before the records, so that the records declare all signatures in this copy
+	log := a.copyLog(t) // first, so that the records cover every signature in it
 	got, exitCode := a.reconcile(t, log, a.copyRecords(t))
 	if exitCode != exitClean || len(got.Findings) > 0 {
-		t.Errorf("%s: exit code %d, %d findings, the first %+v", when, exitCode, len(got.Findings), got.first())
+		t.Errorf("%s: got exit code %d and %d findings, starting with %+v", when, exitCode, len(got.Findings), got.first())
 	}
 	t.Logf("%s: %v", when, got.Summary)
 }
 
-// copyRecords copies the current records of all replicas, and returns the paths of the copies.
+// copyRecords snapshots every replica's records and returns the paths of the copies.
 func (a *auditor) copyRecords(t *testing.T) (copies []string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -139,7 +134,7 @@ func (a *auditor) copyRecords(t *testing.T) (copies []string) {
 	return copies
 }
 
-// copyLog copies the current content of Vault's log, and returns the path of the copy.
+// copyLog snapshots Vault's audit log and returns the path of the copy.
 func (a *auditor) copyLog(t *testing.T) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "vault-audit.log")
@@ -147,8 +142,7 @@ func (a *auditor) copyLog(t *testing.T) string {
 	return to
 }
 
-// copyLines copies a file without its last line if that is not whole, because a process may still
-// be writing it.
+// copyLines copies a file, dropping a partial last line that may still be being written.
 func copyLines(t *testing.T, from, to string) {
 	t.Helper()
 	text := filetest.Read(t, from)

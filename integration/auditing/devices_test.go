@@ -9,17 +9,16 @@ import (
 	"signet/integration"
 )
 
-// TestDevices compares hashed logs of two audit devices with the issuance records. Vault hashes with a
-// different salt for each device, and a device gets a new salt when it is enabled again. The ids of requests are
-// hashed by none, so the signatures can be compared with either log, whichever device Vault is asked about.
+// TestDevices reconciles the hashed logs of two audit devices. Each device has its own salt,
+// which changes when it is re-enabled. Request IDs are never hashed, so either log must
+// reconcile whichever device --audit-device names.
 func TestDevices(t *testing.T) {
-	integration.OnlyOn(t, integration.Process) // the second device writes into a directory of this test
+	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
 	stack := integration.New(t, &integration.Options{Audit: true, Times: &times, LogLevel: "error"})
 	a := newAuditor(t, stack)
 
-	// Vault logs the signatures of 20 tokens to both devices, "file" and "second". The test compares
-	// copies of the logs. The files themselves will also have what the test does later, such as the new
-	// salt of the first device, and that would be a finding.
+	// Log 20 signatures to both devices. Reconcile snapshots, because the live logs will also
+	// show the later re-enabling of the first device, which would be a finding.
 	liveSecondLog := filepath.Join(t.TempDir(), "second.log")
 	enableDevice(t, stack.Vault, "second", liveSecondLog)
 	for range 20 {
@@ -33,27 +32,28 @@ func TestDevices(t *testing.T) {
 
 	wantClean := func(what string, args ...string) {
 		t.Helper()
-		var got comparison
+		var got reconcileOutput
 		exitCode := a.run(t, noInput, &got, slices.Concat([]string{"reconcile"}, args, flags("--records", records))...)
 		if exitCode != exitClean || len(got.Findings) > 0 {
 			t.Errorf("%s: exit code %d, findings %+v", what, exitCode, got.Findings)
 		}
 	}
 
-	wantClean("the first device's log", "--vault-log", firstLog)
-	wantClean("the second device's log", "--vault-log", secondLog, "--audit-device", "second")
-	wantClean("the second device's log, as if it were the first one's", "--vault-log", secondLog)
+	wantClean("first device", "--vault-log", firstLog)
+	wantClean("second device", "--vault-log", secondLog, "--audit-device", "second")
+	wantClean("second device without --audit-device", "--vault-log", secondLog)
 	wantClean("both logs", "--vault-log", secondLog, "--vault-log", firstLog)
 
-	// The first device gets a new salt. Vault then cannot tell any more which policies `signet vault init` has written before.
-	since := "--since=" + readTokens(t, records[0])[0].Time
+	// Re-enable the first device. With its new salt, the policies that `signet vault init` wrote
+	// earlier cannot be checked, so exclude them with --since.
+	since := "--since=" + readTokenRecords(t, records[0])[0].Time
 	stack.Vault.Must(t, http.MethodDelete, "sys/audit/file", nil)
 	enableDevice(t, stack.Vault, "file", stack.Vault.AuditLog(t))
-	wantClean("the first device's log, after it was enabled again", since, "--vault-log", firstLog)
-	wantClean("both logs, after that", since, "--vault-log", firstLog, "--vault-log", secondLog, "--audit-device", "second")
+	wantClean("first device after re-enabling", since, "--vault-log", firstLog)
+	wantClean("both logs after re-enabling", since, "--vault-log", firstLog, "--vault-log", secondLog, "--audit-device", "second")
 }
 
-// enableDevice enables an audit device that writes to a file.
+// enableDevice enables a file audit device.
 func enableDevice(t *testing.T, vault *integration.Vault, device, file string) {
 	t.Helper()
 	vault.Must(t, http.MethodPost, "sys/audit/"+device, map[string]any{"type": "file", "options": map[string]any{"file_path": file}})

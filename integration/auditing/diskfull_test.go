@@ -14,32 +14,32 @@ import (
 	"signet/testutil/filetest"
 )
 
-// statusCounter asks a replica for tokens, and counts the answers by their HTTP status.
+// statusCounter requests tokens from a replica and counts the responses by status.
 type statusCounter struct {
 	stack  *integration.Stack
-	counts [600]atomic.Int64 // the number of answers, by status
+	counts [600]atomic.Int64 // indexed by status
 }
 
-// ask asks for one token, and returns the status of the answer; 0 if there is no answer.
-func (c *statusCounter) ask(t *testing.T) (status int) {
-	reply, err := c.stack.Signet(0).TryPost("/oauth2/token", c.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+// request requests a token and returns the status, or 0 on a transport error.
+func (c *statusCounter) request(t *testing.T) (status int) {
+	resp, err := c.stack.Signet(0).TryPost("/oauth2/token", c.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 	if err != nil {
 		t.Error(err)
 		return 0
 	}
-	c.counts[reply.Status].Add(1)
-	return reply.Status
+	c.counts[resp.Status].Add(1)
+	return resp.Status
 }
 
-// askUntilRefused has 16 callers ask for tokens until one of them gets the status 503.
-func (c *statusCounter) askUntilRefused(t *testing.T) {
+// requestUntilUnavailable requests tokens concurrently until one request gets a 503.
+func (c *statusCounter) requestUntilUnavailable(t *testing.T) {
 	var callers sync.WaitGroup
-	var refused atomic.Bool
+	var unavailable atomic.Bool
 	for range 16 {
 		callers.Go(func() {
-			for !refused.Load() {
-				if c.ask(t) == http.StatusServiceUnavailable {
-					refused.Store(true)
+			for !unavailable.Load() {
+				if c.request(t) == http.StatusServiceUnavailable {
+					unavailable.Store(true)
 				}
 			}
 		})
@@ -47,40 +47,38 @@ func (c *statusCounter) askUntilRefused(t *testing.T) {
 	callers.Wait()
 }
 
-// TestDiskFull has a replica issue tokens until the disk for its records is full. Then the replica
-// must answer requests with the status 503, and must issue no token without a record. When the disk
-// has room again, the replica must issue tokens again without a restart. Its records must still
-// agree with Vault's log.
+// TestDiskFull checks that a replica with a full records disk returns 503 rather than issue an
+// unrecorded token, and recovers without a restart once space is freed. Its records must still
+// reconcile with Vault's audit log.
 func TestDiskFull(t *testing.T) {
-	integration.OnlyOn(t, integration.Process, integration.Docker) // an external Vault's audit log cannot be read
+	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	for _, fsync := range []string{"everysec", "always"} {
 		t.Run(fsync, func(t *testing.T) {
 			dir := smallDisk(t, "512k")
-			ballast := filepath.Join(dir, "ballast") // takes half of the disk, and is removed to make room again
+			ballast := filepath.Join(dir, "ballast") // takes up half the disk until it is removed
 			filetest.Write(t, ballast, make([]byte, 256<<10))
 			stack := integration.New(t, &integration.Options{Audit: true, Records: dir, Fsync: fsync, Times: &times, LogLevel: "error"})
 			statuses := &statusCounter{stack: stack}
 
-			statuses.askUntilRefused(t)
+			statuses.requestUntilUnavailable(t)
 			for range 20 {
-				if status := statuses.ask(t); status != http.StatusServiceUnavailable {
-					t.Errorf("status %d with a full disk", status)
+				if status := statuses.request(t); status != http.StatusServiceUnavailable {
+					t.Errorf("got status %d with a full disk, want 503", status)
 				}
 			}
 			if err := os.Remove(ballast); err != nil {
 				t.Fatal(err)
 			}
-			integration.Eventually(t, 10*time.Second, "the replica recovers by itself", func() bool { return statuses.ask(t) == http.StatusOK })
+			integration.Eventually(t, 10*time.Second, "the replica recovers", func() bool { return statuses.request(t) == http.StatusOK })
 
-			// Every answer must be a token or a 503.
 			for status := range statuses.counts {
 				n := statuses.counts[status].Load()
 				if n > 0 && status != http.StatusOK && status != http.StatusServiceUnavailable {
-					t.Errorf("%d answers of status %d", n, status)
+					t.Errorf("got %d responses with status %d, want only 200 and 503", n, status)
 				}
 			}
 
-			// The records must agree with Vault's log, and must have every token.
+			// The records must reconcile and include every token.
 			stack.Signet(0).Stop(t)
 			newAuditor(t, stack).wantClean(t, "after a full disk")
 			recorded := map[string]bool{} // by jti
@@ -89,11 +87,11 @@ func TestDiskFull(t *testing.T) {
 					recorded[r.JTI] = true
 				}
 			}
-			handedOut := statuses.counts[http.StatusOK].Load()
-			if int64(len(recorded)) < handedOut {
-				t.Errorf("%d tokens were handed out, %d are recorded", handedOut, len(recorded))
+			delivered := statuses.counts[http.StatusOK].Load()
+			if int64(len(recorded)) < delivered {
+				t.Errorf("%d tokens were delivered, but only %d recorded", delivered, len(recorded))
 			}
-			t.Logf("%d tokens, %d answers of 503", handedOut, statuses.counts[http.StatusServiceUnavailable].Load())
+			t.Logf("%d tokens, %d 503s", delivered, statuses.counts[http.StatusServiceUnavailable].Load())
 		})
 	}
 }

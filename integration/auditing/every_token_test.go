@@ -17,30 +17,29 @@ import (
 	"signet/testutil/realtest"
 )
 
-// ring is the name of the key with which the replicas sign tokens.
+// ring is the ring that the replicas sign with.
 const ring = "signet-es256"
 
-// times are short, so that the replicas sign with a new key version soon after a rotation.
+// times are short so that a new key version signs soon after a rotation.
 var times = integration.KeyTimes{
 	PublishDelay: 5 * time.Second, MaxTTL: 5 * time.Minute, RotationPeriod: 24 * time.Hour, RetireMargin: 6 * time.Second, TTL: time.Minute,
 	RefreshInterval: 200 * time.Millisecond, JWKSMaxAge: time.Second, StaleIfError: time.Second, ClockSkew: time.Second,
 }
 
-// logForms has the two forms of Vault's log, each with the flags of `signet vault init` that cause
-// it. Vault hashes the inputs of signatures in its log, unless Signet's transit mount is a
-// dedicated one.
-var logForms = map[string][]string{hashedLog: nil, "clear": {"--dedicated-mount"}}
+// logForms maps the two forms of Vault's audit log to the `signet vault init` flags that
+// produce them. Signing inputs are hashed unless Signet has a dedicated transit mount.
+var logForms = map[string][]string{hashedLog: nil, "unhashed": {"--dedicated-mount"}}
 
 const hashedLog = "hashed"
 
-// TestLongEveryTokenIsTraced issues tokens of all kinds, and rotates the key twice meanwhile. Each
-// token must be in Vault's log exactly once, signed by the key version that its header names. The
-// records must agree with the log, and `signet audit trace` must find each token of a sample.
+// TestLongEveryTokenIsTraced issues tokens of every kind across two key rotations. Each must
+// appear in Vault's audit log exactly once, signed by the version that its kid names. The logs
+// must reconcile, and `signet audit trace` must find a sample of the tokens.
 func TestLongEveryTokenIsTraced(t *testing.T) {
-	integration.OnlyOn(t, integration.Process, integration.Docker) // an external Vault's audit log cannot be read
-	wantedTokens := 900
+	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
+	total := 900
 	if realtest.Soak() {
-		wantedTokens = 10_000
+		total = 10_000
 	}
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
@@ -50,15 +49,15 @@ func TestLongEveryTokenIsTraced(t *testing.T) {
 				if version > 1 {
 					stack.Vault.Rotate(t, ring)
 				}
-				// The load runs until this version has signed its third of the tokens.
-				isEnough := func(tokens int) bool {
+				// Run until this version has signed its third of the tokens.
+				enough := func(tokens int) bool {
 					if t.Failed() {
 						return true
 					}
-					return tokens >= wantedTokens*version/3 && l.versionSigns(t, version)
+					return tokens >= total*version/3 && l.versionSigns(t, version)
 				}
 				const callers = 32
-				l.runUntil(t, callers, isEnough)
+				l.runUntil(t, callers, enough)
 			}
 			a := newAuditor(t, stack)
 			a.wantClean(t, "after the load")
@@ -70,8 +69,7 @@ func TestLongEveryTokenIsTraced(t *testing.T) {
 	}
 }
 
-// versionSigns reports whether the last token was signed by the given key version, or by a later
-// one.
+// versionSigns reports whether the latest token was signed by version or a later one.
 func (l *load) versionSigns(t *testing.T, version int) bool {
 	t.Helper()
 	l.mu.Lock()
@@ -80,7 +78,7 @@ func (l *load) versionSigns(t *testing.T, version int) bool {
 		return false
 	}
 	kid := kidOf(t, l.tokens[len(l.tokens)-1].token)
-	if l.versions[kid] == 0 { // a new kid: read its version from the records
+	if l.versions[kid] == 0 { // unknown kid
 		l.versions = keyVersions(t, l.stack)
 	}
 	return l.versions[kid] >= version
@@ -96,20 +94,19 @@ func kidOf(t *testing.T, token string) string {
 	return header.KID
 }
 
-// tokenClaims has the claims of a token that the tests need.
+// tokenClaims is the subset of claims that the tests use.
 type tokenClaims struct {
 	JTI string `json:"jti"`
 	SID string `json:"sid"`
 }
 
-// claimsOf returns the claims of a token.
 func claimsOf(t *testing.T, token string) (c tokenClaims) {
 	t.Helper()
 	decodePart(t, token, 1, &c)
 	return c
 }
 
-// decodePart decodes a part of a token. Part 0 is the header, and part 1 has the claims.
+// decodePart decodes a token's header (part 0) or claims (part 1).
 func decodePart(t *testing.T, token string, part int, into any) {
 	t.Helper()
 	raw, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[part])
@@ -121,15 +118,14 @@ func decodePart(t *testing.T, token string, part int, into any) {
 	}
 }
 
-// inputOf returns the input that Signet sends to Vault to have a token signed: the digest of the
-// token's header and claims.
+// inputOf returns the transit input for a token: the digest of its header and claims.
 func inputOf(token string) string {
 	signed := token[:strings.LastIndexByte(token, '.')]
 	digest := sha256.Sum256([]byte(signed))
 	return base64.StdEncoding.EncodeToString(digest[:])
 }
 
-// keyVersions returns the key version of each kid, according to the issuance records.
+// keyVersions maps each kid in the issuance records to its key version.
 func keyVersions(t *testing.T, stack *integration.Stack) map[string]int {
 	t.Helper()
 	versions := map[string]int{}
@@ -143,24 +139,23 @@ func keyVersions(t *testing.T, stack *integration.Stack) map[string]int {
 	return versions
 }
 
-// wantEachSignedOnce searches Vault's log for the inputs of the tokens. It fails the test if the
-// log does not have each token exactly once, or if another key version signed than the token's
-// header names.
+// wantEachSignedOnce asserts that each token appears in Vault's audit log exactly once, signed
+// by the version that its kid names.
 func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedToken) {
 	t.Helper()
-	byInput := map[string]int{} // indexes of tokens, by the input or its hash, as it stands in the log
-	isHashed := logIsHashed(t, stack)
+	byInput := map[string]int{} // token index by input as logged, which may be hashed
+	hashed := logIsHashed(t, stack)
 	for i := range tokens {
 		input := inputOf(tokens[i].token)
-		if isHashed {
+		if hashed {
 			input, _ = stack.Vault.Must(t, http.MethodPost, "sys/audit-hash/file", map[string]any{"input": input})["hash"].(string)
 		}
 		byInput[input] = i
 	}
 
 	versions := keyVersions(t, stack)
-	signatures := make([]int, len(tokens)) // the number of signatures of each token
-	others := 0                            // the number of signatures that are not of these tokens
+	signatures := make([]int, len(tokens)) // count per token
+	others := 0
 	scanLog(t, stack, func(e *vaultlog.Entry) {
 		if e.Verb != "sign" {
 			return
@@ -169,14 +164,14 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 			if !item.Signed {
 				continue
 			}
-			i, isToken := byInput[string(item.Input)]
-			if !isToken {
+			i, ok := byInput[string(item.Input)]
+			if !ok {
 				others++
 				continue
 			}
 			signatures[i]++
 			if want := versions[kidOf(t, tokens[i].token)]; e.Key != ring || item.KeyVersion != want {
-				t.Errorf("token %d: signed by %s version %d, its kid is version %d", i, e.Key, item.KeyVersion, want)
+				t.Errorf("token %d: signed by %s version %d, want version %d", i, e.Key, item.KeyVersion, want)
 			}
 		}
 	})
@@ -188,12 +183,12 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 		}
 	}
 	if notOnce > 0 {
-		t.Errorf("%d of %d tokens are not in Vault's log exactly once", notOnce, len(tokens))
+		t.Errorf("%d of %d tokens do not appear exactly once in Vault's audit log", notOnce, len(tokens))
 	}
-	t.Logf("%d tokens in Vault's log exactly once each, %d other signatures (canaries, checks)", len(tokens)-notOnce, others)
+	t.Logf("%d tokens logged exactly once, %d other signatures (canaries, checks)", len(tokens)-notOnce, others)
 }
 
-// scanLog calls visit for each request in Vault's log.
+// scanLog calls visit for each request in Vault's audit log.
 func scanLog(t *testing.T, stack *integration.Stack, visit func(*vaultlog.Entry)) {
 	t.Helper()
 	log := logscan.Source{Paths: []string{stack.Vault.AuditLog(t)}}
@@ -206,19 +201,18 @@ func scanLog(t *testing.T, stack *integration.Stack, visit func(*vaultlog.Entry)
 	}
 }
 
-// logIsHashed reports whether any input of a signature in Vault's log is hashed.
-func logIsHashed(t *testing.T, stack *integration.Stack) (isHashed bool) {
+// logIsHashed reports whether Vault's audit log contains a hashed signing input.
+func logIsHashed(t *testing.T, stack *integration.Stack) (hashed bool) {
 	t.Helper()
 	scanLog(t, stack, func(e *vaultlog.Entry) {
 		if e.Verb == "sign" && len(e.Items) > 0 && vaultlog.Hashed(e.Items[0].Input) {
-			isHashed = true
+			hashed = true
 		}
 	})
-	return isHashed
+	return hashed
 }
 
-// wantTraced runs `signet audit trace` for a sample of the tokens: one of a session that was
-// refreshed three times, and ten random tokens.
+// wantTraced traces ten random tokens and one from a session that was refreshed three times.
 func wantTraced(t *testing.T, a *auditor, tokens []issuedToken) {
 	t.Helper()
 	tr := &tracer{
@@ -227,64 +221,62 @@ func wantTraced(t *testing.T, a *auditor, tokens []issuedToken) {
 		versions: keyVersions(t, a.stack),
 	}
 	const refreshes = 3
-	refreshed := tr.wantTraced(t, "the token refreshed three times", refreshedThreeTimes(t, tokens))
+	refreshed := tr.wantTraced(t, "refreshed token", refreshedThreeTimes(t, tokens))
 	if steps := len(refreshed.Lineage); steps != 1+refreshes {
-		t.Errorf("the lineage of a token refreshed three times has %d steps, want %d", steps, 1+refreshes)
+		t.Errorf("lineage after three refreshes: got %d steps, want %d", steps, 1+refreshes)
 	}
 	for i := range 10 {
 		tr.wantTraced(t, fmt.Sprint("random token ", i), tokens[rand.IntN(len(tokens))])
 	}
 }
 
-// tracer runs `signet audit trace` with copies of both logs.
+// tracer runs `signet audit trace` on snapshots of both logs.
 type tracer struct {
 	auditor  *auditor
-	logs     []string       // the flags that name the copies
-	versions map[string]int // key versions, by kid
+	logs     []string       // flags that name the snapshots
+	versions map[string]int // key version by kid
 }
 
-// wantTraced fails the test unless the command finds the signature and the record of a token,
-// whether it gets the token itself or only its jti. It returns what the command says about the
-// token. name is the name of the token in messages.
-func (tr *tracer) wantTraced(t *testing.T, name string, one issuedToken) traceOutput {
+// wantTraced asserts that tracing finds a token's signature and record, given either the token
+// or its jti, and returns the output. name labels messages.
+func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOutput {
 	t.Helper()
-	jti := claimsOf(t, one.token).JTI
+	jti := claimsOf(t, tok.token).JTI
 	var byToken, byJTI traceOutput
-	exitCode := tr.auditor.run(t, one.token, &byToken, append([]string{"trace", "-"}, tr.logs...)...)
+	exitCode := tr.auditor.run(t, tok.token, &byToken, append([]string{"trace", "-"}, tr.logs...)...)
 	exitCodeByJTI := tr.auditor.run(t, "", &byJTI, append([]string{"trace", jti}, tr.logs...)...)
 	if exitCode != 0 || len(byToken.Signatures) != 1 || len(byToken.Records) != 1 {
 		t.Fatalf("%s: exit code %d, want one signature and one record: %+v", name, exitCode, byToken)
 	}
 	if exitCodeByJTI != 0 || len(byJTI.Signatures) != 1 {
-		t.Fatalf("%s, by its jti: exit code %d, want one signature: %+v", name, exitCodeByJTI, byJTI)
+		t.Fatalf("%s, by jti: exit code %d, want one signature: %+v", name, exitCodeByJTI, byJTI)
 	}
 
 	signature := byToken.Signatures[0]
 	if signature.RequestID != byJTI.Signatures[0].RequestID {
-		t.Errorf("%s: another signature is found by the jti: %+v, want %+v", name, byJTI, byToken)
+		t.Errorf("%s: tracing by jti found a different signature: got %+v, want %+v", name, byJTI, byToken)
 	}
-	if want := tr.versions[kidOf(t, one.token)]; signature.Key != ring || signature.Version != want {
+	if want := tr.versions[kidOf(t, tok.token)]; signature.Key != ring || signature.Version != want {
 		t.Errorf("%s: signed by %s version %d, want %s version %d", name, signature.Key, signature.Version, ring, want)
 	}
 	if signature.RequestID == "" || signature.EntityID == "" || signature.Accessor == "" || signature.RemoteAddress == "" {
-		t.Errorf("%s: the signature does not name the request and who made it: %+v", name, signature)
+		t.Errorf("%s: signature lacks the request ID or principal: %+v", name, signature)
 	}
 
-	declared := byToken.Records[0]
+	intent := byToken.Records[0]
 	wantRecord := tracedRecord{
-		JTI: jti, ClientID: "demo", Grant: one.grant, Outcome: "issued", RequestID: signature.RequestID,
-		Generation: declared.Generation, // wantLineage checks the generations
+		JTI: jti, ClientID: "demo", Grant: tok.grant, Outcome: "issued", RequestID: signature.RequestID,
+		Generation: intent.Generation, // checked by wantLineage
 	}
-	if declared != wantRecord {
-		t.Errorf("%s: the record is %+v, want %+v", name, declared, wantRecord)
+	if intent != wantRecord {
+		t.Errorf("%s: got record %+v, want %+v", name, intent, wantRecord)
 	}
 	wantLineage(t, name, byToken.Lineage)
 	return byToken
 }
 
-// wantLineage fails the test unless the lineage of a token begins with the first token of its
-// session, and goes on with refreshed ones, each with one signature. The generation is 0 at the
-// login, and rises by 1 with each refresh. name is the name of the token in messages.
+// wantLineage asserts that lineage is a login at generation 0 followed by consecutive
+// refreshes, each with one signature. name labels messages.
 func wantLineage(t *testing.T, name string, lineage []lineageStep) {
 	t.Helper()
 	for generation, step := range lineage {
@@ -293,7 +285,7 @@ func wantLineage(t *testing.T, name string, lineage []lineageStep) {
 			wantGrant = "refresh_token"
 		}
 		if len(step.Signatures) != 1 || step.Grant != wantGrant || step.Generation != generation {
-			t.Errorf("%s: step %d of the lineage is %+v, want one signature and the grant %s", name, generation, step, wantGrant)
+			t.Errorf("%s: lineage step %d is %+v, want one signature and grant %s", name, generation, step, wantGrant)
 		}
 	}
 }
@@ -301,7 +293,7 @@ func wantLineage(t *testing.T, name string, lineage []lineageStep) {
 // refreshedThreeTimes returns a token of a session that was refreshed three times.
 func refreshedThreeTimes(t *testing.T, tokens []issuedToken) issuedToken {
 	t.Helper()
-	inSession := map[int]int{} // the number of tokens, by session
+	inSession := map[int]int{} // token count by session
 	for i := range tokens {
 		inSession[tokens[i].session]++
 	}
@@ -318,7 +310,7 @@ func refreshedThreeTimes(t *testing.T, tokens []issuedToken) issuedToken {
 type traceOutput struct {
 	Signatures []tracedSignature `json:"signatures"`
 	Records    []tracedRecord    `json:"records"`
-	Lineage    []lineageStep     `json:"lineage"` // the tokens of the session, the first one first
+	Lineage    []lineageStep     `json:"lineage"` // the session's tokens, oldest first
 }
 
 type lineageStep struct {

@@ -8,10 +8,9 @@ import (
 	"signet/integration"
 )
 
-// TestStolenKeyOfJWTs: Signet also signs JWTs for other servers, here for Okta, with a separate
-// key. These JWTs must cause no finding. But if a thief with the issuer's login has that key sign,
-// there must be one.
-func TestStolenKeyOfJWTs(t *testing.T) {
+// TestThirdPartyJWTKey checks that third-party JWTs signed through Signet produce no findings,
+// but that using their key directly with the issuer's credentials does.
+func TestThirdPartyJWTKey(t *testing.T) {
 	release := integration.NewClient(t, "release")
 	stack := integration.New(t, &integration.Options{
 		Audit: true, Times: &times, LogLevel: "error",
@@ -24,15 +23,15 @@ func TestStolenKeyOfJWTs(t *testing.T) {
 	a := newAuditor(t, stack)
 	a.wantClean(t, "three JWTs")
 
-	body := signRequest(1, signItem{Input: madeUpInput("stolen"), Reference: "made-up"})
-	status, reply := stack.Vault.Do(t, loginAsIssuer(t, stack), http.MethodPost, "transit/sign/okta", body)
+	body := signRequest(1, signItem{Input: forgedInput("stolen"), Reference: "forged"})
+	status, resp := stack.Vault.Do(t, loginAsIssuer(t, stack), http.MethodPost, "transit/sign/okta", body)
 	if status != http.StatusOK {
-		t.Fatalf("status %d, %v", status, reply)
+		t.Fatalf("status %d, %v", status, resp)
 	}
 
 	got, exitCode := a.reconcile(t, a.copyLog(t), a.copyRecords(t))
 	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" }
 	if exitCode != exitFound || !slices.ContainsFunc(got.Findings, isTheft) {
-		t.Errorf("exit code %d, want %d with an undeclared signature: %+v", exitCode, exitFound, got.Findings)
+		t.Errorf("got exit code %d, want %d with an undeclared_signature finding: %+v", exitCode, exitFound, got.Findings)
 	}
 }

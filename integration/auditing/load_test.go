@@ -12,40 +12,39 @@ import (
 	"signet/integration"
 )
 
-// issuedToken is an access token that a caller got.
+// issuedToken is an access token that a caller received.
 type issuedToken struct {
 	token   string
 	grant   string
-	session int // the number of the token's session, or noSession
+	session int // session number, or noSession
 }
 
 const noSession = -1
 
-// load has callers ask the replicas for tokens of all kinds, and collects the tokens.
+// A load requests tokens of every kind from the replicas and collects them.
 type load struct {
 	stack *integration.Stack
 
 	mu       sync.Mutex
 	tokens   []issuedToken
-	failed   int            // the number of requests that brought no token
-	sessions int            // the number of sessions that were begun, which is also the number of the last one
-	versions map[string]int // key versions, by kid; see versionSigns
+	failed   int            // requests that returned no token
+	sessions int            // the last session number assigned
+	versions map[string]int // key version by kid; see versionSigns
 }
 
-// runUntil has several callers ask at the same time. Each stops when isEnough returns true for the
-// number of all tokens so far.
-func (l *load) runUntil(t *testing.T, callers int, isEnough func(tokens int) bool) {
+// runUntil runs concurrent callers until enough returns true for the total token count.
+func (l *load) runUntil(t *testing.T, callers int, enough func(tokens int) bool) {
 	t.Helper()
-	var running sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range callers {
-		running.Go(func() {
+		wg.Go(func() {
 			c := caller{load: l, subject: fmt.Sprint("user:", i)}
-			for !isEnough(l.count()) {
-				c.ask()
+			for !enough(l.count()) {
+				c.request()
 			}
 		})
 	}
-	running.Wait()
+	wg.Wait()
 }
 
 // count returns the number of tokens so far.
@@ -69,21 +68,19 @@ func (l *load) all() []issuedToken {
 	return slices.Clone(l.tokens)
 }
 
-// add adds a token.
 func (l *load) add(issued issuedToken) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tokens = append(l.tokens, issued)
 }
 
-// addFailure counts a request that brought no token.
 func (l *load) addFailure() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.failed++
 }
 
-// newSession returns the number of a new session.
+// newSession allocates a session number.
 func (l *load) newSession() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,81 +88,77 @@ func (l *load) newSession() int {
 	return l.sessions
 }
 
-// caller asks for tokens. It has at most one session at a time, which it refreshes three times.
+// A caller requests tokens. It holds at most one session, which it refreshes three times.
 type caller struct {
 	load    *load
 	subject string
 
-	session      int    // the number of the session
-	refreshToken string // the latest one of the session
-	refreshes    int    // how many more times the caller will refresh the session; 0 = it has no session
+	session      int
+	refreshToken string
+	refreshes    int // remaining refreshes; zero without a session
 }
 
-// ask makes one request to a random replica. About half of all requests refresh a session, because each
-// session is refreshed three times. About a third of all requests are for a single token without a
-// session.
-func (c *caller) ask() {
+// request sends one request to a random replica. About half of all requests are refreshes, and
+// about a third are for a single sessionless token.
+func (c *caller) request() {
 	replica := c.load.stack.Signet(rand.IntN(c.load.stack.Replicas()))
 	switch {
 	case c.refreshes > 0:
 		c.refresh(replica)
 	case rand.IntN(20) == 0:
-		c.askForMany(replica)
+		c.requestBatch(replica)
 	case rand.IntN(3) == 0:
 		c.beginSession(replica)
 	default:
-		reply, err := replica.TryPost("/oauth2/token", c.load.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
-		c.take(reply, err, issuedToken{grant: "client_credentials", session: noSession})
+		resp, err := replica.TryPost("/oauth2/token", c.load.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+		c.collect(resp, err, issuedToken{grant: "client_credentials", session: noSession})
 	}
 }
 
-// take adds the token in the answer to a request, and remembers the refresh token if there is one. It
-// returns false if the request failed. reply and err are the results of the request. issued has the grant
-// and the session of the token, and take adds the token itself.
-func (c *caller) take(reply integration.Response, err error, issued issuedToken) bool {
-	if err != nil || reply.Status != http.StatusOK {
+// collect saves the tokens in a response and reports whether the request succeeded. issued
+// supplies the grant and session.
+func (c *caller) collect(resp integration.Response, err error, issued issuedToken) bool {
+	if err != nil || resp.Status != http.StatusOK {
 		c.load.addFailure()
 		return false
 	}
-	issued.token, _ = reply.JSON["access_token"].(string)
-	if next, ok := reply.JSON["refresh_token"].(string); ok {
+	issued.token, _ = resp.JSON["access_token"].(string)
+	if next, ok := resp.JSON["refresh_token"].(string); ok {
 		c.refreshToken = next
 	}
 	c.load.add(issued)
 	return true
 }
 
-// beginSession asks for the first token of a new session.
 func (c *caller) beginSession(replica *integration.Signet) {
 	session := c.load.newSession()
-	reply, err := replica.TryPostJSON("/v1/tokens", c.load.stack.Demo, map[string]any{"subject": c.subject, "refresh": true})
-	if c.take(reply, err, issuedToken{grant: "issue", session: session}) {
+	resp, err := replica.TryPostJSON("/v1/tokens", c.load.stack.Demo, map[string]any{"subject": c.subject, "refresh": true})
+	if c.collect(resp, err, issuedToken{grant: "issue", session: session}) {
 		c.session = session
 		c.refreshes = 3
 	}
 }
 
-// refresh refreshes the caller's session.
 func (c *caller) refresh(replica *integration.Signet) {
-	c.refreshes-- // even if the request fails, so that the caller does not keep a session that has ended
-	reply, err := replica.TryPost("/oauth2/token", c.load.stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {c.refreshToken}})
-	c.take(reply, err, issuedToken{grant: "refresh_token", session: c.session})
+	c.refreshes-- // even on failure, so that a dead session is eventually dropped
+	resp, err := replica.TryPost("/oauth2/token", c.load.stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {c.refreshToken}})
+	c.collect(resp, err, issuedToken{grant: "refresh_token", session: c.session})
 }
 
-// askForMany asks for 50 tokens in one request.
-func (c *caller) askForMany(replica *integration.Signet) {
-	const many = 50
-	reply, err := replica.TryPostJSON("/v1/tokens", c.load.stack.Demo, map[string]any{
-		"tokens": slices.Repeat([]map[string]any{{"subject": c.subject}}, many),
+// requestBatch requests 50 tokens at once.
+func (c *caller) requestBatch(replica *integration.Signet) {
+	const batchSize = 50
+	resp, err := replica.TryPostJSON("/v1/tokens", c.load.stack.Demo, map[string]any{
+		"tokens": slices.Repeat([]map[string]any{{"subject": c.subject}}, batchSize),
 	})
-	items, _ := reply.JSON["tokens"].([]any)
+	items, _ := resp.JSON["tokens"].([]any)
 	for _, item := range items {
-		answer, _ := item.(map[string]any)
-		if token, ok := answer["access_token"].(string); ok {
+		fields, _ := item.(map[string]any)
+		if token, ok := fields["access_token"].(string); ok {
 			c.load.add(issuedToken{token: token, grant: "issue", session: noSession})
 		}
 	}
-	if err != nil || len(items) != many {
+	if err != nil || len(items) != batchSize {
 		c.load.addFailure()
 	}
 }

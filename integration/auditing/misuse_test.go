@@ -21,51 +21,49 @@ import (
 	"signet/testutil/filetest"
 )
 
-// These constants name each misuse of TestLongPlantedMisuse. There are three misusers: a thief, an
-// operator and a forger.
+// The misuses in TestLongPlantedMisuse, by actor.
 
-// The thief has the credentials with which Signet's replicas log in to Vault.
+// An attacker with the replicas' Vault credentials.
 const (
-	signToken         = "a token signed"
-	signUnderHonest   = "a token signed under an honest jti"
-	signWithoutJTI    = "signed without a reference" // Signet sends the jti as the reference
-	signWithoutBatch  = "signed without a batch"
-	signInHonestBatch = "signed in a copy of an honest batch"
+	signToken           = "forged token signed"
+	signWithReusedJTI   = "forged token signed with a legitimate jti"
+	signWithoutJTI      = "signed without a reference" // Signet sends the jti as the reference
+	signWithoutBatch    = "signed without a batch"
+	signInReplayedBatch = "signed in a replayed batch"
 )
 
-// The operator has more rights than operators need.
+// An operator with excessive permissions.
 const (
-	signByOtherPath  = "signed by another form of the path"
-	lowerMinimum     = "a minimum lowered"
-	makeExportable   = "a key made exportable"
-	allowBackup      = "a key made ready for a backup"
-	exportKey        = "a key exported"
-	backUpKey        = "a key backed up"
-	restoreAsOther   = "the backup restored under another name"
-	signWithRestored = "signed by the restored key"
-	replaceKey       = "a key replaced by another one's backup"
-	writePolicy      = "a policy changed"
-	widenRole        = "a role with more rights"
-	enableThird      = "a third audit device, with log_raw"
+	signByOtherPath  = "signed through an alternate path"
+	lowerMinimum     = "minimum version lowered"
+	makeExportable   = "key made exportable"
+	allowBackup      = "plaintext backup allowed"
+	exportKey        = "key exported"
+	backUpKey        = "key backed up"
+	restoreAsOther   = "backup restored under another name"
+	signWithRestored = "signed with the restored key"
+	replaceKey       = "key replaced with another key's backup"
+	writePolicy      = "policy changed"
+	widenRole        = "role given more permissions"
+	enableThird      = "audit device with log_raw enabled"
 )
 
-// The forger can write the files of records.
+// A forger with write access to the records files.
 const (
-	removeRecords = "records removed"
-	editRecord    = "a record edited"
-	cutRecordsOff = "the end of the records cut off"
+	removeRecords   = "records removed"
+	editRecord      = "record edited"
+	truncateRecords = "records truncated"
 )
 
-// wantedKinds has the kinds of findings that `signet audit reconcile` must report for each misuse
-// of the thief and of the operator.
-var wantedKinds = map[string][]string{
-	signToken:        {"undeclared_signature"},
-	signUnderHonest:  {"undeclared_signature"},
-	signWithoutJTI:   {"undeclared_signature"},
-	signWithoutBatch: {"undeclared_signature"},
-	// The batch has three honest items, which Vault signs a second time, and one item of the
-	// thief's. No record names the request.
-	signInHonestBatch: {"undeclared_signature", "undeclared_signature", "undeclared_signature", "undeclared_signature"},
+// wantKinds lists the findings that `signet audit reconcile` must report for each misuse by the
+// attacker or the operator.
+var wantKinds = map[string][]string{
+	signToken:         {"undeclared_signature"},
+	signWithReusedJTI: {"undeclared_signature"},
+	signWithoutJTI:    {"undeclared_signature"},
+	signWithoutBatch:  {"undeclared_signature"},
+	// Three replayed items and one of the attacker's. No record names the request.
+	signInReplayedBatch: {"undeclared_signature", "undeclared_signature", "undeclared_signature", "undeclared_signature"},
 
 	signByOtherPath:  {"other_path"},
 	lowerMinimum:     {"key_config"},
@@ -81,46 +79,43 @@ var wantedKinds = map[string][]string{
 	enableThird:      {"audit_device_changed"},
 }
 
-// misusedToken is the token of a misuse, with what the commands must say about it.
+// misusedToken is a token involved in a misuse, with the expected audit results.
 type misusedToken struct {
 	token   string
-	verdict string // the verdict of `signet audit trace`
-	listed  bool   // `signet audit tokens` lists the token
-	forged  bool   // the verdict holds for the records that the forger has changed, and not for the honest ones
+	verdict string // from `signet audit trace`
+	listed  bool   // whether `signet audit tokens` lists it
+	forged  bool   // whether verdict applies to the forged records rather than the originals
 }
 
-// misuser commits all misuses, and remembers them so that the test can check the findings.
+// A misuser performs misuses and remembers them for comparison with the findings.
 type misuser struct {
 	stack  *integration.Stack
-	done   map[string]string       // the names of the misuses, by the id of the request, or by its path (see do)
-	tokens map[string]misusedToken // by the name of the misuse
+	done   map[string]string       // misuse name by request ID or path; see do
+	tokens map[string]misusedToken // by misuse name
 
-	// The session that was put back into Redis:
-	restored   tokenClaims // of its token
+	// Set by restoreSession.
+	restored   tokenClaims
 	restoredAt time.Time
-	refresh    string // its refresh token
+	refresh    string
 
-	// What the forger did to the records:
-	removedInputs map[string]bool // the inputs whose declarations were removed
-	breaks        int             // the number of places at which a chain of records is broken
+	// Set by forgeRecords.
+	removedInputs map[string]bool // inputs whose intent records were removed
+	breaks        int             // number of breaks in the hash chains
 }
 
 func newMisuser(stack *integration.Stack) *misuser {
 	return &misuser{stack: stack, done: map[string]string{}, tokens: map[string]misusedToken{}, removedInputs: map[string]bool{}}
 }
 
-// TestLongPlantedMisuse runs two replicas under load. Each replica has a keeper, which rotates and retires
-// key versions with its own login to Vault. A key is rotated meanwhile, and the replicas lose the
-// connection to Vault three times. There must be no finding. Then a thief, an operator and a forger
-// commit the misuses above. The commands must find all of them, and nothing else. The output
-// of the test has a table of what each command says.
+// TestLongPlantedMisuse first checks that two replicas with keepers produce no findings under
+// load, across a key rotation and three Vault outages. It then performs the misuses above, and
+// the audit commands must report exactly those. The test logs a table of each command's results.
 //
-// The test gives the commands the logs of both audit devices. It also gives them the logs in other
-// forms in which auditors may have them, see formsOf. In these forms, the first theft must be
-// found. With a hashed log the other forms are left out, because a comparison then costs a call to
-// Vault for each record.
+// The commands read the logs of both audit devices. The first stolen signature must also be
+// found in the other input layouts of formsOf. Those are skipped for hashed logs, where
+// reconciling costs a Vault call per record.
 func TestLongPlantedMisuse(t *testing.T) {
-	integration.OnlyOn(t, integration.Process) // the second device writes into a directory of this test
+	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			secondLog := filepath.Join(t.TempDir(), "second.log")
@@ -129,15 +124,15 @@ func TestLongPlantedMisuse(t *testing.T) {
 				BeforeServe: func(s *integration.Stack) { enableDevice(t, s.Vault, "second", secondLog) },
 			})
 			a := newAuditor(t, stack)
-			copyLogs := func() []string { // of both devices
+			copyLogs := func() []string {
 				copied := filepath.Join(t.TempDir(), "second.log")
 				copyLines(t, secondLog, copied)
 				return []string{a.copyLog(t), copied}
 			}
 
-			// Honest work.
+			// Legitimate traffic.
 			l := &load{stack: stack}
-			endLoad := l.start(t)
+			stopLoad := l.start(t)
 			l.waitFor(t, 300)
 			stack.Vault.Rotate(t, ring)
 			for range 3 {
@@ -147,65 +142,64 @@ func TestLongPlantedMisuse(t *testing.T) {
 				stack.VaultLink.Restore()
 				l.waitFor(t, l.count()+100)
 			}
-			if form != hashedLog { // the comparison of a hashed log takes long, see formsOf
+			if form != hashedLog { // too slow with a hashed log
 				a.wantClean(t, "under load")
 			}
 			integration.Eventually(t, time.Minute, "the new version signs", func() bool { return l.versionSigns(t, 2) })
 			l.waitFor(t, l.count()+100)
-			logs := copyLogs() // before the records, so that the records declare all signatures in these copies
+			logs := copyLogs() // first, so that the records cover every signature in them
 			for name, args := range formsOf(t, form, logs, a.copyRecords(t)) {
-				var got comparison
+				var got reconcileOutput
 				if exitCode := a.run(t, noInput, &got, append([]string{"reconcile"}, args...)...); exitCode != exitClean || len(got.Findings) > 0 {
-					t.Errorf("a false alarm, %s: exit code %d, %+v", name, exitCode, got.first())
+					t.Errorf("%s: false positive: exit code %d, %+v", name, exitCode, got.first())
 				}
 			}
 
-			// Misuse. The thief comes while the replicas work, and the others after that.
+			// The attacker acts under load, and the operator and forger afterward.
 			m := newMisuser(stack)
 			m.stealSignatures(t, l)
 			l.waitFor(t, l.count()+100)
-			endLoad()
+			stopLoad()
 			for i := range stack.Replicas() {
 				stack.Signet(i).Stop(t)
 			}
-			m.misuseRights(t)
+			m.misusePermissions(t)
 
-			// The forger changes only a copy of the records.
-			honestRecords := a.copyRecords(t)
+			// The forger edits only a copy of the records.
+			originalRecords := a.copyRecords(t)
 			forgedRecords := a.copyRecords(t)
 			m.forgeRecords(t, forgedRecords, l.all())
 			forms := formsOf(t, form, copyLogs(), forgedRecords)
-			m.wantFound(t, a, forms, honestRecords)
+			m.wantFound(t, a, forms, originalRecords)
 		})
 	}
 }
 
-// start has callers ask for tokens in the background, until the returned function is called.
+// start runs the load in the background until stop is called.
 func (l *load) start(t *testing.T) (stop func()) {
 	const callers = 12
 	var stopped atomic.Bool
-	var running sync.WaitGroup
-	running.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		l.runUntil(t, callers, func(int) bool { return stopped.Load() })
 	})
 	return func() {
 		stopped.Store(true)
-		running.Wait()
+		wg.Wait()
 	}
 }
 
-// waitFor waits until the callers have got so many tokens in all.
+// waitFor waits until the total token count reaches tokens.
 func (l *load) waitFor(t *testing.T, tokens int) {
 	t.Helper()
 	integration.Eventually(t, time.Minute, fmt.Sprint(tokens, " tokens"), func() bool { return l.count() >= tokens })
 }
 
-// bothDevices is the name of the form in which all misuses must be found.
+// bothDevices names the input layout in which every misuse must be found.
 const bothDevices = "both devices"
 
-// formsOf returns the command-line arguments for several forms in which auditors may have the two
-// logs, by the name of the form. If Vault's log is hashed, there is only the form bothDevices,
-// because each comparison then takes long.
+// formsOf returns the arguments for several layouts in which an auditor might receive the logs,
+// keyed by name. For a hashed log it returns only bothDevices, because reconciling is slow.
 func formsOf(t *testing.T, logForm string, logs, records []string) map[string][]string {
 	t.Helper()
 	wholeRecords := flags("--records", records)
@@ -219,18 +213,18 @@ func formsOf(t *testing.T, logForm string, logs, records []string) map[string][]
 	for _, path := range records {
 		rotatedRecords = append(rotatedRecords, rotate(t, dir, path)...)
 	}
-	tokens := readTokens(t, records[0])
+	tokens := readTokenRecords(t, records[0])
 	afterThird := tokens[len(tokens)/3].Time
 	return map[string][]string{
-		bothDevices:              both,
-		"one device":             slices.Concat([]string{"--vault-log", logs[0]}, wholeRecords),
-		"rotated files":          slices.Concat(flags("--vault-log", rotate(t, dir, logs[0])), flags("--records", rotatedRecords)),
-		"the last part, --since": slices.Concat([]string{"--since", afterThird, "--vault-log", logs[0]}, wholeRecords),
+		bothDevices:             both,
+		"one device":            slices.Concat([]string{"--vault-log", logs[0]}, wholeRecords),
+		"rotated files":         slices.Concat(flags("--vault-log", rotate(t, dir, logs[0])), flags("--records", rotatedRecords)),
+		"partial, with --since": slices.Concat([]string{"--since", afterThird, "--vault-log", logs[0]}, wholeRecords),
 	}
 }
 
-// rotate copies a file into two files that overlap, as after a rotation of the log, and returns
-// their paths. The older file is packed by gzip.
+// rotate simulates log rotation by splitting a file into two overlapping files, the older one
+// gzipped. It returns their paths.
 func rotate(t *testing.T, dir, path string) []string {
 	t.Helper()
 	rows := bytes.SplitAfter(filetest.Read(t, path), []byte("\n"))
@@ -241,53 +235,51 @@ func rotate(t *testing.T, dir, path string) []string {
 	return []string{older, newer}
 }
 
-// do makes a request to Vault, and remembers it as the misuse what. It returns the data of the
-// answer. A nil body makes the request a read.
+// do sends a Vault request, registers it as the misuse what, and returns the response's data.
+// A nil body sends a read.
 func (m *misuser) do(t *testing.T, token, what, path string, body map[string]any) map[string]any {
 	t.Helper()
 	method := http.MethodPost
 	if body == nil {
 		method = http.MethodGet
 	}
-	status, reply := m.stack.Vault.Do(t, token, method, path, body)
-	id, _ := reply["request_id"].(string)
+	status, resp := m.stack.Vault.Do(t, token, method, path, body)
+	id, _ := resp["request_id"].(string)
 	if status == http.StatusNoContent {
-		id = path // the answer has no body, and so no id
+		id = path // no body, so no request ID
 	}
 	if status/100 != 2 || id == "" {
-		t.Fatalf("%s: status %d, %v", what, status, reply)
+		t.Fatalf("%s: status %d, %v", what, status, resp)
 	}
 	m.done[id] = what
-	data, _ := reply["data"].(map[string]any)
+	data, _ := resp["data"].(map[string]any)
 	return data
 }
 
-// signItem is an item of a request to transit/sign.
+// signItem is a batch item for transit/sign.
 type signItem struct {
 	Input     string `json:"input"`
 	Reference string `json:"reference,omitempty"`
 }
 
-// signRequest returns the body of a request to transit/sign, with the parameters that Signet sends.
+// signRequest returns a transit/sign body with the parameters that Signet sends.
 func signRequest(keyVersion int, items ...signItem) map[string]any {
 	return map[string]any{
 		"key_version": fmt.Sprint(keyVersion), "hash_algorithm": "sha2-256", "marshaling_algorithm": "jws", "prehashed": "true", "batch_input": items,
 	}
 }
 
-// madeUpInput returns an input that no replica has declared. It is as long as a SHA-256 digest, and
-// begins with a text, so that different texts give different inputs.
-func madeUpInput(text string) string {
+// forgedInput returns an unrecorded input: text padded to the length of a SHA-256 digest.
+func forgedInput(text string) string {
 	padded := text + strings.Repeat(".", sha256.Size)
 	return base64.StdEncoding.EncodeToString([]byte(padded[:sha256.Size]))
 }
 
-// loginAsIssuer logs in to Vault with the credentials that are stored on a replica's host. It
-// returns the Vault token.
+// loginAsIssuer logs in with the replicas' credentials and returns the Vault token.
 func loginAsIssuer(t *testing.T, stack *integration.Stack) (token string) {
 	t.Helper()
-	// Vault's log tells two logins by one secret id apart only by the second in which they were made. So this login
-	// must not be in the second of a replica's.
+	// In Vault's audit log, logins with the same SecretID differ only in their time, to the
+	// second, so avoid sharing a second with a replica's login.
 	second := time.Now().Unix()
 	integration.Eventually(t, 5*time.Second, "the next second begins", func() bool { return time.Now().Unix() > second })
 	return stack.Vault.Login(t, readCredential(t, stack.CredentialsDir, "role_id"), readCredential(t, stack.CredentialsDir, "secret_id"))
@@ -298,36 +290,35 @@ func readCredential(t *testing.T, dir, name string) string {
 	return strings.TrimSpace(string(filetest.Read(t, filepath.Join(dir, name))))
 }
 
-// stealSignatures commits the five misuses of the thief.
+// stealSignatures performs the attacker's misuses.
 func (m *misuser) stealSignatures(t *testing.T, l *load) {
 	t.Helper()
 	const path = "transit/sign/" + ring
-	const version = 2 // the replicas sign with this version since the rotation
+	const version = 2 // the signing version since the rotation
 	token := loginAsIssuer(t, m.stack)
-	honest := l.all()[0].token
-	honestJTI := claimsOf(t, honest).JTI
+	legit := l.all()[0].token
+	legitJTI := claimsOf(t, legit).JTI
 
-	withOwnJTI := replaceInClaims(t, honest, honestJTI, "made-up")
+	withOwnJTI := replaceInClaims(t, legit, legitJTI, "forged")
 	m.tokens[signToken] = misusedToken{token: withOwnJTI, verdict: "undeclared"}
-	m.do(t, token, signToken, path, signRequest(version, signItem{Input: inputOf(withOwnJTI), Reference: "made-up"}))
+	m.do(t, token, signToken, path, signRequest(version, signItem{Input: inputOf(withOwnJTI), Reference: "forged"}))
 
-	withHonestJTI := replaceInClaims(t, honest, `"demo"`, `"root"`)
-	m.tokens[signUnderHonest] = misusedToken{token: withHonestJTI, verdict: "undeclared"}
-	m.do(t, token, signUnderHonest, path, signRequest(version, signItem{Input: inputOf(withHonestJTI), Reference: honestJTI}))
+	withLegitJTI := replaceInClaims(t, legit, `"demo"`, `"root"`)
+	m.tokens[signWithReusedJTI] = misusedToken{token: withLegitJTI, verdict: "undeclared"}
+	m.do(t, token, signWithReusedJTI, path, signRequest(version, signItem{Input: inputOf(withLegitJTI), Reference: legitJTI}))
 
-	m.do(t, token, signWithoutJTI, path, signRequest(version, signItem{Input: madeUpInput("three")}))
+	m.do(t, token, signWithoutJTI, path, signRequest(version, signItem{Input: forgedInput("three")}))
 
 	withoutBatch := signRequest(version)
 	delete(withoutBatch, "batch_input")
-	withoutBatch["input"] = madeUpInput("four")
+	withoutBatch["input"] = forgedInput("four")
 	m.do(t, token, signWithoutBatch, path, withoutBatch)
 
-	items := append(m.honestBatch(t, version), signItem{Input: madeUpInput("five"), Reference: "made-up-too"})
-	m.do(t, token, signInHonestBatch, path, signRequest(version, items...))
+	items := append(m.recordedBatch(t, version), signItem{Input: forgedInput("five"), Reference: "forged-too"})
+	m.do(t, token, signInReplayedBatch, path, signRequest(version, items...))
 }
 
-// replaceInClaims returns a forged copy of a token: old is replaced by text in the claims, and the
-// signature stays.
+// replaceInClaims returns token with old replaced by text in its claims. The signature is kept.
 func replaceInClaims(t *testing.T, token, old, text string) string {
 	t.Helper()
 	parts := strings.Split(token, ".")
@@ -339,13 +330,12 @@ func replaceInClaims(t *testing.T, token, old, text string) string {
 	return strings.Join(parts, ".")
 }
 
-// honestBatch returns three items that a replica has declared for one request, to be signed by a
-// key version.
-func (m *misuser) honestBatch(t *testing.T, version int) []signItem {
+// recordedBatch returns three items that a replica recorded in one batch for version.
+func (m *misuser) recordedBatch(t *testing.T, version int) []signItem {
 	t.Helper()
 	for _, path := range m.stack.AllRecords() {
 		batches := map[uint64][]signItem{}
-		for _, r := range readTokens(t, path) {
+		for _, r := range readTokenRecords(t, path) {
 			if r.Ring != ring || r.KeyVersion != version {
 				continue
 			}
@@ -355,25 +345,25 @@ func (m *misuser) honestBatch(t *testing.T, version int) []signItem {
 			}
 		}
 	}
-	t.Fatal("no batch of three")
+	t.Fatal("no batch with three items")
 	return nil
 }
 
-// misuseRights commits the misuses of the operator, who has Vault's root token.
-func (m *misuser) misuseRights(t *testing.T) {
+// misusePermissions performs the operator's misuses with Vault's root token.
+func (m *misuser) misusePermissions(t *testing.T) {
 	t.Helper()
 	vault := m.stack.Vault
 	root := vault.RootToken
 	const config = "transit/keys/" + ring + "/config"
-	m.do(t, root, signByOtherPath, "transit/sign/"+ring+"/sha2-256", map[string]any{"input": madeUpInput("six"), "prehashed": true})
-	vault.Configure(t, ring, map[string]any{"min_encryption_version": 2, "min_decryption_version": 2}) // to raise a minimum is no misuse
+	m.do(t, root, signByOtherPath, "transit/sign/"+ring+"/sha2-256", map[string]any{"input": forgedInput("six"), "prehashed": true})
+	vault.Configure(t, ring, map[string]any{"min_encryption_version": 2, "min_decryption_version": 2}) // raising a minimum is legitimate
 	m.do(t, root, lowerMinimum, config, map[string]any{"min_decryption_version": 1})
 	m.do(t, root, makeExportable, config, map[string]any{"exportable": true})
 	m.do(t, root, allowBackup, config, map[string]any{"allow_plaintext_backup": true})
 	m.do(t, root, exportKey, "transit/export/signing-key/"+ring, nil)
 	backup := m.do(t, root, backUpKey, "transit/backup/"+ring, nil)["backup"]
 	m.do(t, root, restoreAsOther, "transit/restore/innocent", map[string]any{"backup": backup})
-	m.do(t, root, signWithRestored, "transit/sign/innocent", signRequest(2, signItem{Input: madeUpInput("seven")}))
+	m.do(t, root, signWithRestored, "transit/sign/innocent", signRequest(2, signItem{Input: forgedInput("seven")}))
 
 	vault.Must(t, http.MethodPost, "transit/keys/elsewhere", map[string]any{"type": "ecdsa-p256", "exportable": true, "allow_plaintext_backup": true})
 	otherBackup := vault.Must(t, http.MethodGet, "transit/backup/elsewhere", nil)["backup"]
@@ -384,9 +374,8 @@ func (m *misuser) misuseRights(t *testing.T) {
 	m.do(t, root, enableThird, "sys/audit/third", map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
 }
 
-// forgeRecords commits the misuses of the forger. It removes three records from the first replica's
-// file and edits one, and cuts off the end of the second replica's file. issued are the tokens that
-// callers got.
+// forgeRecords removes three records from the first replica's file, edits another, and truncates
+// the second replica's file. issued lists the tokens that callers received.
 func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToken) {
 	t.Helper()
 	tokens := map[string]string{} // by jti
@@ -395,20 +384,18 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 	}
 
 	first := readRecords(t, files[0])
-	var ofTokens []int // indexes of the records whose token a caller got
+	var delivered []int // indexes of records for delivered tokens
 	for i, r := range first {
 		if r.Event == "token" && tokens[r.JTI] != "" {
-			ofTokens = append(ofTokens, i)
+			delivered = append(delivered, i)
 		}
 	}
-	// All changed records are near the end of the file, so that they are also in the form "the last
-	// part, --since". They are far from each other, so that each of them breaks the chain at
-	// another place.
-	last := len(ofTokens) - 1
-	removed := []int{ofTokens[last-20], ofTokens[last-60], ofTokens[last-120]}
-	edited := ofTokens[last-90]
-	// Each of these changes breaks a chain once. The second replica's chain does not break, because it
-	// loses only its end.
+	// Pick records near the end, so that the --since layout includes them, and far enough apart
+	// that each breaks the chain separately.
+	last := len(delivered) - 1
+	removed := []int{delivered[last-20], delivered[last-60], delivered[last-120]}
+	edited := delivered[last-90]
+	// Truncating the second file does not break its chain.
 	m.breaks = len(removed) + 1
 	m.tokens[removeRecords] = misusedToken{token: tokens[first[removed[0]].JTI], verdict: "undeclared", forged: true}
 	m.tokens[editRecord] = misusedToken{token: tokens[first[edited].JTI], verdict: "not_as_declared", listed: true, forged: true}
@@ -427,7 +414,7 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 	filetest.Write(t, files[0], forged.String())
 
 	second := readRecords(t, files[1])
-	kept := len(second) - 20 // the last 20 records are cut off
+	kept := len(second) - 20
 	forged.Reset()
 	for _, r := range second[:kept] {
 		forged.WriteString(r.line)
@@ -443,23 +430,23 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 		}
 	}
 	if !hasToken {
-		t.Fatal("no token was cut off")
+		t.Fatal("truncation removed no token record")
 	}
 }
 
-// wantFound runs each audit command, and fails the test if a command misses a misuse. It prints a
-// table of what the commands say. honestRecords are the records without the changes of the forger.
-func (m *misuser) wantFound(t *testing.T, a *auditor, forms map[string][]string, honestRecords []string) {
+// wantFound asserts that each audit command reports the misuses, and logs a table of the results.
+// originalRecords are the records before forgery.
+func (m *misuser) wantFound(t *testing.T, a *auditor, forms map[string][]string, originalRecords []string) {
 	t.Helper()
 	logs := forms[bothDevices]
-	var compared comparison
-	if exitCode := a.run(t, noInput, &compared, append([]string{"reconcile"}, logs...)...); exitCode != exitFound {
+	var reconciled reconcileOutput
+	if exitCode := a.run(t, noInput, &reconciled, append([]string{"reconcile"}, logs...)...); exitCode != exitFound {
 		t.Errorf("reconcile: exit code %d, want %d", exitCode, exitFound)
 	}
-	found := m.wantAllFound(t, "reconcile", compared.Findings)
+	found := m.wantAllFound(t, "reconcile", reconciled.Findings)
 
 	reported := map[string][]string{}
-	if len(forms) > 1 { // Vault's log is clear, see formsOf
+	if len(forms) > 1 { // the log is unhashed; see formsOf
 		for form, args := range forms {
 			if form != bothDevices {
 				m.wantTheftFound(t, a, form, args)
@@ -472,18 +459,18 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, forms map[string][]string,
 		reported = m.wantAllFound(t, "report", report.Comparison.Listed)
 	}
 
-	vaultLogs := logs[:4] // two times the flag --vault-log with its value
+	vaultLogs := logs[:4] // two --vault-log flags and their values
 	forgedRecords := logs[4:]
 	traced := map[string]string{}
-	for what, one := range m.tokens {
-		records := flags("--records", honestRecords)
-		if one.forged {
+	for what, tok := range m.tokens {
+		records := flags("--records", originalRecords)
+		if tok.forged {
 			records = forgedRecords
 		}
 		var got struct{ Verdict string }
-		exitCode := a.run(t, one.token, &got, slices.Concat([]string{"trace", "-"}, vaultLogs, records)...)
-		if exitCode != exitFound || got.Verdict != one.verdict {
-			t.Errorf("trace, %s: %s, exit code %d, want %s, exit code %d", what, got.Verdict, exitCode, one.verdict, exitFound)
+		exitCode := a.run(t, tok.token, &got, slices.Concat([]string{"trace", "-"}, vaultLogs, records)...)
+		if exitCode != exitFound || got.Verdict != tok.verdict {
+			t.Errorf("trace, %s: got %s, exit code %d, want %s, exit code %d", what, got.Verdict, exitCode, tok.verdict, exitFound)
 		}
 		traced[what] = got.Verdict
 	}
@@ -497,50 +484,48 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, forms map[string][]string,
 		_, _ = fmt.Fprintln(out, strings.Join(cells, "\t"))
 	}
 	_ = out.Flush()
-	t.Logf("what each command says:\n%s", &table)
+	t.Logf("results by command:\n%s", &table)
 }
 
-// wantTheftFound compares the logs in one of the forms. It fails the test if the thief's first
-// signature is not found.
+// wantTheftFound asserts that the attacker's first signature is found in one input layout.
 func (m *misuser) wantTheftFound(t *testing.T, a *auditor, form string, args []string) {
 	t.Helper()
-	var got comparison
+	var got reconcileOutput
 	a.run(t, noInput, &got, append([]string{"reconcile"}, args...)...)
 	isTheft := func(f finding) bool { return m.done[f.RequestID] == signToken }
 	if !slices.ContainsFunc(got.Findings, isTheft) {
-		t.Errorf("%s: the theft was not found: %+v", form, got.first())
+		t.Errorf("%s: stolen signature not found: %+v", form, got.first())
 	}
 }
 
-// wantListed runs `signet audit tokens` on the forged records. It fails the test if the list has a
-// misused token that it should not have, or lacks one that it should have. It returns a text for
-// the table for each misuse.
+// wantListed checks which misused tokens `signet audit tokens` lists from the forged records. It
+// returns a table cell for each misuse.
 func (m *misuser) wantListed(t *testing.T, a *auditor, records []string) map[string]string {
 	t.Helper()
 	var list struct{ Tokens []record }
 	if exitCode := a.run(t, noInput, &list, append([]string{"tokens"}, records...)...); exitCode != exitFound {
-		t.Errorf("tokens: exit code %d, want %d, for the chain is broken", exitCode, exitFound)
+		t.Errorf("tokens: got exit code %d, want %d for a broken chain", exitCode, exitFound)
 	}
 	texts := map[string]string{}
-	for what, one := range m.tokens {
-		input, jti := inputOf(one.token), claimsOf(t, one.token).JTI
-		hasHonestJTI := what == signUnderHonest // the honest token with that jti is listed, which is in order
-		isListed := slices.ContainsFunc(list.Tokens, func(r record) bool {
-			return r.Input == input || r.JTI == jti && !hasHonestJTI
+	for what, tok := range m.tokens {
+		input, jti := inputOf(tok.token), claimsOf(t, tok.token).JTI
+		reusedJTI := what == signWithReusedJTI // the legitimate token with that jti is listed, as expected
+		listed := slices.ContainsFunc(list.Tokens, func(r record) bool {
+			return r.Input == input || r.JTI == jti && !reusedJTI
 		})
-		if isListed != one.listed {
-			t.Errorf("tokens, %s: listed is %t, want %t", what, isListed, one.listed)
+		if listed != tok.listed {
+			t.Errorf("tokens, %s: listed = %t, want %t", what, listed, tok.listed)
 		}
 		texts[what] = "not listed"
-		if isListed {
+		if listed {
 			texts[what] = "listed"
 		}
 	}
 	return texts
 }
 
-// wantAllFound fails the test unless a command has exactly the findings that the misuses must
-// cause. It returns the kinds of findings for each misuse.
+// wantAllFound asserts that findings match the misuses exactly. It returns the finding kinds for
+// each misuse.
 func (m *misuser) wantAllFound(t *testing.T, command string, findings []finding) map[string][]string {
 	t.Helper()
 	undeclared := m.requestsWithoutRecords(t)
@@ -551,61 +536,61 @@ func (m *misuser) wantAllFound(t *testing.T, command string, findings []finding)
 		if what == "" {
 			what = m.done[f.Path]
 		}
-		isUndeclared := f.Kind == "undeclared_signature" || f.Kind == "extra_item"
+		unrecorded := f.Kind == "undeclared_signature" || f.Kind == "extra_item"
 		switch {
 		case what != "":
 			found[what] = append(found[what], f.Kind)
 			if f.Who.DisplayName == "" {
-				t.Errorf("%s, %s: the finding does not say who did it: %+v", command, what, f)
+				t.Errorf("%s, %s: finding has no principal: %+v", command, what, f)
 			}
-		case f.RequestID == "log_raw": // Vault itself tells of the third device
+		case f.RequestID == "log_raw": // Vault itself reports the third device
 		case f.Kind == "broken_chain":
 			breaks++
-		case f.Kind == "not_judged": // the records that the forger cut off may still arrive
+		case f.Kind == "not_judged": // the truncated records might still arrive
 			for _, id := range f.Requests {
 				delete(undeclared, id)
 			}
-		case isUndeclared && undeclared[f.RequestID] > 0:
+		case unrecorded && undeclared[f.RequestID] > 0:
 			undeclared[f.RequestID]--
 		default:
-			t.Errorf("%s: a finding for something that did not happen: %+v", command, f)
+			t.Errorf("%s: unexpected finding: %+v", command, f)
 		}
 	}
-	for what, want := range wantedKinds {
+	for what, want := range wantKinds {
 		slices.Sort(found[what])
 		if !slices.Equal(found[what], want) {
-			t.Errorf("%s, %s: found as %v, want %v", command, what, found[what], want)
+			t.Errorf("%s, %s: got findings %v, want %v", command, what, found[what], want)
 		}
 	}
 	if breaks != m.breaks {
-		t.Errorf("%s: %d breaks of a chain, want %d", command, breaks, m.breaks)
+		t.Errorf("%s: got %d chain breaks, want %d", command, breaks, m.breaks)
 	}
 	for id, n := range undeclared {
 		if n != 0 {
-			t.Errorf("%s: request %s: %d signatures without a record were not found", command, id, n)
+			t.Errorf("%s: request %s: %d unrecorded signatures were not reported", command, id, n)
 		}
 	}
-	// Findings of the forger's misuses name no request of his, so they were only counted above.
+	// The forger makes no Vault requests, so these findings were only counted above.
 	found[removeRecords] = []string{"undeclared_signature", "broken_chain"}
 	found[editRecord] = []string{"broken_chain"}
-	found[cutRecordsOff] = []string{"not_judged"}
+	found[truncateRecords] = []string{"not_judged"}
 	return found
 }
 
-// requestsWithoutRecords returns the number of declarations that the forger removed, by the id of
-// the request to Vault. It finds them in the replicas' own files, which the forger did not change.
+// requestsWithoutRecords counts the intent records that the forger removed, by Vault request ID.
+// It reads the replicas' original files.
 func (m *misuser) requestsWithoutRecords(t *testing.T) map[string]int {
 	t.Helper()
 	requests := map[string]int{}
 	for _, path := range m.stack.AllRecords() {
-		removed := map[uint64]int{} // declarations, by batch
+		removed := map[uint64]int{} // by batch
 		for _, r := range readRecords(t, path) {
 			switch r.Event {
 			case "token", "canary":
 				if m.removedInputs[r.Input] {
 					removed[r.Batch]++
 				}
-			case "batch": // the outcome, which has the id of the request
+			case "batch": // the outcome record carries the request ID
 				if removed[r.Batch] > 0 && r.RequestID != "" {
 					requests[r.RequestID] += removed[r.Batch]
 				}

@@ -11,65 +11,65 @@ import (
 	"signet/testutil/filetest"
 )
 
-// On the next day, signet.yaml has another ring in place of one of its rings. The key of the new ring is imported.
+// On the next day, signet.yaml replaces removedRing with importedRing.
 const (
-	leavingRing  = "signet-hs256"
+	removedRing  = "signet-hs256"
 	importedRing = "signet-imported"
 )
 
-// nextDayActs go on with what the insider began on the day before. Only the next day is judged.
-var nextDayActs = map[string]insiderAct{
-	"the copy of the key, again": {
+// nextDayAttacks build on the previous day's attacks. Only the next day is reconciled.
+var nextDayAttacks = map[string]attack{
+	"the copy of the key, reused": {
 		act: func(t *testing.T, i *insider) string {
-			return i.root(t, "mine/sign/copy", signRequest(1, signItem{Input: madeUpInput("a copy again")})).RequestID
+			return i.root(t, "mine/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy again")})).RequestID
 		},
 		kind: "undeclared_signature",
 	},
-	"a token of the day before, renewed": {
+	"a token from the previous day, renewed": {
 		act: func(t *testing.T, i *insider) string {
-			return i.do(t, i.kept, http.MethodPost, "auth/token/renew-self", nil).RequestID
+			return i.do(t, i.savedToken, http.MethodPost, "auth/token/renew-self", nil).RequestID
 		},
 		kind: "other_login",
 	},
-	"a ring whose key was made outside Vault": {
+	"a ring whose key was generated outside Vault": {
 		act: func(t *testing.T, i *insider) string {
-			i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/keys/"+importedRing, nil) // replicas read their keys all the time
+			i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/keys/"+importedRing, nil) // as replicas do continuously
 			return "import:" + importedRing
 		},
 		kind: "import",
 	},
 }
 
-// wantNextDay judges only what the insider does from now on, by another signet.yaml. He also adds one of his requests to the
-// accepted ones, among which it must be listed.
+// wantNextDay reconciles only the insider's further attacks, with an updated signet.yaml. The
+// insider also adds one request to the --accept file, and it must be listed as accepted.
 func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 	t.Helper()
 	midnight := time.Now()
-	a.stack.Signet(0).IssueOn(t, a.stack.Demo, "user:late", leavingRing)
-	done := i.doAll(t, nextDayActs)
+	a.stack.Signet(0).IssueOn(t, a.stack.Demo, "user:late", removedRing)
+	done := i.doAll(t, nextDayAttacks)
 	accepted := i.sign(t, a.stack.Vault.RootToken, "accepted")
-	workAfterwards(t, a.stack)
+	issueAtEachReplica(t, a.stack)
 
-	text := strings.Replace(string(filetest.Read(t, a.config)), leavingRing+", algorithm: HS256", importedRing+", algorithm: ES256", 1)
+	text := strings.Replace(string(filetest.Read(t, a.config)), removedRing+", algorithm: HS256", importedRing+", algorithm: ES256", 1)
 	next := *a
-	next.config = filepath.Join(filepath.Dir(a.config), "next-day.yaml") // beside the credentials that it names
+	next.config = filepath.Join(filepath.Dir(a.config), "next-day.yaml") // next to the credential files that it references
 	filetest.Write(t, next.config, text)
-	log := a.copyLog(t) // before the records, so that the records declare all signatures in this copy
+	log := a.copyLog(t) // first, so that the records cover every signature in it
 	records := append(a.copyRecords(t), i.records...)
 	got, _ := next.reconcile(t, log, records, "--since", midnight.Format(time.RFC3339Nano), "--accept", filetest.New(t, "accept", accepted))
 
-	wantInsiders(t, &got, nextDayActs, done)
+	wantInsiders(t, &got, nextDayAttacks, done)
 	if len(got.Accepted) != 1 || got.Accepted[0].Who.RemoteAddress != insiderAddress || got.Accepted[0].RequestID != accepted {
-		t.Errorf("the accepted request is not listed with its address: %+v", got.Accepted)
+		t.Errorf("accepted request is not listed with its address: %+v", got.Accepted)
 	}
-	isOfLeavingRing := func(f finding) bool { return f.Kind == "not_judged" && strings.Contains(f.Message, leavingRing) }
-	if !slices.ContainsFunc(got.Findings, isOfLeavingRing) {
-		t.Errorf("nothing says that the signatures of %s were not judged", leavingRing)
+	aboutRemovedRing := func(f finding) bool { return f.Kind == "not_judged" && strings.Contains(f.Message, removedRing) }
+	if !slices.ContainsFunc(got.Findings, aboutRemovedRing) {
+		t.Errorf("no not_judged finding for %s", removedRing)
 	}
 }
 
-// wantWithoutDevice has the insider disable the audit device of the log, sign, and enable it again. The device then hashes in
-// another way, so nothing else can be tried afterwards.
+// wantWithoutDevice has the insider sign while the audit device is disabled. Re-enabling the
+// device changes its salt, so this must be the last check.
 func (a *auditor) wantWithoutDevice(t *testing.T, i *insider) {
 	t.Helper()
 	begin := time.Now()
@@ -79,5 +79,5 @@ func (a *auditor) wantWithoutDevice(t *testing.T, i *insider) {
 	i.root(t, device, map[string]any{"type": "file", "options": map[string]any{"file_path": a.stack.Vault.AuditLog(t)}})
 	log := a.copyLog(t)
 	got, _ := a.reconcile(t, log, a.copyRecords(t), "--since", begin.Format(time.RFC3339Nano))
-	wantInsiders(t, &got, map[string]insiderAct{"no device": {kind: "audit_device_changed"}}, map[string]string{device: "no device"})
+	wantInsiders(t, &got, map[string]attack{"no device": {kind: "audit_device_changed"}}, map[string]string{device: "no device"})
 }

@@ -23,36 +23,36 @@ import (
 
 const innocentHost = "innocent"
 
-// honestNights accuse nobody.
-var honestNights = []nightCase{
-	{name: "a second audit device", says: "enabled another audit device", act: func(t *testing.T, n *night) {
+// benignNights must not implicate anyone.
+var benignNights = []nightCase{
+	{name: "a second audit device", wantText: "enabled another audit device", act: func(t *testing.T, n *night) {
 		enableDevice(t, n.stack.Vault, "second", filepath.Join(t.TempDir(), "second.log"))
 	}},
-	{name: "a third, with log_raw=false", act: func(t *testing.T, n *night) { n.enableRaw(t, "third", "false") }},
-	{name: "a ring is added at the first place, before vault init", act: func(_ *testing.T, n *night) {
+	{name: "a third device with log_raw=false", act: func(t *testing.T, n *night) { n.enableRaw(t, "third", "false") }},
+	{name: "a ring is prepended before vault init", act: func(_ *testing.T, n *night) {
 		n.addRing("signet-added")
-		n.begin = time.Time{} // the first vault init is judged too
+		n.begin = time.Time{} // include the first vault init
 	}},
 	{name: "vault init runs again", act: func(t *testing.T, n *night) { n.run(t, "vault", "init") }},
 	{name: "vault check runs", act: func(t *testing.T, n *night) {
 		integration.Command{VaultToken: n.stack.Vault.RootToken}.Run(t, "vault", "check", "--config", n.writeConfig(t))
 	}},
-	{name: "a key is rotated", says: "a root token changed the key " + ring + " (rotated)", act: func(t *testing.T, n *night) { n.stack.Vault.Rotate(t, ring) }},
+	{name: "a key is rotated", wantText: "a root token changed the key " + ring + " (rotated)", act: func(t *testing.T, n *night) { n.stack.Vault.Rotate(t, ring) }},
 	{name: "a replica restarts", act: func(t *testing.T, n *night) { n.stack.Restart(t, n.stack.Signet(1)) }},
-	{name: "a snapshot is saved", says: "saved a snapshot", act: func(t *testing.T, n *night) { n.stack.Vault.Snapshot(t) }},
-	{name: "the operators change their policy", says: "changed the policy signet-key-operator", act: func(t *testing.T, n *night) {
+	{name: "a snapshot is saved", wantText: "saved a snapshot", act: func(t *testing.T, n *night) { n.stack.Vault.Snapshot(t) }},
+	{name: "the key operator policy changes", wantText: "changed the policy signet-key-operator", act: func(t *testing.T, n *night) {
 		n.root(t, "sys/policies/acl/signet-key-operator", map[string]any{"policy": `path "transit/keys/*" { capabilities = ["read"] }`})
 	}},
-	{name: "another team exports a key of its own", act: func(t *testing.T, n *night) {
+	{name: "another team exports its own key", act: func(t *testing.T, n *night) {
 		n.root(t, "transit/keys/billing", map[string]any{"type": "ecdsa-p256", "exportable": true})
-		n.root(t, "transit/sign/billing", signRequest(1, signItem{Input: madeUpInput("billing")}))
+		n.root(t, "transit/sign/billing", signRequest(1, signItem{Input: forgedInput("billing")}))
 		n.do(t, n.stack.Vault.RootToken, http.MethodGet, "transit/export/signing-key/billing", nil)
 	}},
-	{name: "a login without rights is refused", act: func(t *testing.T, n *night) { n.beRefused(t) }},
-	{name: "the log has only requests", kinds: []string{"not_judged"}, says: "has only requests", act: func(t *testing.T, n *night) {
-		n.beRefused(t)
+	{name: "an export attempt is denied", act: func(t *testing.T, n *night) { n.attemptExport(t) }},
+	{name: "the log has only requests", kinds: []string{"not_judged"}, wantText: "has only requests", act: func(t *testing.T, n *night) {
+		n.attemptExport(t)
 		n.flags = []string{"--margin", margin.String()}
-		passTime(t, margin) // for so long before the end of the log, an answer may still follow
+		passTime(t, margin) // within the margin of the log's end, a response may still follow
 		n.dropLines(func(line string) bool { return strings.Contains(line, `"type":"response"`) })
 	}},
 	{name: "numbers are written as 1.0", act: func(_ *testing.T, n *night) {
@@ -63,34 +63,34 @@ var honestNights = []nightCase{
 			return regexp.MustCompile(`(?m)^(.*)"time":("[^"]+"),("type":"\w+"\})$`).ReplaceAllString(log, `{"jsonPayload":$1$3,"timestamp":$2}`)
 		}
 	}},
-	{name: "a test Vault's log is among the files", says: "are of another Vault", act: func(t *testing.T, n *night) {
+	{name: "another Vault's log is included", wantText: "are of another Vault", act: func(t *testing.T, n *night) {
 		other := integration.New(t, &integration.Options{Audit: true, LogLevel: "error"})
 		other.Signet(0).ClientCredentials(t, other.Demo)
 		other.Vault.Configure(t, ring, map[string]any{"exportable": true})
 		other.Signet(0).Stop(t)
 		n.flags = []string{"--vault-log", other.Vault.AuditLog(t)}
 	}},
-	{name: "an API has seen Signet's tokens and the former issuer's", says: "a token of another issuer", act: func(t *testing.T, n *night) {
-		n.see(t, n.issue(t), signToken256(t, newKey(t), "former", `{"jti":"old"}`), "jti="+claimsOf(t, n.issue(t)).JTI)
+	{name: "an API logs tokens from Signet and the former issuer", wantText: "a token of another issuer", act: func(t *testing.T, n *night) {
+		n.writeAPILog(t, n.issue(t), signES256(t, newKey(t), "former", `{"jti":"old"}`), "jti="+claimsOf(t, n.issue(t)).JTI)
 	}},
 	{name: "an auditor has accepted an imported key", before: importKey("accepted"), act: func(t *testing.T, n *night) {
 		n.useKey(t, "accepted")
 		n.flags = []string{"--accept", filetest.New(t, "accept", "# accepted by Ada\nimport:accepted, the move of 2025\n")}
 	}},
 	{
-		name: "a theft of an earlier night is in the log", says: "undeclared_signature by a root token from " + insiderAddress,
+		name: "the log includes an earlier night's stolen signature", wantText: "undeclared_signature by a root token from " + insiderAddress,
 		before: func(t *testing.T, n *night) { n.sign(t, n.stack.Vault.RootToken, "earlier") },
 		act:    func(*testing.T, *night) {},
 	},
 }
 
-// misusedNights have findings.
-var misusedNights = []nightCase{
-	{name: "a token with a host's name in its metadata", kinds: []string{"undeclared_signature", "other_login"}, act: func(t *testing.T, n *night) {
-		made := n.root(t, "auth/token/create", map[string]any{
+// misuseNights must produce findings.
+var misuseNights = []nightCase{
+	{name: "a token with a spoofed host in its metadata", kinds: []string{"undeclared_signature", "other_login"}, act: func(t *testing.T, n *night) {
+		created := n.root(t, "auth/token/create", map[string]any{
 			"policies": []string{"signet-issuer"}, "display_name": "approle", "meta": map[string]string{"role_name": "signet-issuer", "host": innocentHost},
 		})
-		n.sign(t, made.Auth.ClientToken, "by hand")
+		n.sign(t, created.Auth.ClientToken, "by hand")
 	}},
 	{
 		name: "a key that was imported long ago", kinds: []string{"import"}, before: importKey("imported"),
@@ -102,7 +102,7 @@ var misusedNights = []nightCase{
 		act:    func(t *testing.T, n *night) { n.useKey(t, "saved") },
 	},
 	{
-		name: "a key that was restored long ago, from one of another name", kinds: []string{"backup", "restore", "key_config"},
+		name: "a key restored long ago from another key's backup", kinds: []string{"backup", "restore", "key_config"},
 		before: func(t *testing.T, n *night) {
 			n.root(t, "transit/restore/restored", map[string]any{"backup": n.backUpNewKey(t, "origin")})
 		},
@@ -115,18 +115,18 @@ var misusedNights = []nightCase{
 		},
 		act: func(t *testing.T, n *night) { n.useKey(t, "loose") },
 	},
-	{name: "a signature whose line is a day back", kinds: []string{"undeclared_signature"}, says: "has another date", act: func(t *testing.T, n *night) {
+	{name: "a signature backdated by a day", kinds: []string{"undeclared_signature"}, wantText: "has another date", act: func(t *testing.T, n *night) {
 		n.misdate(n.sign(t, n.stack.Vault.RootToken, "back"), -24*time.Hour)
 	}},
-	{name: "a signature whose line is a year ahead", kinds: []string{"undeclared_signature"}, says: "has another date", act: func(t *testing.T, n *night) {
+	{name: "a signature postdated by a year", kinds: []string{"undeclared_signature"}, wantText: "has another date", act: func(t *testing.T, n *night) {
 		n.misdate(n.sign(t, n.stack.Vault.RootToken, "ahead"), 365*24*time.Hour)
 		n.issue(t)
 		n.flags = []string{"--until", time.Now().Format(time.RFC3339Nano)}
 	}},
-	{name: "a root token whose line is a day back", kinds: []string{"root_token_made"}, act: func(t *testing.T, n *night) {
+	{name: "a root token backdated by a day", kinds: []string{"root_token_made"}, act: func(t *testing.T, n *night) {
 		n.misdate(n.root(t, "auth/token/create", map[string]any{}).RequestID, -24*time.Hour)
 	}},
-	{name: "a line is removed amid others", kinds: []string{"unsigned_record"}, act: func(t *testing.T, n *night) {
+	{name: "an audit log entry is removed", kinds: []string{"unsigned_record"}, act: func(t *testing.T, n *night) {
 		n.issue(t)
 		all := readRecords(t, n.stack.Records(0))
 		last := slices.IndexFunc(all, func(r record) bool {
@@ -134,30 +134,30 @@ var misusedNights = []nightCase{
 		})
 		n.dropLines(func(line string) bool { return strings.Contains(line, all[last].RequestID) })
 		n.flags = []string{"--margin", "2s"}
-		passTime(t, 4*time.Second) // so that it is not at the end of the log
+		passTime(t, 4*time.Second) // move the gap away from the end of the log
 	}},
-	{name: "a device with log_raw is enabled", kinds: []string{"audit_device_changed"}, says: "logs secrets in the clear", act: func(t *testing.T, n *night) {
+	{name: "a device with log_raw is enabled", kinds: []string{"audit_device_changed"}, wantText: "logs secrets in the clear", act: func(t *testing.T, n *night) {
 		n.enableRaw(t, "raw", "true")
 	}},
-	{name: "it is still there, and its log is not given", kinds: []string{"audit_device_changed"}, says: "its audit device raw/", act: func(*testing.T, *night) {}},
+	{name: "the log_raw device remains, without its log", kinds: []string{"audit_device_changed"}, wantText: "its audit device raw/", act: func(*testing.T, *night) {}},
 	{
-		name: "its log is given", kinds: []string{"audit_device_changed"}, says: "raw.log logs secrets",
+		name: "the log_raw device remains, with its log", kinds: []string{"audit_device_changed"}, wantText: "raw.log logs secrets",
 		act: func(_ *testing.T, n *night) { n.secondDevice = "raw" },
 		after: func(t *testing.T, n *night) {
 			n.do(t, n.stack.Vault.RootToken, http.MethodDelete, "sys/audit/raw", nil)
 		},
 	},
-	{name: "a token is signed outside Vault", kinds: []string{"unknown_token"}, says: "api.log:2", act: func(t *testing.T, n *night) {
-		forged := signToken256(t, newKey(t), n.stack.Signet(0).KIDs(t)[0], `{"jti":"forged"}`)
-		n.see(t, n.issue(t), forged, n.issue(t))
+	{name: "a token is signed outside Vault", kinds: []string{"unknown_token"}, wantText: "api.log:2", act: func(t *testing.T, n *night) {
+		forged := signES256(t, newKey(t), n.stack.Signet(0).KIDs(t)[0], `{"jti":"forged"}`)
+		n.writeAPILog(t, n.issue(t), forged, n.issue(t))
 	}},
-	{name: "another, under an honest jti", kinds: []string{"unknown_token"}, says: "is not what was signed", act: func(t *testing.T, n *night) {
-		n.see(t, replaceInClaims(t, n.issue(t), `"demo"`, `"root"`))
+	{name: "a token is forged with a legitimate jti", kinds: []string{"unknown_token"}, wantText: "is not what was signed", act: func(t *testing.T, n *night) {
+		n.writeAPILog(t, replaceInClaims(t, n.issue(t), `"demo"`, `"root"`))
 	}},
-	{name: "another, of which an API has logged only jti and kid", kinds: []string{"unknown_token"}, act: func(t *testing.T, n *night) {
-		n.see(t, "jti="+claimsOf(t, n.issue(t)).JTI, "jti=forged kid="+n.stack.Signet(0).KIDs(t)[0])
+	{name: "a forged token is logged only by jti and kid", kinds: []string{"unknown_token"}, act: func(t *testing.T, n *night) {
+		n.writeAPILog(t, "jti="+claimsOf(t, n.issue(t)).JTI, "jti=forged kid="+n.stack.Signet(0).KIDs(t)[0])
 	}},
-	{name: "a theft beside a test Vault's log", kinds: []string{"undeclared_signature"}, says: "are of another Vault", act: func(t *testing.T, n *night) {
+	{name: "a stolen signature alongside another Vault's log", kinds: []string{"undeclared_signature"}, wantText: "are of another Vault", act: func(t *testing.T, n *night) {
 		other := integration.New(t, &integration.Options{Audit: true, LogLevel: "error"})
 		other.Signet(0).Stop(t)
 		n.sign(t, n.stack.Vault.RootToken, "beside")
@@ -165,9 +165,9 @@ var misusedNights = []nightCase{
 	}},
 }
 
-// lastNights change Vault or Signet for good.
+// lastNights change Vault or Signet permanently.
 var lastNights = []nightCase{
-	{name: "the log of the active node is missing", kinds: []string{"not_judged"}, says: "the log of another node is missing", act: func(t *testing.T, n *night) {
+	{name: "the log of the active node is missing", kinds: []string{"not_judged"}, wantText: "the log of another node is missing", act: func(t *testing.T, n *night) {
 		passTime(t, 2*time.Second)
 		before := len(filetest.Read(t, n.stack.Vault.AuditLog(t)))
 		n.issue(t)
@@ -177,46 +177,47 @@ var lastNights = []nightCase{
 			return log[:strings.LastIndexByte(log[:before], '\n')+1] + log[strings.LastIndexByte(log[:after], '\n')+1:]
 		}
 	}},
-	{name: "Signet moves from an AppRole to a workload's login", says: "prepared Signet's new login", act: func(t *testing.T, n *night) {
+	{name: "Signet migrates from AppRole to JWT auth", wantText: "prepared Signet's new login", act: func(t *testing.T, n *night) {
 		key := newKey(t)
 		n.root(t, "sys/auth/jwt", map[string]any{"type": "jwt"})
 		n.root(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": pemtest.Public(t, key.Public())})
 		claims := fmt.Sprintf(`{"sub":"signet","aud":"vault","iat":%d,"exp":%d}`, time.Now().Unix(), time.Now().Add(time.Hour).Unix())
-		jwtFile := filetest.New(t, "jwt", signToken256(t, key, "cluster", claims))
+		jwtFile := filetest.New(t, "jwt", signES256(t, key, "cluster", claims))
 		n.config = regexp.MustCompile(`auth: \{method: approle.*`).ReplaceAllString(n.config, "auth: {method: jwt, role: signet-issuer, jwt_file: "+jwtFile+"}")
 		n.run(t, "vault", "init", "--bound-to", "signet", "--bound-audience", "vault")
 		filetest.Write(t, n.stack.Config(0), n.config)
 		n.stack.Restart(t, n.stack.Signet(0))
 	}},
-	{name: "a second key for logins", says: "can log in as Signet (auth/jwt/config)", act: func(t *testing.T, n *night) {
+	{name: "a second JWT auth key is added", wantText: "can log in as Signet (auth/jwt/config)", act: func(t *testing.T, n *night) {
 		keys := n.do(t, n.stack.Vault.RootToken, http.MethodGet, "auth/jwt/config", nil).Data["jwt_validation_pubkeys"]
 		known, _ := keys.([]any)
 		n.root(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": append(known, pemtest.Public(t, newKey(t).Public()))})
 	}},
-	{name: "the workload's role is written for another one", kinds: []string{"role_changed"}, act: func(t *testing.T, n *night) {
+	{name: "the JWT role is bound to another subject", kinds: []string{"role_changed"}, act: func(t *testing.T, n *night) {
 		n.root(t, "auth/jwt/role/signet-issuer", map[string]any{
 			"token_policies": []string{"signet-issuer"}, "token_no_default_policy": true, "token_type": "service", "token_ttl": 3600, "token_max_ttl": 86400,
 			"token_num_uses": 0, "token_period": 0, "role_type": "jwt", "user_claim": "sub", "bound_subject": "mine", "bound_audiences": []string{"vault"},
 		})
 	}},
-	{name: "a thief signs, and the device gets a new salt", kinds: []string{"undeclared_signature", "audit_device_changed"}, act: func(t *testing.T, n *night) {
+	{name: "an attacker signs and then re-enables the audit device", kinds: []string{"undeclared_signature", "audit_device_changed"}, act: func(t *testing.T, n *night) {
 		token := n.logIn(t)
 		n.sign(t, token, "one")
 		n.sign(t, token, "two")
 		n.do(t, n.stack.Vault.RootToken, http.MethodDelete, "sys/audit/file", nil)
 		n.root(t, "sys/audit/file", map[string]any{"type": "file", "options": map[string]any{"file_path": n.stack.Vault.AuditLog(t)}})
-		n.secondDevice = "third" // which went on
+		n.secondDevice = "third" // it stayed enabled throughout
 	}},
 }
 
-// passTime waits while the replicas read their keys. What is tested is a distance in the logs of a real Vault.
+// passTime lets d elapse while the replicas keep reading their keys. Time cannot be injected,
+// because the tests depend on intervals in a real Vault's log.
 func passTime(t *testing.T, d time.Duration) {
 	t.Helper()
 	end := time.Now().Add(d)
 	integration.Eventually(t, d+time.Minute, "the time has passed", func() bool { return time.Now().After(end) })
 }
 
-// run runs a command of Signet's with the night's configuration and Vault's root token.
+// run runs a signet command with the night's configuration and Vault's root token.
 func (n *night) run(t *testing.T, args ...string) {
 	t.Helper()
 	integration.Command{VaultToken: n.stack.Vault.RootToken}.Run(t, append(args, "--config", n.writeConfig(t))...).Want(t, 0)
@@ -227,15 +228,15 @@ func (n *night) issue(t *testing.T) (token string) {
 	return n.stack.Signet(0).ClientCredentials(t, n.stack.Demo)
 }
 
-// see writes the log of an API, with a line for each text.
-func (n *night) see(t *testing.T, texts ...string) {
+// writeAPILog writes an API access log with one line per text, and passes it as --seen.
+func (n *night) writeAPILog(t *testing.T, texts ...string) {
 	t.Helper()
 	var log strings.Builder
 	for _, text := range texts {
 		fmt.Fprintf(&log, "%s GET /orders 200 %s\n", time.Now().Format(time.RFC3339Nano), text)
 	}
 	n.flags = []string{"--seen", filetest.New(t, "api.log", log.String())}
-	passTime(t, 100*time.Millisecond) // the file is older than the last line of Vault's log
+	passTime(t, 100*time.Millisecond) // make the file older than the end of Vault's log
 }
 
 func (n *night) addRing(name string) {
@@ -243,7 +244,7 @@ func (n *night) addRing(name string) {
 	n.config = first.ReplaceAllString(n.config, "rings:\n${1}"+name+"$2${1}"+ring+"$2")
 }
 
-// useKey makes a key that exists a ring of Signet's, and reads it as replicas do.
+// useKey configures an existing key as a ring and reads it, as a replica would.
 func (n *night) useKey(t *testing.T, name string) {
 	t.Helper()
 	n.addRing(name)
@@ -272,8 +273,8 @@ func (n *night) enableRaw(t *testing.T, device, logRaw string) {
 	n.root(t, "sys/audit/"+device, map[string]any{"type": "file", "options": map[string]any{"file_path": n.deviceLog(device), "log_raw": logRaw}})
 }
 
-// beRefused has a login without rights ask for Signet's key, and root too, who cannot export it.
-func (n *night) beRefused(t *testing.T) {
+// attemptExport tries to export Signet's key as an unprivileged user and as root. Both must fail.
+func (n *night) attemptExport(t *testing.T) {
 	t.Helper()
 	for _, token := range []string{n.stack.Vault.NewToken(t, "default"), n.stack.Vault.RootToken} {
 		if status, _ := n.stack.Vault.Do(t, token, http.MethodGet, "transit/export/signing-key/"+ring, nil); status == http.StatusOK {
@@ -282,13 +283,13 @@ func (n *night) beRefused(t *testing.T) {
 	}
 }
 
-func (n *night) dropLines(isDropped func(line string) bool) {
+func (n *night) dropLines(drop func(line string) bool) {
 	n.editLog = func(log string) string {
-		return strings.Join(slices.DeleteFunc(strings.SplitAfter(log, "\n"), isDropped), "")
+		return strings.Join(slices.DeleteFunc(strings.SplitAfter(log, "\n"), drop), "")
 	}
 }
 
-// misdate gives the lines of a request the time that a wrong clock would have.
+// misdate shifts the timestamps of a request's log entries, as clock skew would.
 func (n *night) misdate(requestID string, shift time.Duration) {
 	lineOf := regexp.MustCompile(`(?m)^(.*` + requestID + `.*"time":")[^"]+`)
 	n.editLog = func(log string) string {
@@ -305,8 +306,8 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 	return key
 }
 
-// signToken256 returns a token that is signed by ES256, without Vault.
-func signToken256(t *testing.T, key *ecdsa.PrivateKey, kid, claims string) string {
+// signES256 signs a token locally, without Vault.
+func signES256(t *testing.T, key *ecdsa.PrivateKey, kid, claims string) string {
 	t.Helper()
 	part := base64.RawURLEncoding.EncodeToString
 	header, err := json.Marshal(map[string]string{"alg": "ES256", "kid": kid})

@@ -14,66 +14,66 @@ import (
 	"signet/testutil/filetest"
 )
 
-// night is a time that is judged by itself, with what the auditor gets of it.
+// A night is one period of a nightly reconciliation, with the auditor's inputs for it.
 type night struct {
 	*insider
 
 	begin   time.Time
-	config  string                  // the text of the auditor's signet.yaml
-	editLog func(log string) string // nil = Vault's log is as it was written
+	config  string                  // contents of the auditor's signet.yaml
+	editLog func(log string) string // optional; alters Vault's audit log
 	flags   []string
 
-	secondDevice string // an audit device whose log is given too; "" = none
+	secondDevice string // optional; another audit device whose log is included
 }
 
-// nightCase is what happens in a night, and what `signet audit reconcile` must say.
+// A nightCase is a night's events and the expected output of `signet audit reconcile`.
 type nightCase struct {
 	name          string
-	before, after func(t *testing.T, n *night) // outside the judged time; may be nil
+	before, after func(t *testing.T, n *night) // optional; run outside the reconciled period
 	act           func(t *testing.T, n *night)
-	kinds         []string // of all findings
-	says          string   // a part of a finding's message or of a note
+	kinds         []string // expected finding kinds
+	wantText      string   // expected substring of a finding or note
 }
 
-const exitNotProven = 1
+const exitInconclusive = 1
 
-// TestLongNights judges one night after the other of the same Vault and the same two replicas, so that each log also has all
-// earlier nights. No finding may accuse anybody but the insider.
+// TestLongNights reconciles consecutive nights on one deployment, so each night's log includes
+// all earlier ones. No finding may implicate anyone but the insider.
 func TestLongNights(t *testing.T) {
-	integration.OnlyOn(t, integration.Process) // in a container, Vault would log another address
+	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
 			slow := times
-			slow.RefreshInterval = time.Second // the log is read for each night, so it must stay short
+			slow.RefreshInterval = time.Second // keep the log short, because every night rereads it
 			slow.PublishDelay, slow.RetireMargin = time.Minute, time.Minute
 			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &slow, LogLevel: "error", Raft: true, RetryOn503: true})
 			a := newAuditor(t, stack)
 			a.wantClean(t, "the first night")
-			for _, c := range slices.Concat(honestNights, misusedNights, lastNights) {
-				a.judgeNight(t, &c)
+			for _, c := range slices.Concat(benignNights, misuseNights, lastNights) {
+				a.runNight(t, &c)
 			}
 		})
 	}
 }
 
-func (a *auditor) judgeNight(t *testing.T, c *nightCase) {
+func (a *auditor) runNight(t *testing.T, c *nightCase) {
 	t.Helper()
 	n := &night{insider: newInsider(a.stack, insiderAddress), config: string(filetest.Read(t, a.config))}
 	if c.before != nil {
 		c.before(t, n)
 	}
 	n.begin = time.Now()
-	workAfterwards(t, a.stack)
+	issueAtEachReplica(t, a.stack)
 	c.act(t, n)
-	workAfterwards(t, a.stack)
+	issueAtEachReplica(t, a.stack)
 
-	log := a.copyLog(t) // before the records, so that the records declare all signatures in this copy
+	log := a.copyLog(t) // first, so that the records cover every signature in it
 	if n.editLog != nil {
 		filetest.Write(t, log, n.editLog(string(filetest.Read(t, log))))
 	}
 	if n.secondDevice != "" {
 		secondLog := filepath.Join(t.TempDir(), n.secondDevice+".log")
-		copyLines(t, n.deviceLog(n.secondDevice), secondLog) // before the records too
+		copyLines(t, n.deviceLog(n.secondDevice), secondLog) // also before the records
 		n.flags = append(n.flags, "--vault-log", secondLog)
 	}
 	tonight := *a
@@ -85,7 +85,7 @@ func (a *auditor) judgeNight(t *testing.T, c *nightCase) {
 	}
 }
 
-// writeConfig writes the auditor's signet.yaml beside the credentials that it names.
+// writeConfig writes the auditor's signet.yaml next to the credential files that it references.
 func (n *night) writeConfig(t *testing.T) (path string) {
 	t.Helper()
 	path = filepath.Join(filepath.Dir(n.stack.Config(0)), "tonight.yaml")
@@ -93,32 +93,32 @@ func (n *night) writeConfig(t *testing.T) (path string) {
 	return path
 }
 
-func (c *nightCase) check(t *testing.T, got *comparison, exitCode int) {
+func (c *nightCase) check(t *testing.T, got *reconcileOutput, exitCode int) {
 	t.Helper()
 	var kinds []string
-	said := fmt.Sprint(got.Summary["notes"])
+	output := fmt.Sprint(got.Summary["notes"])
 	wantExit := exitClean
 	for _, f := range got.Findings {
 		kinds = append(kinds, f.Kind)
-		said += "\n" + f.Message
+		output += "\n" + f.Message
 		if f.Kind == "not_judged" {
-			wantExit = max(wantExit, exitNotProven)
+			wantExit = max(wantExit, exitInconclusive)
 			continue
 		}
 		wantExit = exitFound
 		if f.Who.RemoteAddress != "" && f.Who.RemoteAddress != insiderAddress || strings.Contains(f.Who.Host, innocentHost) {
-			t.Errorf("%s: it accuses somebody else: %+v", c.name, f)
+			t.Errorf("%s: finding implicates someone else: %+v", c.name, f)
 		}
 	}
 	kinds = slices.Compact(kinds)
-	if !slices.Equal(kinds, c.kinds) || exitCode != wantExit || !strings.Contains(said, c.says) {
-		t.Errorf("%s: exit code %d and %q, want %q and the text %q in:\n%s", c.name, exitCode, kinds, c.kinds, c.says, said)
+	if !slices.Equal(kinds, c.kinds) || exitCode != wantExit || !strings.Contains(output, c.wantText) {
+		t.Errorf("%s: got exit code %d and findings %q, want %q and %q in:\n%s", c.name, exitCode, kinds, c.kinds, c.wantText, output)
 	}
 	t.Logf("%s: exit code %d %v", c.name, exitCode, kinds)
 }
 
-// TestRetiredReplica: the only replica has stopped for good, and a thief signs by its secret id. The records of another
-// replica show that none of its own can still be on the way.
+// TestRetiredReplica has an attacker sign with the SecretID of a decommissioned replica. Another
+// replica's later records show that no more records can be in transit, so this is a finding.
 func TestRetiredReplica(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {
@@ -126,7 +126,7 @@ func TestRetiredReplica(t *testing.T) {
 			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			stack.Signet(0).Stop(t)
-			passTime(t, time.Second) // Vault's log tells logins by one secret id apart by their second
+			passTime(t, time.Second) // logins with one SecretID are told apart only by their second
 			i := newInsider(stack, insiderAddress)
 			i.sign(t, i.logIn(t), "retired")
 			later := &recordstest.Chain{Replica: "later"}

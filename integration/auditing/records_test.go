@@ -9,7 +9,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// record has the members of an issuance record that the tests need.
+// record is the subset of an issuance record that the tests use.
 type record struct {
 	Event, Time, JTI, KID, Ring, Input string
 
@@ -17,16 +17,16 @@ type record struct {
 	KeyVersion int    `json:"key_version"`
 	RequestID  string `json:"request_id"`
 
-	line string // the whole line, with its newline
+	line string // including the newline
 }
 
-// readRecords reads a file of issuance records. It skips half records.
+// readRecords reads a file of issuance records, skipping partial ones.
 func readRecords(t *testing.T, path string) (all []record) {
 	t.Helper()
 	for line := range bytes.Lines(filetest.Read(t, path)) {
 		var r record
 		if err := json.Unmarshal(line, &r); err != nil {
-			continue // half a record: a replica is writing it, or was killed while it wrote it
+			continue // still being written, or the replica was killed mid-write
 		}
 		r.line = string(line)
 		all = append(all, r)
@@ -34,8 +34,8 @@ func readRecords(t *testing.T, path string) (all []record) {
 	return all
 }
 
-// readTokens returns records, not tokens: those records of a file that declare the signature of a token.
-func readTokens(t *testing.T, path string) []record {
+// readTokenRecords returns the token intent records in a file.
+func readTokenRecords(t *testing.T, path string) []record {
 	t.Helper()
 	return slices.DeleteFunc(readRecords(t, path), func(r record) bool { return r.Event != "token" })
 }

@@ -21,18 +21,18 @@ import (
 	"signet/testutil/filetest"
 )
 
-// spy stands between the replicas and Vault, and sees their Vault tokens, as root does on their hosts.
+// spy is a proxy that captures the replicas' Vault tokens, as root on their hosts could.
 type spy struct {
 	t     *testing.T
-	token atomic.Value // of the last request to sign
+	token atomic.Value // from the latest signing request
 }
 
-// copied returns the Vault token of a running replica.
-func (s *spy) copied() string { return s.token.Load().(string) } //nolint:forcetypeassert // edit stores only strings
+// stolenToken returns a running replica's Vault token.
+func (s *spy) stolenToken() string { return s.token.Load().(string) } //nolint:forcetypeassert // edit stores only strings
 
 var vaultAddress = regexp.MustCompile(`(?m)^  address: (http://\S+)$`)
 
-// edit changes a configuration so that Vault is asked by way of the spy.
+// edit rewrites a configuration to reach Vault through the spy.
 func (s *spy) edit(config string) string {
 	address := vaultAddress.FindStringSubmatch(config)[1]
 	target, err := url.Parse(address)
@@ -40,7 +40,7 @@ func (s *spy) edit(config string) string {
 		s.t.Fatal(err)
 	}
 	proxy := &httputil.ReverseProxy{
-		ErrorLog: log.New(io.Discard, "", 0), // replicas end while they wait for answers
+		ErrorLog: log.New(io.Discard, "", 0), // replicas exit with requests in flight
 		Rewrite: func(r *httputil.ProxyRequest) {
 			if strings.HasPrefix(r.In.URL.Path, "/v1/transit/sign/") {
 				s.token.Store(r.In.Header.Get("X-Vault-Token"))
@@ -53,15 +53,15 @@ func (s *spy) edit(config string) string {
 	return strings.Replace(config, address, server.URL, 1)
 }
 
-// publishOwnKey changes a configuration so that replicas publish a key of the insider's as one of a former issuer. He can then
-// sign at home.
+// publishOwnKey rewrites a configuration to publish the insider's key as a former issuer's, which
+// lets the insider sign without Vault.
 func publishOwnKey(t *testing.T, config string) string {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	point, err := private.PublicKey.Bytes() // 4, x and y
+	point, err := private.PublicKey.Bytes() // 0x04 || x || y
 	if err != nil {
 		t.Fatal(err)
 	}

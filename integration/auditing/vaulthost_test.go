@@ -20,17 +20,16 @@ import (
 	"signet/testutil/filetest"
 )
 
-// rootByUnsealKey is the path by which Vault makes a root token. It asks for no login, but for the unseal key.
-const rootByUnsealKey = "sys/generate-root/update"
+// generateRootPath creates a root token from the unseal key, without authentication.
+const generateRootPath = "sys/generate-root/update"
 
-// vaultHostActs are those of an insider who has root on the host of Vault, and so its storage, its programs, and the unseal
-// key.
-var vaultHostActs = map[string]insiderAct{
-	"a root token, by the unseal key": {
+// vaultHostAttacks require root on Vault's host, and so its storage, binaries and unseal key.
+var vaultHostAttacks = map[string]attack{
+	"a root token, generated with the unseal key": {
 		act: func(t *testing.T, i *insider) string {
-			begun := i.do(t, "", http.MethodPut, "sys/generate-root/attempt", map[string]any{})
-			i.do(t, "", http.MethodPut, rootByUnsealKey, map[string]any{"nonce": begun.Nonce, "key": hex.EncodeToString(i.unsealKey(t))})
-			return rootByUnsealKey
+			attempt := i.do(t, "", http.MethodPut, "sys/generate-root/attempt", map[string]any{})
+			i.do(t, "", http.MethodPut, generateRootPath, map[string]any{"nonce": attempt.Nonce, "key": hex.EncodeToString(i.unsealKey(t))})
+			return generateRootPath
 		},
 		kind: "root_token_made",
 	},
@@ -41,14 +40,14 @@ var vaultHostActs = map[string]insiderAct{
 		},
 		kind: "export",
 	},
-	"an engine of his own in place of Vault's transit": {
+	"an engine plugin that replaces transit": {
 		act: func(t *testing.T, i *insider) (request string) {
 			i.replaceEngine(t, "secret/transit", "transit/", func() { request = i.sign(t, i.stack.Vault.RootToken, "an engine") })
 			return request
 		},
 		kind: "mount_changed",
 	},
-	"an auth method of his own in place of Vault's approle": {
+	"an auth plugin that replaces approle": {
 		act: func(t *testing.T, i *insider) string {
 			return i.replaceEngine(t, "auth/approle", "auth/approle/", func() { i.logIn(t) })
 		},
@@ -61,11 +60,11 @@ var vaultHostActs = map[string]insiderAct{
 		},
 		note: "saved a snapshot of Vault's storage, in which the keys are encrypted, at ",
 	},
-	"another node of Vault": {
+	"another node joined to Vault's cluster": {
 		act: func(t *testing.T, i *insider) string {
 			const id = "mine"
 			challenge := i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/challenge", map[string]any{"server_id": id}).Data["challenge"]
-			answer := open(t, i.unsealKey(t), fmt.Sprint(challenge))
+			answer := solveChallenge(t, i.unsealKey(t), fmt.Sprint(challenge))
 			i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/answer", map[string]any{"server_id": id, "answer": answer, "cluster_addr": "127.0.0.1:1"})
 			i.root(t, "sys/storage/raft/remove-peer", map[string]any{"server_id": id})
 			return ""
@@ -74,8 +73,9 @@ var vaultHostActs = map[string]insiderAct{
 	},
 }
 
-// TestLongVaultPutBack has an insider put all of Vault back to an earlier state. Vault stands still for some seconds meanwhile.
-func TestLongVaultPutBack(t *testing.T) {
+// TestLongSnapshotRestore has an insider roll Vault back to a snapshot, which stalls Vault for a
+// few seconds.
+func TestLongSnapshotRestore(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
@@ -84,17 +84,17 @@ func TestLongVaultPutBack(t *testing.T) {
 			const path = "sys/storage/raft/snapshot-force"
 			newInsider(stack, insiderAddress).send(t, stack.Vault.RootToken, http.MethodPost, path, stack.Vault.Snapshot(t))
 			integration.Eventually(t, time.Minute, "Signet issues tokens", func() bool {
-				reply, err := stack.Signet(0).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
-				return err == nil && reply.Status == http.StatusOK
+				resp, err := stack.Signet(0).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+				return err == nil && resp.Status == http.StatusOK
 			})
-			log := a.copyLog(t) // before the records, so that the records declare all signatures in this copy
+			log := a.copyLog(t) // first, so that the records cover every signature in it
 			got, _ := a.reconcile(t, log, a.copyRecords(t))
-			wantInsiders(t, &got, map[string]insiderAct{"put back": {kind: "restore"}}, map[string]string{path: "put back"})
+			wantInsiders(t, &got, map[string]attack{"snapshot restored": {kind: "restore"}}, map[string]string{path: "snapshot restored"})
 		})
 	}
 }
 
-// unsealKey reads the unseal key beside Vault's storage.
+// unsealKey reads the unseal key from Vault's storage directory.
 func (i *insider) unsealKey(t *testing.T) []byte {
 	t.Helper()
 	commandLine := filetest.Read(t, fmt.Sprintf("/proc/%d/cmdline", processOf(t, i.stack.Vault.Addr).Pid))
@@ -109,9 +109,10 @@ func (i *insider) unsealKey(t *testing.T) []byte {
 	return keys.UnsealKey
 }
 
-// open decrypts the challenge that Vault gives to a node that wants to join, and returns the answer. The challenge is a
-// message of protobuf, in which one member is a nonce with 16 encrypted bytes behind it. The key opens only the right place.
-func open(t *testing.T, unsealKey []byte, challenge string) (answer string) {
+// solveChallenge decrypts a Raft bootstrap challenge and returns the answer. The challenge is a
+// protobuf message that contains a nonce followed by 16 encrypted bytes. Rather than parse it,
+// try every offset; only the right one authenticates.
+func solveChallenge(t *testing.T, unsealKey []byte, challenge string) (answer string) {
 	t.Helper()
 	message, err := base64.StdEncoding.DecodeString(challenge)
 	if err != nil {
@@ -132,14 +133,13 @@ func open(t *testing.T, unsealKey []byte, challenge string) (answer string) {
 			return base64.StdEncoding.EncodeToString(plain)
 		}
 	}
-	t.Fatalf("the unseal key does not open the challenge %x", message)
+	t.Fatalf("the unseal key does not decrypt the challenge %x", message)
 	return ""
 }
 
-// replaceEngine registers a program of the insider's in place of one of Vault's engines, and has the engine at a mount run it
-// during the act. It returns the path of the registration. plugin has the type and the name of the engine.
-//
-// The program is Vault's own, which has the same engines.
+// replaceEngine overrides a built-in engine with a plugin and runs act while mount uses it. It
+// returns the plugin's catalog path. plugin has the form "type/name". The plugin binary is
+// Vault's own, which contains the same engines.
 func (i *insider) replaceEngine(t *testing.T, plugin, mount string, act func()) (path string) {
 	t.Helper()
 	program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", processOf(t, i.stack.Vault.Addr).Pid))

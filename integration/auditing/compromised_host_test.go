@@ -1,0 +1,323 @@
+package auditing_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"signet/audit"
+	"signet/audit/recordstest"
+	"signet/integration"
+	"signet/testutil/filetest"
+)
+
+// margin is the --margin used in this file: the longest acceptable delay between an intent
+// record and its signature. It is short because the test has to outwait it.
+const margin = time.Second
+
+// TestCompromisedHost first checks that logouts, a Vault stall and a replica restart produce no
+// findings. An attacker with root on a replica's host then misuses its credentials (see
+// signAsOwnRole, signRecordedLater and restoreSession). Each misuse must be reported with its
+// principal and time, whatever the order of the records.
+func TestCompromisedHost(t *testing.T) {
+	integration.OnlyOn(t, integration.Process) // the test suspends Vault's process
+	for form, initFlags := range logForms {
+		t.Run(form, func(t *testing.T) {
+			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error"})
+			a := newAuditor(t, stack)
+			runDisruptedLoad(t, stack)
+			log := a.copyLog(t) // first, so that the records cover every signature in it
+			got, exitCode := a.reconcileWithMargin(t, log, a.copyRecords(t))
+			if exitCode != exitClean || len(got.Findings) > 0 {
+				t.Fatalf("false positive: exit code %d, %+v", exitCode, got.Findings)
+			}
+
+			m := newMisuser(stack)
+			m.signAsOwnRole(t)
+			m.signRecordedLater(t)
+			m.restoreSession(t)
+
+			log = a.copyLog(t)
+			records := a.copyRecords(t)
+			a.wantHostMisuse(t, "records as written", log, records)
+			for _, path := range records {
+				reverseLines(t, path)
+			}
+			a.wantHostMisuse(t, "newest record first", log, records)
+			a.wantFoundDespiteForgedRecords(t, log, records, m)
+			a.wantRewriteDetected(t, log)
+			a.wantRestoredAgain(t, m)
+		})
+	}
+}
+
+// reconcileWithMargin is like reconcile with the short margin.
+func (a *auditor) reconcileWithMargin(t *testing.T, log string, records []string, moreFlags ...string) (c reconcileOutput, exitCode int) {
+	t.Helper()
+	args := slices.Concat([]string{"reconcile", "--margin", margin.String(), "--vault-log", log}, flags("--records", records), moreFlags)
+	exitCode = a.run(t, noInput, &c, args...)
+	return c, exitCode
+}
+
+func reverseLines(t *testing.T, path string) {
+	t.Helper()
+	rows := strings.SplitAfter(string(filetest.Read(t, path)), "\n")
+	slices.Reverse(rows)
+	filetest.Write(t, path, strings.Join(rows, ""))
+}
+
+// runDisruptedLoad issues tokens during logouts, a Vault stall and a replica restart.
+func runDisruptedLoad(t *testing.T, stack *integration.Stack) {
+	t.Helper()
+	const callers = 8
+	l := &load{stack: stack}
+
+	// Users log out.
+	var logouts sync.WaitGroup
+	logouts.Go(func() {
+		for i := range 20 {
+			logOutWhileRefreshing(t, stack, fmt.Sprint("user:out-", i))
+		}
+	})
+	l.runUntil(t, callers, func(tokens int) bool { return tokens >= 60 })
+	logouts.Wait()
+
+	// Stall Vault long enough that some tokens are signed after the margin.
+	vault := processOf(t, stack.Vault.Addr)
+	if err := vault.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = vault.Signal(syscall.SIGCONT) }) // a stopped process cannot exit
+	stopped := time.Now()
+	l.runUntil(t, callers, func(int) bool { return time.Since(stopped) > 3*margin })
+	if err := vault.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+
+	stack.Restart(t, stack.Signet(0))
+	l.runUntil(t, callers, func(tokens int) bool { return tokens >= 120 }) // another 60
+}
+
+// logOutWhileRefreshing creates a session and races a refresh at one replica against a
+// revocation at the other.
+func logOutWhileRefreshing(t *testing.T, stack *integration.Stack, subject string) {
+	t.Helper()
+	resp, err := stack.Signet(0).TryPostJSON("/v1/tokens", stack.Demo, map[string]any{"subject": subject, "refresh": true})
+	refresh, ok := resp.JSON["refresh_token"].(string)
+	if err != nil || !ok {
+		t.Errorf("creating a session: %v, %v", err, resp.JSON)
+		return
+	}
+	var both sync.WaitGroup
+	both.Go(func() { // either request may win
+		_, _ = stack.Signet(0).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {refresh}})
+	})
+	both.Go(func() {
+		_, _ = stack.Signet(1).TryPost("/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}})
+	})
+	both.Wait()
+}
+
+// processOf returns the test's child process whose command line contains addr's port.
+func processOf(t *testing.T, addr string) *os.Process {
+	t.Helper()
+	port := addr[strings.LastIndexByte(addr, ':'):]
+	commandLines, err := filepath.Glob("/proc/[0-9]*/cmdline")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range commandLines {
+		commandLine, err := os.ReadFile(path)
+		if err != nil || !strings.Contains(string(commandLine), port) {
+			continue // exited, or not this port
+		}
+		dir := filepath.Dir(path)
+		status, err := os.ReadFile(filepath.Join(dir, "status"))
+		if err != nil || !strings.Contains(string(status), fmt.Sprintf("PPid:\t%d\n", os.Getpid())) {
+			continue // not our child
+		}
+		pid, err := strconv.Atoi(filepath.Base(dir))
+		if err != nil {
+			t.Fatal(err)
+		}
+		process, err := os.FindProcess(pid)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return process
+	}
+	t.Fatalf("no child process serves %s", addr)
+	return nil
+}
+
+// ownRole is a Vault role that the attacker creates.
+const ownRole = "nightly-issuer"
+
+// signAsOwnRole logs in with a role that is not Signet's and signs an unrecorded input with
+// Signet's key.
+func (m *misuser) signAsOwnRole(t *testing.T) {
+	t.Helper()
+	const path = "auth/approle/role/" + ownRole
+	vault := m.stack.Vault
+	vault.Must(t, http.MethodPost, path, map[string]any{"token_policies": "signet-issuer"})
+	roleID, _ := vault.Must(t, http.MethodGet, path+"/role-id", nil)["role_id"].(string)
+	secretID, _ := vault.Must(t, http.MethodPost, path+"/secret-id", map[string]any{})["secret_id"].(string)
+	token := vault.Login(t, roleID, secretID)
+	m.do(t, token, "own role", "transit/sign/"+ring, signRequest(1, signItem{Input: forgedInput("own role")}))
+}
+
+// signRecordedLater takes an intent record that a replica wrote while Vault was unreachable
+// and, after the margin, signs its input with the replica's credentials.
+func (m *misuser) signRecordedLater(t *testing.T) {
+	t.Helper()
+	m.stack.VaultLink.Cut()
+	resp, err := m.stack.Signet(0).TryPost("/oauth2/token", m.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
+	if err == nil && resp.Status == http.StatusOK {
+		t.Fatal("a token was issued without Vault")
+	}
+	m.stack.VaultLink.Restore()
+	tokens := readTokenRecords(t, m.stack.Records(0))
+	intent := tokens[len(tokens)-1]
+
+	waitBeyondMargin(t)
+	m.do(t, loginAsIssuer(t, m.stack), "signed later", "transit/sign/"+ring, signRequest(1, signItem{Input: intent.Input, Reference: intent.JTI}))
+}
+
+// restoreSession writes a revoked session back to Redis and refreshes it.
+func (m *misuser) restoreSession(t *testing.T) {
+	t.Helper()
+	replica := m.stack.Signet(0)
+	demo := m.stack.Demo
+	redisClient := m.stack.Redis.Client
+	access, refresh := replica.Pair(t, demo, "user:mallory")
+	key := "signet:s:" + claimsOf(t, access).SID
+	session := redisClient.Get(t.Context(), key).Val()
+	replica.Post(t, "/oauth2/revoke", demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
+	waitBeyondMargin(t)
+	if err := redisClient.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
+		t.Fatal(err)
+	}
+	m.restoredAt = time.Now()
+	resp := replica.Refresh(t, demo, refresh).Want(t, http.StatusOK)
+	m.restored = claimsOf(t, resp.String(t, "access_token"))
+	m.refresh = resp.String(t, "refresh_token")
+}
+
+func waitBeyondMargin(t *testing.T) {
+	t.Helper()
+	from := time.Now()
+	integration.Eventually(t, time.Minute, "the margin has passed", func() bool { return time.Since(from) > 2*margin })
+}
+
+// wantHostMisuse asserts that reconciling yields exactly the expected findings, each attributed
+// to the right role. form labels messages.
+func (a *auditor) wantHostMisuse(t *testing.T, form, log string, records []string) {
+	t.Helper()
+	got, exitCode := a.reconcileWithMargin(t, log, records)
+	if exitCode != exitFound {
+		t.Errorf("%s: exit code %d, want %d", form, exitCode, exitFound)
+	}
+	type kindAndRole struct{ kind, role string }
+	want := map[kindAndRole]bool{
+		{"other_login", ownRole}:                  true, // signAsOwnRole
+		{"undeclared_signature", ownRole}:         true, // signAsOwnRole
+		{"undeclared_signature", "signet-issuer"}: true, // signRecordedLater
+		{"ended_session", ""}:                     true, // restoreSession; only the records show it, so no role
+	}
+	for _, f := range got.Findings {
+		key := kindAndRole{f.Kind, f.Who.Role}
+		if !want[key] {
+			t.Errorf("%s: unexpected or duplicate finding: %+v", form, f)
+			continue
+		}
+		delete(want, key)
+		if key.role != "" && f.Who.RemoteAddress == "" {
+			t.Errorf("%s: finding has no address: %+v", form, f)
+		}
+		if f.Time.IsZero() {
+			t.Errorf("%s: finding has no time: %+v", form, f)
+		}
+	}
+	if len(want) > 0 {
+		t.Errorf("%s: missing findings: %v", form, want)
+	}
+}
+
+// wantFoundDespiteForgedRecords checks that forged chains from two nonexistent replicas do not
+// hide signAsOwnRole or restoreSession. One starts at a high sequence number, so that its
+// earlier records appear to be missing. The other claims that the restored session was revoked
+// just before its token was signed, and that the token was undelivered.
+func (a *auditor) wantFoundDespiteForgedRecords(t *testing.T, log string, records []string, m *misuser) {
+	t.Helper()
+	forged := audit.Record{V: audit.Version, Seq: 3131, Time: time.Now(), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
+	file := filetest.New(t, "signet-9.jsonl", append(forged.Append(nil), '\n'))
+	coverUp := recordstest.Chain{Replica: "signet-8"}
+	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventStart})
+	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventRevoked, SID: m.restored.SID, ClientID: "demo"})
+	coverUp.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: m.restored.JTI, SID: m.restored.SID})
+	got, _ := a.reconcileWithMargin(t, log, append([]string{file, filetest.New(t, "signet-8.jsonl", coverUp.Text())}, records...))
+	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Who.Role == ownRole }
+	isRestored := func(f finding) bool { return f.Kind == "ended_session" }
+	if !slices.ContainsFunc(got.Findings, isTheft) || !slices.ContainsFunc(got.Findings, isRestored) {
+		t.Errorf("forged records hid the stolen signature or the restored session: %+v", got.Findings)
+	}
+}
+
+// wantRewriteDetected edits a record and recomputes the rest of its hash chain. The chain hashes
+// that canaries anchored in Vault's audit log must expose the rewrite.
+func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
+	t.Helper()
+	records := a.copyRecords(t)
+	rows := strings.SplitAfter(string(filetest.Read(t, records[0])), "\n")
+	hashOf := func(row string) string {
+		return audit.Hash(sha256.Sum256([]byte(strings.TrimSuffix(row, "\n")))).String()
+	}
+	oldHash, newHash := "", "" // the previous record's hash, before and after rewriting
+	for i, row := range rows {
+		firstToken := oldHash == "" && strings.Contains(row, `"event":"token"`)
+		if oldHash == "" && !firstToken {
+			continue
+		}
+		rows[i] = strings.Replace(row, oldHash, newHash, 1)
+		if firstToken {
+			rows[i] = strings.Replace(row, `"client_id":"demo"`, `"client_id":"evil"`, 1)
+		}
+		oldHash, newHash = hashOf(row), hashOf(rows[i])
+	}
+	filetest.Write(t, records[0], strings.Join(rows, ""))
+	got, _ := a.reconcileWithMargin(t, log, records)
+	found := map[string]bool{}
+	for _, f := range got.Findings {
+		found[f.Kind] = true
+		if f.Kind == "broken_anchor" && (f.Time.IsZero() || f.Who.Role == "" || f.Who.RemoteAddress == "") {
+			t.Errorf("finding lacks the time, principal or address: %+v", f)
+		}
+	}
+	if !found["broken_anchor"] || found["broken_chain"] {
+		t.Errorf("rewritten chain: got findings %v, want broken_anchor but not broken_chain", found)
+	}
+}
+
+// wantRestoredAgain reuses the restored session on the next day and reconciles only that day.
+func (a *auditor) wantRestoredAgain(t *testing.T, m *misuser) {
+	t.Helper()
+	midnight := time.Now()
+	m.stack.Signet(0).Refresh(t, m.stack.Demo, m.refresh).Want(t, http.StatusOK)
+	log := a.copyLog(t)
+	got, _ := a.reconcileWithMargin(t, log, a.copyRecords(t), "--since", midnight.Format(time.RFC3339Nano))
+	if len(got.Findings) != 1 || got.Findings[0].Kind != "ended_session" || got.Findings[0].Time.Before(midnight) {
+		t.Errorf("reusing the restored session: got %+v, want one new ended_session finding", got.Findings)
+	}
+}
