@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration"
+	"signet/internal/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/testutil/filetest"
@@ -52,6 +54,9 @@ func TestMixedVersionSessions(t *testing.T) {
 						t.Fatalf("seed %d: %v\n%s", seed, err, strings.Join(steps, "\n"))
 					}
 				}
+				if r.hook.swaps.Load() == 0 {
+					t.Error("the old release's script never ran: the hook did not recognize the store's script")
+				}
 			})
 		}
 	}
@@ -66,6 +71,7 @@ type mixedReplicas struct {
 	redis     *miniredis.Miniredis
 	now       time.Time
 	old, head *refresh.Store
+	hook      *oldScriptHook // installed in old
 }
 
 // newMixedReplicas opens both stores. oldScript is the old release's protocol.lua.
@@ -86,7 +92,8 @@ func newMixedReplicas(t *testing.T, oldScript string, old, head refresh.SessionP
 			Now: func() time.Time { return r.now }, Logger: slog.New(slog.DiscardHandler),
 		})
 	}
-	r.old = open(old, newOldScriptHook(t, oldScript))
+	r.hook = newOldScriptHook(t, oldScript)
+	r.old = open(old, r.hook)
 	r.head = open(head)
 	return r
 }
@@ -178,32 +185,34 @@ func (s *session) refresh(ctx context.Context, store *refresh.Store, presented u
 // scripts maps both.
 type oldScriptHook struct {
 	scripts   map[string]string
-	lateRetry bool // whether the old script supports late retries
+	lateRetry bool         // whether the old script supports late retries
+	swaps     atomic.Int64 // calls rewritten
 }
 
-func newOldScriptHook(t *testing.T, old string) oldScriptHook {
+func newOldScriptHook(t *testing.T, old string) *oldScriptHook {
 	t.Helper()
-	h := oldScriptHook{lateRetry: supportsLateRetry(old)}
+	h := &oldScriptHook{lateRetry: supportsLateRetry(old)}
 	if !h.lateRetry {
 		// Strip the fourth argument, lostafter, which scripts before 0.4.0 do not take.
 		withoutFourth := "local sent = ARGV\nlocal ARGV = {}\nfor i, value in ipairs(sent) do if i ~= 4 then ARGV[#ARGV + 1] = value end end\n"
 		old = withoutFourth + old
 	}
-	head := string(filetest.Read(t, "../../refresh/protocol.lua"))
+	// This must match the script that the store sends, including its prefix.
+	head := redisstate.SetEvenIfFull + string(filetest.Read(t, "../../refresh/protocol.lua"))
 	h.scripts = map[string]string{head: old, redis.NewScript(head).Hash(): redis.NewScript(old).Hash()}
 	return h
 }
 
-func (oldScriptHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (*oldScriptHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (h oldScriptHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (h *oldScriptHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		h.replaceScript(cmd)
 		return next(ctx, cmd)
 	}
 }
 
-func (h oldScriptHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (h *oldScriptHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			h.replaceScript(cmd)
@@ -218,7 +227,7 @@ func (h oldScriptHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 //
 // For releases before 0.4.0 it also randomizes the attempt ID, as those releases did. The
 // current ID contains a generation.
-func (h oldScriptHook) replaceScript(cmd redis.Cmder) {
+func (h *oldScriptHook) replaceScript(cmd redis.Cmder) {
 	const script, mode, attempt = 1, 4, 11 // argument indexes
 	args := cmd.Args()
 	if len(args) <= script {
@@ -230,6 +239,7 @@ func (h oldScriptHook) replaceScript(cmd redis.Cmder) {
 		return
 	}
 	args[script] = old
+	h.swaps.Add(1)
 	if args[mode] == "commit" && !h.lateRetry {
 		args[attempt] = []byte(cryptorand.Text())[:16]
 	}
