@@ -13,7 +13,7 @@ import (
 // A keyCredential is one independently removable part of a keys or jwks setting: a
 // single inline key, or the whole setting if it names a file or URL.
 type keyCredential struct {
-	text string // as written in the file, squeezed
+	text string // see [credentialText]
 	key  string // the JWK or PEM block; empty if text covers the whole setting
 }
 
@@ -26,18 +26,19 @@ var quoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `
 // KeySource.Set. If any key cannot be located in the file, the whole setting is a single
 // credential.
 func keyCredentials(m *strictyaml.Map, setting, set string) []keyCredential {
-	whole := []keyCredential{{text: compact(m.Source(setting))}}
+	whole := []keyCredential{{text: credentialText(m.Source(setting))}}
 	keys := splitKeys(set)
 	var texts []string
 	if m.IsMap(setting) {
 		for _, source := range m.Map(setting).ItemSources("keys") {
-			texts = append(texts, compact(source))
+			texts = append(texts, credentialText(source))
 		}
 	} else {
+		source := withoutSpace(whole[0].text)
 		for _, key := range keys {
-			spellings := []string{compact(key), compact(quoteEscaper.Replace(key))}
-			if n := slices.IndexFunc(spellings, func(s string) bool { return strings.Contains(whole[0].text, s) }); n >= 0 {
-				texts = append(texts, spellings[n])
+			spellings := []string{key, quoteEscaper.Replace(key)}
+			if n := slices.IndexFunc(spellings, func(s string) bool { return strings.Contains(source, withoutSpace(s)) }); n >= 0 {
+				texts = append(texts, credentialText(spellings[n]))
 			}
 		}
 	}

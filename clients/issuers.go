@@ -65,8 +65,6 @@ func DiscoveryURL(issuer string) string {
 	return strings.TrimSuffix(base, "/") + path
 }
 
-type claim struct{ name, value string }
-
 // A ruleIndex holds one issuer's assertion rules. There may be thousands, too many to scan
 // for each token, so each rule is indexed by the rarest claim that it requires.
 type ruleIndex map[claim][]rule
@@ -115,28 +113,6 @@ func (r *Registry) MatchAssertions(issuer Issuer, token []strictjson.Member) (fo
 	return found
 }
 
-// claimsOf returns every name and value that a rule could match in token: a string, each
-// element of a string array and, except for sub, the raw JSON (such as true or 17).
-func claimsOf(token []strictjson.Member) map[claim]bool {
-	set := map[claim]bool{}
-	for _, m := range token {
-		var text string
-		var list []string
-		switch {
-		case m.Decode(&text):
-			set[claim{m.Name, text}] = true
-		case m.Decode(&list):
-			for _, element := range list {
-				set[claim{m.Name, element}] = true
-			}
-		}
-		if m.Name != "sub" {
-			set[claim{m.Name, string(m.Value)}] = true
-		}
-	}
-	return set
-}
-
 var issuerNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
 func (p *parser) issuers(root *strictyaml.Map) {
@@ -158,7 +134,7 @@ func (p *parser) issuers(root *strictyaml.Map) {
 			entry.keys = keyCredentials(m, "jwks", i.Keys.Set)
 		} else {
 			i.Keys.Discovery = i.URL
-			entry.keys = []keyCredential{{text: compact(m.Source("issuer"))}} // the URL leads to the keys
+			entry.keys = []keyCredential{{text: credentialText(m.Source("issuer"))}} // the URL leads to the keys
 		}
 		if i.Keys.Discovery != "" && !IsSecureURL(i.URL) {
 			m.Reject("issuer", strictyaml.Quote(i.URL)+" is not an https URL, so its keys cannot be discovered", "set jwks: {file: PATH} or jwks: {url: URL}")
@@ -242,7 +218,7 @@ func (p *parser) assertions(m *strictyaml.Map, entry *fileEntry) []tokenRule {
 		claims := p.requiredClaims(a)
 		if name != "" {
 			all = append(all, tokenRule{name: name, at: a.At("issuer"), claims: claims})
-			entry.ruleTexts = append(entry.ruleTexts, compact(a.Source("")))
+			entry.ruleTexts = append(entry.ruleTexts, credentialText(a.Source("")))
 		}
 	}
 	return all
@@ -267,21 +243,3 @@ func (p *parser) requiredClaims(a *strictyaml.Map) []claim {
 	slices.SortFunc(required, compareClaims)
 	return required
 }
-
-// claimsSetting parses a rule's claims. remedy is the advice for a registered claim.
-func claimsSetting(item *strictyaml.Map, remedy string) []claim {
-	var required []claim
-	for name, value := range item.Map("claims").StringMap() {
-		required = append(required, claim{name, value})
-		if strings.Contains(value, "*") {
-			item.Reject("claims", name+" contains *, but wildcards are not supported here", "use the exact value, or another claim that the tokens share")
-		}
-		if slices.Contains([]string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti"}, name) {
-			item.Reject("claims", name+" is validated separately and cannot be listed here", remedy)
-		}
-	}
-	slices.SortFunc(required, compareClaims)
-	return required
-}
-
-func compareClaims(a, b claim) int { return strings.Compare(a.name, b.name) }
