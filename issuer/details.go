@@ -1,0 +1,68 @@
+package issuer
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+
+	"signet/internal/jws"
+	"signet/internal/strictjson"
+)
+
+const detailsClaim = "authorization_details"
+
+// narrowDetails reduces the token's authorization_details claim to the requested elements
+// (RFC 9396 section 6). requested holds the parameter's values, and is ignored if the token
+// has no such claim.
+//
+// Elements are compared as whole JSON values, because only the API knows whether one element
+// of its type implies another (section 6.1).
+func (d *draft) narrowDetails(requested []string) error {
+	claim, ok := d.claims.Custom[detailsClaim]
+	if !ok || len(requested) == 0 {
+		return nil
+	}
+	wanted := parseDetails([]byte(requested[0]))
+	if len(requested) > 1 || len(wanted) == 0 {
+		return Reject(InvalidDetails, "authorization_details must be a single non-empty JSON array; omit it to receive everything that was granted")
+	}
+	granted := map[string]json.RawMessage{}
+	for _, element := range parseDetails(claim) {
+		granted[canonicalJSON(element)] = element
+	}
+	var kept [][]byte
+	seen := map[string]bool{}
+	for n, element := range wanted {
+		key := canonicalJSON(element)
+		if granted[key] == nil {
+			return Reject(InvalidDetails, "authorization_details[%d] was not granted; each element must equal a granted element exactly", n)
+		}
+		if !seen[key] {
+			seen[key] = true
+			kept = append(kept, granted[key])
+		}
+	}
+	d.details = append(append([]byte{'['}, bytes.Join(kept, []byte{','})...), ']')
+	d.claims.Custom = maps.Clone(d.claims.Custom) // may be the client's own_claims, which are shared
+	d.claims.Custom[detailsClaim] = d.details
+	return nil
+}
+
+// parseDetails returns the elements of a strict JSON array, or nil for anything else.
+func parseDetails(text []byte) (elements []json.RawMessage) {
+	if strictjson.Check(text, jws.MaxDepth) != nil || json.Unmarshal(text, &elements) != nil {
+		return nil
+	}
+	return elements
+}
+
+// canonicalJSON re-encodes valid JSON without its whitespace, member order and choice of
+// escapes. Numbers keep their text, because distinct IDs can round to the same float64.
+func canonicalJSON(text json.RawMessage) string {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	var value any
+	_ = decoder.Decode(&value)          // validated by parseDetails
+	canonical, _ := json.Marshal(value) //nolint:errchkjson // value was decoded from JSON
+	return string(canonical)
+}
