@@ -1,0 +1,95 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"signet/internal/logsafe"
+	"signet/internal/strictjson"
+)
+
+// A nearMiss measures how close a token comes to matching an assertion rule.
+type nearMiss struct {
+	clientID        string
+	matched, missed int   // number of claims
+	first           claim // the first missed claim
+	prefix          int   // length of the prefix that first.value shares with the token's value
+}
+
+// compare orders the closer miss first. Names break ties, so that the result is stable.
+func (a nearMiss) compare(b nearMiss) int {
+	return cmp.Or(
+		b.matched-a.matched, a.missed-b.missed, b.prefix-a.prefix,
+		strings.Compare(a.clientID, b.clientID), compareClaims(a.first, b.first), strings.Compare(a.first.value, b.first.value),
+	)
+}
+
+// ExplainMismatch names the assertion rule of issuers that comes closest to matching token,
+// and a claim that does not match. If clientID is not empty, only that client's rules count.
+//
+// The result reveals the rule, so it is for the log only. ExplainMismatch scans every rule of
+// the issuers, so the caller must have verified the token's signature.
+func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, clientID string) string {
+	has, values := claimsOf(token), valuesOf(token)
+	var closest nearMiss
+	for _, issuer := range issuers {
+		for _, rules := range r.fresh().rules[issuer] {
+			for _, rule := range rules {
+				if clientID != "" && rule.client.ID != clientID {
+					continue
+				}
+				if miss := rule.measure(has, values); miss.missed > 0 && (closest.missed == 0 || miss.compare(closest) < 0) {
+					closest = miss
+				}
+			}
+		}
+	}
+	switch {
+	case closest.missed == 0 && clientID != "":
+		return "client_id names no client with an assertion rule for this issuer"
+	case closest.missed == 0:
+		return "no client has an assertion rule for this issuer"
+	}
+	got := "is missing"
+	if value, ok := values[closest.first.name]; ok {
+		got = "is " + logsafe.Quote(value)
+	}
+	return fmt.Sprintf("closest rule is of client %s: claim %s %s, want %s",
+		closest.clientID, logsafe.Quote(closest.first.path()), got, logsafe.Quote(closest.first.value))
+}
+
+func (r rule) measure(has map[claim]bool, values map[string]string) nearMiss {
+	miss := nearMiss{clientID: r.client.ID}
+	for _, required := range r.claims {
+		if has[required] {
+			miss.matched++
+			continue
+		}
+		if miss.missed == 0 {
+			miss.first, miss.prefix = required, commonPrefixLength(required.value, values[required.name])
+		}
+		miss.missed++
+	}
+	return miss
+}
+
+// valuesOf returns a token's claims by path. Values other than strings stay JSON.
+func valuesOf(token []strictjson.Member) map[string]string {
+	values := map[string]string{}
+	for m := range allMembers(token) {
+		var text string
+		if !m.Decode(&text) {
+			text = string(m.Value)
+		}
+		values[m.Name] = text
+	}
+	return values
+}
+
+func commonPrefixLength(a, b string) (n int) {
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
+}
