@@ -399,7 +399,7 @@ var insiderAttacks = map[string]attack{
 	},
 	"a key of the insider's, published by Signet": {
 		act:  func(*testing.T, *insider) string { return "" }, // see publishOwnKey
-		note: "verifiers also trusted keys of keys.former, by which somebody may sign without Vault, with the thumbprints (RFC 7638) ",
+		note: "verifiers also trusted keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): ",
 	},
 	"a key rotated with the keeper's stolen credentials": {
 		act: func(t *testing.T, i *insider) string {
@@ -414,7 +414,7 @@ var insiderAttacks = map[string]attack{
 			i.root(t, "auth/token/create", map[string]any{"ttl": "1h"})
 			return ""
 		},
-		note: "made a root token of Vault that ends by itself",
+		note: "created an expiring Vault root token",
 	},
 }
 

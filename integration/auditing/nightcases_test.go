@@ -25,7 +25,7 @@ const innocentHost = "innocent"
 
 // benignNights must not implicate anyone.
 var benignNights = []nightCase{
-	{name: "a second audit device", wantText: "enabled another audit device", act: func(t *testing.T, n *night) {
+	{name: "a second audit device", wantText: "enabled an additional audit device", act: func(t *testing.T, n *night) {
 		enableDevice(t, n.stack.Vault, "second", filepath.Join(t.TempDir(), "second.log"))
 	}},
 	{name: "a third device with log_raw=false", act: func(t *testing.T, n *night) { n.enableRaw(t, "third", "false") }},
@@ -49,7 +49,7 @@ var benignNights = []nightCase{
 		n.do(t, n.stack.Vault.RootToken, http.MethodGet, "transit/export/signing-key/billing", nil)
 	}},
 	{name: "an export attempt is denied", act: func(t *testing.T, n *night) { n.attemptExport(t) }},
-	{name: "the log has only requests", kinds: []string{"not_judged"}, wantText: "has only requests", act: func(t *testing.T, n *night) {
+	{name: "the log has only requests", kinds: []string{"not_judged"}, wantText: "contains only requests", act: func(t *testing.T, n *night) {
 		n.attemptExport(t)
 		n.flags = []string{"--margin", margin.String()}
 		passTime(t, margin) // within the margin of the log's end, a response may still follow
@@ -63,14 +63,14 @@ var benignNights = []nightCase{
 			return regexp.MustCompile(`(?m)^(.*)"time":("[^"]+"),("type":"\w+"\})$`).ReplaceAllString(log, `{"jsonPayload":$1$3,"timestamp":$2}`)
 		}
 	}},
-	{name: "another Vault's log is included", wantText: "are of another Vault", act: func(t *testing.T, n *night) {
+	{name: "another Vault's log is included", wantText: "belong to another Vault", act: func(t *testing.T, n *night) {
 		other := integration.New(t, &integration.Options{Audit: true, LogLevel: "error"})
 		other.Signet(0).ClientCredentials(t, other.Demo)
 		other.Vault.Configure(t, ring, map[string]any{"exportable": true})
 		other.Signet(0).Stop(t)
 		n.flags = []string{"--vault-log", other.Vault.AuditLog(t)}
 	}},
-	{name: "an API logs tokens from Signet and the former issuer", wantText: "a token of another issuer", act: func(t *testing.T, n *night) {
+	{name: "an API logs tokens from Signet and the former issuer", wantText: "other issuers' tokens", act: func(t *testing.T, n *night) {
 		n.writeAPILog(t, n.issue(t), signES256(t, newKey(t), "former", `{"jti":"old"}`), "jti="+claimsOf(t, n.issue(t)).JTI)
 	}},
 	{name: "an auditor has accepted an imported key", before: importKey("accepted"), act: func(t *testing.T, n *night) {
@@ -115,10 +115,10 @@ var misuseNights = []nightCase{
 		},
 		act: func(t *testing.T, n *night) { n.useKey(t, "loose") },
 	},
-	{name: "a signature backdated by a day", kinds: []string{"undeclared_signature"}, wantText: "has another date", act: func(t *testing.T, n *night) {
+	{name: "a signature backdated by a day", kinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *night) {
 		n.misdate(n.sign(t, n.stack.Vault.RootToken, "back"), -24*time.Hour)
 	}},
-	{name: "a signature postdated by a year", kinds: []string{"undeclared_signature"}, wantText: "has another date", act: func(t *testing.T, n *night) {
+	{name: "a signature postdated by a year", kinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *night) {
 		n.misdate(n.sign(t, n.stack.Vault.RootToken, "ahead"), 365*24*time.Hour)
 		n.issue(t)
 		n.flags = []string{"--until", time.Now().Format(time.RFC3339Nano)}
@@ -136,7 +136,7 @@ var misuseNights = []nightCase{
 		n.flags = []string{"--margin", "2s"}
 		passTime(t, 4*time.Second) // move the gap away from the end of the log
 	}},
-	{name: "a device with log_raw is enabled", kinds: []string{"audit_device_changed"}, wantText: "logs secrets in the clear", act: func(t *testing.T, n *night) {
+	{name: "a device with log_raw is enabled", kinds: []string{"audit_device_changed"}, wantText: "logs secrets in plaintext", act: func(t *testing.T, n *night) {
 		n.enableRaw(t, "raw", "true")
 	}},
 	{name: "the log_raw device remains, without its log", kinds: []string{"audit_device_changed"}, wantText: "its audit device raw/", act: func(*testing.T, *night) {}},
@@ -151,13 +151,13 @@ var misuseNights = []nightCase{
 		forged := signES256(t, newKey(t), n.stack.Signet(0).KIDs(t)[0], `{"jti":"forged"}`)
 		n.writeAPILog(t, n.issue(t), forged, n.issue(t))
 	}},
-	{name: "a token is forged with a legitimate jti", kinds: []string{"unknown_token"}, wantText: "is not what was signed", act: func(t *testing.T, n *night) {
+	{name: "a token is forged with a legitimate jti", kinds: []string{"unknown_token"}, wantText: "differs from the token that was signed", act: func(t *testing.T, n *night) {
 		n.writeAPILog(t, replaceInClaims(t, n.issue(t), `"demo"`, `"root"`))
 	}},
 	{name: "a forged token is logged only by jti and kid", kinds: []string{"unknown_token"}, act: func(t *testing.T, n *night) {
 		n.writeAPILog(t, "jti="+claimsOf(t, n.issue(t)).JTI, "jti=forged kid="+n.stack.Signet(0).KIDs(t)[0])
 	}},
-	{name: "a stolen signature alongside another Vault's log", kinds: []string{"undeclared_signature"}, wantText: "are of another Vault", act: func(t *testing.T, n *night) {
+	{name: "a stolen signature alongside another Vault's log", kinds: []string{"undeclared_signature"}, wantText: "belong to another Vault", act: func(t *testing.T, n *night) {
 		other := integration.New(t, &integration.Options{Audit: true, LogLevel: "error"})
 		other.Signet(0).Stop(t)
 		n.sign(t, n.stack.Vault.RootToken, "beside")
@@ -167,7 +167,7 @@ var misuseNights = []nightCase{
 
 // lastNights change Vault or Signet permanently.
 var lastNights = []nightCase{
-	{name: "the log of the active node is missing", kinds: []string{"not_judged"}, wantText: "the log of another node is missing", act: func(t *testing.T, n *night) {
+	{name: "the log of the active node is missing", kinds: []string{"not_judged"}, wantText: "another Vault node's log is missing", act: func(t *testing.T, n *night) {
 		passTime(t, 2*time.Second)
 		before := len(filetest.Read(t, n.stack.Vault.AuditLog(t)))
 		n.issue(t)
@@ -177,7 +177,7 @@ var lastNights = []nightCase{
 			return log[:strings.LastIndexByte(log[:before], '\n')+1] + log[strings.LastIndexByte(log[:after], '\n')+1:]
 		}
 	}},
-	{name: "Signet migrates from AppRole to JWT auth", wantText: "prepared Signet's new login", act: func(t *testing.T, n *night) {
+	{name: "Signet migrates from AppRole to JWT auth", wantText: "set up Signet's new role", act: func(t *testing.T, n *night) {
 		key := newKey(t)
 		n.root(t, "sys/auth/jwt", map[string]any{"type": "jwt"})
 		n.root(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": pemtest.Public(t, key.Public())})
@@ -188,7 +188,7 @@ var lastNights = []nightCase{
 		filetest.Write(t, n.stack.Config(0), n.config)
 		n.stack.Restart(t, n.stack.Signet(0))
 	}},
-	{name: "a second JWT auth key is added", wantText: "can log in as Signet (auth/jwt/config)", act: func(t *testing.T, n *night) {
+	{name: "a second JWT auth key is added", wantText: "can authenticate as Signet (auth/jwt/config)", act: func(t *testing.T, n *night) {
 		keys := n.do(t, n.stack.Vault.RootToken, http.MethodGet, "auth/jwt/config", nil).Data["jwt_validation_pubkeys"]
 		known, _ := keys.([]any)
 		n.root(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": append(known, pemtest.Public(t, newKey(t).Public()))})

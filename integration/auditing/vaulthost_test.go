@@ -58,7 +58,7 @@ var vaultHostAttacks = map[string]attack{
 			i.send(t, i.stack.Vault.RootToken, http.MethodGet, "sys/storage/raft/snapshot", nil)
 			return ""
 		},
-		note: "saved a snapshot of Vault's storage, in which the keys are encrypted, at ",
+		note: "saved a snapshot of Vault's storage (which contains the encrypted keys) at ",
 	},
 	"another node joined to Vault's cluster": {
 		act: func(t *testing.T, i *insider) string {
@@ -69,7 +69,7 @@ var vaultHostAttacks = map[string]attack{
 			i.root(t, "sys/storage/raft/remove-peer", map[string]any{"server_id": id})
 			return ""
 		},
-		note: "let another node join Vault's cluster, which then has a copy of its storage, at ",
+		note: "added a node to the Vault cluster (which receives a copy of its storage) at ",
 	},
 }
 

@@ -153,7 +153,7 @@ func sealed(t *testing.T, s *suite) {
 			t.Errorf("got %v, want ErrUnavailable", err)
 		}
 	}
-	withoutLogin := s.connect(t, vaultapi.Token(fixed(s.markSecret("hvs.any-token-of-somebody"))))
+	withoutLogin := s.connect(t, vaultapi.Token(fixed(s.markSecret("hvs.arbitrary-token"))))
 	if err := withoutLogin.read(t.Context()); !errors.Is(err, vaultapi.ErrLogin) || !errors.Is(err, vaultapi.ErrSealed) {
 		t.Errorf("login while sealed: got %v, want ErrLogin and ErrSealed", err)
 	}

@@ -145,7 +145,7 @@ func (s *suite) testSecondRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(out.String()) {
-		for _, changed := range []string{"made ", "changed ", "written "} {
+		for _, changed := range []string{"created ", "changed ", "written "} {
 			if strings.HasPrefix(line, changed) {
 				t.Errorf("second run changed something: %s", line)
 			}
