@@ -1,19 +1,19 @@
-# Signet with everything it needs, to try it out: a Vault in development mode,
-# Redis, a one-shot `signet vault init`, and two replicas. Not for production:
-# Vault keeps its keys in memory, and the demo client's secret is public.
+# A demo stack: Vault in dev mode, Redis, a one-shot `signet vault init` and two
+# replicas. Do not use it in production: Vault keeps its keys in memory, and the
+# demo client's secret is public.
 #
 #   docker-compose up
 #
-# The first time, it builds the image signet:dev from this clone; `--build` does so
-# again. Where nothing can be pulled, with the stand-ins that `make images` builds:
+# The first run builds the signet:dev image from this checkout; `--build` rebuilds
+# it. To work offline, use the substitute images from `make images`:
 #   VAULT_IMAGE=signet-vault:dev REDIS_IMAGE=signet-redis:dev docker-compose up
 #
 #   curl -u demo:sgc_DEMO-ONLY-public-secret-change-before-using \
 #     http://127.0.0.1:8080/oauth2/token -d grant_type=client_credentials
 #
-# No health checks: the images have no shell to run them in. Nothing needs them
-# either: `init` waits for Vault, and a replica stays up, not ready, until it
-# has credentials and Vault and Redis answer.
+# There are no health checks, because the images have no shell. Startup does not need
+# them: `init` waits for Vault, and a replica stays unready until it has credentials
+# and can reach Vault and Redis.
 version: "3.8"
 
 x-signet: &signet
@@ -39,12 +39,12 @@ services:
 
   redis:
     image: ${REDIS_IMAGE:-redis:7}
-    # A session that Redis evicts is a user logged out.
+    # Evicting a session would log its user out.
     command: redis-server --appendonly yes --maxmemory-policy noeviction
-    # Its data is in the image's own volume, which `docker-compose down -v` removes:
-    # once Vault's memory is gone, the sessions are worth nothing.
+    # The data lives in an anonymous volume, which `docker-compose down -v` removes.
+    # Sessions are useless once Vault has lost its in-memory keys.
 
-  # The only one with a Vault token that may make keys and policies.
+  # The only service whose Vault token can create keys and policies.
   init:
     image: ${SIGNET_IMAGE:-signet:dev}
     build: .
@@ -55,7 +55,7 @@ services:
     depends_on: [vault]
     volumes:
       - ./deploy/compose:/etc/signet:ro
-      # Takes its owner, uid 65532, from the image's /credentials.
+      # The volume inherits its owner, uid 65532, from /credentials in the image.
       - credentials:/credentials
 
   signet-1:

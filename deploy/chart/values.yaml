@@ -1,9 +1,9 @@
-# Three values have no default: config.issuer, config.vault.address and config.redis.addresses.
+# Required values: config.issuer, config.vault.address and config.redis.addresses.
 
-# signet.yaml: every key of docs/configuration.md may stand here.
+# The contents of signet.yaml. Any key in docs/configuration.md is allowed.
 #
-# A secret or a certificate is in a Secret of yours. The chart mounts each Secret that a
-# path names: /etc/signet/secrets/NAME/KEY.
+# Store secrets and certificates in your own Secrets, and refer to them as
+# /etc/signet/secrets/NAME/KEY. The chart mounts every Secret referenced this way.
 config:
   # issuer: https://tokens.example.com
   vault: {}
@@ -12,76 +12,76 @@ config:
   redis: {}
   #  addresses: ["redis.example.com:6379"]
   #  password: {file: /etc/signet/secrets/signet-redis/password}
-  #  tls: {}                                                         # the default without insecure: true
+  #  tls: {}                                                         # the default unless insecure is true
   keeper: {}
   #  vault: {auth: {method: kubernetes, role: signet-keeper}}        # the default
   rings: []
   #  - {name: signet-es256}                                          # the default
-  # As the pods have them:
+  # These must match the pod spec.
   ops: {address: ":9090"}
   clients: {file: /etc/signet/clients}
 
-# clients.yaml, or only its list of clients, with the hashes of secrets that `signet client
-# new` prints. Running pods take a change within a minute or two.
+# The contents of clients.yaml, or just its list of clients, with the secret hashes printed by
+# `signet client new`. Running pods pick up changes within a minute or two.
 clients:
-# A folder of such files, one a team, by their names without .yaml: docs/kubernetes.md.
+# Multiple client files, typically one per team, keyed by name without .yaml. See docs/kubernetes.md.
 clientFiles: {}
 
 image:
   repository: signet
-  tag: "" # default: the chart's appVersion
-  digest: "" # sha256:..., instead of the tag
-  pullPolicy: "" # default: Kubernetes' own
+  tag: "" # defaults to the chart's appVersion
+  digest: "" # sha256:...; overrides the tag
+  pullPolicy: "" # empty uses the Kubernetes default
 
-# Few large replicas cost Vault less than many small ones: docs/kubernetes.md.
-# null beside an autoscaler: an upgrade then keeps the number that runs.
+# A few large replicas put less load on Vault than many small ones. See docs/kubernetes.md.
+# Set to null when using an autoscaler, so that upgrades keep the current count.
 replicas: 2
 resources:
   requests: {cpu: "1", memory: 256Mi}
   limits: {memory: 256Mi}
 
-# metadata and fields of a pod's spec, merged into the pods of both Deployments as `kubectl patch`
-# does: {containers: [{name: signet, env: [{name: HTTPS_PROXY, value: "http://proxy:3128"}]}]}
+# Pod metadata and spec fields, merged into both Deployments as by `kubectl patch`. For example:
+# {containers: [{name: signet, env: [{name: HTTPS_PROXY, value: "http://proxy:3128"}]}]}
 pod: {}
 
-# The audience of the service accounts' tokens: Vault's roles must have the same.
+# The audience of the service account tokens. It must match the audience of the Vault roles.
 vaultAudience: vault
 
 networkPolicy:
-  # The sources that may read metrics, besides the pods' own nodes.
+  # Peers allowed to scrape metrics, in addition to each pod's own node.
   metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
-  # If there are any, pods can reach nothing else: Vault, Redis, DNS.
+  # Egress rules. If set, all other egress is denied, so include Vault, Redis and DNS.
   egress: []
 
 serviceMonitor:
   enabled: false
-  labels: {} # those that your Prometheus selects by
+  labels: {} # must match your Prometheus's serviceMonitorSelector
 
-# The alerts of deploy/prometheus, for the Prometheus Operator.
-manualURL: "" # the address at which your people read docs/, for each alert's runbook_url
+# The alerts in deploy/prometheus, as a PrometheusRule for the Prometheus Operator.
+manualURL: "" # the URL of your copy of docs/, used for each alert's runbook_url
 prometheusRule:
   enabled: false
   labels: {}
 
-# The dashboard of deploy/grafana, in a ConfigMap that Grafana's sidecar finds by its label.
+# The dashboard in deploy/grafana, as a ConfigMap that Grafana's sidecar discovers by label.
 dashboard:
   enabled: false
   labels: {grafana_dashboard: "1"}
 
-# Compares both audit logs of the day before, every night: docs/audit.md.
+# A nightly job that reconciles the previous day's audit logs. See docs/audit.md.
 reconcile:
-  flags: [] # off until they say where the logs lie: ["--vault-log=/logs/vault/*", "--records=/logs/signet/*"]
+  flags: [] # set the log paths to enable the job: ["--vault-log=/logs/vault/*", "--records=/logs/signet/*"]
   schedule: "0 3 * * *" # UTC; late enough for yesterday's last lines to have been shipped
-  pod: {} # as above, for this pod alone: the volume with the logs
+  pod: {} # like pod above, but for this job only; use it to mount the logs
 
-# For the issuer's host.
+# An Ingress for the issuer's host name.
 ingress:
   enabled: false
   className: ""
   tlsSecret: ""
-  # If a replica answers 503, or nothing for 5 seconds, another one is asked: deploy/haproxy/haproxy.cfg
-  # says why that is safe. Each controller reads its own annotations.
+  # Retry on another replica after a 503 or a 5-second timeout. deploy/haproxy/haproxy.cfg explains
+  # when that is safe. Each controller ignores the other's annotations.
   annotations:
     haproxy.org/load-balance: first
     haproxy.org/pod-maxconn: "512"

@@ -1,5 +1,5 @@
-# For docker-compose.yml. The secret of the client `demo` is public, and therefore
-# none: never copy this entry. `signet client new` makes real ones.
+# Clients for docker-compose.yml. The secret of the `demo` client is public, so never
+# copy this entry. Create real clients with `signet client new`.
 #
 #   client id      demo
 #   client secret  sgc_DEMO-ONLY-public-secret-change-before-using

@@ -1,22 +1,22 @@
-# For docker-compose.yml: both replicas and `signet vault init` read this file.
-issuer: http://127.0.0.1:8080 # one issuer, whichever replica answers
+# Configuration for docker-compose.yml, shared by both replicas and `signet vault init`.
+issuer: http://127.0.0.1:8080 # the same for both replicas
 listen: {address: "0.0.0.0:8080"}
 ops: {address: "0.0.0.0:9090"} # docker-compose.yml publishes it on 127.0.0.1 only
 vault:
   address: http://vault:8200
-  insecure: true # no TLS: one machine's own network
+  insecure: true # no TLS, because the network is local to this host
   auth:
     method: approle
     role_id: {file: /credentials/role_id}
     secret_id: {file: /credentials/secret_id}
-# Short key times, so that a rotation can be watched; the defaults are for real use.
+# Short lifecycle timings let you watch a rotation. Use the defaults in production.
 rings:
   - {name: signet-es256, algorithm: ES256, publish_delay: 10s, max_ttl: 5m, rotation_period: 4h, retire_margin: 10s}
   - {name: signet-rs256, algorithm: RS256, publish_delay: 10s, max_ttl: 5m, rotation_period: 4h, retire_margin: 10s}
 keys: {refresh_interval: 1s, jwks_max_age: 3s, stale_if_error: 3s, clock_skew: 1s}
-# Both replicas keep the rings; on real hosts `signet keeper` needs no right to sign.
+# Both replicas also run a keeper. In production, `signet keeper` can run without permission to sign.
 keeper:
-  trim_after: 24h # a rotation every 4 hours fills a key in Vault
+  trim_after: 24h # rotating every 4 hours would otherwise hit the key's version limit
   vault:
     auth:
       method: approle

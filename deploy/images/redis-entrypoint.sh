@@ -1,7 +1,7 @@
 #!/bin/sh
-# The habits of the redis image's entrypoint: options or a file alone mean
-# redis-server, and protected mode is off, since a container's network is the
-# boundary. What the command says itself comes later, and wins.
+# Mimics the entrypoint of the official redis image. Bare options or a config file imply
+# redis-server, and protected mode is off because the container network is the boundary.
+# The caller's options come last, so they take precedence.
 set -eu
 case "${1:-}" in
 -* | *.conf) set -- redis-server "$@" ;;
@@ -9,9 +9,9 @@ esac
 if [ "${1:-}" = redis-server ]; then
 	shift
 	case "${1:-}" in
-	-v | --version | -h | --help) set -- redis-server "$@" ;; # must stand alone
+	-v | --version | -h | --help) set -- redis-server "$@" ;; # must be the only argument
 	'' | -*) set -- redis-server --protected-mode no "$@" ;;
-	*) # redis-server wants its file first
+	*) # the config file must come first
 		file=$1
 		shift
 		set -- redis-server "$file" --protected-mode no "$@"

@@ -1,8 +1,8 @@
-# Stands in for redis:7 where nothing can be pulled: the redis-server of this
-# machine with its libraries. The context is made by build.sh.
+# An offline substitute for redis:7, made of the host's redis-server and its libraries.
+# build.sh prepares the context.
 FROM scratch
 COPY root /
-# The user and the data directory of the redis image.
+# Use the same user and data directory as the official image.
 COPY --chown=999:999 user /
 ENV PATH=/usr/local/bin:/usr/bin:/bin
 WORKDIR /data

@@ -1,5 +1,4 @@
-# The signet image of /Dockerfile, from a binary that is already built. The
-# context is made by build.sh.
+# The same image as /Dockerfile, from a prebuilt binary. build.sh prepares the context.
 FROM scratch
 COPY root /
 COPY --chown=65532:65532 user /

@@ -1,8 +1,8 @@
-# Stands in for hashicorp/vault where nothing can be pulled: `server -dev` and
-# the VAULT_DEV_* variables, and no other command. The context is made by build.sh.
+# An offline substitute for hashicorp/vault. It supports only `server -dev` and the
+# VAULT_DEV_* variables. build.sh prepares the context.
 FROM scratch
 COPY root /
-# The user, and the directory for audit logs, of hashicorp/vault.
+# Use the same user and audit log directory as the official image.
 COPY --chown=100:1000 user /
 ENV PATH=/bin VAULT_DEV_LISTEN_ADDRESS=0.0.0.0:8200
 USER 100:1000

@@ -25,23 +25,20 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestChart renders the chart with each file of values/, and checks the objects: the names in them
-// must fit together, Signet must accept its configuration, and `helm lint` must find nothing.
-//
-// The chart has two Deployments: the replicas, which issue tokens, and the keeper, which rotates
-// the keys in Vault.
+// TestChart renders the chart with each file in values/. References between objects must
+// resolve, Signet must accept the configuration, and `helm lint` must pass.
 func TestChart(t *testing.T) {
 	for valuesName, secrets := range map[string]struct {
-		ofReplicas, ofKeeper []string // the Secrets that the pods of the replicas and of the keeper must mount
+		replicas, keeper []string // the Secrets that each Deployment must mount
 	}{
 		"least": {},
 		"large": {
-			ofReplicas: []string{"redis-ca", "signet-redis", "vault-ca"},
-			ofKeeper:   []string{"redis-ca", "signet-redis", "vault-ca"},
+			replicas: []string{"redis-ca", "signet-redis", "vault-ca"},
+			keeper:   []string{"redis-ca", "signet-redis", "vault-ca"},
 		},
 		"all": {
-			ofReplicas: []string{"former-keys", "signet-issuer", "signet.tls"},
-			ofKeeper:   []string{"signet-keeper"},
+			replicas: []string{"former-keys", "signet-issuer", "signet.tls"},
+			keeper:   []string{"signet-keeper"},
 		},
 	} {
 		t.Run(valuesName, func(t *testing.T) {
@@ -54,42 +51,42 @@ func TestChart(t *testing.T) {
 			all := renderObjects(t, valuesName, "")
 			replicas := find[*apps.Deployment](t, all, "signet")
 			keeper := find[*apps.Deployment](t, all, "signet-keeper")
-			checkPod(t, all, replicas, secrets.ofReplicas)
-			checkPod(t, all, keeper, secrets.ofKeeper)
+			checkPod(t, all, replicas, secrets.replicas)
+			checkPod(t, all, keeper, secrets.keeper)
 			checkSelectors(t, all, replicas, keeper)
 			checkIngress(t, all)
 			checkServiceMonitor(t, all)
 			if replicas.Spec.Template.Spec.ServiceAccountName == keeper.Spec.Template.Spec.ServiceAccountName {
-				t.Error("the replicas have the keeper's service account, so they could log in to Vault as the keeper")
+				t.Error("replicas share the keeper's service account, so they could authenticate to Vault as the keeper")
 			}
 
 			replicaConfig := loadConfig(t, all, replicas)
 			if replicaConfig.Keeper != nil {
-				t.Error("the replicas' configuration has a section keeper")
+				t.Error("replica configuration has a keeper section")
 			}
 			if loadConfig(t, all, keeper).Keeper == nil {
-				t.Error("the keeper's configuration has no section keeper")
+				t.Error("keeper configuration has no keeper section")
 			}
 			checkGracePeriod(t, replicas, replicaConfig.Listen.Drain)
 			clientsInValues, _ := values["clients"].([]any)
 			if got := openClients(t, all, replicaConfig).Len(); got != len(clientsInValues) {
-				t.Errorf("Signet has %d clients, want %d", got, len(clientsInValues))
+				t.Errorf("got %d clients, want %d", got, len(clientsInValues))
 			}
 		})
 	}
 }
 
-// checkGracePeriod checks that Kubernetes gives a replica the time that it needs to stop.
+// checkGracePeriod checks that a replica has enough time to shut down.
 func checkGracePeriod(t *testing.T, replicas *apps.Deployment, drain time.Duration) {
 	t.Helper()
 	const afterDrain = 15 * time.Second // docs/operations.md#run-replicas
 	seconds := *replicas.Spec.Template.Spec.TerminationGracePeriodSeconds
 	if got, want := time.Duration(seconds)*time.Second, drain+afterDrain; got < want {
-		t.Errorf("a replica is killed after %v, want at least %v", got, want)
+		t.Errorf("got a termination grace period of %v, want at least %v", got, want)
 	}
 }
 
-// checkPodSecurity checks a pod by the strictest of Kubernetes' Pod Security Standards.
+// checkPodSecurity checks pod against the restricted Pod Security Standard.
 func checkPodSecurity(t *testing.T, name string, metadata *meta.ObjectMeta, pod *core.PodSpec) {
 	t.Helper()
 	evaluator, err := policy.NewEvaluator(policy.DefaultChecks(), nil)
@@ -98,11 +95,11 @@ func checkPodSecurity(t *testing.T, name string, metadata *meta.ObjectMeta, pod 
 	}
 	restricted := api.LevelVersion{Level: api.LevelRestricted, Version: api.LatestVersion()}
 	if result := policy.AggregateCheckResults(evaluator.EvaluatePod(restricted, metadata, pod)); !result.Allowed {
-		t.Errorf("the restricted Pod Security Standard forbids the pod of %s: %s", name, result.ForbiddenDetail())
+		t.Errorf("pod of %s violates the restricted Pod Security Standard: %s", name, result.ForbiddenDetail())
 	}
 }
 
-// checkPod checks the pod of a Deployment. It must mount the given Secrets.
+// checkPod checks the security settings, probes and mounts of d's pods.
 func checkPod(t *testing.T, all objects, d *apps.Deployment, secrets []string) {
 	t.Helper()
 	pod := &d.Spec.Template.Spec
@@ -110,21 +107,21 @@ func checkPod(t *testing.T, all objects, d *apps.Deployment, secrets []string) {
 	find[*core.ServiceAccount](t, all, pod.ServiceAccountName)
 	signet := &pod.Containers[0]
 	if signet.Resources.Limits.Memory().IsZero() {
-		t.Errorf("%s has no limit of memory", d.Name)
+		t.Errorf("%s has no memory limit", d.Name)
 	}
 	if !*signet.SecurityContext.ReadOnlyRootFilesystem {
-		t.Errorf("%s can write its root file system", d.Name)
+		t.Errorf("%s has a writable root file system", d.Name)
 	}
 	for path, probe := range map[string]*core.Probe{"/livez": signet.LivenessProbe, "/readyz": signet.ReadinessProbe} {
 		if probe.HTTPGet.Path != path || probe.HTTPGet.Port.StrVal != "ops" || !hasPort(d, "ops") {
-			t.Errorf("%s: the probe asks %v, want %s at the port ops", d.Name, probe.HTTPGet, path)
+			t.Errorf("%s: got probe %v, want %s on the ops port", d.Name, probe.HTTPGet, path)
 		}
 	}
 	checkMounts(t, all, d, secrets)
 }
 
-// checkMounts checks what is mounted in the pod of a Deployment: the configuration, the token of
-// the service account, the given Secrets and, in a replica, the clients.
+// checkMounts checks that d's pods mount exactly the configuration, the service account token,
+// the given Secrets and, for replicas, the clients.
 func checkMounts(t *testing.T, all objects, d *apps.Deployment, secrets []string) {
 	t.Helper()
 	pod := &d.Spec.Template.Spec
@@ -140,7 +137,7 @@ func checkMounts(t *testing.T, all objects, d *apps.Deployment, secrets []string
 		want["/etc/signet/secrets/"+name] = name
 	}
 
-	sources := map[string]string{} // of each volume
+	sources := map[string]string{} // by volume name
 	for _, volume := range pod.Volumes {
 		switch {
 		case volume.ConfigMap != nil:
@@ -156,44 +153,43 @@ func checkMounts(t *testing.T, all objects, d *apps.Deployment, secrets []string
 	for _, mount := range signet.VolumeMounts {
 		got[mount.MountPath] = sources[mount.Name]
 		if mount.SubPath != "" {
-			t.Errorf("%s mounts %s with a subPath, so changes of the file would not reach the pod", d.Name, mount.MountPath)
+			t.Errorf("%s mounts %s with a subPath, so updates would not reach the pod", d.Name, mount.MountPath)
 		}
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("%s mounts %v\nwant %v", d.Name, got, want)
 	}
 	if len(sources) != len(got) {
-		t.Errorf("%s has the volumes %v, want only those that are mounted", d.Name, sources)
+		t.Errorf("%s has unmounted volumes among %v", d.Name, sources)
 	}
 }
 
-// hasPort reports whether the pods of a Deployment have a port with a name.
+// hasPort reports whether d's pods expose the named port.
 func hasPort(d *apps.Deployment, name string) bool {
 	ports := d.Spec.Template.Spec.Containers[0].Ports
 	return slices.ContainsFunc(ports, func(port core.ContainerPort) bool { return port.Name == name })
 }
 
-// checkSelectors checks which pods each selector selects, and that the Services lead to ports of
-// these pods.
+// checkSelectors checks which pods each selector matches, and that the Services' target ports exist.
 func checkSelectors(t *testing.T, all objects, replicas, keeper *apps.Deployment) {
 	t.Helper()
 	service := find[*core.Service](t, all, "signet")
 	metrics := find[*core.Service](t, all, "signet-metrics")
 	type selection struct {
-		by               string
+		owner            string
 		selector         *meta.LabelSelector
-		replicas, keeper bool // whether the selector must select these pods
+		replicas, keeper bool // whether the selector should match these pods
 	}
 	selections := []selection{
-		{by: "the Deployment of the replicas", selector: replicas.Spec.Selector, replicas: true},
-		{by: "the Deployment of the keeper", selector: keeper.Spec.Selector, keeper: true},
-		{by: "the PodDisruptionBudget", selector: find[*disruption.PodDisruptionBudget](t, all, "signet").Spec.Selector, replicas: true},
-		{by: "the NetworkPolicy", selector: &find[*networking.NetworkPolicy](t, all, "signet").Spec.PodSelector, replicas: true, keeper: true},
-		{by: "the Service", selector: &meta.LabelSelector{MatchLabels: service.Spec.Selector}, replicas: true},
-		{by: "the Service for metrics", selector: &meta.LabelSelector{MatchLabels: metrics.Spec.Selector}, replicas: true, keeper: true},
+		{owner: "the replica Deployment", selector: replicas.Spec.Selector, replicas: true},
+		{owner: "the keeper Deployment", selector: keeper.Spec.Selector, keeper: true},
+		{owner: "the PodDisruptionBudget", selector: find[*disruption.PodDisruptionBudget](t, all, "signet").Spec.Selector, replicas: true},
+		{owner: "the NetworkPolicy", selector: &find[*networking.NetworkPolicy](t, all, "signet").Spec.PodSelector, replicas: true, keeper: true},
+		{owner: "the Service", selector: &meta.LabelSelector{MatchLabels: service.Spec.Selector}, replicas: true},
+		{owner: "the metrics Service", selector: &meta.LabelSelector{MatchLabels: metrics.Spec.Selector}, replicas: true, keeper: true},
 	}
 	for _, constraint := range replicas.Spec.Template.Spec.TopologySpreadConstraints {
-		selections = append(selections, selection{by: "the constraint " + constraint.TopologyKey, selector: constraint.LabelSelector, replicas: true})
+		selections = append(selections, selection{owner: "the constraint " + constraint.TopologyKey, selector: constraint.LabelSelector, replicas: true})
 	}
 	for _, s := range selections {
 		selector, err := meta.LabelSelectorAsSelector(s.selector)
@@ -201,39 +197,37 @@ func checkSelectors(t *testing.T, all objects, replicas, keeper *apps.Deployment
 			t.Fatal(err)
 		}
 		if got := selector.Matches(labels.Set(replicas.Spec.Template.Labels)); got != s.replicas {
-			t.Errorf("%s selects the replicas: %t, want %t (%v)", s.by, got, s.replicas, selector)
+			t.Errorf("%s selects the replicas: %t, want %t (%v)", s.owner, got, s.replicas, selector)
 		}
 		if got := selector.Matches(labels.Set(keeper.Spec.Template.Labels)); got != s.keeper {
-			t.Errorf("%s selects the keeper: %t, want %t (%v)", s.by, got, s.keeper, selector)
+			t.Errorf("%s selects the keeper: %t, want %t (%v)", s.owner, got, s.keeper, selector)
 		}
 	}
 	if port := service.Spec.Ports[0].TargetPort.StrVal; !hasPort(replicas, port) {
-		t.Errorf("the Service leads to the port %s, which the replicas do not have", port)
+		t.Errorf("Service targets port %s, which the replicas do not expose", port)
 	}
 	if port := metrics.Spec.Ports[0].TargetPort.StrVal; !hasPort(replicas, port) || !hasPort(keeper, port) {
-		t.Errorf("the Service for metrics leads to the port %s, which the replicas or the keeper do not have", port)
+		t.Errorf("metrics Service targets port %s, which the replicas or the keeper do not expose", port)
 	}
 }
 
-// checkIngress checks that an Ingress, if the values have one, leads from the issuer's host to the
-// replicas.
+// checkIngress checks that any Ingress routes the issuer's host to the replicas.
 func checkIngress(t *testing.T, all objects) {
 	t.Helper()
 	service := find[*core.Service](t, all, "signet")
 	for _, ingress := range allOf[*networking.Ingress](all) {
 		rule := ingress.Spec.Rules[0]
 		if rule.Host != "tokens.example.com" {
-			t.Errorf("the Ingress is for the host %s, want that of the issuer", rule.Host)
+			t.Errorf("got Ingress host %s, want the issuer's host", rule.Host)
 		}
 		backend := rule.HTTP.Paths[0].Backend.Service
 		if backend.Name != service.Name || backend.Port.Name != service.Spec.Ports[0].Name {
-			t.Errorf("the Ingress leads to %v, want the Service %s", backend, service.Name)
+			t.Errorf("got Ingress backend %v, want Service %s", backend, service.Name)
 		}
 	}
 }
 
-// checkServiceMonitor checks that a ServiceMonitor, if the values have one, selects the Service for
-// metrics and no other.
+// checkServiceMonitor checks that any ServiceMonitor selects only the metrics Service.
 func checkServiceMonitor(t *testing.T, all objects) {
 	t.Helper()
 	service := find[*core.Service](t, all, "signet")
@@ -244,13 +238,12 @@ func checkServiceMonitor(t *testing.T, all objects) {
 			t.Errorf("the ServiceMonitor selects %v, want only the Service %s", selector, metrics.Name)
 		}
 		if got, want := monitor.Spec.Endpoints[0].Port, metrics.Spec.Ports[0].Name; got != want {
-			t.Errorf("the ServiceMonitor reads the port %s, want %s", got, want)
+			t.Errorf("ServiceMonitor scrapes port %s, want %s", got, want)
 		}
 	}
 }
 
-// loadConfig returns the configuration of a Deployment. It fails the test if Signet would refuse
-// it.
+// loadConfig loads d's signet.yaml, and fails the test if it is invalid.
 func loadConfig(t *testing.T, all objects, d *apps.Deployment) *config.Config {
 	t.Helper()
 	text := find[*core.ConfigMap](t, all, d.Name).Data["signet.yaml"]
@@ -263,7 +256,7 @@ func loadConfig(t *testing.T, all objects, d *apps.Deployment) *config.Config {
 	return cfg
 }
 
-// openClients returns the clients of the replicas. It fails the test if Signet would refuse one.
+// openClients loads the client files, and fails the test if any entry is rejected.
 func openClients(t *testing.T, all objects, cfg *config.Config) *clients.Registry {
 	t.Helper()
 	dir := t.TempDir()
@@ -276,8 +269,8 @@ func openClients(t *testing.T, all objects, cfg *config.Config) *clients.Registr
 	if err != nil {
 		t.Fatal(err)
 	}
-	if refused := registry.Errors(); len(refused) > 0 {
-		t.Fatalf("Signet refuses clients: %v", refused)
+	if rejected := registry.Errors(); len(rejected) > 0 {
+		t.Fatalf("rejected clients: %v", rejected)
 	}
 	return registry
 }

@@ -10,7 +10,7 @@ import (
 	core "k8s.io/api/core/v1"
 )
 
-// shopFile is a team's file as an editor on Windows saves it. A Secret in a comment need not exist.
+// shopFile is a client file as saved by a Windows editor. The Secret in its comment must not be mounted.
 const shopFile = "\ufeff# Passwords are in /etc/signet/secrets/NAME/KEY.\r\n\r\n" +
 	"clients:\r\n" +
 	"  - {id: shop, secrets: ['sha256:47DEQpj8HBSa-_TImW-5JCeuQeRkm5NMpJWZG3hSuFA'], grants: [client_credentials], audiences: [api]}  \r\n"
@@ -29,19 +29,19 @@ func renderClients(t *testing.T, clients any, clientFiles map[string]any) (map[s
 	return render(values)
 }
 
-// TestClientFiles: each team's file becomes a file of the replicas' folder, and a text keeps its bytes, so that Signet's
-// messages name the lines of the file in git.
+// TestClientFiles checks that each entry becomes a file in the clients directory. Strings are
+// preserved byte for byte, so that line numbers in errors match the file in Git.
 func TestClientFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		clients     any
 		clientFiles map[string]any
 		wantFiles   []string
 	}{
-		"texts and values": {
+		"strings and structured values": {
 			clientFiles: map[string]any{"shop": shopFile, "bank": []any{entryOf("bank")}, "on": map[string]any{"clients": []any{entryOf("on")}}},
 			wantFiles:   []string{"bank.yaml", "on.yaml", "shop.yaml"},
 		},
-		"beside clients": {
+		"combined with clients": {
 			clients: []any{entryOf("old")}, clientFiles: map[string]any{"shop": shopFile}, wantFiles: []string{"clients.yaml", "shop.yaml"},
 		},
 	} {
@@ -51,23 +51,23 @@ func TestClientFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			all := decode(t, files)
-			folder := find[*core.ConfigMap](t, all, "signet-clients").Data
-			if got := slices.Sorted(maps.Keys(folder)); !slices.Equal(got, c.wantFiles) {
-				t.Errorf("the files are %q, want %q", got, c.wantFiles)
+			dir := find[*core.ConfigMap](t, all, "signet-clients").Data
+			if got := slices.Sorted(maps.Keys(dir)); !slices.Equal(got, c.wantFiles) {
+				t.Errorf("got files %q, want %q", got, c.wantFiles)
 			}
-			if folder["shop.yaml"] != shopFile {
-				t.Errorf("shop.yaml is %q, want %q", folder["shop.yaml"], shopFile)
+			if dir["shop.yaml"] != shopFile {
+				t.Errorf("shop.yaml is %q, want %q", dir["shop.yaml"], shopFile)
 			}
 			replicas := find[*apps.Deployment](t, all, "signet")
 			checkPod(t, all, replicas, nil)
 			if got := openClients(t, all, loadConfig(t, all, replicas)).Len(); got != len(c.wantFiles) {
-				t.Errorf("Signet has %d clients, want %d", got, len(c.wantFiles))
+				t.Errorf("got %d clients, want %d", got, len(c.wantFiles))
 			}
 		})
 	}
 }
 
-func TestSecretOfAClientFile(t *testing.T) {
+func TestClientFileSecretIsMounted(t *testing.T) {
 	const file = "issuers:\n  - {name: ci, issuer: 'https://ci.example.com', jwks: {ca_cert: /etc/signet/secrets/ci-ca/ca.pem}}\n"
 	files, err := renderClients(t, nil, map[string]any{"ci": file})
 	if err != nil {
@@ -82,11 +82,11 @@ func TestSecretOfAClientFile(t *testing.T) {
 
 func TestBadClientFiles(t *testing.T) {
 	for want, clientFiles := range map[string]map[string]any{
-		"give the latter another name": {"clients": shopFile},
-		"a ConfigMap holds 1 MiB":      {"shop": strings.Repeat("# a comment\n", 100_000)},
+		"rename clientFiles.clients": {"clients": shopFile},
+		"a ConfigMap holds 1 MiB":    {"shop": strings.Repeat("# a comment\n", 100_000)},
 	} {
 		if _, err := renderClients(t, []any{entryOf("old")}, clientFiles); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("the error is %v, want %q", err, want)
+			t.Errorf("got error %v, want %q", err, want)
 		}
 	}
 }

@@ -15,16 +15,16 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// objects are the objects of some manifests, by type and name, such as "*v1.Service signet".
+// objects indexes rendered objects by type and name, such as "*v1.Service signet".
 type objects map[string]meta.Object
 
-// find returns the object of type T with a name. It fails the test if there is none.
+// find returns the named object of type T, and fails the test if it is missing.
 func find[T meta.Object](t *testing.T, all objects, name string) T {
 	t.Helper()
 	var zero T
 	o, ok := all[fmt.Sprintf("%T %s", zero, name)].(T)
 	if !ok {
-		t.Fatalf("there is no %T %s", zero, name)
+		t.Fatalf("%T %s not found", zero, name)
 	}
 	return o
 }
@@ -39,8 +39,7 @@ func allOf[T meta.Object](all objects) (found []T) {
 	return found
 }
 
-// newObject returns an empty object of a kind, or nil if the chart must not have objects of that
-// kind.
+// newObject returns an empty object of the given kind, or nil if the kind is unexpected.
 func newObject(kind meta.TypeMeta) meta.Object {
 	return map[string]meta.Object{
 		"apps/v1 Deployment":                      new(apps.Deployment),
@@ -56,8 +55,7 @@ func newObject(kind meta.TypeMeta) meta.Object {
 	}[kind.APIVersion+" "+kind.Kind]
 }
 
-// decode returns the objects of rendered manifests. It fails the test if one has a field that
-// Kubernetes' API does not have, or if two have the same name.
+// decode parses rendered manifests, and fails the test on unknown fields and duplicate names.
 func decode(t *testing.T, files map[string]string) objects {
 	t.Helper()
 	all := objects{}
@@ -69,14 +67,14 @@ func decode(t *testing.T, files map[string]string) objects {
 			}
 			o := newObject(kind)
 			if o == nil {
-				t.Fatalf("%s: the kind %s %s is not known", template, kind.APIVersion, kind.Kind)
+				t.Fatalf("%s: unexpected kind %s %s", template, kind.APIVersion, kind.Kind)
 			}
 			if err := yaml.UnmarshalStrict([]byte(document), o); err != nil {
 				t.Errorf("%s: %v\n%s", template, err, document)
 			}
 			key := fmt.Sprintf("%T %s", o, o.GetName())
 			if all[key] != nil {
-				t.Errorf("the manifests have two objects %s", key)
+				t.Errorf("duplicate object %s", key)
 			}
 			all[key] = o
 		}
@@ -84,24 +82,23 @@ func decode(t *testing.T, files map[string]string) objects {
 	return all
 }
 
-// valuesOf returns the values in values/NAME.yaml, merged with those of a YAML text.
-func valuesOf(t *testing.T, name, more string) map[string]any {
+// valuesOf returns values/NAME.yaml with the YAML in overrides applied.
+func valuesOf(t *testing.T, name, overrides string) map[string]any {
 	t.Helper()
 	values, err := readValues("values/" + name + ".yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := yaml.Unmarshal([]byte(more), &values); err != nil {
+	if err := yaml.Unmarshal([]byte(overrides), &values); err != nil {
 		t.Fatal(err)
 	}
 	return values
 }
 
-// renderObjects returns the objects that the chart renders with the values in values/NAME.yaml and
-// the values of a YAML text.
-func renderObjects(t *testing.T, valuesName, moreValues string) objects {
+// renderObjects renders and decodes the chart with values/NAME.yaml and the YAML in overrides.
+func renderObjects(t *testing.T, valuesName, overrides string) objects {
 	t.Helper()
-	files, err := render(valuesOf(t, valuesName, moreValues))
+	files, err := render(valuesOf(t, valuesName, overrides))
 	if err != nil {
 		t.Fatal(err)
 	}

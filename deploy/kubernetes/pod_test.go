@@ -15,8 +15,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// podPatch is a patch for the pods of both Deployments. It sets, replaces and removes fields. It adds
-// items to lists, and changes items that the lists have already.
+// podPatch sets, replaces and deletes fields, and both adds and modifies list items.
 const podPatch = `
 metadata: {annotations: {example.com/team: platform}, labels: {sidecar.istio.io/inject: "true"}}
 spec:
@@ -35,8 +34,7 @@ spec:
   volumes: [{name: cache, emptyDir: {sizeLimit: 1Mi}}]
 `
 
-// TestPod gives the chart podPatch as the value pod. The pods must be the same as if Kubernetes had
-// applied the patch to those that the chart renders without it.
+// TestPod checks that the pod value has the same effect as a strategic merge patch.
 func TestPod(t *testing.T) {
 	patchJSON, err := yaml.YAMLToJSON([]byte(podPatch))
 	if err != nil {
@@ -59,7 +57,7 @@ func TestPod(t *testing.T) {
 		}
 		got := find[*apps.Deployment](t, patched, name).Spec.Template
 		if first := got.Spec.Containers[0].Name; first != "signet" {
-			t.Errorf("%s: the first container is %s, want signet, whose log `kubectl logs` shows", name, first)
+			t.Errorf("%s: first container is %s, want signet (the default for `kubectl logs`)", name, first)
 		}
 		sortLists(&got.Spec)
 		sortLists(&want.Spec)
@@ -69,8 +67,7 @@ func TestPod(t *testing.T) {
 	}
 }
 
-// podValue returns podPatch as chart values. The value pod has the fields of the patch's spec, and
-// also the field metadata.
+// podValue converts podPatch to the chart's pod value, which holds the spec fields plus metadata.
 func podValue(t *testing.T) string {
 	t.Helper()
 	var patch struct{ Metadata, Spec map[string]any }
@@ -86,7 +83,7 @@ func podValue(t *testing.T) string {
 	return string(values)
 }
 
-// sortLists sorts the lists of a pod whose order has no meaning, so that pods can be compared.
+// sortLists sorts the pod's unordered lists for comparison.
 func sortLists(pod *core.PodSpec) {
 	slices.SortFunc(pod.Containers, func(a, b core.Container) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(pod.Volumes, func(a, b core.Volume) int { return strings.Compare(a.Name, b.Name) })
@@ -99,10 +96,9 @@ func sortLists(pod *core.PodSpec) {
 	}
 }
 
-// TestServiceAccounts renders the chart with the clients of docs/kubernetes.md, which authenticate
-// with the tokens of their service accounts. To verify these tokens a replica reads the cluster's
-// keys from the API server. So the replicas, but not the keeper, must have the two files that the
-// issuer's entry names: a token for the API server, and its CA certificate.
+// TestServiceAccounts renders the example in docs/kubernetes.md, whose clients authenticate with
+// service account tokens. Replicas fetch the cluster's JWKS from the API server, so they need a
+// token and its CA certificate. The keeper must have neither.
 func TestServiceAccounts(t *testing.T) {
 	manual := string(filetest.Read(t, "../../docs/kubernetes.md"))
 	_, clientsValue, _ := strings.Cut(manual, "```yaml\nclients:\n")
@@ -110,47 +106,46 @@ func TestServiceAccounts(t *testing.T) {
 	all := renderObjects(t, "least", "clients:\n"+clientsValue)
 	replicas := find[*apps.Deployment](t, all, "signet")
 	keeper := find[*apps.Deployment](t, all, "signet-keeper")
-	checkPod(t, all, keeper, nil) // reports a volume that the keeper does not need
+	checkPod(t, all, keeper, nil) // fails on any extra volume
 
 	registry := openClients(t, all, loadConfig(t, all, replicas))
 	if registry.Len() != 1 {
-		t.Errorf("there are %d clients, want 1", registry.Len())
+		t.Errorf("got %d clients, want 1", registry.Len())
 	}
 	issuers := registry.Issuers("https://kubernetes.default.svc.cluster.local")
 	if len(issuers) != 1 {
-		t.Fatalf("the cluster is %d issuers, want 1", len(issuers))
+		t.Fatalf("got %d issuers for the cluster, want 1", len(issuers))
 	}
 	want := []string{issuers[0].Keys.TokenFile, issuers[0].Keys.CACert}
 	if got := apiServerFiles(t, &replicas.Spec.Template.Spec); !slices.Equal(got, want) {
-		t.Errorf("the replicas have the files %v, want %v", got, want)
+		t.Errorf("got mounted files %v, want %v", got, want)
 	}
 }
 
-// apiServerFiles returns the paths in the volume kubernetes of a pod: that of a token for the API
-// server, and that of its CA certificate.
+// apiServerFiles returns the paths of the API server token and CA certificate in pod.
 func apiServerFiles(t *testing.T, pod *core.PodSpec) []string {
 	t.Helper()
 	volume := slices.IndexFunc(pod.Volumes, func(v core.Volume) bool { return v.Name == "kubernetes" })
 	mounts := pod.Containers[0].VolumeMounts
 	mount := slices.IndexFunc(mounts, func(m core.VolumeMount) bool { return m.Name == "kubernetes" })
 	if volume < 0 || mount < 0 {
-		t.Fatalf("there is no volume kubernetes, or it is not mounted: %v", pod)
+		t.Fatalf("the kubernetes volume is missing or not mounted: %v", pod)
 	}
 	sources := pod.Volumes[volume].Projected.Sources
 	token := sources[0].ServiceAccountToken
 	if token.Audience != "" {
-		t.Errorf("the token is for %s, want no audience: then it is for the API server", token.Audience)
+		t.Errorf("got token audience %s, want none (the API server's default)", token.Audience)
 	}
-	if name := sources[1].ConfigMap.Name; name != "kube-root-ca.crt" { // Kubernetes puts it into each namespace
-		t.Errorf("the CA certificate is from the ConfigMap %s, want kube-root-ca.crt", name)
+	if name := sources[1].ConfigMap.Name; name != "kube-root-ca.crt" { // present in every namespace
+		t.Errorf("got CA certificate from ConfigMap %s, want kube-root-ca.crt", name)
 	}
 	dir := mounts[mount].MountPath
 	return []string{dir + "/" + token.Path, dir + "/ca.crt"} // ca.crt is the key in that ConfigMap
 }
 
-// TestSidecar checks the pod of docs/kubernetes.md, in which a sidecar runs `signet token` and a
-// program reads the token from a shared volume. Kubernetes must accept the pod, both containers
-// must run as the same user, and the service account's token must be for Signet.
+// TestSidecar checks the `signet token` sidecar example in docs/kubernetes.md. The pod must be
+// valid, both containers must run as the same user, and the service account token must have
+// Signet as its audience.
 func TestSidecar(t *testing.T) {
 	manual := string(filetest.Read(t, "../../docs/kubernetes.md"))
 	const firstLines = "apiVersion: v1\nkind: Pod\n"
@@ -164,15 +159,15 @@ func TestSidecar(t *testing.T) {
 		t.Fatalf("the pod has %d containers, want 2:\n%s", len(pod.Spec.Containers), text)
 	}
 	checkPodSecurity(t, pod.Name, &pod.ObjectMeta, &pod.Spec)
-	program, sidecar := pod.Spec.Containers[0], pod.Spec.Containers[1]
-	if program.VolumeMounts[0].Name != sidecar.VolumeMounts[0].Name {
-		t.Error("the containers do not share the volume with the token")
+	app, sidecar := pod.Spec.Containers[0], pod.Spec.Containers[1]
+	if app.VolumeMounts[0].Name != sidecar.VolumeMounts[0].Name {
+		t.Error("the containers do not share the token volume")
 	}
-	if program.SecurityContext.RunAsUser != nil || sidecar.SecurityContext.RunAsUser != nil {
-		t.Error("a container has a user of its own, so the program cannot read the token")
+	if app.SecurityContext.RunAsUser != nil || sidecar.SecurityContext.RunAsUser != nil {
+		t.Error("a container overrides runAsUser, so the application cannot read the token")
 	}
 	audience := pod.Spec.Volumes[1].Projected.Sources[0].ServiceAccountToken.Audience
 	if !slices.Contains(sidecar.Args, "--issuer="+audience) {
-		t.Errorf("the service account's token is for %s, want the issuer in %q", audience, sidecar.Args)
+		t.Errorf("got service account token audience %s, want the issuer in %q", audience, sidecar.Args)
 	}
 }

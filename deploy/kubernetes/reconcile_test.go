@@ -15,10 +15,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestReconcile checks the CronJob that runs `signet audit reconcile` every night. This command
-// compares Vault's audit log with Signet's issuance records. The job must run the same command as
-// the systemd unit of the packages, and must mount the volume that has the logs. It must not get
-// the credentials with which Signet logs in to Vault and Redis.
+// TestReconcile checks that the nightly CronJob runs the same command as the systemd unit, mounts
+// the logs, and has none of Signet's Vault or Redis credentials.
 func TestReconcile(t *testing.T) {
 	all := renderObjects(t, "all", "")
 	job := find[*batch.CronJob](t, all, "signet-audit-reconcile")
@@ -27,27 +25,26 @@ func TestReconcile(t *testing.T) {
 	signet := &pod.Containers[0]
 	checkPodSecurity(t, job.Name, &template.ObjectMeta, pod)
 
-	// The last two arguments come from the value reconcile.flags. The systemd unit has the variable
-	// $FLAGS in their place.
+	// The last two arguments come from reconcile.flags, which the unit calls $FLAGS.
 	args := signet.Args[:len(signet.Args)-2]
 	command := "ExecStart=/usr/bin/signet " + strings.Join(args, " ") + " $FLAGS\n"
 	command = strings.Replace(command, "/etc/signet/config/", "/etc/signet/", 1)
 	if unit := filetest.Read(t, "../package/signet-audit-reconcile.service"); !strings.Contains(string(unit), command) {
-		t.Errorf("the job runs %q\nand the unit is\n%s", signet.Args, unit)
+		t.Errorf("job arguments %q do not match the unit:\n%s", signet.Args, unit)
 	}
 
 	if len(signet.Ports) > 0 || signet.LivenessProbe != nil {
-		t.Errorf("the job has ports or a probe, though it serves nothing: %v", signet)
+		t.Errorf("job has unexpected ports or probes: %v", signet)
 	}
 	if pod.RestartPolicy != core.RestartPolicyNever {
-		t.Errorf("the restart policy is %s, want Never", pod.RestartPolicy)
+		t.Errorf("got restart policy %s, want Never", pod.RestartPolicy)
 	}
 	if pod.PriorityClassName != "high" {
-		t.Errorf("the priority class is %q, want that of the value pod", pod.PriorityClassName)
+		t.Errorf("got priority class %q, want high from the pod value", pod.PriorityClassName)
 	}
 	isSecret := func(volume core.Volume) bool { return volume.Secret != nil }
 	if pod.ServiceAccountName != "" || slices.ContainsFunc(pod.Volumes, isSecret) {
-		t.Errorf("the job has the service account %q and the volumes %v, want no login of Signet", pod.ServiceAccountName, pod.Volumes)
+		t.Errorf("job has service account %q and volumes %v, want no credentials", pod.ServiceAccountName, pod.Volumes)
 	}
 	logs := pod.Volumes[len(pod.Volumes)-1]
 	if logs.PersistentVolumeClaim == nil || signet.VolumeMounts[len(signet.VolumeMounts)-1].Name != logs.Name {
@@ -59,29 +56,25 @@ func TestReconcile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if selector.Matches(labels.Set(template.Labels)) {
-			t.Errorf("the Deployment %s selects the pod of the job", d.Name)
+			t.Errorf("Deployment %s selects the job's pod", d.Name)
 		}
 		isLogs := func(volume core.Volume) bool { return volume.Name == logs.Name }
 		if slices.ContainsFunc(d.Spec.Template.Spec.Volumes, isLogs) {
-			t.Errorf("the Deployment %s has the volume with the logs, which is only for the job", d.Name)
+			t.Errorf("Deployment %s has the job's log volume", d.Name)
 		}
 	}
 }
 
-// TestReconcileNeedsLogs checks that there is no CronJob if the values do not say where the logs
-// are.
-func TestReconcileNeedsLogs(t *testing.T) {
+func TestReconcileDisabledWithoutFlags(t *testing.T) {
 	if jobs := allOf[*batch.CronJob](renderObjects(t, "least", "reconcile: {schedule: 0 4 * * *}")); len(jobs) > 0 {
-		t.Errorf("there is a CronJob %s, which has no logs to read", jobs[0].Name)
+		t.Errorf("CronJob %s was rendered without reconcile.flags", jobs[0].Name)
 	}
 }
 
-// TestReconcileName checks the name of the CronJob for releases with long names. Kubernetes accepts
-// at most 52 characters, so the chart replaces the end of a long release name by a hash. The end of
-// the job's name must stay, because the alerts find the job by it. Two releases must not get the
-// same job name.
+// TestReconcileName checks that long release names are shortened with a hash to fit the CronJob
+// name limit. Names must stay unique and keep the suffix that the alerts match on.
 func TestReconcileName(t *testing.T) {
-	const longest = 52 // ValidateCronJobCreate in pkg/apis/batch/validation of Kubernetes
+	const maxLen = 52 // see ValidateCronJobCreate in Kubernetes' pkg/apis/batch/validation
 	for release, want := range map[string]string{
 		"signet":                                    "signet-audit-reconcile",
 		"signet-production-eu-central-1-sales":      "signet-production-eu-central-1-sales-audit-reconcile",
@@ -93,8 +86,8 @@ func TestReconcileName(t *testing.T) {
 			t.Fatal(err)
 		}
 		job := allOf[*batch.CronJob](decode(t, files))[0]
-		if job.Name != want || len(job.Name) > longest {
-			t.Errorf("release %s: the job has the name %s, want %s", release, job.Name, want)
+		if job.Name != want || len(job.Name) > maxLen {
+			t.Errorf("release %s: got job name %s, want %s", release, job.Name, want)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs all that comes with the program: `make install` sets the variables.
+# Installs the units, man pages, documentation and licenses. `make install` sets the variables.
 set -eu
 umask 022
 export CGO_ENABLED=0
@@ -7,18 +7,18 @@ cd "$(dirname "$0")/../.."
 files=deploy/package share=$DESTDIR$PREFIX/share lib=$DESTDIR$PREFIX/lib etc=$DESTDIR$SYSCONFDIR
 doc=$share/doc/signet
 
-# put FILE TARGET, with the paths of this installation in it.
+# put FILE TARGET: installs FILE, rewriting its paths for this installation.
 put() {
 	mkdir -p "$(dirname "$2")"
 	sed "s|/usr/bin/|$PREFIX/bin/|g; s|/usr/share/|$PREFIX/share/|g; s|/etc/signet|$SYSCONFDIR/signet|g" "$1" >"$2"
 }
 
 put $files/signet.service "$lib/systemd/system/signet.service"
-sed 's/signet serve/signet keeper/; s/^Description=.*/Description=Signet keeper, which rotates and retires the keys of Signet/' \
+sed 's/signet serve/signet keeper/; s/^Description=.*/Description=Signet keeper (key rotation and retirement)/' \
 	"$lib/systemd/system/signet.service" >"$lib/systemd/system/signet-keeper.service"
 put $files/signet-audit-reconcile.timer "$lib/systemd/system/signet-audit-reconcile.timer"
 put $files/signet-audit-reconcile.service "$lib/systemd/system/signet-audit-reconcile.service"
-# It is confined as the service is.
+# Apply the same sandboxing as in signet.service.
 sed -n '/^UMask=/,/^SystemCallFilter=~/p' $files/signet.service >>"$lib/systemd/system/signet-audit-reconcile.service"
 put $files/sysusers.conf "$lib/sysusers.d/signet.conf"
 put $files/tmpfiles.conf "$lib/tmpfiles.d/signet.conf"
@@ -30,7 +30,7 @@ gzip -9nf "$share"/man/man1/signet*.1
 
 mkdir -p "$doc/docs" "$doc/deploy"
 cp README.md SECURITY.md LICENSE "$doc"
-# All that the manual links to. Parts of the chart are links to files beside it.
+# Everything the manual links to. -L is needed because the chart contains symlinks.
 find -L docs deploy/chart deploy/grafana deploy/haproxy deploy/kubernetes/manifests.yaml deploy/kubernetes/values deploy/nginx \
 	deploy/package/logrotate.conf deploy/prometheus deploy/redis deploy/vault -type f \( ! -name '*.go' -o -path 'docs/examples/*' \) |
 	while read -r page; do
@@ -39,8 +39,7 @@ find -L docs deploy/chart deploy/grafana deploy/haproxy deploy/kubernetes/manife
 	done
 put $files/signet.yaml.example "$doc/$files/signet.yaml.example"
 
-# The licences of Go and of each module that the program links, with those of parts of a
-# module in their directories.
+# The licenses of Go and every linked module, including those in subdirectories.
 mkdir -p "$doc/licenses/go"
 cp "$($GO env GOROOT)/LICENSE" "$doc/licenses/go"
 $GO list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/signet | sort -u |
@@ -50,6 +49,6 @@ $GO list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir
 				mkdir -p "$doc/licenses/$module/$(dirname "$license")"
 				cat "$dir/$license" >"$doc/licenses/$module/$license" # the module cache is read-only
 			done
-		[ -d "$doc/licenses/$module" ] || { echo "make install: $module has no licence file" >&2; exit 1; }
+		[ -d "$doc/licenses/$module" ] || { echo "make install: $module has no license file" >&2; exit 1; }
 	done
-chmod -R a+rX "$doc" # whatever the clone's umask was
+chmod -R a+rX "$doc" # regardless of the checkout's umask

@@ -1,4 +1,4 @@
-# For deploy/package/build.sh, which sets the variables and lays out the files.
+# Used by deploy/package/build.sh, which sets the variables and lays out the files.
 name: signet
 version: ${VERSION}
 arch: ${ARCH}
@@ -6,13 +6,13 @@ section: net
 maintainer: Signet maintainers <maintainers@signet.invalid>
 description: |
   JWT signing service whose keys stay in HashiCorp Vault
-  Signet signs JWTs with keys of Vault's transit engine, serves the public keys,
-  and keeps refresh tokens in Redis.
+  Signet signs JWTs with Vault's transit engine, publishes the JWKS,
+  and stores refresh token sessions in Redis.
 license: Apache-2.0
 contents:
   - {src: dist/root/usr, dst: /usr, type: tree}
   - {src: dist/root/etc, dst: /etc, type: config|noreplace|tree}
-  # Without it, dpkg would try to remove that of an older package. tmpfiles.conf has its owner.
+  # Stops dpkg from removing the directory that an older package owned. tmpfiles.conf sets its owner.
   - {dst: /etc/signet, type: dir, packager: deb}
   - {src: LICENSE, dst: /usr/share/doc/signet/copyright, packager: deb}
   # Debian's zsh looks only here.
@@ -22,9 +22,9 @@ scripts:
   preremove: deploy/package/preremove.sh
   postremove: deploy/package/postremove.sh
 deb:
-  signature: {key_file: "${SIGNING_KEY}"} # without one, no signature
+  signature: {key_file: "${SIGNING_KEY}"} # unsigned if empty
 rpm:
-  buildhost: localhost # else the name of the machine
+  buildhost: localhost # defaults to the build machine's name
   signature: {key_file: "${SIGNING_KEY}"}
 overrides:
   deb:

@@ -1,8 +1,8 @@
 #!/bin/sh
-# paths.sh PREFIX SYSCONFDIR refuses what systemd's units cannot hold.
+# paths.sh PREFIX SYSCONFDIR rejects paths that cannot be used in systemd units.
 for path in "$@"; do
 	case $path in
-	*[!A-Za-z0-9/._+-]*) problem='has other characters than letters, digits and / . _ + -' ;;
+	*[!A-Za-z0-9/._+-]*) problem='contains characters other than letters, digits and / . _ + -' ;;
 	/*) continue ;;
 	*) problem='is not absolute' ;;
 	esac

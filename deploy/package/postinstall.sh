@@ -3,13 +3,13 @@ set -e
 if [ -n "${DPKG_MAINTSCRIPT_NAME:-}" ]; then # see preinstall.sh
 	dpkg-maintscript-helper rm_conffile /etc/signet/signet.yaml.example 0.4.0~ -- "$@"
 fi
-# `dpkg --root=DIR --force-script-chrootless` says here into what it installs.
+# Set by `dpkg --root=DIR --force-script-chrootless`.
 root=${DPKG_ROOT:-}
 systemd-sysusers --root="$root/" signet.conf
 systemd-tmpfiles --root="$root/" --create signet.conf
-# What runs goes on with the new program. Nothing is started that did not run: there may be
+# Restart running services with the new binary. Leave stopped ones alone, because there may be
 # no configuration yet.
 if [ -z "$root" ] && [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	systemctl try-restart signet.service signet-keeper.service || echo "signet: see systemctl status signet" >&2
+	systemctl try-restart signet.service signet-keeper.service || echo "signet: restart failed; see systemctl status signet" >&2
 fi

@@ -3,27 +3,27 @@ set -e
 if [ -n "${DPKG_MAINTSCRIPT_NAME:-}" ]; then # see preinstall.sh
 	dpkg-maintscript-helper rm_conffile /etc/signet/signet.yaml.example 0.4.0~ -- "$@"
 fi
-# dpkg says purge, and rpm 0 where no other version follows.
+# On final removal, dpkg passes "purge" and rpm passes 0.
 case $1 in
 purge | 0) ;;
 *) exit 0 ;;
 esac
 root=${DPKG_ROOT:-}
 if [ ! -e "$root/etc/signet/signet.yaml" ]; then
-	rm -f "$root/etc/signet/records" # the link that tmpfiles.conf makes
+	rm -f "$root/etc/signet/records" # the symlink created by tmpfiles.conf
 fi
 left=
 for dir in /etc/signet /var/lib/signet /var/log/signet; do
-	rmdir "$root$dir" 2>/dev/null || true # only an empty one
+	rmdir "$root$dir" 2>/dev/null || true # only if empty
 	[ ! -e "$root$dir" ] || left="$left $dir"
 done
 if [ -n "$left" ]; then
 	cat <<END
-signet: not deleted:$left, and the keys signet:* in Redis.
-The login in Vault still works: with this host's secret id anybody can sign tokens, until
-you destroy it. For an AppRole with the usual names:
+signet: not deleted:$left, and the signet:* keys in Redis.
+The Vault credentials are still valid. Anyone with this host's SecretID can sign tokens
+until you destroy it. For an AppRole with the default names:
   tr -d '\\n' < /etc/signet/credentials/secret_id |
     vault write auth/approle/role/signet-issuer/secret-id/destroy secret_id=-
-The same goes for /etc/signet/keeper/secret_id and the role signet-keeper.
+Do the same for /etc/signet/keeper/secret_id and the signet-keeper role.
 END
 fi

@@ -1,6 +1,6 @@
 #!/bin/sh
 set -e
-# dpkg says remove and rpm 0 where no other version follows.
+# When this is not an upgrade, dpkg passes "remove" and rpm passes 0.
 case $1 in
 remove | 0)
 	if [ -z "${DPKG_ROOT:-}" ] && [ -d /run/systemd/system ]; then

@@ -12,9 +12,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// buildSigned is a shell script. It creates an OpenPGP key, and has build.sh pack a small tree and
-// sign the packages with that key. In place of signet, the tree has the program gofmt, which comes
-// with Go. gpg starts an agent in the background, and gpgconf ends the agent.
+// buildSigned generates an OpenPGP key and runs build.sh to package and sign a minimal tree,
+// with gofmt standing in for signet. gpgconf stops the agent that gpg starts.
 const buildSigned = `mkdir -m 700 user releases
 mkdir -p deploy dist/root/usr/bin dist/root/etc/logrotate.d
 cp -r "$ROOT/deploy/package" deploy/
@@ -28,9 +27,8 @@ gpg --armor --export >dist/public.asc
 gpgconf --kill all
 GO=go VERSION=1.2.3 ARCH=amd64 SOURCE_DATE_EPOCH=1700000000 SIGNING_KEY=secret.asc deploy/package/build.sh`
 
-// TestSigning checks the signatures of packages that build.sh has signed: by the commands of
-// docs/install.md, and by the signatures inside the RPM and the Debian package. All checks must
-// succeed at first, and fail after the packages have been changed.
+// TestSigning verifies the signatures embedded in the RPM and Debian packages, and runs the
+// verification commands in docs/install.md. Every check must fail after tampering.
 func TestSigning(t *testing.T) {
 	t.Parallel()
 	for program, debianPackage := range map[string]string{"gpg": "gnupg", "rpm": "rpm", "ar": "binutils"} {
@@ -40,20 +38,20 @@ func TestSigning(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// `make package` writes this file after it has compiled the tools that build.sh needs.
+	// `make package` writes this file after compiling the tools that build.sh needs.
 	_, err = os.Stat(root + "/dist/SHA256SUMS")
-	realtest.Need(t, err == nil, "the tools that `make package` has compiled")
+	realtest.Need(t, err == nil, "the tools compiled by `make package`")
 	manual := filetest.Read(t, root+"/docs/install.md")
 	manualCommands := regexp.MustCompile("(?s)```sh\n(gpg --import public.asc\n.*?)```").FindSubmatch(manual)
 	if manualCommands == nil {
-		t.Fatal("docs/install.md does not say how to check the packages")
+		t.Fatal("docs/install.md has no package verification commands")
 	}
 
 	dir := t.TempDir()
 	run := func(script string) error {
 		cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", script)
 		cmd.Dir = dir
-		// "user" is the key ring of a user who checks the packages.
+		// "user" is the keyring of the user who verifies the packages.
 		cmd.Env = append(os.Environ(), "GNUPGHOME="+dir+"/user", "SIGNING_PASSPHRASE=of the key", "ROOT="+root)
 		out, err := cmd.CombinedOutput()
 		t.Logf("%s\n%s", script, out)
@@ -64,26 +62,26 @@ func TestSigning(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = run("gpgconf --kill all") })
 
-	checkByManual := "cd dist\n" + string(manualCommands[1])
+	checkDocumented := "cd dist\n" + string(manualCommands[1])
 	const (
 		checkRPM = `rpmkeys --dbpath "$PWD/rpm" --import dist/public.asc
 rpmkeys --dbpath "$PWD/rpm" --checksig --verbose dist/*.rpm | grep 'Signature.*: OK'`
 		unpackDeb = `cd dist && ar x *.deb`
 		checkDeb  = `cd dist && cat debian-binary control.tar.* data.tar.* | gpg --verify _gpgorigin -`
 	)
-	for _, script := range []string{checkByManual, checkRPM, unpackDeb, checkDeb} {
+	for _, script := range []string{checkDocumented, checkRPM, unpackDeb, checkDeb} {
 		if err := run(script); err != nil {
 			t.Errorf("%s: %v", script, err)
 		}
 	}
 
-	// The checks must fail for changed files.
+	// Tamper with the packages.
 	if err := run("for file in dist/*.rpm dist/data.tar.* dist/*.tar.gz; do echo x >>$file; done"); err != nil {
 		t.Fatal(err)
 	}
-	for _, script := range []string{checkByManual, checkRPM, checkDeb} {
+	for _, script := range []string{checkDocumented, checkRPM, checkDeb} {
 		if run(script) == nil {
-			t.Errorf("the check succeeds after the packages have been changed: %s", script)
+			t.Errorf("verification passed after tampering: %s", script)
 		}
 	}
 }

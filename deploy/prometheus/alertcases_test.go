@@ -1,39 +1,38 @@
 package prometheus_test
 
-// alertCase has the series that Prometheus gets, and says whether the alert must fire.
+// An alertCase is a set of input series and the alert that they should produce.
 type alertCase struct {
-	when   string // describes the series
-	minute int    // when the alert is evaluated; the series begin at minute 0
-	// fires has the labels of the firing alert, except for severity. "" = the alert must not fire.
+	when   string // describes the scenario
+	minute int    // evaluation time; the series start at minute 0
+	// fires holds the expected labels, except severity. If empty, the alert must not fire.
 	fires string
-	// series have a value for each minute, in promtool's notation: "7x3" is 7 at minutes 0 to 3,
-	// "0+60x5" begins at 0 and grows by 60 five times, and "_x4" is four minutes without a value.
+	// series have one sample per minute, in promtool's notation: "7x3" is 7 at minutes 0 to 3,
+	// "0+60x5" starts at 0 and grows by 60 five times, and "_x4" is four missing samples.
 	// https://prometheus.io/docs/prometheus/latest/configuration/unit_testing_rules/#series
 	series []string
 }
 
-// alertCases are the cases of each alert in alerts.yaml. The values lie above and below the limits in
-// that file. Many alerts fire only after their condition has held for the time that the file gives
-// as `for`, so they are evaluated some minutes after the series have changed.
+// alertCases holds cases on both sides of each threshold in alerts.yaml. Alerts with a `for`
+// clause are evaluated several minutes after their series change.
 var alertCases = map[string][]alertCase{
 	"SignetGone": {
-		{when: "all replicas of a namespace are gone", minute: 20, fires: `{namespace="prod",job="signet"}`, series: []string{
+		{when: "all replicas in a namespace disappear", minute: 20, fires: `{namespace="prod",job="signet"}`, series: []string{
 			`signet_canary_up{namespace="prod",job="signet"} 1x5`,
 			`signet_canary_up{namespace="test",job="signet"} 1x30`,
 		}},
-		{when: "Prometheus has no series of Signet", minute: 6, fires: `{}`},
-		{when: "one of two replicas is gone", minute: 20, series: []string{
+		{when: "Prometheus has no Signet series", minute: 6, fires: `{}`},
+		{when: "one of two replicas disappears", minute: 20, series: []string{
 			`signet_canary_up{job="signet",instance="a"} 1x5`,
 			`signet_canary_up{job="signet",instance="b"} 1x30`,
 		}},
 	},
 	"SignetReplicaDown": {
-		{when: "a replica does not answer", minute: 12, fires: `{job="signet",instance="b"}`, series: []string{
+		{when: "a replica cannot be scraped", minute: 12, fires: `{job="signet",instance="b"}`, series: []string{
 			`up{job="signet",instance="a"} 1x30`,
 			`up{job="signet",instance="b"} 1x5 0x30`,
 			`signet_canary_up{job="signet",instance="a"} 1x30`,
 		}},
-		{when: "a replica was away for three minutes, and another job is down", minute: 12, series: []string{
+		{when: "a replica was down for three minutes, and another job is down", minute: 12, series: []string{
 			`up{job="node",instance="b"} 0x30`,
 			`up{job="signet",instance="a"} 1x5 0x2 1x30`,
 			`signet_canary_up{job="signet",instance="a"} 1x30`,
@@ -44,11 +43,11 @@ var alertCases = map[string][]alertCase{
 			`signet_canary_up{instance="a",ring="es"} 1x9 0x20`,
 			`signet_canary_up{instance="b",ring="es"} 1x30`,
 		}},
-		{when: "the last signature of a canary was seven minutes ago", minute: 12, fires: `{instance="a",ring="es"}`, series: []string{
+		{when: "the canary last succeeded seven minutes ago", minute: 12, fires: `{instance="a",ring="es"}`, series: []string{
 			`signet_canary_up{instance="a",ring="es"} 1x30`,
 			`signet_canary_last_success_timestamp_seconds{instance="a",ring="es"} 0+60x5 300x30`,
 		}},
-		{when: "the last signature of a canary was 50 seconds ago", minute: 12, series: []string{
+		{when: "the canary last succeeded 50 seconds ago", minute: 12, series: []string{
 			`signet_canary_up{ring="es"} 1x30`,
 			`signet_canary_last_success_timestamp_seconds{ring="es"} -50+60x30`,
 		}},
@@ -57,7 +56,7 @@ var alertCases = map[string][]alertCase{
 		{when: "no version is active", minute: 3, fires: `{ring="es",state="active"}`, series: []string{
 			`signet_ring_versions{ring="es",state="active"} 0x5`,
 		}},
-		{when: "a version is active, and none comes next", minute: 3, series: []string{
+		{when: "a version is active, with no next version", minute: 3, series: []string{
 			`signet_ring_versions{ring="es",state="active"} 1x5`,
 			`signet_ring_versions{ring="es",state="next"} 0x5`,
 		}},
@@ -79,18 +78,18 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetFaultySignature": {
-		{when: "the first faulty signature", minute: 16, fires: `{instance="a",ring="es",reason="faulty"}`, series: []string{
+		{when: "the first invalid signature", minute: 16, fires: `{instance="a",ring="es",reason="faulty"}`, series: []string{
 			`signet_sign_batch_failures_total{instance="a",ring="es",reason="faulty"} _x14 1x20`,
 		}},
-		{when: "the only faulty signature was more than ten minutes ago", minute: 30, series: []string{
+		{when: "the only invalid signature was more than ten minutes ago", minute: 30, series: []string{
 			`signet_sign_batch_failures_total{instance="a",ring="es",reason="faulty"} _x14 1x20`,
 		}},
 	},
-	"SignetOverloaded": { // the limit is 1,024 signatures
+	"SignetOverloaded": { // the threshold is 1,024 queued signatures
 		{when: "2,000 signatures are queued", minute: 7, fires: `{instance="a"}`, series: []string{
 			`signet_sign_queue_depth{instance="a"} 2000x10`,
 		}},
-		{when: "1,000 signatures are queued, and seven were refused long ago", minute: 7, series: []string{
+		{when: "1,000 signatures are queued, and seven were rejected long ago", minute: 7, series: []string{
 			`signet_sign_queue_depth{instance="a"} 1000x10`,
 			`signet_signs_total{result="overloaded"} 7x10`,
 		}},
@@ -107,65 +106,65 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetUnavailable": {
-		{when: "a request is refused every minute", minute: 10, fires: `{use_case="token"}`, series: []string{
+		{when: "one request is rejected per minute", minute: 10, fires: `{use_case="token"}`, series: []string{
 			`signet_requests_refused_total{code="temporarily_unavailable",use_case="token"} 0+1x20`,
 		}},
-		{when: "requests were refused long ago", minute: 10, series: []string{
+		{when: "requests were rejected long ago", minute: 10, series: []string{
 			`signet_requests_refused_total{code="temporarily_unavailable",use_case="token"} 5x20`,
 		}},
 	},
 	"SignetFault": {
-		{when: "the first fault", minute: 6, fires: `{instance="a",code="server_error"}`, series: []string{
+		{when: "the first internal error", minute: 6, fires: `{instance="a",code="server_error"}`, series: []string{
 			`signet_requests_refused_total{instance="a",code="server_error"} _x4 1x10`,
 		}},
-		{when: "the only fault was more than ten minutes ago", minute: 16, series: []string{
+		{when: "the only internal error was more than ten minutes ago", minute: 16, series: []string{
 			`signet_requests_refused_total{instance="a",code="server_error"} _x4 1x20`,
 		}},
 	},
 	"SignetHTTPErrors": {
-		{when: "two in a hundred requests are answered with 503", minute: 12, fires: `{}`, series: []string{
+		{when: "2% of requests receive a 503", minute: 12, fires: `{}`, series: []string{
 			`signet_http_requests_total{status="503",endpoint="/oauth2/token"} 0+2x20`,
 			`signet_http_requests_total{status="200"} 0+100x20`,
 		}},
-		{when: "readiness probes are answered with 503, and nothing else is", minute: 12, series: []string{
+		{when: "only readiness probes receive a 503", minute: 12, series: []string{
 			`signet_http_requests_total{status="503",endpoint="/readyz/sign"} 0+50x20`,
 			`signet_http_requests_total{status="200"} 0+100x20`,
 		}},
 	},
 	"SignetConnectionsFull": {
-		{when: "all connections were taken for a minute", minute: 8, fires: `{instance="a"}`, series: []string{
+		{when: "the connection limit was reached for a minute", minute: 8, fires: `{instance="a"}`, series: []string{
 			`signet_connections_full{instance="a"} 0 0 1 0x20`,
 		}},
-		{when: "that was long ago", minute: 15, series: []string{
+		{when: "the connection limit was reached long ago", minute: 15, series: []string{
 			`signet_connections_full{instance="a"} 0 0 1 0x20`,
 		}},
 	},
 	"SignetCertificateDue": {
-		{when: "a certificate ends soon", minute: 7, fires: `{instance="a"}`, series: []string{
+		{when: "a certificate expires soon", minute: 7, fires: `{instance="a"}`, series: []string{
 			`signet_certificate_renewal_due{instance="a"} 1x10`,
 		}},
-		{when: "all certificates are renewed", minute: 7, series: []string{
+		{when: "no certificate is due for renewal", minute: 7, series: []string{
 			`signet_certificate_renewal_due{instance="a"} 0x10`,
 		}},
 	},
 	"SignetClientsStale": {
-		{when: "the clients file is not applied", minute: 7, fires: `{instance="a",place="shop.yaml:7"}`, series: []string{
+		{when: "the clients file is rejected", minute: 7, fires: `{instance="a",place="shop.yaml:7"}`, series: []string{
 			`signet_clients_stale{instance="a"} 1x10`,
 			`signet_clients_mistake_info{instance="a",place="shop.yaml:7"} 1x10`,
 		}},
-		{when: "the replica is of an earlier release, which names no place", minute: 7, fires: `{instance="a",place=""}`, series: []string{
+		{when: "a replica of an earlier release reports no location", minute: 7, fires: `{instance="a",place=""}`, series: []string{
 			`signet_clients_stale{instance="a"} 1x10`,
 		}},
-		{when: "the clients file is applied", minute: 7, series: []string{
+		{when: "the clients file is loaded", minute: 7, series: []string{
 			`signet_clients_stale{instance="a"} 0x10`,
 		}},
 	},
 	"SignetClientsDiffer": {
-		{when: "one of two replicas has a new list for 6 minutes", minute: 12, fires: `{job="signet"}`, series: []string{
+		{when: "two replicas have differed for 6 minutes", minute: 12, fires: `{job="signet"}`, series: []string{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 		}},
-		{when: "one of two replicas has a new list for 2 minutes, and another job has its own", minute: 8, series: []string{
+		{when: "two replicas have differed for 2 minutes, and another job has other clients", minute: 8, series: []string{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 			`signet_clients_fingerprint{job="test"} 9x30`,
@@ -178,10 +177,10 @@ var alertCases = map[string][]alertCase{
 		{when: "a key changed more than ten minutes ago", minute: 17, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="key_changed"} 0x5 1x20`,
 		}},
-		{when: "a later version of Signet has a new kind", minute: 7, fires: `{ring="es",kind="new"}`, series: []string{
+		{when: "a later release adds an alarm kind", minute: 7, fires: `{ring="es",kind="new"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="new"} 0x5 1x10`,
 		}},
-		{when: "the kinds have an alert of their own", minute: 7, series: []string{
+		{when: "the kinds are covered by other alerts", minute: 7, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="minimums_lowered"} 0x5 1x10`,
 			`signet_ring_alarms_total{ring="es",kind="secret_id_ends"} 0x5 1x10`,
 			`signet_ring_alarms_total{ring="es",kind="deletion_allowed"} 0x5 1x10`,
@@ -189,13 +188,13 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetRingNotice": {
-		{when: "a secret id ends within a week", minute: 7, fires: `{ring="es",kind="secret_id_ends"}`, series: []string{
+		{when: "a SecretID expires within a week", minute: 7, fires: `{ring="es",kind="secret_id_ends"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="secret_id_ends"} 0x5 1x10`,
 		}},
-		{when: "a transit key may be deleted", minute: 7, fires: `{ring="es",kind="deletion_allowed"}`, series: []string{
+		{when: "a transit key allows deletion", minute: 7, fires: `{ring="es",kind="deletion_allowed"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="deletion_allowed"} 0x5 1x10`,
 		}},
-		{when: "a version is of another type than its ring", minute: 7, fires: `{ring="es",kind="version_unusable"}`, series: []string{
+		{when: "a version has the wrong key type", minute: 7, fires: `{ring="es",kind="version_unusable"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="version_unusable"} 0x5 1x10`,
 		}},
 		{when: "a key has changed", minute: 7, series: []string{
@@ -211,11 +210,11 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetReplicasDisagree": {
-		{when: "a replica signs with the old version again", minute: 15, fires: `{job="signet",ring="es"}`, series: []string{
+		{when: "a replica reverts to the old version", minute: 15, fires: `{job="signet",ring="es"}`, series: []string{
 			`signet_ring_signing_version{job="signet",instance="a",ring="es"} 1x5 2x20`,
 			`signet_ring_signing_version{job="signet",instance="b",ring="es"} 1x6 2x4 1x14`,
 		}},
-		{when: "one of two replicas has just changed the version, and another job has its own", minute: 6, series: []string{
+		{when: "one of two replicas has just switched versions, and another job has other keys", minute: 6, series: []string{
 			`signet_ring_signing_version{job="signet",instance="a",ring="es"} 1x5 2x20`,
 			`signet_ring_signing_version{job="signet",instance="b",ring="es"} 1x20`,
 			`signet_ring_signing_version{job="test",ring="es"} 9x20`,
@@ -230,10 +229,10 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetRefreshKeyMissing": {
-		{when: "there is no key", minute: 3, fires: `{instance="a"}`, series: []string{
+		{when: "the key is missing", minute: 3, fires: `{instance="a"}`, series: []string{
 			`signet_mackey_version{instance="a"} 0x5`,
 		}},
-		{when: "there is a key", minute: 3, series: []string{
+		{when: "the key exists", minute: 3, series: []string{
 			`signet_mackey_version{instance="a"} 1x5`,
 		}},
 	},
@@ -246,10 +245,10 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetRevocationsUnread": {
-		{when: "every minute a read fails", minute: 12, fires: `{instance="a"}`, series: []string{
+		{when: "one read fails per minute", minute: 12, fires: `{instance="a"}`, series: []string{
 			`signet_revoked_list_read_failures_total{instance="a"} 0+1x20`,
 		}},
-		{when: "reads failed for five minutes, and succeed since", minute: 12, series: []string{
+		{when: "reads recovered after failing for five minutes", minute: 12, series: []string{
 			`signet_revoked_list_read_failures_total{instance="a"} 0+1x5 5x20`,
 		}},
 	},
@@ -261,7 +260,7 @@ var alertCases = map[string][]alertCase{
 			`signet_revoked_list_restored_total{instance="a"} 0x10`,
 		}},
 	},
-	"SignetKeyOld": { // the limit is 91 days and an hour: a rotation is due after 90, and the new key signs a day later
+	"SignetKeyOld": { // the threshold is 90 days until rotation, a day until activation, and an hour
 		{when: "the key is 92 days old", minute: 1, fires: `{ring="es"}`, series: []string{
 			`signet_ring_key_age_seconds{ring="es"} 8000000x5`,
 		}},
@@ -280,10 +279,10 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetKeeperLate": {
-		{when: "a rotation is overdue for eleven minutes", minute: 11, fires: `{ring="es",kind="rotate"}`, series: []string{
+		{when: "a rotation is eleven minutes overdue", minute: 11, fires: `{ring="es",kind="rotate"}`, series: []string{
 			`signet_keeper_next_due_timestamp_seconds{ring="es",kind="rotate"} 0x20`,
 		}},
-		{when: "a rotation is overdue for six minutes", minute: 11, series: []string{
+		{when: "a rotation is six minutes overdue", minute: 11, series: []string{
 			`signet_keeper_next_due_timestamp_seconds{ring="es",kind="rotate"} 300x20`,
 		}},
 	},
@@ -295,10 +294,10 @@ var alertCases = map[string][]alertCase{
 			`signet_keeper_actions_total{ring="es",kind="retire"} 0x5 1x10`,
 		}},
 	},
-	// This alert also fires if no keeper has read its keys lately. The series last_read_timestamp says that a
-	// keeper reads them every minute, so only the lease decides here.
+	// This alert also fires if no keeper has read its keys recently. These cases keep
+	// last_read_timestamp current, so that only the lease matters.
 	"SignetKeeperStopped": {
-		{when: "no keeper of the job holds the lease, while another job has one", minute: 7, fires: `{job="signet"}`, series: []string{
+		{when: "the lease is held only in another job", minute: 7, fires: `{job="signet"}`, series: []string{
 			`signet_keeper_lease_held{job="signet"} 0x20`,
 			`signet_keeper_lease_held{job="test"} 1x20`,
 			`signet_keeper_last_read_timestamp_seconds{job="signet",ring="es"} 0+60x20`,
@@ -313,7 +312,7 @@ var alertCases = map[string][]alertCase{
 		{when: "Vault denies a request", minute: 7, fires: `{ring="es",reason="denied"}`, series: []string{
 			`signet_keeper_errors_total{ring="es",reason="denied"} 0x5 1x10`,
 		}},
-		{when: "Vault is sealed, for which there is another alert", minute: 7, series: []string{
+		{when: "Vault is sealed, which another alert covers", minute: 7, series: []string{
 			`signet_keeper_errors_total{ring="es",reason="sealed"} 0x5 1x10`,
 		}},
 	},
@@ -329,7 +328,7 @@ var alertCases = map[string][]alertCase{
 		{when: "Vault denies signatures", minute: 6, fires: `{instance="a",reason="denied"}`, series: []string{
 			`signet_sign_batch_failures_total{instance="a",reason="denied"} _x4 1x10`,
 		}},
-		{when: "Vault is away, for which there are other alerts", minute: 6, series: []string{
+		{when: "Vault is unavailable, which other alerts cover", minute: 6, series: []string{
 			`signet_sign_batch_failures_total{instance="a",reason="unavailable"} _x4 1x10`,
 		}},
 	},
@@ -337,7 +336,7 @@ var alertCases = map[string][]alertCase{
 		{when: "Vault denies requests for 20 minutes", minute: 22, fires: `{login="issuer",result="permission_denied"}`, series: []string{
 			`signet_vault_requests_total{login="issuer",result="permission_denied"} 0+1x30`,
 		}},
-		{when: "Vault denied requests at the start only", minute: 22, series: []string{
+		{when: "Vault denied requests only at startup", minute: 22, series: []string{
 			`signet_vault_requests_total{login="issuer",result="permission_denied"} 0+3x5 15x30`,
 		}},
 	},
@@ -351,28 +350,28 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetVaultLogin": {
-		{when: "a login is refused", minute: 8, fires: `{instance="a",login="issuer",result="refused"}`, series: []string{
+		{when: "a login is rejected", minute: 8, fires: `{instance="a",login="issuer",result="refused"}`, series: []string{
 			`signet_vault_logins_total{instance="a",login="issuer",result="refused"} 0x5 1x10`,
 		}},
-		{when: "a login succeeds, and the token lives for 15 minutes", minute: 8, series: []string{
+		{when: "a login succeeds with a 15-minute TTL", minute: 8, series: []string{
 			`signet_vault_logins_total{instance="a",login="issuer",result="ok"} 1x5 2x10`,
 			`signet_vault_token_ttl_seconds{instance="a",login="issuer"} 900x10`,
 		}},
 	},
 	"SignetRedisAway": {
-		{when: "Redis has been away for a minute, and no user has come", minute: 3, fires: `{job="signet"}`, series: []string{
+		{when: "Redis has been down for a minute, with no traffic", minute: 3, fires: `{job="signet"}`, series: []string{
 			`signet_redis_up{job="signet",instance="a"} 1 1 0x5`,
 			`signet_redis_up{job="signet",instance="b"} 1 1 0x5`,
 		}},
-		{when: "a node of a cluster is away", minute: 5, fires: `{job="signet"}`, series: []string{
+		{when: "a cluster node is down", minute: 5, fires: `{job="signet"}`, series: []string{
 			`signet_redis_up{job="signet"} 1x10`,
 			`signet_refresh_duration_seconds_count{job="signet",operation="check",result="unavailable"} 0+1x10`,
 		}},
-		{when: "requests failed for a moment, as in a failover", minute: 6, series: []string{
+		{when: "requests failed briefly, as in a failover", minute: 6, series: []string{
 			`signet_redis_up{job="signet"} 1 1 1 0 1x10`,
 			`signet_refresh_duration_seconds_count{job="signet",operation="check",result="unavailable"} 0 0 0 9x10`,
 		}},
-		{when: "Redis answers", minute: 5, series: []string{
+		{when: "Redis is healthy", minute: 5, series: []string{
 			`signet_refresh_duration_seconds_count{operation="refresh",result="ok"} 0+1x10`,
 		}},
 	},
@@ -380,33 +379,33 @@ var alertCases = map[string][]alertCase{
 		{when: "sessions were tampered with", minute: 7, fires: `{kind="tampered"}`, series: []string{
 			`signet_refresh_events_total{kind="tampered"} 0x5 1x10`,
 		}},
-		{when: "a refresh token was used again within its grace period", minute: 7, series: []string{
+		{when: "a refresh token was retried within its grace period", minute: 7, series: []string{
 			`signet_refresh_events_total{kind="grace"} 0x5 1x10`,
 		}},
 	},
-	// The alert compares the last hour with the same hour of the day before. Minute 1500 is 25 hours after
-	// the time 0, so there are values for both hours.
+	// The alert compares the last hour with the same hour a day earlier. At minute 1500 (25
+	// hours), both windows have data.
 	"SignetTokensMisused": {
-		{when: "the first day, with a reused token every minute", minute: 60, fires: `{kind="reuse"}`, series: []string{
+		{when: "one reused token per minute on the first day", minute: 60, fires: `{kind="reuse"}`, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0+1x70`,
 		}},
-		{when: "a reused token every minute, after a day with none", minute: 1500, fires: `{kind="reuse"}`, series: []string{
+		{when: "one reused token per minute, after a day with none", minute: 1500, fires: `{kind="reuse"}`, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0x1450 0+1x70`,
 		}},
-		{when: "a reused token every minute, as on the day before", minute: 1500, series: []string{
+		{when: "one reused token per minute, as on the previous day", minute: 1500, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0+1x1510`,
 		}},
 	},
-	// The alert compares the wrong secrets of the last hour with those in the same hour of the day before.
-	// Logins that were accepted must not count. For forged refresh tokens the limit is always ten an hour.
+	// The alert compares failed authentications with the same hour a day earlier, and must
+	// ignore successful ones. The threshold for forged refresh tokens is fixed at ten per hour.
 	"SignetGuessing": {
 		{when: "the first 200 wrong secrets", minute: 20, fires: `{}`, series: []string{
 			`signet_client_authentications_total{result="refused"} _x10 200x20`,
 		}},
-		{when: "nine wrong secrets a minute, after a day with none", minute: 1500, fires: `{}`, series: []string{
+		{when: "nine wrong secrets per minute, after a day with none", minute: 1500, fires: `{}`, series: []string{
 			`signet_client_authentications_total{result="refused"} 1x1450 1+9x70`,
 		}},
-		{when: "five wrong secrets a minute, as on the day before", minute: 1500, series: []string{
+		{when: "five wrong secrets per minute, as on the previous day", minute: 1500, series: []string{
 			`signet_client_authentications_total{result="refused"} 0+5x1510`,
 			`signet_client_authentications_total{result="accepted"} _x1490 900x70`,
 		}},
@@ -418,7 +417,7 @@ var alertCases = map[string][]alertCase{
 		{when: "the systemd service failed", minute: 1, fires: `{name="signet-audit-reconcile.service",state="failed"}`, series: []string{
 			`node_systemd_unit_state{name="signet-audit-reconcile.service",state="failed"} 1x3`,
 		}},
-		{when: "the job of Kubernetes failed", minute: 1, fires: `{job_name="signet-audit-reconcile-29721780",condition="true"}`, series: []string{
+		{when: "the Kubernetes job failed", minute: 1, fires: `{job_name="signet-audit-reconcile-29721780",condition="true"}`, series: []string{
 			`kube_job_failed{job_name="signet-audit-reconcile-29721780",condition="true"} 1x3`,
 		}},
 		{when: "both succeeded", minute: 1, series: []string{
@@ -427,19 +426,18 @@ var alertCases = map[string][]alertCase{
 			`kube_job_failed{job_name="signet-audit-reconcile-29721780",condition="false"} 1x3`,
 		}},
 	},
-	// The alert is evaluated 30 hours after the time 0. The last run was 10,800 seconds, or 3 hours, after
-	// the time 0.
+	// The alert is evaluated at hour 30, and the last run was at hour 3 (10,800 seconds).
 	"SignetReconcileMissing": {
 		{when: "the timer last ran 27 hours ago", minute: 1800, fires: `{name="signet-audit-reconcile.timer"}`, series: []string{
 			`node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"} 10800x1900`,
 		}},
-		{when: "the timer last ran 27 hours ago, and its host has been gone for 20", minute: 1800, fires: `{name="signet-audit-reconcile.timer"}`, series: []string{
+		{when: "the timer last ran 27 hours ago, and its host disappeared 20 hours ago", minute: 1800, fires: `{name="signet-audit-reconcile.timer"}`, series: []string{
 			`node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"} 10800x600`,
 		}},
 		{when: "the CronJob was last scheduled 27 hours ago", minute: 1800, fires: `{cronjob="signet-audit-reconcile"}`, series: []string{
 			`kube_cronjob_status_last_schedule_time{cronjob="signet-audit-reconcile"} 10800x1900`,
 		}},
-		{when: "the timer has not been due yet, and the CronJob ran last night", minute: 1800, series: []string{
+		{when: "the timer has never fired, and the CronJob ran last night", minute: 1800, series: []string{
 			`node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"} 0x1900`,
 			`kube_cronjob_status_last_schedule_time{cronjob="signet-audit-reconcile"} 10800x1620 97200x300`,
 		}},

@@ -12,21 +12,18 @@ import (
 	"signet/testutil/redistest"
 )
 
-// clusterGrants are the rules of the user signet that only the nodes of a cluster need.
+// clusterGrants are the signet user's rules that only Redis Cluster needs.
 var clusterGrants = []string{"+cluster|slots", "+cluster|info", "+command", "+asking"}
 
-// oldReleasesGrant is a rule that only replicas of earlier releases need. During an upgrade they
-// run beside replicas of this release.
+// oldReleasesGrant is needed only by earlier releases, which keep running during an upgrade.
 const oldReleasesGrant = "+zcount"
 
-// TestUserOfAServer starts a primary and a replica with users.acl. The user signet must be allowed
-// everything that Signet does. Then the test removes each rule of the user in turn. Without a rule
-// the server must refuse something: otherwise the rule would be an unnecessary right. Only the rules
-// for clusters and for earlier releases have no effect here. TestCluster checks those for clusters.
-func TestUserOfAServer(t *testing.T) {
+// TestACLIsSufficientAndMinimal checks that the signet user in users.acl can do everything Signet
+// needs on a replicated server, and that removing any one rule causes a denial. clusterGrants,
+// which TestCluster covers, and oldReleasesGrant are exempt.
+func TestACLIsSufficientAndMinimal(t *testing.T) {
 	t.Parallel()
-	// Both servers get these arguments. The replica logs in to the primary as the user replica. With a
-	// delay of 0 it gets the primary's data at once.
+	// A sync delay of 0 lets the replica sync immediately.
 	args := []string{
 		"--aclfile", writeACL(t), "--masteruser", "replica", "--masterauth", password, "--appendonly", "yes", "--repl-diskless-sync-delay", "0",
 	}
@@ -38,34 +35,32 @@ func TestUserOfAServer(t *testing.T) {
 	admin := open("admin")
 	waitForReplica(t, admin)
 	const replicas = 1
-	// try does everything that Signet does, and returns what the server has refused.
 	try := func() ([]string, error) {
 		client := open("signet")
-		resetRefusals(t, admin)
+		resetDenials(t, admin)
 		err := doEverything(t.Context(), client, replicas)
-		return refusals(t, admin, "signet"), err
+		return denials(t, admin, "signet"), err
 	}
 	wantAllAllowed(t, try)
-	if refused := refusals(t, admin, "replica"); len(refused) > 0 {
-		t.Errorf("the replica was refused %v", refused)
+	if denied := denials(t, admin, "replica"); len(denied) > 0 {
+		t.Errorf("replica user was denied %v", denied)
 	}
 	rules := rulesOf(t, filledIn(t, "users.acl"), "signet")
 	for _, rule := range grantsIn(rules) {
-		isNeeded := rule != oldReleasesGrant && !slices.Contains(clusterGrants, rule)
+		needed := rule != oldReleasesGrant && !slices.Contains(clusterGrants, rule)
 		setRules(t, admin, "signet", without(rules, rule))
-		refused, _ := try() // the error is expected if a necessary rule is missing
-		if isNeeded && len(refused) == 0 {
-			t.Errorf("without %s nothing is refused", rule)
+		denied, _ := try() // errors are expected when a required rule is missing
+		if needed && len(denied) == 0 {
+			t.Errorf("nothing was denied without %s", rule)
 		}
-		if !isNeeded && len(refused) > 0 {
-			t.Errorf("without %s this was refused: %v", rule, refused)
+		if !needed && len(denied) > 0 {
+			t.Errorf("unexpected denials without %s: %v", rule, denied)
 		}
 	}
 }
 
-// TestSecondName compares the users of two deployments in users.acl, signet and shop. Their rules
-// must be the same, except that each user may use only the keys with its own prefix.
-func TestSecondName(t *testing.T) {
+// TestSecondDeploymentACL checks that the signet and shop users differ only in their key prefix.
+func TestSecondDeploymentACL(t *testing.T) {
 	t.Parallel()
 	users := filledIn(t, "users.acl")
 	want := strings.ReplaceAll(strings.Join(rulesOf(t, users, "signet"), " "), "~signet:", "~shop:")

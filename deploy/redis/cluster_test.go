@@ -11,11 +11,9 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestCluster starts a cluster of three masters with a replica each. The servers run with
-// redis.conf and users.acl, over TLS with client certificates. The user signet must be allowed
-// everything that Signet does. Without any one of the rules for clusters something must be refused.
-// The test also checks revocations while the replicas do not answer, and sessions whose slot is
-// being moved.
+// TestCluster runs three masters with one replica each, using redis.conf, users.acl and mutual TLS.
+// It checks that the signet user's rules are sufficient and that each of clusterGrants is needed.
+// It also covers revocation with stalled replicas, and slot migration.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	install := newInstallation(t)
@@ -23,33 +21,32 @@ func TestCluster(t *testing.T) {
 		Masters: 3, Replicas: 1, Config: install.config(t, "redis.conf"),
 		Admin: func(addr string) *redis.Client { return install.openAdmin(t, addr) },
 	})
-	// The client learns the addresses of the other nodes from these two.
+	// The client discovers the other nodes from these two.
 	config := install.signetConfig(c.Masters[0].Addr, c.Masters[1].Addr)
 	config.Cluster = true
 	const replicas = 1
-	// try does everything that Signet does, and returns what any node has refused.
-	try := func() (refused []string, err error) {
+	try := func() (denied []string, err error) {
 		client := redistest.Open(t, config)
 		for _, n := range c.Nodes() {
-			resetRefusals(t, n.Admin)
+			resetDenials(t, n.Admin)
 		}
 		err = doEverything(t.Context(), client, replicas)
 		for _, n := range c.Nodes() {
-			refused = append(refused, refusals(t, n.Admin, "signet")...)
+			denied = append(denied, denials(t, n.Admin, "signet")...)
 		}
-		return refused, err
+		return denied, err
 	}
 	wantAllAllowed(t, try)
 
-	// Each rule for clusters is removed in turn.
+	// Remove each cluster rule in turn.
 	rules := rulesOf(t, filledIn(t, "users.acl"), "signet")
 	for _, rule := range clusterGrants {
-		if rule == "+asking" { // needed only while a slot is being moved: testMovingSlot checks it
+		if rule == "+asking" { // needed only during slot migration; see testMovingSlot
 			continue
 		}
 		setRulesInCluster(t, c, without(rules, rule))
-		if refused, _ := try(); len(refused) == 0 {
-			t.Errorf("without %s nothing is refused", rule)
+		if denied, _ := try(); len(denied) == 0 {
+			t.Errorf("nothing was denied without %s", rule)
 		}
 	}
 	setRulesInCluster(t, c, rules)
@@ -62,7 +59,7 @@ func TestCluster(t *testing.T) {
 	testMovingSlot(t, c, redistest.Open(t, config), rules)
 }
 
-// setRulesInCluster replaces the rules of the user signet on every node.
+// setRulesInCluster replaces the signet user's rules on every node.
 func setRulesInCluster(t *testing.T, c *redistest.Cluster, rules []string) {
 	t.Helper()
 	for _, n := range c.Nodes() {
@@ -70,16 +67,15 @@ func setRulesInCluster(t *testing.T, c *redistest.Cluster, rules []string) {
 	}
 }
 
-// testMovingSlot checks a session while its slot is being moved to another node. The old node
-// redirects the client, which must then send the command ASKING to the new node. So Signet must be
-// able to inspect and revoke the session with the rule +asking, and not without it.
+// testMovingSlot checks that +asking is necessary and sufficient to inspect and revoke a session
+// during slot migration, when the client must follow an ASK redirect.
 func testMovingSlot(t *testing.T, c *redistest.Cluster, client redis.UniversalClient, rules []string) {
 	t.Helper()
 	store := newStore(client, 1)
 	token, session := mustLogin(t, store)
 	from, slot := c.Owner(t, "signet:s:"+session.SID)
 	to := (from + 1) % len(c.Masters)
-	// Leave moves the session to the new node. Clients still ask the old node first.
+	// The session moves to the new node, but clients still try the old node first.
 	c.BeginMigration(t, slot, c.Masters[from], c.Masters[to])
 	polltest.Until(t, time.Minute, "the session is found", func() bool {
 		_, err := store.Inspect(t.Context(), token, clientID)
@@ -87,13 +83,13 @@ func testMovingSlot(t *testing.T, c *redistest.Cluster, client redis.UniversalCl
 	})
 	setRulesInCluster(t, c, without(rules, "+asking"))
 	if _, err := store.Inspect(t.Context(), token, clientID); err == nil {
-		t.Error("the session is found without +asking")
+		t.Error("session was found without +asking")
 	}
 	setRulesInCluster(t, c, rules)
 	polltest.Until(t, time.Minute, "the session is revoked on its new node", func() bool {
 		_, err := store.Revoke(t.Context(), session.SID, refresh.Owner{})
 		if redis.HasErrorPrefix(err, "ASK") {
-			t.Fatalf("the client has not followed the redirection: %v", err)
+			t.Fatalf("client did not follow the redirect: %v", err)
 		}
 		return err == nil
 	})

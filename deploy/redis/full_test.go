@@ -15,8 +15,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// startWithUsers starts a server with users.acl. It returns a client of the user signet, and a function that changes a
-// setting of the server.
+// startWithUsers starts a server with users.acl. It returns a client for the signet user and a
+// function that runs CONFIG SET.
 func startWithUsers(t *testing.T) (signet redis.UniversalClient, set func(name, value string)) {
 	t.Helper()
 	address := redistest.Start(t, "--aclfile", writeACL(t))
@@ -32,8 +32,7 @@ func startWithUsers(t *testing.T) (signet redis.UniversalClient, set func(name, 
 	}
 }
 
-// TestEndingSessionsNeedsNoRoom: Redis is out of memory. The user signet can end a session all the same, in each way.
-func TestEndingSessionsNeedsNoRoom(t *testing.T) {
+func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	client, set := startWithUsers(t)
@@ -42,33 +41,33 @@ func TestEndingSessionsNeedsNoRoom(t *testing.T) {
 		return func(*refresh.Session, string) error {
 			n, _, err := store.RevokeAll(ctx, o)
 			if err == nil && n != 1 {
-				return fmt.Errorf("%d sessions have ended, want 1", n)
+				return fmt.Errorf("revoked %d sessions, want 1", n)
 			}
 			return err
 		}
 	}
-	for way, end := range map[string]func(session *refresh.Session, usedToken string) error{
-		"by its sid": func(session *refresh.Session, _ string) error {
+	for method, revoke := range map[string]func(session *refresh.Session, usedToken string) error{
+		"by session ID": func(session *refresh.Session, _ string) error {
 			_, err := store.Revoke(ctx, session.SID, refresh.Owner{})
 			return err
 		},
-		"by its token": func(_ *refresh.Session, usedToken string) error {
+		"by refresh token": func(_ *refresh.Session, usedToken string) error {
 			_, err := store.RevokeToken(ctx, usedToken, clientID)
 			return err
 		},
-		"by a reuse": func(_ *refresh.Session, usedToken string) error {
+		"by token reuse": func(_ *refresh.Session, usedToken string) error {
 			if _, err := store.Check(ctx, usedToken, clientID, ""); !errors.Is(err, refresh.ErrReuse) {
-				return fmt.Errorf("error %w, want ErrReuse", err)
+				return fmt.Errorf("got error %w, want ErrReuse", err)
 			}
 			return nil
 		},
-		"with its login": func(session *refresh.Session, _ string) error {
+		"by login": func(session *refresh.Session, _ string) error {
 			_, err := store.EndLogin(ctx, "login "+session.SID, time.Now())
 			return err
 		},
-		"with all of its subject":               revokeAll(refresh.Owner{Subject: subject}),
-		"with all of its client":                revokeAll(refresh.Owner{ClientID: clientID}),
-		"with all of its subject at its client": revokeAll(refresh.Owner{Subject: subject, ClientID: clientID}),
+		"by subject":            revokeAll(refresh.Owner{Subject: subject}),
+		"by client":             revokeAll(refresh.Owner{ClientID: clientID}),
+		"by subject and client": revokeAll(refresh.Owner{Subject: subject, ClientID: clientID}),
 	} {
 		first, session := mustLogin(t, store)
 		if _, err := store.AddLogin(ctx, &session, refresh.Login{Names: []string{"login " + session.SID}, SignedAt: time.Now()}); err != nil {
@@ -78,20 +77,20 @@ func TestEndingSessionsNeedsNoRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 		set("maxmemory", "1")
-		if err := end(&session, first); err != nil {
-			t.Errorf("ending a session %s: %v", way, err)
+		if err := revoke(&session, first); err != nil {
+			t.Errorf("revoking a session %s: %v", method, err)
 		}
 		denied, err := store.Denied(ctx, refresh.AccessToken{SID: session.SID, Subject: subject, ClientID: clientID})
 		if err != nil || !denied {
-			t.Errorf("after a session was ended %s, its access token is denied: %v, %v", way, denied, err)
+			t.Errorf("after revoking a session %s: Denied = %v, %v, want true", method, denied, err)
 		}
 		set("maxmemory", "0")
 	}
 }
 
-// TestRevokingNeedsNoRoom: Redis is out of memory. The user signet can revoke a token and a key all the same, and take
-// the assertion of a client that asks for it.
-func TestRevokingNeedsNoRoom(t *testing.T) {
+// TestRevokeTokenAndKeyWhenRedisIsFull also covers one-time assertions, because a client may need
+// one to authenticate its revocation request.
+func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	client, set := startWithUsers(t)
@@ -107,21 +106,21 @@ func TestRevokingNeedsNoRoom(t *testing.T) {
 		t.Errorf("revoking a token: %v", err)
 	}
 	if denied, err := state.Denied.Denied(ctx, "jti"); err != nil || !denied {
-		t.Errorf("the token is denied: %v, %v", denied, err)
+		t.Errorf("Denied = %v, %v, want true", denied, err)
 	}
 	const kid = "PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE"
 	if err := state.Revoked.Revoke(ctx, kid, redisstate.Revocation{Ring: ring}); err != nil {
 		t.Errorf("revoking a key: %v", err)
 	}
 	if err := state.Revoked.MarkSuccessor(ctx, ring, 2); err != nil {
-		t.Errorf("noting the version that replaces it: %v", err)
+		t.Errorf("recording the successor version: %v", err)
 	}
 	if list, err := state.Revoked.List(ctx); err != nil || list[kid].Ring != ring {
-		t.Errorf("the revoked keys are %v, %v", list, err)
+		t.Errorf("got revoked keys %v, %v", list, err)
 	}
 }
 
-// TestCanary: the canary names each state of a server in which no user could log in, and notices its end.
+// TestCanary checks that the canary reports, and then clears, each fault that prevents logins.
 func TestCanary(t *testing.T) {
 	t.Parallel()
 	client, set := startWithUsers(t)
@@ -131,7 +130,7 @@ func TestCanary(t *testing.T) {
 		t.Helper()
 		polltest.Until(t, time.Minute, fmt.Sprintf("the fault is %q", want), func() bool { return canary.Fault() == want })
 	}
-	for setting, fault := range map[string]string{"maxmemory": "is full", "min-replicas-to-write": "has too few replicas"} {
+	for setting, fault := range map[string]string{"maxmemory": "is out of memory", "min-replicas-to-write": "has too few replicas"} {
 		set(setting, "1")
 		awaitFault(fault)
 		set(setting, "0")
@@ -140,5 +139,5 @@ func TestCanary(t *testing.T) {
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	awaitFault("does not answer")
+	awaitFault("is not responding")
 }

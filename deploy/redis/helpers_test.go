@@ -1,5 +1,5 @@
-// Package deployredis_test tests the configuration files in this directory on real Redis servers.
-// The users in them may run the commands that Signet, replicas and Sentinels need, and no others.
+// Package deployredis_test tests this directory's configuration files against real Redis servers.
+// Their ACL users must have exactly the permissions that Signet, replicas and Sentinels need.
 package deployredis_test
 
 import (
@@ -21,14 +21,14 @@ import (
 	"signet/testutil/polltest"
 )
 
-// TestMain keeps the client library's messages about refused commands out of the output.
+// TestMain silences go-redis, which logs denied commands.
 func TestMain(m *testing.M) {
 	redisstate.LogTo(slog.New(slog.DiscardHandler))
 	os.Exit(m.Run())
 }
 
-// password is the password of every user in these tests. It has no spaces, because a Sentinel
-// writes the password into its file without quotes, and could not read the file again.
+// password is shared by all test users. It has no spaces because Sentinel writes it to its
+// configuration file unquoted, and would then fail to parse the file.
 const password = "a-password-of-tests"
 
 var (
@@ -36,7 +36,7 @@ var (
 	passwordPlaceholder = regexp.MustCompile(`\b[A-Z]+_PASSWORD\b`)
 )
 
-// filledIn returns the text of a file in this directory. The password replaces its placeholders.
+// filledIn returns the named file with its password placeholders filled in.
 func filledIn(t *testing.T, name string) string {
 	t.Helper()
 	sum := sha256.Sum256([]byte(password))
@@ -45,13 +45,13 @@ func filledIn(t *testing.T, name string) string {
 	return passwordPlaceholder.ReplaceAllString(text, `"`+password+`"`)
 }
 
-// writeACL writes a copy of users.acl with the password, and returns its path.
+// writeACL writes a filled-in copy of users.acl and returns its path.
 func writeACL(t *testing.T) string {
 	t.Helper()
 	return filetest.New(t, "users.acl", filledIn(t, "users.acl"))
 }
 
-// rulesOf returns the ACL rules of a user. text is the text of users.acl or sentinel.conf.
+// rulesOf returns a user's ACL rules from the contents of users.acl or sentinel.conf.
 func rulesOf(t *testing.T, text, user string) []string {
 	t.Helper()
 	for line := range strings.Lines(text) {
@@ -60,16 +60,15 @@ func rulesOf(t *testing.T, text, user string) []string {
 			return words[2:]
 		}
 	}
-	t.Fatalf("there is no user %s", user)
+	t.Fatalf("user %s not found", user)
 	return nil
 }
 
-// without returns all rules except one.
 func without(rules []string, rule string) []string {
 	return slices.DeleteFunc(slices.Clone(rules), func(r string) bool { return r == rule })
 }
 
-// grantsIn returns the rules that allow something: a command (+), keys (~) or channels (&).
+// grantsIn returns the rules that grant commands (+), keys (~) or channels (&).
 func grantsIn(rules []string) []string {
 	return slices.DeleteFunc(slices.Clone(rules), func(r string) bool { return !strings.ContainsAny(r[:1], "+~&") })
 }
@@ -77,7 +76,7 @@ func grantsIn(rules []string) []string {
 // setRules replaces the rules of a user on a running server.
 func setRules(t *testing.T, admin redis.UniversalClient, user string, rules []string) {
 	t.Helper()
-	args := []any{"ACL", "SETUSER", user, "reset"} // without reset, Redis would add the rules to the present ones
+	args := []any{"ACL", "SETUSER", user, "reset"} // otherwise the rules are added to the existing ones
 	for _, rule := range rules {
 		args = append(args, rule)
 	}
@@ -86,27 +85,26 @@ func setRules(t *testing.T, admin redis.UniversalClient, user string, rules []st
 	}
 }
 
-// refusals returns what a server has refused to a user since resetRefusals.
-func refusals(t *testing.T, admin redis.UniversalClient, user string) []string {
+// denials returns the user's ACL LOG entries since the last reset.
+func denials(t *testing.T, admin redis.UniversalClient, user string) []string {
 	t.Helper()
 	entries, err := admin.Do(t.Context(), "ACL", "LOG").Slice()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var refused []string
+	var denied []string
 	for _, entry := range entries {
 		fields := logFields(t, entry)
-		// Signet sends CONFIG GET when it starts, to check the server's settings. users.acl refuses
-		// this command on purpose, because the answer may have the password masterauth.
+		// Signet tries CONFIG GET at startup. users.acl denies it deliberately, because it
+		// reveals masterauth.
 		if fields["username"] == user && fields["object"] != "config|get" {
-			refused = append(refused, fmt.Sprintf("%v %v", fields["reason"], fields["object"]))
+			denied = append(denied, fmt.Sprintf("%v %v", fields["reason"], fields["object"]))
 		}
 	}
-	return refused
+	return denied
 }
 
-// logFields returns the fields of an entry in ACL LOG. In RESP3 the entry is a map, and in RESP2 a
-// list in which each name comes before its value.
+// logFields parses an ACL LOG entry, which is a map in RESP3 and a flat list of pairs in RESP2.
 func logFields(t *testing.T, entry any) map[any]any {
 	t.Helper()
 	if fields, ok := entry.(map[any]any); ok {
@@ -114,7 +112,7 @@ func logFields(t *testing.T, entry any) map[any]any {
 	}
 	list, ok := entry.([]any)
 	if !ok || len(list)%2 != 0 {
-		t.Fatalf("ACL LOG answers %v", entry)
+		t.Fatalf("unexpected ACL LOG entry %v", entry)
 	}
 	fields := map[any]any{}
 	for pair := range slices.Chunk(list, 2) {
@@ -123,9 +121,9 @@ func logFields(t *testing.T, entry any) map[any]any {
 	return fields
 }
 
-// resetRefusals empties ACL LOG. It also deletes the cached scripts, so that clients must send them
-// again, and need the right to do so.
-func resetRefusals(t *testing.T, admin redis.UniversalClient) {
+// resetDenials clears the ACL log. It also flushes the script cache, so that clients need
+// permission to send their scripts again.
+func resetDenials(t *testing.T, admin redis.UniversalClient) {
 	t.Helper()
 	resetACLLog(t, admin)
 	if err := admin.Do(t.Context(), "SCRIPT", "FLUSH").Err(); err != nil {
@@ -133,7 +131,6 @@ func resetRefusals(t *testing.T, admin redis.UniversalClient) {
 	}
 }
 
-// resetACLLog empties ACL LOG.
 func resetACLLog(t *testing.T, admin redis.UniversalClient) {
 	t.Helper()
 	if err := admin.Do(t.Context(), "ACL", "LOG", "RESET").Err(); err != nil {
@@ -141,20 +138,19 @@ func resetACLLog(t *testing.T, admin redis.UniversalClient) {
 	}
 }
 
-// attempt is a function that does everything that Signet does with Redis. It returns what the
-// server refused, and all errors.
-type attempt func() (refused []string, err error)
+// An attempt runs all of Signet's Redis operations, and returns the ACL denials and errors.
+type attempt func() (denied []string, err error)
 
-// wantAllAllowed fails the test if the server refuses anything in an attempt. After other errors it
-// tries again for up to a minute, because a server on a busy machine may answer too late.
+// wantAllAllowed fails the test if try causes an ACL denial. It retries other errors for up to a
+// minute, because a busy machine can cause timeouts.
 func wantAllAllowed(t *testing.T, try attempt) {
 	t.Helper()
 	var lastErr error
 	deadline := time.Now().Add(time.Minute)
 	for time.Now().Before(deadline) {
-		refused, err := try()
-		if len(refused) > 0 {
-			t.Fatalf("refused: %v (%v)", refused, err)
+		denied, err := try()
+		if len(denied) > 0 {
+			t.Fatalf("denied: %v (%v)", denied, err)
 		}
 		if err == nil {
 			return
@@ -164,10 +160,10 @@ func wantAllAllowed(t *testing.T, try attempt) {
 	t.Fatal(lastErr)
 }
 
-// waitForReplica waits until a replica has received all data of the primary.
+// waitForReplica waits until a replica has finished its initial sync.
 func waitForReplica(t *testing.T, primary redis.UniversalClient) {
 	t.Helper()
-	polltest.Until(t, time.Minute, "the replica is in step", func() bool {
+	polltest.Until(t, time.Minute, "the replica is in sync", func() bool {
 		return strings.Contains(primary.Info(t.Context(), "replication").Val(), "state=online")
 	})
 }

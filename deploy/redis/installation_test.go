@@ -13,7 +13,7 @@ import (
 	"signet/testutil/redistest"
 )
 
-// installation has the files that the configuration files in this directory refer to.
+// An installation holds the files that redis.conf and sentinel.conf refer to.
 type installation struct {
 	certificates redistest.PEMFiles // for servers and clients
 	aclFile      string
@@ -24,9 +24,8 @@ func newInstallation(t *testing.T) *installation {
 	return &installation{certificates: redistest.Certificates(t), aclFile: writeACL(t)}
 }
 
-// config returns the text of redis.conf or sentinel.conf for redistest.StartConfigured, which
-// replaces DIR and PORT. The text has the paths of the installation's files, and the server listens
-// only on the loopback address.
+// config adapts redis.conf or sentinel.conf to use i's files and listen on loopback only.
+// redistest.StartConfigured fills in DIR and PORT.
 func (i *installation) config(t *testing.T, name string) string {
 	t.Helper()
 	return strings.NewReplacer(
@@ -42,7 +41,7 @@ func (i *installation) config(t *testing.T, name string) string {
 	).Replace(filledIn(t, name))
 }
 
-// signetConfig returns the configuration with which Signet connects to these servers.
+// signetConfig returns Signet's client configuration for these servers.
 func (i *installation) signetConfig(addresses ...string) redisstate.Config {
 	return redisstate.Config{
 		Addresses: addresses, Username: "signet", Password: password,
@@ -50,7 +49,7 @@ func (i *installation) signetConfig(addresses ...string) redisstate.Config {
 	}
 }
 
-// openAdmin returns a client of the user admin, who may do everything on a server.
+// openAdmin returns a client for the unrestricted admin user.
 func (i *installation) openAdmin(t *testing.T, addr string) *redis.Client {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(i.certificates.Cert, i.certificates.Key)

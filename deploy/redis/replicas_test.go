@@ -14,9 +14,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// testRevocationWithoutReplicas halts all replicas. The clients require that a replica confirms
-// each revocation. So every kind of revocation must return ErrNotReplicated, also when it is
-// repeated. After the replicas have resumed, each revocation must succeed.
+// testRevocationWithoutReplicas checks that every kind of revocation, including a retry, returns
+// ErrNotReplicated while the replicas are suspended, and succeeds once they resume.
 func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, replicas ...*redistest.Process) {
 	t.Helper()
 	const replicasAck = 1
@@ -25,7 +24,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 	firstToken, first := mustLogin(t, store)
 	secondToken, _ := mustLogin(t, store)
 	_, third := mustLogin(t, store)
-	revocations := map[string]func(context.Context) error{ // by what they revoke
+	revocations := map[string]func(context.Context) error{ // keyed by what is revoked
 		"a session": func(ctx context.Context) error {
 			_, err := store.Revoke(ctx, first.SID, refresh.Owner{})
 			return err
@@ -48,7 +47,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 		r.Suspend(t)
 	}
 	for what, revoke := range revocations {
-		for range 2 { // the second revocation finds the data of the first on the primary
+		for range 2 { // the retry finds the first attempt's write on the primary
 			wantNotReplicated(t, what, revoke)
 		}
 	}
@@ -59,19 +58,18 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 		polltest.Until(t, time.Minute, "revoking "+what+" succeeds", func() bool { return revoke(t.Context()) == nil })
 	}
 	if _, err := store.Check(t.Context(), firstToken, clientID, ""); !errors.Is(err, refresh.ErrInvalid) {
-		t.Errorf("checking a token of a revoked session: %v, want %v", err, refresh.ErrInvalid)
+		t.Errorf("checking a revoked session's token: got %v, want %v", err, refresh.ErrInvalid)
 	}
 }
 
-// wantNotReplicated fails the test unless a revocation returns ErrNotReplicated. On a busy machine
-// the client may give up before the answer arrives, and return another ErrUnavailable. Then the
-// revocation is repeated.
+// wantNotReplicated fails the test unless revoke returns ErrNotReplicated. It retries after any
+// other ErrUnavailable, because the client may time out on a busy machine.
 func wantNotReplicated(t *testing.T, what string, revoke func(context.Context) error) {
 	t.Helper()
-	polltest.Until(t, 30*time.Second, "revoking "+what+" fails because no replica has it", func() bool {
+	polltest.Until(t, 30*time.Second, "revoking "+what+" fails with ErrNotReplicated", func() bool {
 		err := revoke(t.Context())
 		if !errors.Is(err, refresh.ErrUnavailable) && !errors.Is(err, redisstate.ErrUnavailable) {
-			t.Fatalf("revoking %s without a replica: %v, want that it is unavailable", what, err)
+			t.Fatalf("revoking %s without a replica: got %v, want ErrUnavailable", what, err)
 		}
 		return errors.Is(err, redisstate.ErrNotReplicated)
 	})

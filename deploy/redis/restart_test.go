@@ -11,7 +11,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// restartable starts a server with an append-only file and these users. It returns a function that opens a store as a user.
+// restartable starts a server with an append-only file and the given ACL. open returns a store
+// that authenticates as user.
 func restartable(t *testing.T, users string) (server *redistest.Process, open func(user string) *refresh.Store) {
 	t.Helper()
 	config := "port PORT\nbind 127.0.0.1\ndir DIR\nsave \"\"\nappendonly yes\n"
@@ -22,7 +23,7 @@ func restartable(t *testing.T, users string) (server *redistest.Process, open fu
 	}
 }
 
-// TestRestartKeepsIndexes: a session is listed after a restart, so a logout finds it.
+// TestRestartKeepsIndexes checks that a session is still listed after a restart, so that a logout finds it.
 func TestRestartKeepsIndexes(t *testing.T) {
 	t.Parallel()
 	server, open := restartable(t, filledIn(t, "users.acl"))
@@ -31,14 +32,15 @@ func TestRestartKeepsIndexes(t *testing.T) {
 	server.Restart(t)
 	bySubject := refresh.ListRequest{Owner: refresh.Owner{Subject: subject}}
 	if sessions, _, err := open("signet").List(t.Context(), bySubject); err != nil || len(sessions) != 1 {
-		t.Errorf("sessions %+v, %v", sessions, err)
+		t.Errorf("got sessions %+v, %v, want one", sessions, err)
 	}
 	if _, _, err := open("default").List(t.Context(), bySubject); err == nil {
-		t.Error("the user default is not off")
+		t.Error("the default user is enabled")
 	}
 }
 
-// TestRestartKeepsRevocations has the user default of 0.6.0, which installations still have.
+// TestRestartKeepsRevocations uses the 0.6.0 rules for the default user, which existing
+// installations still have.
 func TestRestartKeepsRevocations(t *testing.T) {
 	t.Parallel()
 	server, open := restartable(t, strings.Replace(filledIn(t, "users.acl"), "default reset ~* +@all", "default reset", 1))
@@ -51,6 +53,6 @@ func TestRestartKeepsRevocations(t *testing.T) {
 	server.Restart(t)
 	denied, err := open("signet").Denied(t.Context(), refresh.AccessToken{SID: session.SID, Subject: subject, ClientID: clientID})
 	if err != nil || !denied {
-		t.Errorf("the session's token is denied: %v, %v", denied, err)
+		t.Errorf("Denied = %v, %v, want true", denied, err)
 	}
 }

@@ -13,17 +13,16 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestRestoreUnderSentinel restores a backup by the steps of docs/redis.md. A failover precedes the
-// backup, so the primary is not the server that was configured as the primary. One session is
-// created before the backup and one after it. After the restore and another failover only the older
-// session must be listed.
+// TestRestoreUnderSentinel follows the restore procedure in docs/redis.md, after a failover has
+// moved the primary away from the configured server. After the restore and a second failover,
+// only the session created before the backup must exist.
 func TestRestoreUnderSentinel(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t)
 	promote(t, s, s.servers[1])
 	primary, replica := s.servers[1], s.servers[0]
 
-	// A session, the backup, and another session.
+	// Create one session before the backup and one after.
 	store := newStore(redistest.Open(t, s.config), 1)
 	_, older := mustLogin(t, store)
 	if err := primary.admin.Save(t.Context()).Err(); err != nil {
@@ -33,7 +32,7 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	backup := filetest.Read(t, dumpFile)
 	_, newer := mustLogin(t, store)
 
-	// The restore. The primary starts without the append-only file, so that it reads the backup.
+	// Start the primary without its append-only file, so that it loads the backup.
 	for _, server := range slices.Concat(s.sentinels, s.servers) {
 		server.Stop(t)
 	}
@@ -43,7 +42,7 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	}
 	filetest.Write(t, dumpFile, backup)
 	primary.Restart(t, "--appendonly", "no")
-	polltest.Until(t, time.Minute, "the restored server writes its append-only file again", func() bool {
+	polltest.Until(t, time.Minute, "the append-only file is enabled again", func() bool {
 		return primary.admin.ConfigSet(t.Context(), "appendonly", "yes").Err() == nil
 	})
 	replica.Restart(t)
@@ -53,7 +52,7 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	}
 	s.waitUntilReady(t)
 
-	// The other server becomes the primary, and must have the same sessions.
+	// The other server must have the same sessions after its promotion.
 	promote(t, s, replica)
 	polltest.Until(t, time.Minute, "the sessions are listed", func() bool {
 		sessions, _, err := store.List(t.Context(), refresh.ListRequest{Owner: refresh.Owner{Subject: subject}})

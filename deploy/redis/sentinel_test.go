@@ -16,24 +16,24 @@ import (
 	"signet/testutil/redistest"
 )
 
-const masterName = "mymaster" // the name of the primary in sentinel.conf
+const masterName = "mymaster" // as in sentinel.conf
 
-// sentinelSetup is two Redis servers and three Sentinels, which run with the files in this
-// directory over TLS with client certificates.
+// A sentinelSetup is two Redis servers and three Sentinels, running this directory's configuration
+// with mutual TLS.
 type sentinelSetup struct {
-	servers   []*redisServer // the first primary, and its replica
+	servers   []*redisServer // the initial primary, then its replica
 	sentinels []*redisServer
-	config    redisstate.Config // of Signet
+	config    redisstate.Config // Signet's client configuration
 }
 
 // redisServer is a Redis server or a Sentinel.
 type redisServer struct {
 	*redistest.Process
 
-	admin *redis.Client // a client of the user admin, who may do everything on the server
+	admin *redis.Client // authenticated as the unrestricted admin user
 }
 
-// startSentinels starts the servers, and returns when the Sentinels know all of them.
+// startSentinels starts the servers and waits until the Sentinels have discovered them.
 func startSentinels(t *testing.T) *sentinelSetup {
 	t.Helper()
 	install := newInstallation(t)
@@ -62,23 +62,22 @@ func startSentinels(t *testing.T) *sentinelSetup {
 	return s
 }
 
-// waitUntilReady waits until the Sentinels know each other and the replica.
 func (s *sentinelSetup) waitUntilReady(t *testing.T) {
 	t.Helper()
-	polltest.Until(t, time.Minute, "the sentinels know each other and the replica", func() bool {
+	polltest.Until(t, time.Minute, "the Sentinels discover each other and the replica", func() bool {
 		return len(redisstate.CheckSentinels(t.Context(), s.config)) == 0 && s.allReport(t, "num-slaves", "1")
 	})
 }
 
-// allReport reports whether all Sentinels answer SENTINEL MASTER with a certain value in a field.
+// allReport reports whether field has the given value in every Sentinel's SENTINEL MASTER reply.
 func (s *sentinelSetup) allReport(t *testing.T, field, value string) bool {
 	t.Helper()
 	for _, sentinel := range s.sentinels {
-		answer, err := sentinel.admin.Do(t.Context(), "SENTINEL", "MASTER", masterName).Result()
+		reply, err := sentinel.admin.Do(t.Context(), "SENTINEL", "MASTER", masterName).Result()
 		if err != nil {
 			return false
 		}
-		fields, ok := answer.(map[any]any)
+		fields, ok := reply.(map[any]any)
 		if !ok || fields[field] != value {
 			return false
 		}
@@ -86,14 +85,13 @@ func (s *sentinelSetup) allReport(t *testing.T, field, value string) bool {
 	return true
 }
 
-// promote has the Sentinels make a replica the primary, and waits until the old primary is a
-// replica of the new one.
+// promote fails over to replica and waits until the old primary replicates from it.
 func promote(t *testing.T, s *sentinelSetup, replica *redisServer) {
 	t.Helper()
 	polltest.Until(t, time.Minute, "a failover begins", func() bool {
 		return s.sentinels[0].admin.Do(t.Context(), "SENTINEL", "FAILOVER", masterName).Err() == nil
 	})
-	polltest.Until(t, time.Minute, "every sentinel knows the new primary", func() bool {
+	polltest.Until(t, time.Minute, "every Sentinel reports the new primary", func() bool {
 		return s.allReport(t, "port", replica.Port)
 	})
 	for _, other := range s.servers {
@@ -106,35 +104,33 @@ func promote(t *testing.T, s *sentinelSetup, replica *redisServer) {
 	}
 }
 
-// TestSentinel starts a primary, a replica and three Sentinels. The user signet must be allowed
-// everything that Signet does, before and after a failover, and Signet's user on the Sentinels must
-// have no unnecessary right. Signet's client must serve many callers at once, and survive closed
-// connections.
+// TestSentinel checks that the signet user's rules are sufficient before and after a failover, and
+// that Signet's Sentinel user has no unnecessary permissions. It also covers concurrent callers and
+// closed connections.
 func TestSentinel(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t)
 	primary, replica := s.servers[0], s.servers[1]
 	client := redistest.Open(t, s.config)
 	wantAllAllowed(t, func() ([]string, error) {
-		resetRefusals(t, primary.admin)
+		resetDenials(t, primary.admin)
 		err := doEverything(t.Context(), client, 1)
-		return refusals(t, primary.admin, "signet"), err
+		return denials(t, primary.admin, "signet"), err
 	})
-	testManyCallersAtOnce(t, s.config)
+	testConcurrentCallers(t, s.config)
 	testClosedConnections(t, redistest.Open(t, s.config), primary.admin)
 	testRulesOnSentinels(t, s)
 	testRevocationWithoutReplicas(t, redistest.Open(t, s.config), replica.Process)
 	testFailover(t, s, client, replica)
 }
 
-// testManyCallersAtOnce has 40 callers use a new client at the same time. The client has no
-// connections yet, and each new connection first asks a Sentinel for the primary.
+// testConcurrentCallers has 40 callers use a new client at once, so that every connection must
+// first query a Sentinel for the primary.
 //
-// On a slow machine some callers may get no connection within 300 ms. The client must finish these
-// connections all the same, for later calls. So the callers try again, up to 20 times, until all of
-// them are answered in the same round. If the client closed a connection whenever its caller's time
-// is up, some callers would fail in every round.
-func testManyCallersAtOnce(t *testing.T, c redisstate.Config) {
+// On a slow machine some callers time out while connecting. The client must still complete those
+// connections for later use, so that some round eventually succeeds. If it abandoned them, every
+// round would have failures.
+func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 	t.Helper()
 	const callers, maxRounds = 40, 20
 	client := redistest.Open(t, c)
@@ -151,25 +147,24 @@ func testManyCallersAtOnce(t *testing.T, c redisstate.Config) {
 			})
 		}
 		done.Wait()
-		t.Logf("round %d: %d of %d callers were not answered", round, failed.Load(), callers)
+		t.Logf("round %d: %d of %d callers failed", round, failed.Load(), callers)
 		if failed.Load() == 0 {
 			return
 		}
 	}
-	t.Errorf("in none of %d rounds every caller was answered", maxRounds)
+	t.Errorf("all %d rounds had failures", maxRounds)
 }
 
-// testClosedConnections has the server close all connections in the client's pool, as it does after
-// a restart or ACL LOAD. No later call must fail because of that. The connections use TLS, and go-redis
-// by itself does not notice when such a connection has been closed.
+// testClosedConnections checks that calls succeed after the server closes all pooled connections,
+// as on a restart or ACL LOAD. go-redis does not detect closed TLS connections by itself.
 func testClosedConnections(t *testing.T, client redis.UniversalClient, server *redis.Client) {
 	t.Helper()
 	const conns = 12
 	single, ok := client.(*redis.Client)
 	if !ok {
-		t.Fatalf("the client is a %T", client)
+		t.Fatalf("unexpected client type %T", client)
 	}
-	polltest.Until(t, time.Minute, "the pool has all connections", func() bool {
+	polltest.Until(t, time.Minute, "the pool is full", func() bool {
 		openConnections(t, single, conns)
 		return single.PoolStats().IdleConns >= conns
 	})
@@ -183,8 +178,8 @@ func testClosedConnections(t *testing.T, client redis.UniversalClient, server *r
 	}
 }
 
-// openConnections uses n connections of a client at the same time, and then returns them to the
-// client's pool. It stops at the first error.
+// openConnections holds n connections at once and then returns them to the pool. It stops at the
+// first error.
 func openConnections(t *testing.T, client *redis.Client, n int) {
 	t.Helper()
 	for range n {
@@ -196,8 +191,7 @@ func openConnections(t *testing.T, client *redis.Client, n int) {
 	}
 }
 
-// testRulesOnSentinels checks that Signet's user on the Sentinels has no unnecessary rule. Without
-// any one of its rules something must be refused.
+// testRulesOnSentinels checks that removing any rule from Signet's Sentinel user causes a denial.
 func testRulesOnSentinels(t *testing.T, s *sentinelSetup) {
 	t.Helper()
 	user := s.config.SentinelUsername
@@ -207,12 +201,11 @@ func testRulesOnSentinels(t *testing.T, s *sentinelSetup) {
 			setRules(t, sentinel.admin, user, without(rules, rule))
 		}
 		client := redistest.Open(t, s.config)
-		// Ping and CheckSentinels log in to the Sentinels as the user. Only the refusals matter, not the
-		// results.
-		polltest.Until(t, time.Minute, "without "+rule+" something is refused", func() bool {
+		// Both calls authenticate to the Sentinels. Only the denials matter, not the results.
+		polltest.Until(t, time.Minute, "without "+rule+" something is denied", func() bool {
 			_ = client.Ping(t.Context())
 			redisstate.CheckSentinels(t.Context(), s.config)
-			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return len(refusals(t, sentinel.admin, user)) > 0 })
+			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return len(denials(t, sentinel.admin, user)) > 0 })
 		})
 		for _, sentinel := range s.sentinels {
 			setRules(t, sentinel.admin, user, rules)
@@ -221,8 +214,8 @@ func testRulesOnSentinels(t *testing.T, s *sentinelSetup) {
 	}
 }
 
-// testFailover has the Sentinels promote the replica. Signet must find the new primary, and no
-// server may refuse anything to any user meanwhile.
+// testFailover checks that Signet finds the new primary, and that no user is denied anything
+// during the failover.
 func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, replica *redisServer) {
 	t.Helper()
 	all := slices.Concat(s.sentinels, s.servers)
@@ -233,8 +226,8 @@ func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, 
 	polltest.Until(t, time.Minute, "sessions can be used", func() bool { return useSessions(t.Context(), client, 1) == nil })
 	for _, server := range all {
 		for _, user := range []string{"signet", "signet-sentinel", "sentinel", "peer", "replica", "default"} {
-			if refused := refusals(t, server.admin, user); len(refused) > 0 {
-				t.Errorf("%s refused to %s: %v", server.Addr, user, refused)
+			if denied := denials(t, server.admin, user); len(denied) > 0 {
+				t.Errorf("%s denied user %s: %v", server.Addr, user, denied)
 			}
 		}
 	}

@@ -1,9 +1,8 @@
-# What a token needs for `signet vault init`, `check` and `secret-id`, and no more: for a pipeline that
-# prepares Vault with a policy of its own instead of a root token. With the
-# default names; a mount, AppRole path or key of another name replaces them here,
-# and with a `name` in signet.yaml that begins the names of policies and roles.
+# The minimum policy for `signet vault init`, `check` and `secret-id`, for a pipeline that sets up
+# Vault without a root token. It assumes the default names. Adjust it if you use another mount,
+# AppRole path or key name, or if `name` in signet.yaml changes the prefix of policies and roles.
 
-# The transit engine, made if it is not there.
+# Enable the transit engine if it is missing.
 path "sys/mounts" {
   capabilities = ["read"]
 }
@@ -11,13 +10,13 @@ path "sys/mounts/transit" {
   capabilities = ["create", "update"]
 }
 
-# With --dedicated-mount.
+# For --dedicated-mount.
 path "sys/mounts/transit/tune" {
   capabilities = ["update"]
 }
 
-# The keys of the rings and the key behind refresh tokens: made, never read out
-# (there is no export, backup or delete here). config sets deletion_allowed back.
+# Create the ring keys and the refresh token MAC key. Export, backup and deletion are not
+# granted. The config path is needed to reset deletion_allowed.
 path "transit/keys/+" {
   capabilities = ["create", "read", "update"]
 }
@@ -25,7 +24,7 @@ path "transit/keys/+/config" {
   capabilities = ["update"]
 }
 
-# For `vault transit import`, where `jwts` has imported keys.
+# For `vault transit import`, if `jwts` uses imported keys.
 path "transit/wrapping_key" {
   capabilities = ["read"]
 }
@@ -36,8 +35,8 @@ path "transit/keys/+/import_version" {
   capabilities = ["update"]
 }
 
-# The policies. Whoever may write policies can give himself any right on
-# what they cover: keep this token as closely as a root token.
+# Write the policies. Anyone who can write a policy can grant themselves any permission,
+# so protect this token like a root token.
 path "sys/policies/acl/signet-issuer" {
   capabilities = ["create", "read", "update"]
 }
@@ -51,7 +50,7 @@ path "sys/policies/acl/signet-key-operator" {
   capabilities = ["create", "read", "update"]
 }
 
-# Whether a key belongs to another deployment, whose issuer's policy then covers it.
+# Detect keys that belong to another deployment, by reading its issuer policy.
 path "sys/policy" {
   capabilities = ["read"]
 }
@@ -59,7 +58,7 @@ path "sys/policies/acl/+" {
   capabilities = ["read"]
 }
 
-# The auth method, which Vault guards with sudo, its lock, and the two roles.
+# Enable the auth method and tune its lockout, which requires sudo, and create the two roles.
 path "sys/auth" {
   capabilities = ["read"]
 }
@@ -76,17 +75,16 @@ path "auth/approle/role/signet-keeper" {
   capabilities = ["create", "read", "update"]
 }
 
-# For `signet vault check`: whether there is an audit device. Vault guards this
-# path with sudo.
+# `signet vault check` looks for an audit device, which requires sudo.
 path "sys/audit" {
   capabilities = ["read", "sudo"]
 }
 
-# For the login methods kubernetes, jwt and cert instead of these: read on
+# For the kubernetes, jwt and cert auth methods, replace the AppRole rules with read on
 # auth/METHOD/config, and create, read and update on auth/METHOD/role/signet-issuer
-# and signet-keeper (cert: auth/cert/certs/...).
+# and signet-keeper (for cert: auth/cert/certs/...).
 
-# With --credentials-dir and --keeper-credentials-dir, and for `signet vault secret-id`.
+# For --credentials-dir, --keeper-credentials-dir and `signet vault secret-id`.
 path "auth/approle/role/+/role-id" {
   capabilities = ["read"]
 }
@@ -103,13 +101,13 @@ path "auth/approle/role/+/secret-id-accessor/destroy" {
   capabilities = ["update"]
 }
 
-# `signet vault secret-id new --for` hands a secret id over by a token that shows it once.
+# `signet vault secret-id new --for` delivers a SecretID in a single-use wrapping token.
 path "sys/wrapping/wrap" {
   capabilities = ["update"]
 }
 
-# `signet vault secret-id revoke` finds the logins by a secret id among all tokens, and ends
-# them. Vault guards the list with sudo.
+# `signet vault secret-id revoke` searches all tokens for those created with a SecretID, and
+# revokes them. Listing accessors requires sudo.
 path "auth/token/accessors" {
   capabilities = ["list", "sudo"]
 }

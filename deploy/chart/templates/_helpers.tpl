@@ -3,7 +3,7 @@ app.kubernetes.io/name: signet
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{- /* The labels of an object. Selectors have only those above: they can never change. */}}
+{{- /* Labels for object metadata. Selectors are immutable, so they use only signet.labels. */}}
 {{- define "signet.objectLabels" -}}
 {{ include "signet.labels" . }}
 {{ include "signet.version" . }}
@@ -14,8 +14,8 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | toString | splitList "@" | first | trunc 63 | trimAll "-_." | quote }}
 {{- end }}
 
-{{- /* The whole signet.yaml. What it adds is not in values.yaml, where Helm would merge it with
-     another way to log in, or with `insecure: true`: Signet refuses both at once. */}}
+{{- /* The complete signet.yaml. These defaults are not in values.yaml because Helm would merge them
+     with another auth method or with `insecure: true`, and Signet rejects both combinations. */}}
 {{- define "signet.config" -}}
 {{- $config := deepCopy .Values.config }}
 {{- $name := $config.name | default "signet" }}
@@ -34,11 +34,11 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- toYaml $config }}
 {{- end }}
 
-{{- /* The texts of the folder of clients, by the names of their files. */}}
+{{- /* The contents of the clients directory, keyed by file name. */}}
 {{- define "signet.clientFiles" -}}
 {{- $files := deepCopy (.Values.clientFiles | default dict) }}
 {{- if and .Values.clients (hasKey $files "clients") }}
-{{- fail "clients and clientFiles.clients would both be clients.yaml: give the latter another name" }}
+{{- fail "clients and clientFiles.clients would both be clients.yaml: rename clientFiles.clients" }}
 {{- end }}
 {{- if or .Values.clients (not $files) }}
 {{- $_ := set $files "clients" .Values.clients }}
@@ -57,13 +57,13 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $size = add $size (len $file) }}
 {{- end }}
 {{- if gt $size 1048576 }}
-{{- fail (printf "the clients have %d bytes, and a ConfigMap holds 1 MiB: put a volume of your own in place of the volume clients, by the value pod" $size) }}
+{{- fail (printf "the client files total %d bytes, but a ConfigMap holds 1 MiB: use the pod value to replace the clients volume with your own" $size) }}
 {{- end }}
 {{- toYaml $texts }}
 {{- end }}
 
-{{- /* Merges .from into .to as Kubernetes does with a patch: maps key by key, lists by what names
-     their items; null removes. Only lists that the chart has need a name here. */}}
+{{- /* Merges .from into .to like a strategic merge patch: maps by key, lists by merge key, and null
+     deletes a field. Only lists that the chart itself renders need a merge key here. */}}
 {{- define "signet.merge" -}}
 {{- $names := dict "containers" "name" "volumes" "name" "ports" "containerPort" "volumeMounts" "mountPath" "topologySpreadConstraints" "topologyKey" }}
 {{- range $key, $new := .from }}
@@ -87,7 +87,7 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- end }}
 {{- end }}
 
-{{- /* The pod of "signet.template", with .Values.pod merged into it. */}}
+{{- /* Renders "signet.template" with .Values.pod merged in. */}}
 {{- define "signet.pod" -}}
 {{- $pod := include "signet.template" . }}
 {{- with .root.Values.pod }}
@@ -98,8 +98,8 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $pod }}
 {{- end }}
 
-{{- /* A pod that runs .command (serve or keeper) with .config, under the service account .name
-     and with the ConfigMap of that name; .files is the part of the values whose files it needs. */}}
+{{- /* A pod template that runs .command (serve or keeper) with .config. .name names its service account
+     and ConfigMap. .files holds the values to search for paths that must be mounted. */}}
 {{- define "signet.template" -}}
 {{- $serves := eq .command "serve" }}
 {{- $secrets := regexFindAll "/etc/signet/secrets/[^/\\s]+" (toYaml .files) -1 | uniq }}
@@ -111,12 +111,12 @@ metadata:
     {{- include "signet.version" .root | nindent 4 }}
     app.kubernetes.io/component: {{ .command }}
   annotations:
-    checksum/config: {{ toYaml .config | sha256sum }} # signet.yaml is read at start only
+    checksum/config: {{ toYaml .config | sha256sum }} # signet.yaml is read only at startup
 spec:
   serviceAccountName: {{ .name }}
-  automountServiceAccountToken: false # its token is for Vault, not for Kubernetes: below
+  automountServiceAccountToken: false # a token with Vault's audience is projected below instead
   enableServiceLinks: false
-  terminationGracePeriodSeconds: {{ add $drain 25 }} # listen.drain, then up to 15 seconds for what is under way
+  terminationGracePeriodSeconds: {{ add $drain 25 }} # listen.drain, then up to 15 seconds for in-flight requests
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
@@ -170,7 +170,7 @@ spec:
   volumes:
     - {name: config, configMap: {name: {{ .name }}}}
     {{- if $serves }}
-    - {name: clients, configMap: {name: {{ .name }}-clients}} # a directory: a subPath would never change
+    - {name: clients, configMap: {name: {{ .name }}-clients}} # mounted as a directory, because a subPath never receives updates
     {{- end }}
     - name: token
       projected:
@@ -180,7 +180,7 @@ spec:
     - {name: secret-{{ $i }}, secret: {secretName: {{ base $path }}}}
     {{- end }}
     {{- if $readsKeys }}
-    - name: kubernetes # the API server's authority, and a token with which it lets its keys be read
+    - name: kubernetes # the API server's CA certificate, and a token for fetching its JWKS
       projected: {sources: [{serviceAccountToken: {path: token}}, {configMap: {name: kube-root-ca.crt}}]}
     {{- end }}
 {{- end }}

@@ -6,7 +6,7 @@ metadata:
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
 data:
-  # Without the keeper: a replica may sign, so it must not be able to rotate.
+  # Omits the keeper section: replicas can sign, so they must not be able to rotate keys.
   signet.yaml: |
     {{- omit $config "keeper" | toYaml | nindent 4 }}
 ---

@@ -1,5 +1,5 @@
 {{- $config := include "signet.config" . | fromYaml }}
-{{- /* Not the replicas' login and certificate. */}}
+{{- /* Excludes the replicas' Vault credentials and server certificate. */}}
 {{- $files := list $config.keeper $config.redis $config.vault.ca_cert }}
 apiVersion: v1
 kind: ServiceAccount
@@ -8,7 +8,7 @@ metadata:
   labels:
     {{- include "signet.objectLabels" . | nindent 4 }}
 ---
-# Rotates and retires keys. It may be away for hours: nothing is due at once.
+# Rotates and retires keys. Its work is not urgent, so hours of downtime are harmless.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -12,7 +12,7 @@ spec:
   ports:
     - {name: http, port: 8080, targetPort: http}
 ---
-# Metrics of the replicas and of the keeper.
+# Exposes metrics from the replicas and the keeper.
 apiVersion: v1
 kind: Service
 metadata:

@@ -2,7 +2,7 @@
 {{- $config := include "signet.config" . | fromYaml }}
 {{- $resources := dict "requests" (dict "cpu" "100m" "memory" "256Mi") "limits" (dict "memory" "256Mi") }}
 {{- $pod := include "signet.pod" (dict "root" . "name" (printf "%s-keeper" .Release.Name) "command" "audit" "config" $config "files" (list $config.vault.ca_cert) "resources" $resources) | fromYaml }}
-{{- /* It serves nothing, and has no login of Signet's. */}}
+{{- /* The job serves no traffic and gets none of Signet's credentials. */}}
 {{- $args := concat (list "audit" "reconcile" "--config" "/etc/signet/config/signet.yaml" "--since" "yesterday" "--until" "today") .Values.reconcile.flags }}
 {{- $container := dict "name" "signet" "args" $args "ports" nil "livenessProbe" nil "readinessProbe" nil }}
 {{- $job := dict "restartPolicy" "Never" "serviceAccountName" nil "containers" (list $container) }}
@@ -10,12 +10,12 @@
 {{- range list (dict "spec" $job) (dict "metadata" ($patch.metadata | default dict) "spec" (omit $patch "metadata")) }}
 {{- include "signet.merge" (dict "to" $pod "from" .) }}
 {{- end }}
-{{- /* A CronJob's name has at most 52 characters, and the alerts know it by its end. */}}
+{{- /* CronJob names are limited to 52 characters, and the alerts match on the suffix. */}}
 {{- $release := .Release.Name }}
 {{- if gt (len $release) 36 }}
 {{- $release = printf "%s-%s" (trunc 27 $release | trimSuffix "-") (sha256sum $release | trunc 8) }}
 {{- end }}
-# Compares both audit logs of the day before.
+# Reconciles the previous day's issuance records with Vault's audit log.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -26,10 +26,10 @@ spec:
   schedule: {{ .Values.reconcile.schedule | quote }}
   timeZone: Etc/UTC
   concurrencyPolicy: Forbid
-  failedJobsHistoryLimit: 14 # a night with findings is one, and its log says which
+  failedJobsHistoryLimit: 14 # a run with findings counts as failed, and its log lists them
   jobTemplate:
     spec:
-      backoffLimit: 0 # a finding stays one
+      backoffLimit: 0 # a retry would report the same findings
       template:
         {{- toYaml $pod | nindent 8 }}
 {{- end }}

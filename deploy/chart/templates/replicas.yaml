@@ -1,5 +1,5 @@
 {{- $config := omit (include "signet.config" . | fromYaml) "keeper" }}
-{{- /* Without comments: a path in a comment needs no Secret. */}}
+{{- /* Strip comments, so that a path in a comment does not require a Secret. */}}
 {{- $clientFiles := list }}
 {{- range include "signet.clientFiles" . | fromYaml }}
 {{- $clientFiles = append $clientFiles (regexReplaceAll "(?m)(^|\\s)#.*$" . "") }}
@@ -19,7 +19,7 @@ metadata:
     {{- include "signet.objectLabels" . | nindent 4 }}
 spec:
   {{- $replicas := .Values.replicas }}
-  {{- /* An autoscaler has chosen the number that runs. Without this line, Kubernetes would take it for 1. */}}
+  {{- /* Keep the count that the autoscaler chose. Otherwise an upgrade would reset it to 1. */}}
   {{- if kindIs "invalid" $replicas }}
   {{- $replicas = dig "spec" "replicas" nil (lookup "apps/v1" "Deployment" .Release.Namespace .Release.Name) }}
   {{- end }}

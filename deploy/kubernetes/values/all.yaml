@@ -1,4 +1,4 @@
-# Everything that is optional, and another way to log in.
+# Enables every optional feature, and uses AppRole instead of Kubernetes auth.
 config:
   issuer: https://tokens.example.com/signet
   listen:

@@ -1,8 +1,8 @@
-# For production: three replicas, of which two are enough, behind an Ingress, with Redis by Sentinel.
+# A production setup: three replicas (one is spare) behind an Ingress, and Redis with Sentinel.
 config:
   issuer: https://tokens.example.com
   listen:
-    drain: 20s # the load balancer in front takes its time to turn away
+    drain: 20s # the load balancer is slow to deregister a pod
     trusted_proxies: [10.0.0.0/8]
   vault:
     address: https://vault.example.com:8200

@@ -1,4 +1,4 @@
-# The least that a chart's user gives.
+# Only the required values.
 config:
   issuer: https://tokens.example.com
   vault: {address: https://vault.example.com:8200}

@@ -1,9 +1,9 @@
--- For apache-introspection.conf and apache-keys.conf: drops the headers by which a caller could pass as another user,
--- in every spelling. Many frameworks take OIDC-CLAIM-sub for OIDC_CLAIM_sub, and PHP also OIDC.CLAIM.sub.
+-- Used by apache-introspection.conf and apache-keys.conf. Strips identity headers in every spelling, so that callers
+-- cannot impersonate a user. Many frameworks treat OIDC-CLAIM-sub as OIDC_CLAIM_sub, as PHP does OIDC.CLAIM.sub.
 local IDENTITY = { "^signet", "^oidc%Wclaim", "^oauth2%Wclaim" }
 
 function drop_identity(r)
-    if not r.is_initial_req then -- after an internal redirect, the headers are those that Apache has set
+    if not r.is_initial_req then -- after an internal redirect, the headers were set by Apache
         return apache2.DECLINED
     end
     for name in pairs(r:headers_in_table()) do
