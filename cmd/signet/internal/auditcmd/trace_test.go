@@ -179,7 +179,7 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	if want := "SIGNED, PERHAPS OUTSIDE SIGNET: the given records do not include the token"; verdict != want {
 		t.Errorf("got %s, want %s", verdict, want)
 	}
-	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records of that time were given of signet-2: give those of all other replicas")
+	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records for that time were provided from signet-2; provide those of all other replicas")
 
 	// Command records hold no issued tokens to compare, but may show a revocation.
 	commandRecords := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
@@ -215,7 +215,7 @@ func TestTraceChangedSignature(t *testing.T) {
 	clitest.WantContains(t, stderr, "the token's signature is not valid")
 
 	stdout, _ = f.trace(clitest.ExitOK, genuine[:len(genuine)-5], args...)
-	clitest.WantContains(t, stdout, "Its signature was not checked: its signature has not the length of EdDSA: copy the whole token")
+	clitest.WantContains(t, stdout, "Its signature was not checked: the signature has the wrong length for EdDSA; copy the whole token")
 }
 
 // For a federated session, the output names the external login and who revoked the session.
@@ -252,8 +252,8 @@ func TestAuditTraceUsageErrors(t *testing.T) {
 		{"only one of the token", []string{"-", "--vault-log", "-"}},
 		{"--audit-device", []string{"jti", "--vault-log", f.logPath, "--audit-device", "/"}},
 		{"use table or json", []string{"jti", "--vault-log", f.logPath, "-o", "yaml"}},
-		{"is none", []string{"eyJhbGciOi", "--vault-log", f.logPath}},                   // looks like a token
-		{"neither a token nor a jti is given", []string{"-", "--vault-log", f.logPath}}, // empty stdin
+		{"malformed token", []string{"eyJhbGciOi", "--vault-log", f.logPath}}, // looks like a token
+		{"input is empty", []string{"-", "--vault-log", f.logPath}},           // empty stdin
 		{"no matching files", []string{"jti", "--vault-log", f.dir + "/missing*"}},
 	} {
 		_, stderr := f.trace(clitest.ExitUsage, "", c.args...)
@@ -294,7 +294,7 @@ func TestTraceSignedForOtherIdentity(t *testing.T) {
 		Verdict: trace.Unrecorded,
 		Signatures: []trace.Signature{
 			{Result: trace.ResultSigned, By: trace.ByReference, Role: "the issuer", RemoteAddr: "10.0.0.1"},
-			{Result: trace.ResultSigned, By: trace.ByInput, Role: "root", RemoteAddr: "10.0.0.9", Outside: "its login has none of Signet's policies"},
+			{Result: trace.ResultSigned, By: trace.ByInput, Role: "root", RemoteAddr: "10.0.0.9", Outside: "its token has none of Signet's policies"},
 		},
 	}
 	var out strings.Builder
@@ -303,7 +303,7 @@ func TestTraceSignedForOtherIdentity(t *testing.T) {
 	_ = printed.Flush()
 	clitest.WantContains(t, out.String(),
 		"SIGNED, PERHAPS OUTSIDE SIGNET: no record explains the signature of the token\n",
-		"Vault signed it for root from 10.0.0.9, not for Signet: its login has none of Signet's policies\n",
+		"Vault signed it for root from 10.0.0.9, not for Signet: its token has none of Signet's policies\n",
 	)
 	if err := traceError(&report); !errors.Is(err, cli.ErrFound) {
 		t.Errorf("got %v, want %v", err, cli.ErrFound)
