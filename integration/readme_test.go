@@ -126,7 +126,7 @@ func TestDocs(t *testing.T) {
 			"audit enable file", "audit enable -path="+shell[0]+" file", "/var/log/vault/audit.log", devstack.Dir+"/logs/"+shell[0],
 		)
 		out := paste(t, shell, environment+forDevstack.Replace(commands))
-		if strings.Contains(out, `"errors"`) || strings.Contains(out, "nothing was") {
+		if strings.Contains(out, `"errors"`) || strings.Contains(out, "no changes were made") {
 			t.Errorf("the documented commands failed:\n%s", out)
 		}
 	})
