@@ -27,8 +27,8 @@ func TestBypasses(t *testing.T) {
 		at              time.Time
 		want            string // empty if no bypass is expected
 	}{
-		"key exported":         {"read", "transit/export/signing-key/signet-es256", beforeToken, "taken out of Vault"},
-		"key backed up":        {"read", "transit/backup/signet-es256", beforeToken, "with all its versions"},
+		"key exported":         {"read", "transit/export/signing-key/signet-es256", beforeToken, "exported from Vault"},
+		"key backed up":        {"read", "transit/backup/signet-es256", beforeToken, "all versions of a key"},
 		"key restored":         {"update", "transit/restore/signet-es256", beforeToken, "was restored"},
 		"raw storage read":     {"read", "sys/raw/logical/x", beforeToken, "storage was read directly"},
 		"device disabled":      {"delete", "sys/audit/file", beforeToken, "an audit device was disabled"},

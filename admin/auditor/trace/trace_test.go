@@ -556,8 +556,8 @@ func TestCoverage(t *testing.T) {
 		from, to time.Duration // log span, relative to noon
 		want     string
 	}{
-		"log begins later": {time.Hour, 2 * time.Hour, "give the older files too"},
-		"log ends before":  {-2 * time.Hour, -time.Hour, "give the newer files too"},
+		"log begins later": {time.Hour, 2 * time.Hour, "include the older files"},
+		"log ends before":  {-2 * time.Hour, -time.Hour, "include the newer files"},
 		"log covers noon":  {-time.Hour, time.Hour, "was not signed by this Vault"},
 	} {
 		w := newFixture(t, true)

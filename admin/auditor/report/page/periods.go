@@ -119,7 +119,7 @@ func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.
 		s.Legend = append(s.Legend, htmlpage.LegendEntry{Text: fmt.Sprintf("and %d older", older)})
 	}
 	s.Plot = c.Stack(s.ID+"-plot", "Tokens signed by "+name+" over time by key version", all, "token", "tokens")
-	s.Tables = []htmlpage.Table{c.Table("Tokens signed by "+name+" per "+c.per, all, true)}
+	s.Tables = []htmlpage.Table{c.Table("Tokens signed by "+name+", per "+c.per, all, true)}
 	return s
 }
 
