@@ -30,7 +30,7 @@ func TestBypasses(t *testing.T) {
 		"key exported":         {"read", "transit/export/signing-key/signet-es256", beforeToken, "exported from Vault"},
 		"key backed up":        {"read", "transit/backup/signet-es256", beforeToken, "all versions of a key"},
 		"key restored":         {"update", "transit/restore/signet-es256", beforeToken, "was restored"},
-		"raw storage read":     {"read", "sys/raw/logical/x", beforeToken, "storage was read directly"},
+		"raw storage read":     {"read", "sys/raw/logical/x", beforeToken, "raw storage was read"},
 		"device disabled":      {"delete", "sys/audit/file", beforeToken, "an audit device was disabled"},
 		"device reenabled":     {"update", "sys/audit/file", afterToken, "an audit device was enabled"},
 		"key exported later":   {"read", "transit/export/signing-key/signet-es256", afterToken, ""},
