@@ -1,0 +1,38 @@
+package clients_test
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestExplainMismatch(t *testing.T) {
+	t.Parallel()
+	r := mustOpen(t, `issuers: [{name: ci, issuer: "https://ci"}, {name: unused, issuer: "https://unused"}]
+clients:
+  - {id: billing, assertions: [{issuer: ci, subject: "shop:billing"}]}
+  - {id: orders, assertions: [{issuer: ci, subject: "shop:orders"}]}
+  - {id: deploy, assertions: [{issuer: ci, claims: {repo: "7", env: production}}]}
+  - {id: jobs, assertions: [{issuer: ci, claims: {k8s.io: {ns: batch}}}]}
+  - {id: plain}`)
+	const closest = "closest rule is of client "
+	for name, c := range map[string]struct{ token, clientID, want string }{
+		"most claims match":   {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", closest + `deploy: claim "env" is "staging", want "production"`},
+		"most similar value":  {`{"sub": "shop:order"}`, "", closest + `orders: claim "sub" is "shop:order", want "shop:orders"`},
+		"tie":                 {`{"sub": "x"}`, "", closest + `billing: claim "sub" is "x", want "shop:billing"`},
+		"missing claim":       {`{"repo": 7}`, "", closest + `deploy: claim "env" is missing, want "production"`},
+		"nested claim":        {`{"k8s.io": {"ns": "bat"}}`, "", closest + `jobs: claim "k8s.io > ns" is "bat", want "batch"`},
+		"not a string":        {`{"repo": "7", "env": [1]}`, "", closest + `deploy: claim "env" is "[1]", want "production"`},
+		"client_id":           {`{"sub": "shop:orders"}`, "jobs", closest + `jobs: claim "k8s.io > ns" is missing, want "batch"`},
+		"client without rule": {`{"sub": "shop:orders"}`, "plain", "client_id names no client with an assertion rule for this issuer"},
+		"secret and controls": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", closest + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
+		"long value":          {`{"sub": "` + strings.Repeat("x", 999) + `"}`, "orders", closest + `orders: claim "sub" is "` + strings.Repeat("x", 255) + `", want "shop:orders"`},
+	} {
+		if got := r.ExplainMismatch(r.Issuers("https://ci"), parseClaims(t, c.token), c.clientID); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+		}
+	}
+	const want = "no client has an assertion rule for this issuer"
+	if got := r.ExplainMismatch(r.Issuers("https://unused"), parseClaims(t, `{"sub": "shop:orders"}`), ""); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

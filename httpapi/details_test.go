@@ -1,0 +1,115 @@
+package httpapi_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/internal/jws"
+)
+
+const (
+	detailsParam = "authorization_details"
+	readFoo      = `{"type": "path", "path": "foo", "can": ["read", "list"]}`
+	readBar      = `{"type": "path", "path": "bar", "id": 9007199254740993}`
+	allDetails   = "[" + readFoo + ", " + readBar + "]"
+)
+
+// newDetailsServer returns a server and, by grant, the form with which client agent obtains a
+// token that carries allDetails. Client plain may use the same grants, but not the claim.
+func newDetailsServer(t *testing.T) (*userServer, map[string][]string) {
+	t.Helper()
+	s := newUserServer(t)
+	const common = `grants: [client_credentials, token_exchange], exchanges: ["` + api + `"], users: [{issuer: okta, audience: portal}]`
+	s.setClients(map[string]string{
+		"agent": common + ", claims: [authorization_details], own_claims: {authorization_details: " + allDetails + "}",
+		"plain": common,
+		"login": `grants: [issue], subjects: ["user:*"], claims: [authorization_details]`,
+	})
+	issued := s.send(s.tokensRequest("login", `{"subject": "user:a", "claims": {"authorization_details": `+allDetails+"}}"))
+	own, _ := jsonBody(t, issued)["access_token"].(string)
+	external := s.okta.idToken("alice", 0, map[string]any{detailsParam: json.RawMessage(allDetails)})
+	return s, map[string][]string{
+		"client credentials": {"grant_type", "client_credentials"},
+		"exchange":           {"grant_type", exchangeGrant, "subject_token", own, "subject_token_type", typePrefix + "access_token"},
+		"federated exchange": {"grant_type", exchangeGrant, "subject_token", external, "subject_token_type", typePrefix + "id_token"},
+		"jwt-bearer":         {"grant_type", jwtGrant, "assertion", external},
+	}
+}
+
+// wantDetails checks authorization_details in the token and the response. "" means absent.
+func wantDetails(t *testing.T, w *httptest.ResponseRecorder, inToken, inResponse string) {
+	t.Helper()
+	body := jsonBody(t, w)
+	compact, _ := body["access_token"].(string)
+	token, err := jws.Parse(compact)
+	if err != nil {
+		t.Fatalf("got status %d, want a token: %s", w.Code, w.Body)
+	}
+	var claim any
+	jws.Decode(token.Claims, map[string]any{detailsParam: &claim})
+	decode := func(text string) (value any) {
+		_ = json.Unmarshal([]byte(text), &value) // "" leaves it nil
+		return value
+	}
+	if !reflect.DeepEqual(claim, decode(inToken)) || !reflect.DeepEqual(body[detailsParam], decode(inResponse)) {
+		t.Errorf("got %v in the token and %v in the response, want %q and %q", claim, body[detailsParam], inToken, inResponse)
+	}
+}
+
+func TestAuthorizationDetails(t *testing.T) {
+	t.Parallel()
+	s, grants := newDetailsServer(t)
+	const rejected = ""
+	list := func(elements ...string) string { return "[" + strings.Join(elements, ",") + "]" }
+	for name, test := range map[string]struct{ requested, want string }{
+		"one element":            {list(readBar), list(readBar)},
+		"all elements":           {list(readBar, readFoo), list(readBar, readFoo)},
+		"other JSON spelling":    {` [{"can":["read","list"],"path":"f\u006fo","type":"path"}]` + "\n", list(readFoo)},
+		"repeated element":       {list(readFoo, readFoo), list(readFoo)},
+		"empty array":            {"[]", rejected},
+		"null":                   {"null", rejected},
+		"null element":           {"[null]", rejected},
+		"bare element":           {readFoo, rejected},
+		"not JSON":               {"[" + readFoo, rejected},
+		"trailing data":          {list(readFoo) + "[]", rejected},
+		"one element is unknown": {list(readFoo, `{"type": "path"}`), rejected},
+		"part of an element":     {list(strings.Replace(readFoo, `, "list"`, "", 1)), rejected},
+		"additional member":      {list(strings.Replace(readFoo, "{", `{"all": true, `, 1)), rejected},
+		"duplicate member":       {list(strings.Replace(readFoo, "{", `{"path": "root", `, 1)), rejected},
+		"neighboring number":     {list(strings.Replace(readBar, "993", "992", 1)), rejected},
+	} {
+		for grant, form := range grants {
+			t.Run(name+"/"+grant, func(t *testing.T) {
+				t.Parallel()
+				s := s.withT(t)
+				narrowing := slices.Concat(form, []string{detailsParam, test.requested})
+				if w := s.post("agent", "/oauth2/token", narrowing...); test.want == rejected {
+					s.wantError(w, http.StatusBadRequest, "invalid_authorization_details")
+				} else {
+					wantDetails(t, w, test.want, test.want)
+				}
+				wantDetails(t, s.post("agent", "/oauth2/token", form...), allDetails, "")
+				wantDetails(t, s.post("plain", "/oauth2/token", narrowing...), "", "")
+			})
+		}
+	}
+}
+
+func TestMisplacedAuthorizationDetails(t *testing.T) {
+	t.Parallel()
+	s, _ := newDetailsServer(t)
+	const one = "[" + readFoo + "]"
+	twice := []string{"grant_type", "client_credentials", detailsParam, one, detailsParam, allDetails}
+	s.wantError(s.post("agent", "/oauth2/token", twice...), http.StatusBadRequest, "invalid_authorization_details")
+	wantDetails(t, s.post("plain", "/oauth2/token", twice...), "", "")
+
+	inURL := "/oauth2/token?" + detailsParam + "=" + url.QueryEscape(one)
+	wantDetails(t, s.post("agent", inURL, "grant_type", "client_credentials"), one, one)
+	wantDetails(t, s.post("plain", inURL, "grant_type", "client_credentials"), "", "")
+}

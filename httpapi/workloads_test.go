@@ -1,0 +1,141 @@
+package httpapi_test
+
+import (
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"signet/audit"
+	"signet/clients"
+	"signet/httpapi"
+	"signet/testutil/filetest"
+)
+
+const (
+	assertionTypePrefix = "urn:ietf:params:oauth:client-assertion-type:"
+	ordersSPIFFEID      = "spiffe://example.org/shop/orders"
+)
+
+// setClients replaces the clients with entries, given as flow mappings without their braces
+// and keyed by ID. Each client gets a secret and the audience api.
+func (s *userServer) setClients(entries map[string]string) {
+	s.t.Helper()
+	text := fmt.Sprintf("issuers: [{name: okta, issuer: %q, jwks: {url: %q}}]\nclients:\n", s.okta.url, s.okta.keys.URL)
+	for id, settings := range entries {
+		secret, hash := clients.NewSecret()
+		s.secrets[id] = secret
+		text += fmt.Sprintf("  - {id: %s, secrets: [%q], audiences: [%q], %s}\n", id, hash, api, settings)
+	}
+	filetest.Write(s.t, s.clientsPath, text)
+	if err := s.clients.Reload(); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (l *identityProvider) workloadToken(changes map[string]any) string {
+	l.t.Helper()
+	claims := map[string]any{"iss": l.url, "sub": ordersSPIFFEID, "aud": issuerURL, "exp": time.Now().Add(time.Minute).Unix()}
+	maps.Copy(claims, changes)
+	return l.sign(claims)
+}
+
+func (s *userServer) postAssertion(assertionType, token, clientID string) *httptest.ResponseRecorder {
+	s.t.Helper()
+	return s.send(request(http.MethodPost, "/oauth2/token", encodeForm("grant_type", "client_credentials",
+		"client_assertion_type", assertionTypePrefix+assertionType, "client_assertion", token, "client_id", clientID)))
+}
+
+func TestSPIFFERequest(t *testing.T) {
+	t.Parallel()
+	s := newUserServer(t)
+	s.setClients(map[string]string{
+		"orders": `grants: [client_credentials], assertions: [{issuer: okta, subject: "` + ordersSPIFFEID + `"}, {issuer: okta, subject: pod}]`,
+		"keyed":  "grants: [client_credentials], keys: " + *s.partner.jwks.Load(),
+	})
+	svid, pod := s.okta.workloadToken(nil), s.okta.workloadToken(map[string]any{"sub": "pod"})
+	selfSigned := s.partner.workloadToken(map[string]any{"iss": "keyed", "sub": "keyed"})
+	for name, test := range map[string]struct {
+		assertionType, token, clientID string
+		want                           int
+	}{
+		"no client_id":                  {"jwt-spiffe", svid, "", 200},
+		"client ID":                     {"jwt-spiffe", svid, "orders", 200},
+		"SPIFFE ID":                     {"jwt-spiffe", svid, ordersSPIFFEID, 200},
+		"SPIFFE ID with jwt-bearer":     {"jwt-bearer", svid, ordersSPIFFEID, 200},
+		"another SPIFFE ID":             {"jwt-spiffe", svid, ordersSPIFFEID + "2", 401},
+		"another client":                {"jwt-spiffe", svid, "keyed", 401},
+		"sub that is not a SPIFFE ID":   {"jwt-spiffe", pod, "pod", 401},
+		"private_key_jwt":               {"jwt-bearer", selfSigned, "", 200},
+		"private_key_jwt as a JWT-SVID": {"jwt-spiffe", selfSigned, "", 400},
+		"unknown type":                  {"saml2-bearer", svid, "", 400},
+	} {
+		if w := s.postAssertion(test.assertionType, test.token, test.clientID); w.Code != test.want {
+			t.Errorf("%s: got status %d, want %d: %s", name, w.Code, test.want, w.Body)
+		}
+	}
+}
+
+func TestRejectedWorkloadIsExplainedOnlyInTheLog(t *testing.T) {
+	t.Parallel()
+	s := newUserServer(t)
+	s.setClients(map[string]string{"nightly": "grants: [client_credentials], assertions: [{issuer: okta, claims: {kubernetes.io: {namespace: batch}}}]"})
+	var records []audit.Record
+	s.config.Emit = func(r audit.Record) { records = append(records, r) }
+	s.config.Registerer = prometheus.NewRegistry()
+	s.public = httpapi.New(s.config).Public()
+
+	inShop := map[string]any{"kubernetes.io": map[string]string{"namespace": "shop"}}
+	const iss = `iss is "https://acme.okta.com"`
+	for name, test := range map[string]struct{ token, want string }{
+		"claim differs":  {s.okta.workloadToken(inShop), iss + `; closest rule is of client nightly: claim "kubernetes.io > namespace" is "shop", want "batch"`},
+		"trailing slash": {s.okta.workloadToken(map[string]any{"iss": s.okta.url + "/"}), `iss is "https://acme.okta.com/"; issuer okta is configured as "https://acme.okta.com", but must match exactly`},
+		"expired":        {s.okta.workloadToken(map[string]any{"exp": 1}), iss},
+		"unknown key":    {s.partner.workloadToken(map[string]any{"iss": s.okta.url}), iss},
+		"secret in iss":  {s.okta.workloadToken(map[string]any{"iss": "\n" + s.secrets["nightly"]}), `iss is "\nsgc_..."`},
+	} {
+		for _, form := range []string{
+			"grant_type=client_credentials" + formAssertion(test.token), encodeForm("grant_type", jwtGrant, "assertion", test.token),
+		} {
+			before := len(s.log.String())
+			w := s.send(request(http.MethodPost, "/oauth2/token", form))
+			s.wantError(w, http.StatusUnauthorized, "invalid_client")
+			want := fmt.Sprintf("%q", test.want)[1:] // the closing quote ends the error
+			if logged := s.log.String()[before:]; !strings.Contains(logged, want) {
+				t.Errorf("%s: got log %s, want an error ending in %s", name, logged, test.want)
+			}
+			disclosed := w.Body.String() + fmt.Sprint(records)
+			for _, private := range []string{"nightly", "namespace", "batch", "acme.okta.com"} {
+				if strings.Contains(disclosed, private) {
+					t.Errorf("%s: the response or a record reveals %q: %s", name, private, disclosed)
+				}
+			}
+		}
+	}
+	if len(records) == 0 {
+		t.Error("got no records")
+	}
+}
+
+func TestBasicWithoutPadding(t *testing.T) {
+	t.Parallel()
+	s := newUserServer(t)
+	const grants = "grants: [client_credentials]"
+	s.setClients(map[string]string{"a": grants, "ab": grants, "abc": grants}) // one for each amount of padding
+	for _, id := range []string{"a", "ab", "abc"} {
+		unpadded := base64.RawStdEncoding.EncodeToString([]byte(id + ":" + s.secrets[id]))
+		for encoded, want := range map[string]int{unpadded: 200, unpadded + "===": 401, unpadded[:len(unpadded)-1]: 401} {
+			r := request(http.MethodPost, "/oauth2/token", "grant_type=client_credentials")
+			r.Header.Set("Authorization", "Basic "+encoded)
+			if w := s.send(r); w.Code != want {
+				t.Errorf("%s: got status %d, want %d: %s", encoded, w.Code, want, w.Body)
+			}
+		}
+	}
+}
