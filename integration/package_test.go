@@ -387,7 +387,7 @@ func TestPurge(t *testing.T) {
 			t.Errorf("dpkg does not report that %s was kept:\n%s", dir, out)
 		}
 	}
-	if !strings.Contains(out, "The login in Vault still works") {
+	if !strings.Contains(out, "The Vault credentials are still valid") {
 		t.Errorf("dpkg does not warn that the Vault credentials are still valid:\n%s", out)
 	}
 }
