@@ -12,7 +12,8 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// A Credential is a secret, key or workload issuer with which a client can authenticate.
+// A Credential is a secret, key, workload issuer or certificate rule with which a client
+// can authenticate.
 type Credential struct {
 	// Name is unique within the client, and appears in logs and in Redis.
 	Name string `json:"name"`
@@ -74,7 +75,8 @@ func (s KeySource) credentials() (all []Credential) {
 	return all
 }
 
-// Credentials returns the client's secrets, keys and workload issuers, each in file order.
+// Credentials returns the client's secrets, keys, workload issuers and certificate rules,
+// each in file order.
 func (c *Client) Credentials() (all []Credential) {
 	for _, sum := range c.secrets.all() {
 		all = append(all, Credential{Name: SecretName(hashOf(sum))})
@@ -83,6 +85,11 @@ func (c *Client) Credentials() (all []Credential) {
 	for _, p := range c.proofs {
 		if workload := (Credential{Name: WorkloadName(p.name)}); !slices.Contains(all, workload) {
 			all = append(all, workload)
+		}
+	}
+	for _, rule := range c.Certificates {
+		if certificate := (Credential{Name: rule.Name()}); !slices.Contains(all, certificate) {
+			all = append(all, certificate)
 		}
 	}
 	return all

@@ -13,7 +13,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
-	"golang.org/x/net/netutil"
 
 	"signet/internal/tlsutil"
 	"signet/internal/waiting"
@@ -45,8 +44,8 @@ func openFileLimit() uint64 {
 	return limit.Cur
 }
 
-// listenPublic opens the API listener, limited to limit connections.
-func (s *service) listenPublic(ctx context.Context, limit int) (*server, error) {
+// listenPublic opens the public listener, whose connections each take one of slots.
+func (s *service) listenPublic(ctx context.Context, slots connectionSlots) (*server, error) {
 	settings := s.cfg.Listen
 	public := newServer(s.api.Public(), s.logger)
 	public.IdleTimeout = settings.IdleTimeout
@@ -60,11 +59,11 @@ func (s *service) listenPublic(ctx context.Context, limit int) (*server, error) 
 	if err := public.listen(ctx, settings.Address, "listen.address"); err != nil {
 		return nil, err
 	}
-	if limit < maxConnections {
+	if limit := cap(slots); limit < maxConnections {
 		s.logger.WarnContext(ctx, "connection limit reduced because the open file limit is low", "connections", limit,
 			"usual", maxConnections, "open_files", openFileLimit(), "remedy", "raise the open file limit (RLIMIT_NOFILE)")
 	}
-	public.listener = netutil.LimitListener(public.listener, limit)
+	public.listener = slots.limit(public.listener)
 	return public, nil
 }
 

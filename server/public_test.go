@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
-	"golang.org/x/net/netutil"
 )
 
 // With one request in flight and all other connections idle, a new caller is served and
@@ -33,7 +32,7 @@ func TestEvictionAtConnectionLimit(t *testing.T) {
 					<-release
 				}
 			}))
-			server.Listener = netutil.LimitListener(server.Listener, limit)
+			server.Listener = make(connectionSlots, limit).limit(server.Listener)
 			server.Config.ConnState = public.trackState
 			server.EnableHTTP2 = http2
 			server.StartTLS()

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -58,33 +59,51 @@ func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Wr
 }
 
 func (s *service) run(ctx context.Context) error {
-	limit := connectionLimit(openFileLimit())
-	public, err := s.listenPublic(ctx, limit)
+	slots := make(connectionSlots, connectionLimit(openFileLimit()))
+	public, err := s.listenPublic(ctx, slots)
 	if err != nil {
 		return err
 	}
+	api := map[string]*server{"public": public} // by name in the log
+	if s.cfg.Listen.MTLS.Address != "" {
+		if api["mtls"], err = s.listenMTLS(ctx, public, slots); err != nil {
+			return errors.Join(err, public.listener.Close())
+		}
+	}
 	ops := newServer(s.api.Ops(), s.logger)
 	if err := ops.listen(ctx, s.cfg.Ops.Address, "ops.address"); err != nil {
-		return errors.Join(err, public.listener.Close())
+		for _, server := range api {
+			err = errors.Join(err, server.listener.Close())
+		}
+		return err
 	}
 	// Background tasks must outlive ctx, because draining requests still need Vault and the
 	// keys.
 	taskCtx, stopTasks := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopTasks()
 	s.spawnBackground(taskCtx)
-	s.tasks.Spawn(taskCtx, "connection evictor", newEvictor(public, limit, s.logger, s.metrics).Run)
-	s.tasks.Spawn(taskCtx, "public listener", func(ctx context.Context) error {
-		s.awaitKeys(ctx)
-		return public.serve(ctx)
-	})
+	s.tasks.Spawn(taskCtx, "connection evictor", newEvictor(public, cap(slots), s.logger, s.metrics).Run)
+	for name, server := range api {
+		s.tasks.Spawn(taskCtx, name+" listener", func(ctx context.Context) error {
+			s.awaitKeys(ctx)
+			return server.serve(ctx)
+		})
+	}
 	s.tasks.Spawn(taskCtx, "ops listener", ops.serve)
-	s.logger.InfoContext(ctx, "listening", "public", public.listener.Addr().String(), "ops", ops.listener.Addr().String())
+	addresses := []any{"public", public.listener.Addr().String(), "ops", ops.listener.Addr().String()}
+	if mtls := api["mtls"]; mtls != nil {
+		s.tasks.Spawn(taskCtx, "expiring connections", public.closeExpiring)
+		addresses = append(addresses, "mtls", mtls.listener.Addr().String())
+	}
+	s.logger.InfoContext(ctx, "listening", addresses...)
 
 	select {
 	case <-ctx.Done():
-		s.drain(taskCtx, public, ops)
+		s.drain(taskCtx, api, ops)
 	case err = <-s.tasks.Failed(): // takes precedence over errors from Close
-		_ = public.Close()
+		for _, server := range api {
+			_ = server.Close()
+		}
 		_ = ops.Close()
 	}
 	s.shutdown(taskCtx, stopTasks)
@@ -124,18 +143,24 @@ func (s *service) spawnBackground(ctx context.Context) {
 // traffic elsewhere. It then stops accepting requests and waits for those in flight.
 //
 // The sleep is not interruptible, but a second signal terminates the process.
-func (s *service) drain(ctx context.Context, servers ...*server) {
+func (s *service) drain(ctx context.Context, api map[string]*server, ops *server) {
 	s.logger.InfoContext(ctx, "draining", "for", s.cfg.Listen.Drain.String())
 	s.api.Drain()
 	time.Sleep(s.cfg.Listen.Drain)
 	// Every in-flight request has a deadline. Allow one extra second.
 	ctx, cancel := context.WithTimeout(ctx, config.RequestDeadline+time.Second)
 	defer cancel()
-	for _, server := range servers {
+	shutDown := func(server *server) {
 		if err := server.Shutdown(ctx); err != nil {
 			s.logger.WarnContext(ctx, "timed out waiting for in-flight requests", "error", err)
 		}
 	}
+	var stopping sync.WaitGroup
+	for _, server := range api { // concurrently, so that none accepts requests that cannot finish
+		stopping.Go(func() { shutDown(server) })
+	}
+	stopping.Wait()
+	shutDown(ops)
 }
 
 // queueCloseTimeout bounds the wait for the signing queue at shutdown.

@@ -138,6 +138,7 @@ func (s *service) newAPI() *httpapi.Server {
 	})
 	return httpapi.New(httpapi.Config{
 		Issuer:            cfg.Issuer,
+		MutualTLSURL:      cfg.Listen.MTLS.URL,
 		Service:           s.newIssuer(clockCheck),
 		Clients:           s.registry,
 		Assertions:        assertions,

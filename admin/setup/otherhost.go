@@ -37,7 +37,7 @@ func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles [
 	paths := []string{cfg.Vault.CACert, redisTLS.CACert, redisTLS.Cert, redisTLS.Key}
 	if cfg.Keeper == nil {
 		// Only a replica needs clients and a server certificate. A keeper just rotates keys.
-		paths = append(paths, cfg.Clients.File, cfg.Listen.TLS.Cert, cfg.Listen.TLS.Key)
+		paths = append(paths, cfg.Clients.File, cfg.Listen.TLS.Cert, cfg.Listen.TLS.Key, cfg.Listen.MTLS.TLS.Cert, cfg.Listen.MTLS.TLS.Key)
 		for _, path := range keyFiles {
 			// Skip key files in other directories: the platform may provision them per host.
 			if strings.HasPrefix(path, c.dir+"/") && exists(path) {

@@ -20,6 +20,7 @@ func ClientsConfig(cfg *config.Config) clients.Config {
 		MaxIdle:     cfg.Refresh.MaxIdle,
 		MaxGrace:    cfg.Refresh.MaxGrace,
 		MaxAbsolute: cfg.Refresh.Absolute,
+		MutualTLS:   cfg.Listen.MTLS.Address != "",
 	}
 	for _, j := range cfg.JWTs {
 		c.JWTs = append(c.JWTs, j.Name)

@@ -1,0 +1,57 @@
+package config
+
+import (
+	"net/url"
+	"strings"
+
+	"signet/internal/strictyaml"
+)
+
+// DefaultMTLSAddress is the default of listen.mtls.address.
+const DefaultMTLSAddress = ":8443"
+
+// MTLS configures the listener for mutual TLS client authentication (RFC 8705). It is zero
+// if there is none.
+type MTLS struct {
+	// Address is host:port; default ":8443".
+	Address string
+	// URL is the https origin at which clients reach the listener, without a trailing slash.
+	URL string
+	// TLS defaults to Listen.TLS.
+	TLS ServerTLS
+}
+
+func (l *loader) mtls(m *strictyaml.Map, public ServerTLS) MTLS {
+	if !m.Present() {
+		return MTLS{}
+	}
+	const example = "https://mtls.tokens.example.com"
+	mtls := MTLS{Address: address(m, DefaultMTLSAddress), URL: strings.TrimSuffix(m.Required("url", example), "/")}
+	if m.Has("url") && !isHTTPSOrigin(mtls.URL) {
+		// Do not echo the URL, which may contain a password.
+		m.Reject("url", "is not an https URL without a path", "use the scheme, host and port at which clients reach this listener, such as "+example)
+	}
+	mtls.TLS.Cert, mtls.TLS.Key = l.certificate(m)
+	if mtls.TLS == (ServerTLS{}) {
+		mtls.TLS = public
+	}
+	if mtls.TLS == (ServerTLS{}) {
+		m.Reject("cert", "is missing, and Signet itself terminates TLS on this listener", "set cert and key here or under listen.tls")
+	}
+	return mtls
+}
+
+func isHTTPSOrigin(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && u.Hostname() != "" && text == "https://"+u.Host
+}
+
+// mtlsGuards rejects an address that another listener uses.
+func (l *loader) mtlsGuards() {
+	c := l.cfg
+	address := c.Listen.MTLS.Address
+	ephemeral := strings.HasSuffix(address, ":0")
+	if (address == c.Listen.Address || address == c.Ops.Address) && !ephemeral {
+		l.doc.Root().Map("listen").Map("mtls").Reject("address", strictyaml.Quote(address)+" is another listener's address", "use a different port")
+	}
+}

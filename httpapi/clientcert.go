@@ -1,0 +1,56 @@
+package httpapi
+
+import (
+	"encoding/base64"
+	"encoding/pem"
+	"net/url"
+	"strings"
+
+	"signet/clients"
+	"signet/issuer"
+)
+
+// clientCertHeader carries the certificate that a gateway's caller presented (RFC 9440). It
+// is only ever compared with a token's binding, and never authenticates a client.
+const clientCertHeader = "Client-Cert"
+
+// forwardedThumbprint returns the thumbprint of the certificate that a gateway forwards
+// with a certificate-bound token. The gateway must opt in with trusted, because one that
+// does not set the header passes on its caller's, and certificates are public.
+func forwardedThumbprint(c *call, trusted bool) (string, error) {
+	c.Header().Set("Vary", "*") // gateways cache by token alone
+	if !trusted {
+		return "", issuer.Reject(issuer.InvalidToken,
+			"the token is bound to a certificate, which this gateway does not check; its operator can set the Client-Cert header and add &certificate=header to the gateway's /v1/verify URL")
+	}
+	var der []byte
+	if values := c.request.Header[clientCertHeader]; len(values) == 1 {
+		der = parseClientCert(values[0])
+	}
+	if len(der) == 0 {
+		return "", issuer.Reject(issuer.InvalidToken, "the token is bound to a certificate, but the gateway did not forward exactly one; present the certificate in the TLS handshake")
+	}
+	return clients.Thumbprint(der), nil
+}
+
+// parseClientCert decodes a single certificate from a byte sequence (RFC 9440 section 2.1)
+// or from URL-encoded PEM, as nginx sends it. It returns nil for anything else.
+func parseClientCert(value string) []byte {
+	if encoded, ok := strings.CutPrefix(value, ":"); ok {
+		encoded, closed := strings.CutSuffix(encoded, ":")
+		der, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "=")) // RFC 8941 section 4.2.7
+		if !closed || err != nil {
+			return nil
+		}
+		return der
+	}
+	text, err := url.PathUnescape(value)
+	if err != nil || !strings.HasPrefix(text, "-----BEGIN CERTIFICATE-----") || strings.Count(text, "-----BEGIN") != 1 {
+		return nil
+	}
+	block, rest := pem.Decode([]byte(text))
+	if block == nil || len(rest) > 0 {
+		return nil
+	}
+	return block.Bytes
+}

@@ -1,0 +1,74 @@
+package issuer
+
+import (
+	"signet/clients"
+	"signet/signer"
+)
+
+// This file holds the rules for sender-constrained tokens, which are bound either to a DPoP
+// key (RFC 9449) or to a client certificate (RFC 8705 section 3).
+
+// bind binds d to its caller's key or certificate, as the client's policy requires.
+func (d *draft) bind() error {
+	d.claims.BoundKey = d.caller.BoundKey
+	if !d.caller.CertificateBound {
+		return nil
+	}
+	certificate := d.caller.Certificate
+	if certificate == nil {
+		return Reject(InvalidRequest, "this client's tokens are bound to its certificate; send client_id and no other credentials to the token endpoint in mtls_endpoint_aliases")
+	}
+	d.claims.BoundCertificate = certificate.Thumbprint
+	d.capExpiry(certificate.NotAfter)
+	if d.expiresImmediately() {
+		return Reject(InvalidRequest, "the client certificate expires in less than a second; reconnect with a renewed certificate")
+	}
+	return nil
+}
+
+func isBound(c *signer.Claims) bool { return c.BoundKey != "" || c.BoundCertificate != "" }
+
+// checkExchangeBinding rejects exchanging a bound token for a bearer token, which would
+// make a stolen token usable without its key.
+func checkExchangeBinding(client *clients.Client, subjectBound bool) error {
+	if subjectBound && !client.DPoP && !client.CertificateBound {
+		return Reject(InvalidRequest, "the subject token is bound to a key, so only a client with dpop: true or certificate_bound: true may exchange it")
+	}
+	return nil
+}
+
+// understandsBinding reports whether client is known to check the token's binding, if any.
+func understandsBinding(client *clients.Client, c *signer.Claims) bool {
+	return (c.BoundKey == "" || client.DPoP) && (c.BoundCertificate == "" || client.CertificateBound)
+}
+
+// checkSender verifies that the sender holds the key or certificate, if any, that the token
+// is bound to.
+func checkSender(claims *signer.Claims, r VerifyRequest) error {
+	switch {
+	case claims.BoundKey == "" && r.VerifyProof != nil:
+		return Reject(InvalidToken, "the token is not bound to a key; send it with the Bearer scheme")
+	case claims.BoundKey != "" && r.VerifyProof == nil:
+		return Reject(InvalidProof, "the token is bound to a key; send it with the DPoP scheme and a proof in the DPoP header")
+	case claims.BoundKey != "":
+		return checkThumbprint(claims.BoundKey, r.VerifyProof, "the DPoP proof's key does not match the key that the token is bound to")
+	case claims.BoundCertificate != "" && r.ClientCertificate == nil:
+		return Reject(InvalidToken, "the token is bound to a certificate, which this request does not have")
+	case claims.BoundCertificate != "":
+		return checkThumbprint(claims.BoundCertificate, r.ClientCertificate, "the token is bound to another certificate; after renewing a certificate, request a new token")
+	case r.RequireBound:
+		return Reject(InvalidToken, "this API accepts only tokens that are bound to a DPoP key or a certificate")
+	}
+	return nil
+}
+
+func checkThumbprint(want string, presented func() (string, error), mismatch string) error {
+	got, err := presented()
+	if err != nil {
+		return err
+	}
+	if got != want {
+		return Reject(InvalidToken, "%s", mismatch)
+	}
+	return nil
+}

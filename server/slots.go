@@ -1,0 +1,56 @@
+package server
+
+import (
+	"net"
+	"sync"
+)
+
+// connectionSlots is a semaphore that limits the open connections of several listeners
+// together. Its capacity is the limit.
+type connectionSlots chan struct{}
+
+// limit returns a listener whose connections each hold a slot until they are closed.
+func (s connectionSlots) limit(l net.Listener) net.Listener {
+	closed := make(chan struct{})
+	return &limitedListener{Listener: l, slots: s, closed: closed, markClosed: sync.OnceFunc(func() { close(closed) })}
+}
+
+type limitedListener struct {
+	net.Listener
+
+	slots      connectionSlots
+	closed     <-chan struct{}
+	markClosed func()
+}
+
+// Accept waits for a slot only once it has a connection. Otherwise a listener without
+// traffic would hold the slot that another one needs.
+func (l *limitedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case l.slots <- struct{}{}:
+		return &limitedConn{Conn: conn, release: sync.OnceFunc(func() { <-l.slots })}, nil
+	case <-l.closed:
+		_ = conn.Close()
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *limitedListener) Close() error {
+	l.markClosed()
+	return l.Listener.Close()
+}
+
+type limitedConn struct {
+	net.Conn
+
+	release func()
+}
+
+func (c *limitedConn) Close() error {
+	defer c.release()
+	return c.Conn.Close()
+}
