@@ -121,7 +121,7 @@ func parseToken(text string) (*Subject, error) {
 	}
 	params := transit.ParamsOf(header.Alg, 0)
 	if params.KeyType == "" {
-		return nil, fmt.Errorf("Signet does not sign with the token's alg %.20q", string(header.Alg))
+		return nil, fmt.Errorf("unsupported alg %.20q: Signet does not sign with it", string(header.Alg))
 	}
 	s := &Subject{
 		Token: true, JTI: c.JTI, SID: c.SID, KID: header.KID, Alg: string(header.Alg), Iat: seconds(c.IAT), Exp: seconds(c.EXP),
