@@ -13,14 +13,14 @@ import (
 )
 
 // clusterGrants are the signet user's rules that only Redis Cluster needs.
-var clusterGrants = []string{"+cluster|slots", "+cluster|info", "+command", "+asking"}
+var clusterGrants = []string{"+cluster|slots", "+cluster|info", "+asking"}
 
-// oldReleasesGrant is needed only by earlier releases, which keep running during an upgrade.
-const oldReleasesGrant = "+zcount"
+// oldReleaseGrants are needed only by earlier releases, which keep running during an upgrade.
+var oldReleaseGrants = []string{"+zcount", "+command"}
 
 // TestACLIsSufficientAndMinimal checks that the signet user in users.acl can do everything Signet
 // needs on a replicated server, and that removing any one rule causes a denial. clusterGrants,
-// which TestCluster covers, and oldReleasesGrant are exempt.
+// which TestCluster covers, and oldReleaseGrants are exempt.
 func TestACLIsSufficientAndMinimal(t *testing.T) {
 	t.Parallel()
 	// A sync delay of 0 lets the replica sync immediately.
@@ -47,7 +47,7 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 	}
 	rules := rulesOf(t, filledIn(t, "users.acl"), "signet")
 	for _, rule := range grantsIn(rules) {
-		needed := rule != oldReleasesGrant && !slices.Contains(clusterGrants, rule)
+		needed := !slices.Contains(oldReleaseGrants, rule) && !slices.Contains(clusterGrants, rule)
 		setRules(t, admin, "signet", without(rules, rule))
 		denied, _ := try() // errors are expected when a required rule is missing
 		if needed && len(denied) == 0 {
