@@ -32,4 +32,6 @@ COPY --from=build /out/signet /signet
 # A numeric user lets Kubernetes verify runAsNonRoot.
 USER 65532:65532
 EXPOSE 8080 9090
+# There is no HEALTHCHECK, because the image also runs commands other than serve.
 ENTRYPOINT ["/signet"]
+CMD ["serve", "--config", "/etc/signet/signet.yaml"]

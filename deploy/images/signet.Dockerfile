@@ -4,4 +4,6 @@ COPY root /
 COPY --chown=65532:65532 user /
 USER 65532:65532
 EXPOSE 8080 9090
+# There is no HEALTHCHECK, because the image also runs commands other than serve.
 ENTRYPOINT ["/signet"]
+CMD ["serve", "--config", "/etc/signet/signet.yaml"]
