@@ -2,11 +2,11 @@
 # replicas. Do not use it in production: Vault keeps its keys in memory, and the
 # demo client's secret is public.
 #
-#   docker-compose up
+#   make up    # or: docker-compose up
 #
-# The first run builds the signet:dev image from this checkout; `--build` rebuilds
-# it. To work offline, use the substitute images from `make images`:
-#   VAULT_IMAGE=signet-vault:dev REDIS_IMAGE=signet-redis:dev docker-compose up
+# The first run builds the signet:dev image from this checkout; `docker-compose build`
+# rebuilds it. To work offline, run `make images` first. `make up` then uses its
+# substitute images for Vault and Redis. To get a token:
 #
 #   curl -u demo:sgc_DEMO-ONLY-public-secret-change-before-using \
 #     http://127.0.0.1:8080/oauth2/token -d grant_type=client_credentials
