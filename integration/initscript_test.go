@@ -15,10 +15,10 @@ import (
 
 // ticketConfig uses everything that signet vault init provisions: rings for three algorithms,
 // a keeper, and two jwts profiles, one with an imported key and one with a generated key.
-// %s is Vault's address.
+// The verbs are the addresses of Redis and Vault.
 const ticketConfig = `issuer: https://tokens.example.com
 rings: [{name: es}, {name: hs, algorithm: HS256}, {name: ps, algorithm: PS256}]
-redis: {insecure: true}
+redis: {addresses: [%q], insecure: true}
 vault:
   address: %s
   insecure: true
@@ -41,9 +41,10 @@ func TestInitByTicket(t *testing.T) {
 	integration.OnlyOn(t, integration.Process)
 	openssl := integration.NeedProgram(t, "openssl", "openssl")
 	vault := integration.NewVault(t)
+	redis := integration.NewRedis(t)
 	dir := t.TempDir()
 	vault.EnableAudit(t)
-	filetest.Write(t, filepath.Join(dir, "signet.yaml"), fmt.Sprintf(ticketConfig, vault.Addr))
+	filetest.Write(t, filepath.Join(dir, "signet.yaml"), fmt.Sprintf(ticketConfig, redis.Addr, vault.Addr))
 	installVaultCommand(t, dir)
 	// run runs a program in dir with the extra env and returns its output. It fails the test
 	// on error.
@@ -71,7 +72,7 @@ func TestInitByTicket(t *testing.T) {
 
 	// signet init --ticket writes a configuration and prints the same script as
 	// signet vault init --dry-run.
-	initTicket := run(nil, "", signet, "init", "--dir", "new", "--issuer", "http://127.0.0.1:8080", "--vault", vault.Addr, "--redis", "127.0.0.1:6379", "--ticket")
+	initTicket := run(nil, "", signet, "init", "--dir", "new", "--issuer", "http://"+integration.FreeAddr(t), "--vault", vault.Addr, "--redis", redis.Addr, "--ticket")
 	dryRun := run(nil, "", signet, "vault", "init", "--config", filepath.Join(dir, "new", "signet.yaml"), "--dry-run")
 	if !strings.HasSuffix(initTicket, dryRun) || !strings.Contains(initTicket, "Secret for client app") {
 		t.Errorf("signet init --ticket:\n%s\nand signet vault init:\n%s", initTicket, dryRun)
@@ -79,8 +80,10 @@ func TestInitByTicket(t *testing.T) {
 
 	// The script imports this key for release-bot. It is PKCS #1, like GitHub's keys.
 	run(nil, "", openssl, "genrsa", "-traditional", "-out", "PRIVATE-KEY.pem", "2048")
-	// Nothing listens at this VAULT_ADDR, because the operator may have no access to Vault.
-	ticket := run([]string{"VAULT_ADDR=http://127.0.0.1:1"}, "", signet, "vault", "init", "--dry-run")
+	// The operator may have no access to Vault, so this VAULT_ADDR drops every connection.
+	unreachable := integration.NewProxy(t, strings.TrimPrefix(vault.Addr, "http://"))
+	unreachable.Cut()
+	ticket := run([]string{"VAULT_ADDR=http://" + unreachable.Addr}, "", signet, "vault", "init", "--dry-run")
 	printed := run(vaultTeam, ticket, "sh", "-e")
 	credentials := regexp.MustCompile(`role_id +(\S+)\n(?:.*\n)*?wrapping_token: +(\S+)`).FindAllStringSubmatch(printed, -1)
 	if len(credentials) != 2 {

@@ -68,6 +68,11 @@ func (a Algorithm) Digest(input []byte) []byte { return jws.Digest(string(a), in
 // key, so third parties can verify its tokens only by introspection.
 func (a Algorithm) Symmetric() bool { return a == HS256 }
 
+// RSA reports whether a signs with an RSA key (RFC 7518 sections 3.3 and 3.5).
+func (a Algorithm) RSA() bool {
+	return strings.HasPrefix(string(a), "RS") || strings.HasPrefix(string(a), "PS")
+}
+
 // kidLength is the length of a SHA-256 hash in unpadded base64url.
 const kidLength = 43
 

@@ -2,7 +2,10 @@
 // several deployments can share a Vault and a Redis.
 package deployment
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 // Name is the value of the name setting.
 type Name string
@@ -33,8 +36,8 @@ func (n Name) KeyOperator() string { return string(n) + "-key-operator" }
 // MACKey returns the default name of the refresh token MAC key.
 func (n Name) MACKey() string { return string(n) + "-refresh" }
 
-// Ring returns the name of the key ring that `signet init` creates.
-func (n Name) Ring() string { return string(n) + "-es256" }
+// Ring returns the name of the key ring that `signet init` creates for algorithm.
+func (n Name) Ring(algorithm string) string { return string(n) + "-" + strings.ToLower(algorithm) }
 
 // RedisPrefix returns the prefix of every Redis key.
 func (n Name) RedisPrefix() string { return string(n) + ":" }

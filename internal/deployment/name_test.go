@@ -18,7 +18,7 @@ func TestValid(t *testing.T) {
 		if !name.Valid() {
 			t.Errorf("%q is not valid", name)
 		}
-		for _, key := range []string{name.MACKey(), name.Ring()} {
+		for _, key := range []string{name.MACKey(), name.Ring("ES256")} {
 			if !transitname.Key(key) {
 				t.Errorf("%q: %q is not a valid transit key name", name, key)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/deployment"
+	"signet/signer"
 )
 
 // An initSetting is a signet.yaml value that the user sets with a flag or at a prompt.
@@ -55,13 +56,24 @@ func (o *initOptions) settings() []initSetting {
 		{
 			value:    &o.Redis,
 			flag:     "redis",
-			help:     "Redis [USER@]HOST:PORT; prefix rediss:// for TLS or redis:// for plaintext (default: TLS unless Redis is local)",
+			help:     "Redis [USER@]HOST[:PORT] or URL; prefix rediss:// for TLS or redis:// for plaintext (default: TLS unless Redis is local)",
 			question: "Redis host:port",
 		},
 		{
 			value: &o.RedisCA,
 			flag:  "redis-ca",
 			help:  "PEM file of CAs to trust for Redis (default: the system roots)",
+		},
+		{
+			value:    &o.Algorithm,
+			flag:     "algorithm",
+			help:     "signing algorithm: " + signer.AlgorithmList(),
+			defValue: string(signer.ES256),
+		},
+		{
+			value: &o.RSABits,
+			flag:  "rsa-bits",
+			help:  "key size for an RS or PS algorithm: 2048, 3072 or 4096 (default: 3072)",
 		},
 	}
 }

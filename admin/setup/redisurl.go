@@ -1,0 +1,50 @@
+package setup
+
+import (
+	"cmp"
+	"net"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+// defaultRedisPort is the default of both the redis and the rediss URI scheme.
+const defaultRedisPort = "6379"
+
+type redisServer struct {
+	scheme  string // rediss, redis or empty
+	user    string // optional
+	address string // host:port
+}
+
+// redisServer parses o.Redis. Its errors never quote the URL, which may contain a password.
+func (o *Options) redisServer() (redisServer, error) {
+	malformed := badOption("--redis: want [USER@]HOST[:PORT], optionally prefixed with rediss:// or redis://; pass the password in REDIS_PASSWORD")
+	text := o.Redis
+	if !strings.Contains(text, "://") {
+		text = "//" + text
+	}
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "" && u.Scheme != "redis" && u.Scheme != "rediss" || u.Hostname() == "" {
+		return redisServer{}, malformed
+	}
+	password, _ := u.User.Password()
+	database := strings.TrimPrefix(u.Path, "/")
+	number, err := strconv.ParseUint(cmp.Or(database, "0"), 10, 32)
+	switch {
+	case password != "":
+		return redisServer{}, badOption("--redis: remove the password from the URL and pass it in REDIS_PASSWORD, because other users can read command lines")
+	case err != nil, u.Fragment != "", strings.Contains(u.Hostname(), ":") && !strings.HasPrefix(u.Host, "["):
+		return redisServer{}, malformed
+	case number != 0:
+		return redisServer{}, badOption("--redis: Signet always uses database 0, and separates its keys from others with a prefix (set by --name): remove /%d", number)
+	case u.RawQuery != "":
+		return redisServer{}, badOption("--redis: URL parameters are not supported: remove them, and use rediss:// for TLS and --redis-ca for a private CA")
+	}
+	user := u.User.Username()
+	if user != "" && o.RedisPassword == "" {
+		// The user is not quoted, because redis-cli reads SECRET@HOST as a password.
+		return redisServer{}, badOption("--redis: the user needs a password, but REDIS_PASSWORD is not set (`sudo -E` preserves it)")
+	}
+	return redisServer{scheme: u.Scheme, user: user, address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultRedisPort))}, nil
+}
