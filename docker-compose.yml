@@ -11,15 +11,20 @@
 #   curl -u demo:sgc_DEMO-ONLY-public-secret-change-before-using \
 #     http://127.0.0.1:8080/oauth2/token -d grant_type=client_credentials
 #
-# There are no health checks, because the images have no shell. Startup does not need
-# them: `init` waits for Vault, and a replica stays unready until it has credentials
-# and can reach Vault and Redis.
+# The services can start in any order: `init` waits for Vault, and a replica stays
+# unready until it has credentials and can reach Vault and Redis.
 version: "3.8"
 
 x-signet: &signet
   image: ${SIGNET_IMAGE:-signet:dev}
   build: .
   command: serve --config /etc/signet/signet.yaml
+  healthcheck:
+    # The exec form is required, because the image has no shell.
+    test: ["CMD", "/signet", "health", "--config", "/etc/signet/signet.yaml"]
+    interval: 5s
+    timeout: 5s
+    start_period: 1m
   mem_limit: 256m
   depends_on: [vault, redis, init]
   volumes:
