@@ -1,0 +1,231 @@
+package clients_test
+
+import (
+	"crypto/x509"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/clients"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
+)
+
+const (
+	ordersURI  = "spiffe://example.com/orders"
+	ordersRule = `{ca_cert: ca.pem, uri: "` + ordersURI + `"}`
+)
+
+// certificateResult returns the ID of the client that c authenticates, or else the HTTP
+// status that the caller would receive.
+func certificateResult(r *clients.Registry, id string, c *clients.Certificate, now time.Time) string {
+	match, err := r.AuthenticateCertificate(id, c, now)
+	switch {
+	case errors.Is(err, clients.ErrAmbiguousCertificate):
+		return "ambiguous"
+	case err != nil:
+		return "401"
+	case match.Client.Rejected:
+		return "503"
+	}
+	return match.Client.ID
+}
+
+func TestAuthenticateCertificate(t *testing.T) {
+	t.Parallel()
+	ca, other := pemtest.NewCA(t), pemtest.NewCA(t)
+	selfSigned := pemtest.NewCA(t).Issue(t, ordersURI) // trusted below by listing the leaf itself
+	r := prepare(t, newDir(t, files{"ca.pem": "\ufeff" + ca.PEM() + selfSigned.PEM(), "other.pem": other.PEM(), "a.yaml": `clients:
+  - {id: orders, certificates: [` + ordersRule + `, {ca_cert: ca.pem, dns: orders.example.com}]}
+  - {id: partner, certificates: [{ca_cert: other.pem, uri: "spiffe://partner.example/x"}]}
+  - {id: twin1, certificates: [{ca_cert: ca.pem, dns: twin}]}
+  - {id: twin2, certificates: [{ca_cert: ca.pem, dns: twin}]}
+`})).Registry
+	usage := func(usages ...x509.ExtKeyUsage) func(*x509.Certificate) {
+		return func(c *x509.Certificate) { c.ExtKeyUsage = usages }
+	}
+	withoutIntermediate := ca.Intermediate(t).Issue(t, ordersURI)
+	withoutIntermediate.Chain = withoutIntermediate.Chain[:1]
+	withOwnRoot := other.Issue(t, ordersURI)
+	withOwnRoot.Chain = append(withOwnRoot.Chain, other.Chain...)
+
+	for name, c := range map[string]struct {
+		id          string
+		certificate *pemtest.Certificate
+		want        string
+	}{
+		"URI":                        {"orders", ca.Issue(t, ordersURI), "orders"},
+		"DNS name":                   {"orders", ca.Issue(t, "orders.example.com"), "orders"},
+		"intermediate":               {"orders", ca.Intermediate(t).Issue(t, ordersURI), "orders"},
+		"no extended key usage":      {"orders", ca.Issue(t, ordersURI, usage()), "orders"},
+		"no ID":                      {"", ca.Issue(t, ordersURI), "orders"},
+		"no ID, two rules":           {"", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.DNSNames = []string{"orders.example.com"} }), "orders"},
+		"no ID, two clients":         {"", ca.Issue(t, "twin"), "ambiguous"},
+		"ID selects one of two":      {"twin2", ca.Issue(t, "twin"), "twin2"},
+		"another client's ID":        {"partner", ca.Issue(t, ordersURI), "401"},
+		"unknown ID":                 {"nobody", ca.Issue(t, ordersURI), "401"},
+		"another client's CA":        {"orders", other.Issue(t, ordersURI), "401"},
+		"root sent in the chain":     {"orders", withOwnRoot, "401"},
+		"leaf in the CA file":        {"orders", selfSigned, "401"},
+		"signed by a leaf":           {"orders", ca.Issue(t, "twin").Issue(t, ordersURI), "401"},
+		"missing intermediate":       {"orders", withoutIntermediate, "401"},
+		"expired":                    {"orders", ca.Issue(t, ordersURI, pemtest.ExpiresIn(-time.Minute)), "401"},
+		"server certificate":         {"orders", ca.Issue(t, ordersURI, usage(x509.ExtKeyUsageServerAuth)), "401"},
+		"server-only intermediate":   {"orders", ca.Intermediate(t, usage(x509.ExtKeyUsageServerAuth)).Issue(t, ordersURI), "401"},
+		"key not for signatures":     {"orders", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageKeyAgreement }), "401"},
+		"longer URI":                 {"orders", ca.Issue(t, ordersURI+"/v2"), "401"},
+		"URI equal once normalized":  {"orders", ca.Issue(t, ordersURI+"#"), "401"},
+		"wildcard":                   {"orders", ca.Issue(t, "*.example.com"), "401"},
+		"name only in the subject":   {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.Subject.CommonName = "orders.example.com" }), "401"},
+		"URI in a SAN of other type": {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.DNSNames = []string{ordersURI} }), "401"},
+	} {
+		if got := certificateResult(r, c.id, clients.NewCertificate(c.certificate.Chain), time.Now()); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestCachedVerificationExpiresWithTheChain(t *testing.T) {
+	t.Parallel()
+	ca := pemtest.NewCA(t)
+	r := prepare(t, newDir(t, files{"ca.pem": ca.PEM(), "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"})).Registry
+	for name, issued := range map[string]*pemtest.Certificate{
+		"leaf":         ca.Issue(t, ordersURI, pemtest.ExpiresIn(10*time.Minute)),
+		"intermediate": ca.Intermediate(t, pemtest.ExpiresIn(10*time.Minute)).Issue(t, ordersURI),
+	} {
+		c, now := clients.NewCertificate(issued.Chain), time.Now()
+		before, after := certificateResult(r, "a", c, now), certificateResult(r, "a", c, now.Add(11*time.Minute))
+		if before != "a" || after != "401" {
+			t.Errorf("%s: got %s before expiry and %s after, want a and 401", name, before, after)
+		}
+	}
+}
+
+// Each case edits a file while connections with the old and the new certificate are open.
+func TestCertificatesAfterEdit(t *testing.T) {
+	t.Parallel()
+	ca, next := pemtest.NewCA(t), pemtest.NewCA(t)
+	const (
+		newRule = `{ca_cert: ca.pem, dns: new.example.com}`
+		head    = "clients:\n  - id: a\n"
+		valid   = head + "    certificates:\n      - " + ordersRule + "\n"
+		typo    = "    scope: [x]\n"
+	)
+	for name, c := range map[string]struct {
+		file, text       string // an empty text removes the file
+		wantOld, wantNew string
+		inFlightFails    bool
+	}{
+		"rule added":                  {"a.yaml", valid + "      - " + newRule + "\n", "a", "a", true},
+		"rule removed":                {"a.yaml", head, "401", "401", true},
+		"typo":                        {"a.yaml", valid + typo, "a", "401", false},
+		"typo in the setting":         {"a.yaml", strings.Replace(valid, "certificates", "certificate", 1), "a", "401", false},
+		"typo in the ID":              {"a.yaml", strings.Replace(valid, "id: a", `id: "a:"`, 1), "a", "401", false},
+		"rule added with a typo":      {"a.yaml", valid + "      - " + newRule + "\n" + typo, "a", "503", false},
+		"rule added, invalid YAML":    {"a.yaml", valid + "      - " + newRule + "\n\tx\n", "a", "503", false},
+		"rule replaced with a typo":   {"a.yaml", head + "    certificates: [" + newRule + "]\n" + typo, "401", "503", true},
+		"rule in a comment, typo":     {"a.yaml", head + "    # certificates: [" + ordersRule + "]\n" + typo, "401", "401", true},
+		"rule moved, error elsewhere": {"a.yaml", strings.Replace(valid, "id: a", "id: b", 1) + "  - {id: c, ttl: 1}\n", "401", "401", true},
+		"CA path changed with a typo": {"a.yaml", strings.Replace(valid, "ca.pem", "next.pem", 1) + typo, "503", "401", true},
+		"CA added":                    {"ca.pem", next.PEM() + ca.PEM(), "a", "401", false},
+		"CA replaced":                 {"ca.pem", "# renewed\n" + next.PEM() + next.PEM(), "401", "401", true},
+		"CA file invalid":             {"ca.pem", "garbage", "503", "401", true},
+		"CA file removed":             {"ca.pem", "", "503", "401", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := newDir(t, files{"a.yaml": valid, "ca.pem": ca.PEM(), "next.pem": next.PEM()})
+			r := prepare(t, dir).Registry
+			oldConn, newConn := clients.NewCertificate(ca.Issue(t, ordersURI).Chain), clients.NewCertificate(ca.Issue(t, "new.example.com").Chain)
+			check := func(wantOld, wantNew string) {
+				t.Helper()
+				if gotOld, gotNew := certificateResult(r, "a", oldConn, time.Now()), certificateResult(r, "a", newConn, time.Now()); gotOld != wantOld || gotNew != wantNew {
+					t.Errorf("got %s for the old certificate and %s for the new one, want %s and %s", gotOld, gotNew, wantOld, wantNew)
+				}
+			}
+			check("a", "401")
+			inFlight, _ := r.Lookup("a")
+			if path := filepath.Join(dir, c.file); c.text != "" {
+				filetest.Write(t, path, c.text)
+			} else if err := os.Remove(path); err != nil {
+				t.Fatal(err)
+			}
+			_ = r.Reload() // many edits are invalid
+			check(c.wantOld, c.wantNew)
+			if fails := !r.IsUnchanged(inFlight); fails != c.inFlightFails {
+				t.Errorf("in-flight request fails: got %t, want %t", fails, c.inFlightFails)
+			}
+		})
+	}
+}
+
+func TestCertificateSettings(t *testing.T) {
+	t.Parallel()
+	ca := pemtest.NewCA(t)
+	const (
+		bound = "certificate_bound: true, audiences: [api], "
+		rules = "certificates: [" + ordersRule + "], "
+	)
+	for settings, want := range map[string]string{ // want is part of the error, or empty
+		bound + rules + "grants: [client_credentials, token_exchange], exchanges: [api]": "",
+		bound + "introspect: true, dpop: true":                                           "",
+		rules + "grants: [issue, refresh_token], audiences: [api], dpop: true":           "",
+
+		bound + "grants: [client_credentials]":                     "requires certificates",
+		bound + rules + "grants: [issue]":                          "issue or refresh_token",
+		bound + rules + "grants: [refresh_token]":                  "issue or refresh_token",
+		bound + rules + "jwts: [github]":                           "combined with jwts",
+		bound + rules + "grants: [client_credentials], dpop: true": "combined with dpop",
+		"certificate_bound: null":                                  "certificate_bound: is null",
+
+		"certificates: [{dns: a}]":                               "ca_cert",
+		"certificates: [{ca_cert: none.pem, dns: a}]":            "no such file",
+		"certificates: [{ca_cert: a.yaml, dns: a}]":              "no certificate in",
+		`certificates: [{ca_cert: "a\nb", dns: a}]`:              "must be a file path",
+		"certificates: [{ca_cert: ca.pem}]":                      "exactly one of uri and dns",
+		`certificates: [{ca_cert: ca.pem, dns: a, uri: "x:y"}]`:  "exactly one of uri and dns",
+		`certificates: [{ca_cert: ca.pem, dns: "*.a"}]`:          "not a DNS name",
+		`certificates: [{ca_cert: ca.pem, uri: "spiffe://a/*"}]`: "not an absolute URI",
+		"certificates: [{ca_cert: ca.pem, uri: orders}]":         "not an absolute URI",
+		"certificates: [{ca_cert: ca.pem, dns: a, subject: b}]":  "unknown key",
+	} {
+		r := prepare(t, newDir(t, files{"ca.pem": ca.PEM(), "a.yaml": "clients: [{id: a, " + settings + "}]"}))
+		if err := errors.Join(r.Errors()...); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got error %v, want %q", settings, err, want)
+		}
+	}
+}
+
+func TestCertificatesWithoutListener(t *testing.T) {
+	t.Parallel()
+	cfg := config(t, "clients: [{id: a, certificates: ["+ordersRule+"]}]")
+	filetest.Write(t, filepath.Join(filepath.Dir(cfg.Path), "ca.pem"), pemtest.NewCA(t).PEM())
+	for _, cfg.MutualTLS = range []bool{false, true} {
+		r, err := openWith(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if warnings := r.Warnings(); (len(warnings) == 0) != cfg.MutualTLS {
+			t.Errorf("listener %t: got warnings %q", cfg.MutualTLS, warnings)
+		}
+	}
+}
+
+// Replicas with the same rules must agree on the fingerprint, and others must not.
+func TestCertificateFingerprintAndCredentials(t *testing.T) {
+	t.Parallel()
+	caFile := filetest.New(t, "ca.pem", pemtest.NewCA(t).PEM())
+	text := `clients: [{id: a, certificates: [{ca_cert: "` + caFile + `", dns: one}]}]`
+	first := fingerprint(t, text)
+	if fingerprint(t, text) != first || fingerprint(t, strings.Replace(text, "dns: one", "dns: two", 1)) == first {
+		t.Error("the fingerprint does not follow the rules")
+	}
+	client, _ := mustOpen(t, text).Lookup("a")
+	if got, want := client.Credentials(), []clients.Credential{{Name: "certificate one"}}; !slices.Equal(got, want) {
+		t.Errorf("got credentials %v, want %v", got, want)
+	}
+}

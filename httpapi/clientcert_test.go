@@ -1,0 +1,30 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/pem"
+	"net/url"
+	"testing"
+)
+
+// Both encodings must round-trip. If a gateway appends its value to a caller's instead of
+// overwriting it, the joined header must not yield a certificate.
+func FuzzParseClientCert(f *testing.F) {
+	f.Add([]byte("certificate"), ":YQ==:")
+	f.Add([]byte{0xfb, 0xff}, "-----BEGIN%20CERTIFICATE-----%0AYQ==%0A-----END%20CERTIFICATE-----%0A")
+	f.Fuzz(func(t *testing.T, der []byte, callers string) {
+		parseClientCert(callers) // must not panic
+		for _, value := range []string{
+			":" + base64.StdEncoding.EncodeToString(der) + ":",
+			url.PathEscape(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))),
+		} {
+			if got := parseClientCert(value); !bytes.Equal(got, der) {
+				t.Errorf("%q: got %x, want %x", value, got, der)
+			}
+			if got := parseClientCert(callers + ", " + value); len(got) > 0 {
+				t.Errorf("%q joined with %q: got %x, want nothing", callers, value, got)
+			}
+		}
+	})
+}

@@ -1,0 +1,308 @@
+package httpapi_test
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"net/url"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/audit"
+	"signet/audit/schematest"
+	"signet/httpapi"
+	"signet/internal/clocks"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
+)
+
+const mtlsURL = "https://mtls.example.com"
+
+// An mtlsServer is a testServer with additional clients, each of which accepts its ID as a
+// DNS name under ca.
+type mtlsServer struct {
+	*testServer
+
+	ca *pemtest.Certificate
+}
+
+func newMTLSServer(t *testing.T, changes ...func(*httpapi.Config)) *mtlsServer {
+	t.Helper()
+	changes = append(changes, func(c *httpapi.Config) { c.MutualTLSURL = mtlsURL })
+	s := &mtlsServer{testServer: newTestServer(t, changes...), ca: pemtest.NewCA(t)}
+	caFile := filetest.New(t, "ca.pem", s.ca.PEM())
+	const exchanges = "grants: [client_credentials, token_exchange], users: [{issuer: okta}], exchanges: [" + api + "]"
+	text := "clients:\n"
+	for id, policy := range map[string]string{
+		"plain": exchanges + ", introspect: true, sessions: own",
+		"bound": exchanges + ", introspect: true, certificate_bound: true",
+	} {
+		text += fmt.Sprintf("  - {id: %s, certificates: [{ca_cert: %q, dns: %s}, {ca_cert: %q, dns: shared}], audiences: [%s], %s}\n", id, caFile, id, caFile, api, policy)
+	}
+	filetest.Write(t, s.clients, strings.Replace(string(filetest.Read(t, s.clients)), "clients:\n", text, 1))
+	if err := s.config.Clients.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// overMTLS makes r arrive on the mutual TLS listener with c, which may be nil.
+func overMTLS(c *pemtest.Certificate, r *http.Request) *http.Request {
+	r = r.WithContext(httpapi.MutualTLSContext(r.Context(), nil))
+	r.TLS = &tls.ConnectionState{}
+	if c != nil {
+		r.TLS.PeerCertificates = c.Chain
+	}
+	return r
+}
+
+func setHeader(r *http.Request, name string, values ...string) *http.Request {
+	r.Header[name] = values
+	return r
+}
+
+func tokenForm(form string) *http.Request { return request(http.MethodPost, "/oauth2/token", form) }
+
+func exchangeFormFor(id, token string) string {
+	return url.Values{
+		"grant_type": {"urn:ietf:params:oauth:grant-type:token-exchange"}, "client_id": {id},
+		"subject_token": {token}, "subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},
+	}.Encode()
+}
+
+func (s *mtlsServer) accessToken(r *http.Request) string {
+	s.t.Helper()
+	w := s.send(r)
+	token, ok := jsonBody(s.t, w)["access_token"].(string)
+	if !ok {
+		s.t.Fatalf("got status %d, want a token: %s", w.Code, w.Body)
+	}
+	return token
+}
+
+func (s *mtlsServer) introspectAs(id, token string) map[string]any {
+	s.t.Helper()
+	return jsonBody(s.t, s.send(overMTLS(s.ca.Issue(s.t, id), request(http.MethodPost, "/oauth2/introspect", "client_id="+id+"&token="+token))))
+}
+
+func certificateThumbprint(c *pemtest.Certificate) string {
+	sum := sha256.Sum256(c.Chain[0].Raw)
+	return base64.RawURLEncoding.EncodeToString(sum[:])
+}
+
+func rfc9440(c *pemtest.Certificate) string {
+	return ":" + base64.StdEncoding.EncodeToString(c.Chain[0].Raw) + ":"
+}
+
+func TestCertificateAuthentication(t *testing.T) {
+	t.Parallel()
+	s := newMTLSServer(t)
+	plain, expired := s.ca.Issue(t, "plain"), s.ca.Issue(t, "plain", pemtest.ExpiresIn(-time.Minute))
+	const grant, asPlain = "grant_type=client_credentials", "grant_type=client_credentials&client_id=plain"
+	sessions := func() *http.Request { return request(http.MethodGet, "/v1/sessions?subject=x", "") }
+	onPublicListener := tokenForm(asPlain)
+	onPublicListener.TLS = &tls.ConnectionState{PeerCertificates: plain.Chain}
+
+	for name, c := range map[string]struct {
+		request *http.Request
+		status  int
+		closes  bool
+	}{
+		"client_id":                {overMTLS(plain, tokenForm(asPlain)), 200, false},
+		"Basic without a secret":   {overMTLS(plain, setHeader(tokenForm(grant), "Authorization", basic("plain", ""))), 200, false},
+		"v1":                       {overMTLS(plain, sessions()), 200, false},
+		"secret takes precedence":  {overMTLS(plain, s.as("orders", tokenForm(grant))), 200, false},
+		"about to expire":          {overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(httpapi.ReconnectMargin)), tokenForm(asPlain)), 200, true},
+		"rejected scope":           {overMTLS(plain, tokenForm(asPlain+"&scope=root")), 400, false},
+		"two IDs":                  {overMTLS(plain, setHeader(tokenForm(grant+"&client_id=bound"), "Authorization", basic("plain", ""))), 400, false},
+		"no client_id":             {overMTLS(plain, tokenForm(grant)), 401, true},
+		"another client's ID":      {overMTLS(plain, tokenForm(grant+"&client_id=orders")), 401, true},
+		"wrong secret":             {overMTLS(plain, tokenForm(asPlain+"&client_secret=x")), 401, true},
+		"unusable header":          {overMTLS(plain, setHeader(tokenForm(asPlain), "Authorization", "Negotiate x")), 401, true},
+		"expired":                  {overMTLS(expired, tokenForm(asPlain)), 401, true},
+		"another CA":               {overMTLS(pemtest.NewCA(t).Issue(t, "plain"), tokenForm(asPlain)), 401, true},
+		"v1 with two clients":      {overMTLS(s.ca.Issue(t, "shared"), sessions()), 401, true},
+		"header on mutual TLS":     {overMTLS(nil, setHeader(tokenForm(asPlain), "Client-Cert", rfc9440(plain))), 401, false},
+		"header on public":         {setHeader(tokenForm(asPlain), "Client-Cert", rfc9440(plain)), 401, false},
+		"certificate on public":    {onPublicListener, 401, false},
+		"bound without mutual TLS": {tokenForm(exchangeFormFor("bound", "proof of bound")), 400, false},
+	} {
+		w := s.send(c.request)
+		if closes := w.Header().Get("Connection") == "close"; w.Code != c.status || closes != c.closes {
+			t.Errorf("%s: got status %d and close %t, want %d and %t: %s", name, w.Code, closes, c.status, c.closes, w.Body)
+		}
+	}
+}
+
+func TestCertificateRejectionHidesRules(t *testing.T) {
+	t.Parallel()
+	s := newMTLSServer(t)
+	foreign := pemtest.NewCA(t).Issue(t, "plain")
+	known := s.send(overMTLS(foreign, tokenForm("grant_type=client_credentials&client_id=plain")))
+	unknown := s.send(overMTLS(s.ca.Issue(t, "stranger"), tokenForm("grant_type=client_credentials&client_id=nobody")))
+	if known.Body.String() != unknown.Body.String() {
+		t.Errorf("responses differ:\n%s%s", known.Body, unknown.Body)
+	}
+	for _, want := range []string{"unknown authority", "stranger"} {
+		if !strings.Contains(s.log.String(), want) {
+			t.Errorf("the log does not contain %q:\n%s", want, s.log)
+		}
+	}
+}
+
+func TestCertificateWithClockSkew(t *testing.T) {
+	t.Parallel()
+	s := newMTLSServer(t, func(c *httpapi.Config) {
+		c.ClockCheck = clocks.Check{
+			DiffersFromVault: func() bool { return true },
+			RedisTime:        func(context.Context) (time.Time, error) { return time.Now().Add(2 * time.Hour), nil },
+		}
+	})
+	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain"), tokenForm("grant_type=client_credentials&client_id=plain"))), 503, "temporarily_unavailable")
+}
+
+// With a matching certificate, a JWT in the grant is the user's. It is a workload's only if
+// the certificate is unrelated to the client.
+func TestCertificatePrecedesWorkloadGrant(t *testing.T) {
+	t.Parallel()
+	s := newMTLSServer(t)
+	plain := s.ca.Issue(t, "plain")
+	token := s.accessToken(overMTLS(plain, tokenForm(exchangeFormFor("plain", "user alice"))))
+	if got := s.introspectAs("plain", token)["sub"]; got != "okta:alice" {
+		t.Errorf("got sub %v, want the user", got)
+	}
+	workload := exchangeFormFor("plain", "proof of plain")
+	s.wantError(s.send(overMTLS(plain, tokenForm(workload))), 400, "invalid_request")
+	s.wantError(s.send(overMTLS(s.ca.Issue(t, "plain", pemtest.ExpiresIn(-time.Minute)), tokenForm(workload))), 401, "invalid_client")
+	s.accessToken(overMTLS(s.ca.Issue(t, "mesh"), tokenForm(workload)))
+}
+
+func TestCertificateInRecords(t *testing.T) {
+	t.Parallel()
+	recorder := &schematest.Recorder{}
+	var credential string
+	s := newMTLSServer(t, func(c *httpapi.Config) {
+		c.Emit = recorder.Emit
+		c.OnAuthenticated = func(_, name, _ string) { credential = name }
+		c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")} // httptest's peer
+	})
+	plain := s.ca.Issue(t, "plain")
+	s.accessToken(overMTLS(plain, setHeader(tokenForm("grant_type=client_credentials&client_id=plain"), "X-Forwarded-For", "203.0.113.9")))
+	requests := s.vault.Requests()
+	r := requests[len(requests)-1].Record
+	if r.Auth != "tls_client_auth" || r.AuthSubject != "plain" || r.Digest != certificateThumbprint(plain) || r.Remote != "192.0.2.1" {
+		t.Errorf("got record %+v, want the SAN, the thumbprint and the TCP peer", r)
+	}
+	if credential != "certificate plain" {
+		t.Errorf("got credential %q, want the rule's name", credential)
+	}
+	s.send(overMTLS(plain, tokenForm("grant_type=client_credentials&client_id=bound")))
+	if got := recorder.Take(t); len(got) != 1 || got[0].Event != audit.EventAuthenticationFailed || got[0].ClientID != "bound" {
+		t.Errorf("got records %+v, want one failed authentication", got)
+	}
+}
+
+func TestCertificateBoundTokens(t *testing.T) {
+	t.Parallel()
+	s := newMTLSServer(t)
+	first, second := s.ca.Issue(t, "bound", pemtest.ExpiresIn(2*time.Minute)), s.ca.Issue(t, "bound")
+	wantBound := func(token string, c *pemtest.Certificate) {
+		t.Helper()
+		got := s.introspectAs("bound", token)
+		if !reflect.DeepEqual(got["cnf"], map[string]any{"x5t#S256": certificateThumbprint(c)}) || got["token_type"] != "Bearer" {
+			t.Errorf("got %v, want a Bearer token bound to the certificate", got)
+		}
+		if want := float64(first.Chain[0].NotAfter.Unix()); got["exp"] != want {
+			t.Errorf("got exp %v, want the first certificate's expiry, %v", got["exp"], want)
+		}
+	}
+	wantBound(s.accessToken(overMTLS(first, tokenForm("grant_type=client_credentials&client_id=bound"))), first)
+	user := s.accessToken(overMTLS(first, tokenForm(exchangeFormFor("bound", "user alice"))))
+	wantBound(user, first)
+	wantBound(s.accessToken(overMTLS(second, tokenForm(exchangeFormFor("bound", user)))), second)
+
+	plain := s.ca.Issue(t, "plain")
+	w := s.send(overMTLS(plain, tokenForm(exchangeFormFor("plain", user))))
+	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "the subject token is bound") {
+		t.Errorf("exchange for a bearer token: got status %d: %s", w.Code, w.Body)
+	}
+	withDPoP := jsonBody(t, s.send(s.as("bank", request(http.MethodPost, "/oauth2/introspect", "token="+user))))
+	if s.introspectAs("plain", user)["active"] != false || withDPoP["active"] != false {
+		t.Error("the token is active for a client without certificate_bound")
+	}
+	if got := s.introspectAs("plain", s.accessToken(overMTLS(plain, tokenForm("grant_type=client_credentials&client_id=plain")))); got["active"] != true || got["cnf"] != nil {
+		t.Errorf("without certificate_bound: got %v, want an active unbound token", got)
+	}
+}
+
+func TestVerifyCertificateBoundToken(t *testing.T) {
+	t.Parallel()
+	s := newMTLSServer(t)
+	own, other := s.ca.Issue(t, "bound"), s.ca.Issue(t, "bound")
+	bound := s.accessToken(overMTLS(own, tokenForm("grant_type=client_credentials&client_id=bound")))
+	bearer, _ := s.login()
+	const optIn = "&certificate=header"
+	escaped := url.PathEscape(own.PEM())
+	for name, c := range map[string]struct {
+		token, query string
+		headers      []string
+		status       int
+	}{
+		"RFC 9440":            {bound, optIn, []string{rfc9440(own)}, 204},
+		"no padding":          {bound, optIn, []string{strings.ReplaceAll(rfc9440(own), "=", "")}, 204},
+		"nginx":               {bound, optIn, []string{strings.ReplaceAll(escaped, "+", "%2B")}, 204},
+		"unescaped plus":      {bound, optIn, []string{escaped}, 204},
+		"bound required":      {bound, optIn + "&bound=true", []string{rfc9440(own)}, 204},
+		"missing scope":       {bound, optIn + "&scope=admin", []string{rfc9440(own)}, 403},
+		"no opt-in":           {bound, "", []string{rfc9440(own)}, 401},
+		"opt-in by caller":    {bound, "&path=/?x" + optIn, []string{rfc9440(own)}, 401},
+		"another certificate": {bound, optIn, []string{rfc9440(other)}, 401},
+		"no header":           {bound, optIn, nil, 401},
+		"empty":               {bound, optIn, []string{"::"}, 401},
+		"unterminated":        {bound, optIn, []string{strings.TrimSuffix(rfc9440(own), ":")}, 401},
+		"two headers":         {bound, optIn, []string{rfc9440(own), rfc9440(other)}, 401},
+		"joined headers":      {bound, optIn, []string{rfc9440(own) + ", " + rfc9440(other)}, 401},
+		"joined PEM":          {bound, optIn, []string{escaped + ", " + rfc9440(other)}, 401},
+		"PEM chain":           {bound, optIn, []string{url.PathEscape(own.PEM() + other.PEM())}, 401},
+
+		"bearer":                 {bearer, optIn, []string{"garbage"}, 204},
+		"bearer, bound required": {bearer, optIn + "&bound=true", []string{rfc9440(own)}, 401},
+		"invalid certificate":    {bearer, "&certificate=true", nil, 400},
+		"invalid bound":          {bearer, "&bound=1", nil, 400},
+	} {
+		w := httptest.NewRecorder()
+		s.public.ServeHTTP(w, setHeader(verifyRequest(http.MethodGet, "?audience="+api+c.query, c.token), "Client-Cert", c.headers...))
+		if w.Code != c.status {
+			t.Errorf("%s: got status %d, want %d: %s", name, w.Code, c.status, w.Body)
+		}
+		if vary := w.Header().Get("Vary"); (vary == "*") != (c.token == bound) {
+			t.Errorf("%s: got Vary %q, want * only for a bound token", name, vary)
+		}
+		if challenge := w.Header().Get("WWW-Authenticate"); c.status == 401 && !strings.HasPrefix(challenge, `Bearer realm="signet", error="invalid_token"`) {
+			t.Errorf("%s: got challenge %q, want invalid_token", name, challenge)
+		}
+	}
+}
+
+func TestMutualTLSMetadata(t *testing.T) {
+	t.Parallel()
+	const path = "/.well-known/oauth-authorization-server"
+	got := jsonBody(t, newMTLSServer(t).send(request(http.MethodGet, path, "")))
+	want := map[string]any{
+		"token_endpoint": mtlsURL + "/oauth2/token", "revocation_endpoint": mtlsURL + "/oauth2/revoke", "introspection_endpoint": mtlsURL + "/oauth2/introspect",
+	}
+	methods := fmt.Sprint(got["token_endpoint_auth_methods_supported"])
+	if !reflect.DeepEqual(got["mtls_endpoint_aliases"], want) || got["tls_client_certificate_bound_access_tokens"] != true || !strings.Contains(methods, "tls_client_auth") {
+		t.Errorf("got metadata %v, want mutual TLS to be advertised", got)
+	}
+	if body := newTestServer(t).send(request(http.MethodGet, path, "")).Body.String(); strings.Contains(body, "tls") {
+		t.Errorf("mutual TLS is advertised without a listener: %s", body)
+	}
+}
