@@ -90,7 +90,7 @@ func TestCheckFilesReportsAll(t *testing.T) {
 		t.Fatalf("got error %v, want *strictyaml.Error", err)
 	}
 	want := []string{
-		"listen.tls.cert", "vault.ca_cert", "vault.auth.role_id", "vault.auth.secret_id",
+		"listen.tls.cert", "listen.mtls.cert", "vault.ca_cert", "vault.auth.role_id", "vault.auth.secret_id",
 		"keeper.vault.auth.role_id", "keeper.vault.auth.secret_id",
 		"redis.password", "redis.sentinel_password", "redis.tls.ca_cert", "redis.tls.cert",
 	}

@@ -117,10 +117,17 @@ func checkRequest(doc *openapi3.T, found endpoint, r *http.Request) error {
 	})
 }
 
-// checkAuthScheme verifies that the request uses the given Authorization scheme. The library
-// calls it for each scheme that the endpoint accepts.
+// checkAuthScheme verifies that the request uses the given Authorization scheme or has a
+// client certificate. The library calls it for each scheme that the endpoint accepts.
 func checkAuthScheme(_ context.Context, input *openapi3filter.AuthenticationInput) error {
-	scheme, _, _ := strings.Cut(input.RequestValidationInput.Request.Header.Get("Authorization"), " ")
+	r := input.RequestValidationInput.Request
+	if input.SecurityScheme.Type == "mutualTLS" {
+		if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
+			return errors.New("the request has no client certificate")
+		}
+		return nil
+	}
+	scheme, _, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, input.SecurityScheme.Scheme) {
 		return errors.New("the request has no credentials")
 	}

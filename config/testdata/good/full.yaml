@@ -7,6 +7,7 @@ listen:
   idle_timeout: 10m
   trusted_proxies: [10.0.0.0/8, "fd00::1"]
   tls: {cert: tls/cert.pem, key: /etc/signet/key.pem}
+  mtls: {address: ":9443", url: "https://mtls.example.com", cert: /mtls.pem, key: /mtls-key.pem}
 ops: {address: "[::1]:9091"}
 vault:
   address: http://127.0.0.1:8200

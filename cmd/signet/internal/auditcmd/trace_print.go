@@ -231,6 +231,9 @@ func writeRecord(t cli.Table, r *trace.Record) {
 	t.Row("  jti", r.JTI)
 	t.Row("  client", r.ClientID)
 	t.Row("  authenticated by", strings.TrimSpace(cli.OrNone(r.Auth)+" "+r.AuthIssuer+" "+r.AuthSubject))
+	if r.Digest != "" {
+		t.Row("  certificate", r.Digest)
+	}
 	t.Row("  subject", r.Subject)
 	t.Row("  audience", strings.Join(r.Audience, " "))
 	t.Row("  scope", r.Scope)
