@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -114,7 +115,7 @@ func timeSpan(since, until string) (span logscan.Span, err error) {
 }
 
 // timeHelp lists the formats that timeFlag accepts.
-const timeHelp = "RFC 3339, a date, yesterday or today"
+const timeHelp = "RFC 3339, a date, yesterday, today, or an age such as 1h or 7d"
 
 func timeFlag(name, text string) (time.Time, error) {
 	midnight := time.Now().UTC().Truncate(24 * time.Hour)
@@ -126,14 +127,30 @@ func timeFlag(name, text string) (time.Time, error) {
 	case "yesterday":
 		return midnight.AddDate(0, 0, -1), nil
 	}
+	if age := parseAge(text); age > 0 {
+		return time.Now().UTC().Add(-age).Truncate(time.Second), nil
+	}
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
 		t, err = time.Parse(time.DateOnly, text)
 	}
 	if err != nil {
-		return t, cli.Usagef("--%s %s: use a time such as 2026-11-27T12:00:00Z, or a date, yesterday or today for midnight UTC", name, text)
+		return t, cli.Usagef("--%s %s: use a time such as 2026-11-27T12:00:00Z, an age such as 1h or 7d, or a date, yesterday or today for midnight UTC", name, text)
 	}
 	return t, nil
+}
+
+// parseAge parses a Go duration or a whole number of days. It returns zero for other text.
+func parseAge(text string) time.Duration {
+	if number, inDays := strings.CutSuffix(text, "d"); inDays {
+		days, err := strconv.ParseUint(number, 10, 16) // 16 bits cannot overflow a Duration
+		if err != nil {
+			return 0
+		}
+		return time.Duration(days) * 24 * time.Hour
+	}
+	age, _ := time.ParseDuration(text) // zero on error
+	return age
 }
 
 // logSource returns a source that reports its progress under name.

@@ -9,9 +9,11 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// writeComparison prints up to limit timeline rows and the summary. If all is set, it also
-// lists every finding with its request IDs.
+// writeComparison prints the verdict, up to limit timeline rows and the summary. If all is
+// set, it also lists every finding with its request IDs.
 func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
+	writeVerdict(t, &r.Summary)
+	t.Row()
 	if len(r.Findings) > 0 {
 		rows := reconcile.Timeline(r.Findings)
 		t.Row("FIRST", "LAST", "COUNT", "IDENTITY", "ADDRESS", "REQUEST OR RECORDS", "FINDING")
@@ -153,6 +155,9 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 		t.Row("the API logs contain " + cli.Plural(s.Seen, "occurrence") + " of Signet tokens")
 	}
 	t.Row(&r.Rules)
+}
+
+func writeVerdict(t cli.Table, s *reconcile.Summary) {
 	period := fmt.Sprintf("from %s to %s", cli.UTC(s.From), cli.UTC(s.To))
 	switch s.Verdict {
 	case reconcile.Found:
@@ -164,7 +169,7 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 				kinds = append(kinds, string(kind))
 			}
 		}
-		t.Row(fmt.Sprintf("no findings %s, but inconclusive: see %s above", period, strings.Join(kinds, " and ")))
+		t.Row(fmt.Sprintf("no findings %s, but inconclusive: see %s below", period, strings.Join(kinds, " and ")))
 	case reconcile.Clean:
 		t.Row("no findings " + period)
 	}

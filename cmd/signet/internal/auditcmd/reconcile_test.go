@@ -159,8 +159,10 @@ func TestAuditReconcile(t *testing.T) {
 		"Vault's audit log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, chains: 1\n",
 		"signet-1: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, 11 records, chain intact", // the start record, plus two per token
 		"5 signatures, 5 intent records: 0 legitimate retries",
-		"\nno findings from 2026-03-01 12:00:10 to 2026-03-01 12:00:50\n",
 	)
+	if want := "no findings from 2026-03-01 12:00:10 to 2026-03-01 12:00:50\n"; !strings.HasPrefix(stdout, want) {
+		t.Errorf("got\n%s\nwant it to start with %q", stdout, want)
+	}
 	if stderr != "" {
 		t.Errorf("unexpected stderr: %q", stderr)
 	}
@@ -168,7 +170,7 @@ func TestAuditReconcile(t *testing.T) {
 	const red = "\x1b[31m" // terminal escape sequence
 	f.signUnrecorded(red + "red")
 	stdout, _ = f.reconcile(clitest.ExitFound)
-	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  signed by Vault without an issuance record", "\n1 finding from ")
+	clitest.WantContains(t, stdout, "undeclared_signature: 1\n", "the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  signed by Vault without an issuance record", "1 finding from ")
 	if strings.Contains(stdout, "\x1b") {
 		t.Errorf("%q contains control characters", stdout)
 	}
@@ -192,7 +194,8 @@ func TestAuditReconcile(t *testing.T) {
 		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted")
 		clitest.WantContains(t, stdout,
 			"REASON  FINDING\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault without an issuance record\n",
-			"1 accepted\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\nno findings",
+			"1 accepted\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\n",
+			"no findings from ",
 		)
 	}
 	stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted", "-o", "json")
@@ -349,7 +352,7 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 
 	f.signUnrecorded("x")
 	stdout, stderr := f.reconcile(clitest.ExitFailed)
-	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN or --audit-device is missing or wrong", ", but inconclusive: see not_judged above")
+	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN or --audit-device is missing or wrong", ", but inconclusive: see not_judged below")
 	clitest.WantContains(t, stderr, "inconclusive")
 
 	hashingVault(t, "second")

@@ -21,7 +21,6 @@ import (
 	"signet/admin/auditor/vaultlog"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
-	"signet/internal/jws"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
@@ -86,7 +85,7 @@ func newTraceCommand() *cobra.Command {
 	flags := cmd.Flags()
 	o.addFlags(flags)
 	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
-	flags.StringVar(&o.jwks, "jwks", "", "JWKS or PEM file to verify the token's signature with (default: the configured keys in Vault)")
+	flags.StringVar(&o.jwks, "jwks", "", "JWKS, PEM file or saved output of \"signet keys revoke\" to verify the token's signature with (default: the configured keys in Vault)")
 	o.format.AddFlags(cmd)
 	return cmd
 }
@@ -217,7 +216,7 @@ func (o *traceOptions) keySource(login *cli.OperatorLogin) (trace.KeySource, err
 		if readErr != nil { // the token is still traced, with its signature unchecked
 			return nil, "", fmt.Errorf("reading the keys: %w", readErr)
 		}
-		keys, err := jws.ParseKeys(text)
+		keys, err := parseKeyFile(text)
 		if err != nil {
 			return nil, "", fmt.Errorf("%s %w", o.jwks, err)
 		}

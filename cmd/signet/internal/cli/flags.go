@@ -15,17 +15,26 @@ var emptyValues = map[string]string{
 	"ring": "", "kid": "[]", "version": "0", "above": "0", // keys
 	"subject": "", "client": "", "sid": "[]", // sessions
 	"file": "", "id": "", // client secret
+	"audience": "", "key-version": "0", // audit tokens
 }
 
-// CheckFlags rejects empty selector flags (see emptyValues). It also fails if the command
-// would prompt for confirmation and stdin is not a terminal.
-func CheckFlags(cmd *cobra.Command, _ []string) error {
-	flags := cmd.Flags()
+// CheckSelectors rejects empty selector flags; see emptyValues.
+func CheckSelectors(cmd *cobra.Command, _ []string) error {
 	for name, empty := range emptyValues {
-		if f := flags.Lookup(name); f != nil && f.Changed && f.Value.String() == empty {
+		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == empty {
 			return Usagef("--%s is empty: give it a value or omit it", name)
 		}
 	}
+	return nil
+}
+
+// CheckFlags is like [CheckSelectors], but also fails if the command would prompt for
+// confirmation and stdin is not a terminal.
+func CheckFlags(cmd *cobra.Command, args []string) error {
+	if err := CheckSelectors(cmd, args); err != nil {
+		return err
+	}
+	flags := cmd.Flags()
 	if flags.Lookup("yes") == nil { // the command never prompts
 		return nil
 	}

@@ -1,0 +1,71 @@
+package auditcmd
+
+import (
+	"crypto/ed25519"
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"signet/cmd/signet/internal/clitest"
+)
+
+func TestRelativeTimes(t *testing.T) {
+	t.Parallel()
+	for text, ago := range map[string]time.Duration{"1h": time.Hour, "1h30m": 90 * time.Minute, "7d": 7 * 24 * time.Hour} {
+		earliest := time.Now().Add(-ago - time.Second)
+		got, err := timeFlag("since", text)
+		if err != nil || got.Before(earliest) || got.After(time.Now().Add(-ago)) {
+			t.Errorf("timeFlag(%q) = %v, %v, want %v ago", text, got, err, ago)
+		}
+	}
+	for _, text := range []string{"0", "0s", "-1h", "1", "d", "1w", "999999999d", "1h ago"} {
+		if got, err := timeFlag("since", text); err == nil {
+			t.Errorf("timeFlag(%q) = %v, want an error", text, got)
+		}
+	}
+}
+
+func TestTokensRejectsEmptyFilters(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"--ring=", "--client=", "--subject=", "--audience=", "--key-version=0"} {
+		_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "tokens", "--records", "unread", flag)
+		name, _, _ := strings.Cut(flag, "=")
+		clitest.WantContains(t, stderr, name+" is empty")
+	}
+}
+
+func TestParseKeyFile(t *testing.T) {
+	t.Parallel()
+	encode := func(key jose.JSONWebKey) string {
+		text, err := json.Marshal(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	es256, rs256 := clitest.NewJWKs(t)
+	es, rs := encode(es256), encode(rs256)
+	private := encode(jose.JSONWebKey{Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))})
+	for name, c := range map[string]struct{ text, want string }{
+		"JWKS":          {`{"keys":[` + es + ",\n" + rs + "]}", "es rs"},
+		"one per line":  {es + "\r\n" + rs, "es rs"},
+		"whole output":  {"done: rotate\n" + `{"time":"","public_key":"-----BEGIN PUBLIC KEY-----\n"}` + "\n\nRing a, version 1:\n" + es + "\n\nRing b:\n" + rs + "\n", "es rs"},
+		"private key":   {es + "\n" + private, "contains a private key"},
+		"no key at all": {"Nothing to do.\n{}\n", "is neither a JWKS nor PEM"},
+	} {
+		keys, err := parseKeyFile([]byte(c.text))
+		var got []string
+		for _, key := range keys {
+			got = append(got, key.KeyID)
+		}
+		if err != nil {
+			got = append(got, err.Error())
+		}
+		if !strings.HasPrefix(strings.Join(got, " "), c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

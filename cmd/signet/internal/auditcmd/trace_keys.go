@@ -1,0 +1,37 @@
+package auditcmd
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"signet/internal/jws"
+)
+
+// parseKeyFile parses the --jwks file. Besides the formats of [jws.ParseKeys], it accepts
+// the saved output of `signet keys revoke`, `retire` or `trim`, in which each JWK has its
+// own line. Errors follow the file's name.
+func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
+	keys, fileErr := jws.ParseKeys(text)
+	if fileErr == nil {
+		return keys, nil
+	}
+	for line := range bytes.Lines(text) {
+		var jwk struct {
+			Type string `json:"kty"`
+		}
+		if line[0] != '{' || json.Unmarshal(line, &jwk) != nil || jwk.Type == "" {
+			continue
+		}
+		parsed, err := jws.ParseKeys(line)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, parsed...)
+	}
+	if len(keys) == 0 {
+		return nil, fileErr
+	}
+	return keys, nil
+}
