@@ -180,17 +180,8 @@ func (o *Operator) write(ctx context.Context, s Step) error {
 	if _, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, nil); err != nil {
 		return err
 	}
-	o.reportWritten(s)
-	return nil
-}
-
-func (o *Operator) reportWritten(s Step) {
-	args := []any{"where", s.Path}
-	if s.Data != "" {
-		args = append(args, "what", s.Data)
-	}
-	o.cfg.Logger.Info("keys: write applied", args...)
 	o.cfg.OnWrite(s)
+	return nil
 }
 
 func parameterText(parameters map[string]string) string {

@@ -167,7 +167,7 @@ func (o *Operator) addToRevokedList(ctx context.Context, kids []RevokedKID) (mis
 			err = revokeErr
 			continue
 		}
-		o.reportWritten(Step{Path: "revoked list", Data: k.KID})
+		o.cfg.OnWrite(Step{Path: "revoked list", Data: k.KID})
 	}
 	return missing, err
 }

@@ -223,7 +223,7 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	if err != nil {
 		return r.freeStorage(ctx, err)
 	}
-	r.o.reportWritten(r.rotation)
+	r.o.cfg.OnWrite(r.rotation)
 	r.added = number
 	r.o.markSuccessor(ctx, r.plan.Ring, number)
 	// From here on, only the new version or a concurrent revocation's successor may sign. An

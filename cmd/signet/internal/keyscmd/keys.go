@@ -24,8 +24,9 @@ import (
 // New returns the `signet keys` command.
 func New() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "keys",
-		Short: "List, rotate, retire and revoke signing keys",
+		Use:     "keys",
+		Aliases: []string{"key"},
+		Short:   "List, rotate, retire and revoke signing keys",
 		Long: `List, rotate, retire, trim and revoke the key versions in each key ring.
 
 		These commands use your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
@@ -112,13 +113,13 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 	k.vaultErr = k.login.Connect(cmd.Context(), 0)
 	var vault transit.ReadWriter = k.login.Conn // an unreachable Vault may still recover
 	if k.login.Conn == nil {                    // no token
-		vault = noVault{fmt.Errorf("%w: %w", keyadmin.ErrNoToken, k.vaultErr)}
+		vault = noVault{keyadmin.ErrNoToken} // the caller reports vaultErr, which has the remedy
 	}
 	if k.login.AddressOverridden() {
 		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s: its state is not recorded in Redis, and the times in Redis are ignored; "+
 			"if both are the same Vault, use the configured address", k.login.Vault.Address, cfg.Vault.Address)
 	}
-	logger := slog.New(slog.NewJSONHandler(cmd.ErrOrStderr(), nil))
+	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelInfo)
 	client, err := connect.Redis(cfg.Redis, logger)
 	if err != nil { // not fatal: a key can be revoked in Vault without Redis
 		k.note("continuing without Redis: %v", err)

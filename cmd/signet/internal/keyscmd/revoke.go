@@ -199,7 +199,7 @@ func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) e
 			return err
 		}
 		defer func() { _ = client.Close() }()
-		list := connect.SharedState(cfg, client, slog.Default()).Revoked
+		list := connect.SharedState(cfg, client, cli.NewLogger(k.cmd.ErrOrStderr(), slog.LevelWarn)).Revoked
 		for _, kid := range kids {
 			if err := list.Revoke(ctx, kid, redisstate.Revocation{At: time.Now().UTC()}); err != nil {
 				return err

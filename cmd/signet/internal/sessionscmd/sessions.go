@@ -21,8 +21,9 @@ import (
 // New returns the `signet sessions` command.
 func New() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "sessions",
-		Short: "Count, list and revoke sessions",
+		Use:     "sessions",
+		Aliases: []string{"session"},
+		Short:   "Count, list and revoke sessions",
 		Long: `Count, list and revoke the sessions behind refresh tokens.
 
 		These commands need only Redis, so they work while Vault is sealed. Anyone with the Redis
@@ -59,7 +60,7 @@ func openSessions(configPath string, cmd *cobra.Command) (*sessions, error) {
 	if err != nil {
 		return nil, err
 	}
-	logger := slog.New(slog.NewJSONHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn)
 	// A command may read a million sessions in a thousand requests, so one slow response must
 	// not abort it.
 	cfg.Redis.Timeout = max(cfg.Redis.Timeout, 10*time.Second)

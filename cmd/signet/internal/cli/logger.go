@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+
+	"signet/internal/logsafe"
+)
+
+// NewLogger returns a logger for an interactive command. It prints each record at or above
+// level like the command's own notes, as in "warning: MESSAGE (KEY=VALUE)", with secrets
+// masked and control characters removed.
+func NewLogger(out io.Writer, level slog.Level) *slog.Logger {
+	output := &noteOutput{out: out}
+	onlyFields := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.LevelKey || a.Key == slog.MessageKey || a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return a
+	}
+	return slog.New(noteHandler{slog.NewTextHandler(&output.fields, &slog.HandlerOptions{Level: level, ReplaceAttr: onlyFields}), output})
+}
+
+// A noteOutput is shared by a logger and those derived from it.
+type noteOutput struct {
+	mu     sync.Mutex
+	fields bytes.Buffer // of the record being printed
+	out    io.Writer
+}
+
+type noteHandler struct {
+	slog.Handler // writes to output.fields
+
+	output *noteOutput
+}
+
+// Handle implements [slog.Handler].
+func (h noteHandler) Handle(ctx context.Context, r slog.Record) error {
+	h.output.mu.Lock()
+	defer h.output.mu.Unlock()
+	h.output.fields.Reset()
+	if err := h.Handler.Handle(ctx, r); err != nil {
+		return err
+	}
+	line := "note: " + r.Message
+	if r.Level >= slog.LevelWarn {
+		line = "warning: " + r.Message
+	}
+	if fields := strings.TrimSpace(h.output.fields.String()); fields != "" {
+		line += " (" + fields + ")"
+	}
+	_, err := fmt.Fprintln(h.output.out, Sanitize(logsafe.Text(line)))
+	return err
+}
+
+// WithAttrs implements [slog.Handler].
+func (h noteHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return noteHandler{h.Handler.WithAttrs(attrs), h.output}
+}
+
+// WithGroup implements [slog.Handler].
+func (h noteHandler) WithGroup(name string) slog.Handler {
+	return noteHandler{h.Handler.WithGroup(name), h.output}
+}
