@@ -16,14 +16,13 @@ serves the JWKS, and stores refresh tokens in Redis.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return Usagef("%w; see %s --help", err, cmd.CommandPath())
-	})
+	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(commands...)
 	root.AddCommand(newVersionCommand())
 	root.Version = version
 	root.SetVersionTemplate(versionLine(version))
 	root.Flags().Bool("version", false, "print the version") // cobra's default flag would also take -v
+	groupCommands(root)
 	applyDefaults(root)
 	return root
 }
@@ -45,7 +44,7 @@ func applyDefaults(cmd *cobra.Command) {
 		applyDefaults(child)
 	}
 	if cmd.HasSubCommands() && cmd.RunE == nil {
-		cmd.Args = noArgs
+		cmd.Args = rejectUnknownCommand
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 		return
 	}

@@ -21,6 +21,7 @@ import (
 func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "client",
+		Aliases: []string{"clients"},
 		Short:   "Manage clients and their secrets",
 		Example: "  signet client new --id orders --grant client_credentials --audience https://billing.example.com",
 	}

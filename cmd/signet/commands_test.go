@@ -1,0 +1,45 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+)
+
+func TestTypoSuggestions(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"kyes":                      `unknown command "kyes" (did you mean keys?); see signet --help`,
+		"kyes list --config s.yaml": `unknown command "kyes" (did you mean keys?)`,
+		"server":                    "(did you mean serve?)",
+		"keys rotat --yes":          "(did you mean rotate?); see signet keys --help",
+		"audit recon":               "(did you mean reconcile?)",
+		"frobnicate":                `unknown command "frobnicate"; see signet --help`,
+	} {
+		_, stderr := signet.Run(t, clitest.ExitUsage, strings.Fields(line)...)
+		clitest.WantContains(t, stderr, want)
+	}
+}
+
+// Audit records name a command by its path, so an alias must not change it.
+func TestAliases(t *testing.T) {
+	t.Parallel()
+	for alias, name := range map[string]string{"clients": "client", "key": "keys", "session": "sessions"} {
+		cmd, _, err := newRootCommand().Find([]string{alias, "list"})
+		if want := "signet " + name + " list"; err != nil || cmd.CommandPath() != want {
+			t.Errorf("%s list: got %q, %v, want %q", alias, cmd.CommandPath(), err, want)
+		}
+	}
+}
+
+func TestHelpGroupsCommands(t *testing.T) {
+	t.Parallel()
+	stdout, _ := signet.Run(t, clitest.ExitOK, "--help")
+	clitest.WantContains(t, stdout, "Set up:\n  init ", "Operate and audit:\n  audit ")
+	for _, cmd := range newRootCommand().Commands() {
+		if cmd.GroupID == "" && cmd.Name() != "version" {
+			t.Errorf("%s is in no section of the help", cmd.Name())
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// helpSections orders the top-level help by task. Cobra lists all other commands last.
+var helpSections = []struct {
+	title    string
+	commands []string
+}{
+	{"Set up:", []string{"init", "vault"}},
+	{"Run the service:", []string{"serve", "keeper", "health"}},
+	{"Manage clients and get tokens:", []string{"client", "token"}},
+	{"Operate and audit:", []string{"keys", "sessions", "audit"}},
+}
+
+// groupCommands assigns root's commands to their helpSections.
+func groupCommands(root *cobra.Command) {
+	for _, section := range helpSections {
+		for _, cmd := range root.Commands() {
+			if !slices.Contains(section.commands, cmd.Name()) {
+				continue
+			}
+			cmd.GroupID = section.title
+			if !root.ContainsGroup(cmd.GroupID) {
+				root.AddGroup(&cobra.Group{ID: cmd.GroupID, Title: section.title})
+			}
+		}
+	}
+}
+
+// rejectUnknownCommand validates the arguments of a command group, which has some only if
+// the first is not one of its subcommands.
+func rejectUnknownCommand(group *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	hint := ""
+	if names := nearestCommands(group, args[0]); len(names) > 0 {
+		hint = " (did you mean " + strings.Join(names, " or ") + "?)"
+	}
+	return Usagef("unknown command %q%s; see %s --help", args[0], hint, group.CommandPath())
+}
+
+// nearestCommands returns the subcommands that start with typo or are the fewest edits
+// away from it, up to two.
+func nearestCommands(group *cobra.Command, typo string) (names []string) {
+	const maxEdits = 2
+	for edits := 1; edits <= maxEdits && len(names) == 0 && typo != ""; edits++ {
+		group.SuggestionsMinimumDistance = edits
+		names = group.SuggestionsFor(typo)
+	}
+	return names
+}
+
+// flagError turns a flag parsing error into a usage error. A mistyped command is reported
+// instead, because it makes all of the intended command's flags unknown.
+func flagError(cmd *cobra.Command, err error) error {
+	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+		return rejectUnknownCommand(cmd, args)
+	}
+	return Usagef("%w; see %s --help", err, cmd.CommandPath())
+}
