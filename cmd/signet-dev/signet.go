@@ -41,7 +41,11 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	fmt.Fprintf(&b, "redis: {addresses: [%q], insecure: true, timeout: 1s}\n", redis)
 	b.WriteString("rings:\n")
 	for _, r := range s.rings { // the maximum max_ttl allows any client ttl
-		fmt.Fprintf(&b, "  - {name: %q, algorithm: %q, max_ttl: 12h}\n", r.name, r.algorithm)
+		size := ""
+		if r.rsaBits != 0 {
+			size = fmt.Sprintf("rsa_bits: %d, ", r.rsaBits)
+		}
+		fmt.Fprintf(&b, "  - {name: %q, algorithm: %q, %smax_ttl: 12h}\n", r.name, r.algorithm, size)
 	}
 	path := filepath.Join(dir, "signet.yaml")
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {

@@ -2,12 +2,20 @@ package stack
 
 import (
 	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 )
+
+// newKeyRSABits is the RSA key size that signet init chooses by default.
+const newKeyRSABits = 3072
+
+func usesRSA(algorithm string) bool {
+	return strings.HasPrefix(algorithm, "RS") || strings.HasPrefix(algorithm, "PS")
+}
 
 // FromArgs builds a Config from args and the SIGNET_* environment variables. The caller
 // must set StartVault.
@@ -23,8 +31,9 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	flags := flag.NewFlagSet("run", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	flags.StringVar(&cfg.Data, "data", "", "directory for persistent Vault and Redis data (uses the embedded Vault); in memory if empty")
-	algorithms := flags.String("algorithms", "ES256", "comma-separated algorithms, one key ring each (e.g. ES256,RS256,EdDSA,HS256); the first is the default")
-	flags.IntVar(&cfg.RSABits, "rsa-bits", 0, "RSA key size: 2048 (default), 3072 or 4096")
+	algorithm := flags.String("algorithm", "ES256", "signing algorithm, as for signet init")
+	algorithms := flags.String("algorithms", "", "comma-separated algorithms, one key ring each (e.g. ES256,RS256,EdDSA,HS256); the first is the default")
+	flags.IntVar(&cfg.RSABits, "rsa-bits", 0, "RSA key size: 2048, 3072 or 4096 (default 3072, or 2048 with -algorithms)")
 	flags.StringVar(&cfg.Signet, "signet", "bin/signet", "path to the signet binary")
 	if err := flags.Parse(args); err != nil {
 		return Config{}, err
@@ -32,6 +41,20 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	if flags.NArg() > 0 { // possibly a flag missing its dash
 		return Config{}, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
-	cfg.Algorithms = strings.Split(*algorithms, ",")
+	given := map[string]bool{}
+	flags.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	switch {
+	case given["algorithm"] && given["algorithms"], strings.Contains(*algorithm, ","):
+		return Config{}, errors.New("use either -algorithm for one key ring or -algorithms for several")
+	case given["algorithms"]: // keeps Signet's default size, which the keys in a data directory may have
+		cfg.Algorithms = strings.Split(*algorithms, ",")
+	case usesRSA(*algorithm):
+		cfg.Algorithms = []string{*algorithm}
+		cfg.RSABits = cmp.Or(cfg.RSABits, newKeyRSABits)
+	case given["algorithm"] && given["rsa-bits"]:
+		return Config{}, fmt.Errorf("-rsa-bits does not apply to %s", *algorithm)
+	default:
+		cfg.Algorithms = []string{*algorithm}
+	}
 	return cfg, nil
 }

@@ -36,7 +36,7 @@ func signetYAML(a addresses, algorithms []string, rsaBits int, records string) s
 	b.WriteString("rings:\n")
 	for _, algorithm := range algorithms {
 		size := ""
-		if rsaBits != 0 && (strings.HasPrefix(algorithm, "RS") || strings.HasPrefix(algorithm, "PS")) {
+		if rsaBits != 0 && usesRSA(algorithm) {
 			size = fmt.Sprintf("rsa_bits: %d, ", rsaBits)
 		}
 		fmt.Fprintf(&b, "  - {name: %q, algorithm: %q, %s%s}\n", ringName(algorithm), algorithm, size, ringTimings)
