@@ -46,9 +46,9 @@ func TestJournalOwnership(t *testing.T) {
 func TestAuditFileError(t *testing.T) {
 	t.Parallel()
 	for remedy, err := range map[string]error{
-		"audit.stdout: true":         journal.ErrNotRegular,
-		"needs write access":         fs.ErrPermission,
-		"ReadWritePaths=/srv/signet": syscall.EROFS, // from ProtectSystem in the packages' systemd units
+		"audit.stdout: true": journal.ErrNotRegular,
+		"needs write access": fs.ErrPermission,
+		" /srv/signet":       syscall.EROFS, // the advice names the directory, with or without systemd
 	} {
 		got := AuditFileError("/srv/signet/issuance.jsonl", fmt.Errorf("open: %w", err)).Error()
 		if !strings.HasPrefix(got, "audit.file: open: "+err.Error()) || !strings.Contains(got, remedy) {

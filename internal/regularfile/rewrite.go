@@ -61,6 +61,9 @@ func WithReadOnlyHint(path string, err error) error {
 	if !errors.Is(err, syscall.EROFS) {
 		return err
 	}
+	if os.Getenv("INVOCATION_ID") == "" { // systemd sets it for every service; containers do not inherit it
+		return fmt.Errorf("%w; choose a writable path, or mount a writable volume at %s", err, filepath.Dir(path))
+	}
 	return fmt.Errorf("%w; under systemd, create %[2]s for the service's user, then run `systemctl edit signet` and add ReadWritePaths=%[2]s under [Service]",
 		err, filepath.Dir(path))
 }
