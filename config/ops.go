@@ -2,9 +2,7 @@ package config
 
 import (
 	"slices"
-	"strings"
 
-	"signet/internal/finding"
 	"signet/internal/strictyaml"
 )
 
@@ -19,12 +17,8 @@ func LoadOpsAddress(path string) (string, error) {
 	if !doc.Parsed() {
 		return "", doc.Err(path)
 	}
+	v := resolveVariables(doc)
 	ops := address(doc.Root().Map("ops"), DefaultOpsAddress)
-	violations := slices.DeleteFunc(doc.Violations(), func(v finding.Finding) bool { return !within(v.Where, "ops") })
-	return ops, strictyaml.NewError(path, violations)
-}
-
-// within reports whether field is section or one of its settings.
-func within(field, section string) bool {
-	return field == section || strings.HasPrefix(field, section+".")
+	violations := slices.Concat(v.explain(doc.Violations()), v.unset)
+	return ops, strictyaml.NewError(path, findingsIn(violations, "ops"))
 }

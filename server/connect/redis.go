@@ -50,6 +50,9 @@ func KeyRingState(s *redisstate.State) vaultkeys.Shared {
 
 // redisConfig converts r to a connection configuration, reading the passwords.
 func redisConfig(r config.Redis) (c redisstate.Config, err error) {
+	if r.Unresolved != nil {
+		return c, r.Unresolved
+	}
 	c = redisstate.Config{
 		Addresses:        r.Addresses,
 		MasterName:       r.MasterName,

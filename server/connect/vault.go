@@ -13,6 +13,9 @@ import (
 // Vault returns a connection to v. Its User-Agent identifies Signet and its version in
 // Vault's audit log.
 func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, error) {
+	if v.Unresolved != nil {
+		return nil, v.Unresolved
+	}
 	c.Address = v.Address
 	c.Namespace = v.Namespace
 	c.CACert = v.CACert

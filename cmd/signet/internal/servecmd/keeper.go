@@ -46,6 +46,8 @@ func NewKeeper() *cobra.Command {
 			}
 			if ops != "" {
 				cfg.Ops.Address = ops
+			} else if err := cfg.RequireVariables("ops"); err != nil {
+				return err
 			}
 			return server.RunKeeper(cmd.Context(), cfg, cli.Version(cmd), logger)
 		},

@@ -59,13 +59,16 @@ func NewServe() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := cfg.RequireVariables(); err != nil {
+				return err
+			}
 			return server.Serve(cmd.Context(), cfg, cli.Version(cmd), cli.Stdout(cmd), logger)
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&path, "config", cli.LocalConfig, "configuration file; with --check, the default falls back to "+cli.InstalledConfig)
 	flags.BoolVar(&check, "check", false, "validate the configuration and exit")
-	flags.BoolVar(&withoutSecrets, "without-secrets", false, "with --check, skip the secrets, certificates and CAs that exist only on the service's host")
+	flags.BoolVar(&withoutSecrets, "without-secrets", false, "with --check, skip the secrets, certificates, CAs and environment variables that exist only on the service's host")
 	flags.StringVar(&level, "log-level", "info", "log level: debug, info, warn or error")
 	return cmd
 }
@@ -86,10 +89,10 @@ func newLogger(w io.Writer, levelName string) (logger *slog.Logger, flush func()
 // checkConfig implements `signet serve --check`, which needs neither Vault nor Redis.
 //
 // withoutSecrets skips everything that exists only on the service's host: secrets,
-// certificates, CAs, users and the directory of the issuance records.
+// certificates, CAs, environment variables, users and the directory of the issuance records.
 func checkConfig(cmd *cobra.Command, path string, withoutSecrets bool) error {
 	cfg, registry, err := validate(path, withoutSecrets)
-	lacksSecrets := cfg != nil && !withoutSecrets && cfg.CheckFiles() != nil
+	lacksSecrets := cfg != nil && !withoutSecrets && checkHost(cfg) != nil
 	if lacksSecrets {
 		return fmt.Errorf("%w\nif this is not the service's host (for example, in a CI pipeline), add --without-secrets", err)
 	}
@@ -151,15 +154,20 @@ func checkWritable(path string) error {
 	}
 }
 
+// checkHost checks the environment variables and files that only the service's host has.
+func checkHost(cfg *config.Config) error {
+	return errors.Join(cli.MarkViolations(cfg.RequireVariables()), cli.MarkViolations(cfg.CheckFiles()))
+}
+
 // validate loads the configuration and the files it refers to, and joins all violations.
 func validate(path string, withoutSecrets bool) (*config.Config, *clients.Registry, error) {
-	cfg, err := config.Load(path)
+	cfg, err := config.LoadForCheck(path)
 	if err != nil {
 		return nil, nil, cli.MarkViolations(err)
 	}
-	var problems []error
+	problems := []error{cli.MarkViolations(cfg.CheckUnexpanded())}
 	if !withoutSecrets {
-		problems = append(problems, cli.MarkViolations(cfg.CheckFiles()))
+		problems = append(problems, checkHost(cfg))
 	}
 	registry, err := cli.ReadClients(cfg)
 	switch {
@@ -168,7 +176,7 @@ func validate(path string, withoutSecrets bool) (*config.Config, *clients.Regist
 	case err != nil:
 		problems = append(problems, cli.MarkViolations(err))
 	default:
-		for _, rejected := range registry.Errors() {
+		for _, rejected := range slices.Concat(registry.Errors(), registry.Unexpanded()) {
 			problems = append(problems, cli.MarkViolations(rejected))
 		}
 	}

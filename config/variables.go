@@ -1,0 +1,116 @@
+package config
+
+import (
+	"os"
+	"slices"
+	"strings"
+
+	"signet/internal/finding"
+	"signet/internal/strictyaml"
+)
+
+// envSettings lists the settings that accept {env: NAME}. If the variable is unset, a valid
+// placeholder lets the rest of the file be validated, and [Config.RequireVariables] keeps
+// the setting from being used. The .invalid domain never resolves (RFC 6761 section 6.4).
+var envSettings = []struct{ field, placeholder string }{
+	{"issuer", "https://unset.invalid"},
+	{"listen.address", "unset.invalid:0"},
+	{"listen.mtls.address", "unset.invalid:0"},
+	{"listen.mtls.url", "https://unset.invalid"},
+	{"ops.address", "unset.invalid:0"},
+	{"vault.address", "https://unset.invalid"},
+	{"vault.namespace", "unset"},
+	{"redis.addresses", "unset.invalid:6379"},
+	{"audit.replica", "unset"}, // appears only in the records of commands, which must work in an emergency
+}
+
+// identitySettings are required by every command, because they identify the deployment.
+var identitySettings = []string{"issuer", "vault.namespace"}
+
+// variables records how a configuration file uses environment variables.
+type variables struct {
+	names      map[string]string // variable name by field
+	unset      []finding.Finding
+	unexpanded []finding.Finding // settings that contain ${NAME}
+}
+
+// resolveVariables replaces each {env: NAME} in doc with the variable's value.
+func resolveVariables(doc *strictyaml.Document) variables {
+	v := variables{names: map[string]string{}}
+	for _, s := range envSettings {
+		keys := strings.Split(s.field, ".")
+		m := doc.Root()
+		for _, section := range keys[:len(keys)-1] {
+			m = m.Map(section)
+		}
+		placeholder := s.placeholder
+		if s.field == "vault.address" && m.Bool("insecure") {
+			placeholder = "http://unset.invalid" // insecure is rejected with https
+		}
+		resolve := func(at strictyaml.Position, name string) string { return v.lookup(at, name, placeholder) }
+		for _, literal := range m.ResolveEnv(keys[len(keys)-1], resolve) {
+			if name, problem := strictyaml.CheckUnexpanded(literal.Value); problem != "" {
+				remedy := "use `{env: " + name + "}` as the whole value, or write the value itself"
+				v.unexpanded = append(v.unexpanded, literal.At.Finding(finding.Warn, problem, remedy))
+			}
+		}
+	}
+	return v
+}
+
+// lookup returns the variable's value, or placeholder if the variable is unset or empty.
+func (v *variables) lookup(at strictyaml.Position, name, placeholder string) string {
+	value, set := os.LookupEnv(name)
+	if value = strings.TrimSpace(value); value != "" {
+		v.names[at.Field] = name
+		return value
+	}
+	state := " is not set"
+	if set {
+		state = " is empty"
+	}
+	v.unset = append(v.unset, at.Finding(finding.Fail, "environment variable "+name+state, "set it to this setting's value"))
+	return placeholder
+}
+
+// explain names the variable that an invalid value came from. If the value contains ${NAME},
+// it reports that instead, as the likely cause.
+func (v *variables) explain(violations []finding.Finding) []finding.Finding {
+	for i := range violations {
+		violation := &violations[i]
+		if name, ok := v.names[violation.Where]; ok {
+			violation.Problem += " (from environment variable " + name + ")"
+		}
+		for _, u := range v.unexpanded {
+			if u.Where == violation.Where {
+				violation.Problem, violation.Remedy = u.Problem, u.Remedy
+			}
+		}
+	}
+	return violations
+}
+
+// RequireVariables returns a [*strictyaml.Error] if one of the given settings or sections
+// refers to an unset or empty environment variable. Without arguments, it covers all settings.
+func (c *Config) RequireVariables(sections ...string) error {
+	unset := c.variables.unset
+	if len(sections) > 0 {
+		unset = findingsIn(unset, sections...)
+	}
+	return strictyaml.NewError(c.path, unset)
+}
+
+// CheckUnexpanded returns a [*strictyaml.Error] if a setting that accepts {env: NAME} contains
+// ${NAME}. A replica only warns about these settings; see [Config.Warnings].
+func (c *Config) CheckUnexpanded() error { return strictyaml.NewError(c.path, c.variables.unexpanded) }
+
+// findingsIn returns the findings about the given settings or sections.
+func findingsIn(all []finding.Finding, sections ...string) (found []finding.Finding) {
+	for _, f := range all {
+		contains := func(section string) bool { return f.Where == section || strings.HasPrefix(f.Where, section+".") }
+		if slices.ContainsFunc(sections, contains) {
+			found = append(found, f)
+		}
+	}
+	return found
+}
