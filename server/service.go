@@ -106,6 +106,7 @@ func (s *service) assemble() error {
 		PendingDependency:   s.pendingDependency,
 		LoadError:           s.lastLoadError,
 		Rings:               s.rings.Status,
+		RevokedKIDs:         s.rings.RevokedKIDs,
 		Alarms:              s.alarms,
 		CanaryResults:       s.canary.Status,
 		RedisFault:          s.redisCanary.Fault,

@@ -1,6 +1,8 @@
 package vaultkeys
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"signet/signer"
@@ -44,6 +46,9 @@ func (r *Rings) Status() []RingStatus {
 	}
 	return out
 }
+
+// RevokedKIDs returns the kids revoked in the configuration or on the shared list, sorted.
+func (r *Rings) RevokedKIDs() []string { return slices.Sorted(maps.Keys(*r.revoked.set.Load())) }
 
 // versions returns the state of each known version. Numbers may repeat, with different
 // kids, because Vault reuses them after a restore.

@@ -39,10 +39,16 @@ var (
 // Page is one HTML page.
 type Page struct {
 	Title, Heading string
-	Lead           string  // a sentence below the heading
-	Alarms         []Alarm // before all sections
+	RefreshSeconds int      // how often the browser reloads the page; zero disables reloading
+	Verdict        *Verdict // optional
+	Lead           string   // a sentence below the heading
+	Alarms         []Alarm  // before all sections
 	Sections       []Section
 }
+
+// A Verdict is the page's conclusion, shown directly below the heading. Class selects its
+// color: good, warn or bad.
+type Verdict struct{ Text, Class string }
 
 // An Alarm is a banner at the top of the page.
 type Alarm struct {
@@ -57,6 +63,7 @@ type Section struct {
 	Lead      string // a sentence below the title
 	Cards     []Card
 	Notes     []string
+	First     []Table // shown at full width above the plot
 	Legend    []LegendEntry
 	Plot      *Plot
 	Tables    []Table

@@ -2,6 +2,7 @@ package htmlpage
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -99,7 +100,7 @@ func Age(d time.Duration) string {
 	case d >= 2*time.Minute:
 		return strconv.Itoa(int(d.Minutes())) + " minutes"
 	default:
-		return strconv.Itoa(int(d.Seconds())) + " seconds"
+		return Plural(int(d.Seconds()), "second", "seconds")
 	}
 }
 
@@ -111,6 +112,21 @@ type Table struct {
 	Note    string    // shown below the table
 }
 
+// Scrolls reports whether t has so many rows that it is shown in a scrolling box.
+func (t Table) Scrolls() bool { return len(t.Rows) > 20 }
+
+// Stacks reports whether a narrow screen shows each row as a list of labeled values. Tables
+// with few or mostly numeric columns stay tabular.
+func (t Table) Stacks() bool {
+	text := 0
+	for _, c := range t.Head {
+		if !c.Number {
+			text++
+		}
+	}
+	return len(t.Head) >= 4 && text >= 3
+}
+
 // Column is the heading of a column.
 type Column struct {
 	Name   string
@@ -118,7 +134,7 @@ type Column struct {
 }
 
 // A Field is a table cell. Class is a color (good, warn or bad), "whole" to prevent
-// wrapping, or "".
+// wrapping, "code" or "".
 type Field struct {
 	Text   string
 	Number bool
@@ -149,13 +165,26 @@ func Plain(s string) Field { return Field{Text: s} }
 // Number returns a numeric field.
 func Number[N int | uint64](n N) Field { return Field{Text: grouped.Thousands(n), Number: true} }
 
+// Code returns a monospaced field for an untrusted identifier, such as a kid.
+func Code(id string) Field { return Field{Text: Display(id, 100), Class: "code"} }
+
 // At returns a timestamp field.
 func At(t time.Time) Field { return Field{Text: Timestamp(t), Class: "whole"} }
 
 // Classes returns the field's CSS classes.
 func (f Field) Classes() string {
-	if f.Number {
+	switch {
+	case f.Number:
 		return strings.TrimSpace("number " + f.Class)
+	case f.Class != "whole" && hasLongWord(f.Text):
+		return strings.TrimSpace("long " + f.Class)
 	}
 	return f.Class
+}
+
+// hasLongWord reports whether text has a word, such as a hash or a path, that may have to be
+// broken for its table to fit. Allowing that in every cell would split ordinary words.
+func hasLongWord(text string) bool {
+	const maxWord = 16
+	return slices.ContainsFunc(strings.Fields(text), func(word string) bool { return len(word) > maxWord })
 }

@@ -38,8 +38,8 @@ type Page struct {
 
 // Viewport widths in CSS pixels. paper is A4 without margins.
 const (
-	phone   = 400
-	desktop = 1400
+	phone   = 390
+	desktop = 1280
 	paper   = 718
 )
 
@@ -187,7 +187,11 @@ const measure = `(() => {
   }));
 })()`
 
-// checkLayout checks that p fits v's width and has one h1 and the expected plots.
+// clippedTables is a script that returns the captions of tables wider than their container.
+const clippedTables = `[...document.querySelectorAll("table")].filter(t => t.offsetWidth > t.parentElement.clientWidth + 1).map(t => t.caption.textContent)`
+
+// checkLayout checks that p fits v's width and has one h1 and the expected plots. On a
+// desktop, no table may need horizontal scrolling.
 func (b *browser) checkLayout(p *Page, v view) {
 	b.Helper()
 	name := fmt.Sprintf("%s-%d-%s", p.Name, v.width, v.scheme)
@@ -207,6 +211,9 @@ func (b *browser) checkLayout(p *Page, v view) {
 	b.save(name+".png", run(b, chromedp.FullScreenshot(100))) // quality 100 selects PNG
 	if width > v.width {
 		b.Errorf("%s: the page is %d pixels wide", name, width)
+	}
+	if clipped := run(b, chromedp.Evaluate[[]string](clippedTables)); v.width == desktop && len(clipped) > 0 {
+		b.Errorf("%s: these tables are cut off: %q", name, clipped)
 	}
 	if headings != 1 {
 		b.Errorf("%s: got %d h1 elements, want 1", name, headings)

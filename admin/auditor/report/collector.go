@@ -49,6 +49,7 @@ type Collector struct {
 	span       logscan.Span // of everything counted
 	events     Events       // excluding logouts
 	logouts    Events
+	revoked    revocations
 
 	// From the issuance records.
 	open          records.Batches[[]audit.Record] // intent records awaiting an outcome
@@ -70,6 +71,7 @@ func New(cfg Config) *Collector {
 	c := &Collector{
 		cfg: cfg, unit: cmp.Or(cfg.Unit, Hour), dimensions: map[string]*dimension{}, replicas: map[string]*Replica{},
 		keys: map[string]*key{}, lastSigned: map[version]time.Time{},
+		revoked: revocations{inVaultLog: map[version]RevokedKey{}, versions: map[version]versionRecords{}},
 	}
 	if cfg.Unit == "" && !cfg.Since.IsZero() && !cfg.Until.IsZero() {
 		c.unit = unitFor(cfg.Until.Sub(cfg.Since))

@@ -68,6 +68,7 @@ type Summary struct {
 	// key ring alarms. Emergencies counts versions retired while their tokens may have been valid.
 	Alarms               uint64     `json:"alarms"`
 	Emergencies          uint64     `json:"emergencies"`
+	RevokedKeys          uint64     `json:"revoked_keys,omitempty"` // the length of [Keys.Revoked]
 	Rejected             uint64     `json:"refused"`
 	AuthenticationFailed uint64     `json:"authentication_failed"`
 	Rotations            uint64     `json:"rotations"`
@@ -76,9 +77,10 @@ type Summary struct {
 	Keys                 AgeVerdict `json:"keys"` // worst verdict
 }
 
-// Events returns the number of events that need review.
+// Events returns the number of events that need review. Revoking a key is usually also
+// an emergency, and counts once.
 func (s *Summary) Events() uint64 {
-	return s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + s.Alarms + s.Emergencies
+	return s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + s.Alarms + max(s.Emergencies, s.RevokedKeys)
 }
 
 // Chain is the state of the records' hash chains.
@@ -332,7 +334,7 @@ func (r *Report) summary() Summary {
 		Reuse:       refreshes.Of(string(refresh.EventReuse)),
 		Revocations: revoked.Total,
 		Rejected:    r.Dimension(RejectedByCode).Total, AuthenticationFailed: r.Dimension(AuthenticationFailedByCode).Total,
-		Rotations: r.Dimension(Rotations).Total, Emergencies: r.Dimension(Emergencies).Total,
+		Rotations: r.Dimension(Rotations).Total, Emergencies: r.Dimension(Emergencies).Total, RevokedKeys: uint64(len(r.Keys.Revoked)),
 	}
 	for _, target := range logouts {
 		s.Logouts += revoked.Of(target)

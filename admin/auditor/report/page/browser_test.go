@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/chromedp"
-
 	"signet/admin/auditor/keychange"
 	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/logscan"
@@ -16,7 +14,6 @@ import (
 	reportpage "signet/admin/auditor/report/page"
 	"signet/admin/auditor/vaultlog"
 	"signet/testutil/browsertest"
-	"signet/testutil/filetest"
 )
 
 var chainBreak = records.Problem{Replica: "signet-0", Location: logscan.Location{File: "records.jsonl", Line: 41}, Description: "record seq 40 was changed"}
@@ -28,6 +25,7 @@ func TestPageInBrowser(t *testing.T) {
 		browsertest.Page{Name: "month", HTML: render(t, month(t).Report()), Plots: 7},
 		browsertest.Page{Name: "broken", HTML: render(t, broken.Report()), Plots: 7},
 		browsertest.Page{Name: "findings", HTML: render(t, withFindings(t)), Plots: 6},
+		browsertest.Page{Name: "revoked", HTML: render(t, afterRevocation()), Plots: 5},
 		browsertest.Page{Name: "small", HTML: render(t, small(t)), Plots: 6},
 		browsertest.Page{Name: "empty", HTML: render(t, newHistory(begin).Report())},
 	)
@@ -49,23 +47,6 @@ func withFindings(t *testing.T) *report.Report {
 		Timeline: reconcile.Timeline(found), Listed: found,
 	}
 	return r
-}
-
-// At 1,200 pixels, the findings' description column must be visible without scrolling.
-func TestDescriptionColumnVisible(t *testing.T) {
-	file := filetest.New(t, "report.html", string(render(t, withFindings(t))))
-	browser := browsertest.Start(t)
-	if err := chromedp.Do(browser, chromedp.EmulateViewport(1200, 900), chromedp.Navigate("file://"+file)); err != nil {
-		t.Fatal(err)
-	}
-	const hiddenPart = `(() => {
-	  const column = [...document.querySelectorAll("th")].find(e => e.textContent === "Description");
-	  return column.getBoundingClientRect().right - column.closest(".scroll").getBoundingClientRect().right;
-	})()`
-	hidden, err := chromedp.Run(browser, chromedp.Evaluate[float64](hiddenPart))
-	if err != nil || hidden > 0 {
-		t.Errorf("%v pixels of the column are hidden (error: %v)", hidden, err)
-	}
 }
 
 func TestRules(t *testing.T) {

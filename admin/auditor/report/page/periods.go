@@ -167,17 +167,14 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 func securitySection(r *report.Report, c columns) htmlpage.Section {
 	s := htmlpage.Section{
 		ID: "security", Title: "Rejections and security events",
-		Lead: fmt.Sprintf("Counts per %s. Each row has its own scale.", c.per),
-	}
-	if len(c.Starts) == 0 {
-		return s
+		Lead: "No rejected requests, suspicious refreshes, or revoked tokens or sessions were recorded.",
 	}
 	var all []htmlpage.Series
 	for _, row := range []struct{ name, class, dimension string }{
 		{"Rejections", "c1", report.RejectedByCode},
 		{"Authentication failures", "c2", report.AuthenticationFailedByCode},
 		{"Security events", "bad", report.Refresh},
-		{"Revocations", "c5", report.Revoked},
+		{"Revoked tokens and sessions", "c5", report.Revoked},
 	} {
 		d := r.Dimension(row.dimension)
 		var periods [][]report.Count
@@ -192,6 +189,10 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 		}
 		all = append(all, htmlpage.Series{Name: row.name, Class: row.class, Sums: c.sum(periods...)})
 	}
+	if !slices.ContainsFunc(all, func(s htmlpage.Series) bool { return s.Total() > 0 }) {
+		return s
+	}
+	s.Lead = fmt.Sprintf("Counts per %s. Each row has its own scale.", c.per)
 	s.Plot = c.Strips("security-plot", "Rejections and security events over time", all)
 	s.Tables = []htmlpage.Table{c.Table("Rejections and security events per "+c.per, all, false)}
 	return s

@@ -15,15 +15,15 @@ import (
 
 // summarySections returns the executive summary, for a signatory who does not know Signet.
 func summarySections(r *report.Report) []htmlpage.Section {
-	verdict := htmlpage.Section{
-		ID: "verdict", Title: "Verdict",
+	s := htmlpage.Section{
+		ID: "reconciliation", Title: "Reconciliation",
 		Lead: "Signet issues the tokens that services and users authenticate with. It writes an issuance record for each token and has Vault " +
 			"sign it with a key held in Vault. Vault keeps an independent audit log. This report reconciles the two logs.",
-		Cards:  []htmlpage.Card{verdictCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), seenCard(&r.Comparison), exceptionCard(&r.Comparison)},
+		Cards:  []htmlpage.Card{comparisonCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), seenCard(&r.Comparison), exceptionCard(&r.Comparison)},
 		Tables: []htmlpage.Table{originTable(r.Keys.Origins)},
 	}
 	if len(r.Comparison.Accepted) > 0 {
-		verdict.Tables = slices.Insert(verdict.Tables, 0, exceptionTable(r.Comparison.Accepted))
+		s.Tables = slices.Insert(s.Tables, 0, exceptionTable(r.Comparison.Accepted))
 	}
 	limits := htmlpage.Section{ID: "limits", Title: "Limitations of this report", Notes: []string{
 		"A token signed outside Vault, with a key from a stolen copy of Vault's storage, appears only in the log of an API that accepted it.",
@@ -31,10 +31,10 @@ func summarySections(r *report.Report) []htmlpage.Section {
 		"The logs cannot show changes by an administrator of a Signet host or of Redis, such as issuing a token that differs from its record or undoing a logout.",
 		"The logs cannot show whether a token went to the legitimate client or to an attacker with the client's secret.",
 	}}
-	return []htmlpage.Section{verdict, limits}
+	return []htmlpage.Section{s, limits}
 }
 
-func verdictCard(c *report.Comparison) htmlpage.Card {
+func comparisonCard(c *report.Comparison) htmlpage.Card {
 	card := htmlpage.Card{Name: "Records and audit log"}
 	switch reconcile.Verdict(c.Verdict) {
 	case reconcile.Clean:
@@ -63,7 +63,7 @@ func exceptionSuffix(c *report.Comparison) string {
 	if len(c.Accepted) == 0 {
 		return ""
 	}
-	return ", apart from the accepted exceptions"
+	return ", apart from the accepted findings"
 }
 
 // periodCard shows the period of the verdict or, failing that, of the counts.
@@ -142,14 +142,14 @@ func seenCard(c *report.Comparison) htmlpage.Card {
 
 func exceptionCard(c *report.Comparison) htmlpage.Card {
 	if len(c.Accepted) == 0 {
-		return htmlpage.Card{Name: "Exceptions", Value: "none", Details: []string{"no findings were accepted as exceptions"}}
+		return htmlpage.Card{Name: "Accepted findings", Value: "none", Details: []string{"nothing was excluded with --accept"}}
 	}
-	return htmlpage.Card{Name: "Exceptions", Value: grouped.Thousands(len(c.Accepted)), Class: "warn", Details: []string{"accepted and excluded from the verdict"}}
+	return htmlpage.Card{Name: "Accepted findings", Value: grouped.Thousands(len(c.Accepted)), Class: "warn", Details: []string{"accepted and excluded from the verdict"}}
 }
 
 func exceptionTable(accepted []reconcile.Row) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Exceptions",
+		Caption: "Accepted findings",
 		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "Performed by", "Accepted by", "Reason")),
 		Note:    `Names and reasons are quoted from the --accept file, where a "# accepted by NAME" line sets the name.`,
 	}

@@ -12,7 +12,6 @@ import (
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/report"
 	"signet/audit"
-	"signet/internal/grouped"
 	"signet/internal/htmlpage"
 	"signet/vaultkeys/lifecycle"
 )
@@ -47,7 +46,7 @@ func omittedNote(n int) string {
 	if n == 0 {
 		return ""
 	}
-	return grouped.Thousands(n) + " earlier entries are counted but not listed."
+	return htmlpage.Plural(n, "earlier entry is", "earlier entries are") + " counted but not listed."
 }
 
 // countTable lists the totals of d, truncating values to limit characters.
@@ -112,24 +111,41 @@ func ageRow(v *report.VersionAge) []htmlpage.Field {
 	if !v.AsOf.IsZero() {
 		source += ", " + htmlpage.Timestamp(v.AsOf)
 	}
-	verdict := verdicts[v.Verdict]
 	return row(
-		fmt.Sprintf("%s v%d", htmlpage.Display(v.Ring, 60), v.Version), cmp.Or(string(v.State), "not listed"), v.CreatedAt, age(v.AgeSeconds),
-		htmlpage.Age(seconds(v.RotationPeriodSeconds)), lastToken, ageByThen, htmlpage.Field{Text: verdict.text, Class: verdict.class}, source,
+		versionName(v.Ring, v.Version), cmp.Or(stateOf(v), "not listed"), v.CreatedAt, age(v.AgeSeconds),
+		htmlpage.Age(seconds(v.RotationPeriodSeconds)), lastToken, ageByThen, versionVerdict(v), source,
 	)
+}
+
+func stateOf(v *report.VersionAge) string {
+	if v.Revoked {
+		return string(lifecycle.Revoked)
+	}
+	return string(v.State)
+}
+
+// versionVerdict returns the age verdict, except that a revoked version is never OK.
+func versionVerdict(v *report.VersionAge) htmlpage.Field {
+	age := verdicts[v.Verdict]
+	switch {
+	case !v.Revoked:
+		return htmlpage.Field{Text: age.text, Class: age.class}
+	case v.Verdict == report.WithinLimits || v.Verdict == report.UnknownAge:
+		return htmlpage.Field{Text: "REVOKED", Class: "bad"}
+	}
+	return htmlpage.Field{Text: "REVOKED; " + age.text, Class: "bad"}
 }
 
 // ageBar returns the bar for v, whose age must be known.
 func ageBar(v *report.VersionAge) htmlpage.AgeItem {
-	verdict := verdicts[v.Verdict]
-	class := verdict.class
-	mayStillSign := v.State == lifecycle.Active || v.State == lifecycle.Published
+	class := verdicts[v.Verdict].class
+	mayStillSign := !v.Revoked && (v.State == lifecycle.Active || v.State == lifecycle.Published)
 	if v.Verdict == report.WithinLimits && !mayStillSign {
 		class = "idle" // the limits do not apply to verify-only versions
 	}
 	return htmlpage.AgeItem{
-		Name: v.Ring, Suffix: strings.TrimSpace(fmt.Sprintf("v%d %s", v.Version, v.State)), Age: seconds(*v.AgeSeconds),
-		Limit: seconds(v.RotationPeriodSeconds), Class: class, Verdict: verdict.text,
+		Name: v.Ring, Suffix: strings.TrimSpace(fmt.Sprintf("v%d %s", v.Version, stateOf(v))), Age: seconds(*v.AgeSeconds),
+		Limit: seconds(v.RotationPeriodSeconds), Class: class, Verdict: versionVerdict(v).Text,
 	}
 }
 
@@ -216,7 +232,7 @@ func identity(text string) htmlpage.Field {
 
 func eventTable(e *report.Events) htmlpage.Table {
 	t := htmlpage.Table{
-		Caption: "Security events and revocations", Note: omittedNote(e.Omitted),
+		Caption: "Security events and administrative commands", Note: omittedNote(e.Omitted),
 		Head: htmlpage.TextColumns("Time (UTC)", "Event", "Actor", "Subject", "Session or token", "Reason", "Record"),
 	}
 	for _, event := range e.Listed {
@@ -260,7 +276,7 @@ func breakTable(b *report.Breaks) htmlpage.Table {
 		t.Rows = append(t.Rows, row(untrusted(listed.File, 160), line, untrusted(listed.Replica, 80), untrusted(listed.Problem, 300)))
 	}
 	if hidden := b.Count - len(b.Listed); hidden > 0 {
-		t.Note = fmt.Sprintf("%s more are not shown. `signet audit reconcile` lists them all.", grouped.Thousands(hidden))
+		t.Note = fmt.Sprintf("%s not shown. \"signet audit reconcile\" lists them all.", htmlpage.Plural(hidden, "more break is", "more breaks are"))
 	}
 	return t
 }

@@ -1,0 +1,123 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/report"
+	"signet/audit"
+	"signet/internal/htmlpage"
+)
+
+// A clause is part of the verdict sentence. class is good, warn or bad.
+type clause struct{ text, class string }
+
+// verdict summarizes r in one sentence, which is green only if the logs agree and nothing
+// needs attention.
+func verdict(r *report.Report) *htmlpage.Verdict {
+	logs, concerns := comparisonClause(r), concerns(r)
+	v := &htmlpage.Verdict{Class: logs.class}
+	if len(concerns) == 0 {
+		v.Text = fmt.Sprintf("No key revocations or security events were recorded; %s.", logs.text)
+		return v
+	}
+	texts := make([]string, len(concerns))
+	for i, c := range concerns {
+		texts[i] = c.text
+		if v.Class != "bad" {
+			v.Class = c.class
+		}
+	}
+	v.Text = fmt.Sprintf("Review needed: %s; %s.", joinClauses(texts), logs.text)
+	return v
+}
+
+func comparisonClause(r *report.Report) clause {
+	c := &r.Comparison
+	switch reconcile.Verdict(c.Verdict) {
+	case reconcile.Clean:
+		return clause{"the issuance records agree with Vault's audit log" + exceptionSuffix(c), "good"}
+	case reconcile.Found:
+		return clause{"the issuance records do not agree with Vault's audit log", "bad"}
+	case reconcile.Inconclusive:
+		return clause{"the comparison with Vault's audit log was inconclusive", "warn"}
+	}
+	return clause{"the issuance records were not compared with Vault's audit log", "warn"}
+}
+
+// concerns lists what needs attention, starting with keys. No class is good.
+func concerns(r *report.Report) (all []clause) {
+	add := func(applies bool, text, class string) {
+		if applies {
+			all = append(all, clause{text, class})
+		}
+	}
+	count := func(n uint64, one, many, class string) { add(n > 0, htmlpage.Plural(n, one, many), class) }
+	s := &r.Summary
+	add(exposureCard(r).Class == "bad", "a key may exist outside Vault", "bad")
+	add(s.Chain == report.ChainBroken, "the hash chain of the records is broken", "bad")
+	add(s.Chain == report.ChainNone, "no records cover this period", "warn")
+	count(s.RevokedKeys, "key version was revoked", "key versions were revoked", "warn")
+	if s.RevokedKeys == 0 { // the logs do not show which versions were affected
+		count(s.Emergencies, "emergency key change was made", "emergency key changes were made", "warn")
+		add(s.Emergencies == 0 && r.Dimension(report.Commands).Of(audit.KeysRevoke) > 0, "an operator ran signet keys revoke", "warn")
+	}
+	count(s.Reuse, "refresh token was reused", "refresh tokens were reused", "bad")
+	count(s.OtherSecurity, "suspicious refresh was detected", "suspicious refreshes were detected", "bad")
+	count(s.Alarms, "alarm was raised", "alarms were raised", "bad")
+	count(s.Revocations-s.Logouts, "revocation ended a client's sessions", "revocations ended a client's sessions", "warn")
+	add(s.Keys == report.OverCryptoperiod, "a key exceeded its cryptoperiod", "bad")
+	add(s.Keys == report.OverRotationPeriod, "a key exceeded its rotation period", "warn")
+	add(reconcile.Verdict(r.Comparison.Verdict) == reconcile.Found && len(all) == 0, "reconciliation reported findings", "bad")
+	return all
+}
+
+// joinClauses joins one or more texts as "a, b and c".
+func joinClauses(texts []string) string {
+	last := len(texts) - 1
+	if last == 0 {
+		return texts[0]
+	}
+	return strings.Join(texts[:last], ", ") + " and " + texts[last]
+}
+
+// eventSection lists revoked keys and other events that need review.
+func eventSection(r *report.Report) htmlpage.Section {
+	s := htmlpage.Section{ID: "events", Title: "Revocations and security events"}
+	for _, t := range []htmlpage.Table{revokedTable(r.Keys.Revoked), eventTable(&r.Events)} {
+		if len(t.Rows) > 0 {
+			s.Tables = append(s.Tables, t)
+		}
+	}
+	var lead []string
+	if len(s.Tables) == 0 {
+		lead = append(lead, "The issuance records contain none.")
+	}
+	if r.Summary.Alarms+r.Summary.Emergencies > 0 && r.Coverage.VaultLog != nil {
+		lead = append(lead, `Changes made in Vault are listed under "Key rotations and other changes".`)
+	}
+	if n := r.Summary.Logouts; n > 0 {
+		lead = append(lead, htmlpage.Plural(n, "routine logout is", "routine logouts are")+" not listed.")
+	}
+	s.Lead = strings.Join(lead, " ")
+	return s
+}
+
+func revokedTable(keys []report.RevokedKey) htmlpage.Table {
+	t := htmlpage.Table{
+		Caption: "Revoked keys", Head: htmlpage.TextColumns("Key version", "kid", "Revoked (UTC)", "OS user", "Vault identity"),
+		Note: "Signet rejects all tokens signed with these keys. An API may accept them until it refreshes the JWKS.",
+	}
+	for _, k := range keys {
+		known := func(text string) htmlpage.Field { return untrusted(cmp.Or(text, "unknown"), 80) }
+		name := htmlpage.Field{Text: versionName(k.Ring, k.Version), Class: "bad"}
+		t.Rows = append(t.Rows, row(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, known(k.User), known(k.Identity)))
+	}
+	return t
+}
+
+func versionName(ring string, version int) string {
+	return fmt.Sprintf("%s v%d", htmlpage.Display(ring, 60), version)
+}

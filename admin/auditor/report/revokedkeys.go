@@ -1,0 +1,102 @@
+package report
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"signet/audit"
+)
+
+// A RevokedKey is a key version that was revoked, or retired while its tokens may have been
+// valid.
+type RevokedKey struct {
+	Ring    string    `json:"ring"`
+	Version int       `json:"version"`
+	KID     string    `json:"kid,omitempty"` // empty if no record names the version
+	Time    time.Time `json:"time"`
+	// User is the OS user who ran `signet keys revoke`, if the command's record was read.
+	User string `json:"user,omitempty"`
+	// Identity is the Vault identity that retired the version, if Vault's audit log shows
+	// that its tokens may have been valid.
+	Identity string `json:"identity,omitempty"`
+}
+
+// revocations collects evidence of revoked keys from both logs, since either may be missing.
+type revocations struct {
+	inVaultLog map[version]RevokedKey
+	commands   []audit.Record // runs of `signet keys revoke`
+	versions   map[version]versionRecords
+}
+
+// versionRecords is what the issuance records say about a key version.
+type versionRecords struct {
+	kid     string
+	retired time.Time // when a replica first saw it retired, or zero
+}
+
+// observe adds a record from the reporting period.
+func (rs *revocations) observe(r *audit.Record) {
+	if r.Event == audit.EventCommand && r.Kind == audit.KeysRevoke && len(rs.commands) < maxChanges {
+		rs.commands = append(rs.commands, *r)
+	}
+	if r.KID == "" || r.KeyVersion == 0 {
+		return
+	}
+	v := version{r.Ring, r.KeyVersion}
+	seen, known := rs.versions[v]
+	if !known && len(rs.versions) >= maxVersions {
+		return
+	}
+	seen.kid = cmp.Or(seen.kid, r.KID)
+	if r.Event == audit.EventKeys && r.Kind == ringRetired && seen.retired.IsZero() {
+		seen.retired = r.Time
+	}
+	rs.versions[v] = seen
+}
+
+// addEmergency adds the versions in [from, to), which change retired too early.
+func (rs *revocations) addEmergency(change *Change, from, to int) {
+	for n := from; n < to && len(rs.inVaultLog) < maxVersions; n++ {
+		rs.inVaultLog[version{change.Key, n}] = RevokedKey{Time: change.Time, Identity: change.Name()}
+	}
+}
+
+// keys returns the revoked versions in chronological order.
+func (rs *revocations) keys() (out []RevokedKey) {
+	all := maps.Clone(rs.inVaultLog)
+	for v, seen := range rs.versions {
+		i := slices.IndexFunc(rs.commands, func(command audit.Record) bool { return revokes(&command, v, seen) })
+		if i < 0 {
+			continue
+		}
+		key, command := all[v], &rs.commands[i]
+		key.Time, key.User = cmp.Or(key.Time, command.Time.UTC()), bounded(command.User)
+		all[v] = key
+	}
+	for v, key := range all {
+		key.Ring, key.Version, key.KID = bounded(v.ring), v.number, bounded(rs.versions[v].kid)
+		out = append(out, key)
+	}
+	slices.SortFunc(out, func(a, b RevokedKey) int {
+		return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.Ring, b.Ring), a.Version-b.Version)
+	})
+	return out
+}
+
+// revokes reports whether a run of `signet keys revoke` revoked v. The command's record
+// holds only its flags, which name neither the versions that --all selects nor older
+// versions deleted along with the target. Those are recognized by a replica seeing them
+// retired at about the same time.
+func revokes(command *audit.Record, v version, seen versionRecords) bool {
+	if command.Ring != "" && command.Ring != v.ring {
+		return false
+	}
+	named := slices.Contains(command.Flags, "--kid="+seen.kid) ||
+		command.Ring != "" && slices.Contains(command.Flags, "--version="+strconv.Itoa(v.number))
+	succeeded := command.Reason == ""
+	return named && succeeded || !seen.retired.IsZero() && seen.retired.Sub(command.Time).Abs() <= time.Minute
+}
