@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -180,6 +181,18 @@ func TestMetricsPage(t *testing.T) {
 	})
 	if w := withoutMetrics.sendTo(withoutMetrics.ops, request(http.MethodGet, "/metrics", "")); w.Code != http.StatusOK || w.Body.Len() != 0 {
 		t.Errorf("without metrics: unexpected status %d: %s", w.Code, w.Body)
+	}
+}
+
+// The request bypasses sendTo, because OpenAPI allows one operation per method and path, and
+// GET / documents the public listener.
+func TestOpsRootRedirectsToStatus(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t, func(c *httpapi.Config) { c.Status = func(io.Writer) error { return nil } })
+	w := httptest.NewRecorder()
+	s.ops.ServeHTTP(w, request(http.MethodGet, "/", ""))
+	if location := w.Header().Get("Location"); w.Code != http.StatusFound || location != "status" {
+		t.Errorf("got status %d and location %q, want a redirect to the status page", w.Code, location)
 	}
 }
 
