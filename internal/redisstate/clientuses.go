@@ -16,7 +16,8 @@ import (
 	"signet/internal/waiting"
 )
 
-// A ClientCredential identifies one of a client's secrets, keys or workload issuers.
+// A ClientCredential identifies one of a client's secrets, keys, workload issuers or
+// certificate rules.
 type ClientCredential struct{ Client, Credential string }
 
 // A ClientUse records when and from which address a client authenticated.
@@ -58,11 +59,17 @@ const useBatchSize = 500
 // maxUseAhead is the tolerated clock skew. Uses dated further in the future are ignored.
 const maxUseAhead = time.Hour
 
-const storeUseScript = `
+// The scripts write even if Redis is full, because a credential in use would otherwise look
+// safe to remove. They add at most one small key per configured credential.
+const storeSinceScript = SetEvenIfFull + `
+if redis.call('EXISTS', KEYS[1]) == 0 then setevenfull(ARGV[1]) end
+return 1`
+
+const storeUseScript = SetEvenIfFull + `
 -- ARGV: time of use, address, latest plausible time, TTL
 local before = tonumber(string.match(redis.call('GET', KEYS[1]) or '', '^%d+') or '0')
 if before <= tonumber(ARGV[1]) or before > tonumber(ARGV[3]) then
-  redis.call('SET', KEYS[1], ARGV[1] .. ' ' .. ARGV[2], 'PX', ARGV[4])
+  setevenfull(ARGV[1] .. ' ' .. ARGV[2], 'PX', ARGV[4])
 end
 return 1`
 
@@ -104,7 +111,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 }
 
 func (u *ClientUses) storeSince(ctx context.Context) error {
-	err := u.client.SetNX(ctx, u.sinceKey(), time.Now().UnixMilli(), 0).Err()
+	err := u.client.Eval(ctx, storeSinceScript, []string{u.sinceKey()}, time.Now().UnixMilli()).Err()
 	return unavailable("storing the start of client usage tracking", err)
 }
 
@@ -135,9 +142,9 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	return nil
 }
 
-// Read returns the last use of each credential that has one, and the time tracking began,
-// which is zero if it has not. Addresses are untrusted, since anyone with write access to
-// Redis can change them.
+// Read returns the last use of each credential that has one, and the time since which uses are
+// known, which is zero if tracking has not begun. Addresses are untrusted, since anyone with
+// write access to Redis can change them.
 func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (uses map[ClientCredential]ClientUse, since time.Time, err error) {
 	const op = "reading client last-use times"
 	first, err := u.client.Get(ctx, u.sinceKey()).Result()
@@ -161,7 +168,11 @@ func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (
 			}
 		}
 	}
-	return uses, parseUse(first).At, nil
+	since = parseUse(first).At
+	if oldest := time.Now().Add(-usageTTL); !since.IsZero() && since.Before(oldest) { // earlier uses have expired
+		since = oldest
+	}
+	return uses, since, nil
 }
 
 // parseUse returns the zero ClientUse if value is missing or invalid.

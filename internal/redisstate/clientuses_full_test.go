@@ -1,0 +1,46 @@
+package redisstate_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"signet/internal/redisstate"
+	"signet/testutil/polltest"
+	"signet/testutil/redistest"
+)
+
+// The second round overwrites an existing use, and must keep the start of tracking.
+func TestClientUsesInFullRedis(t *testing.T) {
+	t.Parallel()
+	address := redistest.Start(t, "--maxmemory", "1", "--maxmemory-policy", "noeviction")
+	client := open(t, redisstate.Config{Addresses: []string{address}, Timeout: time.Minute})
+	var first time.Time
+	for _, from := range []string{"10.0.0.1", "10.0.0.2"} {
+		uses := stateOf(client).ClientUses
+		uses.Record("job", "secret", from)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- uses.Run(ctx) }()
+		polltest.Until(t, time.Minute, "the use is stored", func() bool { return lastUse(t, uses, "job").From == from })
+		cancel()
+		<-done
+		_, since, err := uses.Read(t.Context(), nil)
+		if first.IsZero() {
+			first = since
+		}
+		if err != nil || since.IsZero() || !since.Equal(first) {
+			t.Errorf("got tracking since %v, %v, want %v and not zero", since, err, first)
+		}
+	}
+}
+
+func TestClientUsesAreKnownOnlyUntilTheyExpire(t *testing.T) {
+	t.Parallel()
+	client := open(t, redisstate.Config{Addresses: []string{redistest.Start(t)}, Timeout: time.Minute})
+	client.Set(t.Context(), "signet:seen:clients-since", time.Now().AddDate(-5, 0, 0).UnixMilli(), 0)
+	_, since, err := stateOf(client).ClientUses.Read(t.Context(), nil)
+	if err != nil || since.Before(time.Now().AddDate(-3, 0, 0)) || since.After(time.Now().AddDate(-2, 0, 0)) {
+		t.Errorf("got tracking since %v, %v, want about two years ago", since, err)
+	}
+}
