@@ -14,8 +14,9 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// EditFile applies edit to the clients file at path, creating the file if necessary. It
-// replaces the file atomically, and leaves it unchanged if edit fails.
+// EditFile applies edit to the clients file at path, creating the file if necessary; see
+// [regularfile.CreateReadable]. It replaces the file atomically, and leaves it unchanged if
+// edit fails.
 func EditFile(path string, edit func(path, text string) (string, error)) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
@@ -27,7 +28,10 @@ func EditFile(path string, edit func(path, text string) (string, error)) error {
 		return fmt.Errorf("writing the clients file: %w", err)
 	}
 	before, err := regularfile.Read(path, strictyaml.MaxSize) // empty if the file does not exist
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	save := regularfile.Rewrite
+	if errors.Is(err, fs.ErrNotExist) {
+		save = regularfile.CreateReadable
+	} else if err != nil {
 		return fmt.Errorf("reading the clients file: %w", err)
 	}
 	text, err := edit(path, string(before))
@@ -37,7 +41,7 @@ func EditFile(path string, edit func(path, text string) (string, error)) error {
 	if text == string(before) {
 		return nil
 	}
-	err = regularfile.Rewrite(path, func(out io.Writer) error {
+	err = save(path, func(out io.Writer) error {
 		_, err := io.WriteString(out, text)
 		return err
 	})

@@ -40,11 +40,16 @@ func newCreateCommand() *cobra.Command {
 
 		The secret is printed once and never stored; the entry holds only its hash. With
 		--file, the entry is added to that clients file, and every replica picks it up.
-		Without --file, the entry is only printed.
+		Without --file, the entry is only printed. A new file can be read by everyone who can
+		list its directory.
+
+		A client with --assertion or --certificate authenticates that way and gets no secret.
+		A relative ca_cert path starts at the directory of --file.
 
 		If replicas would reject the entry, the command adds it anyway and prints a warning.
 		For this check it looks for a signet.yaml that refers to the file: in the file's
 		directory, its parent, the current directory, or at ` + cli.InstalledConfig + `.
+		It also warns if it finds none.
 
 		To rotate an existing client's secret, use "signet client secret".`,
 		Example: `  signet client new --file clients.yaml --id orders --grant client_credentials \
@@ -54,13 +59,19 @@ func newCreateCommand() *cobra.Command {
     --audience https://api.example.com --scope profile --claim tenant --introspect --sessions own -o json
 
   signet client new --id portal --grant token_exchange --grant refresh_token \
-    --users '{issuer: okta, audience: 0oa1portal}' --audience https://api.example.com --claim groups`,
+    --users '{issuer: okta, audience: 0oa1portal}' --audience https://api.example.com --claim groups
+
+  signet client new --id batch --grant client_credentials --audience https://api.example.com \
+    --assertion '{issuer: cluster, subject: "system:serviceaccount:batch:nightly"}'
+
+  signet client new --id cart --grant client_credentials --audience https://api.example.com \
+    --certificate '{ca_cert: pki-ca.pem, uri: "spiffe://example.com/shop/cart"}' --certificate-bound`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := createClient(cmd, entry, file, format); err != nil {
 				return err
 			}
 			if file != "" {
-				warnIfRejected(cmd, file, entry.ID)
+				warnIfUnusable(cmd, file, &entry)
 			}
 			for _, note := range lintEntry(entry) {
 				cmd.PrintErrln("note: " + note)
@@ -71,6 +82,9 @@ func newCreateCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&file, "file", "", "clients file to add the entry to")
 	flags.StringVar(&entry.ID, "id", "", "client ID (required)")
+	flags.StringArrayVar(&entry.Assertions, "assertion", nil, "workload JWTs that authenticate the client instead of a secret, such as '{issuer: ci, subject: deploy}' (repeatable)")
+	flags.StringArrayVar(&entry.Certificates, "certificate", nil, "certificates that authenticate the client instead of a secret, such as '{ca_cert: ca.pem, dns: orders.example.com}' (repeatable)")
+	flags.BoolVar(&entry.CertificateBound, "certificate-bound", false, "bind the client's tokens to its certificate")
 	flags.StringArrayVar(&entry.Grants, "grant", nil, fmt.Sprintf("allowed grant, one of %s (repeatable)", clients.GrantNames()))
 	cli.Complete(cmd, "grant", clients.GrantNames()...)
 	flags.StringArrayVar(&entry.Audiences, "audience", nil, "audience the client may request; the first is the default (repeatable)")
@@ -95,12 +109,17 @@ func newCreateCommand() *cobra.Command {
 	return cmd
 }
 
-// createClient generates a secret and prints it with the client's entry. If file is set, the
-// entry is added to it first, so that no secret is printed if the write fails.
+// createClient prints the client's entry and, unless it has another credential, a new secret.
+// If file is set, the entry is added to it first, so that no secret is printed if the write
+// fails.
 func createClient(cmd *cobra.Command, entry clients.Entry, file string, format cli.Format) error {
-	secret, hash := clients.NewSecret()
-	entry.Secrets = []string{hash}
-	text, err := entry.YAML()
+	var secret, hash, header string
+	if len(entry.Assertions)+len(entry.Certificates) == 0 {
+		secret, hash = clients.NewSecret()
+		entry.Secrets = []string{hash}
+		header = "Client secret (shown only once):\n\n  " + secret + "\n\n"
+	}
+	text, err := entry.YAMLFor(regularfile.FollowLinks(file))
 	if err != nil {
 		return cli.Usagef("invalid client: %w", cli.WithoutLineNumbers(err))
 	}
@@ -128,9 +147,9 @@ func createClient(cmd *cobra.Command, entry clients.Entry, file string, format c
 	if format == cli.FormatJSON {
 		err = cli.EncodeJSON(cmd.OutOrStdout(), secretOutput{ID: entry.ID, Secret: secret, Hash: hash, Entry: text})
 	} else {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Client secret (shown only once):\n\n  %s\n\n%s", secret, footer)
+		_, err = fmt.Fprint(cmd.OutOrStdout(), header, footer)
 	}
-	if err != nil && file != "" {
+	if err != nil && file != "" && secret != "" {
 		return fmt.Errorf("updated %s with client %s but could not print the secret; remove the entry and try again: %w", file, entry.ID, err)
 	}
 	return err
@@ -139,8 +158,8 @@ func createClient(cmd *cobra.Command, entry clients.Entry, file string, format c
 // secretOutput is the JSON output of `signet client new` and `signet client secret`.
 type secretOutput struct {
 	ID     string `json:"id"`
-	Secret string `json:"secret"`
-	Hash   string `json:"hash"`
+	Secret string `json:"secret,omitempty"` // empty for a client with another credential
+	Hash   string `json:"hash,omitempty"`
 	Entry  string `json:"entry,omitempty"` // YAML for the clients file; new clients only
 }
 
@@ -175,13 +194,22 @@ func findConfigFor(file string) *config.Config {
 	return nil
 }
 
-// warnIfRejected prints the errors that replicas will log for a client. They are only warnings,
-// because a script may be about to add the missing issuer.
-func warnIfRejected(cmd *cobra.Command, file, id string) {
+// warnIfUnusable warns if replicas will not load a new entry, or cannot authenticate it.
+func warnIfUnusable(cmd *cobra.Command, file string, entry *clients.Entry) {
 	cfg := findConfigFor(file)
 	if cfg == nil {
+		cmd.PrintErrf("warning: found no %s that reads %s; replicas load the client only if clients.file names this file or its directory\n", cli.LocalConfig, file)
 		return
 	}
+	warnIfRejected(cmd, cfg, file, entry.ID)
+	if len(entry.Certificates) > 0 && cfg.Listen.MTLS.Address == "" {
+		cmd.PrintErrf("warning: the client cannot present a certificate until you set listen.mtls in %s\n", cfg.Path())
+	}
+}
+
+// warnIfRejected prints the errors that replicas will log for a client. They are only warnings,
+// because a script may be about to add the missing issuer.
+func warnIfRejected(cmd *cobra.Command, cfg *config.Config, file, id string) {
 	registry, err := cli.ReadClients(cfg)
 	errs := []error{err}
 	if err == nil {

@@ -76,9 +76,9 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 	want := `CLIENT|FILE|CREDENTIAL|LAST USED|FROM
 pay|bank.yaml:2 (rejected)|-|-|-
 cards|bank.yaml:3|key kPrK_qmx first|TIME|?[2J
-cards|bank.yaml:3|workload of ci|never|-
+cards|bank.yaml:3|workload of ci|not since TIME|-
 orders|shop.yaml:2|` + clients.SecretName(old) + `|TIME|10.0.3.7
-orders|shop.yaml:2|` + clients.SecretName(fresh) + `|never|-
+orders|shop.yaml:2|` + clients.SecretName(fresh) + `|not since TIME|-
 dead|shop.yaml:4|-|-|-
 `
 	if got != want {
@@ -127,15 +127,17 @@ func TestClientNewWarns(t *testing.T) {
 		{"portal", `--grant token_exchange --users {"issuer":"okta"}`, f.file("bank.yaml"), `unknown issuer "okta"`},
 		{"orders", "", f.file("bank.yaml"), `"orders" is already used by a client in shop.yaml`},
 		{"good", "", f.file("bank.yaml"), ""},
-		{"elsewhere", "--ttl 9h", filepath.Join(f.dir, "other.yaml"), ""},
+		{"job", `--assertion {"issuer":"ci","subject":"a"}`, f.file("bank.yaml"), `unknown issuer "ci"`},
 	} {
 		args := []string{"client", "new", "--file", c.file, "--id", c.id, "--grant", "client_credentials", "--audience", "https://a"}
 		_, stderr := signet.Run(t, clitest.ExitOK, append(args, strings.Fields(c.flags)...)...)
-		if !strings.Contains(stderr, c.want) || strings.Contains(stderr, "replicas will reject the client") != (c.want != "") {
+		if !strings.Contains(stderr, c.want) || strings.Contains(stderr, "warning: ") != (c.want != "") {
 			t.Errorf("%s: got %q, want %q", c.id, stderr, c.want)
 		}
 		clitest.WantContains(t, string(filetest.Read(t, c.file)), "id: "+c.id)
 	}
 	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
 	clitest.WantContains(t, stderr, "replicas will not find the client")
+	_, stderr = signet.Run(t, clitest.ExitOK, "client", "new", "--file", filepath.Join(f.dir, "other.yaml"), "--id", "elsewhere")
+	clitest.WantContains(t, stderr, "warning: found no signet.yaml that reads "+filepath.Join(f.dir, "other.yaml"))
 }

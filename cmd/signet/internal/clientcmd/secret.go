@@ -1,24 +1,20 @@
 package clientcmd
 
 import (
-	"errors"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
-	"signet/internal/redisstate"
 	"signet/internal/regularfile"
 	"signet/internal/shellword"
-	"signet/internal/waiting"
 )
 
 func newSecretCommand() *cobra.Command {
 	var file, id string
-	var dropOld, dryRun bool
+	var dropOld bool
+	var plan cli.PlanOptions
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:   "secret --file FILE --id ID",
@@ -29,23 +25,28 @@ func newSecretCommand() *cobra.Command {
 
 		Once the client uses the new secret, run the command again with --drop-old. This
 		removes every hash except the newest (the last in the list), reports when and from
-		where each secret was last used, and prints the line that restores them. It does not
-		prompt, so preview it with --dry-run.
+		where each secret was last used, and prints the line that restores them. Preview it
+		with --dry-run.
+
+		On a terminal, --drop-old asks first if an old secret was used in the last 7 days and
+		the newest was not. It never asks with --yes or -o json, when input or output is
+		redirected, or when Redis is unreachable.
 
 		The rest of the file is left unchanged. Every replica picks up the change.`,
 		Example: `  signet client secret --file clients.yaml --id orders
   signet client secret --file clients.yaml --id orders --drop-old --dry-run
   signet client secret --file clients.yaml --id orders --drop-old`,
-		PersistentPreRunE: cli.CheckFlags,
+		PersistentPreRunE: cli.CheckSelectors,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if dryRun && !dropOld {
+			if plan.DryRun && !dropOld {
 				return cli.Usagef("--dry-run requires --drop-old")
 			}
 			if cli.IsMissing(regularfile.FollowLinks(file)) {
 				return fmt.Errorf("%s does not exist: pass the clients file with --file, or create a client with `signet client new`", file)
 			}
 			if dropOld {
-				return dropOldSecrets(cmd, file, id, dryRun, format)
+				removal := secretRemoval{PlanOptions: plan, file: file, id: id, format: format}
+				return removal.run(cmd)
 			}
 			return addSecret(cmd, file, id, format)
 		},
@@ -54,7 +55,8 @@ func newSecretCommand() *cobra.Command {
 	flags.StringVar(&file, "file", "", "clients file (required)")
 	flags.StringVar(&id, "id", "", "client ID (required)")
 	flags.BoolVar(&dropOld, "drop-old", false, "remove all but the newest secret instead of adding one")
-	flags.BoolVar(&dryRun, "dry-run", false, "with --drop-old, report when the old secrets were last used without removing them")
+	flags.BoolVar(&plan.DryRun, "dry-run", false, "with --drop-old, report when the old secrets were last used without removing them")
+	flags.BoolVarP(&plan.Yes, "yes", "y", false, "with --drop-old, do not prompt even if an old secret is still in use")
 	format.AddFlags(cmd)
 	cli.RequireFlags(cmd, "file", "id")
 	return cmd
@@ -85,71 +87,4 @@ func addSecret(cmd *cobra.Command, file, id string, format cli.Format) error {
 		_, err = fmt.Fprintf(out, "Older secrets stay valid. Once the client uses the new one, run:\n\n  signet client secret --file %s --id %s --drop-old\n", shellword.Quote(file), shellword.Quote(id))
 	}
 	return err
-}
-
-// dropOldSecrets removes all but a client's newest secret. It queries Redis only afterward, so
-// that an outage cannot keep a leaked secret valid.
-func dropOldSecrets(cmd *cobra.Command, file, id string, dryRun bool, format cli.Format) error {
-	var before []string
-	err := editClients(file, id, func(path, text string) (changed string, err error) {
-		changed, before, err = clients.DropOldSecrets(path, text, id)
-		if dryRun {
-			return text, err
-		}
-		return changed, err
-	})
-	if err != nil {
-		return err
-	}
-	dropped := before[:len(before)-1]
-	switch {
-	case format == cli.FormatJSON:
-		err = cli.EncodeJSON(cmd.OutOrStdout(), struct {
-			ID      string   `json:"id"`
-			Dropped []string `json:"dropped"`
-			DryRun  bool     `json:"dry_run,omitempty"`
-		}{id, dropped, dryRun})
-	case len(dropped) == 0:
-		cmd.Printf("Nothing to do: %s has only one secret.\n", id)
-	case dryRun:
-		cmd.Printf("Dry run: %s is unchanged. Would remove:\n\n  %s\n", file, strings.Join(dropped, "\n  "))
-	default:
-		cmd.Printf("Updated %s: %s keeps only its newest secret. Removed:\n\n  %s\n", file, id, strings.Join(dropped, "\n  "))
-	}
-	if len(dropped) == 0 {
-		return err
-	}
-	cmd.PrintErrln()
-	printLastUses(cmd, file, id, before)
-	if !dryRun {
-		cmd.PrintErrf("\nTo undo this, restore this line in the entry for %s:\n\n  secrets: [\"%s\"]\n", id, strings.Join(before, `", "`))
-		warnIfRejected(cmd, file, id) // for example, a duplicate entry in another file
-	}
-	return err
-}
-
-// printLastUses reports when and from where each secret was last used. The newest hash is last.
-func printLastUses(cmd *cobra.Command, file, id string, hashes []string) {
-	client := listedClient{ID: id}
-	for _, hash := range hashes {
-		client.Credentials = append(client.Credentials, listedCredential{Credential: clients.Credential{Name: clients.SecretName(hash)}})
-	}
-	list := clientList{Clients: []listedClient{client}}
-	err := errors.New("no signet.yaml refers to this file; use `signet client list --config FILE`")
-	if cfg := findConfigFor(file); cfg != nil {
-		waiting.Sleep(cmd.Context(), redisstate.UseDelay) // otherwise a secret that was just used could look unused
-		err = list.readUses(cmd.Context(), cfg)
-	}
-	for n, secret := range list.Clients[0].Credentials {
-		age := "old"
-		if n == len(hashes)-1 {
-			age = "new"
-		}
-		if at := secret.LastUsedAt; !at.IsZero() {
-			cmd.PrintErrf("The %s secret %s was last used %s ago, at %s UTC, from %s.\n", age, secret.Name, cli.FormatDuration(time.Since(at)), cli.UTC(at), cli.Sanitize(secret.From))
-		} else if !list.UsesSince.IsZero() {
-			cmd.PrintErrf("The %s secret %s has no recorded use.\n", age, secret.Name)
-		}
-	}
-	cmd.PrintErrln(list.usageCaveat(err))
 }

@@ -1,0 +1,73 @@
+package clientcmd
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+	"signet/testutil/pemtest"
+)
+
+func TestNewFileFollowsDirectoryMode(t *testing.T) {
+	t.Parallel()
+	for dirMode, want := range map[fs.FileMode]fs.FileMode{0o700: 0o600, 0o750: 0o640, 0o770: 0o640, 0o755: 0o644} {
+		dir := t.TempDir()
+		if err := os.Chmod(dir, dirMode); err != nil {
+			t.Fatal(err)
+		}
+		file := filepath.Join(dir, "shop.yaml")
+		signet.Run(t, clitest.ExitOK, "client", "new", "--file", file, "--id", "orders")
+		info, err := os.Stat(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if info.Mode() != want {
+			t.Errorf("in a directory with mode %v: got %v, want %v", dirMode, info.Mode(), want)
+		}
+	}
+}
+
+func TestNewClientWithoutSecret(t *testing.T) {
+	t.Parallel()
+	const san = "spiffe://example.com/shop/cart"
+	f := newClientsFixture(t, map[string]string{
+		"ca.pem":    pemtest.NewCA(t).PEM(),
+		"shop.yaml": "issuers: [{name: ci, issuer: \"https://ci.example.com\"}]\n",
+	})
+	create := func(wantCode int, flags ...string) (stdout, stderr string) {
+		t.Helper()
+		return signet.Run(t, wantCode, append([]string{"client", "new", "--file", f.file("shop.yaml"), "--grant", "client_credentials", "--audience", "api"}, flags...)...)
+	}
+	stdout, stderr := create(clitest.ExitOK, "--id", "job", "--assertion", "{issuer: ci, subject: deploy}", "-o", "json")
+	if strings.Contains(stdout, "secret") || stderr != "" {
+		t.Errorf("got stdout %q and stderr %q, want no secret and no warning", stdout, stderr)
+	}
+	stdout, stderr = create(clitest.ExitOK, "--id", "cart", "--certificate", `{ca_cert: ca.pem, uri: "`+san+`"}`, "--certificate-bound")
+	if !strings.HasPrefix(stdout, "Updated ") {
+		t.Errorf("got %q, want no secret", stdout)
+	}
+	clitest.WantContains(t, stderr, "until you set listen.mtls")
+	text := string(filetest.Read(t, f.file("shop.yaml")))
+	clitest.WantContains(t, text, "assertions: [{issuer: ci, subject: deploy}]", `certificates: [{ca_cert: "ca.pem", uri: "`+san+`"}]`, "certificate_bound: true")
+	if strings.Contains(text, "secrets") {
+		t.Errorf("the file has a secret:\n%s", text)
+	}
+
+	for want, flags := range map[string][]string{
+		"none.pem":                   {"--certificate", "{ca_cert: none.pem, dns: a.example.com}"},
+		"exactly one of uri and dns": {"--certificate", "{ca_cert: ca.pem}"},
+		"requires certificates":      {"--certificate-bound"},
+		"assertions":                 {"--assertion", ""},
+	} {
+		_, stderr := create(clitest.ExitUsage, append(flags, "--id", "invalid")...)
+		clitest.WantContains(t, stderr, want)
+	}
+
+	f.recordUse(t, "cart", "certificate "+san, "10.0.3.7")
+	stdout, _ = signet.Run(t, clitest.ExitOK, "client", "list", "--config", filepath.Join(f.dir, "signet.yaml"))
+	clitest.WantContains(t, stdout, "certificate "+san+"  20", "10.0.3.7", "workload of ci")
+}

@@ -1,0 +1,174 @@
+package clientcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"signet/clients"
+	"signet/cmd/signet/internal/cli"
+	"signet/internal/redisstate"
+	"signet/internal/waiting"
+)
+
+const (
+	// recentUse is how long a secret counts as in use after its last request.
+	recentUse = 7 * 24 * time.Hour
+	// promptLookupTimeout bounds the delay that Redis can add before a leaked secret is removed.
+	promptLookupTimeout = 3 * time.Second
+)
+
+// A secretRemoval is a run of `signet client secret --drop-old`.
+type secretRemoval struct {
+	cli.PlanOptions
+
+	file, id string
+	format   cli.Format
+}
+
+// run removes all but the client's newest secret. Unless it may prompt, it queries Redis only
+// afterward, so that an outage cannot keep a leaked secret valid.
+func (r *secretRemoval) run(cmd *cobra.Command) error {
+	var reviewed *secretUses
+	if r.mayPrompt(cmd) {
+		var err error
+		if reviewed, err = r.review(cmd); err != nil {
+			return err
+		}
+	}
+	before, err := r.edit(r.DryRun, reviewed)
+	if err != nil {
+		return err
+	}
+	dropped := before[:len(before)-1]
+	err = r.printResult(cmd, dropped)
+	if len(dropped) == 0 {
+		return err
+	}
+	if reviewed == nil {
+		cmd.PrintErrln()
+		r.readUses(cmd.Context(), before).print(cmd)
+	}
+	if !r.DryRun {
+		cmd.PrintErrf("\nTo undo this, restore this line in the entry for %s:\n\n  secrets: [\"%s\"]\n", r.id, strings.Join(before, `", "`))
+		if cfg := findConfigFor(r.file); cfg != nil {
+			warnIfRejected(cmd, cfg, r.file, r.id) // for example, a duplicate entry in another file
+		}
+	}
+	return err
+}
+
+// mayPrompt reports whether a person is watching. Scripts must never be prompted.
+func (r *secretRemoval) mayPrompt(cmd *cobra.Command) bool {
+	onTerminal := cli.IsTerminal(cmd.InOrStdin()) && cli.IsTerminal(cli.Stdout(cmd)) && cli.IsTerminal(cmd.ErrOrStderr())
+	return onTerminal && !r.Yes && !r.DryRun && r.format != cli.FormatJSON
+}
+
+// review prints the secrets' last uses, and asks for confirmation if the client seems to
+// depend on an old secret. It returns nil if there is no old secret. The file is not locked
+// during the prompt.
+func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
+	const dryRun = true
+	hashes, err := r.edit(dryRun, nil)
+	if err != nil || len(hashes) == 1 {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), redisstate.UseDelay+promptLookupTimeout)
+	defer cancel()
+	uses := r.readUses(ctx, hashes)
+	if err := cmd.Context().Err(); err != nil { // Ctrl-C must not count as a Redis outage
+		return nil, fmt.Errorf("interrupted; %s was not changed: %w", r.file, err)
+	}
+	uses.print(cmd)
+	if uses.onlyOldInUse(time.Now()) {
+		question := fmt.Sprintf("Client %s still seems to use an old secret, and will be locked out.", r.id)
+		if err := r.Confirm(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), question, "yes"); err != nil {
+			return nil, err
+		}
+	}
+	cmd.Println()
+	return uses, nil
+}
+
+// edit removes the old secrets from the file and returns the previous hashes, the newest
+// last. If reviewed is not nil, they must be the ones that the user has seen.
+func (r *secretRemoval) edit(dryRun bool, reviewed *secretUses) (before []string, err error) {
+	err = editClients(r.file, r.id, func(path, text string) (changed string, err error) {
+		changed, before, err = clients.DropOldSecrets(path, text, r.id)
+		if err == nil && reviewed != nil && !slices.Equal(before, reviewed.hashes) {
+			return "", errors.New("the client's secrets changed in the meantime: run the command again")
+		}
+		if dryRun {
+			return text, err
+		}
+		return changed, err
+	})
+	return before, err
+}
+
+func (r *secretRemoval) printResult(cmd *cobra.Command, dropped []string) error {
+	switch {
+	case r.format == cli.FormatJSON:
+		return cli.EncodeJSON(cmd.OutOrStdout(), struct {
+			ID      string   `json:"id"`
+			Dropped []string `json:"dropped"`
+			DryRun  bool     `json:"dry_run,omitempty"`
+		}{r.id, dropped, r.DryRun})
+	case len(dropped) == 0:
+		cmd.Printf("Nothing to do: %s has only one secret.\n", r.id)
+	case r.DryRun:
+		cmd.Printf("Dry run: %s is unchanged. Would remove:\n\n  %s\n", r.file, strings.Join(dropped, "\n  "))
+	default:
+		cmd.Printf("Updated %s: %s keeps only its newest secret. Removed:\n\n  %s\n", r.file, r.id, strings.Join(dropped, "\n  "))
+	}
+	return nil
+}
+
+// secretUses holds the last uses of one client's secrets.
+type secretUses struct {
+	hashes  []string           // the newest last
+	secrets []listedCredential // parallels hashes
+	tracked bool               // whether Redis has usage data
+	caveat  string
+}
+
+func (r *secretRemoval) readUses(ctx context.Context, hashes []string) *secretUses {
+	client := listedClient{ID: r.id}
+	for _, hash := range hashes {
+		client.Credentials = append(client.Credentials, listedCredential{Credential: clients.Credential{Name: clients.SecretName(hash)}})
+	}
+	list := clientList{Clients: []listedClient{client}}
+	err := errors.New("no signet.yaml refers to this file; use `signet client list --config FILE`")
+	if cfg := findConfigFor(r.file); cfg != nil {
+		waiting.Sleep(ctx, redisstate.UseDelay) // otherwise a secret that was just used could look unused
+		err = list.readUses(ctx, cfg)
+	}
+	return &secretUses{hashes: hashes, secrets: list.Clients[0].Credentials, tracked: !list.UsesSince.IsZero(), caveat: list.usageCaveat(err)}
+}
+
+// onlyOldInUse reports whether an old secret was used recently and the newest was not.
+func (u *secretUses) onlyOldInUse(now time.Time) bool {
+	inUse := func(c listedCredential) bool { return c.LastUsedAt.After(now.Add(-recentUse)) }
+	newest := len(u.secrets) - 1
+	return slices.ContainsFunc(u.secrets[:newest], inUse) && !inUse(u.secrets[newest])
+}
+
+func (u *secretUses) print(cmd *cobra.Command) {
+	for n, secret := range u.secrets {
+		age := "old"
+		if n == len(u.secrets)-1 {
+			age = "new"
+		}
+		if at := secret.LastUsedAt; !at.IsZero() {
+			cmd.PrintErrf("The %s secret %s was last used %s ago, at %s UTC, from %s.\n", age, secret.Name, cli.FormatDuration(time.Since(at)), cli.UTC(at), cli.Sanitize(secret.From))
+		} else if u.tracked {
+			cmd.PrintErrf("The %s secret %s has no recorded use.\n", age, secret.Name)
+		}
+	}
+	cmd.PrintErrln(u.caveat)
+}

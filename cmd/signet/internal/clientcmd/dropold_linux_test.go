@@ -1,0 +1,111 @@
+package clientcmd
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"signet/clients"
+	"signet/cmd/signet/internal/cli"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+)
+
+// openTerminal returns both ends of a pseudoterminal.
+func openTerminal(t *testing.T) (user, program *os.File) {
+	t.Helper()
+	user, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = user.Close() })
+	if err := unix.IoctlSetPointerInt(int(user.Fd()), unix.TIOCSPTLCK, 0); err != nil {
+		t.Fatal(err)
+	}
+	number, err := unix.IoctlGetUint32(int(user.Fd()), unix.TIOCGPTN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return user, program
+}
+
+func TestDropOldPrompt(t *testing.T) {
+	t.Parallel()
+	old, fresh := clients.Hash("old"), clients.Hash("new")
+	for name, c := range map[string]struct {
+		flags, input                   string
+		newUsed, redisDown, redirected bool
+		wantPrompt, wantKept           bool
+	}{
+		"declined":          {input: "no", wantPrompt: true, wantKept: true},
+		"confirmed":         {input: "yes", wantPrompt: true},
+		"--yes":             {flags: "--yes"},
+		"JSON":              {flags: "-o json"},
+		"redirected":        {redirected: true},
+		"Redis unreachable": {redisDown: true},
+		"new secret in use": {newUsed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			// The error in bank's entry must not block the removal.
+			f := newClientsFixture(t, map[string]string{"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + old + `", "` + fresh + "\"]\n  - id: bank\n    ttl: 300\n"})
+			f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
+			if c.newUsed {
+				f.recordUse(t, "orders", clients.SecretName(fresh), "10.0.3.8")
+			}
+			if c.redisDown {
+				f.redis.SetError("LOADING Redis is loading the dataset in memory")
+			}
+			user, program := openTerminal(t)
+			if _, err := fmt.Fprintln(user, c.input); err != nil {
+				t.Fatal(err)
+			}
+			var stdout io.Writer = program
+			if c.redirected {
+				stdout = io.Discard
+			}
+			root := signet()
+			root.SetIn(program)
+			args := append([]string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders", "--drop-old"}, strings.Fields(c.flags)...)
+			code := cli.Run(t.Context(), root, args, stdout, program)
+			_ = program.Close()
+			screen, _ := io.ReadAll(user) // ends with EIO
+
+			prompted := strings.Contains(string(screen), "Type yes to continue")
+			kept := strings.Contains(string(filetest.Read(t, f.file("shop.yaml"))), old)
+			if prompted != c.wantPrompt || kept != c.wantKept || (code == clitest.ExitOK) == kept {
+				t.Errorf("got prompt %t, old secret kept %t, exit code %d; want %t, %t:\n%s", prompted, kept, code, c.wantPrompt, c.wantKept, screen)
+			}
+		})
+	}
+}
+
+func TestOldUseIsNotRecent(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	uses := secretUses{secrets: []listedCredential{{LastUsedAt: now}, {}}}
+	if !uses.onlyOldInUse(now.Add(recentUse-time.Minute)) || uses.onlyOldInUse(now.Add(recentUse)) {
+		t.Errorf("a use must count for exactly %v", recentUse)
+	}
+}
+
+// A secret that is added during the prompt must not displace the one that the user chose to keep.
+func TestDropOldRejectsUnreviewedSecrets(t *testing.T) {
+	t.Parallel()
+	hashes := []string{clients.Hash("a"), clients.Hash("b"), clients.Hash("c")}
+	f := newClientsFixture(t, map[string]string{"shop.yaml": `clients: [{id: orders, secrets: ["` + strings.Join(hashes[1:], `", "`) + `"]}]`})
+	removal := secretRemoval{file: f.file("shop.yaml"), id: "orders"}
+	if _, err := removal.edit(false, &secretUses{hashes: hashes[:2]}); err == nil {
+		t.Error("edit succeeded although the secrets had changed")
+	}
+	clitest.WantContains(t, string(filetest.Read(t, removal.file)), hashes[1:]...)
+}

@@ -1,0 +1,37 @@
+package regularfile
+
+import (
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// CreateReadable is like [Replace], but lets everyone who can list the directory read the
+// file, whatever the umask. As far as the caller is permitted, the file gets the directory's
+// owner and group, so that a service can read what an operator creates with sudo.
+func CreateReadable(path string, write func(io.Writer) error) error {
+	dir, err := os.Stat(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return Replace(path, func(f *os.File) error {
+		mode := 0o600 | dir.Mode()&0o044
+		if !inheritOwner(f, dir) && mode&0o004 == 0 {
+			mode = 0o600 // the group bit would apply to another group
+		}
+		if err := f.Chmod(mode); err != nil {
+			return err
+		}
+		return writeBuffered(f, write)
+	})
+}
+
+// inheritOwner gives f the owner and group of dir, or else only the group. It reports
+// whether f has that group.
+func inheritOwner(f *os.File, dir fs.FileInfo) bool {
+	const unchanged = -1
+	owner, ok := dir.Sys().(*syscall.Stat_t)
+	return ok && (f.Chown(int(owner.Uid), int(owner.Gid)) == nil || f.Chown(unchanged, int(owner.Gid)) == nil)
+}
