@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,9 +44,12 @@ func New() *cobra.Command {
 		Short: "Request an access token for this workload",
 		Long: `Request an access token for the current workload and print it.
 
-		The workload authenticates with a JWT from its platform (an assertion) or with a client
-		secret. A pod's default service account token is meant for the Kubernetes API server,
-		so it is not sent to Signet. Project a token for Signet as follows, and pass
+		The workload authenticates with a JWT from its platform (an assertion), a client secret
+		or a certificate. With --cert, the request goes to the mutual TLS listener that Signet's
+		metadata advertises. "--assertion-file -" reads the assertion from standard input.
+
+		A pod's default service account token is meant for the Kubernetes API server, so it is
+		not sent to Signet. Project a token for Signet as follows, and pass
 		--assertion-file /var/run/secrets/signet/token:
 
 		` + fmt.Sprintf(podVolume, "https://tokens.example.com") + `
@@ -62,7 +66,9 @@ func New() *cobra.Command {
 
   signet token --issuer https://tokens.example.com --client orders --client-secret-file secret --out /run/orders/token
 
-  signet token --issuer https://tokens.example.com --client release --client-secret-file secret --jwt release-bot`,
+  signet token --issuer https://tokens.example.com --client release --client-secret-file secret --jwt release-bot
+
+  signet token --issuer https://tokens.example.com --client orders --cert orders.pem --key orders-key.pem`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.assertionGiven = cmd.Flags().Changed("assertion-file")
 			// An empty name would request a Signet access token, which the user would then
@@ -70,12 +76,16 @@ func New() *cobra.Command {
 			if cmd.Flags().Changed("jwt") && o.jwt == "" {
 				return cli.Usagef("--jwt is empty: specify a profile from jwts, such as release-bot")
 			}
+			if cmd.Flags().Changed("cert") && o.certFile == "" {
+				return cli.Usagef("--cert is empty: give it a file name or omit it")
+			}
+			o.stdin = cmd.InOrStdin()
 			if err := o.validate(); err != nil {
 				return err
 			}
 			if out != "" {
-				if cli.IsSameFile(out, o.secretFile) || cli.IsSameFile(out, o.assertionFile) {
-					return cli.Usagef("--out is the credential file: the token would overwrite it")
+				if err := o.validateOut(out); err != nil {
+					return err
 				}
 				return keepFresh(cmd, &o, out)
 			}
@@ -92,9 +102,11 @@ func New() *cobra.Command {
 	flags.StringArrayVar(&o.audiences, "audience", nil, "audience to request (repeatable; default: the client's first audience)")
 	flags.StringArrayVar(&o.scopes, "scope", nil, "scope to request (repeatable; default: the client's own scopes)")
 	flags.StringVar(&o.jwt, "jwt", "", "request this JWT profile for a third-party service instead of an access token")
-	flags.StringVar(&o.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the workload's platform JWT, reread for each request")
-	flags.StringVar(&o.client, "client", "", "client ID; required with a secret, or if the assertion matches several clients")
+	flags.StringVar(&o.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the workload's platform JWT, reread for each request; - reads standard input")
+	flags.StringVar(&o.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients")
 	flags.StringVar(&o.secretFile, "client-secret-file", "", "file with the client secret, used instead of an assertion and reread for each request")
+	flags.StringVar(&o.certFile, "cert", "", "PEM file with the client certificate and its intermediates, used instead of an assertion and reread for each request")
+	flags.StringVar(&o.keyFile, "key", "", "PEM file with the certificate's private key (default: the --cert file)")
 	flags.StringVar(&o.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
 	flags.StringVar(&out, "out", "", "keep a fresh token in this file")
 	cli.RequireFlags(cmd, "issuer")
@@ -164,17 +176,19 @@ func retryAfter(failures int) time.Duration {
 }
 
 // A tokenRequest describes the token to request. The workload authenticates with a client
-// secret if secretFile is set, and with an assertion otherwise.
+// secret if secretFile is set, a certificate if certFile is set, and an assertion otherwise.
 type tokenRequest struct {
 	issuer, caCert string
 
 	audiences, scopes []string
 	jwt               string // JWT profile; empty for an access token
 
-	assertionFile  string
-	assertionGiven bool // whether --assertion-file was set explicitly
-	client         string
-	secretFile     string
+	assertionFile     string
+	assertionGiven    bool // whether --assertion-file was set explicitly
+	client            string
+	secretFile        string
+	certFile, keyFile string
+	stdin             io.Reader
 }
 
 // errUnavailable marks transient failures.
@@ -187,13 +201,27 @@ func (o *tokenRequest) validate() error {
 	if o.secretFile != "" && (o.client == "" || o.assertionGiven) {
 		return cli.Usagef("--client-secret-file requires --client and cannot be combined with --assertion-file")
 	}
+	if err := o.validateCertificate(); err != nil {
+		return err
+	}
 	if o.jwt == "" {
 		return nil
 	}
 	audienceOrScope := len(o.audiences)+len(o.scopes) > 0
-	clientByAssertion := o.client != "" && o.secretFile == ""
-	if audienceOrScope || clientByAssertion {
+	clientWithoutSecret := o.client != "" && o.secretFile == ""
+	if audienceOrScope || clientWithoutSecret {
 		return cli.Usagef("--jwt cannot be combined with --audience or --scope, which the profile sets, and accepts --client only with --client-secret-file")
+	}
+	return nil
+}
+
+func (o *tokenRequest) validateOut(out string) error {
+	if o.assertionFile == stdinName {
+		return cli.Usagef("--out cannot be combined with --assertion-file -, because each renewal needs a fresh assertion")
+	}
+	isOut := func(path string) bool { return cli.IsSameFile(out, path) }
+	if slices.ContainsFunc([]string{o.secretFile, o.assertionFile, o.certFile, o.keyFile}, isOut) {
+		return cli.Usagef("--out is the credential file: the token would overwrite it")
 	}
 	return nil
 }
@@ -210,9 +238,9 @@ func isIssuerURL(text string) bool {
 // get requests a token and returns it with its remaining lifetime. It rereads the credential
 // on each call, because platforms rotate these files.
 func (o *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration, err error) {
-	credential, err := o.readCredential()
+	credential, err := o.credential(ctx)
 	if err != nil {
-		return "", 0, fmt.Errorf("%w; pass another --assertion-file, or use --client with --client-secret-file; to project /var/run/secrets/signet/token into a pod, add:\n"+podVolume, err, o.issuer)
+		return "", 0, err
 	}
 	client, err := tlsutil.NewClient(o.caCert)
 	if err != nil {
@@ -221,23 +249,61 @@ func (o *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration
 	const timeout = 10 * time.Second // Signet responds within 4s
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req, err := o.newHTTPRequest(ctx, credential)
+	base := strings.TrimRight(o.issuer, "/")
+	if o.certFile != "" {
+		if err := o.presentCertificate(client); err != nil {
+			return "", 0, err
+		}
+		if base, err = o.mutualTLSBase(ctx, client); err != nil {
+			return "", 0, err
+		}
+	}
+	endpoint := base + o.path()
+	req, err := o.newHTTPRequest(ctx, endpoint, credential)
 	if err != nil {
 		return "", 0, err
 	}
+	status, body, err := send(client, req)
+	if err != nil {
+		return "", 0, err
+	}
+	return readResponse(endpoint, status, body)
+}
+
+// send sends req and reads the response. Network errors wrap errUnavailable.
+func send(client *http.Client, req *http.Request) (status int, body []byte, err error) {
 	resp, err := client.Do(req)
 	if certErr, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "", 0, fmt.Errorf("the certificate of %s is not trusted: %w; %s", o.issuer, certErr.Err, tlsutil.Remedy(certErr, "pass the PEM file of its CA with --ca-cert"))
+		return 0, nil, fmt.Errorf("the certificate of https://%s is not trusted: %w; %s", req.URL.Host, certErr.Err, tlsutil.Remedy(certErr, "pass the PEM file of its CA with --ca-cert"))
 	}
 	if err != nil {
-		return "", 0, fmt.Errorf("%w: %w; check that --issuer is correct and reachable", errUnavailable, err)
+		return 0, nil, fmt.Errorf("%w: %w; check that --issuer is correct and reachable", errUnavailable, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	body, err = io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
-		return "", 0, fmt.Errorf("%w: reading the response from %s: %w", errUnavailable, o.endpoint(), err)
+		return 0, nil, fmt.Errorf("%w: reading the response from %s: %w", errUnavailable, req.URL, err)
 	}
-	return readResponse(o.endpoint(), resp.StatusCode, body)
+	return resp.StatusCode, body, nil
+}
+
+func isTransient(status int) bool {
+	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
+}
+
+// credential returns the client secret or the assertion, or "" for a certificate.
+func (o *tokenRequest) credential(ctx context.Context) (string, error) {
+	if o.certFile != "" {
+		return "", nil
+	}
+	if o.assertionFile == stdinName {
+		return readStdinAssertion(ctx, o.stdin)
+	}
+	credential, err := o.readCredential()
+	if err != nil {
+		return "", fmt.Errorf("%w; pass another --assertion-file, or use --client with --client-secret-file or --cert; to project /var/run/secrets/signet/token into a pod, add:\n"+podVolume, err, o.issuer)
+	}
+	return credential, nil
 }
 
 // readCredential reads the client secret or the assertion. The default Kubernetes token may be
@@ -276,23 +342,24 @@ func (o *tokenRequest) readAssertion() (string, error) {
 	return "", fmt.Errorf("%s contains %d JWTs, so none was sent: keep only the one that identifies this workload", o.assertionFile, len(found))
 }
 
-func (o *tokenRequest) endpoint() string {
-	issuer := strings.TrimRight(o.issuer, "/")
+const tokenPath = "/oauth2/token" //nolint:gosec // G101: not a credential
+
+func (o *tokenRequest) path() string {
 	if o.jwt != "" {
-		return issuer + "/v1/jwts/" + url.PathEscape(o.jwt)
+		return "/v1/jwts/" + url.PathEscape(o.jwt)
 	}
-	return issuer + "/oauth2/token"
+	return tokenPath
 }
 
 // newHTTPRequest builds the request. A secret always goes in the Authorization header (RFC 6749
 // section 2.3.1). An assertion goes in that header for the JWT endpoint, and in the form for
 // the token endpoint.
-func (o *tokenRequest) newHTTPRequest(ctx context.Context, credential string) (*http.Request, error) {
+func (o *tokenRequest) newHTTPRequest(ctx context.Context, endpoint, credential string) (*http.Request, error) {
 	body := "" // the JWT endpoint takes no parameters
 	if o.jwt == "" {
 		body = o.form(credential).Encode()
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, o.endpoint(), strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -300,7 +367,7 @@ func (o *tokenRequest) newHTTPRequest(ctx context.Context, credential string) (*
 	switch {
 	case o.secretFile != "":
 		req.SetBasicAuth(url.QueryEscape(o.client), url.QueryEscape(credential))
-	case o.jwt != "":
+	case o.jwt != "" && o.certFile == "":
 		req.Header.Set("Authorization", "Bearer "+credential)
 	}
 	return req, nil
@@ -316,6 +383,8 @@ func (o *tokenRequest) form(credential string) url.Values {
 	}
 	if o.secretFile == "" {
 		form.Set("client_id", o.client) // an empty parameter counts as omitted
+	}
+	if o.secretFile == "" && o.certFile == "" {
 		form.Set("client_assertion", credential)
 		form.Set("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer")
 	}
@@ -354,7 +423,7 @@ func readResponse(endpoint string, status int, body []byte) (token string, ttl t
 	}
 	description := cmp.Or(response.Description, response.Detail, http.StatusText(status))
 	switch {
-	case status >= http.StatusInternalServerError || status == http.StatusTooManyRequests:
+	case isTransient(status):
 		return "", 0, fmt.Errorf("%w: %s returned %d: %q", errUnavailable, endpoint, status, description)
 	case err != nil || response.Error == "" || status == http.StatusNotFound: // Signet returns 404 for unknown paths
 		return "", 0, fmt.Errorf("%s returned %d without a valid token response: --issuer must be Signet's own URL, and --jwt requires Signet 0.3.0 or later", endpoint, status)

@@ -1,0 +1,34 @@
+package tokencmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"signet/internal/jws"
+	"signet/internal/waiting"
+)
+
+// stdinName is the value of --assertion-file that selects standard input.
+const stdinName = "-"
+
+// readStdinAssertion returns the only JWT in the text on standard input. Other text is not
+// sent to Signet, because it may be the error output of the previous command in a pipeline.
+func readStdinAssertion(ctx context.Context, stdin io.Reader) (string, error) {
+	const maxSize = 1 << 20
+	// The read cannot be interrupted, so it runs in a goroutine that may outlive the call.
+	text, err := waiting.Start(func() ([]byte, error) { return io.ReadAll(io.LimitReader(stdin, maxSize+1)) }).Wait(ctx)
+	if err != nil {
+		return "", fmt.Errorf("reading standard input: %w", err)
+	}
+	if len(text) > maxSize {
+		return "", errors.New("standard input exceeds 1 MiB: pass only the workload's JWT")
+	}
+	found := jws.Find(strings.TrimPrefix(string(text), "\ufeff"))
+	if len(found) != 1 {
+		return "", fmt.Errorf("standard input contains %d JWTs, want only the one that identifies this workload", len(found))
+	}
+	return found[0], nil
+}
