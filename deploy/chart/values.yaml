@@ -21,6 +21,12 @@ config:
   ops: {address: ":9090"}
   clients: {file: /etc/signet/clients}
 
+# The signing algorithm of a new release, as for `signet init --algorithm`. The key ring is named
+# after it. For several rings, or to change the algorithm later, use config.rings instead; see
+# docs/key-rotation.md.
+algorithm: "" # defaults to ES256
+rsaBits: # 2048, 3072 or 4096 for an RS or PS algorithm; defaults to 3072
+
 # The contents of clients.yaml, or just its list of clients, with the secret hashes printed by
 # `signet client new`. Running pods pick up changes within a minute or two.
 clients:

@@ -26,7 +26,9 @@ app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | to
 {{- $_ := set $config.keeper "vault" (dict "auth" (dict "method" "kubernetes" "role" (print $name "-keeper"))) }}
 {{- end }}
 {{- if not $config.rings }}
-{{- $_ := set $config "rings" (list (dict "name" (print $name "-es256"))) }}
+{{- $_ := set $config "rings" (list (include "signet.ring" . | fromYaml)) }}
+{{- else if or .Values.algorithm .Values.rsaBits }}
+{{- fail "algorithm and rsaBits cannot be combined with config.rings: set algorithm and rsa_bits in each ring" }}
 {{- end }}
 {{- if not (or $config.redis.tls $config.redis.insecure) }}
 {{- $_ := set $config.redis "tls" dict }}
