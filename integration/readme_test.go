@@ -109,7 +109,7 @@ func TestREADME(t *testing.T) {
 	})
 }
 
-// TestDocs pastes the commands from the API, Vault and key rotation pages into each shell,
+// TestDocs pastes the commands from the API and Vault pages into each shell,
 // against a running devstack. They must tolerate a trailing slash in VAULT_ADDR.
 func TestDocs(t *testing.T) {
 	t.Parallel()
@@ -117,7 +117,7 @@ func TestDocs(t *testing.T) {
 	devstack := integration.StartDevstack(t)
 	programs := t.TempDir()
 	installVaultCommand(t, programs)
-	commands := commandsOf(t, "docs/api.md") + commandsOf(t, "docs/vault.md") + commandsOf(t, "docs/key-rotation.md")
+	commands := commandsOf(t, "docs/api.md") + commandsOf(t, "docs/vault.md")
 	environment := ". " + devstack.Dir + "/env\nVAULT_ADDR=$VAULT_ADDR/\nPATH=" + programs + ":$PATH\n"
 	eachShell(t, func(t *testing.T, shell []string) {
 		forDevstack := strings.NewReplacer(

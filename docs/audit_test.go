@@ -1,0 +1,85 @@
+package docs_test
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"signet/admin/auditor/reconcile"
+	"signet/testutil/filetest"
+)
+
+// TestFindingsReference checks that audit.md lists exactly the findings that reconciliation
+// can report.
+func TestFindingsReference(t *testing.T) {
+	t.Parallel()
+	var want []string
+	for _, kind := range reconcile.Kinds {
+		want = append(want, string(kind))
+	}
+	checkReference(t, referenceRows(t, "audit.md", "Findings"), want)
+}
+
+// TestTraceVerdictsReference checks that audit.md lists exactly the verdicts of
+// `signet audit trace`, each with the first line that the command prints for it.
+func TestTraceVerdictsReference(t *testing.T) {
+	t.Parallel()
+	rows := referenceRows(t, "audit.md", "Trace verdicts")
+	declarations := string(filetest.Read(t, "../admin/auditor/trace/report.go"))
+	printer := string(filetest.Read(t, "../cmd/signet/internal/auditcmd/trace_print.go"))
+	var want []string
+	for _, constant := range regexp.MustCompile(`(\w+) +Verdict = "(\w+)"`).FindAllStringSubmatch(declarations, -1) {
+		name, verdict := constant[1], constant[2]
+		want = append(want, verdict)
+		printed := regexp.MustCompile(`(?s)case trace\.` + name + `:.*?return "([A-Z, ]+):`).FindStringSubmatch(printer)
+		if printed == nil {
+			t.Errorf("trace_print.go prints no first line for %s", name)
+		} else if cell := "`" + printed[1] + "` |"; !strings.HasPrefix(rows[verdict], cell) {
+			t.Errorf("verdict %s: got row %q, want prefix %q", verdict, rows[verdict], cell)
+		}
+	}
+	checkReference(t, rows, want)
+}
+
+// TestSessionEventsReference checks that sessions.md lists exactly the kinds of refresh token
+// events.
+func TestSessionEventsReference(t *testing.T) {
+	t.Parallel()
+	declarations := string(filetest.Read(t, "../refresh/events.go"))
+	var want []string
+	for _, constant := range regexp.MustCompile(`EventKind = "(\w+)"`).FindAllStringSubmatch(declarations, -1) {
+		want = append(want, constant[1])
+	}
+	checkReference(t, referenceRows(t, "sessions.md", "Session events"), want)
+}
+
+// referenceRows returns the table rows under a heading that start with a name in code font.
+// It maps each name to the rest of its row.
+func referenceRows(t *testing.T, page, title string) map[string]string {
+	t.Helper()
+	_, section, _ := strings.Cut(string(filetest.Read(t, page)), "# "+title+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	rows := map[string]string{}
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (.*)$").FindAllStringSubmatch(section, -1) {
+		rows[row[1]] = row[2]
+	}
+	if len(rows) == 0 {
+		t.Fatalf("%s has no table under %q", page, title)
+	}
+	return rows
+}
+
+func checkReference(t *testing.T, rows map[string]string, want []string) {
+	t.Helper()
+	for _, name := range want {
+		if _, ok := rows[name]; !ok {
+			t.Errorf("%s is in the code but not in the manual", name)
+		}
+	}
+	for name := range rows {
+		if !slices.Contains(want, name) {
+			t.Errorf("%s is in the manual but not in the code", name)
+		}
+	}
+}

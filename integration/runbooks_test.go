@@ -1,0 +1,56 @@
+package integration_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration"
+)
+
+// TestRunbooks pastes the commands from the key rotation, incident response and recovery
+// pages into a shell, against a running devstack. It uses only one shell, because the
+// commands destroy what they act on.
+func TestRunbooks(t *testing.T) {
+	t.Parallel()
+	integration.NeedProgram(t, "curl", "curl")
+	devstack := integration.StartDevstack(t)
+	programs := t.TempDir()
+	installVaultCommand(t, programs)
+	if err := os.Symlink(integration.SignetForCommands(t), filepath.Join(programs, "signet")); err != nil {
+		t.Fatal(err)
+	}
+	setup := "cd " + devstack.Dir + "\n. ./env\nPATH=" + programs + ":$PATH\n" + `
+signet client new --file clients.yaml --id orders --grant client_credentials --audience https://api.example.com
+signet vault secret-id new --for app2
+signet vault secret-id new --for app2 --keeper
+curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -H 'Content-Type: application/json' \
+  -d '{"subject": "user:alice", "refresh": true, "label": "stolen laptop"}'
+`
+	commands := commandsOf(t, "docs/key-rotation.md") + commandsOf(t, "docs/incidents.md") + commandsOf(t, "docs/recovery.md")
+	commands = strings.NewReplacer(
+		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
+	).Replace(commands)
+	// Without a terminal, these commands cannot ask for confirmation.
+	commands = regexp.MustCompile(`(?m)^.*signet .* (rotate|revoke) .*$`).ReplaceAllStringFunc(commands, func(line string) string {
+		if strings.Contains(line, "--dry-run") {
+			return line
+		}
+		return line + " --yes"
+	})
+	out := paste(t, shells[0], setup+commands)
+	for what, pattern := range map[string]string{
+		"the new version":     `signet-es256 +2 +\S{43} +published`,
+		"the kids to revoke":  `revoked_kids`,
+		"the user's session":  `stolen laptop`,
+		"its revocation":      `Sessions revoked: 1\.`,
+		"the published kid":   `"kid":"\S{43}"`,
+		"the replacement key": `signet-es256 +3 +\S{43} +active`,
+	} {
+		if !regexp.MustCompile(pattern).MatchString(out) {
+			t.Errorf("the runbooks' commands do not show %s (%s):\n%s", what, pattern, out)
+		}
+	}
+}
