@@ -30,7 +30,8 @@ func (c Command) Run(t testing.TB, args ...string) Result {
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = c.Dir
 	cmd.Stdin = strings.NewReader(c.Stdin)
-	cmd.Env = append(os.Environ(), "HOME="+t.TempDir(), "VAULT_ADDR=", "VAULT_NAMESPACE=", "VAULT_CACERT=", "VAULT_TOKEN="+c.VaultToken)
+	cmd.Env = append(os.Environ(), "HOME="+t.TempDir(), "VAULT_ADDR=", "VAULT_NAMESPACE=", "VAULT_CACERT=",
+		"VAULT_CLIENT_CERT=", "VAULT_CLIENT_KEY=", "VAULT_TLS_SERVER_NAME=", "VAULT_TOKEN="+c.VaultToken)
 	cmd.Env = append(cmd.Env, c.Env...)
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -34,7 +34,7 @@ func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles [
 		}
 	}
 	redisTLS := cmp.Or(cfg.Redis.TLS, &config.ClientTLS{})
-	paths := []string{cfg.Vault.CACert, redisTLS.CACert, redisTLS.Cert, redisTLS.Key}
+	paths := []string{cfg.Vault.CACert, cfg.Vault.TLS.Cert, cfg.Vault.TLS.Key, redisTLS.CACert, redisTLS.Cert, redisTLS.Key}
 	if cfg.Keeper == nil {
 		// Only a replica needs clients and a server certificate. A keeper just rotates keys.
 		paths = append(paths, cfg.Clients.File, cfg.Listen.TLS.Cert, cfg.Listen.TLS.Key, cfg.Listen.MTLS.TLS.Cert, cfg.Listen.MTLS.TLS.Key)

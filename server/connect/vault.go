@@ -19,6 +19,7 @@ func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, e
 	c.Address = v.Address
 	c.Namespace = v.Namespace
 	c.CACert = v.CACert
+	c.TLS = vaultapi.TLSConfig(v.TLS)
 	c.UserAgent = "signet/" + version
 	conn, err := vaultapi.New(c)
 	if err != nil {

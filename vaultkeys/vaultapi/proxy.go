@@ -29,7 +29,7 @@ type proxy struct {
 const directTimeout = 3 * time.Second
 
 // newProxy returns nil if the environment configures no proxy for Vault.
-func newProxy(address *url.URL, c Config) (*proxy, error) {
+func newProxy(address *url.URL, c Config, vaultTLS *tls.Config) (*proxy, error) {
 	proxyURL, _ := httpproxy.FromEnvironment().ProxyFunc()(address) // fails only under CGI, where the client may control HTTP_PROXY
 	if proxyURL == nil {
 		return nil, nil //nolint:nilnil // no proxy
@@ -46,8 +46,12 @@ func newProxy(address *url.URL, c Config) (*proxy, error) {
 		}
 		tlsConfig.RootCAs = roots
 	}
+	tunneled := vaultTLS.Clone()
+	tunneled.RootCAs = tlsConfig.RootCAs
 	p.transport = &http.Transport{
-		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: tlsConfig, DisableCompression: true,
+		Proxy: http.ProxyURL(proxyURL), TLSClientConfig: tunneled, DisableCompression: true,
+		// Dial an https proxy without Vault's server name and client certificate.
+		DialTLSContext:  (&tls.Dialer{Config: tlsConfig}).DialContext,
 		MaxConnsPerHost: c.MaxConns, MaxIdleConnsPerHost: c.MaxConns, IdleConnTimeout: idleTimeout,
 	}
 	return p, nil

@@ -1,6 +1,6 @@
 {{- $config := include "signet.config" . | fromYaml }}
 {{- /* Excludes the replicas' Vault credentials and server certificate. */}}
-{{- $files := list $config.keeper $config.redis $config.vault.ca_cert }}
+{{- $files := list $config.keeper $config.redis $config.vault.ca_cert $config.vault.tls }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

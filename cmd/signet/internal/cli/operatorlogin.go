@@ -40,7 +40,7 @@ func AsOperator(cmd *cobra.Command, cfg *config.Config) *OperatorLogin {
 	return AsOperatorAt(cmd, cfg, v)
 }
 
-// AsOperatorAt is like [AsOperator] but ignores the environment overrides. `signet init` needs
+// AsOperatorAt is like [AsOperator] but ignores those three variables. `signet init` needs
 // this, because it must create credentials in the Vault that Signet will log in to.
 func AsOperatorAt(cmd *cobra.Command, cfg *config.Config, vault config.Vault) *OperatorLogin {
 	return &OperatorLogin{Cmd: cmd, Config: cfg, Vault: vault}
@@ -60,12 +60,17 @@ func (l *OperatorLogin) WarnIfOverridden() {
 }
 
 // Open returns a connection with the given request timeout. It does not contact Vault.
+// VAULT_CLIENT_CERT, VAULT_CLIENT_KEY and VAULT_TLS_SERVER_NAME override vault.tls.
 func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 	token, _, err := OperatorToken()
 	if err != nil {
 		return nil, err
 	}
-	return connect.Vault(l.Vault, Version(l.Cmd), vaultapi.Config{
+	vault := l.Vault
+	if vault.TLS, err = operatorTLS(vault.TLS); err != nil {
+		return nil, err
+	}
+	return connect.Vault(vault, Version(l.Cmd), vaultapi.Config{
 		Credentials: vaultapi.Token(func() (string, error) { return token, nil }),
 		Timeout:     timeout,
 		UseProxy:    true,
@@ -143,6 +148,8 @@ func diagnose(err error) string {
 	case errors.Is(err, vaultapi.ErrLoginRejected):
 		_, source, _ := OperatorToken() // cannot fail: Connect found the token
 		return "the token from " + source + " was rejected"
+	case vaultapi.CertificateRequired(err):
+		return "a client certificate is required (to use your own, set VAULT_CLIENT_CERT and VAULT_CLIENT_KEY)"
 	case strings.Contains(err.Error(), "failed to verify certificate"): // from crypto/tls, whose error type is lost in transit
 		return "untrusted certificate: " + tlsutil.Remedy(err, "set VAULT_CACERT or vault.ca_cert to the PEM file of its CA")
 	}

@@ -67,7 +67,7 @@ func NewDeployment(t *testing.T) *Deployment {
 	d := &Deployment{Vault: fake, Redis: miniredis.RunT(t)}
 	d.Vault.Strict = true // reject non-string parameters, as the Vault policies do
 	d.Vault.CreateKey("es", "ecdsa-p256")
-	for _, name := range []string{"VAULT_ADDR", "VAULT_NAMESPACE", "VAULT_CACERT"} {
+	for _, name := range []string{"VAULT_ADDR", "VAULT_NAMESPACE", "VAULT_CACERT", "VAULT_CLIENT_CERT", "VAULT_CLIENT_KEY", "VAULT_TLS_SERVER_NAME"} {
 		t.Setenv(name, "")
 	}
 	t.Setenv("VAULT_TOKEN", "operators")

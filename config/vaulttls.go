@@ -1,0 +1,32 @@
+package config
+
+import (
+	"strings"
+
+	"signet/internal/strictyaml"
+)
+
+// VaultTLS holds the optional TLS settings for connections to Vault, whatever the auth method.
+type VaultTLS struct {
+	// Cert and Key are the PEM files of a client certificate; both or neither. A login with
+	// AuthCert presents its own certificate instead.
+	Cert, Key string
+	// ServerName is the name to verify. It defaults to the host in the address.
+	ServerName string
+}
+
+func (l *loader) vaultTLS(vault *strictyaml.Map) VaultTLS {
+	m := vault.Map("tls")
+	t := VaultTLS{ServerName: m.String("server_name", "")}
+	t.Cert, t.Key = l.certificate(m)
+	if m.Has("ca_cert") { // redis.tls has this key
+		m.Reject("ca_cert", "is not a setting of vault.tls", "move it to vault.ca_cert")
+	}
+	if t != (VaultTLS{}) && vault.Bool("insecure") {
+		vault.Reject("tls", "has no effect over http", "use an https address and remove insecure, or remove tls")
+	}
+	if strings.ContainsAny(t.ServerName, "/ ") || hostPortProblem(t.ServerName) == "" {
+		m.Reject("server_name", "is not a hostname", "use a name from Vault's certificate, without a scheme or port")
+	}
+	return t
+}
