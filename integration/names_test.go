@@ -56,7 +56,7 @@ func TestLongDeploymentIsolation(t *testing.T) {
 func checkAllCommandsRan(t *testing.T, deployments ...*deployment) {
 	t.Helper()
 	// The replicas already run serve and the keeper. The rest use neither Vault nor Redis.
-	exempt := []string{"serve", "keeper", "keys publish", "client new", "client secret", "token", "version"}
+	exempt := []string{"serve", "keeper", "health", "keys publish", "client new", "client secret", "token", "version"}
 	for _, command := range subcommands(t) {
 		if slices.Contains(exempt, command) {
 			continue

@@ -68,8 +68,9 @@ func (s *shell) addFlags(t *testing.T, f facts, command string) {
 			f.add(flag, "default "+defaultValue)
 		}
 	}
-	_, subcommands, _ := strings.Cut(help, "Available Commands:\n")
-	subcommands, _, _ = strings.Cut(subcommands, "\n\n")
+	// The commands are in one or more sections between the examples and the flags.
+	_, subcommands, _ := strings.Cut(help, "\nExamples:\n")
+	subcommands, _, _ = strings.Cut(subcommands, "\nFlags:\n")
 	for _, found := range commandLine.FindAllStringSubmatch(subcommands, -1) {
 		if name := found[1]; name != "help" && name != "completion" { // added by the CLI library
 			s.addFlags(t, f, command+name+" ")

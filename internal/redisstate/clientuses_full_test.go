@@ -24,7 +24,9 @@ func TestClientUsesInFullRedis(t *testing.T) {
 		go func() { done <- uses.Run(ctx) }()
 		polltest.Until(t, time.Minute, "the use is stored", func() bool { return lastUse(t, uses, "job").From == from })
 		cancel()
-		<-done
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
 		_, since, err := uses.Read(t.Context(), nil)
 		if first.IsZero() {
 			first = since
