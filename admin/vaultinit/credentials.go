@@ -117,6 +117,7 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 		}
 		r.item("written", "credential", path)
 	}
+	awaitSecretID(ctx, c.Conn, role, secret.ID)
 	r.line("         (SecretID accessor %s; other SecretIDs remain valid)", secret.Accessor)
 	return nil
 }

@@ -3,22 +3,26 @@ package vaultinit
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
+	"signet/admin/secretid"
 	"signet/internal/waiting"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
 
-// A ReadAfterWriteClient retries reads of recently written paths that are not found, for up
-// to [maxStandbyLag]. Behind a load balancer, a lagging standby may serve the read.
+// A ReadAfterWriteClient retries requests that fail because a standby lacks a recent write,
+// for up to [maxStandbyLag]. Standbys of Vault Enterprise and OpenBao answer from their own
+// state. They reject even a write if they lack its mount, in which case it has no effect.
 type ReadAfterWriteClient struct {
 	transit.ReadWriter
 
 	// created holds the write time of each path, which also covers the paths below it. The
 	// empty path covers all of Vault.
-	created map[string]time.Time
+	created   map[string]time.Time
+	lastWrite time.Time
 }
 
 const (
@@ -26,32 +30,55 @@ const (
 	retryInterval = 150 * time.Millisecond
 )
 
-// NewReadAfterWriteClient returns a client that treats every path as just written.
+// NewReadAfterWriteClient returns a client that treats every path as just written, and its
+// own credentials as just created.
 func NewReadAfterWriteClient(conn transit.ReadWriter) *ReadAfterWriteClient {
 	return &ReadAfterWriteClient{ReadWriter: conn, created: map[string]time.Time{"": time.Now()}}
 }
 
 // Read implements transit.ReadWriter.
 func (c *ReadAfterWriteClient) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
+	return c.retry(ctx, path, func() (vaultapi.Meta, error) { return c.ReadWriter.Read(ctx, path, out) })
+}
+
+// Write implements transit.ReadWriter.
+func (c *ReadAfterWriteClient) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
+	meta, err := c.retry(ctx, path, func() (vaultapi.Meta, error) { return c.ReadWriter.Write(ctx, path, in, out) })
+	if err == nil {
+		c.lastWrite = time.Now()
+		c.created[path] = c.lastWrite
+	}
+	return meta, err
+}
+
+func (c *ReadAfterWriteClient) retry(ctx context.Context, path string, send func() (vaultapi.Meta, error)) (vaultapi.Meta, error) {
 	for {
-		meta, err := c.ReadWriter.Read(ctx, path, out)
-		mayLag := errors.Is(err, vaultapi.ErrNotFound) && c.isNew(path)
-		if !mayLag {
-			return meta, err
-		}
-		if !waiting.Sleep(ctx, retryInterval) { // ctx is done
+		meta, err := send()
+		if !c.mayLag(path, err) || !waiting.Sleep(ctx, retryInterval) {
 			return meta, err
 		}
 	}
 }
 
-// Write implements transit.ReadWriter.
-func (c *ReadAfterWriteClient) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
-	meta, err := c.ReadWriter.Write(ctx, path, in, out)
-	if err == nil {
-		c.created[path] = time.Now()
+// mayLag reports whether err may come from a standby that lacks a recent write.
+func (c *ReadAfterWriteClient) mayLag(path string, err error) bool {
+	switch {
+	case errors.Is(err, vaultapi.ErrNotMounted), hasMessage(err, "no mount entry found"):
+		return c.isNew(path) || time.Since(c.lastWrite) < maxStandbyLag // a mount is created under another path
+	case errors.Is(err, vaultapi.ErrLoginRejected), errors.Is(err, vaultapi.ErrPermissionDenied):
+		// The standby may lack the SecretID or the new token. Retrying cannot trigger the
+		// AppRole lockout, because the connection sends rejected credentials only twice.
+		return path == "auth/token/lookup-self" && c.isNew(path)
+	case errors.Is(err, vaultapi.ErrNotFound), strings.HasPrefix(path, "auth/") && hasMessage(err, "does not exist"):
+		return c.isNew(path)
 	}
-	return meta, err
+	return false
+}
+
+// hasMessage reports whether one of Vault's messages in err contains text.
+func hasMessage(err error, text string) bool {
+	apiErr, ok := errors.AsType[*vaultapi.Error](err)
+	return ok && slices.ContainsFunc(apiErr.Messages, func(m string) bool { return strings.Contains(m, text) })
 }
 
 // isNew reports whether path may be too recent for a standby to have it.
@@ -63,4 +90,16 @@ func (c *ReadAfterWriteClient) isNew(path string) bool {
 		}
 	}
 	return false
+}
+
+// awaitSecretID waits for up to [maxStandbyLag] until Vault finds a new SecretID. Unlike
+// logins, lookups do not count toward the AppRole lockout. It gives up on any error, because
+// the SecretID is valid regardless.
+func awaitSecretID(ctx context.Context, conn transit.ReadWriter, role, secret string) {
+	for start := time.Now(); time.Since(start) < maxStandbyLag; {
+		accessor, err := secretid.AccessorOf(ctx, conn, role, secret)
+		if accessor != "" || err != nil || !waiting.Sleep(ctx, retryInterval) {
+			return
+		}
+	}
 }

@@ -23,6 +23,7 @@ import (
 	"signet/internal/redisstate"
 	"signet/internal/shellword"
 	"signet/server/connect"
+	"signet/signer"
 )
 
 // initOptions holds the flags of `signet init` and the user's answers to its prompts.
@@ -79,6 +80,7 @@ func NewInit() *cobra.Command {
 		Example: `  signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis rediss://redis.example.com:6379
   signet init --issuer http://127.0.0.1:8080 --vault http://127.0.0.1:8200 --redis 127.0.0.1:6379 --dry-run
   signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis redis.example.com:6379 --ticket > ticket.sh
+  signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis rediss://redis.example.com/0 --algorithm ES384
   signet init --dir /etc/signet --for replica --host app2
   signet init --name shop --dir shop --issuer https://shop.example.com --vault https://vault.example.com:8200 --redis rediss://redis.example.com:6379`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runInit(cmd, &o) },
@@ -87,6 +89,8 @@ func NewInit() *cobra.Command {
 	for _, s := range o.settings() {
 		flags.StringVar(s.value, s.flag, s.defValue, s.help)
 	}
+	cli.Complete(cmd, "algorithm", strings.Split(signer.AlgorithmList(), ", ")...)
+	cli.Complete(cmd, "rsa-bits", "2048", "3072", "4096")
 	flags.StringVar(&o.client, "client", "app", "ID of the first client")
 	flags.StringVar(&o.audience, "audience", "api", "audience of the first client's tokens")
 	flags.StringVar(&o.Dir, "dir", ".", "output directory")
@@ -103,6 +107,9 @@ func NewInit() *cobra.Command {
 func runInit(cmd *cobra.Command, o *initOptions) error {
 	if cmd.Flags().Changed("name") && o.Name == "" {
 		return cli.Usagef("--name is empty: omit it to use the default, %s", deployment.Default)
+	}
+	if o.Algorithm == "" { // e.g. an unset shell variable
+		return cli.Usagef("--algorithm is empty: omit it to use the default, %s", signer.ES256)
 	}
 	if o.otherHost != "" && o.otherRole == "" {
 		return cli.Usagef("--host requires --for")

@@ -105,8 +105,15 @@ func reportViolations(err error, problem, remedy string) (vaultcheck.Report, err
 }
 
 // justPrepared reports whether this process has just configured Vault. Standby nodes may not
-// have the new keys yet, so the check then retries when something is missing.
+// have the new keys and credentials yet, so the check then retries when something is missing.
 type justPrepared bool
+
+func (p justPrepared) wrap(conn transit.ReadWriter) transit.ReadWriter {
+	if p {
+		return vaultinit.NewReadAfterWriteClient(conn)
+	}
+	return conn
+}
 
 // checkVault checks Vault with Signet's credentials and then revokes the resulting tokens.
 // With an operator's token it also runs the checks that need one. The report's notes cover
@@ -116,23 +123,24 @@ func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultchec
 	open, end := cli.ServiceLogins(login.Cmd, cfg.Vault)
 	defer end()
 	check := connect.VaultCheck(cfg)
-	check.ConnectIssuer = func() (transit.ReadWriter, error) { return open(cfg.Vault.Auth) }
+	reopen := func(auth config.Auth) (transit.ReadWriter, error) {
+		conn, err := open(auth)
+		return mayLag.wrap(conn), err
+	}
+	check.ConnectIssuer = func() (transit.ReadWriter, error) { return reopen(cfg.Vault.Auth) }
 	issuer, err := open(cfg.Vault.Auth)
 	if err != nil {
 		return report, err
 	}
-	check.Issuer = issuer
-	if mayLag {
-		check.Issuer = vaultinit.NewReadAfterWriteClient(issuer)
-	}
+	check.Issuer = mayLag.wrap(issuer)
 	var keeper *vaultapi.Conn
 	if cfg.Keeper != nil {
-		check.ConnectKeeper = func() (transit.ReadWriter, error) { return open(cfg.Keeper.Auth) }
+		check.ConnectKeeper = func() (transit.ReadWriter, error) { return reopen(cfg.Keeper.Auth) }
 		keeper, err = open(cfg.Keeper.Auth)
 		if err != nil {
 			return report, err
 		}
-		check.Keeper = keeper
+		check.Keeper = mayLag.wrap(keeper)
 	}
 	conn, err := login.Open(cli.CheckTimeout)
 	switch {

@@ -1,0 +1,152 @@
+package integration_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"path"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"signet/integration"
+)
+
+// TestInitThroughLaggingStandby runs signet init through a standby that sees each write late.
+// The first run must complete and disable the AppRole lockout.
+func TestInitThroughLaggingStandby(t *testing.T) {
+	t.Parallel()
+	integration.OnlyOn(t, integration.Process)
+	for name, c := range map[string]struct {
+		hidesFromLookup bool
+		wantRejected    []string
+	}{
+		"one standby": {hidesFromLookup: true, wantRejected: []string{"no handler for route", "no mount entry found", "permission denied"}},
+		// Behind a load balancer, one node may find a SecretID that the next node lacks.
+		"several standbys": {wantRejected: []string{"invalid role or secret ID"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			vault, redis := integration.NewVault(t), integration.NewRedis(t)
+			vault.EnableAudit(t)
+			standby := newLaggingStandby(t, vault, c.hidesFromLookup)
+			out := integration.Command{VaultToken: vault.RootToken}.Run(t, "init", "--dir", t.TempDir(),
+				"--issuer", "http://"+integration.FreeAddr(t), "--vault", standby.URL, "--redis", redis.Addr).Want(t, 0, " checks passed").Output()
+			if strings.Contains(out, "lockout") || strings.Contains(out, "not checked") {
+				t.Errorf("the setup or its check is incomplete:\n%s", out)
+			}
+			standby.Close()
+			for _, message := range c.wantRejected {
+				if standby.rejected[message] == 0 {
+					t.Errorf("the standby never responded with %q: got %v", message, standby.rejected)
+				}
+			}
+			const lockoutThreshold = 5 // Vault's default
+			failedLogins := standby.rejected["invalid role or secret ID"]
+			if failedLogins >= lockoutThreshold || c.hidesFromLookup && failedLogins > 0 {
+				t.Errorf("got %d failed logins", failedLogins)
+			}
+		})
+	}
+}
+
+// standbyLag is how long a laggingStandby takes to see a write.
+const standbyLag = time.Second
+
+// A laggingStandby forwards requests to Vault, except those that depend on a recent write. It
+// rejects these as an OpenBao standby does.
+type laggingStandby struct {
+	*httptest.Server
+
+	active          *httputil.ReverseProxy
+	hidesFromLookup bool // whether SecretID lookups lag too
+
+	mu       sync.Mutex
+	written  map[string]time.Time // by path, SecretID or token
+	rejected map[string]int       // by message
+}
+
+func newLaggingStandby(t *testing.T, vault *integration.Vault, hidesFromLookup bool) *laggingStandby {
+	t.Helper()
+	target, err := url.Parse(vault.Addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &laggingStandby{hidesFromLookup: hidesFromLookup, written: map[string]time.Time{}, rejected: map[string]int{}}
+	s.active = httputil.NewSingleHostReverseProxy(target)
+	s.active.ModifyResponse = s.recordWrite
+	s.Server = httptest.NewServer(s)
+	t.Cleanup(s.Close)
+	return s
+}
+
+// peekJSON decodes a body, if it is JSON, and leaves it readable.
+func peekJSON(body *io.ReadCloser, out any) {
+	text, _ := io.ReadAll(*body) // a truncated body fails the request later
+	_ = (*body).Close()
+	*body = io.NopCloser(bytes.NewReader(text))
+	_ = json.Unmarshal(text, out)
+}
+
+func (s *laggingStandby) recordWrite(resp *http.Response) error {
+	if resp.Request.Method == http.MethodGet || resp.StatusCode >= http.StatusBadRequest {
+		return nil
+	}
+	var body struct{ Auth, Data map[string]any }
+	peekJSON(&resp.Body, &body)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, created := range []any{resp.Request.URL.Path, body.Auth["client_token"], body.Data["secret_id"]} {
+		if key, ok := created.(string); ok {
+			s.written[key] = time.Now()
+		}
+	}
+	return nil
+}
+
+func (s *laggingStandby) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	status, message := s.staleResponse(r)
+	if status == 0 {
+		s.active.ServeHTTP(w, r)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = fmt.Fprintf(w, `{"errors": [%q]}`, message)
+}
+
+// staleResponse returns the error for r, or a zero status if the standby is recent enough.
+func (s *laggingStandby) staleResponse(r *http.Request) (status int, message string) {
+	var body struct {
+		SecretID string `json:"secret_id"`
+	}
+	peekJSON(&r.Body, &body)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	unseen := func(key string) bool { return time.Since(s.written[key]) < standbyLag }
+	p := r.URL.Path
+	switch {
+	case unseen(r.Header.Get("X-Vault-Token")):
+		status, message = http.StatusForbidden, "permission denied"
+	case strings.HasPrefix(p, "/v1/transit/") && unseen("/v1/sys/mounts/transit"),
+		strings.HasPrefix(p, "/v1/auth/approle/") && unseen("/v1/sys/auth/approle"):
+		status, message = http.StatusNotFound, "no handler for route"
+	case path.Base(p) == "tune" && unseen(path.Dir(p)):
+		status, message = http.StatusBadRequest, "no mount entry found"
+	case path.Base(p) == "login" && unseen(body.SecretID):
+		status, message = http.StatusBadRequest, "invalid role or secret ID"
+	case path.Base(p) == "lookup" && unseen(body.SecretID) && s.hidesFromLookup,
+		r.Method == http.MethodGet && (unseen(p) || path.Base(p) == "role-id" && unseen(path.Dir(p))):
+		status, message = http.StatusNotFound, "not found"
+	default:
+		return 0, ""
+	}
+	s.rejected[message]++
+	return status, message
+}
