@@ -11,8 +11,12 @@ import (
 
 func TestVaultClientCertificateIsMounted(t *testing.T) {
 	const dir = "/etc/signet/secrets/vault-client"
-	all := renderObjects(t, "all", `
-config: {vault: {tls: {cert: `+dir+`/tls.crt, key: `+dir+`/tls.key}}}`)
+	all := renderObjects(t, "least", `
+config:
+  issuer: https://tokens.example.com
+  vault: {address: "https://vault:8200", tls: {cert: `+dir+`/tls.crt, key: `+dir+`/tls.key}}
+  redis: {addresses: ["redis:6379"]}
+reconcile: {flags: [--vault-log, /logs]}`)
 	for name, pod := range map[string]core.PodSpec{
 		"replicas":  find[*apps.Deployment](t, all, "signet").Spec.Template.Spec,
 		"keeper":    find[*apps.Deployment](t, all, "signet-keeper").Spec.Template.Spec,
