@@ -34,6 +34,8 @@ type traffic struct {
 	checkRejection func(replica int, r integration.Response) error
 	// unverified disables token verification.
 	unverified bool
+	// otherAlgorithms lists the algorithms that verifiers accept besides ES256.
+	otherAlgorithms []string
 
 	verifiers []*verifier
 	stopped   atomic.Bool
@@ -78,7 +80,7 @@ func (tr *traffic) start(t *testing.T, connections int) {
 	t.Helper()
 	const verifiers = 8 // several, so that their JWKS caches differ in age
 	for i := range verifiers {
-		tr.verifiers = append(tr.verifiers, &verifier{replicas: tr.replicas, keepsStale: i%2 == 1})
+		tr.verifiers = append(tr.verifiers, &verifier{replicas: tr.replicas, keepsStale: i%2 == 1, otherAlgorithms: tr.otherAlgorithms})
 	}
 	for replica := range tr.replicas {
 		for range connections {
@@ -193,7 +195,8 @@ func (tr *traffic) introspect(token string, exp time.Time) {
 type verifier struct {
 	replicas []*integration.Signet // the JWKS is fetched from one at random
 	// keepsStale extends the cache lifetime by stale-if-error, as if every refresh failed.
-	keepsStale bool
+	keepsStale      bool
+	otherAlgorithms []string // accepted besides ES256
 
 	mu    sync.Mutex
 	set   jose.JSONWebKeySet
@@ -201,7 +204,8 @@ type verifier struct {
 }
 
 func (v *verifier) verify(token string) error {
-	parser := jwt.NewParser(jwt.WithValidMethods([]string{"ES256"}), jwt.WithAudience("https://api.example.com"),
+	algorithms := append([]string{"ES256"}, v.otherAlgorithms...)
+	parser := jwt.NewParser(jwt.WithValidMethods(algorithms), jwt.WithAudience("https://api.example.com"),
 		jwt.WithExpirationRequired(), jwt.WithLeeway(time.Second)) // verifyLater's timers may fire late
 	_, err := parser.Parse(token, func(parsed *jwt.Token) (any, error) {
 		kid, _ := parsed.Header["kid"].(string)
