@@ -11,3 +11,11 @@ func Thousands[N int | uint64](n N) string {
 	}
 	return text
 }
+
+// Plural formats n with the matching phrase, as in "1 record is" or "1,200 records are".
+func Plural[N int | uint64](n N, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return Thousands(n) + " " + many
+}

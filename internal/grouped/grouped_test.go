@@ -18,3 +18,12 @@ func TestThousands(t *testing.T) {
 		}
 	}
 }
+
+func TestPlural(t *testing.T) {
+	t.Parallel()
+	for n, want := range map[int]string{0: "0 batches", 1: "1 batch", 2: "2 batches", 1001: "1,001 batches"} {
+		if got := grouped.Plural(n, "batch", "batches"); got != want {
+			t.Errorf("Plural(%d) = %q, want %q", n, got, want)
+		}
+	}
+}

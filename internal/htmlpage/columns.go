@@ -126,7 +126,7 @@ func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plo
 	p := &Plot{ID: id, Title: title, Height: bottom + datesHeight}
 	var desc []string
 	for _, s := range all {
-		desc = append(desc, s.Name+": "+Plural(s.Total(), unit, units)+s.activeRange(c))
+		desc = append(desc, s.Name+": "+grouped.Plural(s.Total(), unit, units)+s.activeRange(c))
 	}
 	p.Desc = sentence(desc)
 	axisEnd := nextRound(max(1, slices.Max(c.sum("all", all).Sums)))
@@ -141,7 +141,7 @@ func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plo
 			x, width := c.bar(i)
 			p.Rects = append(p.Rects, Rect{
 				X: x, W: width, Y: pixels(bottom - drawn[i]), H: pixels(height), Class: "mark " + s.Class,
-				Tip: c.Name(i) + ", " + s.Name + ": " + Plural(n, unit, units),
+				Tip: c.Name(i) + ", " + s.Name + ": " + grouped.Plural(n, unit, units),
 			})
 		}
 	}

@@ -74,14 +74,6 @@ func widthOf(r rune) float64 {
 	return 0.8 * fontSize
 }
 
-// Plural formats n with its noun, as in "1 token" or "2 tokens".
-func Plural[N int | uint64](n N, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return grouped.Thousands(n) + " " + many
-}
-
 // Timestamp formats t in UTC to the second, or returns "unknown" if t is zero.
 func Timestamp(t time.Time) string {
 	if t.IsZero() {
@@ -100,7 +92,7 @@ func Age(d time.Duration) string {
 	case d >= 2*time.Minute:
 		return strconv.Itoa(int(d.Minutes())) + " minutes"
 	default:
-		return Plural(int(d.Seconds()), "second", "seconds")
+		return grouped.Plural(int(d.Seconds()), "second", "seconds")
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/records"
 	"signet/admin/auditor/vaultlog"
+	"signet/internal/grouped"
 )
 
 // checkNotEmpty keeps a run on the wrong files from looking clean.
@@ -48,7 +49,7 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 		if len(damage) == 0 {
 			damage = append(damage, &Finding{Kind: DamagedLog, Description: "damaged lines"})
 		}
-		damage[0].Description += fmt.Sprintf(" (and %d more locations, not listed)", more)
+		damage[0].Description += fmt.Sprintf(" (and %s, not listed)", grouped.Plural(more, "more location", "more locations"))
 	}
 	for _, f := range damage {
 		r.findings.add(f)

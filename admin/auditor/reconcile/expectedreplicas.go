@@ -86,5 +86,5 @@ func (rs *replicas) evaluateOtherRings() {
 			})
 		}
 	}
-	rs.notes.addCount("skipped %d intent records for rings that are not in this configuration", ofOthers)
+	rs.notes.addCount("skipped %s for rings that are not in this configuration", ofOthers, "intent record", "intent records")
 }

@@ -72,7 +72,7 @@ func (fs *findings) noteOutOfPeriod() {
 		}
 		fs.notes.add(fmt.Sprintf("outside the audit period, first at %s: %d %s%s: %s", logmerge.FormatTime(r.First), r.Count, r.Kind, by, r.Description))
 	}
-	fs.notes.addCount("%d more events are outside the audit period; omit --since and --until to see them", len(rows)-maxNamed)
+	fs.notes.addCount("%s outside the audit period; omit --since and --until to see all events", len(rows)-maxNamed, "more event is", "more events are")
 }
 
 // keep counts a finding unless it is accepted. A finding based only on a record cannot be

@@ -283,7 +283,7 @@ func TestProblems(t *testing.T) {
 		"no start":            {[]string{text(newChain("r1").tokens(3).Lines...)}, "broken_chain a:1 r1/1: record 1 has no predecessor"},
 		"a record overwritten": {
 			[]string{join(lines()[:3], []string{"hello"}, lines()[4:])},
-			"broken_chain a:5 r1/5: 1 records are missing between number 3 (",
+			"broken_chain a:5 r1/5: 1 record is missing between number 3 (",
 		},
 		"a record torn": {
 			[]string{join(lines()[:3], []string{lines()[3][:100]}, lines()[4:])},

@@ -136,7 +136,7 @@ func TestOmittedMessage(t *testing.T) {
 	for lost, want := range map[string]string{
 		`{"_SYSTEMD_UNIT":"signet.service","MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
 		`{"MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
-		`{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`: "broken_chain a:5 r1/5: 1 records are missing",
+		`{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`: "broken_chain a:5 r1/5: 1 record is missing",
 	} {
 		var journal []string
 		for _, line := range fiveTokens().Lines {

@@ -17,6 +17,7 @@ import (
 	"signet/admin/auditor/records"
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
+	"signet/internal/grouped"
 	"signet/vaultkeys/lifecycle"
 )
 
@@ -107,7 +108,7 @@ func (c *Collector) Finish(log *vaultlog.Stats, read *records.Summary) {
 	c.notes = append(c.notes, read.Notes...)
 	c.vaultLog = logscan.Span{From: log.From.UTC(), To: log.To.UTC()}
 	if log.Problems > 0 {
-		c.Note("%d lines of Vault's audit log could not be read, so key changes may be missing from this report; the first: %s", log.Problems, log.FirstProblems[0])
+		c.Note("%s of Vault's audit log could not be read, so key changes may be missing from this report; see %s", grouped.Plural(log.Problems, "line", "lines"), log.FirstProblems[0])
 	}
 }
 

@@ -139,7 +139,7 @@ func TestMissingRecords(t *testing.T) {
 		t.Errorf("%s, %q", r.Summary.Chain, r.Notes)
 	}
 	r = reportOfRecords(t, filetest.New(t, "rotated within a batch", bytes.Join(rows[4:], nil)))
-	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.HasPrefix(n, "The tokens of 1 batches were not counted") }) {
+	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.HasPrefix(n, "The tokens of 1 batch were not counted") }) {
 		t.Errorf("%q", r.Notes)
 	}
 }
@@ -227,7 +227,7 @@ func TestVaultLogWithProblems(t *testing.T) {
 	c := report.New(report.Config{Now: november})
 	readVaultLog(t, c, path, vaultlog.Filter{})
 	notes := c.Report().Notes
-	if len(notes) != 1 || !strings.Contains(notes[0], "1 lines of Vault's audit log could not be read") || !strings.Contains(notes[0], path+":1") {
+	if len(notes) != 1 || !strings.Contains(notes[0], "1 line of Vault's audit log could not be read") || !strings.Contains(notes[0], path+":1") {
 		t.Errorf("%q", notes)
 	}
 }

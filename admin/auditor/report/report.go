@@ -23,6 +23,7 @@ import (
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/records"
 	"signet/audit"
+	"signet/internal/grouped"
 	"signet/refresh"
 )
 
@@ -265,7 +266,7 @@ func (l *Latest[T]) trim(limit int) {
 func (c *Collector) Report() *Report {
 	c.expire(records.Forever)
 	if c.orphanBatches > 0 {
-		c.Note("The tokens of %d batches were not counted because their issuance records were not found. Older records were not provided, or some are missing.", c.orphanBatches)
+		c.Note("The tokens of %s were not counted because their issuance records were not found. Older records were not provided, or some are missing.", grouped.Plural(c.orphanBatches, "batch", "batches"))
 	}
 	c.changes.trim(maxChanges)
 	out := &Report{

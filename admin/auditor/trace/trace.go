@@ -17,6 +17,7 @@ import (
 	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/vaultlog"
+	"signet/internal/grouped"
 )
 
 // Config holds the inputs of [Run].
@@ -248,10 +249,10 @@ func (r *Report) addNotes(search *logSearch) {
 		r.note("values in this log are hashed, so only entries from the audit device named by --audit-device can be found. If that device was disabled and reenabled, its earlier entries cannot be found either")
 	}
 	if r.Log.Problems > 0 {
-		r.note("%d lines of Vault's audit log could not be read; the first: %v", r.Log.Problems, r.Log.FirstProblems[0])
+		r.note("%s of Vault's audit log could not be read, starting at %v", grouped.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
 	}
 	if r.unread > 0 {
-		r.note("%d lines of the issuance records could not be read; run signet audit reconcile for details", r.unread)
+		r.note("%s of the issuance records could not be read; run signet audit reconcile for details", grouped.Plural(r.unread, "line", "lines"))
 	}
 	if r.truncated {
 		r.note("the session has more than %d records; the rest are not shown", maxRecords)

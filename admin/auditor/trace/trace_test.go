@@ -580,7 +580,7 @@ func TestNotFound(t *testing.T) {
 	w.logText.WriteString("nothing of Vault\n")
 	r := w.mustRun("jti-1")
 	wantNote(t, r, "contains no audit entries")
-	wantNote(t, r, "1 lines of Vault's audit log could not be read")
+	wantNote(t, r, "1 line of Vault's audit log could not be read")
 }
 
 type failingHasher struct{ err error }

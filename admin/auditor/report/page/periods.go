@@ -88,7 +88,7 @@ func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
 		out = append(out, ringSection(len(out), htmlpage.Display(name, 60), all, c))
 	}
 	if versions.Others != nil && len(out) > 0 {
-		out[0].Lead += fmt.Sprintf(" Not shown: %s from other key versions.", htmlpage.Plural(versions.Others.Total, "token", "tokens"))
+		out[0].Lead += fmt.Sprintf(" Not shown: %s from other key versions.", grouped.Plural(versions.Others.Total, "token", "tokens"))
 	}
 	return out
 }
@@ -150,9 +150,9 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 		values = append(values, htmlpage.Value{Name: v.Value, N: v.Total})
 	}
 	if others.Total > 0 {
-		name := htmlpage.Plural(others.Values, "other", "others")
+		name := grouped.Plural(others.Values, "other", "others")
 		if others.Untracked > 0 {
-			name = fmt.Sprintf("others: %s, plus more that were too numerous to track individually (%s)", grouped.Thousands(others.Values), htmlpage.Plural(others.Untracked, "token", "tokens"))
+			name = fmt.Sprintf("others: %s, plus more that were too numerous to track individually (%s)", grouped.Thousands(others.Values), grouped.Plural(others.Untracked, "token", "tokens"))
 		}
 		t.Rows = append(t.Rows, row(name, others.Total, share(others.Total)))
 	}

@@ -81,10 +81,10 @@ func signatureCard(c *report.Comparison) htmlpage.Card {
 		return card
 	}
 	card.Value, card.Class = grouped.Thousands(c.Signatures), ""
-	card.Details = []string{htmlpage.Plural(c.IntentRecords, "issuance record", "issuance records") + ", for tokens and test signatures"}
+	card.Details = []string{grouped.Plural(c.IntentRecords, "issuance record", "issuance records") + ", for tokens and test signatures"}
 	if c.Unrecorded > 0 {
 		card.Class = "bad"
-		card.Details = append(card.Details, htmlpage.Plural(c.Unrecorded, "signature", "signatures")+" without an issuance record")
+		card.Details = append(card.Details, grouped.Plural(c.Unrecorded, "signature", "signatures")+" without an issuance record")
 	} else if c.IntentRecords > c.Signatures {
 		card.Details = append(card.Details, "records outnumber signatures because failed attempts are also recorded")
 	}
@@ -110,7 +110,7 @@ func exposureCard(r *report.Report) htmlpage.Card {
 	}
 	requests := r.Dimension(report.KeyRequests)
 	if taken := requests.Of(string(keychange.Exported)) + requests.Of(string(keychange.BackedUp)); taken > 0 {
-		exposed = append(exposed, htmlpage.Plural(taken, "export or backup", "exports and backups")+" in Vault's audit log")
+		exposed = append(exposed, grouped.Plural(taken, "export or backup", "exports and backups")+" in Vault's audit log")
 	}
 	switch {
 	case len(exposed) > 0:
@@ -128,7 +128,7 @@ func exposureCard(r *report.Report) htmlpage.Card {
 }
 
 func seenCard(c *report.Comparison) htmlpage.Card {
-	card := htmlpage.Card{Name: "Tokens in API logs", Value: htmlpage.Plural(c.Seen, "use", "uses")}
+	card := htmlpage.Card{Name: "Tokens in API logs", Value: grouped.Plural(c.Seen, "use", "uses")}
 	switch unknown := c.Findings[reconcile.UnknownToken]; {
 	case unknown > 0:
 		card.Class, card.Details = "bad", []string{grouped.Thousands(unknown) + " not issued by Signet"}

@@ -12,6 +12,7 @@ import (
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/report"
 	"signet/audit"
+	"signet/internal/grouped"
 	"signet/internal/htmlpage"
 	"signet/vaultkeys/lifecycle"
 )
@@ -46,7 +47,7 @@ func omittedNote(n int) string {
 	if n == 0 {
 		return ""
 	}
-	return htmlpage.Plural(n, "earlier entry is", "earlier entries are") + " counted but not listed."
+	return grouped.Plural(n, "earlier entry is", "earlier entries are") + " counted but not listed."
 }
 
 // countTable lists the totals of d, truncating values to limit characters.
@@ -276,7 +277,7 @@ func breakTable(b *report.Breaks) htmlpage.Table {
 		t.Rows = append(t.Rows, row(untrusted(listed.File, 160), line, untrusted(listed.Replica, 80), untrusted(listed.Problem, 300)))
 	}
 	if hidden := b.Count - len(b.Listed); hidden > 0 {
-		t.Note = fmt.Sprintf("%s not shown. \"signet audit reconcile\" lists them all.", htmlpage.Plural(hidden, "more break is", "more breaks are"))
+		t.Note = fmt.Sprintf("%s not shown. \"signet audit reconcile\" lists them all.", grouped.Plural(hidden, "more break is", "more breaks are"))
 	}
 	return t
 }

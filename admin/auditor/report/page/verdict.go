@@ -8,6 +8,7 @@ import (
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/report"
 	"signet/audit"
+	"signet/internal/grouped"
 	"signet/internal/htmlpage"
 )
 
@@ -54,7 +55,7 @@ func concerns(r *report.Report) (all []clause) {
 			all = append(all, clause{text, class})
 		}
 	}
-	count := func(n uint64, one, many, class string) { add(n > 0, htmlpage.Plural(n, one, many), class) }
+	count := func(n uint64, one, many, class string) { add(n > 0, grouped.Plural(n, one, many), class) }
 	s := &r.Summary
 	add(exposureCard(r).Class == "bad", "a key may exist outside Vault", "bad")
 	add(s.Chain == report.ChainBroken, "the hash chain of the records is broken", "bad")
@@ -99,7 +100,7 @@ func eventSection(r *report.Report) htmlpage.Section {
 		lead = append(lead, `Changes made in Vault are listed under "Key rotations and other changes".`)
 	}
 	if n := r.Summary.Logouts; n > 0 {
-		lead = append(lead, htmlpage.Plural(n, "routine logout is", "routine logouts are")+" not listed.")
+		lead = append(lead, grouped.Plural(n, "routine logout is", "routine logouts are")+" not listed.")
 	}
 	s.Lead = strings.Join(lead, " ")
 	return s
