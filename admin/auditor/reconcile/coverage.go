@@ -13,14 +13,21 @@ import (
 
 // checkNotEmpty keeps a run on the wrong files from looking clean.
 func (r *run) checkNotEmpty() error {
-	const nothing = "found no %s in %s; check that this is the right file. %s"
 	if r.recordStats.Records == 0 && len(r.summary.Findings) == 0 {
-		return fmt.Errorf(nothing, "issuance record", strings.Join(r.cfg.Records.Paths, ", "), "")
+		return emptyInputError("issuance record", r.cfg.Records.Paths, nil)
 	}
 	if len(r.cfg.Log.Paths) > 0 && r.logStats.From.IsZero() {
-		return fmt.Errorf(nothing, "audit log entry", strings.Join(r.cfg.Log.Paths, ", "), strings.Join(logNotes(&r.logStats), "; "))
+		return emptyInputError("audit log entry", r.cfg.Log.Paths, logNotes(&r.logStats))
 	}
 	return nil
+}
+
+func emptyInputError(want string, paths, details []string) error {
+	suffix := ""
+	if len(details) > 0 {
+		suffix = " (" + strings.Join(details, "; ") + ")"
+	}
+	return fmt.Errorf("found no %s in %s; check that this is the right file%s", want, strings.Join(paths, ", "), suffix)
 }
 
 // checkCoverage reports the parts of the audit period that a log does not cover.
