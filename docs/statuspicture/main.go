@@ -110,7 +110,7 @@ func screenshot(ctx context.Context, address string) ([]byte, error) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	path := filepath.Join(dir, "status.png")
-	err = run(ctx, "chromium", "--headless", "--no-sandbox", "--hide-scrollbars", "--window-size=1280,790",
+	err = run(ctx, "chromium", "--headless", "--no-sandbox", "--hide-scrollbars", "--window-size=1280,820",
 		"--user-data-dir="+dir, "--screenshot="+path, address)
 	if err != nil {
 		return nil, err
