@@ -56,7 +56,7 @@ func (p *Preflight) Run(ctx context.Context) error {
 			p.report(ctx, report)
 			return nil
 		}
-		p.logger.DebugContext(ctx, "vault check: attempt failed; retrying", "error", err, "in", pause.String())
+		p.logger.DebugContext(ctx, "vault check: attempt failed; retrying", "check", "vault", "error", err, "in", pause.String())
 		if !waiting.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
@@ -90,7 +90,7 @@ func (p *Preflight) report(ctx context.Context, report Report) {
 			continue
 		}
 		logged++
-		p.logger.Log(ctx, levels[f.Severity], "vault check: "+f.Problem, "severity", string(f.Severity), "where", f.Where, "remedy", f.Remedy)
+		p.logger.Log(ctx, levels[f.Severity], "vault check: "+f.Problem, "check", "vault", "severity", string(f.Severity), "where", f.Where, "remedy", f.Remedy)
 	}
 	for severity := range levels {
 		p.findings.WithLabelValues(string(severity)).Set(float64(findings[severity]))

@@ -88,7 +88,8 @@ type signetLog struct {
 	line []byte // incomplete line
 }
 
-var fakeBackendWarning = regexp.MustCompile(`"msg":"(vault check: |redis: |no keeper is running)`)
+// fakeBackendWarning matches the field that marks the results of signet's deployment checks.
+var fakeBackendWarning = regexp.MustCompile(`"check":"(vault|redis|keeper)"`)
 
 func (l *signetLog) Write(text []byte) (int, error) {
 	for part := range bytes.Lines(text) {

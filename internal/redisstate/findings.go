@@ -46,7 +46,7 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 
 func logFindings(ctx context.Context, logger *slog.Logger, findings []finding.Finding) {
 	for _, f := range findings {
-		logger.WarnContext(ctx, "redis: "+f.Problem, "where", f.Where, "remedy", f.Remedy)
+		logger.WarnContext(ctx, "redis: "+f.Problem, "check", "redis", "where", f.Where, "remedy", f.Remedy)
 	}
 }
 

@@ -27,6 +27,6 @@ func WarnIfAbsent(ctx context.Context, leaseHeld func(context.Context) (bool, er
 			return nil
 		}
 	}
-	logger.WarnContext(ctx, "no keeper is running; keys will not be rotated or retired automatically", "remedy", "add a keeper section to signet.yaml, or run `signet keeper` alongside the replicas")
+	logger.WarnContext(ctx, "no keeper is running; keys will not be rotated or retired automatically", "check", "keeper", "remedy", "add a keeper section to signet.yaml, or run `signet keeper` alongside the replicas")
 	return nil
 }
