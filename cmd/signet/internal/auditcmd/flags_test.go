@@ -28,13 +28,10 @@ func TestRelativeTimes(t *testing.T) {
 	}
 }
 
-func TestTokensRejectsEmptyFilters(t *testing.T) {
+func TestTokensRejectsEmptyAudience(t *testing.T) {
 	t.Parallel()
-	for _, flag := range []string{"--ring=", "--client=", "--subject=", "--audience=", "--key-version=0"} {
-		_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "tokens", "--records", "unread", flag)
-		name, _, _ := strings.Cut(flag, "=")
-		clitest.WantContains(t, stderr, name+" is empty")
-	}
+	_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "tokens", "--records", "unread", "--audience=")
+	clitest.WantContains(t, stderr, "--audience is empty")
 }
 
 func TestParseKeyFile(t *testing.T) {

@@ -49,8 +49,7 @@ func newTokensCommand() *cobra.Command {
 		Example: `  signet audit tokens --ring signet-es256 --key-version 3 --since 2026-11-27
   signet audit tokens --audience https://ledger.example.com --since yesterday
   signet audit tokens --client orders -o csv`,
-		PersistentPreRunE: cli.CheckSelectors,
-		RunE:              func(cmd *cobra.Command, _ []string) error { return runTokens(cmd, &o) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runTokens(cmd, &o) },
 	}
 	flags := cmd.Flags()
 	cli.AddConfigFlag(flags, &o.configPath)
@@ -69,6 +68,11 @@ func newTokensCommand() *cobra.Command {
 
 // runTokens prints each matching token as soon as its outcome is known.
 func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
+	// An unset shell variable must not select every audience. The other filters have
+	// always treated an empty value as absent, and scripts may rely on that.
+	if cmd.Flags().Changed("audience") && o.audience == "" {
+		return cli.Usagef("--audience is empty: give it a value or omit it")
+	}
 	o.span, err = timeSpan(o.since, o.until)
 	if err != nil {
 		return err

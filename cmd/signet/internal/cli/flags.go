@@ -15,7 +15,6 @@ var emptyValues = map[string]string{
 	"ring": "", "kid": "[]", "version": "0", "above": "0", // keys
 	"subject": "", "client": "", "sid": "[]", // sessions
 	"file": "", "id": "", // client secret
-	"audience": "", "key-version": "0", // audit tokens
 }
 
 // CheckSelectors rejects empty selector flags; see emptyValues.
