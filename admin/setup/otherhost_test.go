@@ -49,6 +49,8 @@ func TestForOtherHost(t *testing.T) {
 		"signet/credentials/role_id":   []byte("role id"),
 		"signet/credentials/secret_id": []byte("secret id"), // must not be copied
 		"pki/vault.pem":                []byte("vault's CA"),
+		"pki/client.pem":               []byte("service's certificate"),
+		"pki/client.key":               []byte("service's key"),
 		"pki/redis.pem":                []byte("redis CA"),
 		"pki/former.json":              []byte("former issuer's keys"),
 		"pki/platform.pem":             []byte("platform's key"), // provisioned per host
@@ -57,7 +59,7 @@ func TestForOtherHost(t *testing.T) {
 	}
 	// Cover absolute and relative outside paths, and flow and block YAML for variables.
 	text := configurationText(t, dir,
-		"vault:\n  address", "vault:\n  ca_cert: "+root+"/pki/vault.pem\n  address",
+		"vault:\n  address", "vault:\n  ca_cert: "+root+"/pki/vault.pem\n  tls: {cert: ../pki/client.pem, key: ../pki/client.key}\n  address",
 		"tls: {}", "tls: {ca_cert: ../pki/redis.pem}",
 		"redis:\n", "keys: {former: {file: ../pki/former.json, until: 2026-01-31T15:04:05Z}}\nredis:\n  master_name: m\n  password: {env: REDIS_PASSWORD}\n  sentinel_password:\n    env: \"SENTINEL\" # of all three\n",
 	)
@@ -79,6 +81,8 @@ func TestForOtherHost(t *testing.T) {
 	}
 	want := map[string]string{
 		other.Vault.CACert:                "vault's CA",
+		other.Vault.TLS.Cert:              "service's certificate",
+		other.Vault.TLS.Key:               "service's key",
 		other.Vault.Auth.RoleID.File:      "role id",
 		other.Redis.TLS.CACert:            "redis CA",
 		other.Keys.Former.File:            "former issuer's keys",
