@@ -57,6 +57,8 @@ networkPolicy:
   # Peers allowed to scrape metrics, in addition to each pod's own node.
   metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
+  # Peers allowed to reach the mutual TLS port, which config.listen.mtls opens. Empty allows all.
+  mtlsFrom: []
   # Egress rules. If set, all other egress is denied, so include Vault, Redis and DNS.
   egress: []
 

@@ -147,6 +147,9 @@ spec:
       ports:
         {{- if $serves }}
         - {name: http, containerPort: 8080}
+        {{- if dig "listen" "mtls" nil .config }}
+        - {name: mtls, containerPort: 8443}
+        {{- end }}
         {{- end }}
         - {name: ops, containerPort: 9090}
       livenessProbe: {httpGet: {path: /livez, port: ops}}

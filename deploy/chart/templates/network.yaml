@@ -1,4 +1,5 @@
 {{- $labels := include "signet.labels" . }}
+{{- $mtls := dig "listen" "mtls" nil .Values.config }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,6 +12,9 @@ spec:
     app.kubernetes.io/component: serve
   ports:
     - {name: http, port: 8080, targetPort: http}
+    {{- if $mtls }}
+    - {name: mtls, port: 8443, targetPort: mtls, appProtocol: tls} # proxies must pass TLS through
+    {{- end }}
 ---
 # Exposes metrics from the replicas and the keeper.
 apiVersion: v1
@@ -40,6 +44,13 @@ spec:
   policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
   ingress:
     - ports: [{port: http}]
+    {{- if $mtls }}
+    - ports: [{port: mtls}]
+      {{- with .Values.networkPolicy.mtlsFrom }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     {{- with .Values.networkPolicy.metricsFrom }}
     - ports: [{port: ops}]
       from:

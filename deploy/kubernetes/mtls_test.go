@@ -1,0 +1,89 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	apps "k8s.io/api/apps/v1"
+	core "k8s.io/api/core/v1"
+	networking "k8s.io/api/networking/v1"
+
+	"signet/config"
+	"signet/testutil/filetest"
+)
+
+// requiredConfig begins a config value, which replaces that of the values file.
+const requiredConfig = `config:
+  issuer: https://tokens.example.com
+  vault: {address: "https://vault.example.com:8200"}
+  redis: {addresses: ["redis.example.com:6379"]}
+`
+
+// TestMutualTLSExample renders the example in docs/kubernetes.md.
+func TestMutualTLSExample(t *testing.T) {
+	_, section, _ := strings.Cut(string(filetest.Read(t, "../../docs/kubernetes.md")), "\n## Mutual TLS\n")
+	_, values, _ := strings.Cut(section, "```yaml\n")
+	values, _, _ = strings.Cut(values, "```")
+	all := renderObjects(t, "least", strings.Replace(values, "config:\n", requiredConfig, 1))
+	replicas, keeper := find[*apps.Deployment](t, all, "signet"), find[*apps.Deployment](t, all, "signet-keeper")
+	checkPod(t, all, replicas, []string{"signet-mtls", "workload-ca"})
+	checkPod(t, all, keeper, nil)
+	checkSelectors(t, all, replicas, keeper)
+	loadConfig(t, all, keeper)
+
+	if got := loadConfig(t, all, replicas).Listen.MTLS.Address; got != config.DefaultMTLSAddress {
+		t.Errorf("got address %q, want %q", got, config.DefaultMTLSAddress)
+	}
+	if ports := replicas.Spec.Template.Spec.Containers[0].Ports; !slices.Contains(ports, core.ContainerPort{Name: "mtls", ContainerPort: 8443}) {
+		t.Errorf("got container ports %v, want mtls on 8443", ports)
+	}
+	if hasPort(keeper, "mtls") {
+		t.Error("the keeper exposes the mutual TLS port")
+	}
+	if ports := find[*core.Service](t, all, "signet").Spec.Ports; len(ports) != 2 || ports[1].Port != 8443 || ports[1].TargetPort.StrVal != "mtls" {
+		t.Errorf("got Service ports %v, want http and mtls", ports)
+	}
+	if rule := mtlsRule(t, all); rule == nil || len(rule.From) != 1 {
+		t.Errorf("got ingress rule %v, want the peer in mtlsFrom", rule)
+	}
+}
+
+func TestMutualTLSAllowsAllPeersByDefault(t *testing.T) {
+	all := renderObjects(t, "all", requiredConfig+"  listen: {mtls: {url: 'https://mtls.example.com'}}")
+	checkIngress(t, all)
+	if rule := mtlsRule(t, all); rule == nil || len(rule.From) != 0 {
+		t.Errorf("got ingress rule %v, want one without peers", rule)
+	}
+}
+
+func TestMutualTLSIsClosedByDefault(t *testing.T) {
+	all := renderObjects(t, "least", "")
+	if hasPort(find[*apps.Deployment](t, all, "signet"), "mtls") || len(find[*core.Service](t, all, "signet").Spec.Ports) != 1 || mtlsRule(t, all) != nil {
+		t.Error("the mutual TLS port is exposed without config.listen.mtls")
+	}
+}
+
+func TestMutualTLSSchema(t *testing.T) {
+	for mtls, want := range map[string]string{
+		"{}":                                   "missing property 'url'",
+		"{url: 'http://m'}":                    "'/config/listen/mtls/url'",
+		"{url: 'https://m', address: ':9443'}": "'/config/listen/mtls/address'",
+	} {
+		_, err := render(valuesOf(t, "least", requiredConfig+"  listen: {mtls: "+mtls+"}"))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", mtls, err, want)
+		}
+	}
+}
+
+// mtlsRule returns the NetworkPolicy's rule for the mutual TLS port, or nil.
+func mtlsRule(t *testing.T, all objects) *networking.NetworkPolicyIngressRule {
+	t.Helper()
+	for _, rule := range find[*networking.NetworkPolicy](t, all, "signet").Spec.Ingress {
+		if rule.Ports[0].Port.StrVal == "mtls" {
+			return &rule
+		}
+	}
+	return nil
+}
