@@ -21,6 +21,11 @@ core.register_action("ask-signet", { "http-req" }, function(txn, uri)
         ["x-forwarded-method"] = { txn.sf:method() },
         ["x-forwarded-uri"] = { txn.sf:pathq() },
     }
+    -- For certificate-bound tokens (RFC 9440). The certificate comes from the TLS handshake, never from a header.
+    local certificate = txn.sf:ssl_c_der()
+    if certificate ~= "" then
+        headers["client-cert"] = { ":" .. txn.sc:base64(certificate) .. ":" }
+    end
     each_value(txn.http:req_get_headers(), FORWARDED, function(name, value)
         headers[name] = headers[name] or {}
         table.insert(headers[name], value)

@@ -1,0 +1,207 @@
+package integration_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration"
+	"signet/testutil/pemtest"
+)
+
+// bindingSection is the section of docs/recipes/gateways.md with each gateway's TLS settings.
+const bindingSection = "Certificate-bound tokens"
+
+// Positions of the code blocks in bindingSection.
+const (
+	nginxTLSBlock = iota
+	haproxyTLSBlock
+	apacheTLSBlock
+)
+
+// A tlsGateway holds what a gateway needs to terminate mutual TLS in front of an API.
+type tlsGateway struct {
+	gatewayAddresses
+
+	page page
+	dir  string // holds the PEM files that bindingSection names
+}
+
+// bindingQuery replaces the examples' scope, which the clients of an mtlsStack lack.
+var bindingQuery = []string{"&scope=orders%3Aread", "&certificate=header"}
+
+// TestGatewaysCheckCertificateBinding follows bindingSection for each gateway. A bound token
+// must reach the API only over a connection with its certificate.
+func TestGatewaysCheckCertificateBinding(t *testing.T) {
+	t.Parallel()
+	s := newMTLSStack(t)
+	owner, other := s.ca.Intermediate(t).Issue(t, spiffeID("billing")), s.ca.Issue(t, spiffeID("billing"))
+	bound := s.newClient(t, "billing", owner, false).mustToken(t)
+	unbound := s.newClient(t, "orders", s.ca.Issue(t, spiffeID("orders")), false).mustToken(t)
+	leaf := &pemtest.Certificate{Chain: owner.Chain[:1]}
+	rfc9440 := ":" + base64.StdEncoding.EncodeToString(owner.Chain[0].Raw) + ":"
+	escaped := url.PathEscape(leaf.PEM())
+
+	// The first request fills any cache that the others could then hit.
+	requests := []struct {
+		name, token string
+		certificate *pemtest.Certificate
+		forged      string // value of the certificate headers
+		want        int
+	}{
+		{"its certificate", bound, owner, "", http.StatusAccepted},
+		{"another certificate", bound, other, "", http.StatusUnauthorized},
+		{"no certificate", bound, nil, "", http.StatusUnauthorized},
+		{"forged RFC 9440 header", bound, nil, rfc9440, http.StatusUnauthorized},
+		{"forged PEM header", bound, nil, escaped, http.StatusUnauthorized},
+		{"another certificate and a forged header", bound, other, rfc9440, http.StatusUnauthorized},
+		{"its certificate and a stray header", bound, owner, ":AAAA:", http.StatusAccepted},
+		{"unbound token", unbound, nil, "", http.StatusAccepted},
+		{"unbound token with a certificate", unbound, other, "", http.StatusAccepted},
+	}
+	for name, start := range map[string]func(*tlsGateway, *testing.T) *integration.Child{
+		"nginx":                         (*tlsGateway).startNginx,
+		"nginx with cache":              (*tlsGateway).startNginxWithCache,
+		"HAProxy":                       (*tlsGateway).startHAProxy,
+		"HAProxy with local validation": (*tlsGateway).startLocalHAProxy,
+		"Apache":                        (*tlsGateway).startApache,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			api := newRecordingAPI(t)
+			g, roots := newTLSGateway(t, s, api)
+			gateway := start(g, t)
+			integration.Eventually(t, 30*time.Second, "the gateway accepts an unbound token", func() bool {
+				status, _ := g.send(t, clientTLS(roots, nil), unbound, "")
+				return status == http.StatusAccepted
+			})
+			api.takeRequests()
+			for _, r := range requests {
+				config := clientTLS(roots, r.certificate)
+				for _, session := range []string{"first", "resumable"} {
+					status, err := g.send(t, config, r.token, r.forged)
+					reached := len(api.takeRequests()) > 0
+					if status != r.want || reached != (r.want == http.StatusAccepted) {
+						t.Errorf("%s, %s connection: got %d (%v), want %d; reached the API: %t\n%s", r.name, session, status, err, r.want, reached, gateway.Log())
+					}
+				}
+			}
+		})
+	}
+}
+
+// newTLSGateway also returns the roots that verify the gateway's certificate.
+func newTLSGateway(t *testing.T, s *mtlsStack, api *recordingAPI) (*tlsGateway, *x509.CertPool) {
+	t.Helper()
+	signet := strings.TrimPrefix(s.Signet(0).URL, "http://")
+	g := &tlsGateway{page: readPage(t, "recipes/gateways.md", s.Signet(0).URL), dir: t.TempDir()}
+	g.gatewayAddresses = gatewayAddresses{
+		readers: integration.FreeAddr(t), writers: integration.FreeAddr(t),
+		signets: [2]string{signet, signet}, api: api.Listener.Addr().String(),
+	}
+	cert, key := pemtest.Pair(t, "localhost")
+	for name, text := range map[string]string{"tls.pem": cert, "tls-key.pem": key, "tls-and-key.pem": cert + key, "clients-ca.pem": s.ca.PEM()} {
+		write(t, g.dir, name, text)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(cert))
+	return g, roots
+}
+
+// clientTLS returns a configuration that resumes sessions. certificate may be nil.
+func clientTLS(roots *x509.CertPool, certificate *pemtest.Certificate) *tls.Config {
+	config := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+	if certificate != nil {
+		config.Certificates = []tls.Certificate{*certificate.TLS()}
+	}
+	return config
+}
+
+// send presents token on a new connection and returns the status.
+func (g *tlsGateway) send(t *testing.T, config *tls.Config, token, forged string) (int, error) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+g.readers+"/orders/7", http.NoBody)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Authorization", "Bearer "+token)
+	if forged != "" {
+		for _, name := range []string{"Client-Cert", "Client_Cert", "SSL_CLIENT_CERT"} {
+			r.Header.Set(name, forged)
+		}
+	}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}, Timeout: clientTimeout}
+	response, err := client.Do(r)
+	if err != nil {
+		return 0, err
+	}
+	return response.StatusCode, response.Body.Close()
+}
+
+func (g *tlsGateway) startNginx(t *testing.T) *integration.Child {
+	t.Helper()
+	return g.runNginx(t, "", "")
+}
+
+func (g *tlsGateway) startNginxWithCache(t *testing.T) *integration.Child {
+	t.Helper()
+	return g.runNginx(t, g.page.code(t, gatewaySection, 0, "/var/cache/nginx/signet", t.TempDir()), g.page.code(t, gatewaySection, 1))
+}
+
+func (g *tlsGateway) runNginx(t *testing.T, cachePath, cacheSettings string) *integration.Child {
+	t.Helper()
+	addresses := g.gatewayAddresses
+	addresses.readers += " ssl"
+	settings := g.page.code(t, bindingSection, nginxTLSBlock, "listen 443 ssl;", "", "/etc/nginx", g.dir)
+	const location = "    location / {\n"
+	return runNginx(t, addresses, cachePath, cacheSettings, append([]string{location, settings + location}, bindingQuery...)...)
+}
+
+func (g *tlsGateway) haproxyBind(t *testing.T) string {
+	t.Helper()
+	return strings.TrimSpace(g.page.code(t, bindingSection, haproxyTLSBlock, ":443", g.readers, "/etc/haproxy", g.dir))
+}
+
+func (g *tlsGateway) startHAProxy(t *testing.T) *integration.Child {
+	t.Helper()
+	return runHAProxy(t, g.gatewayAddresses, append([]string{"bind " + g.readers, g.haproxyBind(t)}, bindingQuery...)...)
+}
+
+func (g *tlsGateway) startLocalHAProxy(t *testing.T) *integration.Child {
+	t.Helper()
+	haproxy := integration.NeedProgram(t, "haproxy", "haproxy")
+	script := g.page.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", g.dir)
+	if out, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", script).CombinedOutput(); err != nil {
+		t.Fatalf("writing the public keys: %v\n%s", err, out)
+	}
+	config := "defaults\n    mode http\n    timeout connect 5s\n    timeout client 50s\n    timeout server 50s\n" +
+		g.page.gatewayFile(t, "haproxy-keys.cfg", "/etc/haproxy/signet", g.dir, "bind :8080", g.haproxyBind(t), billing, "https://api.example.com") +
+		"backend billing\n    server api " + g.api + "\n"
+	return integration.StartChild(t, "haproxy", haproxy, "-f", write(t, g.dir, "haproxy.cfg", config))
+}
+
+func (g *tlsGateway) startApache(t *testing.T) *integration.Child {
+	t.Helper()
+	const modules = "/usr/lib/apache2/modules/"
+	_, err := os.Stat(modules + "mod_oauth2.so")
+	integration.Need(t, err == nil, "Debian's libapache2-mod-oauth2")
+	var config strings.Builder
+	for _, module := range []string{"mpm_event", "authn_core", "authz_core", "proxy", "proxy_http", "lua", "socache_shmcb", "ssl", "oauth2"} {
+		fmt.Fprintf(&config, "LoadModule %s_module %smod_%s.so\n", module, modules, module)
+	}
+	fmt.Fprintf(&config, "ServerName localhost\nErrorLog /dev/stderr\nServerRoot %[1]s\nDefaultRuntimeDir %[1]s\nPidFile %[1]s/pid\n", g.dir)
+	config.WriteString("SSLSessionCache shmcb:sessions\n") // Debian's default
+	write(t, g.dir, "apache.lua", g.page.gatewayFile(t, "apache.lua"))
+	fmt.Fprintf(&config, "Listen %[1]s\n<VirtualHost %[1]s>\nProxyPass / http://%[2]s/\n%[3]s%[4]s</VirtualHost>\n", g.readers, g.api,
+		g.page.code(t, bindingSection, apacheTLSBlock, "/etc/apache2", g.dir),
+		g.page.gatewayFile(t, "apache-keys.conf", "/etc/apache2", g.dir, billing, "https://api.example.com"))
+	return integration.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", write(t, g.dir, "apache2.conf", config.String()))
+}
