@@ -109,7 +109,7 @@ func TestConfigurationFromEnvironment(t *testing.T) {
 	const readableCA = "/etc/passwd" // any world-readable file will do
 	options := setup.Options{
 		Dir: filepath.Join(dir, "signet"), Issuer: "https://t", Vault: "https://v", Redis: "signet@r:1", RedisCA: readableCA,
-		RedisPassword: "pass", VaultNamespace: "team/a", VaultCACert: privateCA,
+		RedisPassword: "pass", VaultNamespace: "team/a", VaultCACert: privateCA, VaultServerName: "vault.internal",
 	}
 	files, err := options.Configuration(t.Context())
 	if err != nil {
@@ -118,6 +118,7 @@ func TestConfigurationFromEnvironment(t *testing.T) {
 	text := string(files["signet.yaml"])
 	for _, part := range []string{
 		`ca_cert: "vault-ca.pem"`,
+		`tls: {server_name: "vault.internal"}`,
 		`namespace: "team/a"`,
 		`username: "signet"`,
 		"password: {file: credentials/redis_password}",

@@ -65,8 +65,9 @@ func NewInit() *cobra.Command {
 		command stops before changing Vault. If that issuer is unknown, it warns and continues.
 
 		When it creates signet.yaml, the command also saves the values of REDIS_PASSWORD,
-		VAULT_NAMESPACE and VAULT_CACERT in the directory. When run as root, it creates the files
-		as the directory's owner, which for /etc/signet is the service's user.
+		VAULT_NAMESPACE, VAULT_CACERT and VAULT_TLS_SERVER_NAME in the directory, but never your
+		VAULT_CLIENT_KEY. When run as root, it creates the files as the directory's owner, which
+		for /etc/signet is the service's user.
 
 		If another team runs Vault, use --ticket, which needs no Vault token. It writes the
 		directory and prints a shell script. That team runs the script and sends back Signet's
@@ -206,6 +207,7 @@ func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.C
 	}
 	o.RedisPassword = os.Getenv("REDIS_PASSWORD")
 	o.VaultCACert = os.Getenv("VAULT_CACERT")
+	o.VaultServerName = os.Getenv("VAULT_TLS_SERVER_NAME")
 	o.VaultNamespace = os.Getenv("VAULT_NAMESPACE")
 	newFiles, err := o.Configuration(cmd.Context())
 	if _, ok := errors.AsType[*setup.OptionError](err); ok {
