@@ -89,7 +89,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			if kids := m.balanced.KIDs(t); len(kids) != 1 || kids[0] == oldKID {
 				t.Errorf("got JWKS keys %q, want only the new key", kids)
 			}
-			token, err := jose.ParseSigned(m.refresh(t), []jose.SignatureAlgorithm{target.algorithm})
+			token, err := jose.ParseSignedCompact(m.refresh(t), []jose.SignatureAlgorithm{target.algorithm})
 			if err != nil {
 				t.Fatal(err)
 			}
