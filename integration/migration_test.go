@@ -137,10 +137,10 @@ func newMigration(t *testing.T) *migration {
 }
 
 const (
-	beforeSection = "Before the move"
-	moveSection   = "The move"
-	backSection   = "The way back"
-	leaveSection  = "Leave Signet"
+	beforeSection = "Prepare the migration"
+	moveSection   = "Switch traffic to Signet"
+	backSection   = "Roll back"
+	leaveSection  = "Migrate away from Signet"
 )
 
 // run performs the migration. waitForKeys must block until all verifiers have both issuers'

@@ -123,7 +123,7 @@ func TestSignetDevInCompose(t *testing.T) {
 	if err := os.Chmod(clients, 0o644); err != nil { // readable by the container's user
 		t.Fatal(err)
 	}
-	file := write(t, dir, "docker-compose.yml", readPage(t, "testing.md", "").code(t, "docker-compose", 0, signetDevOnPage, signetDev, "8080", port))
+	file := write(t, dir, "docker-compose.yml", readPage(t, "testing.md", "").code(t, "Docker Compose", 0, signetDevOnPage, signetDev, "8080", port))
 
 	ctx, cancel := context.WithTimeout(t.Context(), composeTimeout)
 	defer cancel()

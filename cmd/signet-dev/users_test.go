@@ -23,7 +23,7 @@ import (
 
 // These tests run the example in docs/users.md: a portal whose users log in with Okta.
 
-// logIn returns the user's tokens, which refresh themselves. Call your APIs by oauth2.NewClient(ctx, tokens).
+// logIn starts a session. To call your APIs, pass the token source to oauth2.NewClient.
 func logIn(ctx context.Context, idToken string) (oauth2.TokenSource, error) {
 	signet := oauth2.Endpoint{TokenURL: "https://tokens.example.com/oauth2/token", AuthStyle: oauth2.AuthStyleInHeader}
 	secret := os.Getenv("SIGNET_CLIENT_SECRET")

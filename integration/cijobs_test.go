@@ -1,0 +1,110 @@
+package integration_test
+
+import (
+	"crypto/ecdsa"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/goccy/go-yaml"
+
+	"signet/integration"
+)
+
+// TestGitHubActions runs the workflow step in docs/getting-tokens.md against a fake of the
+// runner's OIDC endpoint.
+func TestGitHubActions(t *testing.T) {
+	t.Parallel()
+	job := newCIJob(t, "GitHub Actions", "https://token.actions.githubusercontent.com")
+	runner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "Bearer request-token" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		token := job.idToken(t, map[string]any{
+			"aud": r.URL.Query().Get("audience"), "sub": "repo:acme/shop:environment:production",
+			"repository_id": "456789", "environment": job.value(t, "$.jobs.deploy.environment"),
+		})
+		_, _ = fmt.Fprintf(w, `{"value": %q}`, token)
+	}))
+	defer runner.Close()
+	job.run(t, "$.jobs.deploy.steps[0].run",
+		"ACTIONS_ID_TOKEN_REQUEST_URL="+runner.URL+"/idtoken?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token")
+}
+
+// TestGitLabCI runs the job script in docs/getting-tokens.md with an ID token like GitLab's.
+func TestGitLabCI(t *testing.T) {
+	t.Parallel()
+	job := newCIJob(t, "GitLab CI/CD", "https://gitlab.com")
+	job.run(t, "$.deploy.script[0]", "ID_TOKEN="+job.idToken(t, map[string]any{
+		"aud": job.value(t, "$.deploy.id_tokens.ID_TOKEN.aud"), "sub": "project_path:acme/shop:ref_type:branch:ref:main",
+		"project_id": "42", "ref_protected": "true",
+	}))
+}
+
+// A ciJob is a CI job from docs/getting-tokens.md, with a Signet that trusts its platform.
+type ciJob struct {
+	signet     *integration.Signet
+	definition string // the job's YAML
+	platform   string // iss of the platform's ID tokens
+	key        *ecdsa.PrivateKey
+}
+
+// newCIJob starts a stack with the clients.yaml under heading, adding a test key for platform.
+func newCIJob(t *testing.T, heading, platform string) ciJob {
+	t.Helper()
+	integration.NeedProgram(t, "curl", "curl")
+	integration.NeedProgram(t, "jq", "jq")
+	key, jwks := newClusterKey(t)
+	file := readPage(t, "getting-tokens.md", "").code(t, heading, 0, platform+`"`, platform+`", jwks: `+jwks)
+	issuers, entries, _ := strings.Cut(file, "\nclients:\n")
+	signet := integration.New(t, &integration.Options{Clients: entries + issuers + "\n"}).Signet(0)
+	definition := readPage(t, "getting-tokens.md", signet.URL).code(t, heading, 1)
+	return ciJob{signet: signet, definition: definition, platform: platform, key: key}
+}
+
+// value returns the string at a YAML path in the job's definition.
+func (j ciJob) value(t *testing.T, path string) (value string) {
+	t.Helper()
+	parsed, err := yaml.PathString(path)
+	if err == nil {
+		err = parsed.Read(strings.NewReader(j.definition), &value)
+	}
+	if err != nil {
+		t.Errorf("reading %s: %v", path, err)
+	}
+	return value
+}
+
+// idToken returns an ID token from the platform with the given claims.
+func (j ciJob) idToken(t *testing.T, claims map[string]any) string {
+	t.Helper()
+	now := time.Now().Unix()
+	all := map[string]any{"iss": j.platform, "iat": now, "exp": now + 300}
+	maps.Copy(all, claims)
+	return signJWT(t, j.key, all)
+}
+
+// run runs the script at a YAML path and checks that it calls the API with the client's token.
+func (j ciJob) run(t *testing.T, path string, env ...string) {
+	t.Helper()
+	const audience = "https://deploy.example.com"
+	tokens := make(chan string, 1)
+	api := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		tokens <- strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+	}))
+	defer api.Close()
+	runShell(t, t.TempDir(), edit(t, path, j.value(t, path), []string{audience, api.URL}), env...)
+	select {
+	case token := <-tokens:
+		if claims := tokenClaims(t, token); claims["iss"] != j.signet.URL || claims["sub"] != "deploy" || claims["aud"] != audience {
+			t.Errorf("got claims %v, want a token of the client deploy for %s", claims, audience)
+		}
+	default:
+		t.Error("the job did not call the API")
+	}
+}

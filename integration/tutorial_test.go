@@ -1,0 +1,40 @@
+package integration_test
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration"
+	"signet/testutil/filetest"
+)
+
+// TestTutorialOutput checks that the commands in docs/tour.md print the sample output, in order.
+// In a sample, "..." matches any text within a line.
+func TestTutorialOutput(t *testing.T) {
+	t.Parallel()
+	integration.NeedProgram(t, "curl", "curl")
+	python := needPyJWT(t)
+	devstack := integration.StartDevstack(t)
+	commands := strings.NewReplacer(
+		". .devstack/env", ". "+devstack.Dir+"/env", "bin/signet ", integration.SignetBinary(t)+" ", "python3 ", python+" ",
+	).Replace(commandsOf(t, "docs/tour.md"))
+	rest := runShell(t, t.TempDir(), commands)
+
+	tutorial := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "tour.md")))
+	samples := regexp.MustCompile("(?ms)^```text\n(.*?)^```$").FindAllStringSubmatch(tutorial, -1)
+	if len(samples) == 0 {
+		t.Fatal("docs/tour.md has no sample output")
+	}
+	for _, sample := range samples {
+		for line := range strings.Lines(sample[1]) {
+			pattern := strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +")
+			match := regexp.MustCompile("(?m)^" + strings.ReplaceAll(pattern, `\.\.\.`, ".*") + " *$").FindStringIndex(rest)
+			if match == nil {
+				t.Fatalf("no line matches %q in the remaining output:\n%s", line, rest)
+			}
+			rest = rest[match[1]:]
+		}
+	}
+}
