@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 	"net/url"
@@ -30,6 +31,10 @@ const (
 	// Clients without a secret.
 	workload   = "client_credentials, workload token"
 	privateKey = "client_credentials, private_key_jwt"
+
+	// On a second replica, which terminates TLS.
+	secretOverTLS = "client_credentials, TLS"
+	mutualTLS     = "client_credentials, mutual TLS"
 
 	// With the unhashed audit log that `signet vault init --dedicated-mount` configures.
 	directClear      = "direct transit/sign, clear log"
@@ -68,6 +73,9 @@ func plan(o options) []group {
 	if o.has("algorithms") {
 		groups = append(groups, comparisonGroup(false))
 	}
+	if o.has("mtls") {
+		groups = append(groups, group{members: []measurement{{secretOverTLS, mainLevel}, {mutualTLS, mainLevel}}})
+	}
 	if o.has("simulated") {
 		groups = append(groups, comparisonGroup(true))
 	}
@@ -97,8 +105,10 @@ func tokenGroups(levels []int) []group {
 }
 
 type series struct {
-	addr string // host:port of the server
-	ops  string // host:port of its metrics, if it is Signet
+	addr string      // host:port of the server
+	ops  string      // host:port of its metrics, if it is Signet
+	tls  *tls.Config // nil for plain HTTP
+	pid  int         // of the replica, or zero for the devstack's
 	// perResponse is the number of signatures or documents in a response. Rates and CPU
 	// time are reported per signature or document.
 	perResponse int

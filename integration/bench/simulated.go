@@ -10,12 +10,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
 	"strings"
-	"syscall"
 	"time"
 
 	"signet/integration/bench/loadgen"
@@ -90,58 +85,25 @@ func countInputs(r *http.Request) (int, error) {
 
 // A simulation is a delayingProxy and a replica that uses it as its Vault.
 type simulation struct {
-	proxy       *httptest.Server
-	replica     *exec.Cmd
-	public, ops string // the replica's host:port
+	proxy   *httptest.Server
+	replica *replica
 }
 
 // startSimulation starts the proxy and the replica. The caller must call stop.
 func startSimulation(ctx context.Context, s *stack) (*simulation, error) {
-	publicPort, opsPort, err := twoFreePorts()
-	if err != nil {
-		return nil, err
-	}
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.host("VAULT_ADDR")})
 	forward.Transport = &http.Transport{MaxIdleConnsPerHost: simulatedCores}
-	sim := &simulation{proxy: httptest.NewServer(newDelayingProxy(forward)), public: "127.0.0.1:" + publicPort, ops: "127.0.0.1:" + opsPort}
-	if err := sim.startReplica(s); err != nil {
-		sim.proxy.Close()
+	proxy := httptest.NewServer(newDelayingProxy(forward))
+	r, err := s.startReplica(ctx, "simulated", s.env["VAULT_ADDR"], proxy.URL)
+	if err != nil {
+		proxy.Close()
 		return nil, err
 	}
-	if err := awaitOK(ctx, sim.ops, rawRequest("GET /readyz/sign", sim.ops, "Accept: */*", "")); err != nil {
-		sim.stop()
-		return nil, fmt.Errorf("waiting for the replica behind the delaying proxy: %w", err)
-	}
-	return sim, nil
-}
-
-// replacedSettings matches the lines of the devstack's signet.yaml that the second replica
-// must not share with the first.
-var replacedSettings = regexp.MustCompile(`(?m)^(listen|ops|keeper|audit): .*\n`)
-
-func (sim *simulation) startReplica(s *stack) error {
-	original, err := os.ReadFile(s.env["SIGNET_CONFIG"])
-	if err != nil {
-		return fmt.Errorf("reading the devstack's configuration: %w", err)
-	}
-	config := strings.Replace(replacedSettings.ReplaceAllString(string(original), ""), s.env["VAULT_ADDR"], sim.proxy.URL, 1) +
-		fmt.Sprintf("listen: {address: %q, drain: 0s}\nops: {address: %q}\n", sim.public, sim.ops) +
-		"audit: {stdout: false, file: simulated.jsonl, replica: simulated}\n"
-	path := filepath.Join(s.dir, "simulated.yaml")
-	if err := os.WriteFile(path, []byte(config), 0o600); err != nil {
-		return fmt.Errorf("writing a configuration: %w", err)
-	}
-	sim.replica = exec.Command("bin/signet", "serve", "--config", path) //nolint:noctx // terminated by stop
-	sim.replica.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
-	if err := sim.replica.Start(); err != nil {
-		return fmt.Errorf("starting a replica: %w", err)
-	}
-	return nil
+	return &simulation{proxy: proxy, replica: r}, nil
 }
 
 func (sim *simulation) stop() {
-	_ = sim.replica.Process.Signal(syscall.SIGTERM)
-	_ = sim.replica.Wait() // the results do not depend on its exit status
+	sim.replica.stop()
 	sim.proxy.Close()
 }
 
@@ -150,7 +112,7 @@ func (sim *simulation) addSeries(all map[string]series) {
 	for _, key := range benchKeys {
 		direct, issue := all[key.direct()], all[key.issuing()]
 		direct.addr, direct.slow, direct.simulated = strings.TrimPrefix(sim.proxy.URL, "http://"), true, true
-		issue.addr, issue.ops, issue.slow, issue.simulated = sim.public, sim.ops, true, true
+		issue.addr, issue.ops, issue.slow, issue.simulated = sim.replica.public, sim.replica.ops, true, true
 		all[key.direct()+simulatedSuffix], all[key.issuing()+simulatedSuffix] = direct, issue
 	}
 }

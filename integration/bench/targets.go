@@ -22,6 +22,9 @@ func serviceCPU(r round) float64 {
 	return max(signet, r.cpu[floorProcess]) / 1000 // from µs to ms
 }
 
+// signetCPU returns the CPU microseconds per token of Signet's process alone.
+func signetCPU(r round) float64 { return r.cpu[signetProcess] }
+
 // A target bounds a measured value, or its ratio to the same value of another measurement.
 type target struct {
 	name        string // "A over B" means the ratio of A to B
@@ -69,6 +72,10 @@ var tokenTargets = []target{
 	{
 		name: "private_key_jwt over a secret, rate", measurement: measurement{privateKey, mainLevel}, dividedBy: measurement{credentials, mainLevel},
 		figure: rateOf, atLeast: true, required: 0.6,
+	},
+	{
+		name: "mutual TLS over a secret, Signet's CPU", measurement: measurement{mutualTLS, mainLevel}, dividedBy: measurement{secretOverTLS, mainLevel},
+		figure: signetCPU, required: 1.1,
 	},
 	{
 		name: "client_credentials over direct, p99", measurement: measurement{credentials, mainLevel}, dividedBy: measurement{direct, mainLevel},

@@ -93,6 +93,13 @@ func benchTokens(ctx context.Context, s *stack, o options, progress io.Writer) (
 		tokenConfig: o.tokens, stack: s, processes: findProcesses(s.cmd.Process.Pid, floorServer.PID()),
 		series: s.allSeries(floorServer.Addr, p), measured: map[measurement][]round{}, progress: progress,
 	}
+	if o.has("mtls") {
+		r, err := startTLSReplica(ctx, s, b.series)
+		if err != nil {
+			return nil, err
+		}
+		defer r.stop()
+	}
 	if o.has("simulated") {
 		sim, err := startSimulation(ctx, s)
 		if err != nil {
@@ -171,14 +178,15 @@ func (b *tokenBench) measure(ctx context.Context, m measurement) (round, error) 
 		warm = adaptTime
 	}
 	var usages []map[string]usage // after the warm-up, and at the end of the round
-	readUsages := func() { usages = append(usages, b.processes.read()) }
+	measured := b.processes.withReplica(s.pid)
+	readUsages := func() { usages = append(usages, measured.read()) }
 	before, err := readBatchTotals(ctx, s.ops)
 	if err != nil {
 		return round{}, err
 	}
-	b.processes.resetPeaks()
+	measured.resetPeaks()
 	result, err := loadgen.Run(ctx, loadgen.Config{
-		Addr: s.addr, NewCaller: s.newCaller, Connections: m.connections,
+		Addr: s.addr, TLS: s.tls, NewCaller: s.newCaller, Connections: m.connections,
 		Warm: warm, Length: length, Edge: readUsages,
 	})
 	if err != nil {

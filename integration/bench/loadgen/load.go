@@ -8,6 +8,7 @@ package loadgen
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"net/http"
@@ -18,8 +19,10 @@ import (
 
 // Config configures a run.
 type Config struct {
-	// Addr is the server's host:port. TLS is not supported.
+	// Addr is the server's host:port.
 	Addr string
+	// TLS enables TLS if it is not nil. Handshakes complete before the warm-up.
+	TLS *tls.Config
 	// Connections is the number of concurrent connections.
 	Connections int
 	// NewCaller is called once per connection.
@@ -53,7 +56,7 @@ const drainTimeout = 30 * time.Second
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	conns := make([]*conn, cfg.Connections)
 	for i := range conns {
-		c, err := dial(ctx, cfg.Addr, cfg.Warm+cfg.Length+drainTimeout)
+		c, err := dial(ctx, cfg.Addr, cfg.TLS, cfg.Warm+cfg.Length+drainTimeout)
 		if err != nil {
 			return Result{}, err
 		}
@@ -122,9 +125,15 @@ type conn struct {
 	close     func()
 }
 
-// dial opens a connection whose I/O fails after timeout or once ctx is done.
-func dial(ctx context.Context, addr string, timeout time.Duration) (*conn, error) {
-	tcp, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+// dial opens a connection whose I/O fails after timeout or once ctx is done. tlsConfig
+// may be nil.
+func dial(ctx context.Context, addr string, tlsConfig *tls.Config, timeout time.Duration) (*conn, error) {
+	dialer := &net.Dialer{Timeout: timeout}
+	connect := dialer.DialContext
+	if tlsConfig != nil {
+		connect = (&tls.Dialer{NetDialer: dialer, Config: tlsConfig}).DialContext
+	}
+	tcp, err := connect(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("connecting: %w", err)
 	}
@@ -191,7 +200,7 @@ func (c *conn) exchange(request []byte) ([]byte, error) {
 
 // Once sends one request on a new connection and returns the response body.
 func Once(ctx context.Context, addr string, request []byte) ([]byte, error) {
-	c, err := dial(ctx, addr, drainTimeout)
+	c, err := dial(ctx, addr, nil, drainTimeout)
 	if err != nil {
 		return nil, err
 	}

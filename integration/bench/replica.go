@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+)
+
+// A replica is an additional Signet process that shares the devstack's Vault and Redis.
+type replica struct {
+	cmd         *exec.Cmd
+	public, ops string // host:port
+}
+
+// replacedSettings matches the lines of the devstack's signet.yaml that another replica
+// must not share.
+var replacedSettings = regexp.MustCompile(`(?m)^(listen|ops|keeper|audit): .*\n`)
+
+// startReplica starts a replica and waits until it can sign. edits are old, new pairs to
+// replace in its configuration. The caller must call stop.
+func (s *stack) startReplica(ctx context.Context, name string, edits ...string) (*replica, error) {
+	publicPort, opsPort, err := twoFreePorts()
+	if err != nil {
+		return nil, err
+	}
+	r := &replica{public: "127.0.0.1:" + publicPort, ops: "127.0.0.1:" + opsPort}
+	original, err := os.ReadFile(s.env["SIGNET_CONFIG"])
+	if err != nil {
+		return nil, fmt.Errorf("reading the devstack's configuration: %w", err)
+	}
+	config := replacedSettings.ReplaceAllString(string(original), "") +
+		fmt.Sprintf("listen: {address: %q, drain: 0s}\nops: {address: %q}\n", r.public, r.ops) +
+		fmt.Sprintf("audit: {stdout: false, file: %[1]s.jsonl, replica: %[1]s}\n", name)
+	path := filepath.Join(s.dir, name+".yaml")
+	if err := os.WriteFile(path, []byte(strings.NewReplacer(edits...).Replace(config)), 0o600); err != nil {
+		return nil, fmt.Errorf("writing a configuration: %w", err)
+	}
+	r.cmd = exec.Command("bin/signet", "serve", "--config", path) //nolint:noctx // terminated by stop
+	r.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	if err := r.cmd.Start(); err != nil {
+		return nil, fmt.Errorf("starting the %s replica: %w", name, err)
+	}
+	if err := awaitOK(ctx, r.ops, rawRequest("GET /readyz/sign", r.ops, "Accept: */*", "")); err != nil {
+		r.stop()
+		return nil, fmt.Errorf("waiting for the %s replica: %w", name, err)
+	}
+	return r, nil
+}
+
+func (r *replica) stop() {
+	_ = r.cmd.Process.Signal(syscall.SIGTERM)
+	_ = r.cmd.Wait() // the results do not depend on its exit status
+}
+
+// withReplica returns p with pid as Signet's process. Zero keeps the devstack's replica.
+func (p *processes) withReplica(pid int) *processes {
+	if pid == 0 || p.pids == nil {
+		return p
+	}
+	pids := maps.Clone(p.pids)
+	pids[signetProcess] = pid
+	return &processes{pids: pids}
+}
