@@ -62,7 +62,7 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 	if err != nil {
 		return nil, fmt.Errorf("creating a temporary directory: %w", err)
 	}
-	defer os.RemoveAll(dir) // best-effort cleanup
+	defer os.RemoveAll(dir) //nolint:errcheck // best-effort cleanup
 	_, _ = fmt.Fprintf(progress, "writing an audit log of %d MB and its records ...\n", megabytes)
 	r, jti, err := writeAudit(dir, int64(megabytes)<<20)
 	if err != nil {

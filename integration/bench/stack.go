@@ -42,7 +42,7 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 		return nil, fmt.Errorf("creating a temporary directory: %w", err)
 	}
 	s := &stack{dir: dir, done: make(chan struct{})}
-	s.cmd = exec.Command("bin/devstack", "run", "-algorithms", "ES256,EdDSA,ES384,RS256", "-rsa-bits", strconv.Itoa(rsaBits)) //nolint:noctx // stop ends it, with SIGTERM first
+	s.cmd = exec.Command("bin/devstack", "run", "-algorithms", "ES256,EdDSA,ES384,RS256", "-rsa-bits", strconv.Itoa(rsaBits)) //nolint:noctx // terminated by stop, with SIGTERM first
 	s.cmd.Env = append(os.Environ(), "SIGNET_DEVSTACK_DIR="+dir, "SIGNET_PORT="+publicPort, "SIGNET_OPS_PORT="+opsPort)
 	var output bytes.Buffer
 	s.cmd.Stdout, s.cmd.Stderr = &output, &output
@@ -114,7 +114,7 @@ func (s *stack) stop() {
 func twoFreePorts() (one, other string, err error) {
 	var ports [2]string
 	for i := range ports {
-		l, err := net.Listen("tcp", "127.0.0.1:0") // closed immediately
+		l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // closed immediately
 		if err != nil {
 			return "", "", fmt.Errorf("finding a free port: %w", err)
 		}
@@ -166,7 +166,7 @@ func (s *stack) postAsRoot(ctx context.Context, path string, body any) ([]byte, 
 	if err != nil {
 		return nil, fmt.Errorf("calling Vault: %w", err)
 	}
-	defer resp.Body.Close() // read-only
+	defer resp.Body.Close() //nolint:errcheck // read-only
 	respBody, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return nil, fmt.Errorf("calling Vault at %s: %w", path, err)

@@ -199,7 +199,7 @@ func TestIntentMatchesVaultRequest(t *testing.T) {
 
 // A racingContext is canceled at a chosen point during Sign.
 type racingContext struct {
-	context.Context // embeds the context that it wraps
+	context.Context //nolint:containedctx // it implements context.Context
 
 	cancel       context.CancelFunc
 	signReturned chan struct{} // closed when Sign has returned

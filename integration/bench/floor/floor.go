@@ -152,7 +152,7 @@ func Start(document []byte) (*Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("finding this program: %w", err)
 	}
-	cmd := exec.Command(self, Argument) // terminated by Stop, or when this process exits
+	cmd := exec.Command(self, Argument) //nolint:noctx // terminated by Stop, or when this process exits
 	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
