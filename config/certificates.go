@@ -13,7 +13,7 @@ import (
 	"signet/internal/finding"
 	"signet/internal/strictyaml"
 	"signet/internal/tlsutil"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // certificateFiles locates a certificate that Signet presents to its peers.
@@ -71,7 +71,7 @@ func NewCertificateMonitor(c *Config, logger *slog.Logger, metrics prometheus.Re
 
 // Run checks the certificates every minute until ctx is done.
 func (w *CertificateMonitor) Run(ctx context.Context) error {
-	outage := waiting.Outage{
+	outage := wait.Outage{
 		FailureMessage:  "certificate renewal is overdue",
 		RecoveryMessage: "all certificates are renewed",
 		Severe:          true,
@@ -84,7 +84,7 @@ func (w *CertificateMonitor) Run(ctx context.Context) error {
 		}
 		w.due.Set(due)
 		outage.LogCause(w.logger, err, fmt.Sprint(err)) // logs again on expiry, when the text changes
-		if !waiting.Sleep(ctx, time.Minute) {
+		if !wait.Sleep(ctx, time.Minute) {
 			return nil
 		}
 	}

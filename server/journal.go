@@ -18,7 +18,7 @@ import (
 	"signet/audit/journal"
 	"signet/clients"
 	"signet/internal/regularfile"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/refresh"
 	"signet/signer"
 	"signet/vaultkeys"
@@ -121,7 +121,7 @@ func (s *service) recordJWKS(ctx context.Context) error {
 			recorded = now
 			s.journal.Emit(jwksRecord(set.Keys, s.rings.FormerKeys()))
 		}
-		if !waiting.Sleep(ctx, s.cfg.Keys.RefreshInterval) {
+		if !wait.Sleep(ctx, s.cfg.Keys.RefreshInterval) {
 			return nil
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"signet/internal/redisstate"
 	"signet/internal/tlsutil"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
@@ -37,7 +37,7 @@ func (s *service) runRings(ctx context.Context) error {
 // It returns even if the first attempt fails: signing waits for that attempt and must not
 // depend on Redis being available.
 func (s *service) reportMaxTTLs(ctx context.Context) {
-	outage := waiting.Outage{
+	outage := wait.Outage{
 		FailureMessage:  "failed to report max_ttl to keepers; the previous report stays valid for 12h",
 		RecoveryMessage: "max_ttl reporting recovered",
 	}
@@ -46,7 +46,7 @@ func (s *service) reportMaxTTLs(ctx context.Context) {
 	}
 	report(ctx)
 	s.tasks.Spawn(ctx, "max_ttl reports", func(ctx context.Context) error {
-		for waiting.Sleep(ctx, waiting.Jitter(s.cfg.Keys.RefreshInterval)) {
+		for wait.Sleep(ctx, wait.Jitter(s.cfg.Keys.RefreshInterval)) {
 			report(ctx)
 		}
 		return nil
@@ -67,7 +67,7 @@ func (s *service) runMACKeys(ctx context.Context) error {
 func (s *service) load(ctx context.Context, what string, read func(context.Context) error) error {
 	const maxBackoff = 2 * time.Second
 	backoff := 100 * time.Millisecond
-	outage := waiting.Outage{FailureMessage: "initial load failed; retrying"} // the caller reports success
+	outage := wait.Outage{FailureMessage: "initial load failed; retrying"} // the caller reports success
 	for {
 		err := read(ctx)
 		if err == nil || errors.Is(err, transit.ErrMisconfigured) || ctx.Err() != nil {
@@ -76,7 +76,7 @@ func (s *service) load(ctx context.Context, what string, read func(context.Conte
 		s.loadErr.Store(&err)
 		remedy := s.loadRemedy(err)
 		outage.LogCause(s.logger.With("what", what, "remedy", remedy), err, remedy)
-		if !waiting.Sleep(ctx, backoff) {
+		if !wait.Sleep(ctx, backoff) {
 			return ctx.Err()
 		}
 		backoff = min(2*backoff, maxBackoff)
@@ -129,7 +129,7 @@ func (s *service) awaitKeys(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	for s.pendingDependency() != "" {
-		if !waiting.Sleep(ctx, 5*time.Millisecond) {
+		if !wait.Sleep(ctx, 5*time.Millisecond) {
 			return
 		}
 	}

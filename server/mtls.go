@@ -8,7 +8,7 @@ import (
 
 	"signet/httpapi"
 	"signet/internal/tlsutil"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // listenMTLS returns the server for mutual TLS. Its connections are tracked by public and
@@ -44,7 +44,7 @@ func (s *service) listenMTLS(ctx context.Context, public *server, slots connecti
 // A request that races with the close fails, so it waits for half of the margin, by which
 // time responses have closed every busy connection gracefully.
 func (s *server) closeExpiring(ctx context.Context) error {
-	for waiting.Sleep(ctx, time.Second) {
+	for wait.Sleep(ctx, time.Second) {
 		for conn, since := range s.idle() {
 			tlsConn, ok := conn.(*tls.Conn)
 			if !ok || since.IsZero() || time.Since(since) < time.Second {

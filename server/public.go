@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"signet/internal/tlsutil"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // maxConnections limits the public listener. Further connections wait in the listen
@@ -95,7 +95,7 @@ func newEvictor(public *server, limit int, logger *slog.Logger, metrics promethe
 // Run evicts connections as needed until ctx is done. It always returns nil.
 func (e *evictor) Run(ctx context.Context) error {
 	var lastFull time.Time // zero unless full within the last minute
-	for waiting.Sleep(ctx, 100*time.Millisecond) {
+	for wait.Sleep(ctx, 100*time.Millisecond) {
 		switch {
 		case e.server.open.Load() >= int64(e.limit):
 			if lastFull.IsZero() {

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"signet/audit"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // CanaryConfig configures a [Canary]. Keys, Backend, RecordCount and Rings are required.
@@ -81,7 +81,7 @@ type Canary struct {
 type ringHealth struct {
 	wake   chan struct{}           // requests an immediate probe
 	last   atomic.Pointer[outcome] // nil before the first probe
-	outage waiting.Outage          // logs state changes
+	outage wait.Outage             // logs state changes
 }
 
 // outcome is the result of a probe. err is nil if the canary was signed and verified.
@@ -106,7 +106,7 @@ func NewCanary(cfg CanaryConfig) *Canary {
 		}, []string{"ring", "result"}),
 	}
 	for _, ring := range cfg.Rings {
-		c.rings[ring] = &ringHealth{wake: make(chan struct{}, 1), outage: waiting.Outage{
+		c.rings[ring] = &ringHealth{wake: make(chan struct{}, 1), outage: wait.Outage{
 			FailureMessage:  "canary failed; rejecting signing requests until one succeeds",
 			RecoveryMessage: "canary succeeded; signing resumed",
 			Severe:          true,
@@ -193,7 +193,7 @@ func (c *Canary) watch(ctx context.Context, ring string) {
 			return
 		case <-c.rings[ring].wake:
 			suspect = true
-		case <-time.After(waiting.Jitter(pause)):
+		case <-time.After(wait.Jitter(pause)):
 		}
 	}
 }

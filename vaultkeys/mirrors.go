@@ -11,7 +11,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/internal/tlsutil"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/signer"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
@@ -29,13 +29,13 @@ type jwksMirror struct {
 	keys    map[string]signer.Algorithm // by kid; nil until the first successful read
 	readAt  time.Time                   // last successful read; initially when monitoring began
 	readErr error
-	outage  waiting.Outage
+	outage  wait.Outage
 }
 
 func newMirrorMonitor(r *Rings) *mirrorMonitor {
 	mon := &mirrorMonitor{rings: r}
 	for _, url := range r.cfg.JWKSMirrors {
-		mon.mirrors = append(mon.mirrors, &jwksMirror{url: url, readAt: r.cfg.Now(), outage: waiting.Outage{
+		mon.mirrors = append(mon.mirrors, &jwksMirror{url: url, readAt: r.cfg.Now(), outage: wait.Outage{
 			FailureMessage:  "failed to read JWKS mirror",
 			RecoveryMessage: "JWKS mirror is readable again",
 		}})
@@ -56,7 +56,7 @@ func (mon *mirrorMonitor) run(ctx context.Context) {
 	}
 	for ctx.Err() == nil {
 		mon.poll(ctx)
-		waiting.Sleep(ctx, waiting.Jitter(interval))
+		wait.Sleep(ctx, wait.Jitter(interval))
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/signer"
 	"signet/vaultkeys/transit"
 )
@@ -32,7 +32,7 @@ type profileReader struct {
 
 	reads  *transit.SharedReader
 	last   atomic.Pointer[profileState]
-	outage waiting.Outage
+	outage wait.Outage
 }
 
 type profileState struct {
@@ -46,7 +46,7 @@ type profileState struct {
 func NewProfileKeys(rings *Rings, profiles []signer.Profile) *ProfileKeys {
 	p := &ProfileKeys{rings: rings, readers: map[string]*profileReader{}}
 	for _, profile := range profiles {
-		r := &profileReader{Profile: profile, outage: waiting.Outage{
+		r := &profileReader{Profile: profile, outage: wait.Outage{
 			FailureMessage: profileKeyFinding.Problem, RecoveryMessage: "JWT profile can sign again", Severe: true,
 		}}
 		r.last.Store(&profileState{err: fmt.Errorf("%w: key %q has not been read yet", signer.ErrUnavailable, profile.Key)})
@@ -66,7 +66,7 @@ func (p *ProfileKeys) Run(ctx context.Context, interval time.Duration) error {
 				_ = r.reads.Join(ctx) // read logs its error
 			}
 		}
-		if !waiting.Sleep(ctx, waiting.Jitter(interval)) {
+		if !wait.Sleep(ctx, wait.Jitter(interval)) {
 			return nil
 		}
 	}

@@ -22,7 +22,7 @@ import (
 
 	"signet/audit"
 	"signet/internal/redisstate"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
@@ -84,7 +84,7 @@ type Operator struct {
 func New(cfg Config) *Operator {
 	cfg.Timeout = cmp.Or(cfg.Timeout, time.Minute)
 	if cfg.Pause == nil {
-		cfg.Pause = waiting.Sleep
+		cfg.Pause = wait.Sleep
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

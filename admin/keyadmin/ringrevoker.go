@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
@@ -27,10 +27,10 @@ type ringRevoker struct {
 	revokedKIDs []string // the revoked list at planning time, plus the suspect kids
 
 	rotation     Step
-	latest       int                  // latest version before the rotation
-	rotating     *waiting.Future[int] // in-flight rotation, if any; yields the new version
-	added        int                  // version added by this run, if any
-	freedStorage bool                 // this run trimmed retired versions to free storage
+	latest       int               // latest version before the rotation
+	rotating     *wait.Future[int] // in-flight rotation, if any; yields the new version
+	added        int               // version added by this run, if any
+	freedStorage bool              // this run trimmed retired versions to free storage
 
 	lastSeen string                 // last ring state read, for errors
 	removed  []vaultkeys.KeyVersion // versions that this run deletes
@@ -192,7 +192,7 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	r.rotation = r.o.revocationSteps(state, latest+1)[0]
 	// Let the request outlive the wait: canceling it could make Vault lose the new key.
 	rotateCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.o.cfg.Timeout)
-	r.rotating = waiting.Start(func() (int, error) {
+	r.rotating = wait.Start(func() (int, error) {
 		defer cancel()
 		number, err := r.o.rotate(rotateCtx, r.rotation)
 		return max(number, latest+1), err

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"signet/internal/finding"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/vaultkeys/transit"
 )
 
@@ -57,7 +57,7 @@ func (p *Preflight) Run(ctx context.Context) error {
 			return nil
 		}
 		p.logger.DebugContext(ctx, "vault check: attempt failed; retrying", "check", "vault", "error", err, "in", pause.String())
-		if !waiting.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 		pause = min(2*pause, time.Minute)

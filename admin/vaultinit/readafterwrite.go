@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"signet/admin/secretid"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 )
@@ -54,7 +54,7 @@ func (c *ReadAfterWriteClient) Write(ctx context.Context, path string, in, out a
 func (c *ReadAfterWriteClient) retry(ctx context.Context, path string, send func() (vaultapi.Meta, error)) (vaultapi.Meta, error) {
 	for {
 		meta, err := send()
-		if !c.mayLag(path, err) || !waiting.Sleep(ctx, retryInterval) {
+		if !c.mayLag(path, err) || !wait.Sleep(ctx, retryInterval) {
 			return meta, err
 		}
 	}
@@ -98,7 +98,7 @@ func (c *ReadAfterWriteClient) isNew(path string) bool {
 func awaitSecretID(ctx context.Context, conn transit.ReadWriter, role, secret string) {
 	for start := time.Now(); time.Since(start) < maxStandbyLag; {
 		accessor, err := secretid.AccessorOf(ctx, conn, role, secret)
-		if accessor != "" || err != nil || !waiting.Sleep(ctx, retryInterval) {
+		if accessor != "" || err != nil || !wait.Sleep(ctx, retryInterval) {
 			return
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/config"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -108,7 +108,7 @@ func newVault(rings []ring) *vaulttest.Fake {
 // expireKeys advances miniredis's clock until ctx is done. Its keys never expire otherwise.
 func expireKeys(ctx context.Context, redis *miniredis.Miniredis) {
 	last := time.Now()
-	for waiting.Sleep(ctx, 100*time.Millisecond) {
+	for wait.Sleep(ctx, 100*time.Millisecond) {
 		now := time.Now()
 		redis.FastForward(now.Sub(last))
 		last = now
@@ -163,7 +163,7 @@ func checkReady(ctx context.Context, address string) error {
 }
 
 func waitUntilOK(ctx context.Context, url string) {
-	for getOK(ctx, url) != nil && waiting.Sleep(ctx, 10*time.Millisecond) {
+	for getOK(ctx, url) != nil && wait.Sleep(ctx, 10*time.Millisecond) {
 	}
 }
 

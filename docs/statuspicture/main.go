@@ -22,7 +22,7 @@ import (
 	"strings"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 func main() {
@@ -73,7 +73,7 @@ var statusPage = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is pub
 func awaitNewKey(ctx context.Context, status string) (version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	for waiting.Sleep(ctx, 100*time.Millisecond) {
+	for wait.Sleep(ctx, 100*time.Millisecond) {
 		page, err := fetch(ctx, http.MethodGet, status, nil)
 		if err != nil {
 			return "", err

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // A PauseDetector detects that the process has just resumed from a pause, such as a frozen
@@ -37,7 +37,7 @@ func NewPauseDetector(now func() time.Time) *PauseDetector { return &PauseDetect
 func (s *PauseDetector) Run(ctx context.Context) error {
 	for {
 		s.RecentlyResumed()
-		if !waiting.Sleep(ctx, minPause/4) {
+		if !wait.Sleep(ctx, minPause/4) {
 			return nil
 		}
 	}
@@ -50,12 +50,12 @@ func (s *PauseDetector) RecentlyResumed() bool {
 	defer s.mu.Unlock()
 	now := s.now()
 	// A request may arrive before Run detects the pause.
-	if !s.lastSeen.IsZero() && waiting.Elapsed(s.lastSeen, now) >= minPause {
+	if !s.lastSeen.IsZero() && wait.Elapsed(s.lastSeen, now) >= minPause {
 		s.end = now
 		if s.OnResume != nil {
 			s.OnResume()
 		}
 	}
 	s.lastSeen = now
-	return waiting.Elapsed(s.end, now) < resumeWindow
+	return wait.Elapsed(s.end, now) < resumeWindow
 }

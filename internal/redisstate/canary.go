@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // A Canary writes to Redis periodically so that operators detect an outage before users
@@ -45,7 +45,7 @@ func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 // Run writes once per interval until ctx is done, logging whenever the fault changes. It
 // always returns nil.
 func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.Logger) error {
-	outage := waiting.Outage{FailureMessage: "Redis test write failed", RecoveryMessage: "Redis is accepting writes again"}
+	outage := wait.Outage{FailureMessage: "Redis test write failed", RecoveryMessage: "Redis is accepting writes again"}
 	for {
 		err := c.writer.Run(ctx, canaryScript, []string{c.key}).Err()
 		if ctx.Err() != nil {
@@ -54,7 +54,7 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 		fault := faultOf(err)
 		c.fault.Store(fault)
 		outage.LogCause(logger, err, fault)
-		if !waiting.Sleep(ctx, waiting.Jitter(interval)) {
+		if !wait.Sleep(ctx, wait.Jitter(interval)) {
 			return nil
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // A ClientCredential identifies one of a client's secrets, keys, workload issuers or
@@ -83,7 +83,7 @@ func (u *ClientUses) Record(client, credential, from string) {
 
 // Run flushes uses until ctx is done, and once more on exit. It always returns nil.
 func (u *ClientUses) Run(ctx context.Context) error {
-	outage := waiting.Outage{
+	outage := wait.Outage{
 		FailureMessage:  "cannot store client last-use times; will retry",
 		RecoveryMessage: "storing client last-use times again",
 	}
@@ -102,7 +102,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 			err = u.store(ctx, stored)
 		}
 		outage.LogChange(ctx, u.logger, err)
-		waiting.Sleep(ctx, time.Second)
+		wait.Sleep(ctx, time.Second)
 	}
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()

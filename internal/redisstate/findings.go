@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"signet/internal/finding"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // LogFindings checks Redis and logs anything that puts sessions at risk. It retries until
@@ -38,7 +38,7 @@ func LogFindings(ctx context.Context, client Client, c CheckConfig, logger *slog
 			logger.InfoContext(ctx, "Redis check done", "findings", len(findings)+sentinelFindings)
 			return nil
 		}
-		if !waiting.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/redis/go-redis/v9"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/signer"
 )
 
@@ -210,11 +210,11 @@ func (c *UseCounter) countOf(key *signer.Key) *keyCount {
 // Run flushes the counts every interval until ctx is done, and once more on exit. Counting
 // continues while Redis is unavailable. Run always returns nil.
 func (c *UseCounter) Run(ctx context.Context) error {
-	outage := waiting.Outage{
+	outage := wait.Outage{
 		FailureMessage:  "cannot store kid usage counts; will retry",
 		RecoveryMessage: "storing kid usage counts again",
 	}
-	for waiting.Sleep(ctx, c.cfg.Interval) {
+	for wait.Sleep(ctx, c.cfg.Interval) {
 		outage.LogChange(ctx, c.cfg.Logger, c.flush(ctx))
 		c.forget()
 	}

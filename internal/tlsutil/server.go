@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // reloadInterval is how often the certificate files are reread. Renewal then needs no
@@ -31,11 +31,11 @@ type certificate struct {
 	logger            *slog.Logger
 	current           atomic.Pointer[tls.Certificate]
 	due               atomic.Int64 // next reload, in Unix nanoseconds
-	outage            waiting.Outage
+	outage            wait.Outage
 }
 
 func newCertificate(certFile, keyFile string, logger *slog.Logger) (*certificate, error) {
-	c := &certificate{certFile: certFile, keyFile: keyFile, logger: logger, outage: waiting.Outage{
+	c := &certificate{certFile: certFile, keyFile: keyFile, logger: logger, outage: wait.Outage{
 		FailureMessage:  "certificate reload failed; keeping the previous certificate",
 		RecoveryMessage: "certificate reload recovered",
 		Severe:          true,

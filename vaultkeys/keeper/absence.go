@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // WarnIfAbsent logs a warning if no keeper is running. It is for replicas without an
@@ -16,7 +16,7 @@ import (
 func WarnIfAbsent(ctx context.Context, leaseHeld func(context.Context) (bool, error), logger *slog.Logger) error {
 	const attempts = 12
 	for range attempts {
-		if !waiting.Sleep(ctx, 5*time.Second) {
+		if !wait.Sleep(ctx, 5*time.Second) {
 			return ctx.Err()
 		}
 		running, err := leaseHeld(ctx)

@@ -18,7 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/internal/regularfile"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/signer"
 	"signet/vaultkeys"
 )
@@ -172,7 +172,7 @@ func (c *Cache) Run(ctx context.Context) error {
 		return nil
 	}
 	var written vaultkeys.KeySet
-	outage := waiting.Outage{
+	outage := wait.Outage{
 		FailureMessage:  "failed to write keys.cache_file; a replica that starts while Vault is unavailable will publish outdated keys or none",
 		RecoveryMessage: "keys.cache_file is writable again",
 	}
@@ -187,7 +187,7 @@ func (c *Cache) Run(ctx context.Context) error {
 			}
 			outage.LogChange(ctx, c.cfg.Logger.With("file", c.cfg.Path), regularfile.WithReadOnlyHint(c.cfg.Path, err))
 		}
-		if !waiting.Sleep(ctx, c.cfg.Interval) {
+		if !wait.Sleep(ctx, c.cfg.Interval) {
 			return nil
 		}
 	}

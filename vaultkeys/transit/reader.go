@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -40,8 +40,8 @@ type SharedReader struct {
 	read func(ctx context.Context) error
 
 	mu        sync.Mutex
-	current   *waiting.Future[int] // the read in flight, if any; yields its sequence number
-	started   int                  // sequence number of the latest read
+	current   *wait.Future[int] // the read in flight, if any; yields its sequence number
+	started   int               // sequence number of the latest read
 	lastStart time.Time
 	succeeded bool
 }
@@ -61,7 +61,7 @@ func (s *SharedReader) Poll(ctx context.Context, interval time.Duration) {
 			next = min(next, time.Second)
 		}
 		s.mu.Unlock()
-		if !waiting.Sleep(ctx, waiting.Jitter(next)) {
+		if !wait.Sleep(ctx, wait.Jitter(next)) {
 			return
 		}
 		_ = s.Join(ctx) // read logs its own errors
@@ -91,7 +91,7 @@ func (s *SharedReader) Fresh(ctx context.Context) error {
 func (s *SharedReader) join(ctx context.Context) (seq int, err error) {
 	s.mu.Lock()
 	if s.current == nil {
-		s.current = waiting.Start(func() (int, error) { return s.readNext(context.WithoutCancel(ctx)) })
+		s.current = wait.Start(func() (int, error) { return s.readNext(context.WithoutCancel(ctx)) })
 	}
 	current := s.current
 	s.mu.Unlock()

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // failedLogins tracks login failures since the last success and decides when to retry. The
@@ -77,7 +77,7 @@ var (
 func (r *retryPolicy) delay(failures int) time.Duration {
 	const maxDoublings = 16 // enough to reach the limit, without overflowing the shift
 	doubled := r.initial << min(failures, maxDoublings)
-	return waiting.Jitter(min(doubled, r.limit))
+	return wait.Jitter(min(doubled, r.limit))
 }
 
 func retryPolicyFor(err error) *retryPolicy {

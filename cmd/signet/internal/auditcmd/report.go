@@ -35,8 +35,8 @@ func newReportCommand() *cobra.Command {
 		Short: "Write an audit report on tokens, revocations and keys",
 		Long: `Write an audit report from the issuance records and Vault's audit log. It contains:
 
-  - a sign-off page with the verdict, exceptions, the origin of each key, and the limits
-    of what the logs can show
+  - a sign-off page with the verdict, revoked keys, accepted findings, the origin of each
+    key, and the limits of what the logs can show
   - tokens by client, audience, ring, key version and grant
   - rejected requests, failed authentications and revocations
   - refresh token reuse and other security events

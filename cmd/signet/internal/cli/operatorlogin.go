@@ -17,7 +17,7 @@ import (
 	"signet/config"
 	"signet/internal/deployment"
 	"signet/internal/tlsutil"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/server/connect"
 	"signet/vaultkeys/vaultapi"
 )
@@ -78,16 +78,16 @@ func (l *OperatorLogin) Open(timeout time.Duration) (*vaultapi.Conn, error) {
 	})
 }
 
-// Connect opens l.Conn and retries for up to wait until Vault responds. It makes at least one
+// Connect opens l.Conn and retries for up to timeout until Vault responds. It makes at least one
 // attempt, and does not retry if Vault rejects the token.
-func (l *OperatorLogin) Connect(ctx context.Context, wait time.Duration) error {
+func (l *OperatorLogin) Connect(ctx context.Context, timeout time.Duration) error {
 	const changeTimeout = 30 * time.Second // generating a 4096-bit RSA key takes seconds
 	conn, err := l.Open(changeTimeout)
 	if err != nil {
 		return err
 	}
 	l.Conn = conn
-	deadline := time.Now().Add(wait)
+	deadline := time.Now().Add(timeout)
 	lastShown := ""
 	for {
 		attemptCtx, cancel := context.WithTimeout(ctx, CheckTimeout)
@@ -108,7 +108,7 @@ func (l *OperatorLogin) Connect(ctx context.Context, wait time.Duration) error {
 			lastShown = reason
 			l.Cmd.PrintErrf("waiting for Vault at %s: %s\n", l.Vault.Address, reason)
 		}
-		if !waiting.Sleep(ctx, time.Second) {
+		if !wait.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // PlanOptions holds the flags of commands that print a plan and ask for confirmation.
@@ -73,7 +73,7 @@ func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, 
 // soon as ctx is done. Terminal reads cannot be interrupted, so the read runs in a goroutine
 // that may outlive the call.
 func ReadLine(ctx context.Context, in *bufio.Reader) (string, error) {
-	text, err := waiting.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
+	text, err := wait.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
 	if ctx.Err() != nil { // nothing may start after Ctrl-C, even if a line was read
 		return "", errNotConfirmed
 	}

@@ -13,7 +13,7 @@ import (
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/redisstate"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 const (
@@ -145,7 +145,7 @@ func (r *secretRemoval) readUses(ctx context.Context, hashes []string) *secretUs
 	list := clientList{Clients: []listedClient{client}}
 	err := errors.New("no signet.yaml refers to this file; use `signet client list --config FILE`")
 	if cfg := findConfigFor(r.file); cfg != nil {
-		waiting.Sleep(ctx, redisstate.UseDelay) // otherwise a secret that was just used could look unused
+		wait.Sleep(ctx, redisstate.UseDelay) // otherwise a secret that was just used could look unused
 		err = list.readUses(ctx, cfg)
 	}
 	return &secretUses{hashes: hashes, secrets: list.Clients[0].Credentials, tracked: !list.UsesSince.IsZero(), caveat: list.usageCaveat(err)}

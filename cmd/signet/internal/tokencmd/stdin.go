@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"signet/internal/jws"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // stdinName is the value of --assertion-file that selects standard input.
@@ -19,7 +19,7 @@ const stdinName = "-"
 func readStdinAssertion(ctx context.Context, stdin io.Reader) (string, error) {
 	const maxSize = 1 << 20
 	// The read cannot be interrupted, so it runs in a goroutine that may outlive the call.
-	text, err := waiting.Start(func() ([]byte, error) { return io.ReadAll(io.LimitReader(stdin, maxSize+1)) }).Wait(ctx)
+	text, err := wait.Start(func() ([]byte, error) { return io.ReadAll(io.LimitReader(stdin, maxSize+1)) }).Wait(ctx)
 	if err != nil {
 		return "", fmt.Errorf("reading standard input: %w", err)
 	}

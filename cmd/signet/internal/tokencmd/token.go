@@ -24,7 +24,7 @@ import (
 	"signet/internal/jws"
 	"signet/internal/regularfile"
 	"signet/internal/tlsutil"
-	"signet/internal/waiting"
+	"signet/internal/wait"
 )
 
 // podVolume is the pod spec fragment that projects a service account token for Signet. %s is
@@ -142,7 +142,7 @@ func keepFresh(cmd *cobra.Command, o *tokenRequest, out string) error {
 			written = true
 			failures = 0
 		}
-		if !waiting.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return nil
 		}
 	}

@@ -1,6 +1,6 @@
-// Package waiting provides helpers for long-running loops: cancelable sleeps, shared
+// Package wait provides helpers for long-running loops: cancelable sleeps, shared
 // futures and outage logging.
-package waiting
+package wait
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package waiting
+package wait
 
 // SleepWithClock is Sleep with an injected clock.
 var SleepWithClock = sleep

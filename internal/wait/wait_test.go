@@ -1,4 +1,4 @@
-package waiting_test
+package wait_test
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"signet/internal/waiting"
+	"signet/internal/wait"
 	"signet/testutil/clocktest"
 )
 
@@ -28,7 +28,7 @@ func TestSleep(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 			defer cancel()
 			start := time.Now()
-			completed := waiting.Sleep(ctx, time.Second)
+			completed := wait.Sleep(ctx, time.Second)
 			if took := time.Since(start); completed != c.wantCompleted || took != c.wantTook {
 				t.Errorf("%s: got %t after %v, want %t after %v", name, completed, took, c.wantCompleted, c.wantTook)
 			}
@@ -57,7 +57,7 @@ func TestSleepAcrossSuspend(t *testing.T) {
 				}
 				return after.Add(passed)
 			}
-			if !waiting.SleepWithClock(t.Context(), time.Hour, now) {
+			if !wait.SleepWithClock(t.Context(), time.Hour, now) {
 				t.Error("Sleep returned false")
 			}
 			if took := time.Since(start); took != c.wantTook {
@@ -71,7 +71,7 @@ func TestJitter(t *testing.T) {
 	t.Parallel()
 	for _, interval := range []time.Duration{0, 1, 4, time.Second, 720 * time.Hour} {
 		for range 100 {
-			if got := waiting.Jitter(interval); got > interval || got < interval-interval/5 {
+			if got := wait.Jitter(interval); got > interval || got < interval-interval/5 {
 				t.Fatalf("Jitter(%v) = %v, want between %v and %v", interval, got, interval-interval/5, interval)
 			}
 		}
@@ -94,7 +94,7 @@ func TestOutage(t *testing.T) {
 	} {
 		var text bytes.Buffer
 		log := slog.New(slog.NewTextHandler(&text, nil))
-		outage := waiting.Outage{FailureMessage: "failing", RecoveryMessage: "recovered", Severe: test.severe}
+		outage := wait.Outage{FailureMessage: "failing", RecoveryMessage: "recovered", Severe: test.severe}
 		for _, cause := range test.causes {
 			var err error
 			if cause != "" {
@@ -119,7 +119,7 @@ func TestOutage(t *testing.T) {
 func TestFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := errors.New("failed")
-		work := waiting.Start(func() (int, error) {
+		work := wait.Start(func() (int, error) {
 			time.Sleep(time.Second)
 			return 7, failed
 		})
