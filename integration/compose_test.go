@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"net"
@@ -76,14 +77,14 @@ type compose struct {
 	urls, opsURLs []string
 }
 
+// signetImage returns the image that docker-compose.yml runs.
+func signetImage() string { return cmp.Or(os.Getenv("SIGNET_IMAGE"), "signet:dev") }
+
 // newCompose returns a project with free ports and a random name, so that projects can run
 // concurrently.
 func newCompose(ctx context.Context, t *testing.T) *compose {
 	t.Helper()
-	image := os.Getenv("SIGNET_IMAGE")
-	if image == "" {
-		image = "signet:dev"
-	}
+	image := signetImage()
 	integration.Need(t, exec.CommandContext(ctx, "docker", "image", "inspect", image).Run() == nil, "the image "+image+" (make images)")
 	c := &compose{command: composeCommand(ctx, t, filepath.Join(integration.Root(), "docker-compose.yml")), env: os.Environ()}
 	// Every published port must be free, including Vault's, which the test does not use.
@@ -119,8 +120,9 @@ func composeCommand(ctx context.Context, t *testing.T, file string) []string {
 	return append(command, "--file", file, "--project-name", "signet-test-"+strings.ToLower(rand.Text()[:10]))
 }
 
-// up starts the project. Cleanup removes it along with its volumes and locally built images.
-func (c *compose) up(ctx context.Context, t *testing.T) {
+// up starts the given services, or all of them. Cleanup removes the project along with its
+// volumes and locally built images.
+func (c *compose) up(ctx context.Context, t *testing.T, services ...string) {
 	t.Helper()
 	t.Cleanup(func() {
 		// The test's context is already canceled.
@@ -134,7 +136,7 @@ func (c *compose) up(ctx context.Context, t *testing.T) {
 			t.Errorf("docker-compose down: %v\n%s", err, out)
 		}
 	})
-	if out, err := c.run(ctx, "up", "--detach"); err != nil {
+	if out, err := c.run(ctx, append([]string{"up", "--detach"}, services...)...); err != nil {
 		t.Fatalf("docker-compose up: %v\n%s", err, out)
 	}
 }

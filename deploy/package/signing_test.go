@@ -28,7 +28,7 @@ gpgconf --kill all
 GO=go VERSION=1.2.3 ARCH=amd64 SOURCE_DATE_EPOCH=1700000000 SIGNING_KEY=secret.asc deploy/package/build.sh`
 
 // TestSigning verifies the signatures embedded in the RPM and Debian packages, and runs the
-// verification commands in docs/install.md. Every check must fail after tampering.
+// verification commands in docs/packaging.md. Every check must fail after tampering.
 func TestSigning(t *testing.T) {
 	t.Parallel()
 	for program, debianPackage := range map[string]string{"gpg": "gnupg", "rpm": "rpm", "ar": "binutils"} {
@@ -41,10 +41,10 @@ func TestSigning(t *testing.T) {
 	// `make package` writes this file after compiling the tools that build.sh needs.
 	_, err = os.Stat(root + "/dist/SHA256SUMS")
 	realtest.Need(t, err == nil, "the tools compiled by `make package`")
-	manual := filetest.Read(t, root+"/docs/install.md")
+	manual := filetest.Read(t, root+"/docs/packaging.md")
 	manualCommands := regexp.MustCompile("(?s)```sh\n(gpg --import public.asc\n.*?)```").FindSubmatch(manual)
 	if manualCommands == nil {
-		t.Fatal("docs/install.md has no package verification commands")
+		t.Fatal("docs/packaging.md has no package verification commands")
 	}
 
 	dir := t.TempDir()

@@ -26,7 +26,7 @@ func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
 	_, err := exec.LookPath("redis-cli")
 	integration.Need(t, err == nil, "redis-cli")
 	page := string(filetest.Read(t, filepath.Join(integration.Root(), "docs", "redis.md")))
-	_, section, _ := strings.Cut(page, "\n## Move to another server\n")
+	_, section, _ := strings.Cut(page, "\n## Migrate to another server\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	withAddresses := strings.NewReplacer(
 		"redis-cli -h old.example.com", "redis-cli -p "+from.port, "old.example.com 6379", "127.0.0.1 "+from.port,
