@@ -23,7 +23,7 @@ func New() *cobra.Command {
 		Use:   "audit",
 		Short: "Trace tokens, reconcile the logs and write audit reports",
 		Long: `Analyze Vault's audit log and Signet's issuance records. Files can be plain or
-		gzipped, and can be given in any order. These commands change neither Vault nor the logs.`,
+gzipped, and can be given in any order. These commands change neither Vault nor the logs.`,
 		Example: `  signet audit trace - --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit report --config signet.yaml --vault-log /var/log/vault/audit.log --records issuance.jsonl --out report.html`,

@@ -86,42 +86,42 @@ func newReconcileCommand() *cobra.Command {
 		Use:   "reconcile --config FILE --vault-log FILE [--records FILE]",
 		Short: "Reconcile the issuance records with Vault's audit log",
 		Long: `Reconcile the issuance records of all replicas with Vault's audit log. Every Vault
-		request that involves Signet's keys or permissions must match a record; any other request
-		is a finding. The output shows who did what, from where, when and how often.
+request that involves Signet's keys or permissions must match a record; any other request
+is a finding. The output shows who did what, from where, when and how often.
 
-		Findings include signatures that no replica requested; exports, backups and other uses of
-		a key; weakened key settings; Vault tokens with Signet's permissions; and policies, roles,
-		mounts and audit devices that differ from what "signet vault init" creates. If Signet uses
-		a custom Vault role, pass it with --role.
+Findings include signatures that no replica requested; exports, backups and other uses of
+a key; weakened key settings; Vault tokens with Signet's permissions; and policies, roles,
+mounts and audit devices that differ from what "signet vault init" creates. If Signet uses
+a custom Vault role, pass it with --role.
 
-		Vault's log cannot show tokens that were signed outside Vault. To find those, pass your
-		API and gateway logs with --seen, which reports tokens that have no issuance record. It
-		recognizes whole tokens, jti=ID and kid=ID in text or JSON, CSV columns with those names,
-		and lists with one jti per line. It skips tokens that have another issuer's kid, or no kid
-		and another issuer's iss. A non-empty file with no recognizable token makes the result
-		inconclusive.
+Vault's log cannot show tokens that were signed outside Vault. To find those, pass your
+API and gateway logs with --seen, which reports tokens that have no issuance record. It
+recognizes whole tokens, jti=ID and kid=ID in text or JSON, CSV columns with those names,
+and lists with one jti per line. It skips tokens that have another issuer's kid, or no kid
+and another issuer's iss. A non-empty file with no recognizable token makes the result
+inconclusive.
 
-		Files can be plain or gzipped, in either time order, and as captured by a container
-		runtime, syslog or a terminal. Pass the logs of all Vault nodes, including rotated files,
-		in any order. Use - for stdin, or a quoted glob pattern for several files.
+Files can be plain or gzipped, in either time order, and as captured by a container
+runtime, syslog or a terminal. Pass the logs of all Vault nodes, including rotated files,
+in any order. Use - for stdin, or a quoted glob pattern for several files.
 
-		Memory use does not grow with the files, except for 16 bytes per issued token with --seen.
-		Files that are out of time order are sorted in temporary files.
+Memory use does not grow with the files, except for 16 bytes per issued token with --seen.
+Files that are out of time order are sorted in temporary files.
 
-		Comparing signatures does not require Vault. However, the log hashes some values: written
-		policies, roles and mounts, and, in a hashed log, the canary digests. To check these, the
-		command calls sys/audit-hash with your own Vault token (VAULT_TOKEN or ~/.vault-token), at
-		VAULT_ADDR if that is set. The signet-auditor policy is enough. Each audit device has its
-		own salt, so --audit-device must name the device that wrote the log.
+Comparing signatures does not require Vault. However, the log hashes some values: written
+policies, roles and mounts, and, in a hashed log, the canary digests. To check these, the
+command calls sys/audit-hash with your own Vault token (VAULT_TOKEN or ~/.vault-token), at
+VAULT_ADDR if that is set. The signet-auditor policy is enough. Each audit device has its
+own salt, so --audit-device must name the device that wrote the log.
 
-		To approve an expected finding, add its ID to the --accept file, one per line, with a
-		reason after a comma, semicolon, tab or #. CSV saved by a spreadsheet works too. A line
-		"# accepted by NAME" records who approved the IDs below it, and the output shows both the
-		reason and the name. Use --all or -o json to see the IDs. They are Vault request IDs, or
-		stable IDs such as import:signet-es256 for findings that recur on every run.
+To approve an expected finding, add its ID to the --accept file, one per line, with a
+reason after a comma, semicolon, tab or #. CSV saved by a spreadsheet works too. A line
+"# accepted by NAME" records who approved the IDs below it, and the output shows both the
+reason and the name. Use --all or -o json to see the IDs. They are Vault request IDs, or
+stable IDs such as import:signet-es256 for findings that recur on every run.
 
-		Exit codes: 0 no findings, 3 findings, 1 inconclusive or nothing could be compared. With
-		code 1, the output explains what is missing.`,
+Exit codes: 0 no findings, 3 findings, 1 inconclusive or nothing could be compared. With
+code 1, the output explains what is missing.`,
 		Example: `  signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log
   signet audit reconcile --config signet.yaml --records 'records/*.gz' --vault-log 'vault/audit*' --since 2026-11-01T00:00:00Z -o json
   signet audit reconcile --config signet.yaml --vault-log audit.log --role billing-signet --accept accepted.txt

@@ -45,26 +45,26 @@ func newReportCommand() *cobra.Command {
   - key rotations and who performed them
   - the replicas and time ranges that the records cover
 
-		Files can be plain or gzipped, from several replicas, rotated, and in any order. Use - for
-		stdin. For several files, repeat the flag or quote a glob pattern, such as
-		'records-*.jsonl.gz'.
+Files can be plain or gzipped, from several replicas, rotated, and in any order. Use - for
+stdin. For several files, repeat the flag or quote a glob pattern, such as
+'records-*.jsonl.gz'.
 
-		Figures are hourly for up to three days, daily for up to 92 days, and weekly beyond that;
-		--period overrides this. Only issued tokens are counted. Key ages come from Vault if your
-		own token can read the keys (VAULT_ADDR, and VAULT_TOKEN or ~/.vault-token; the
-		signet-auditor policy is enough), and otherwise from Vault's audit log. The report names
-		the source.
+Figures are hourly for up to three days, daily for up to 92 days, and weekly beyond that;
+--period overrides this. Only issued tokens are counted. Key ages come from Vault if your
+own token can read the keys (VAULT_ADDR, and VAULT_TOKEN or ~/.vault-token; the
+signet-auditor policy is enough), and otherwise from Vault's audit log. The report names
+the source.
 
-		The html format is a single file with no scripts or network dependencies, and requires
-		--out. json contains all data. csv is one table of period, dimension, value and count.
+The html format is a single file with no scripts or network dependencies, and requires
+--out. json contains all data. csv is one table of period, dimension, value and count.
 
-		If Vault's log is unhashed, the command also checks that every signature has an issuance
-		record, like "signet audit reconcile". A hashed log is reconciled only with --reconcile or
-		--seen; otherwise the report starts with the command that does so.
+If Vault's log is unhashed, the command also checks that every signature has an issuance
+record, like "signet audit reconcile". A hashed log is reconciled only with --reconcile or
+--seen; otherwise the report starts with the command that does so.
 
-		Exit codes: 3 if the record chain is broken, 1 if no records fall between --since and
-		--until. If the logs were reconciled, also 3 for findings and 1 for an inconclusive result.
-		The report is written in all of these cases.`,
+Exit codes: 3 if the record chain is broken, 1 if no records fall between --since and
+--until. If the logs were reconciled, also 3 for findings and 1 for an inconclusive result.
+The report is written in all of these cases.`,
 		Example: `  signet audit report --config signet.yaml --records records.jsonl --vault-log audit.log --out report.html
   signet audit report --config signet.yaml --vault-log audit.log --reconcile --out report.html
   signet audit report --config signet.yaml --records a.jsonl.gz --records b.jsonl --since 2026-10-01T00:00:00Z --format csv`,

@@ -41,32 +41,32 @@ func newTraceCommand() *cobra.Command {
 		Use:   "trace TOKEN|JTI|- --vault-log FILE",
 		Short: "Trace a token to its signing request in Vault's audit log",
 		Long: `Find a token in Vault's audit log. The command shows when the token was signed, by which
-		request and key version, and whose Vault token requested the signature. It also shows the
-		token's issuance record and, for a session token, the chain of tokens back to the login.
+request and key version, and whose Vault token requested the signature. It also shows the
+token's issuance record and, for a session token, the chain of tokens back to the login.
 
-		Pass the token or its jti. A token is matched by its signing input, so it may have expired.
-		Prefer passing - and writing the token to stdin, because other users on this host can see
-		command-line arguments. The input can be any text that contains tokens, such as an email,
-		a header or a Signet response; each token is traced, and none is ever printed. A jti is
-		matched by the reference that Signet sends with each signing request, or by its issuance
-		record. Put -- before a jti that starts with a dash.
+Pass the token or its jti. A token is matched by its signing input, so it may have expired.
+Prefer passing - and writing the token to stdin, because other users on this host can see
+command-line arguments. The input can be any text that contains tokens, such as an email,
+a header or a Signet response; each token is traced, and none is ever printed. A jti is
+matched by the reference that Signet sends with each signing request, or by its issuance
+record. Put -- before a jti that starts with a dash.
 
-		Logs and records can be plain or gzipped, and in any order. For several files, repeat the
-		flag or quote a glob pattern. "--vault-log -" reads stdin. The mount and namespace come
-		from the configuration, but VAULT_NAMESPACE takes precedence. Without a configuration, they
-		default to transit and the root namespace.
+Logs and records can be plain or gzipped, and in any order. For several files, repeat the
+flag or quote a glob pattern. "--vault-log -" reads stdin. The mount and namespace come
+from the configuration, but VAULT_NAMESPACE takes precedence. Without a configuration, they
+default to transit and the root namespace.
 
-		An unhashed log (see docs/vault.md) needs no access to Vault. For a hashed log, the command
-		has Vault hash the values to search for, using your own Vault token (VAULT_TOKEN or
-		~/.vault-token), at VAULT_ADDR if that is set. The signet-auditor policy is enough.
+An unhashed log (see docs/vault.md) needs no access to Vault. For a hashed log, the command
+has Vault hash the values to search for, using your own Vault token (VAULT_TOKEN or
+~/.vault-token), at VAULT_ADDR if that is set. The signet-auditor policy is enough.
 
-		The token's signature is verified with the keys from --jwks, or with those in Vault if your
-		token can read them. The report says if it could not be verified. If the token is not in
-		the log, the report lists earlier key exports and disabled audit devices.
+The token's signature is verified with the keys from --jwks, or with those in Vault if your
+token can read them. The report says if it could not be verified. If the token is not in
+the log, the report lists earlier key exports and disabled audit devices.
 
-		Exit codes: 0 the log has a signature for the token, 1 it does not, 3 the token is suspect:
-		it differs from its issuance record, is missing from the records for that time, was signed
-		for an identity other than Signet, or has an invalid signature.`,
+Exit codes: 0 the log has a signature for the token, 1 it does not, 3 the token is suspect:
+it differs from its issuance record, is missing from the records for that time, was signed
+for an identity other than Signet, or has an invalid signature.`,
 		Example: `  signet audit trace - --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit trace --vault-log audit.log --vault-log audit.log.1.gz -o json -- xF3kq0c1TtqdM5aDkRzAKA`,
 		Args: func(cmd *cobra.Command, args []string) error {

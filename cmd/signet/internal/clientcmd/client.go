@@ -38,20 +38,20 @@ func newCreateCommand() *cobra.Command {
 		Short: "Create a client and its secret",
 		Long: `Generate a 256-bit client secret and an entry for the clients file.
 
-		The secret is printed once and never stored; the entry holds only its hash. With
-		--file, the entry is added to that clients file, and every replica picks it up.
-		Without --file, the entry is only printed. A new file can be read by everyone who can
-		list its directory.
+The secret is printed once and never stored; the entry holds only its hash. With
+--file, the entry is added to that clients file, and every replica picks it up.
+Without --file, the entry is only printed. A new file can be read by everyone who can
+list its directory.
 
-		A client with --assertion or --certificate authenticates that way and gets no secret.
-		A relative ca_cert path starts at the directory of --file.
+A client with --assertion or --certificate authenticates that way and gets no secret.
+A relative ca_cert path starts at the directory of --file.
 
-		If replicas would reject the entry, the command adds it anyway and prints a warning.
-		For this check it looks for a signet.yaml that refers to the file: in the file's
-		directory, its parent, the current directory, or at ` + cli.InstalledConfig + `.
-		It also warns if it finds none.
+If replicas would reject the entry, the command adds it anyway and prints a warning.
+For this check it looks for a signet.yaml that refers to the file: in the file's
+directory, its parent, the current directory, or at ` + cli.InstalledConfig + `.
+It also warns if it finds none.
 
-		To rotate an existing client's secret, use "signet client secret".`,
+To rotate an existing client's secret, use "signet client secret".`,
 		Example: `  signet client new --file clients.yaml --id orders --grant client_credentials \
     --audience https://billing.example.com --scope billing:read
 

@@ -23,16 +23,16 @@ func newListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List clients and when their credentials were last used",
 		Long: `List each client with its file and line, and when each of its credentials (secrets,
-		keys, workload issuers and certificates) was last used. Times are in UTC. A credential
-		with no recorded use shows "not since" and the time at which tracking began.
+keys, workload issuers and certificates) was last used. Times are in UTC. A credential
+with no recorded use shows "not since" and the time at which tracking began.
 
-		Any request with a valid credential counts as a use, including introspection. Replicas
-		record uses in Redis within a minute. If Redis is unavailable, the clients are still
-		listed, but the JSON has no uses_since and does not show which of them are unused.
+Any request with a valid credential counts as a use, including introspection. Replicas
+record uses in Redis within a minute. If Redis is unavailable, the clients are still
+listed, but the JSON has no uses_since and does not show which of them are unused.
 
-		Secrets are identified by a prefix of their hash, keys by a prefix of their thumbprint,
-		and certificates by the SAN that their rule matches. Replicas log the same identifier in
-		the credential field, along with the address of every request.`,
+Secrets are identified by a prefix of their hash, keys by a prefix of their thumbprint,
+and certificates by the SAN that their rule matches. Replicas log the same identifier in
+the credential field, along with the address of every request.`,
 		Example: `  signet client list --config signet.yaml
   signet client list --config signet.yaml -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

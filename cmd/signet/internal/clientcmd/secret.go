@@ -20,19 +20,19 @@ func newSecretCommand() *cobra.Command {
 		Use:   "secret --file FILE --id ID",
 		Short: "Rotate a client's secret",
 		Long: `Generate an additional secret for a client. The secret is printed once, and its hash
-		is added to the clients file. Existing secrets stay valid, so no requests fail while
-		you roll out the new one.
+is added to the clients file. Existing secrets stay valid, so no requests fail while
+you roll out the new one.
 
-		Once the client uses the new secret, run the command again with --drop-old. This
-		removes every hash except the newest (the last in the list), reports when and from
-		where each secret was last used, and prints the line that restores them. Preview it
-		with --dry-run.
+Once the client uses the new secret, run the command again with --drop-old. This
+removes every hash except the newest (the last in the list), reports when and from
+where each secret was last used, and prints the line that restores them. Preview it
+with --dry-run.
 
-		On a terminal, --drop-old asks first if an old secret was used in the last 7 days and
-		the newest was not. It never asks with --yes or -o json, when input or output is
-		redirected, or when Redis is unreachable.
+On a terminal, --drop-old asks first if an old secret was used in the last 7 days and
+the newest was not. It never asks with --yes or -o json, when input or output is
+redirected, or when Redis is unreachable.
 
-		The rest of the file is left unchanged. Every replica picks up the change.`,
+The rest of the file is left unchanged. Every replica picks up the change.`,
 		Example: `  signet client secret --file clients.yaml --id orders
   signet client secret --file clients.yaml --id orders --drop-old --dry-run
   signet client secret --file clients.yaml --id orders --drop-old`,

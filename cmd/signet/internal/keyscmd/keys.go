@@ -29,23 +29,23 @@ func New() *cobra.Command {
 		Short:   "List, rotate, retire and revoke signing keys",
 		Long: `List, rotate, retire, trim and revoke the key versions in each key ring.
 
-		These commands use your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
-		signet-key-operator policy that "signet vault init" creates. VAULT_ADDR, VAULT_NAMESPACE
-		and VAULT_CACERT override the configuration. The rings and the Redis settings always come
-		from the configuration. Only "publish" needs neither a Vault token nor Redis.
+These commands use your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
+signet-key-operator policy that "signet vault init" creates. VAULT_ADDR, VAULT_NAMESPACE
+and VAULT_CACERT override the configuration. The rings and the Redis settings always come
+from the configuration. Only "publish" needs neither a Vault token nor Redis.
 
-		Commands that make changes print a plan, one step per write, and ask for confirmation.
-		--dry-run stops after the plan and --yes skips the prompt; one of them is required if
-		stdin is not a terminal. If a keeper or another operator changes the ring so that the
-		plan is out of date, the command stops and you can run it again.
+Commands that make changes print a plan, one step per write, and ask for confirmation.
+--dry-run stops after the plan and --yes skips the prompt; one of them is required if
+stdin is not a terminal. If a keeper or another operator changes the ring so that the
+plan is out of date, the command stops and you can run it again.
 
-		Redis stores the usage counters, the times at which minimum versions were raised, and
-		the replicas' largest max_ttl. If Redis is unavailable, "list" shows - for these values,
-		"retire" and "trim" require --force, and "revoke" always creates a new version, because
-		an already published one might be revoked too.
+Redis stores the usage counters, the times at which minimum versions were raised, and
+the replicas' largest max_ttl. If Redis is unavailable, "list" shows - for these values,
+"retire" and "trim" require --force, and "revoke" always creates a new version, because
+an already published one might be revoked too.
 
-		Plans, tables and public keys go to stdout. Notes and a log of every write go to stderr.
-		Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
+Plans, tables and public keys go to stdout. Notes and a log of every write go to stderr.
+Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
 		Example: `  signet keys list --config signet.yaml
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3`,
 		PersistentPreRunE: cli.CheckFlags,
@@ -299,10 +299,10 @@ func newRotateCommand() *cobra.Command {
 		Annotations: cli.Mutating,
 		Short:       "Add a new version to a key ring",
 		Long: `Add a new version to a key ring. The version is published immediately and starts
-		signing after the ring's publish_delay; the plan shows when. Existing tokens stay valid.
+signing after the ring's publish_delay; the plan shows when. Existing tokens stay valid.
 
-		--force is required if an earlier version is still waiting to sign, or if the ring
-		already has three live versions. --ring is required if there are several rings.`,
+--force is required if an earlier version is still waiting to sign, or if the ring
+already has three live versions. --ring is required if there are several rings.`,
 		Example: `  signet keys rotate --config signet.yaml --dry-run
   signet keys rotate --config signet.yaml --ring signet-es256 --yes`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -323,16 +323,16 @@ func newRetireCommand() *cobra.Command {
 		Annotations: cli.Mutating,
 		Short:       "Retire old key versions",
 		Long: `Retire old key versions by raising min_decryption_version. Retired versions are removed
-		from the JWKS, and introspection reports their tokens as inactive. Lowering the minimum
-		restores versions that were not trimmed, but the next keeper run retires them again.
+from the JWKS, and introspection reports their tokens as inactive. Lowering the minimum
+restores versions that were not trimmed, but the next keeper run retires them again.
 
-		To keep live tokens valid, a version is retired only after it has been below
-		min_encryption_version for max_ttl plus retire_margin. Until then, the command only
-		raises min_encryption_version and tells you when to run it again; a keeper would also
-		finish the job. --force retires the versions immediately. It is required without Redis,
-		which records when each version stopped signing.
+To keep live tokens valid, a version is retired only after it has been below
+min_encryption_version for max_ttl plus retire_margin. Until then, the command only
+raises min_encryption_version and tells you when to run it again; a keeper would also
+finish the job. --force retires the versions immediately. It is required without Redis,
+which records when each version stopped signing.
 
-		The public keys of the retired versions are printed and logged. Keep them.`,
+The public keys of the retired versions are printed and logged. Keep them.`,
 		Example: `  signet keys retire --config signet.yaml --dry-run
   signet keys retire --config signet.yaml --ring signet-es256 --to 3`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -356,14 +356,14 @@ func newTrimCommand() *cobra.Command {
 		Annotations: cli.Mutating,
 		Short:       "Permanently delete retired key versions",
 		Long: `Permanently delete every version below min_decryption_version. Only a Vault backup
-		can restore them.
+can restore them.
 
-		--force is required until the versions have been retired for max_ttl plus retire_margin,
-		counted from when Signet first saw them retired. Without --yes, you must type the ring's
-		name to confirm.
+--force is required until the versions have been retired for max_ttl plus retire_margin,
+counted from when Signet first saw them retired. Without --yes, you must type the ring's
+name to confirm.
 
-		Vault does not list retired versions, so this command cannot print their public keys.
-		"signet keys retire" prints and logs them, and the keeper logs them.`,
+Vault does not list retired versions, so this command cannot print their public keys.
+"signet keys retire" prints and logs them, and the keeper logs them.`,
 		Example: `  signet keys trim --config signet.yaml --dry-run
   signet keys trim --config signet.yaml --ring signet-es256`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

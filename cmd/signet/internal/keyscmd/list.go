@@ -21,7 +21,7 @@ func newListCommand() *cobra.Command {
 		Short: "List key versions and revoked kids",
 		Long: `List every version of every key ring, followed by the revoked kids.
 
-		Columns for key versions (omitted if they do not fit the terminal):
+Columns for key versions (omitted if they do not fit the terminal):
 
   SIGNS FROM, UNTIL  the period in which the version signs new tokens
   RETIRES AT         when its last token expires and it can be retired
@@ -31,25 +31,25 @@ func newListCommand() *cobra.Command {
   JWKS FETCHES       JWKS responses that included its public key
   LAST ISSUED        when it last signed a token
 
-		Columns for revoked kids:
+Columns for revoked kids:
 
   LIST               where the kid is revoked: config (revoked_kids), redis, or both
   VAULT              whether a ring still has the version
 
-		Markers:
+Markers:
 
   ~                  a planned time that depends on a future step
   !                  the version signs, or will sign, although rotation is overdue
   !!                 the version is more than two years old
   -                  unknown or not applicable; -o json gives the reason
 
-		Times are in UTC, according to Vault's clock. The counters and some times come from Redis.
+Times are in UTC, according to Vault's clock. The counters and some times come from Redis.
 
-		In the JSON output, "state" is published, active, retiring, retired, trimmed or revoked
-		(on a revoked list but still in Vault). If a version is too old but signs or will sign,
-		"over" names the limit it exceeds: rotation_period or cryptoperiod (two years).
-		"still_listed_by" names the ring that still has a revoked version. null means unknown or
-		not applicable.`,
+In the JSON output, "state" is published, active, retiring, retired, trimmed or revoked
+(on a revoked list but still in Vault). If a version is too old but signs or will sign,
+"over" names the limit it exceeds: rotation_period or cryptoperiod (two years).
+"still_listed_by" names the ring that still has a revoked version. null means unknown or
+not applicable.`,
 		Example: `  signet keys list --config signet.yaml
   signet keys list --config signet.yaml --ring signet-es256 -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

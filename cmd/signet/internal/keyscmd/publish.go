@@ -25,16 +25,16 @@ func newPublishCommand() *cobra.Command {
 		Use:   "publish --from URL --out DIR",
 		Short: "Export the JWKS and discovery document as static files",
 		Long: `Write a running replica's discovery document and JWKS to DIR, for cloud providers that
-		cannot reach Signet. Paths under DIR mirror the paths under the issuer URL. Upload DIR to
-		the public host for the issuer's name; see docs/recipes/clouds.md.
+cannot reach Signet. Paths under DIR mirror the paths under the issuer URL. Upload DIR to
+the public host for the issuer's name; see docs/recipes/clouds.md.
 
-		Run the command every hour. It does not need Vault credentials. Keys that the replica has
-		stopped serving are removed, because they may have been revoked. Files are replaced
-		atomically and only when they change. If any check fails, nothing is written.
+Run the command every hour. It does not need Vault credentials. Keys that the replica has
+stopped serving are removed, because they may have been revoked. Files are replaced
+atomically and only when they change. If any check fails, nothing is written.
 
-		With --ring, the JWKS includes only keys with that ring's algorithm, as given in the
-		configuration. Because a JWK does not name its ring, keys from other rings with the same
-		algorithm are included too.`,
+With --ring, the JWKS includes only keys with that ring's algorithm, as given in the
+configuration. Because a JWK does not name its ring, keys from other rings with the same
+algorithm are included too.`,
 		Example: `  signet keys publish --from https://signet.internal --out public
   signet keys publish --from https://signet.internal --out google --ring signet-rs256`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return p.run(cmd) },

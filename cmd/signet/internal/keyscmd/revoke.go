@@ -37,34 +37,34 @@ func newRevokeCommand() *cobra.Command {
   3. Raise both minimum versions above the compromised version.
   4. Trim the version, retrying until Vault confirms that it is gone.
 
-		Raising the minimums also revokes all older versions; the plan lists them.
+Raising the minimums also revokes all older versions; the plan lists them.
 
-		If Vault denies step 1, the ring is left unchanged, because it could no longer issue
-		tokens. The command exits with code 1 and names the policy it needs. --force revokes the
-		key anyway, and --dry-run lists the permissions that your token lacks.
+If Vault denies step 1, the ring is left unchanged, because it could no longer issue
+tokens. The command exits with code 1 and names the policy it needs. --force revokes the
+key anyway, and --dry-run lists the permissions that your token lacks.
 
-		If Redis is unavailable, the command still completes the steps in Vault and exits with
-		code 1. If Vault is unavailable, the kid is added to the revoked list after 5 seconds;
-		--kid works without Vault. The ring then cannot issue tokens until it has a new version.
+If Redis is unavailable, the command still completes the steps in Vault and exits with
+code 1. If Vault is unavailable, the kid is added to the revoked list after 5 seconds;
+--kid works without Vault. The ring then cannot issue tokens until it has a new version.
 
-		After a failure, finish the revocation with the commands printed at the end. Repeating
-		the original command may not be enough: once Vault has deleted a version, only --kid is
-		certain to add its kid to the revoked list.
+After a failure, finish the revocation with the commands printed at the end. Repeating
+the original command may not be enough: once Vault has deleted a version, only --kid is
+certain to add its kid to the revoked list.
 
-		--all revokes every existing version. Use it if keys may have been copied or misused and
-		you do not know which. If an operator has left and there is no sign of misuse, "signet
-		keys rotate" is enough. Adding --ring and --version limits --all to that version and
-		older ones; use this to repeat a revocation without affecting the versions created since.
-		Several operators can run --all concurrently, because it skips a version that another
-		revocation created in the last 10 seconds. This requires Redis. For an HS256 ring, the
-		runs must start within 2 seconds of each other, and each run waits that long.
+--all revokes every existing version. Use it if keys may have been copied or misused and
+you do not know which. If an operator has left and there is no sign of misuse, "signet
+keys rotate" is enough. Adding --ring and --version limits --all to that version and
+older ones; use this to repeat a revocation without affecting the versions created since.
+Several operators can run --all concurrently, because it skips a version that another
+revocation created in the last 10 seconds. This requires Redis. For an HS256 ring, the
+runs must start within 2 seconds of each other, and each run waits that long.
 
-		Sites that share a Vault may each have their own Redis and revoked list. Pass --config
-		once per site to update every list. A site with its own Vault has its own keys, so run
-		the command separately for that site.
+Sites that share a Vault may each have their own Redis and revoked list. Pass --config
+once per site to update every list. A site with its own Vault has its own keys, so run
+the command separately for that site.
 
-		Finally, the command prints the remaining manual steps: set revoked_kids in the
-		configuration, and deal with verifiers that have cached the key.`,
+Finally, the command prints the remaining manual steps: set revoked_kids in the
+configuration, and deal with verifiers that have cached the key.`,
 		Example: `  signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --dry-run
   signet keys revoke --config signet.yaml --kid PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE
   signet keys revoke --config signet.yaml --all

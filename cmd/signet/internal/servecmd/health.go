@@ -28,12 +28,12 @@ func NewHealth() *cobra.Command {
 		Use:   "health",
 		Short: "Check that the local replica is ready",
 		Long: `Request /readyz from the replica or keeper on this host, and exit with code 0 if it is
-		ready or 1 if it is not. Use this command as a container's health check.
+ready or 1 if it is not. Use this command as a container's health check.
 
-		A replica is ready from the time it has loaded its keys until it starts to shut down. It
-		stays ready during a Vault or Redis outage.
+A replica is ready from the time it has loaded its keys until it starts to shut down. It
+stays ready during a Vault or Redis outage.
 
-		The command reads only ops.address from the configuration, and needs no secrets.`,
+The command reads only ops.address from the configuration, and needs no secrets.`,
 		Example: `  signet health
   signet health --config /etc/signet/signet.yaml
   signet health --ops-address 127.0.0.1:9091`,

@@ -17,16 +17,16 @@ func NewKeeper() *cobra.Command {
 		Use:   "keeper",
 		Short: "Rotate and retire keys without serving tokens",
 		Long: `Run the keeper, which rotates and retires key versions. "signet serve" also runs a
-		keeper if the configuration has a keeper section. This command does not serve tokens,
-		so it can run on a host that has no permission to sign.
+keeper if the configuration has a keeper section. This command does not serve tokens,
+so it can run on a host that has no permission to sign.
 
-		A ring is rotated when its newest version reaches rotation_period. The previous version
-		keeps signing for publish_delay, and keeps verifying until its last token expires. It
-		is safe to run several keepers and to kill any of them at any time.
+A ring is rotated when its newest version reaches rotation_period. The previous version
+keeps signing for publish_delay, and keeps verifying until its last token expires. It
+is safe to run several keepers and to kill any of them at any time.
 
-		The keeper authenticates to Vault with keeper.vault.auth. Create these credentials with
-		"signet vault init --keeper-credentials-dir DIR". All other settings are shared with
-		the replicas. Health checks and metrics are served at ops.address.`,
+The keeper authenticates to Vault with keeper.vault.auth. Create these credentials with
+"signet vault init --keeper-credentials-dir DIR". All other settings are shared with
+the replicas. Health checks and metrics are served at ops.address.`,
 		Example: `  signet keeper --config signet.yaml
   signet keeper --config signet.yaml --ops-address 127.0.0.1:9091`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

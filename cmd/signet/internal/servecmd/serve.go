@@ -33,13 +33,13 @@ func NewServe() *cobra.Command {
 		Short: "Run the token service",
 		Long: `Run the token service.
 
-		If Vault or Redis is unreachable, the service keeps running, reports the outage in its
-		health checks and retries. If a key in Vault does not match the configuration, the
-		service exits with code 1 and prints the command that fixes it.
+If Vault or Redis is unreachable, the service keeps running, reports the outage in its
+health checks and retries. If a key in Vault does not match the configuration, the
+service exits with code 1 and prints the command that fixes it.
 
-		With --check, the command only validates the configuration, clients, secrets and
-		certificates. It lists each violation with its line and a suggested fix, and exits with
-		code 3 if there are any. In a CI pipeline that has no secrets, add --without-secrets.`,
+With --check, the command only validates the configuration, clients, secrets and
+certificates. It lists each violation with its line and a suggested fix, and exits with
+code 3 if there are any. In a CI pipeline that has no secrets, add --without-secrets.`,
 		Example: `  signet serve --config signet.yaml --check
   signet serve --config signet.yaml --check --without-secrets
   signet serve --config signet.yaml`,

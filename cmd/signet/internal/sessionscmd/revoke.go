@@ -29,19 +29,19 @@ func newRevokeCommand() *cobra.Command {
 		Annotations: cli.Mutating,
 		Short:       "Revoke sessions by session ID, subject or client",
 		Long: `Revoke sessions along with their refresh and access tokens. Select individual sessions
-		with --sid, or all sessions that match --subject, --client or both.
+with --sid, or all sessions that match --subject, --client or both.
 
-		--subject and --client also revoke previously issued access tokens that have no session,
-		such as a client's own tokens. They cover every session started so far, even if a Redis
-		failover restores its record. A server that only verifies signatures still accepts an
-		access token until it expires.
+--subject and --client also revoke previously issued access tokens that have no session,
+such as a client's own tokens. They cover every session started so far, even if a Redis
+failover restores its record. A server that only verifies signatures still accepts an
+access token until it expires.
 
-		A revoked session cannot be restored; the user must log in again. If the command exits
-		with code 1, it is safe to run it again. It also exits with code 1 if fewer than
-		refresh.replicas_ack Redis replicas acknowledged the change.
+A revoked session cannot be restored; the user must log in again. If the command exits
+with code 1, it is safe to run it again. It also exits with code 1 if fewer than
+refresh.replicas_ack Redis replicas acknowledged the change.
 
-		Sites with their own Redis do not share sessions, so pass --config once per site. If one
-		site is unreachable, the sessions at the other sites are still revoked.`,
+Sites with their own Redis do not share sessions, so pass --config once per site. If one
+site is unreachable, the sessions at the other sites are still revoked.`,
 		Example: `  signet sessions revoke --config signet.yaml --subject user:alice
   signet sessions revoke --config signet.yaml --client orders --yes
   signet sessions revoke --config berlin.yaml --config paris.yaml --subject user:alice --yes

@@ -26,15 +26,15 @@ func New() *cobra.Command {
 		Short:   "Count, list and revoke sessions",
 		Long: `Count, list and revoke the sessions behind refresh tokens.
 
-		These commands need only Redis, so they work while Vault is sealed. Anyone with the Redis
-		password can therefore revoke sessions. The commands show session records as stored and
-		do not verify their MACs, which Signet does each time a session is used.
+These commands need only Redis, so they work while Vault is sealed. Anyone with the Redis
+password can therefore revoke sessions. The commands show session records as stored and
+do not verify their MACs, which Signet does each time a session is used.
 
-		Tables and JSON go to stdout; notes and errors go to stderr. Times are in UTC.
-		Exit codes: 0 success or nothing to do, 1 failure, 2 usage error. An unknown subject,
-		client or session ID is not an error, so check the reported number of sessions.
+Tables and JSON go to stdout; notes and errors go to stderr. Times are in UTC.
+Exit codes: 0 success or nothing to do, 1 failure, 2 usage error. An unknown subject,
+client or session ID is not an error, so check the reported number of sessions.
 
-		Programs should use the API instead: GET and DELETE /v1/sessions.`,
+Programs should use the API instead: GET and DELETE /v1/sessions.`,
 		Example: `  signet sessions list --config signet.yaml
   signet sessions revoke --config signet.yaml --subject user:alice`,
 		PersistentPreRunE: cli.CheckFlags,
@@ -117,13 +117,13 @@ func newListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "Count sessions per client, or list those of a subject or client",
 		Long: `Count the active sessions of each client in the clients file. With --subject, --client
-		or both, list the matching sessions instead, newest first.
+or both, list the matching sessions instead, newest first.
 
-		Use --client to see the sessions of a client that was removed from the file. They are
-		unusable, because that client cannot authenticate, but stay in Redis until they expire.
+Use --client to see the sessions of a client that was removed from the file. They are
+unusable, because that client cannot authenticate, but stay in Redis until they expire.
 
-		In the JSON output, a session has the same members as in GET /v1/sessions, plus
-		"generation", the number of its newest refresh token.`,
+In the JSON output, a session has the same members as in GET /v1/sessions, plus
+"generation", the number of its newest refresh token.`,
 		Example: `  signet sessions list --config signet.yaml
   signet sessions list --config signet.yaml --subject user:alice -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -47,29 +47,29 @@ func newVaultInitCommand() *cobra.Command {
   - the policy signet-key-operator for key administrators, unless it already exists
   - the issuer and keeper roles
 
-		If the deployment has a name other than signet, that name prefixes the policies, the
-		roles and the MAC key. The command is safe to run at any time: it leaves correct settings
-		and key versions unchanged, and deletes nothing.
+If the deployment has a name other than signet, that name prefixes the policies, the
+roles and the MAC key. The command is safe to run at any time: it leaves correct settings
+and key versions unchanged, and deletes nothing.
 
-		For each key under jwts, it prints the public key as PEM and JWK for the service that
-		verifies those JWTs. For a key with "imported: true", it prints the import command for
-		you to run.
+For each key under jwts, it prints the public key as PEM and JWK for the service that
+verifies those JWTs. For a key with "imported: true", it prints the import command for
+you to run.
 
-		Before writing, the command reports every problem that it cannot fix: another engine at
-		the mount path, a key of the wrong type, a key that can be extracted from Vault, or a key
-		that belongs to another deployment.
+Before writing, the command reports every problem that it cannot fix: another engine at
+the mount path, a key of the wrong type, a key that can be extracted from Vault, or a key
+that belongs to another deployment.
 
-		The roles are AppRoles, unless the configuration uses the kubernetes, jwt or cert auth
-		method, which must already be enabled and configured. For a new role of those types,
-		--bound-to and --keeper-bound-to set who can log in.
+The roles are AppRoles, unless the configuration uses the kubernetes, jwt or cert auth
+method, which must already be enabled and configured. For a new role of those types,
+--bound-to and --keeper-bound-to set who can log in.
 
-		--dry-run prints what is missing and which policy lines would change. Add --exit-code in
-		a pipeline to exit with code 3 if changes are needed, ignoring signet-key-operator.
-		Without a Vault token, --dry-run prints a script for a Vault administrator to run.
+--dry-run prints what is missing and which policy lines would change. Add --exit-code in
+a pipeline to exit with code 3 if changes are needed, ignoring signet-key-operator.
+Without a Vault token, --dry-run prints a script for a Vault administrator to run.
 
-		The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
-		policy in deploy/vault/operator.hcl. VAULT_ADDR, VAULT_NAMESPACE and VAULT_CACERT override
-		the configuration.`,
+The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
+policy in deploy/vault/operator.hcl. VAULT_ADDR, VAULT_NAMESPACE and VAULT_CACERT override
+the configuration.`,
 		Example: `  signet vault init --config signet.yaml --dry-run
   signet vault init --config signet.yaml --dry-run --exit-code
   signet vault init --config signet.yaml --credentials-dir /etc/signet/credentials

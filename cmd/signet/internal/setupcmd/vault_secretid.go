@@ -27,9 +27,9 @@ func newSecretIDCommand() *cobra.Command {
 		Short: "Manage the AppRole SecretIDs that hosts use to log in to Vault",
 		Long: `Create, list and revoke the AppRole SecretIDs that hosts use to log in to Vault.
 
-		Vault's address, namespace, CA and mounts come from the configuration. The commands use
-		your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the permissions in
-		deploy/vault/operator.hcl. They never print a SecretID.`,
+Vault's address, namespace, CA and mounts come from the configuration. The commands use
+your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the permissions in
+deploy/vault/operator.hcl. They never print a SecretID.`,
 		Example: `  signet vault secret-id new --config signet.yaml
   signet vault secret-id new --config signet.yaml --for app2
   signet vault secret-id list --config signet.yaml

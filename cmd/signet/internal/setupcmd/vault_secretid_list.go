@@ -26,7 +26,7 @@ func newSecretIDListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List SecretIDs and their hosts",
 		Long: `List the SecretIDs of the issuer's or the keeper's role, oldest first, with the host
-		each one was created for. An accessor identifies a SecretID but cannot be used to log in.`,
+each one was created for. An accessor identifies a SecretID but cannot be used to log in.`,
 		Example: `  signet vault secret-id list --config signet.yaml
   signet vault secret-id list --config signet.yaml --keeper -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

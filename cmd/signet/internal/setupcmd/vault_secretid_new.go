@@ -23,17 +23,17 @@ func newSecretIDCreateCommand() *cobra.Command {
 		Annotations: cli.Mutating,
 		Short:       "Create a SecretID for this host or another one",
 		Long: `Create a SecretID for this host and write it to the configured file, preserving the
-		file's owner and mode. Signet starts using it within a day, or immediately if Vault
-		rejects the old one. The old SecretID stays valid, because another host may share it;
-		the command prints how to revoke it.
+file's owner and mode. Signet starts using it within a day, or immediately if Vault
+rejects the old one. The old SecretID stays valid, because another host may share it;
+the command prints how to revoke it.
 
-		With --for, the SecretID is for another host. The command prints a single-use wrapping
-		token, valid for three days, which that host passes to "signet vault secret-id unwrap":
+With --for, the SecretID is for another host. The command prints a single-use wrapping
+token, valid for three days, which that host passes to "signet vault secret-id unwrap":
 
   signet vault secret-id new --for app2 | ssh app2 sudo signet vault secret-id unwrap --config FILE
 
-		Vault stores the host name with the SecretID, and also its expiry if the role sets
-		secret_id_ttl. Replicas raise the secret_id_ends alarm a week before it expires.`,
+Vault stores the host name with the SecretID, and also its expiry if the role sets
+secret_id_ttl. Replicas raise the secret_id_ends alarm a week before it expires.`,
 		Example: `  signet vault secret-id new --config /etc/signet/signet.yaml
   signet vault secret-id new --config /etc/signet/signet.yaml --keeper
   signet vault secret-id new --config /etc/signet/signet.yaml --for app2`,

@@ -31,15 +31,15 @@ func newSecretIDRevokeCommand() *cobra.Command {
 		Annotations: cli.Mutating,
 		Short:       "Revoke SecretIDs and the Vault tokens obtained with them",
 		Long: `Revoke SecretIDs and the Vault tokens obtained with them, which could otherwise keep
-		signing for another day. Select SecretIDs by host or by accessor, as shown by "signet
-		vault secret-id list". The command does not revoke the SecretID that this host uses.
+signing for another day. Select SecretIDs by host or by accessor, as shown by "signet
+vault secret-id list". The command does not revoke the SecretID that this host uses.
 
-		Tokens from SecretIDs without a host name, such as those created with "vault write",
-		cannot be told apart, so they are all revoked together. --logins revokes all of the role's
-		tokens, even if no SecretID is selected. Hosts with a valid SecretID log in again
-		automatically.
+Tokens from SecretIDs without a host name, such as those created with "vault write",
+cannot be told apart, so they are all revoked together. --logins revokes all of the role's
+tokens, even if no SecretID is selected. Hosts with a valid SecretID log in again
+automatically.
 
-		Finding the tokens requires scanning all tokens in Vault, at about 1,000 per second.`,
+Finding the tokens requires scanning all tokens in Vault, at about 1,000 per second.`,
 		Example: `  signet vault secret-id revoke --config signet.yaml --for app2
   signet vault secret-id revoke --config signet.yaml --accessor 84896a0c-1347-aa90-a4f6-aca8b7558780 --yes
   signet vault secret-id revoke --config signet.yaml --logins`,

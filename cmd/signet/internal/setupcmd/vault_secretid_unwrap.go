@@ -24,10 +24,10 @@ func newSecretIDUnwrapCommand() *cobra.Command {
 		Annotations: cli.Mutating,
 		Short:       "Install a SecretID from a wrapping token",
 		Long: `Read a wrapping token from stdin, unwrap its SecretID, and write that to the configured
-		file, preserving the file's owner and mode.
+file, preserving the file's owner and mode.
 
-		Wrapping tokens come from "signet vault secret-id new --for" or "vault write -wrap-ttl",
-		and can be used only once. The command does not need your own Vault token.`,
+Wrapping tokens come from "signet vault secret-id new --for" or "vault write -wrap-ttl",
+and can be used only once. The command does not need your own Vault token.`,
 		Example: `  signet vault secret-id unwrap --config /etc/signet/signet.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := f.load()

@@ -44,24 +44,24 @@ func New() *cobra.Command {
 		Short: "Request an access token for this workload",
 		Long: `Request an access token for the current workload and print it.
 
-		The workload authenticates with a JWT from its platform (an assertion), a client secret
-		or a certificate. With --cert, the request goes to the mutual TLS listener that Signet's
-		metadata advertises. "--assertion-file -" reads the assertion from standard input.
+The workload authenticates with a JWT from its platform (an assertion), a client secret
+or a certificate. With --cert, the request goes to the mutual TLS listener that Signet's
+metadata advertises. "--assertion-file -" reads the assertion from standard input.
 
-		A pod's default service account token is meant for the Kubernetes API server, so it is
-		not sent to Signet. Project a token for Signet as follows, and pass
-		--assertion-file /var/run/secrets/signet/token:
+A pod's default service account token is meant for the Kubernetes API server, so it is
+not sent to Signet. Project a token for Signet as follows, and pass
+--assertion-file /var/run/secrets/signet/token:
 
-		` + fmt.Sprintf(podVolume, "https://tokens.example.com") + `
+` + fmt.Sprintf(podVolume, "https://tokens.example.com") + `
 
-		With --out, the command runs until it receives a signal and keeps a fresh token in a
-		file, renewing it after about half its lifetime. The file is replaced atomically, and is
-		left unchanged while Signet is unreachable. A new file is readable only by its owner; an
-		existing file keeps its permissions. In a container, mount the directory, because a file
-		that is mounted on its own cannot be replaced.
+With --out, the command runs until it receives a signal and keeps a fresh token in a
+file, renewing it after about half its lifetime. The file is replaced atomically, and is
+left unchanged while Signet is unreachable. A new file is readable only by its owner; an
+existing file keeps its permissions. In a container, mount the directory, because a file
+that is mounted on its own cannot be replaced.
 
-		With --jwt, the command requests a JWT for a third-party service such as GitHub instead
-		of an access token. These JWTs are defined under jwts in Signet's configuration.`,
+With --jwt, the command requests a JWT for a third-party service such as GitHub instead
+of an access token. These JWTs are defined under jwts in Signet's configuration.`,
 		Example: `  signet token --issuer https://tokens.example.com --audience https://billing.example.com
 
   signet token --issuer https://tokens.example.com --client orders --client-secret-file secret --out /run/orders/token
