@@ -1,0 +1,96 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/filetest"
+)
+
+var update = flag.Bool("update", false, "regenerate the table in docs/commands.md")
+
+// TestCommandReference checks that the table in docs/commands.md matches the help text.
+func TestCommandReference(t *testing.T) {
+	const (
+		page  = "../../docs/commands.md"
+		begin = "-update -->\n"
+		end   = "<!-- End of generated text -->"
+	)
+	before, rest, hasBegin := strings.Cut(string(filetest.Read(t, page)), begin)
+	got, after, hasEnd := strings.Cut(rest, end)
+	if !hasBegin || !hasEnd {
+		t.Fatalf("%s lacks the comments around the generated table", page)
+	}
+	want := "\n| Command | Purpose | Flags |\n|---|---|---|\n" + commandRows(newRootCommand()) + "\n"
+	if *update {
+		filetest.Write(t, page, before+begin+want+end+after)
+	} else if got != want {
+		t.Errorf("%s is out of date; run this test with -update to get:\n%s", page, want)
+	}
+}
+
+// commandRows returns a table row for each command at or below cmd, except command groups.
+func commandRows(cmd *cobra.Command) string {
+	if cmd.HasSubCommands() {
+		var rows strings.Builder
+		for _, child := range cmd.Commands() {
+			if child.IsAvailableCommand() {
+				rows.WriteString(commandRows(child))
+			}
+		}
+		return rows.String()
+	}
+	var flags []string
+	add := func(f *pflag.Flag) {
+		if !f.Hidden {
+			flags = append(flags, "`--"+f.Name+"`")
+		}
+	}
+	cmd.LocalFlags().VisitAll(add)
+	cmd.InheritedFlags().VisitAll(add)
+	usage := strings.ReplaceAll(cmd.Parent().CommandPath()+" "+cmd.Use, "|", `\|`)
+	return fmt.Sprintf("| `%s` | %s | %s |\n", usage, cmd.Short, strings.Join(flags, " "))
+}
+
+// TestClientsPage runs the signet commands in docs/clients.md, which add a client and rotate
+// its secret.
+func TestClientsPage(t *testing.T) {
+	page := strings.ReplaceAll(string(filetest.Read(t, "../../docs/clients.md")), "\\\n", "")
+	redis := fmt.Sprintf("redis: {addresses: [%q], insecure: true}", miniredis.RunT(t).Addr())
+	t.Chdir(clitest.NewDir(t, map[string]string{
+		"signet.yaml":  strings.Replace(clitest.ValidConfig, "redis: {tls: {}}", redis, 1),
+		"clients.yaml": "clients: []\n",
+		"token":        "any",
+	}))
+	var hashes []string // in clients.yaml after each command
+	for _, match := range regexp.MustCompile(`(?m)^[ $]*signet (.*)$`).FindAllStringSubmatch(page, -1) {
+		signet.Run(t, clitest.ExitOK, strings.Fields(match[1])...)
+		hashes = append(hashes, fmt.Sprint(strings.Count(string(filetest.Read(t, "clients.yaml")), "sha256:")))
+	}
+	if got, want := strings.Join(hashes, " "), "1 1 2 2 1 1"; got != want {
+		t.Errorf("got %s secrets after the commands, want %s", got, want)
+	}
+}
+
+// TestClientsPageViolation checks the output that docs/clients.md quotes for a pull request.
+func TestClientsPageViolation(t *testing.T) {
+	quoted := regexp.MustCompile(`(?m)^shop\.yaml:\d+(: .*)$`).FindSubmatch(filetest.Read(t, "../../docs/clients.md"))
+	if quoted == nil {
+		t.Fatal("docs/clients.md quotes no violation")
+	}
+	dir := clitest.NewDir(t, map[string]string{
+		"signet.yaml": clitest.ValidConfig + "clients: {file: shop.yaml}\n",
+		"shop.yaml":   "clients: [{id: orders, ttl: 2h}]\n",
+	})
+	stdout, stderr := signet.Run(t, clitest.ExitFound, "serve", "--check", "--without-secrets", "--config", filepath.Join(dir, "signet.yaml"))
+	clitest.WantContains(t, stdout+stderr, string(quoted[1]))
+}

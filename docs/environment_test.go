@@ -1,0 +1,71 @@
+package docs_test
+
+import (
+	"io/fs"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	// variableRead matches a read of an environment variable, or its declaration in signet-dev.
+	variableRead = regexp.MustCompile(`(?:os\.Getenv\(|os\.LookupEnv\(|= variable\{)"(\w+)"`)
+	variableRow  = regexp.MustCompile("(?m)^\\| `[A-Z][^|]*")
+	variableName = regexp.MustCompile(`\w+`)
+)
+
+// libraryVariables are read by the Go runtime and libraries rather than by Signet's own code.
+var libraryVariables = []string{"GODEBUG", "GOMEMLIMIT", "HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"}
+
+// TestEnvironmentVariables checks that docs/configuration.md lists exactly the variables that
+// signet and signet-dev read.
+func TestEnvironmentVariables(t *testing.T) {
+	t.Parallel()
+	page, err := fs.ReadFile(tree, "docs/configuration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## Environment variables\n")
+	documented := variableName.FindAllString(strings.Join(variableRow.FindAllString(section, -1), ""), -1)
+	read := slices.Concat(variablesInCode(t), libraryVariables)
+	for _, name := range read {
+		if !slices.Contains(documented, name) {
+			t.Errorf("%s is read but not documented", name)
+		}
+	}
+	for _, name := range documented {
+		if !slices.Contains(read, name) {
+			t.Errorf("%s is documented but never read", name)
+		}
+	}
+}
+
+// variablesInCode returns the variables that the programs' source files name, excluding tests
+// and development tools.
+func variablesInCode(t *testing.T) []string {
+	t.Helper()
+	notShipped := []string{"devstack", "docs", "integration", "testutil"}
+	names := map[string]bool{}
+	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (isGenerated(name) || slices.Contains(notShipped, name)):
+			return fs.SkipDir
+		case path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go"):
+			return nil
+		}
+		text, err := fs.ReadFile(tree, name)
+		for _, match := range variableRead.FindAllSubmatch(text, -1) {
+			names[string(match[1])] = true
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.Sorted(maps.Keys(names))
+}
