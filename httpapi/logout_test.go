@@ -50,7 +50,7 @@ func (v logoutVerifier) VerifyLogout(_ context.Context, user string) (assertion.
 	if strings.HasPrefix(user, "forged-") || strings.HasPrefix(user, "new-") && time.Now().Before(b.keyKnownAt) {
 		return assertion.Logout{}, assertion.ErrUnavailable
 	}
-	return assertion.Logout{Subject: user, Ended: []assertion.EndedLogin{{Name: user}}}, nil
+	return assertion.Logout{Subject: user, Revocations: []assertion.LoginRevocation{{Name: user}}}, nil
 }
 
 func (b *logoutBackend) LogoutWithoutAck(_ context.Context, l assertion.Logout, _ audit.Record) error {

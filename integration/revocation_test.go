@@ -170,7 +170,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		{"one command", 1, func(kid string) { revoke(kid, berlin, paris).Want(t, 0, "signs now") }},
 		{"without Redis", 2, func(kid string) {
 			stack.RedisLink.Cut()
-			revoke(kid, berlin, paris).Want(t, 1, "signs now", "NOT ON THE REVOKED LIST", kid)
+			revoke(kid, berlin, paris).Want(t, 1, "signs now", "NOT ON THE REVOCATION LIST", kid)
 			stack.RedisLink.Restore()
 			revoke(kid, berlin, paris).Want(t, 0)
 		}},

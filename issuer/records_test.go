@@ -182,24 +182,24 @@ func TestRevocationRecords(t *testing.T) {
 
 	// Revoke a session by sid twice.
 	sid = h.claims(h.login().AccessToken).SessionID
-	_, err := h.EndSession(ctx, h.caller("admin"), sid, "")
+	_, err := h.RevokeSession(ctx, h.caller("admin"), sid, "")
 	wantRevoked(err, audit.Record{ClientID: "admin", Kind: "session", SID: sid})
-	_, err = h.EndSession(ctx, h.caller("admin"), sid, "")
+	_, err = h.RevokeSession(ctx, h.caller("admin"), sid, "")
 	wantNone(err)
 
 	// Revoke all of a subject's sessions at one client.
 	h.login()
-	_, _, err = h.EndSessions(ctx, h.caller("admin"), refresh.Owner{Subject: "user:alice", ClientID: "login"})
+	_, _, err = h.RevokeSessions(ctx, h.caller("admin"), refresh.Owner{Subject: "user:alice", ClientID: "login"})
 	wantRevoked(err, audit.Record{ClientID: "admin", Kind: "sessions", Subject: "user:alice", Owner: "login", Count: 1})
 
 	// gateway lacks the sessions permission.
-	_, _, err = h.EndSessions(ctx, h.caller("gateway"), refresh.Owner{Subject: "user:alice"})
+	_, _, err = h.RevokeSessions(ctx, h.caller("gateway"), refresh.Owner{Subject: "user:alice"})
 	h.wantCode(t, err, issuer.AccessDenied)
 	wantNone(nil)
 
 	// A Redis error leaves the outcome unknown.
 	h.redis.SetError("LOADING")
-	_, _, err = h.EndSessions(ctx, h.caller("admin"), refresh.Owner{Subject: "user:alice"})
+	_, _, err = h.RevokeSessions(ctx, h.caller("admin"), refresh.Owner{Subject: "user:alice"})
 	h.wantCode(t, err, issuer.Unavailable)
 	wantRevoked(nil, audit.Record{ClientID: "admin", Kind: "sessions", Subject: "user:alice", Reason: "not confirmed: temporarily_unavailable"})
 }

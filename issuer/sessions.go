@@ -19,10 +19,10 @@ func (i *Issuer) ListSessions(ctx context.Context, caller *Caller, r refresh.Lis
 	return sessions, next, i.metrics.reject("list_sessions", err)
 }
 
-// EndSession revokes a session and its access tokens, returning the number of sessions
+// RevokeSession revokes a session and its access tokens, returning the number of sessions
 // revoked (0 or 1). It does nothing if the session has already ended, is outside the
 // client's permission, or does not match a non-empty subject.
-func (i *Issuer) EndSession(ctx context.Context, caller *Caller, sid, subject string) (n int, err error) {
+func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject string) (n int, err error) {
 	owner, err := permittedOwner(caller.Client, refresh.Owner{Subject: subject})
 	if err != nil {
 		return 0, i.metrics.reject("end_sessions", err)
@@ -40,11 +40,11 @@ func (i *Issuer) EndSession(ctx context.Context, caller *Caller, sid, subject st
 	return n, i.metrics.reject("end_sessions", err)
 }
 
-// EndSessions revokes all sessions of a subject, a client, or a subject at one client,
+// RevokeSessions revokes all sessions of a subject, a client, or a subject at one client,
 // along with every access token issued to that owner so far, even those without a session.
 // It returns the number of sessions revoked. If more is true, counting ran out of time and
 // n is a lower bound.
-func (i *Issuer) EndSessions(ctx context.Context, caller *Caller, owner refresh.Owner) (n int, more bool, err error) {
+func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refresh.Owner) (n int, more bool, err error) {
 	owner, err = requireOwner(caller.Client, owner)
 	if err != nil {
 		return 0, false, i.metrics.reject("end_sessions", err)

@@ -16,7 +16,7 @@ func (h *harness) wantRevokedCount(n int, err error, want int) {
 
 // user:alice has sessions with login and rival. Each case name starts with the caller's
 // sessions permission: all, own or none.
-func TestListAndEndSessions(t *testing.T) {
+func TestListAndRevokeSessions(t *testing.T) {
 	t.Parallel()
 	alice := refresh.Owner{Subject: "user:alice"}
 	for name, test := range map[string]struct {
@@ -46,7 +46,7 @@ func TestListAndEndSessions(t *testing.T) {
 			list, next, listErr := h.ListSessions(t.Context(), h.caller(test.client), refresh.ListRequest{Owner: test.owner})
 			if test.wantCode != "" {
 				h.wantCode(t, listErr, test.wantCode)
-				_, _, endErr := h.EndSessions(t.Context(), h.caller(test.client), test.owner)
+				_, _, endErr := h.RevokeSessions(t.Context(), h.caller(test.client), test.owner)
 				h.wantCode(t, endErr, test.wantCode)
 				if h.redisDump() != before {
 					t.Error("rejected request modified Redis")
@@ -59,7 +59,7 @@ func TestListAndEndSessions(t *testing.T) {
 			if len(list) != test.want || next != "" {
 				t.Fatalf("got %d sessions and cursor %q, want %d on a single page", len(list), next, test.want)
 			}
-			n, _, err := h.EndSessions(t.Context(), h.caller(test.client), test.owner)
+			n, _, err := h.RevokeSessions(t.Context(), h.caller(test.client), test.owner)
 			h.wantRevokedCount(n, err, test.want)
 			left, _, err := h.ListSessions(t.Context(), h.caller("admin"), refresh.ListRequest{Owner: alice})
 			if err != nil || len(left) != 2-test.want {
@@ -70,23 +70,23 @@ func TestListAndEndSessions(t *testing.T) {
 }
 
 // Revoking a client's sessions also revokes its tokens that have no session.
-func TestEndSessionsRevokesClientTokens(t *testing.T) {
+func TestRevokeSessionsIncludesClientTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	token := h.clientToken("orders", issuer.TokenRequest{})
 	if !h.isActive("gateway", token) {
 		t.Fatal("token is inactive before revocation")
 	}
-	n, _, err := h.EndSessions(t.Context(), h.caller("admin"), refresh.Owner{ClientID: "orders"})
+	n, _, err := h.RevokeSessions(t.Context(), h.caller("admin"), refresh.Owner{ClientID: "orders"})
 	h.wantRevokedCount(n, err, 0)
 	if h.isActive("gateway", token) {
 		t.Error("the client's token is still active")
 	}
 }
 
-// EndSession is a no-op for another client's session, a mismatched subject or a session
+// RevokeSession is a no-op for another client's session, a mismatched subject or a session
 // already revoked. Only a client with no sessions permission gets an error.
-func TestEndSession(t *testing.T) {
+func TestRevokeSession(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	loginTokens := h.login()
@@ -94,7 +94,7 @@ func TestEndSession(t *testing.T) {
 	loginSID := h.claims(loginTokens.AccessToken).SessionID
 	rivalSID := h.claims(rivalTokens.AccessToken).SessionID
 
-	_, err := h.EndSession(t.Context(), h.caller("rival"), rivalSID, "")
+	_, err := h.RevokeSession(t.Context(), h.caller("rival"), rivalSID, "")
 	h.wantCode(t, err, issuer.AccessDenied)
 	for _, request := range []struct {
 		by, sid, subject string
@@ -109,7 +109,7 @@ func TestEndSession(t *testing.T) {
 		{by: "admin", sid: rivalSID, want: 1},
 		{by: "admin", sid: rivalSID, want: 0}, // already revoked
 	} {
-		n, err := h.EndSession(t.Context(), h.caller(request.by), request.sid, request.subject)
+		n, err := h.RevokeSession(t.Context(), h.caller(request.by), request.sid, request.subject)
 		h.wantRevokedCount(n, err, request.want)
 	}
 	if h.isActive("login", loginTokens.AccessToken) {

@@ -90,7 +90,7 @@ func (s *service) closeJournal(ctx context.Context) {
 	head, seq := s.journal.Head()
 	log := s.logger.With("head", head.String(), "seq", seq)
 	if err != nil {
-		log.ErrorContext(ctx, "failed to close issuance records", "error", err)
+		log.ErrorContext(ctx, "failed to close the issuance record log", "error", err)
 		return
 	}
 	log.InfoContext(ctx, "issuance records closed")

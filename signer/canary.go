@@ -99,7 +99,7 @@ func NewCanary(cfg CanaryConfig) *Canary {
 			Name: "signet_canary_up", Help: "Whether the ring's last canary (test signature) was signed and verified (1) or not (0).",
 		}, []string{"ring"}),
 		lastSuccess: factory.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "signet_canary_last_success_timestamp_seconds", Help: "Unix time of the ring's last successful canary, refreshed for as long as that result is current.",
+			Name: "signet_canary_last_success_timestamp_seconds", Help: "Unix time of the ring's last successful canary. It keeps advancing between canaries unless one fails.",
 		}, []string{"ring"}),
 		results: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "signet_canaries_total", Help: "Canaries by result: ok, failed, overloaded.",

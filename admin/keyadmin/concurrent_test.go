@@ -40,7 +40,7 @@ func (v *interruptedVault) Write(ctx context.Context, path string, in, out any) 
 // Two more runs interrupt the first at each request in turn. Version 2 must survive all three.
 func TestConcurrentRevokeAll(t *testing.T) {
 	t.Parallel()
-	for name, all := range map[string]keyadmin.Suspects{"--all": {All: true}, "--all --rotate": {All: true, Rotate: true}} {
+	for name, all := range map[string]keyadmin.RevokeOptions{"--all": {All: true}, "--all --rotate": {All: true, Rotate: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for n := 1; ; n++ {
@@ -75,7 +75,7 @@ func TestConcurrentRevokeAll(t *testing.T) {
 func TestConcurrentRevokeAllHS256(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256))
-	all := keyadmin.Suspects{All: true}
+	all := keyadmin.RevokeOptions{All: true}
 	leaked := f.firstHMACKID()
 	second := f.operator()
 	var secondPlan *keyadmin.RevocationPlan
@@ -98,16 +98,16 @@ func TestConcurrentRevokeAllHS256(t *testing.T) {
 
 func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	t.Parallel()
-	all := keyadmin.Suspects{All: true}
+	all := keyadmin.RevokeOptions{All: true}
 	for name, c := range map[string]struct {
 		algorithm signer.Algorithm
 		between   func(f *fixture) // runs after a first revocation has added version 2
-		second    keyadmin.Suspects
+		second    keyadmin.RevokeOptions
 		oldest    int
 	}{
 		"just added":              {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, all, 2},
 		"past the grace period":   {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, all, 3},
-		"selected explicitly":     {signer.ES256, func(*fixture) {}, keyadmin.Suspects{All: true, Version: 2}, 3},
+		"selected explicitly":     {signer.ES256, func(*fixture) {}, keyadmin.RevokeOptions{All: true, Version: 2}, 3},
 		"below a regular version": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, all, 4},
 		"not marked":              {signer.ES256, func(f *fixture) { f.redis.successors = nil }, all, 3},
 		"different Vault":         {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, all, 3},
@@ -139,7 +139,7 @@ func TestRevokeAllWaitsForSuccessorMark(t *testing.T) {
 	f := newFixture(t)
 	f.vault.Rotate("es")
 	f.cfg.Pause = func(ctx context.Context, _ time.Duration) bool { return f.redis.MarkSuccessor(ctx, "es", 2) == nil }
-	if _, _, err := f.revoke(keyadmin.Suspects{All: true}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); err != nil {
 		t.Fatal(err)
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})

@@ -273,7 +273,7 @@ func (f *fixture) wantRevokedKIDs(kids ...string) {
 	got := slices.Sorted(maps.Keys(f.redis.revoked))
 	slices.Sort(kids)
 	if !slices.Equal(got, kids) {
-		f.t.Fatalf("got revoked list %q, want %q", got, kids)
+		f.t.Fatalf("got revocation list %q, want %q", got, kids)
 	}
 }
 

@@ -19,8 +19,8 @@ func TestRevokeWithForgedKID(t *testing.T) {
 	for name, c := range map[string]struct {
 		ring     string
 		prepare  func(f *fixture)
-		suspects func(f *fixture) keyadmin.Suspects // defaults to version 1 of ring
-		revoked  func(f *fixture) []string          // the resulting revoked list; defaults to empty
+		suspects func(f *fixture) keyadmin.RevokeOptions // defaults to version 1 of ring
+		revoked  func(f *fixture) []string               // the resulting revocation list; defaults to empty
 	}{
 		"live version of the same ring": {
 			ring: "es",
@@ -49,7 +49,9 @@ func TestRevokeWithForgedKID(t *testing.T) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
 				f.redis.kids["hs"][1] = f.kid("other", 1)
 			},
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Ring: "hs", All: true, Version: 1} },
+			suspects: func(*fixture) keyadmin.RevokeOptions {
+				return keyadmin.RevokeOptions{Ring: "hs", All: true, Version: 1}
+			},
 		},
 		"revoking the recorded kid": {
 			ring: "other",
@@ -57,8 +59,10 @@ func TestRevokeWithForgedKID(t *testing.T) {
 				f.setMinimums("hs", minimums{MinDec: 1, MinEnc: 2})
 				f.redis.kids["hs"][1] = f.kid("other", 1)
 			},
-			suspects: func(f *fixture) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{f.kid("other", 1)}} },
-			revoked:  func(f *fixture) []string { return []string{f.kid("other", 1)} },
+			suspects: func(f *fixture) keyadmin.RevokeOptions {
+				return keyadmin.RevokeOptions{KIDs: []string{f.kid("other", 1)}}
+			},
+			revoked: func(f *fixture) []string { return []string{f.kid("other", 1)} },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +72,7 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			f.vault.Rotate("hs")
 			f.advance(delay)
 			c.prepare(f)
-			s := keyadmin.Suspects{Ring: c.ring, Version: 1}
+			s := keyadmin.RevokeOptions{Ring: c.ring, Version: 1}
 			if c.suspects != nil {
 				s = c.suspects(f)
 			}
@@ -107,7 +111,7 @@ func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 		t.Fatal("no kid is recorded for ring hs2")
 	}
 	f.redis.kids["hs"][1] = good
-	if _, _, err := f.revoke(keyadmin.Suspects{Ring: "hs", All: true, Version: 1}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{Ring: "hs", All: true, Version: 1}); err != nil {
 		t.Fatal(err)
 	}
 	f.wantRevokedKIDs()
@@ -124,14 +128,14 @@ func TestRevokeRecordedKIDWithUnreadableRing(t *testing.T) {
 	f.redis.kids["es"][1] = kid
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 	f.vault.DeleteKey("other")
-	if _, _, err := f.revoke(keyadmin.Suspects{Ring: "es", Version: 1}); err == nil || !strings.Contains(err.Error(), `ring "other"`) {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{Ring: "es", Version: 1}); err == nil || !strings.Contains(err.Error(), `ring "other"`) {
 		t.Fatal(err)
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 	f.wantRevokedKIDs()
 
 	f.vault.CreateKey("other", "ed25519")
-	if _, _, err := f.revoke(keyadmin.Suspects{Ring: "es", Version: 1}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{Ring: "es", Version: 1}); err != nil {
 		t.Fatal(err)
 	}
 	f.wantRevokedKIDs(kid)
@@ -146,7 +150,7 @@ func TestRevokeReusedNumber(t *testing.T) {
 	f.redis.kids["es"][1] = kid
 	f.redis.revoked[unknownKID] = redisstate.Revocation{Ring: "es", Version: 1, At: f.now}
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
-	p, _, err := f.revoke(keyadmin.Suspects{Version: 1})
+	p, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,14 +50,14 @@ func TestTrimWithForgedRetirement(t *testing.T) {
 	}
 }
 
-// Only Suspects.Above may indicate that an earlier run has already rotated, because the revoked
+// Only RevokeOptions.Above may indicate that an earlier run has rotated, because the revocation
 // list can be forged. Here a forged entry makes version 3 look like the successor of version 2,
 // but Rotate must still add version 4.
 func TestRotateWithForgedRevocation(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.redis.revoked[f.kid("es", 2)] = redisstate.Revocation{Ring: "es", Version: 2, At: f.now.Add(-24 * time.Hour)}
-	_, out, err := f.revoke(keyadmin.Suspects{Version: 2, Rotate: true})
+	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2, Rotate: true})
 	if err != nil {
 		t.Fatal(err)
 	}

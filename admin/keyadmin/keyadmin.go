@@ -42,9 +42,9 @@ type Config struct {
 	Uses    KIDUses
 	// OtherVault indicates that Vault may not be the one the replicas use. The Operator then
 	// ignores the timestamps in Shared and writes nothing there, because they describe the
-	// replicas' keys. A revocation still writes the revoked list.
+	// replicas' keys. A revocation still writes the revocation list.
 	OtherVault bool
-	// RevokeAtOtherSites, if set, adds kids to the revoked lists of other sites that share
+	// RevokeAtOtherSites, if set, adds kids to the revocation lists of other sites that share
 	// this Vault but have their own Redis.
 	RevokeAtOtherSites func(ctx context.Context, kids []string) error
 	// Timeout bounds the revocation of one ring or, for other commands, the wait for each
@@ -143,7 +143,7 @@ func (otherVault) FirstSeen(context.Context, string, int, time.Time) (time.Time,
 	return time.Time{}, errOtherVault
 }
 
-// RevokedList is the revoked list in Redis. Replicas reject tokens with a listed kid,
+// RevokedList is the revocation list in Redis. Replicas reject tokens with a listed kid,
 // regardless of Vault's state.
 type RevokedList interface {
 	List(ctx context.Context) (map[string]redisstate.Revocation, error)

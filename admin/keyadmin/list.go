@@ -144,7 +144,7 @@ func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
 	return entry
 }
 
-// A Listing describes rings and the revoked list. Its JSON encoding is the stable output of
+// A Listing describes rings and the revocation list. Its JSON encoding is the stable output of
 // `signet keys list -o json`.
 type Listing struct {
 	Rings   []RingListing `json:"rings"`

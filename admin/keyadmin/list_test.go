@@ -221,7 +221,7 @@ func TestListRevoked(t *testing.T) {
 		delete(want, r.KID)
 	}
 	if len(want) > 0 || len(listing.Revoked) != 3 {
-		t.Errorf("the revoked list lacks %v: %+v", want, listing.Revoked)
+		t.Errorf("the revocation list lacks %v: %+v", want, listing.Revoked)
 	}
 	if newest := listing.Revoked[len(listing.Revoked)-1]; newest.KID != two { // only this entry has a time
 		t.Errorf("got last entry %+v, want that of version 2", newest)
@@ -273,7 +273,7 @@ func TestListWithoutRedis(t *testing.T) {
 	}
 	notes := strings.Join(listing.Notes, "\n")
 	for _, want := range []string{
-		"the revoked list is unavailable", "usage counters are unavailable", "first-seen times of versions are unavailable",
+		"the revocation list is unavailable", "usage counters are unavailable", "first-seen times of versions are unavailable",
 		"assuming a token lifetime of 12h", "cannot be recorded",
 	} {
 		if !strings.Contains(notes, want) {

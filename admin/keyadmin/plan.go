@@ -15,7 +15,7 @@ import (
 )
 
 // A Plan holds the steps that rotate, retire or trim one ring; see [lifecycle.Kind]. It has no
-// steps if nothing remains or nothing is possible yet.
+// steps if the work is already done or cannot start yet.
 type Plan struct {
 	Ring     string
 	Steps    []Step
@@ -236,7 +236,7 @@ func (o *Operator) retire(state *ringState, p *Plan, r *RetireOptions) {
 		}
 	}
 	p.Removed = state.below(r.To)
-	effect := fmt.Sprintf("%s: removed from the JWKS, with tokens introspected as inactive, unless min_decryption_version is lowered again", older)
+	effect := fmt.Sprintf("%s: removed from the JWKS, and introspection reports the tokens as inactive; lowering min_decryption_version reverses this", older)
 	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: r.To}, effect)
 }
 

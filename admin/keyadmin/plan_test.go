@@ -549,7 +549,7 @@ func TestLaggingStandby(t *testing.T) {
 	f.cfg.Vault = &laggingVault{ReadWriter: f.vault}
 	f.apply(f.planRotate())
 	f.wantState("es", state{Latest: 2, MinDec: 1})
-	_, out, err := f.revoke(keyadmin.Suspects{All: true})
+	_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -569,7 +569,7 @@ func TestRevokeBehindALaggingStandby(t *testing.T) {
 	}
 	f.vault.Rotate("es")
 	f.cfg.Vault = lagging
-	_, out, err := f.revoke(keyadmin.Suspects{All: true})
+	_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -593,7 +593,7 @@ func TestRevokeWithEmptyRotateResponse(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.cfg.Vault = noContentVault{f.vault}
-	if _, _, err := f.revoke(keyadmin.Suspects{All: true}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); err != nil {
 		t.Fatal(err)
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})

@@ -11,12 +11,12 @@ import (
 	"signet/vaultkeys"
 )
 
-// ErrNotListed indicates that kids could not be added to the revoked list in Redis.
-var ErrNotListed = errors.New("not on the revoked list")
+// ErrNotListed indicates that kids could not be added to the revocation list in Redis.
+var ErrNotListed = errors.New("not on the revocation list")
 
 // An Outcome is the result of a revocation.
 type Outcome struct {
-	// Missing holds the kids that could not be added to the revoked list in Redis. Replicas
+	// Missing holds the kids that could not be added to the revocation list in Redis. Replicas
 	// reject them only if they are in the configuration's revoked_kids.
 	Missing []string
 	// SigningVersions maps each ring that was revoked successfully in Vault to its signing version.
@@ -24,13 +24,13 @@ type Outcome struct {
 	Removed         map[string][]vaultkeys.KeyVersion // by ring; the versions that Vault stopped listing
 	// Remaining lists the runs needed, in order, to finish a failed revocation. Repeating the
 	// original suspects could also match versions that this run added.
-	Remaining []Suspects
+	Remaining []RevokeOptions
 	// Skipped lists the rings left untouched because no other version can sign and Vault
 	// rejected the rotation. Each entry revokes its ring with Force.
-	Skipped []Suspects
+	Skipped []RevokeOptions
 }
 
-// Revoke executes p. It adds the kids to the revoked lists, which replicas apply within
+// Revoke executes p. It adds the kids to the revocation lists, which replicas apply within
 // seconds. It then rotates each ring, raises its minimums and trims it until no suspect
 // version remains.
 //
@@ -90,7 +90,7 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	return out, err
 }
 
-// listsKIDOf reports whether p adds one of ring's kids to the revoked list. If not, an earlier
+// listsKIDOf reports whether p adds one of ring's kids to the revocation list. If not, an earlier
 // run has.
 func (p *RevocationPlan) listsKIDOf(ring *RingRevocation) bool {
 	kids := ring.kids()
@@ -106,7 +106,7 @@ func (r *RingRevocation) kids() (kids []string) {
 	return kids
 }
 
-func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []Suspects) {
+func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []RevokeOptions) {
 	missing := slices.Clone(out.Missing) // kids not yet assigned to a run
 	planned := map[string]bool{}
 	for i := range p.Rings {
@@ -127,36 +127,36 @@ func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []Suspects) 
 			}
 		}
 		if len(kids) > 0 {
-			runs = append(runs, Suspects{KIDs: kids, Rotate: ring.Above > 0, Above: ring.Above})
+			runs = append(runs, RevokeOptions{KIDs: kids, Rotate: ring.Above > 0, Above: ring.Above})
 		}
 	}
 	allRings := p.requested.All && p.requested.Ring == ""
 	for i := range o.cfg.Rings {
 		name := o.cfg.Rings[i].Name
 		if allRings && !planned[name] { // unreadable, so left unchanged
-			runs = append(runs, Suspects{Ring: name, All: true, Rotate: p.requested.Rotate})
+			runs = append(runs, RevokeOptions{Ring: name, All: true, Rotate: p.requested.Rotate})
 		}
 	}
 	if len(p.requested.KIDs) > 0 && p.Incomplete != nil { // an unreadable ring may have them
-		return append(runs, Suspects{KIDs: p.requested.KIDs, Rotate: p.requested.Rotate})
+		return append(runs, RevokeOptions{KIDs: p.requested.KIDs, Rotate: p.requested.Rotate})
 	}
 	if len(p.requested.KIDs) > 0 && len(missing) > 0 { // no ring has them
-		runs = append(runs, Suspects{KIDs: missing})
+		runs = append(runs, RevokeOptions{KIDs: missing})
 	}
 	if len(runs) > 0 {
 		return runs
 	}
-	// Only another site failed. Every run sends it the whole revoked list, so one ring suffices.
+	// Only another site failed. Every run sends it the whole revocation list, so one ring suffices.
 	if len(p.requested.KIDs) > 0 {
-		return []Suspects{p.requested}
+		return []RevokeOptions{p.requested}
 	}
-	return []Suspects{p.Rings[0].suspects(p.Rings[0].UpTo, p.requested.All)}
+	return []RevokeOptions{p.Rings[0].suspects(p.Rings[0].UpTo, p.requested.All)}
 }
 
-// suspects returns Suspects for version and, if all is set, every earlier version. If this run
+// suspects returns RevokeOptions for version and, if all is set, every earlier version. If this run
 // requires a new version, the next run accepts the one that this run added.
-func (r *RingRevocation) suspects(version int, all bool) Suspects {
-	return Suspects{Ring: r.Ring, Version: version, All: all, Rotate: r.Above > 0, Above: r.Above}
+func (r *RingRevocation) suspects(version int, all bool) RevokeOptions {
+	return RevokeOptions{Ring: r.Ring, Version: version, All: all, Rotate: r.Above > 0, Above: r.Above}
 }
 
 func (o *Operator) addToRevokedList(ctx context.Context, kids []RevokedKID) (missing []RevokedKID, err error) {
@@ -167,7 +167,7 @@ func (o *Operator) addToRevokedList(ctx context.Context, kids []RevokedKID) (mis
 			err = revokeErr
 			continue
 		}
-		o.cfg.OnWrite(Step{Path: "revoked list", Data: k.KID})
+		o.cfg.OnWrite(Step{Path: "revocation list", Data: k.KID})
 	}
 	return missing, err
 }

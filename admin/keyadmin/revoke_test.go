@@ -20,7 +20,7 @@ import (
 // unknownKID is a well-formed kid that no ring has.
 const unknownKID = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
-func (f *fixture) revoke(s keyadmin.Suspects) (*keyadmin.RevocationPlan, *keyadmin.Outcome, error) {
+func (f *fixture) revoke(s keyadmin.RevokeOptions) (*keyadmin.RevocationPlan, *keyadmin.Outcome, error) {
 	f.t.Helper()
 	o := f.operator()
 	p, err := o.PlanRevoke(f.t.Context(), s)
@@ -35,7 +35,7 @@ func (f *fixture) revoke(s keyadmin.Suspects) (*keyadmin.RevocationPlan, *keyadm
 func TestRevoke(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		suspects func(f *fixture) keyadmin.Suspects
+		suspects func(f *fixture) keyadmin.RevokeOptions
 		want     state
 		signs    int   // signing version afterward; zero if no ring changes
 		revoked  []int // versions whose kids are revoked; if empty, only the suspects' kids
@@ -43,42 +43,44 @@ func TestRevoke(t *testing.T) {
 		writes   int
 	}{
 		"retiring version": {
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Version: 1} },
+			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
 			want:     state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, signs: 2, revoked: []int{1}, affected: []int{1}, writes: 2,
 		},
 		"retiring version with a higher min_encryption_version": {
-			suspects: func(f *fixture) keyadmin.Suspects {
+			suspects: func(f *fixture) keyadmin.RevokeOptions {
 				f.setMinimums("es", minimums{MinDec: 1, MinEnc: 3})
-				return keyadmin.Suspects{Version: 1}
+				return keyadmin.RevokeOptions{Version: 1}
 			},
 			want: state{Latest: 3, MinDec: 2, MinEnc: 3, Avail: 2}, signs: 3, revoked: []int{1}, affected: []int{1}, writes: 2,
 		},
 		"active version": {
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Ring: "es", Version: 2} },
+			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Ring: "es", Version: 2} },
 			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
 		},
 		"active version by kid": {
-			suspects: func(f *fixture) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{f.kid("es", 2)}} },
+			suspects: func(f *fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{f.kid("es", 2)}} },
 			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{2}, affected: []int{1, 2}, writes: 2,
 		},
 		"active version with Rotate": {
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Version: 2, Rotate: true} },
+			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 2, Rotate: true} },
 			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{2}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"published version": {
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{Version: 3} },
+			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 3} },
 			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{3}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions": {
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{All: true} },
+			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{All: true} },
 			want:     state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4}, signs: 4, revoked: []int{1, 2, 3}, affected: []int{1, 2, 3}, writes: 3,
 		},
 		"all versions up to the active one": {
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{All: true, Ring: "es", Version: 2} },
-			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{1, 2}, affected: []int{1, 2}, writes: 2,
+			suspects: func(*fixture) keyadmin.RevokeOptions {
+				return keyadmin.RevokeOptions{All: true, Ring: "es", Version: 2}
+			},
+			want: state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3, revoked: []int{1, 2}, affected: []int{1, 2}, writes: 2,
 		},
 		"unknown kid": {
-			suspects: func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{unknownKID}} },
+			suspects: func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{unknownKID}} },
 			want:     state{Latest: 3, MinDec: 1, MinEnc: 0}, revoked: []int{},
 		},
 	} {
@@ -114,7 +116,7 @@ func TestRevoke(t *testing.T) {
 					t.Errorf("got Next %d, want %d", r.Next, c.signs)
 				}
 			}
-			isOnList := func(s keyadmin.Step) bool { return s.Path == "revoked list" }
+			isOnList := func(s keyadmin.Step) bool { return s.Path == "revocation list" }
 			written := slices.DeleteFunc(slices.Clone(f.steps), isOnList)
 			if len(written) != c.writes {
 				t.Errorf("wrote %v to Vault, want %d writes", written, c.writes)
@@ -134,7 +136,7 @@ func TestRevoke(t *testing.T) {
 				s.Above = p.Rings[0].Above
 			}
 			if s.All && s.Version == 0 {
-				s = keyadmin.Suspects{All: true, Ring: "es", Version: f.state("es").Latest - 1} // the first run added one version
+				s = keyadmin.RevokeOptions{All: true, Ring: "es", Version: f.state("es").Latest - 1} // the first run added one version
 			}
 			firstRun := f.steps
 			if _, _, err := f.revoke(s); err != nil || len(f.steps) > 0 {
@@ -186,7 +188,7 @@ func TestRevokeNeverPromotesARevokedVersion(t *testing.T) {
 			t.Parallel()
 			f := threeVersions(t)
 			revokeKID(f, f.kid("es", 3))
-			_, out, err := f.revoke(keyadmin.Suspects{Version: 1})
+			_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -198,7 +200,7 @@ func TestRevokeNeverPromotesARevokedVersion(t *testing.T) {
 
 func TestRevokeInterrupted(t *testing.T) {
 	t.Parallel()
-	for _, s := range []keyadmin.Suspects{{Version: 2}, {Version: 2, Rotate: true}, {Version: 3}, {All: true, Ring: "es", Version: 3}} {
+	for _, s := range []keyadmin.RevokeOptions{{Version: 2}, {Version: 2, Rotate: true}, {Version: 3}, {All: true, Ring: "es", Version: 3}} {
 		for _, responseLost := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%+v responseLost=%v", s, responseLost), func(t *testing.T) {
 				t.Parallel()
@@ -219,7 +221,7 @@ func TestRevokeInterrupted(t *testing.T) {
 	}
 }
 
-func (f *fixture) tryRevoke(s keyadmin.Suspects) error {
+func (f *fixture) tryRevoke(s keyadmin.RevokeOptions) error {
 	p, err := f.operator().PlanRevoke(f.t.Context(), s)
 	if err != nil {
 		return err
@@ -230,7 +232,7 @@ func (f *fixture) tryRevoke(s keyadmin.Suspects) error {
 
 // revokeInterrupted fails the nth request of a revocation, then reruns it. It returns false if the
 // revocation made fewer than n requests.
-func revokeInterrupted(t *testing.T, s keyadmin.Suspects, n int, responseLost bool, want state) bool {
+func revokeInterrupted(t *testing.T, s keyadmin.RevokeOptions, n int, responseLost bool, want state) bool {
 	t.Helper()
 	f := threeVersions(t)
 	kid := f.kid("es", s.Version)
@@ -248,14 +250,14 @@ func revokeInterrupted(t *testing.T, s keyadmin.Suspects, n int, responseLost bo
 	}
 	if n%2 == 0 && !s.All {
 		// Alternate with rerunning by kid, which Vault may have stopped listing.
-		again = keyadmin.Suspects{KIDs: []string{kid}, Rotate: s.Rotate, Above: again.Above}
+		again = keyadmin.RevokeOptions{KIDs: []string{kid}, Rotate: s.Rotate, Above: again.Above}
 	}
 	if _, _, err := f.revoke(again); err != nil {
 		t.Fatal(err)
 	}
 	f.wantState("es", want)
 	if _, ok := f.redis.revoked[kid]; !ok {
-		t.Errorf("interrupted at request %d: the kid is not on the revoked list after the second run", n)
+		t.Errorf("interrupted at request %d: the kid is not on the revocation list after the second run", n)
 	}
 	return true
 }
@@ -268,7 +270,7 @@ func TestRevokeRetries(t *testing.T) {
 		for _, responseLost := range []bool{false, true} {
 			for n := 1; ; n++ {
 				f := threeVersions(t)
-				p, err := f.operator().PlanRevoke(t.Context(), keyadmin.Suspects{Version: 3})
+				p, err := f.operator().PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 3})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -310,7 +312,7 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 			}
 		},
 		"identical revocation": func(f *fixture) {
-			if _, _, err := f.revoke(keyadmin.Suspects{Version: 2}); err != nil {
+			if _, _, err := f.revoke(keyadmin.RevokeOptions{Version: 2}); err != nil {
 				f.t.Error(err)
 			}
 		},
@@ -338,7 +340,7 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 						change(f)
 					}
 				})
-				_, out, err := f.revoke(keyadmin.Suspects{Version: 2})
+				_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 				if err != nil {
 					t.Fatalf("before request %d: %v", n, err)
 				}
@@ -360,7 +362,7 @@ func TestRevokeTimesOut(t *testing.T) {
 	f := threeVersions(t)
 	f.cfg.Timeout = 50 * time.Millisecond // real time
 	f.cfg.Vault = &failingVault{ReadWriter: f.vault, suffix: "transit/keys/es/trim", err: vaultapi.ErrBadRequest}
-	_, _, err := f.revoke(keyadmin.Suspects{Version: 2})
+	_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 	if !errors.Is(err, keyadmin.ErrTimeout) {
 		t.Fatalf("got %v, want %v", err, keyadmin.ErrTimeout)
 	}
@@ -377,7 +379,7 @@ func TestRevokeAddsNoUnusableVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.RotateTo("es", "rsa-2048")
-	_, _, err := f.revoke(keyadmin.Suspects{Version: 1})
+	_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
 	if err == nil || !strings.Contains(err.Error(), "version 2") || !strings.Contains(err.Error(), "rotate the key back to its previous type") {
 		t.Errorf("got %v, want an error about version 2", err)
 	}
@@ -401,17 +403,17 @@ func (v *failingVault) Write(ctx context.Context, path string, in, out any) (vau
 func wantNoneMissing(t *testing.T, out *keyadmin.Outcome) {
 	t.Helper()
 	if len(out.Missing) > 0 {
-		t.Errorf("the kids %q are not on the revoked list", out.Missing)
+		t.Errorf("the kids %q are not on the revocation list", out.Missing)
 	}
 }
 
-// Version 3 could be on the unreadable revoked list, so a new version must sign.
+// Version 3 could be on the unreadable revocation list, so a new version must sign.
 func TestRevokeWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	kid := f.kid("es", 2)
 	f.redis.err = errDown
-	_, out, err := f.revoke(keyadmin.Suspects{Version: 2})
+	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 	if !errors.Is(err, keyadmin.ErrNotListed) {
 		t.Fatalf("got %v, want %v", err, keyadmin.ErrNotListed)
 	}
@@ -421,7 +423,7 @@ func TestRevokeWithoutRedis(t *testing.T) {
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 
 	f.redis.err = nil
-	_, out, err = f.revoke(keyadmin.Suspects{KIDs: []string{kid}})
+	_, out, err = f.revoke(keyadmin.RevokeOptions{KIDs: []string{kid}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -430,12 +432,12 @@ func TestRevokeWithoutRedis(t *testing.T) {
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
-// Version 3 was on the revoked list at planning time, so it must not sign.
+// Version 3 was on the revocation list at planning time, so it must not sign.
 func TestRevokeWhenRedisFailsAfterThePlan(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.redis.revoked[f.kid("es", 3)] = redisstate.Revocation{}
-	p, err := f.operator().PlanRevoke(t.Context(), keyadmin.Suspects{Version: 2})
+	p, err := f.operator().PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -453,16 +455,16 @@ func TestRevokeWithoutRedisAddsNoVersion(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		retired  bool
-		suspects keyadmin.Suspects
+		suspects keyadmin.RevokeOptions
 		want     state
 		signs    int
 	}{
 		"a retired version": {
-			retired: true, suspects: keyadmin.Suspects{Version: 1},
+			retired: true, suspects: keyadmin.RevokeOptions{Version: 1},
 			want: state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, signs: 2,
 		},
 		"with Above": {
-			suspects: keyadmin.Suspects{Version: 2, Rotate: true, Above: 2},
+			suspects: keyadmin.RevokeOptions{Version: 2, Rotate: true, Above: 2},
 			want:     state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3}, signs: 3,
 		},
 	} {
@@ -486,14 +488,14 @@ func TestRevokeWithoutRedisAddsNoVersion(t *testing.T) {
 	}
 }
 
-// If Redis recovers during the run, the kid must still reach the revoked list.
+// If Redis recovers during the run, the kid must still reach the revocation list.
 func TestRevokeRetriesRevokedList(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.redis.err = errDown
 	f.cfg.OnWrite = func(keyadmin.Step) { f.redis.err = nil }
 	kid := f.kid("es", 2)
-	_, out, err := f.revoke(keyadmin.Suspects{Version: 2})
+	_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -506,7 +508,7 @@ func TestRevokeARestoredBackup(t *testing.T) {
 	f := threeVersions(t)
 	backup := f.vault.Backup("es")
 	kid := f.kid("es", 2)
-	if _, _, err := f.revoke(keyadmin.Suspects{Version: 2}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{Version: 2}); err != nil {
 		t.Fatal(err)
 	}
 	f.vault.Restore("es", backup)
@@ -514,7 +516,7 @@ func TestRevokeARestoredBackup(t *testing.T) {
 	if listing.Revoked[0].ListedBy != "es" {
 		t.Errorf("got %+v, want the restored key listed by ring es", listing.Revoked)
 	}
-	if _, _, err := f.revoke(keyadmin.Suspects{KIDs: []string{kid}}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{KIDs: []string{kid}}); err != nil {
 		t.Fatal(err)
 	}
 	f.wantState("es", state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3})
@@ -558,7 +560,7 @@ func TestRevokeSymmetric(t *testing.T) {
 			f.vault.Rotate("hs")
 			kid := f.firstHMACKID()
 			c.prepare(f, kid)
-			p, out, err := f.revoke(keyadmin.Suspects{Version: 1})
+			p, out, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -568,7 +570,7 @@ func TestRevokeSymmetric(t *testing.T) {
 				f.wantRevokedKIDs(kid)
 				return
 			}
-			const unknown = "the kid of version 1 is unknown, so it cannot be added to the revoked list"
+			const unknown = "the kid of version 1 is unknown, so it cannot be added to the revocation list"
 			if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, unknown) {
 				t.Errorf("the notes lack %q: %s", unknown, notes)
 			}
@@ -589,7 +591,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 
 	// Only ring b has the kid.
 	f := twoRings(t)
-	if _, _, err := f.revoke(keyadmin.Suspects{KIDs: []string{f.kid("b", 1)}}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{KIDs: []string{f.kid("b", 1)}}); err != nil {
 		t.Fatal(err)
 	}
 	f.wantState("a", state{Latest: 1, MinDec: 1})
@@ -597,7 +599,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 
 	// All versions of both rings.
 	f = twoRings(t)
-	if _, _, err := f.revoke(keyadmin.Suspects{All: true}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); err != nil {
 		t.Fatal(err)
 	}
 	for _, ring := range []string{"a", "b"} {
@@ -605,9 +607,9 @@ func TestRevokeSeveralRings(t *testing.T) {
 	}
 
 	// Ring a cannot be read.
-	for _, suspects := range []func(f *fixture) keyadmin.Suspects{
-		func(*fixture) keyadmin.Suspects { return keyadmin.Suspects{All: true} },
-		func(f *fixture) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{f.kid("b", 1)}} },
+	for _, suspects := range []func(f *fixture) keyadmin.RevokeOptions{
+		func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{All: true} },
+		func(f *fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{f.kid("b", 1)}} },
 	} {
 		f = twoRings(t)
 		f.vault.DeleteKey("a")
@@ -625,11 +627,11 @@ func TestRevokeWithVaultSealed(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.vault.Seal(true)
-	if _, _, err := f.revoke(keyadmin.Suspects{KIDs: []string{unknownKID}}); !errors.Is(err, vaultapi.ErrSealed) {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{KIDs: []string{unknownKID}}); !errors.Is(err, vaultapi.ErrSealed) {
 		t.Fatal(err)
 	}
 	f.wantRevokedKIDs(unknownKID)
-	if _, err := f.operator().PlanRevoke(t.Context(), keyadmin.Suspects{Version: 2}); !errors.Is(err, vaultapi.ErrSealed) {
+	if _, err := f.operator().PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 2}); !errors.Is(err, vaultapi.ErrSealed) {
 		t.Fatal(err)
 	}
 }
@@ -637,7 +639,7 @@ func TestRevokeWithVaultSealed(t *testing.T) {
 func TestRevokeRejectsInvalidSuspects(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.EdDSA))
-	for _, s := range []keyadmin.Suspects{
+	for _, s := range []keyadmin.RevokeOptions{
 		{},
 		{Ring: "a"},
 		{Version: 1}, // ambiguous ring
@@ -661,7 +663,7 @@ func TestRevokeRejectsInvalidSuspects(t *testing.T) {
 func TestInvalidAbove(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
-	for name, s := range map[string]keyadmin.Suspects{
+	for name, s := range map[string]keyadmin.RevokeOptions{
 		"without Rotate":           {Version: 2, Above: 3},
 		"above the latest version": {Version: 2, Rotate: true, Above: 4},
 		"without a ring":           {All: true, Rotate: true, Above: 3},
@@ -676,7 +678,7 @@ func TestInvalidAbove(t *testing.T) {
 func TestRevokeCanceled(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
-	p, err := f.operator().PlanRevoke(t.Context(), keyadmin.Suspects{Version: 2})
+	p, err := f.operator().PlanRevoke(t.Context(), keyadmin.RevokeOptions{Version: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -691,18 +693,18 @@ func TestRevokeRetired(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		recorded bool
-		suspects func(kid string) keyadmin.Suspects
+		suspects func(kid string) keyadmin.RevokeOptions
 	}{
 		"by number": {
 			recorded: true,
-			suspects: func(string) keyadmin.Suspects { return keyadmin.Suspects{Version: 1} },
+			suspects: func(string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
 		},
 		"by kid": {
 			recorded: true,
-			suspects: func(kid string) keyadmin.Suspects { return keyadmin.Suspects{KIDs: []string{kid}} },
+			suspects: func(kid string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{kid}} },
 		},
 		"by number, kid not recorded": {
-			suspects: func(string) keyadmin.Suspects { return keyadmin.Suspects{Version: 1} },
+			suspects: func(string) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{Version: 1} },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -757,7 +759,7 @@ func TestRevokeSeveralKIDs(t *testing.T) {
 	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.ES256))
 	kids := []string{f.kid("a", 1), f.kid("b", 1), unknownKID}
 	f.redis.err = errors.New("LOADING")
-	_, out, err := f.revoke(keyadmin.Suspects{KIDs: kids})
+	_, out, err := f.revoke(keyadmin.RevokeOptions{KIDs: kids})
 	if !errors.Is(err, keyadmin.ErrNotListed) {
 		t.Fatalf("without Redis: got %v, want ErrNotListed", err)
 	}

@@ -14,9 +14,9 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A RevocationPlan is the plan for revoking [Suspects] across all rings.
+// A RevocationPlan is the plan for revoking [RevokeOptions] across all rings.
 type RevocationPlan struct {
-	KIDs    []RevokedKID // to add to the revoked list in Redis
+	KIDs    []RevokedKID // to add to the revocation list in Redis
 	Rings   []RingRevocation
 	AllKIDs []string // the complete resulting list, for the configuration
 	Notes   Notes
@@ -29,7 +29,7 @@ type RevocationPlan struct {
 	SkippedKIDs []string
 
 	suspectKIDs []string // including those already revoked
-	requested   Suspects
+	requested   RevokeOptions
 }
 
 // A RingRevocation is the part of a RevocationPlan for one ring.
@@ -61,7 +61,7 @@ type AffectedVersion struct {
 }
 
 // PlanRevoke plans a revocation. After an interrupted run, it plans only the remaining steps.
-func (o *Operator) PlanRevoke(ctx context.Context, s Suspects) (*RevocationPlan, error) {
+func (o *Operator) PlanRevoke(ctx context.Context, s RevokeOptions) (*RevocationPlan, error) {
 	found, err := o.findSuspects(ctx, s)
 	// Revoke whichever rings are readable. A kid can be revoked even if none is.
 	canRevokeSome := len(found) > 0 || len(s.KIDs) > 0
@@ -133,7 +133,7 @@ func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedL
 			p.addKID(RevokedKID{KID: v.KID, Ring: ring.Ring, Version: v.Version, At: Timestamp{ring.state.Now}}, r)
 			continue
 		}
-		p.Notes.add("ring %s: the kid of version %d is unknown, so it cannot be added to the revoked list; the version is revoked only in Vault",
+		p.Notes.add("ring %s: the kid of version %d is unknown, so it cannot be added to the revocation list; the version is revoked only in Vault",
 			ring.Ring, v.Version)
 		if !r.isKnown() { // Redis may have the kid, so rerun once it recovers
 			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("ring %q: %w: the kid of version %d is unknown",
@@ -160,10 +160,10 @@ func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
 	}
 	if !r.isKnown() {
 		// A deleted version may be the signing version, and without Redis any existing
-		// replacement could be on the revoked list.
+		// replacement could be on the revocation list.
 		minimum, _ := ring.newMinimum(state, r.with(p.suspectKIDs)) // ring.Above is still 0
 		if minimum > state.Key.MinLive() {
-			p.Notes.add("ring %s: a new version signs next, because the revoked list is unavailable and could include a published version", ring.Ring)
+			p.Notes.add("ring %s: a new version signs next, because the revocation list is unavailable and could include a published version", ring.Ring)
 			return latest
 		}
 	}
@@ -207,7 +207,7 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 // above r.Above and every revoked version or, if there is none, the next version number.
 //
 // pending is false once Vault has deleted all suspect and revoked versions. revokedKIDs
-// supplements the revoked list in state, which is incomplete if Redis was unavailable.
+// supplements the revocation list in state, which is incomplete if Redis was unavailable.
 func (r *RingRevocation) newMinimum(state *ringState, revokedKIDs []string) (minimum int, pending bool) {
 	highestRevoked := r.UpTo
 	pending = r.UpTo >= state.Key.MinStored()

@@ -24,7 +24,7 @@ var errNoSuccessor = errors.New("no other version can sign, and none could be ad
 type ringRevoker struct {
 	o           *Operator
 	plan        RingRevocation
-	revokedKIDs []string // the revoked list at planning time, plus the suspect kids
+	revokedKIDs []string // the revocation list at planning time, plus the suspect kids
 
 	rotation     Step
 	latest       int               // latest version before the rotation

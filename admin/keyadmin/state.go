@@ -74,7 +74,7 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedList {
 	r := revokedList{config: o.cfg.RevokedKIDs}
 	listed, err := o.cfg.Revoked.List(ctx)
 	if err != nil {
-		n.add("the revoked list is unavailable (%v); using only the configuration's revoked_kids", err)
+		n.add("the revocation list is unavailable (%v); using only the configuration's revoked_kids", err)
 		return r
 	}
 	r.redis = map[string]redisstate.Revocation{}

@@ -49,7 +49,7 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 				return nil
 			}
 
-			_, out, err := f.revoke(keyadmin.Suspects{All: true})
+			_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
 			if !errors.Is(err, rejection) || !strings.Contains(err.Error(), `ring "a" was left unchanged, and its key still signs`) {
 				t.Errorf("got %v, want Vault's rejection and the skipped ring", err)
 			}
@@ -69,7 +69,7 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 				t.Error("with Force: got no error, although Vault rejected the rotation")
 			}
 			f.wantRevokedKIDs(kidA, kidB)
-			_, again, err := f.revoke(keyadmin.Suspects{Ring: "a", Version: 1})
+			_, again, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
 			if err == nil || strings.Contains(err.Error(), "its key still signs") || len(again.Skipped) > 0 {
 				t.Errorf("got skipped %+v and error %v; an already revoked key must not be skipped", again.Skipped, err)
 			}
@@ -101,7 +101,7 @@ func TestRevokeWithoutResponse(t *testing.T) {
 			f := newFixture(t)
 			f.failWrites("transit/keys/es/rotate", failure)
 			f.cfg.Timeout = 20 * time.Millisecond // real time
-			if _, _, err := f.revoke(keyadmin.Suspects{Version: 1}); !errors.Is(err, keyadmin.ErrTimeout) {
+			if _, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1}); !errors.Is(err, keyadmin.ErrTimeout) {
 				t.Errorf("got %v, want %v", err, keyadmin.ErrTimeout)
 			}
 			f.wantRevokedKIDs(f.kid("es", 1))
@@ -120,7 +120,7 @@ func TestRevokeWithFullStorage(t *testing.T) {
 		}
 		return nil
 	})
-	if _, _, err := f.revoke(keyadmin.Suspects{Version: 3}); err != nil {
+	if _, _, err := f.revoke(keyadmin.RevokeOptions{Version: 3}); err != nil {
 		t.Fatal(err)
 	}
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
@@ -134,15 +134,15 @@ func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 		"Vault is sealed":            func(f *fixture) { f.vault.Seal(true) }, // for longer than Config.Timeout
 		"token expires":              func(f *fixture) { f.vault.Fail(func(string, string) error { return denied }) },
 		"Redis fails":                func(f *fixture) { f.redis.err = errDown },
-		"same revocation":            func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{Version: 3}) },
-		"other revocation":           func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{Version: 2}) },
-		"revocation of all versions": func(f *fixture) { _ = f.tryRevoke(keyadmin.Suspects{All: true}) },
+		"same revocation":            func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{Version: 3}) },
+		"other revocation":           func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{Version: 2}) },
+		"revocation of all versions": func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{All: true}) },
 		"other revocation, rotation denied": func(f *fixture) {
 			f.failWrites("transit/keys/es/rotate", denied)
-			_ = f.tryRevoke(keyadmin.Suspects{Version: 2})
+			_ = f.tryRevoke(keyadmin.RevokeOptions{Version: 2})
 		},
 	} {
-		for _, s := range []keyadmin.Suspects{{Version: 2}, {Version: 3}, {All: true}} {
+		for _, s := range []keyadmin.RevokeOptions{{Version: 2}, {Version: 3}, {All: true}} {
 			t.Run(fmt.Sprintf("%s, %+v", name, s), func(t *testing.T) {
 				t.Parallel()
 				for n := 1; n <= 12; n++ { // more than any revocation makes

@@ -11,8 +11,8 @@ import (
 	"signet/vaultkeys"
 )
 
-// Suspects selects the keys to revoke: one version of a ring, specific kids, or all versions.
-type Suspects struct {
+// RevokeOptions selects the keys to revoke: one version of a ring, specific kids, or all versions.
+type RevokeOptions struct {
 	// Ring and Version select one version. Ring may be empty if there is only one.
 	Ring    string
 	Version int
@@ -31,9 +31,9 @@ type Suspects struct {
 }
 
 // allVersions reports whether s selects all versions, without an upper bound.
-func (s Suspects) allVersions() bool { return s.All && s.Version == 0 }
+func (s RevokeOptions) allVersions() bool { return s.All && s.Version == 0 }
 
-func (s Suspects) validate() error {
+func (s RevokeOptions) validate() error {
 	aboveWithoutRotate := s.Above != 0 && !s.Rotate
 	switch {
 	case s.Version < 0:
@@ -60,7 +60,7 @@ func (s Suspects) validate() error {
 //
 // Revocation is urgent, so if some rings are unreadable it returns the others along with the
 // joined errors.
-func (o *Operator) findSuspects(ctx context.Context, s Suspects) ([]RingRevocation, error) {
+func (o *Operator) findSuspects(ctx context.Context, s RevokeOptions) ([]RingRevocation, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func (o *Operator) findSuspects(ctx context.Context, s Suspects) ([]RingRevocati
 
 // findInRing returns the suspect versions of one ring. If s lists kids, UpTo stays 0, because it
 // depends on which of them are verified.
-func (o *Operator) findInRing(ctx context.Context, state *ringState, s Suspects) (RingRevocation, error) {
+func (o *Operator) findInRing(ctx context.Context, state *ringState, s RevokeOptions) (RingRevocation, error) {
 	ring := RingRevocation{Ring: state.Config.Name, UpTo: s.Version, state: state}
 	switch {
 	case len(s.KIDs) > 0:
@@ -178,7 +178,7 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 // Redis could otherwise get a good key permanently revoked.
 //
 // The version stays suspect without its kid, unless it was selected only by that kid.
-func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, s Suspects) error {
+func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, s RevokeOptions) error {
 	var errs []error
 	var kept []vaultkeys.KeyVersion
 	for _, v := range ring.SuspectVersions {
@@ -220,7 +220,7 @@ func (o *Operator) readRemaining(ctx context.Context, states map[string]*ringSta
 	return errors.Join(errs...)
 }
 
-func (s *Suspects) covers(ring string, version int) bool {
+func (s *RevokeOptions) covers(ring string, version int) bool {
 	isRing := s.Ring == "" || s.Ring == ring
 	inRange := s.Version == 0 || version <= s.Version
 	return s.All && isRing && inRange
@@ -228,7 +228,7 @@ func (s *Suspects) covers(ring string, version int) bool {
 
 // verifyKID reports whether a kid known only from Redis is safe to revoke, because no other key
 // can have it.
-func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states map[string]*ringState, requested Suspects) bool {
+func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states map[string]*ringState, requested RevokeOptions) bool {
 	ring := state.Config.Name
 	if v.KIDFrom == vaultkeys.FromRevocation {
 		states = nil // already revoked, so there is nothing to protect

@@ -49,7 +49,7 @@ type Config struct {
 	// no role.
 	Issuer, Keeper Login
 	// DedicatedMount indicates that only Signet uses the transit engine. Run then has Vault
-	// log [ClearRequestKeys] unhashed.
+	// log [UnhashedRequestKeys] unhashed.
 	DedicatedMount bool
 
 	// What Run may do to an existing deployment.

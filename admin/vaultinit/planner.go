@@ -141,31 +141,31 @@ func (s *planner) transitEngine(ctx context.Context) (step, error) {
 	}
 	engine := map[string]any{"type": "transit", "description": "Signet"}
 	if s.cfg.Mount != DefaultMount {
-		out.note = "unhashed in Vault's audit log: " + strings.Join(ClearRequestKeys, ", ")
-		engine["config"] = map[string]any{"audit_non_hmac_request_keys": ClearRequestKeys}
+		out.note = "unhashed in Vault's audit log: " + strings.Join(UnhashedRequestKeys, ", ")
+		engine["config"] = map[string]any{"audit_non_hmac_request_keys": UnhashedRequestKeys}
 	}
 	out.apply = func(ctx context.Context) error { return s.write(ctx, "sys/mounts/"+s.cfg.Mount, engine) }
 	return out, nil
 }
 
-// ClearRequestKeys are the request fields that Vault logs unhashed on a dedicated mount.
+// UnhashedRequestKeys are the request fields that Vault logs unhashed on a dedicated mount.
 // "input" is a digest, or the JWS signing input for Ed25519 and HMAC, and "reference" is the
 // token's jti. None of them is a secret or a signature
 // (https://developer.hashicorp.com/vault/api-docs/system/mounts#tune-mount-configuration).
-var ClearRequestKeys = []string{"input", "reference", "key_version"}
+var UnhashedRequestKeys = []string{"input", "reference", "key_version"}
 
-// auditTuning returns the step that has Vault log [ClearRequestKeys] unhashed. It affects
+// auditTuning returns the step that has Vault log [UnhashedRequestKeys] unhashed. It affects
 // every key of the engine, including other teams', so it requires [Config.DedicatedMount].
 func (s *planner) auditTuning(ctx context.Context) (step, error) {
 	path := "sys/mounts/" + s.cfg.Mount + "/tune"
-	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(ClearRequestKeys, ", ")}
+	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(UnhashedRequestKeys, ", ")}
 	var mounts map[string]mount
 	if err := s.read(ctx, "sys/mounts", &mounts); err != nil {
 		return out, err
 	}
 	unhashed := mounts[s.cfg.Mount+"/"].Config.RequestKeys
 	wanted := slices.Clone(unhashed)
-	for _, key := range ClearRequestKeys {
+	for _, key := range UnhashedRequestKeys {
 		if !slices.Contains(unhashed, key) {
 			wanted = append(wanted, key)
 		}

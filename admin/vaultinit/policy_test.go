@@ -156,8 +156,8 @@ func TestCustomMount(t *testing.T) {
 	}
 	f := newFake()
 	out := mustRun(t, f, ownMount)
-	if n := countUnhashed(f); n != len(vaultinit.ClearRequestKeys) {
-		t.Errorf("got %d unhashed fields, want %d: %v", n, len(vaultinit.ClearRequestKeys), f.stored["sys/mounts"])
+	if n := countUnhashed(f); n != len(vaultinit.UnhashedRequestKeys) {
+		t.Errorf("got %d unhashed fields, want %d: %v", n, len(vaultinit.UnhashedRequestKeys), f.stored["sys/mounts"])
 	}
 	if !strings.Contains(out, "unhashed in Vault's audit log: input, reference, key_version") {
 		t.Errorf("the report does not list the unhashed fields:\n%s", out)

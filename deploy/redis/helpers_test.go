@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 
 // password is shared by all test users. It has no spaces because Sentinel writes it to its
 // configuration file unquoted, and would then fail to parse the file.
-const password = "a-password-of-tests"
+const password = "shared-test-password"
 
 var (
 	hashPlaceholder     = regexp.MustCompile(`#HASH_OF_\w+`)

@@ -48,7 +48,7 @@ redis: {insecure: true}
 	defer recorded.Close() //nolint:errcheck // synced below
 	logBuffer := bufio.NewWriterSize(logged, 1<<20)
 	records := &recordWriter{out: bufio.NewWriterSize(recorded, 1<<20)}
-	log := vaultlogtest.New(logBuffer, vaultlogtest.Config{Unhashed: vaultinit.ClearRequestKeys})
+	log := vaultlogtest.New(logBuffer, vaultlogtest.Config{Unhashed: vaultinit.UnhashedRequestKeys})
 
 	// Each iteration writes one batch: its log entries, intent records and outcome.
 	r = &auditResult{}

@@ -131,7 +131,7 @@ func (b *tokenBench) run(ctx context.Context, groups []group) (*tokenResult, err
 // measureGroup interleaves the rounds of a group's members.
 func (b *tokenBench) measureGroup(ctx context.Context, g group) (err error) {
 	if g.unhashed {
-		if err := b.setUnhashedKeys(ctx, vaultinit.ClearRequestKeys); err != nil {
+		if err := b.setUnhashedKeys(ctx, vaultinit.UnhashedRequestKeys); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, b.setUnhashedKeys(ctx, []string{})) }()
@@ -207,8 +207,8 @@ func (b *tokenBench) measure(ctx context.Context, m measurement) (round, error) 
 	return r, nil
 }
 
-// newRound computes a round's results from the load generator's and from each process's
-// usage before and after the round.
+// newRound combines the load generator's result with each process's usage before and after
+// the round.
 func newRound(result loadgen.Result, perResponse int, before, after map[string]usage) round {
 	r := round{
 		rate: result.Rate * float64(perResponse), p50: float64(result.P50), p99: float64(result.P99), p999: float64(result.P999),

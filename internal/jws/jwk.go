@@ -44,7 +44,7 @@ func (t *stringList) UnmarshalJSON(value []byte) error {
 }
 
 // ParseJWK parses a JWK, rejecting private keys and keys that cannot verify signatures. As
-// with [ParseKeys], error messages are meant to follow the name of the key's source.
+// with [ParseKeys], callers should prefix errors with the name of the key's source.
 //
 // Many issuers and libraries deviate from RFC 7518 when encoding key parameters, so
 // ParseJWK normalizes them before validating the key.

@@ -7,11 +7,11 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// A Resolver returns the string that stands for {env: name} at a position.
+// A Resolver returns the value to substitute for {env: name} at a position.
 type Resolver func(at Position, name string) string
 
 // ResolveEnv replaces {env: NAME} under key, or in the list under key, with the string that
-// resolve returns. It returns the strings that the file spells out. Any other value is left
+// resolve returns. It returns the literal strings under key. Any other value is left
 // for the key's accessor to reject.
 func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 	value, ok := m.value(key)

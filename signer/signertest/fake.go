@@ -163,8 +163,8 @@ func (f *Fake) FailKeys(err error) {
 	f.failKeys = err
 }
 
-// OnSign sets a hook that Sign calls first, with no lock held. If f fails, Sign returns
-// its error. Pass nil to remove the hook.
+// OnSign sets a hook that Sign calls first, with no lock held. If hook fails, Sign
+// returns its error. Pass nil to remove the hook.
 func (f *Fake) OnSign(hook func(context.Context, *signer.Request) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -16,9 +16,9 @@ func TestIsCopy(t *testing.T) {
 	vault.CreateKey("another", "ecdsa-p256")
 	vault.CreateKey("hmac", "hmac")
 	cfg := Config{
-		Vault:    vault,
-		Interest: vaultlog.Filter{Mount: "transit"},
-		Keys:     []Key{{Name: "es"}, {Name: "hmac", HMAC: true}},
+		Vault:  vault,
+		Filter: vaultlog.Filter{Mount: "transit"},
+		Keys:   []Key{{Name: "es"}, {Name: "hmac", HMAC: true}},
 	}
 	for name, c := range map[string]struct {
 		mount, key            string

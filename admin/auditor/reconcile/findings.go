@@ -118,7 +118,7 @@ func (c *Config) revokeCommand(f *Finding) string {
 		return ""
 	}
 	command := "signet vault secret-id revoke --for " + shellword.Quote(f.Principal.Host)
-	if strings.EqualFold(f.Principal.Role, c.Interest.Name.Keeper()) {
+	if strings.EqualFold(f.Principal.Role, c.Filter.Name.Keeper()) {
 		command += " --keeper"
 	}
 	if c.Rules.Config != nil {

@@ -35,7 +35,7 @@ func (l *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	}
 	from := origin{address: e.RemoteAddress, identity: e.Name()}
 	// For a login, Vault logs the new token as the requester, even if the response is wrapped.
-	login := strings.Contains(path, "/login") && slices.Contains(e.Policies, l.cfg.Interest.Name.Issuer()) && l.cfg.inPeriod(e.Time)
+	login := strings.Contains(path, "/login") && slices.Contains(e.Policies, l.cfg.Filter.Name.Issuer()) && l.cfg.inPeriod(e.Time)
 	if login && l.issuers[from] == nil && len(l.issuers) < maxFindings {
 		l.issuers[from] = &Finding{Time: e.Time, Principal: e.Principal}
 	}

@@ -33,7 +33,7 @@ func (w *logProfile) add(e *vaultlog.Entry, path string) {
 		file.mounts[e.MountAccessor] = true
 	}
 	w.hasResponses = w.hasResponses || e.HasResponse
-	unmount := e.Operation == "delete" && path == "sys/mounts/"+w.cfg.Interest.Mount
+	unmount := e.Operation == "delete" && path == "sys/mounts/"+w.cfg.Filter.Mount
 	w.remounted = w.remounted || unmount || path == "sys/remount"
 
 	switch {

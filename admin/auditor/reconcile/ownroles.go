@@ -69,7 +69,7 @@ func (c *Config) otherRolesOf(who *vaultlog.Principal) []vaultinit.Role {
 // isOwn reports whether who may be one of Signet's identities. The name is not enough, because a
 // user or a role of another auth method can share it.
 func (c *Config) isOwn(who *vaultlog.Principal) bool {
-	inNamespace := strings.Trim(c.Interest.Namespace, "/") + "/auth/"
+	inNamespace := strings.Trim(c.Filter.Namespace, "/") + "/auth/"
 	matchesRole := func(own OwnRole) bool {
 		matchesMethod := own.Method == "" || who.MatchesAuthMethod(own.Method) || who.MatchesAuthMethod(inNamespace+own.Method)
 		return matchesMethod && own.Name == strings.ToLower(who.Role)

@@ -48,7 +48,7 @@ func comparisonClause(r *report.Report) clause {
 	return clause{"the issuance records were not compared with Vault's audit log", "warn"}
 }
 
-// concerns lists what needs attention, starting with keys. No class is good.
+// concerns lists what needs attention, starting with keys. Each clause is warn or bad.
 func concerns(r *report.Report) (all []clause) {
 	add := func(applies bool, text, class string) {
 		if applies {

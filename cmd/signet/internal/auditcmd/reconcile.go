@@ -101,9 +101,9 @@ and lists with one jti per line. It skips tokens that have another issuer's kid,
 and another issuer's iss. A non-empty file with no recognizable token makes the result
 inconclusive.
 
-Files can be plain or gzipped, in either time order, and as captured by a container
-runtime, syslog or a terminal. Pass the logs of all Vault nodes, including rotated files,
-in any order. Use - for stdin, or a quoted glob pattern for several files.
+Files can be plain or gzipped, oldest or newest first, and may include the framing added
+by a container runtime, syslog or a terminal. Pass the logs of all Vault nodes, including
+rotated files, in any order. Use - for stdin, or a quoted glob pattern for several files.
 
 Memory use does not grow with the files, except for 16 bytes per issued token with --seen.
 Files that are out of time order are sorted in temporary files.
@@ -214,7 +214,7 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Until:      o.span.To,
 		Issuer:     cfg.Issuer,
 		MaxTTL:     cfg.LongestTTL(),
-		Interest:   vaultlog.Filter{Mount: cfg.Vault.TransitMount, Namespace: cfg.Vault.Namespace, Name: cfg.Name},
+		Filter:     vaultlog.Filter{Mount: cfg.Vault.TransitMount, Namespace: cfg.Vault.Namespace, Name: cfg.Name},
 		Keys:       reconcile.KeysOf(cfg.Rings, cfg.Refresh.MACKey, cfg.JWTs),
 		Policies:   policies,
 		Roles:      roles,

@@ -60,7 +60,7 @@ The html format is a single file with no scripts or network dependencies, and re
 
 If Vault's log is unhashed, the command also checks that every signature has an issuance
 record, like "signet audit reconcile". A hashed log is reconciled only with --reconcile or
---seen; otherwise the report starts with the command that does so.
+--seen; otherwise the report begins with the command to run for that check.
 
 Exit codes: 3 if the record chain is broken, 1 if no records fall between --since and
 --until. If the logs were reconciled, also 3 for findings and 1 for an inconclusive result.

@@ -11,7 +11,7 @@ import (
 
 // parseKeyFile parses the --jwks file. Besides the formats of [jws.ParseKeys], it accepts
 // the saved output of `signet keys revoke`, `retire` or `trim`, in which each JWK has its
-// own line. Errors follow the file's name.
+// own line. The caller prefixes errors with the file's name.
 func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
 	keys, fileErr := jws.ParseKeys(text)
 	if fileErr == nil {

@@ -44,7 +44,7 @@ Without --file, the entry is only printed. A new file can be read by everyone wh
 list its directory.
 
 A client with --assertion or --certificate authenticates that way and gets no secret.
-A relative ca_cert path starts at the directory of --file.
+A relative ca_cert path is resolved against the directory of --file.
 
 If replicas would reject the entry, the command adds it anyway and prints a warning.
 For this check it looks for a signet.yaml that refers to the file: in the file's

@@ -103,7 +103,7 @@ func (k *keys) close() {
 // are the configurations of sites that share this Vault but have their own Redis.
 //
 // A missing token or an unreachable Vault only sets vaultErr, which the caller must check,
-// because `signet keys revoke` can still add a kid to the revoked list in Redis.
+// because `signet keys revoke` can still add a kid to the revocation list in Redis.
 func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*keys, error) {
 	cfg, err := config.Load(configPath)
 	if err != nil {

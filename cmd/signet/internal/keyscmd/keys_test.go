@@ -246,22 +246,22 @@ func TestKeysDryRun(t *testing.T) {
 		}
 	}
 	if f.Redis.Exists("signet:revoked") {
-		t.Error("a dry run changed the revoked list")
+		t.Error("a dry run changed the revocation list")
 	}
 }
 
-// While Vault is sealed, --kid still updates the revoked list and the error explains how to
+// While Vault is sealed, --kid still updates the revocation list and the error explains how to
 // finish. --version fails, because only Vault knows the version's kid.
 func TestKeysRevokeWithoutVault(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Seal(true)
 	kid := strings.Repeat("A", 43)
-	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, "sealed (run", "done: revoked list  "+kid, "to finish the revocation", "--kid "+kid)
+	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", kid}, "sealed (run", "done: revocation list  "+kid, "to finish the revocation", "--kid "+kid)
 	f.wantRevoked(t, kid, true)
 	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"}, "sealed (run")
 }
 
-// wantRevoked checks whether kid is on the revoked list.
+// wantRevoked checks whether kid is on the revocation list.
 func (f *keysFixture) wantRevoked(t *testing.T, kid string, want bool) {
 	t.Helper()
 	if got := f.Redis.HGet("signet:revoked", kid) != ""; got != want {
@@ -334,7 +334,7 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 }
 
 // After a partial failure of Redis or Vault, the printed commands alone must finish the
-// revocation: every suspect kid ends up on the revoked list and in the revoked_kids snippet,
+// revocation: every suspect kid ends up on the revocation list and in the revoked_kids snippet,
 // and no ring gains more than one version.
 //
 // Both rings have versions 1 and 2. Version 1 of hs is deactivated, so Vault cannot derive its
@@ -394,7 +394,7 @@ func TestKeysRevokeRetry(t *testing.T) {
 				for _, version := range versions {
 					kid := kids[ring][version]
 					if f.Redis.HGet("signet:revoked", kid) == "" {
-						t.Errorf("ring %s: version %d is not on the revoked list after running%s", ring, version, commands)
+						t.Errorf("ring %s: version %d is not on the revocation list after running%s", ring, version, commands)
 					}
 					clitest.WantContains(t, stdout, "      - "+kid+"\n")
 				}
@@ -412,7 +412,7 @@ func TestKeysRevokeRetry(t *testing.T) {
 // runs find nothing there, yet the commands that each run prints must update the second
 // site.
 //
-// The first site's revoked list contains a shell injection, which must not reach those
+// The first site's revocation list contains a shell injection, which must not reach those
 // commands.
 func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	const forged = "x; reboot"
@@ -444,7 +444,7 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 }
 
 // A leftover VAULT_ADDR points at another Vault. The signing kid lands on the configured
-// revoked list without a replacement version, so the command must fail and print the command
+// revocation list without a replacement version, so the command must fail and print the command
 // to run against the configured Vault.
 func TestKeysRevokeAtAnotherVault(t *testing.T) {
 	f := newKeysFixture(t)

@@ -46,7 +46,7 @@ Markers:
 Times are in UTC, according to Vault's clock. The counters and some times come from Redis.
 
 In the JSON output, "state" is published, active, retiring, retired, trimmed or revoked
-(on a revoked list but still in Vault). If a version is too old but signs or will sign,
+(on a revocation list but still in Vault). If a version is too old but signs or will sign,
 "over" names the limit it exceeds: rotation_period or cryptoperiod (two years).
 "still_listed_by" names the ring that still has a revoked version. null means unknown or
 not applicable.`,
@@ -112,7 +112,7 @@ func (k *keys) revokedRows(t cli.Table, l *keyadmin.Listing) {
 }
 
 // vaultStatus describes whether Vault still has a revoked version. "Listed" refers to Vault's
-// listing of the ring, not to the revoked list.
+// listing of the ring, not to the revocation list.
 func (k *keys) vaultStatus(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	switch {
 	case r.ListedBy != "":

@@ -24,7 +24,7 @@ import (
 
 func newRevokeCommand() *cobra.Command {
 	var o cli.PlanOptions
-	var s keyadmin.Suspects
+	var s keyadmin.RevokeOptions
 	var sites []string
 	cmd := &cobra.Command{
 		Use:         "revoke --config FILE (--ring RING --version N | --kid KID[,KID] | --all)",
@@ -33,23 +33,23 @@ func newRevokeCommand() *cobra.Command {
 		Long: `Revoke a key immediately. The command takes these steps in order:
 
   1. Rotate the ring, if no other version can sign.
-  2. Add the kid to the revoked list, which replicas enforce regardless of Vault.
+  2. Add the kid to the revocation list, which replicas enforce regardless of Vault.
   3. Raise both minimum versions above the compromised version.
   4. Trim the version, retrying until Vault confirms that it is gone.
 
 Raising the minimums also revokes all older versions; the plan lists them.
 
-If Vault denies step 1, the ring is left unchanged, because it could no longer issue
-tokens. The command exits with code 1 and names the policy it needs. --force revokes the
-key anyway, and --dry-run lists the permissions that your token lacks.
+If Vault denies step 1, the ring is left unchanged, because revoking the key would leave it
+unable to issue tokens. The command exits with code 1 and names the policy it needs. --force
+revokes the key anyway, and --dry-run lists the permissions that your token lacks.
 
 If Redis is unavailable, the command still completes the steps in Vault and exits with
-code 1. If Vault is unavailable, the kid is added to the revoked list after 5 seconds;
+code 1. If Vault is unavailable, the kid is added to the revocation list after 5 seconds;
 --kid works without Vault. The ring then cannot issue tokens until it has a new version.
 
 After a failure, finish the revocation with the commands printed at the end. Repeating
 the original command may not be enough: once Vault has deleted a version, only --kid is
-certain to add its kid to the revoked list.
+certain to add its kid to the revocation list.
 
 --all revokes every existing version. Use it if keys may have been copied or misused and
 you do not know which. If an operator has left and there is no sign of misuse, "signet
@@ -59,7 +59,7 @@ Several operators can run --all concurrently, because it skips a version that an
 revocation created in the last 10 seconds. This requires Redis. For an HS256 ring, the
 runs must start within 2 seconds of each other, and each run waits that long.
 
-Sites that share a Vault may each have their own Redis and revoked list. Pass --config
+Sites that share a Vault may each have their own Redis and revocation list. Pass --config
 once per site to update every list. A site with its own Vault has its own keys, so run
 the command separately for that site.
 
@@ -83,13 +83,13 @@ configuration, and deal with verifiers that have cached the key.`,
 	flags.BoolVar(&s.All, "all", false, "revoke every existing version of --ring, or of all rings")
 	flags.BoolVar(&s.Rotate, "rotate", false, "create a new signing version even if an uncompromised one is already published")
 	flags.BoolVar(&s.Force, "force", false, "revoke even if Vault denies the rotation, leaving the ring unable to issue tokens until it is rotated")
-	flags.IntVar(&s.Above, "above", 0, "with --rotate, treat any version above this one as new; set in printed retry commands (default: the latest version)")
+	flags.IntVar(&s.Above, "above", 0, "with --rotate, treat versions above this one as replacements; the printed retry commands set this flag (default: the latest version)")
 	return cmd
 }
 
 // runRevoke plans, confirms and applies a revocation. It changes keys in the first site's
-// Vault; at the other sites it only updates the revoked lists in Redis.
-func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, sites []string) error {
+// Vault; at the other sites it only updates the revocation lists in Redis.
+func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.RevokeOptions, sites []string) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, sites[0], sites[1:]...)
 	if err != nil {
@@ -98,9 +98,9 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, site
 	defer k.close()
 	if k.vaultErr != nil {
 		if len(s.KIDs) == 0 {
-			return fmt.Errorf("%w; use --kid with --force to add the key to the revoked list anyway", k.vaultErr)
+			return fmt.Errorf("%w; use --kid with --force to add the key to the revocation list anyway", k.vaultErr)
 		}
-		k.note("%v", k.vaultErr) // not fatal: the revoked list does not need Vault
+		k.note("%v", k.vaultErr) // not fatal: the revocation list does not need Vault
 	}
 	plan, err := k.operator.PlanRevoke(ctx, s)
 	if err != nil {
@@ -114,7 +114,7 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.Suspects, site
 		return nil
 	}
 	if nothingToDo := len(plan.KIDs)+len(plan.Rings) == 0; nothingToDo && len(plan.SkippedKIDs) > 0 {
-		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), retryCommands("", sites, []keyadmin.Suspects{{KIDs: plan.SkippedKIDs, Force: true}}, ""))
+		return fmt.Errorf("%w:%s", k.explain(plan.Incomplete), retryCommands("", sites, []keyadmin.RevokeOptions{{KIDs: plan.SkippedKIDs, Force: true}}, ""))
 	}
 	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "This cannot be undone.", "revoke"); err != nil {
 		return err
@@ -143,7 +143,7 @@ func (k *keys) noteMissingPermissions(ctx context.Context, plan *keyadmin.Revoca
 
 // revoke applies a revocation at all sites. It then prints the remaining manual steps or,
 // after a failure, the commands that finish the revocation.
-func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keyadmin.Suspects, sites []string) error {
+func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keyadmin.RevokeOptions, sites []string) error {
 	ctx := cmd.Context()
 	done, err := k.operator.Revoke(ctx, plan)
 	defer func() { // last, so that the remaining steps are printed first
@@ -160,7 +160,7 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keya
 		return errors.Join(printErr, k.checkUnlisted(plan, sites))
 	}
 	if len(done.Missing) > 0 { // without Redis, only the configuration can revoke these kids
-		k.cmd.PrintErrf("\n*** NOT ON THE REVOKED LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart them:\n%s\n", revokedKIDsYAML(done.Missing))
+		k.cmd.PrintErrf("\n*** NOT ON THE REVOCATION LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart them:\n%s\n", revokedKIDsYAML(done.Missing))
 	}
 	failure := k.explain(err)
 	inUnreadRing := plan.Incomplete != nil && len(plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
@@ -174,20 +174,20 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keya
 	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, done.Remaining, " --yes"))
 }
 
-// checkUnlisted fails if VAULT_ADDR points at another Vault that does not have a revoked
-// kid. The kid may be the signing key in the configured Vault, where no replacement was
-// created.
+// checkUnlisted fails if VAULT_ADDR overrides the configured Vault and one of the revoked
+// kids was not found there. That kid may be the signing key in the configured Vault, where
+// no replacement was created.
 func (k *keys) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted
 	if len(kids) == 0 || !k.login.AddressOverridden() {
 		return nil
 	}
-	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revoked list. If the configured Vault has it, its ring may be unable to issue tokens until you run:%s",
+	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revocation list. If the configured Vault has it, its ring may be unable to issue tokens until you run:%s",
 		k.login.Vault.Address, strings.Join(kids, ", "),
-		retryCommands("VAULT_ADDR= ", sites, []keyadmin.Suspects{{KIDs: kids}}, " --yes"))
+		retryCommands("VAULT_ADDR= ", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, " --yes"))
 }
 
-// revokeAtOtherSites adds kids to the other sites' revoked lists.
+// revokeAtOtherSites adds kids to the other sites' revocation lists.
 func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) error {
 	return cli.ForEachSite(configs, func(path string) error {
 		cfg, err := config.Load(path)
@@ -205,7 +205,7 @@ func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) e
 				return err
 			}
 		}
-		k.cmd.Printf("done: updated the revoked list of %s\n", path)
+		k.cmd.Printf("done: updated the revocation list of %s\n", path)
 		if cfg.Vault.Address != k.cfg.Vault.Address {
 			k.note("%s uses another Vault, at %s, whose keys were not changed: to revoke them, run the command with only that configuration", path, cfg.Vault.Address)
 		}
@@ -218,7 +218,7 @@ func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) e
 func (k *keys) printRevocation(p *keyadmin.RevocationPlan) {
 	k.notes(p.Notes)
 	if len(p.KIDs) > 0 {
-		k.cmd.Println("Add to the revoked list (replicas stop publishing, signing with and accepting these kids, regardless of Vault):")
+		k.cmd.Println("Add to the revocation list (replicas stop publishing, signing with and accepting these kids, regardless of Vault):")
 	}
 	for _, kid := range p.KIDs {
 		k.cmd.Printf("  %s\n", kid.KID)
@@ -284,7 +284,7 @@ func revokedKIDsYAML(kids []string) string {
 //
 // yes is " --yes" if the user has already confirmed. Without it, the first of several pasted
 // commands would prompt and consume the second as its input.
-func retryCommands(env string, sites []string, remaining []keyadmin.Suspects, yes string) string {
+func retryCommands(env string, sites []string, remaining []keyadmin.RevokeOptions, yes string) string {
 	var configs strings.Builder
 	for _, site := range sites {
 		configs.WriteString(" --config " + shellword.Quote(site))
@@ -297,7 +297,7 @@ func retryCommands(env string, sites []string, remaining []keyadmin.Suspects, ye
 }
 
 // suspectFlags returns the `signet keys revoke` flags that select s.
-func suspectFlags(s *keyadmin.Suspects) string {
+func suspectFlags(s *keyadmin.RevokeOptions) string {
 	var flags strings.Builder
 	if s.Ring != "" {
 		flags.WriteString(" --ring " + s.Ring)

@@ -24,7 +24,7 @@ func New() *cobra.Command {
 		Use:     "sessions",
 		Aliases: []string{"session"},
 		Short:   "Count, list and revoke sessions",
-		Long: `Count, list and revoke the sessions behind refresh tokens.
+		Long: `Count, list and revoke refresh token sessions.
 
 These commands need only Redis, so they work while Vault is sealed. Anyone with the Redis
 password can therefore revoke sessions. The commands show session records as stored and
