@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"signet/cmd/signet/internal/clitest"
 )
 
@@ -41,5 +43,17 @@ func TestHelpGroupsCommands(t *testing.T) {
 		if cmd.GroupID == "" && cmd.Name() != "version" {
 			t.Errorf("%s is in no section of the help", cmd.Name())
 		}
+	}
+}
+
+// Help texts are raw strings, so indenting them like the surrounding code shows in the output.
+func TestHelpHasNoTabs(t *testing.T) {
+	t.Parallel()
+	for queue := []*cobra.Command{newRootCommand()}; len(queue) > 0; queue = queue[1:] {
+		cmd := queue[0]
+		if strings.Contains(cmd.Long+cmd.Example, "\t") {
+			t.Errorf("the help for %s contains a tab", cmd.CommandPath())
+		}
+		queue = append(queue, cmd.Commands()...)
 	}
 }

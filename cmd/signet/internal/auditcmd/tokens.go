@@ -38,14 +38,14 @@ func newTokensCommand() *cobra.Command {
 		Use:   "tokens [--ring NAME] [--key-version N] [--client ID] [--subject SUB] [--audience AUD]",
 		Short: "List issued tokens by key version, client, subject or audience",
 		Long: `List issued tokens from the issuance records of all replicas, optionally filtered by
-		ring, key version, client, subject or audience. The outcome "none" means that the process
-		died after recording the token, so the token may have been issued.
+ring, key version, client, subject or audience. The outcome "none" means that the process
+died after recording the token, so the token may have been issued.
 
-		Files can be plain or gzipped, from several replicas, rotated, and in any order. In CSV
-		output, values that a spreadsheet would treat as formulas are prefixed with an apostrophe.
+Files can be plain or gzipped, from several replicas, rotated, and in any order. In CSV
+output, values that a spreadsheet would treat as formulas are prefixed with an apostrophe.
 
-		Exit codes: 0 success, 3 the record chain is broken, 1 the records do not extend to
-		--since or --until, so tokens may be missing.`,
+Exit codes: 0 success, 3 the record chain is broken, 1 the records do not extend to
+--since or --until, so tokens may be missing.`,
 		Example: `  signet audit tokens --ring signet-es256 --key-version 3 --since 2026-11-27
   signet audit tokens --audience https://ledger.example.com --since yesterday
   signet audit tokens --client orders -o csv`,

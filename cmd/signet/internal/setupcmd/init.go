@@ -56,28 +56,28 @@ func NewInit() *cobra.Command {
   3. Checks the result, like "signet vault check".
   4. Prints the commands that start the service and request a token.
 
-		It uses your own Vault token (VAULT_TOKEN or ~/.vault-token); docs/vault.md lists the
-		required policy. On a terminal, it prompts for missing settings and then asks you to
-		confirm the plan. It is safe to run again: existing files and correct Vault settings are
-		left unchanged.
+It uses your own Vault token (VAULT_TOKEN or ~/.vault-token); docs/vault.md lists the
+required policy. On a terminal, it prompts for missing settings and then asks you to
+confirm the plan. It is safe to run again: existing files and correct Vault settings are
+left unchanged.
 
-		If Vault already has a deployment with the same --name and a different issuer, the
-		command stops before changing Vault. If that issuer is unknown, it warns and continues.
+If Vault already has a deployment with the same --name and a different issuer, the
+command stops before changing Vault. If that issuer is unknown, it warns and continues.
 
-		When it creates signet.yaml, the command also saves the values of REDIS_PASSWORD,
-		VAULT_NAMESPACE, VAULT_CACERT and VAULT_TLS_SERVER_NAME in the directory, but never your
-		VAULT_CLIENT_KEY. When run as root, it creates the files as the directory's owner, which
-		for /etc/signet is the service's user.
+When it creates signet.yaml, the command also saves the values of REDIS_PASSWORD,
+VAULT_NAMESPACE, VAULT_CACERT and VAULT_TLS_SERVER_NAME in the directory, but never your
+VAULT_CLIENT_KEY. When run as root, it creates the files as the directory's owner, which
+for /etc/signet is the service's user.
 
-		If another team runs Vault, use --ticket, which needs no Vault token. It writes the
-		directory and prints a shell script. That team runs the script and sends back Signet's
-		credentials.
+If another team runs Vault, use --ticket, which needs no Vault token. It writes the
+directory and prints a shell script. That team runs the script and sends back Signet's
+credentials.
 
-		With --for, the command writes a directory for another host to stdout as a tar archive.
-		That host is either a replica, which signs tokens, or a keeper, which rotates keys; the
-		first host does both. Treat the archive like a password, because it contains an AppRole
-		SecretID. With --ticket, the archive has no SecretID, and the command that requests one
-		is printed to stderr.`,
+With --for, the command writes a directory for another host to stdout as a tar archive.
+That host is either a replica, which signs tokens, or a keeper, which rotates keys; the
+first host does both. Treat the archive like a password, because it contains an AppRole
+SecretID. With --ticket, the archive has no SecretID, and the command that requests one
+is printed to stderr.`,
 		Example: `  signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis rediss://redis.example.com:6379
   signet init --issuer http://127.0.0.1:8080 --vault http://127.0.0.1:8200 --redis 127.0.0.1:6379 --dry-run
   signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis redis.example.com:6379 --ticket > ticket.sh

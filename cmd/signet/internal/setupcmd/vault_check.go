@@ -32,22 +32,22 @@ func newVaultCheckCommand() *cobra.Command {
   - the clocks agree
   - the audit log is enabled and contains no secrets
 
-		The command logs in with the configured issuer and keeper credentials. It exercises each
-		permission that is harmless to try, for example by signing a string that is not a token,
-		and queries sys/capabilities-self for the rest. It changes nothing.
+The command logs in with the configured issuer and keeper credentials. It exercises each
+permission that is harmless to try, for example by signing a string that is not a token,
+and queries sys/capabilities-self for the rest. It changes nothing.
 
-		Each finding is printed on one line, with a suggested fix:
+Each finding is printed on one line, with a suggested fix:
 
   fail     a guarantee in docs/vault.md does not hold
   warn     the guarantees hold, but something else is wrong
   unknown  something could not be checked
 
-		Exit codes: 0 all checks passed, 1 Vault could not be queried, 3 there are findings,
-		including findings about the configuration.
+Exit codes: 0 all checks passed, 1 Vault could not be queried, 3 there are findings,
+including findings about the configuration.
 
-		Listing the audit devices requires your own Vault token (VAULT_TOKEN or ~/.vault-token),
-		which is sent to VAULT_ADDR if that is set. Without a token, the devices are reported as
-		"unknown". In a pipeline, a token with the signet-auditor policy is enough.`,
+Listing the audit devices requires your own Vault token (VAULT_TOKEN or ~/.vault-token),
+which is sent to VAULT_ADDR if that is set. Without a token, the devices are reported as
+"unknown". In a pipeline, a token with the signet-auditor policy is enough.`,
 		Example: `  signet vault check --config signet.yaml
   signet vault check --config signet.yaml -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
