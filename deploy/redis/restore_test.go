@@ -13,7 +13,7 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestRestoreUnderSentinel follows the restore procedure in docs/redis.md, after a failover has
+// TestRestoreUnderSentinel follows the restore procedure in docs/recovery.md, after a failover has
 // moved the primary away from the configured server. After the restore and a second failover,
 // only the session created before the backup must exist.
 func TestRestoreUnderSentinel(t *testing.T) {
