@@ -82,18 +82,18 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		return "SIGNED, NOT AS RECORDED: the token does not match its issuance record" + ended, reasons
 	case trace.Unrecorded:
 		if r.Caveat == "" {
-			return "SIGNED, PERHAPS OUTSIDE SIGNET: no record explains the signature of " + subject, []string{"Vault signed it" + signedFor(r)}
+			return "SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of " + subject, []string{"Vault signed it" + signedFor(r)}
 		}
-		return "SIGNED, PERHAPS OUTSIDE SIGNET: the given records do not include " + subject,
+		return "SIGNED, POSSIBLY OUTSIDE SIGNET: the given records do not include " + subject,
 			[]string{"Vault signed it" + signedFor(r), "Its record may be missing: " + r.Caveat}
 	case trace.NotGenuine:
-		did := "was asked to sign"
+		did := "received a request to sign"
 		if len(r.OwnSignatures(trace.ResultSigned)) > 0 {
 			did = "signed"
 		}
 		return "NOT GENUINE: the token's signature is not valid, although Vault " + did + " its header and claims", nil
 	case trace.PossiblySigned:
-		return "PERHAPS SIGNED: Vault was asked to sign " + subject + ", but its log has no response" + ended, nil
+		return "POSSIBLY SIGNED: Vault received a request to sign " + subject + ", but its log has no response" + ended, nil
 	case trace.AnotherToken:
 		return "NOT SIGNED: Vault signed a different token with this jti", nil
 	case trace.NotFound:
@@ -239,10 +239,10 @@ func writeRecord(t cli.Table, r *trace.Record) {
 	t.Row("  scope", r.Scope)
 	t.Row("  grant", strings.TrimSpace(r.Grant+" "+r.Profile))
 	if r.FromJTI != "" {
-		t.Row("  exchanged for", r.FromJTI)
+		t.Row("  exchanged from", r.FromJTI)
 	}
 	if r.FromIssuer != "" {
-		t.Row("  login at", r.FromIssuer+" as "+r.FromSubject)
+		t.Row("  federated login", r.FromIssuer+" as "+r.FromSubject)
 	}
 	t.Row("  session", r.SID)
 	expires := cli.None

@@ -176,7 +176,7 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	otherReplica := records("signet-2", audit.Record{Event: audit.EventStop})
 	stdout, _ := f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", otherReplica)
 	verdict, reasons, _ := strings.Cut(stdout, "\n")
-	if want := "SIGNED, PERHAPS OUTSIDE SIGNET: the given records do not include the token"; verdict != want {
+	if want := "SIGNED, POSSIBLY OUTSIDE SIGNET: the given records do not include the token"; verdict != want {
 		t.Errorf("got %s, want %s", verdict, want)
 	}
 	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records for that time were provided from signet-2; provide those of all other replicas")
@@ -302,7 +302,7 @@ func TestTraceSignedForOtherIdentity(t *testing.T) {
 	writeTrace(printed, &report)
 	_ = printed.Flush()
 	clitest.WantContains(t, out.String(),
-		"SIGNED, PERHAPS OUTSIDE SIGNET: no record explains the signature of the token\n",
+		"SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of the token\n",
 		"Vault signed it for root from 10.0.0.9, not for Signet: its token has none of Signet's policies\n",
 	)
 	if err := traceError(&report); !errors.Is(err, cli.ErrFound) {
