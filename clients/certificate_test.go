@@ -200,6 +200,23 @@ func TestCertificateSettings(t *testing.T) {
 	}
 }
 
+func TestMalformedCABundle(t *testing.T) {
+	t.Parallel()
+	a, b := pemtest.NewCA(t).PEM(), pemtest.NewCA(t).PEM()
+	for name, c := range map[string]struct{ bundle, want string }{ // want is part of the error, or empty
+		"CRLF":            {strings.ReplaceAll(a+b, "\n", "\r\n"), ""},
+		"commented out":   {a + "# " + strings.ReplaceAll(b, "\n", "\n# "), ""},
+		"missing newline": {strings.TrimSpace(a) + b + a, "cannot decode 2 of 3 certificates"},
+		"truncated":       {a + b[:len(b)/2], "cannot decode 1 of 2 certificates"},
+		"indented":        {a + " " + strings.ReplaceAll(b, "\n", "\n "), "cannot decode 1 of 2 certificates"},
+	} {
+		r := prepare(t, newDir(t, files{"ca.pem": c.bundle, "a.yaml": "clients: [{id: a, certificates: [" + ordersRule + "]}]"}))
+		if err := errors.Join(r.Errors()...); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got error %v, want %q", name, err, c.want)
+		}
+	}
+}
+
 func TestCertificatesWithoutListener(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, "clients: [{id: a, certificates: ["+ordersRule+"]}]")

@@ -125,6 +125,10 @@ func readCAs(path string) (cas []*x509.Certificate, err error) {
 		}
 		cas = append(cas, ca)
 	}
+	// pem.Decode skips malformed blocks. A block that is commented out does not count.
+	if begun := strings.Count(withoutComments(string(text)), "-----BEGIN CERTIFICATE-----"); len(cas) < begun {
+		return nil, fmt.Errorf("%s: cannot decode %d of %d certificates (each must be complete, with BEGIN and END on unindented lines of their own)", path, begun-len(cas), begun)
+	}
 	if len(cas) == 0 {
 		return nil, fmt.Errorf("no certificate in %s", path)
 	}
