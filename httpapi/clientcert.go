@@ -28,7 +28,8 @@ func forwardedThumbprint(c *call, trusted bool) (string, error) {
 		der = parseClientCert(values[0])
 	}
 	if len(der) == 0 {
-		return "", issuer.Reject(issuer.InvalidToken, "the token is bound to a certificate, but the gateway did not forward exactly one; present the certificate in the TLS handshake")
+		return "", issuer.Reject(issuer.InvalidToken,
+			"the token is bound to a certificate, but the gateway did not forward exactly one; present the certificate in the TLS handshake, or have the operator check that the gateway sends Client-Cert in RFC 9440 format or as URL-encoded PEM")
 	}
 	return clients.Thumbprint(der), nil
 }

@@ -275,6 +275,8 @@ func TestVerifyCertificateBoundToken(t *testing.T) {
 		"bearer":                 {bearer, optIn, []string{"garbage"}, 204},
 		"bearer, bound required": {bearer, optIn + "&bound=true", []string{rfc9440(own)}, 401},
 		"invalid certificate":    {bearer, "&certificate=true", nil, 400},
+		"bound after path":       {bearer, "&path=&bound=true/orders", nil, 400},
+		"bound from the caller":  {bearer, "&path=/orders?x&bound=true", nil, 200},
 		"invalid bound":          {bearer, "&bound=1", nil, 400},
 	} {
 		w := httptest.NewRecorder()
