@@ -48,6 +48,9 @@ type Stats struct {
 	// location of the first.
 	Malformed      int
 	FirstMalformed logscan.Location
+	// Compressed is where gzip data first follows plain text, as in the output of
+	// "cat api.log*". Its Line is zero if there is none.
+	Compressed logscan.Location
 }
 
 // Read calls fn for each token in the file at path, in file order. ownKIDs is the set of

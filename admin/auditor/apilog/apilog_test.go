@@ -222,6 +222,10 @@ func TestStats(t *testing.T) {
 		"n\tjti\n1\ta\n\"open\tb\n2\tc":  {Tokens: 1, Malformed: 1, FirstMalformed: at(3)},
 		"sep=,\nn,jti\nx,-,a\nx\"y,b\n":  {Malformed: 2, FirstMalformed: at(3)},
 		"jti,note\na,one, two\n-,three,": {Tokens: 1},
+
+		"ua\tjti\n\"x\ta\ncurl\tb\ny\"\tc\n":        {Tokens: 1, Malformed: 1, FirstMalformed: at(2)},
+		"n\tnote\tjti\n1\t\"failed\nat main\"\ta\n": {Tokens: 1},
+		"jti=a\n" + string(logscantest.Gzip("")):    {Tokens: 1, Compressed: at(2)},
 	} {
 		if got, err := read(t, log, func(*apilog.Token) {}); err != nil || got != want {
 			t.Errorf("%q: got %+v, %v; want %+v", log, got, err, want)

@@ -4,13 +4,18 @@ import (
 	"bufio"
 	"bytes"
 	"io"
+
+	"signet/admin/auditor/logscan"
 )
 
 // maxEntry is the size above which an entry is split. A log store may export a whole log
 // as one line.
 const maxEntry = 1 << 20
 
-var newline = []byte{'\n'}
+var (
+	newline   = []byte{'\n'}
+	gzipMagic = []byte{0x1f, 0x8b, 0x08} // RFC 1952 section 2.3.1
+)
 
 // readEntries reads a log that is not a table. An entry is a line together with the
 // indented lines that follow it, as in pretty-printed JSON.
@@ -20,6 +25,9 @@ func (r *reader) readEntries(in io.Reader) error {
 	entries.Split(splitEntries)
 	for line := 1; entries.Scan(); line += bytes.Count(entries.Bytes(), newline) {
 		r.stats.Empty = r.stats.Empty && len(bytes.TrimSpace(entries.Bytes())) == 0
+		if r.stats.Compressed.Line == 0 && bytes.HasPrefix(entries.Bytes(), gzipMagic) {
+			r.stats.Compressed = logscan.Location{File: r.path, Line: line}
+		}
 		r.scanner.scanEntry(entries.Bytes())
 		r.emit(line)
 	}

@@ -119,9 +119,24 @@ func (r *reader) readRow(t *table, row []string, line int) {
 	// quote may have swallowed it.
 	shifted := len(row) > len(t.columns) && strings.Join(row[len(t.columns):], "") != ""
 	swallowed := len(row) < len(t.columns) && strings.Contains(row[len(row)-1], "\n")
-	if swallowed || shifted && r.stats.Tokens == before {
+	if swallowed || t.joinsRows(row) || shifted && r.stats.Tokens == before {
 		r.addMalformed(line)
 	}
+}
+
+// joinsRows reports whether a tab-separated row also reads as several complete rows. Two
+// unescaped quotes, which a caller can send, turn the rows between them into one cell.
+func (t *table) joinsRows(row []string) bool {
+	if t.comma != '\t' || !slices.ContainsFunc(row, func(cell string) bool { return strings.Contains(cell, "\n") }) {
+		return false
+	}
+	complete := 0
+	for line := range strings.Lines(strings.Join(row, "\t")) {
+		if strings.Count(line, "\t") >= len(t.columns)-1 {
+			complete++
+		}
+	}
+	return complete > 1
 }
 
 func (r *reader) addMalformed(line int) {
