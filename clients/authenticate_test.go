@@ -180,7 +180,7 @@ func TestNewSecret(t *testing.T) {
 			ones[bit] += int(random[bit/8]>>(bit%8)) & 1
 		}
 	}
-	// Ten standard deviations; one is sqrt(n)/2, about 16.
+	// Allow ten standard deviations. One standard deviation is sqrt(n)/2, about 16.
 	const tolerance = 160
 	for bit, count := range ones {
 		if count < n/2-tolerance || count > n/2+tolerance {

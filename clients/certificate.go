@@ -47,8 +47,8 @@ func NewCertificate(chain []*x509.Certificate) *Certificate {
 	}
 }
 
-// sansOf returns the URI and DNS names of c byte for byte. c.URIs would not do, because
-// parsing normalizes them.
+// sansOf returns the URI and DNS names of c byte for byte. It avoids c.URIs, because parsing
+// normalizes them.
 func sansOf(c *x509.Certificate) (sans []SAN) {
 	types := map[int]string{2: "dns", 6: "uri"} // by GeneralName tag (RFC 5280 section 4.2.1.6)
 	for _, extension := range c.Extensions {
@@ -113,9 +113,9 @@ type CertificateMatch struct {
 // A verification is the result of matching a certificate against one snapshot's rules.
 type verification struct {
 	generation  uint64
-	from, until time.Time // when matches may be reused
+	from, until time.Time // the period during which matches may be reused
 	matches     []CertificateMatch
-	failure     error // why the last rule with one of the certificate's SANs did not match
+	failure     error // why the last rule that named one of the certificate's SANs failed
 }
 
 func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
@@ -147,7 +147,7 @@ func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
 
 // AuthenticateCertificate returns the client that c authenticates at now under the current
 // rules. If id is empty, c must match exactly one client. If no rule matches but one of c's
-// SANs appears in rejected text, the client is a Rejected placeholder, as in
+// SANs appears in a rejected entry or file, the client is a Rejected placeholder, as in
 // [Registry.Authenticate].
 //
 // The error is ErrAmbiguousCertificate or wraps ErrAuthentication. In the latter case it

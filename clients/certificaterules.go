@@ -149,7 +149,8 @@ type caBundle struct {
 	pool *x509.CertPool // never nil, which would select the system roots
 }
 
-// loadBundles reads the CA files of clients, including those of last valid entries.
+// loadBundles reads the clients' CA files, including those of clients that fell back to their
+// last valid entry.
 func loadBundles(clients map[string]*Client) map[string]caBundle {
 	bundles := map[string]caBundle{}
 	for _, c := range clients {
@@ -168,8 +169,8 @@ func loadBundles(clients map[string]*Client) map[string]caBundle {
 	return bundles
 }
 
-// lostCA reports whether a CA that c trusted in before is missing from x. Rewriting a
-// bundle or adding a CA to it does not count, so that it fails no request in flight.
+// lostCA reports whether x lacks a CA that c trusted in the previous index. Rewriting a bundle
+// or adding a CA to it does not count, so that requests in flight do not fail.
 func (x *certificateIndex) lostCA(before *certificateIndex, c *Client) bool {
 	return slices.ContainsFunc(c.Certificates, func(rule CertificateRule) bool {
 		removed := func(ca *x509.Certificate) bool { return !slices.ContainsFunc(x.bundles[rule.CACert].cas, ca.Equal) }

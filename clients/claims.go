@@ -14,7 +14,7 @@ import (
 type claim struct{ name, value string }
 
 // pathSeparator is invalid UTF-8, which neither tokens nor clients files can contain, so a
-// top-level name can never pass for a path.
+// top-level name can never be mistaken for a path.
 const pathSeparator = "\xff"
 
 // path returns the claim's name for messages, such as "kubernetes.io > namespace".

@@ -140,17 +140,17 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			valid := ciIssuer + "\nclients:\n  - id: a\n    assertions:\n      - issuer: ci\n        claims: " + c.claims + "\n"
-			for _, mistake := range []string{"    ttl: 1\n", "\tx\n"} { // rejects the entry, or the file
+			for _, invalid := range []string{"    ttl: 1\n", "\tx\n"} { // rejects the entry, or the file
 				w := prepare(t, filetest.New(t, "clients.yaml", valid))
 				if !authenticates(t, w.Registry, token) {
 					t.Fatal("the valid rule does not match")
 				}
-				filetest.Write(t, w.path, strings.Replace(valid, c.from, c.to, 1)+mistake)
+				filetest.Write(t, w.path, strings.Replace(valid, c.from, c.to, 1)+invalid)
 				if err := w.Reload(); err == nil {
 					t.Fatal("file was accepted")
 				}
 				if got := authenticates(t, w.Registry, token); got != c.kept {
-					t.Errorf("with %q: old rule kept = %t, want %t", mistake, got, c.kept)
+					t.Errorf("with %q: old rule kept = %t, want %t", invalid, got, c.kept)
 				}
 			}
 		})

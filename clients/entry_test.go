@@ -84,7 +84,7 @@ func TestEntryRoundTrips(t *testing.T) {
 			}
 		}
 	})
-	if accepted < drawn/5 { // the generators are too hostile
+	if accepted < drawn/5 { // the generators produce too many invalid entries
 		t.Errorf("only %d of %d entries were accepted", accepted, drawn)
 	}
 }

@@ -75,8 +75,7 @@ func (w *fixture) run() (stop func()) {
 	return stop
 }
 
-// watch is prepare followed by run.
-// watch opens a registry as prepare does, and calls Run in the background until the test ends.
+// watch opens a registry like prepare, and calls Run in the background until the test ends.
 func watch(t *testing.T, path string) *fixture {
 	t.Helper()
 	w := prepare(t, path)
@@ -85,33 +84,28 @@ func watch(t *testing.T, path string) *fixture {
 }
 
 // until waits for condition, and fails the test after 20 seconds.
-// until waits until a condition holds. It fails the test after 20 s.
 func (w *fixture) until(what string, condition func() bool) {
 	w.t.Helper()
 	polltest.Until(w.t, 20*time.Second, what, condition, w.log)
 }
 
 // has returns a condition that holds if the client is active.
-// has returns a condition for until. It holds if the client with this id applies.
 func (w *fixture) has(id string) func() bool {
 	return func() bool { return slices.Contains(w.IDs(), id) }
 }
 
 // counts returns a condition that holds if exactly n reloads had the given result.
-// counts returns a condition for until. It holds if exactly n reloads had this result, ok or error.
 func (w *fixture) counts(result string, n float64) func() bool {
 	return func() bool { return metrictest.Sum(w.t, w.metrics, "signet_clients_reloads_total", result) == n }
 }
 
 // isStale reports whether signet_clients_stale is 1.
-// apply.
 func (w *fixture) isStale() bool {
 	return metrictest.Sum(w.t, w.metrics, "signet_clients_stale") == 1
 }
 
 // untilRejected waits for n failed reloads and a logged error containing text, then checks
 // that client a from the last valid file is still active.
-// that client a, which must be in the last good file, still applies.
 func (w *fixture) untilRejected(n float64, text string) {
 	w.t.Helper()
 	w.until("the invalid file is counted", w.counts("error", n))
@@ -131,7 +125,6 @@ func (w *fixture) untilRejected(n float64, text string) {
 }
 
 // replace replaces a file by renaming, as editors and Vault Agent do.
-// replace writes a new file beside the old one and renames it, as editors and Vault Agent do.
 func replace(t testing.TB, path, text string) {
 	t.Helper()
 	filetest.Write(t, path+".new", text)
@@ -141,7 +134,6 @@ func replace(t testing.TB, path, text string) {
 }
 
 // startFile writes goodA to a new clients file and returns its path.
-// startFile writes goodA into a new clients file and returns its path.
 func startFile(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "clients.yaml")

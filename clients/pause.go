@@ -12,7 +12,7 @@ import (
 // maxSettleRounds bounds how long lookups wait for a file that keeps changing.
 const maxSettleRounds = 5
 
-// A pauseGuard holds back lookups after a process pause until the files have been
+// A pauseGuard blocks lookups after a process pause until the files have been
 // reloaded. Otherwise, requests queued during the pause could authenticate with a
 // credential that was removed in the meantime.
 type pauseGuard struct {

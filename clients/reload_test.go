@@ -11,7 +11,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// checkReloads runs three rounds, because watching the wrong file would catch only the first.
+// checkReloads runs three rounds, because a registry that watched the wrong file would still
+// notice the first change.
 func (w *fixture) checkReloads(write func(text string)) {
 	w.t.Helper()
 	for range 3 {

@@ -7,9 +7,10 @@ import (
 
 func withoutSpace(text string) string { return strings.Join(strings.Fields(text), "") }
 
-// credentialText returns the text by which [newCredentialSearcher] finds a credential.
+// credentialText returns the text that [newCredentialSearcher] looks for to find a credential.
 // source has no comments, so anything that looks like one is part of a value, as in
-// "deploy #1". Such a source keeps its whitespace, which tells where that part begins.
+// "deploy #1". In that case the whitespace is kept, because it marks where the apparent
+// comment begins.
 func credentialText(source string) string {
 	if commentPattern.MatchString(source) {
 		return source
@@ -20,8 +21,8 @@ func credentialText(source string) string {
 // newCredentialSearcher returns a function that reports whether a credential's text appears
 // in a file outside comments. It builds its indexes on first use.
 //
-// The quotes of a broken file cannot be trusted to tell a # in a value from a comment. A
-// credential with such a # must therefore start outside comments and also appear in full.
+// In a malformed file, quoting does not reliably distinguish a # in a value from a comment. A
+// credential that contains a # must therefore start outside comments and also appear in full.
 func newCredentialSearcher(file, uncommented string) func(credential string) bool {
 	outsideComments := sync.OnceValue(func() func(string) bool { return newSearcher(uncommented) })
 	anywhere := sync.OnceValue(func() func(string) bool { return newSearcher(strings.ReplaceAll(file, "\x00", "")) })

@@ -128,26 +128,26 @@ func typo(random *rand.Rand, text string) string {
 }
 
 // An access is one permission that a credential has as a client.
-type access struct{ credential, id, right string }
+type access struct{ credential, id, permission string }
 
 // accessOf tries every credential with every client.
 func accessOf(r *clients.Registry) map[access]bool {
 	all := map[access]bool{}
 	add := func(credential string, c *clients.Client) {
-		rights := map[string]bool{"authenticate": true, "no DPoP": !c.DPoP, "subject user:1": c.AllowsSubject("user:1")}
+		permissions := map[string]bool{"authenticate": true, "no DPoP": !c.DPoP, "subject user:1": c.AllowsSubject("user:1")}
 		for _, grant := range clients.GrantNames() {
-			rights["grant "+grant] = c.Allows(clients.Grant(grant))
+			permissions["grant "+grant] = c.Allows(clients.Grant(grant))
 		}
 		for _, scope := range []string{"read", "write", "deploy", "try"} {
 			_, err := c.Scope(scope)
-			rights["scope "+scope] = err == nil
+			permissions["scope "+scope] = err == nil
 		}
 		for _, audience := range c.Audiences {
-			rights["audience "+audience] = true
+			permissions["audience "+audience] = true
 		}
-		for right, allowed := range rights {
+		for permission, allowed := range permissions {
 			if allowed && !c.Rejected {
-				all[access{credential, c.ID, right}] = true
+				all[access{credential, c.ID, permission}] = true
 			}
 		}
 	}
@@ -166,7 +166,7 @@ func accessOf(r *clients.Registry) map[access]bool {
 	for _, issuer := range r.Issuers("https://ci") {
 		for n := range byte(keyCount) {
 			if strings.Contains(issuer.Keys.Set, jwkX(n)) {
-				all[access{credential: fmt.Sprint("key", n), right: "sign for the issuer"}] = true
+				all[access{credential: fmt.Sprint("key", n), permission: "sign for the issuer"}] = true
 			}
 		}
 		for _, job := range [][2]string{{"pipeline", "production"}, {"pipeline", "test"}, {"intern", "production"}} {

@@ -11,15 +11,17 @@ import (
 	"signet/issuer"
 )
 
-// smallBody is the size in bytes up to which a body is not tracked. Nearly all are smaller.
+// smallBody is the size in bytes up to which a body is not tracked. Nearly all bodies are
+// smaller.
 const smallBody = 8 << 10
 
 // A bodyLimiter bounds the total memory held by partially read request bodies. Sending a
 // body slowly requires no credentials, so a few hosts could otherwise exhaust memory.
 //
-// Over the limit, it evicts the oldest tracked body, which rarely belongs to a legitimate
-// caller. Bodies of authenticated clients count toward the limit but are never evicted.
-// Neither is the newest unauthenticated body, so old callers cannot lock out new ones.
+// When the limit is exceeded, it evicts the oldest tracked body, which rarely belongs to a
+// legitimate caller. Bodies of authenticated clients count toward the limit but are never
+// evicted. The newest unauthenticated body is also exempt, so that earlier callers cannot lock
+// out new ones.
 type bodyLimiter struct {
 	limit int64 // in bytes; zero means unlimited
 

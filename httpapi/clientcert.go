@@ -15,8 +15,9 @@ import (
 const clientCertHeader = "Client-Cert"
 
 // forwardedThumbprint returns the thumbprint of the certificate that a gateway forwards
-// with a certificate-bound token. The gateway must opt in with trusted, because one that
-// does not set the header passes on its caller's, and certificates are public.
+// with a certificate-bound token. trusted reports whether the gateway has opted in. That is
+// required because a gateway that does not set the header passes on its caller's value, which
+// proves nothing, since certificates are public.
 func forwardedThumbprint(c *call, trusted bool) (string, error) {
 	c.Header().Set("Vary", "*") // gateways cache by token alone
 	if !trusted {

@@ -29,8 +29,8 @@ import (
 	"signet/testutil/polltest"
 )
 
-// These tests use real tokens from two identity providers, okta and partner. Only Vault is
-// faked between the request and Redis.
+// These tests use real tokens from two identity providers, okta and partner. They exercise
+// everything from the HTTP request to Redis, and fake only Vault.
 
 type identityProvider struct {
 	t      *testing.T
@@ -100,7 +100,7 @@ func (l *identityProvider) idToken(user string, ago time.Duration, changes map[s
 	return l.sign(claims)
 }
 
-// logoutToken returns a logout token for all of alice's logins, issued ago in the past.
+// logoutToken returns a logout token for all of alice's logins, with its iat backdated by ago.
 func (l *identityProvider) logoutToken(ago time.Duration) string {
 	l.t.Helper()
 	at := time.Now().Add(-ago)

@@ -21,8 +21,8 @@ import (
 // tlsClientAuth is the registered name of the authentication method.
 const tlsClientAuth = "tls_client_auth"
 
-// ReconnectMargin is how long before a client certificate expires that responses start to
-// close its connection, so that the client reconnects with the renewed certificate.
+// ReconnectMargin is the period before a client certificate's expiry during which responses
+// close the connection, so that the client reconnects with its renewed certificate.
 const ReconnectMargin = 20 * time.Second
 
 // An mtlsConn is the state of one connection to the mutual TLS listener.
@@ -79,8 +79,8 @@ func (c *call) credentials(form url.Values) (credentials, error) {
 }
 
 // verifyCertificate authenticates c's certificate as client id or, if id is empty, as the
-// only client that it matches. A connection can outlive both its certificate and the rule,
-// so they are checked for each request.
+// only client that it matches. A connection can outlive both its certificate and the matching
+// rule, so both are checked on every request.
 func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, error) {
 	now := time.Now()
 	if err := s.cfg.ClockCheck.Evaluate(c.ctx, now, c.certificate.CheckDates); errors.Is(err, clocks.ErrClockSkew) {
@@ -104,9 +104,9 @@ func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, er
 	return assertion.AuthResult{Client: match.Client, Method: tlsClientAuth, Subject: match.Rule.SAN.Value, Credential: match.Credential}, nil
 }
 
-// certificateDecides reports whether c's certificate settles client authentication, in
-// which case a JWT in the form is a user's and not a workload grant. Only a current
-// certificate that matches no rule is ignored.
+// certificateDecides reports whether c's certificate determines the outcome of client
+// authentication. If so, a JWT in the form is a user's token and not a workload grant. A
+// certificate is ignored only if it is within its validity period and matches no rule.
 func (s *Server) certificateDecides(c *call, form url.Values) bool {
 	id := form.Get("client_id")
 	if c.certificate == nil || id == "" {

@@ -56,8 +56,8 @@ func parseDetails(text []byte) (elements []json.RawMessage) {
 	return elements
 }
 
-// canonicalJSON re-encodes valid JSON without its whitespace, member order and choice of
-// escapes. Numbers keep their text, because distinct IDs can round to the same float64.
+// canonicalJSON re-encodes valid JSON, normalizing whitespace, member order and escapes.
+// Numbers are kept verbatim, because distinct IDs can round to the same float64.
 func canonicalJSON(text json.RawMessage) string {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()

@@ -7,9 +7,9 @@ import (
 	"signet/refresh"
 )
 
-// lostAfter is the value of refresh.SessionPolicy.LostAfter. It must exceed the duration
-// of any request, and the time that a browser's tabs take to refresh with the same token,
-// because they must all receive the same successor.
+// lostAfter is the value of refresh.SessionPolicy.LostAfter. It must exceed the duration of
+// any request. It must also exceed the time that a browser's tabs take to refresh with the
+// same token, because they must all receive the same successor.
 const lostAfter = 30 * time.Second
 
 // SessionPolicies returns a function that looks up a client's session policy. Settings in

@@ -20,18 +20,18 @@ func (i *Issuer) ListSessions(ctx context.Context, caller *Caller, r refresh.Lis
 }
 
 // RevokeSession revokes a session and its access tokens, returning the number of sessions
-// revoked (0 or 1). It does nothing if the session has already ended, is outside the
-// client's permission, or does not match a non-empty subject.
+// revoked (0 or 1). It does nothing if the session has already expired or been revoked, if the
+// client may not manage it, or if subject is set and does not match.
 func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject string) (n int, err error) {
 	owner, err := permittedOwner(caller.Client, refresh.Owner{Subject: subject})
 	if err != nil {
 		return 0, i.metrics.reject("end_sessions", err)
 	}
-	ended, err := i.cfg.Sessions.Revoke(ctx, sid, owner)
-	if ended {
+	revoked, err := i.cfg.Sessions.Revoke(ctx, sid, owner)
+	if revoked {
 		n = 1
 	}
-	if ended || err != nil { // the revocation may have succeeded despite an error
+	if revoked || err != nil { // the revocation may have succeeded despite an error
 		r := caller.Record
 		r.Kind = "session"
 		r.SID = sid

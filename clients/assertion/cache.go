@@ -16,7 +16,8 @@ type tokenHash [sha256.Size]byte
 // in which case the request's client_id selects one.
 func hashOf(text, clientID string) tokenHash { return sha256.Sum256([]byte(clientID + "\x00" + text)) }
 
-// A cachedToken is an accepted workload token's result and everything it depends on.
+// A cachedToken holds the result for an accepted workload token, and the state that the
+// result depends on.
 type cachedToken struct {
 	result AuthResult
 	set    *keySet
@@ -41,8 +42,8 @@ func (v *Verifier) cached(ctx context.Context, hash tokenHash) (AuthResult, bool
 	return token.result, true
 }
 
-// isCurrent reports whether token is unexpired and its client and keys are unchanged. The
-// client includes its issuers' settings.
+// isCurrent reports whether token is unexpired and its client and keys are unchanged. A change
+// to an issuer's settings counts as a change to its clients.
 func (v *Verifier) isCurrent(ctx context.Context, token cachedToken) bool {
 	if !v.cfg.Clients.IsUnchanged(token.result.Client) {
 		return false
@@ -50,7 +51,7 @@ func (v *Verifier) isCurrent(ctx context.Context, token cachedToken) bool {
 	if token.set.latest(ctx) != token.keys {
 		return false
 	}
-	// A token that expired within the clock skew is still valid, but is verified afresh.
+	// A token that expired within the clock skew is still valid, but must be verified again.
 	err := v.cfg.ClockCheck.Evaluate(ctx, v.cfg.Now(), func(now time.Time) error {
 		if !now.Before(token.expiry) {
 			return errExpired

@@ -19,8 +19,8 @@ func withDetail(err error, detail string) error {
 	return &ValidationError{Reason: invalid.Reason, Detail: detail}
 }
 
-// unknownIssuer returns the rejection for an iss that no issuer has, pointing out an issuer
-// that is only spelled differently.
+// unknownIssuer returns the rejection for an iss that matches no issuer. The detail names any
+// configured issuer that differs only in spelling.
 func (v *Verifier) unknownIssuer(iss string) error {
 	err := reject("iss is neither a configured issuer nor a client with keys")
 	if similar := v.cfg.Clients.Issuers(iss); len(similar) > 0 {

@@ -63,8 +63,8 @@ func toDate(m strictjson.Member) json.RawMessage {
 	return json.RawMessage(text)
 }
 
-// toList wraps a lone group, which ADFS, JumpCloud, PingFederate and IdentityServer send as a
-// string.
+// toList wraps a single group in an array. ADFS, JumpCloud, PingFederate and IdentityServer
+// send a single group as a string.
 func toList(m strictjson.Member) json.RawMessage {
 	if !m.Decode(new(string)) {
 		return m.Value

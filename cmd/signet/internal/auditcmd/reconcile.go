@@ -181,8 +181,8 @@ func runReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (e
 	return verdictError(result.Summary.Verdict)
 }
 
-// reconcileConfig expects the policies, roles and keys that `signet vault init` creates for
-// cfg.
+// reconcileConfig returns a reconciliation config that expects the policies, roles and keys
+// that `signet vault init` creates for cfg.
 func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Config) (*reconcile.Config, error) {
 	empty := cmd.Flags().Changed("replicas") && len(o.replicas) == 0
 	if empty || slices.Contains(o.replicas, "") {
@@ -293,8 +293,8 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	}
 }
 
-// runComparison reconciles the logs with a more eager garbage collector. Most memory stays
-// live until the end, and with Go's default setting, garbage could double it.
+// runComparison reconciles the logs with more frequent garbage collection. Most of the heap
+// stays live until the end, so the default GOGC could double memory use.
 func runComparison(cmd *cobra.Command, c *reconcile.Config) (*reconcile.Result, error) {
 	before := debug.SetGCPercent(50) // the default is 100
 	defer debug.SetGCPercent(before)

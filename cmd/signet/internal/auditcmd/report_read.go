@@ -142,8 +142,8 @@ func addHash(source *report.SourceFile) error {
 	return err
 }
 
-// readKeys passes the state of the rings and of others, the non-ring keys, to collector. For
-// a key that cannot be read, the report falls back to the origin and ages in Vault's log.
+// readKeys passes the state of the rings and of the non-ring keys in others to collector. If a
+// key cannot be read, the report falls back to the origin and ages in Vault's log.
 func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.Key, collector *report.Collector) {
 	cfg := login.Config
 	if err := login.Connect(ctx, 0); err != nil {

@@ -120,7 +120,7 @@ func TestAuditReportBrokenChain(t *testing.T) {
 	clitest.WantContains(t, string(filetest.Read(t, out)), `role="alert"`)
 }
 
-// Without --reconcile, the report starts with the command that reconciles the logs.
+// Without --reconcile, the report begins by suggesting the command that reconciles the logs.
 func TestAuditReportHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()

@@ -77,7 +77,7 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	add, end := tokenWriter(o.format, cmd.OutOrStdout())
+	add, finish := tokenWriter(o.format, cmd.OutOrStdout())
 	if add == nil {
 		return cli.Usagef("-o %s: use table, json or csv", o.format)
 	}
@@ -133,7 +133,7 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 		return err
 	}
 	showWithoutOutcome(records.Forever)
-	end()
+	finish()
 	covered := logmerge.NewCoverage(logscan.Span{}, read.Replicas) // this command does not read Vault's log
 	cmd.PrintErrf("%s; %s\n", cli.Plural(printed, "token"), covered.RecordsString())
 	if breaks > 0 {
@@ -170,7 +170,7 @@ func (o *tokensOptions) matchesFully(r *audit.Record) bool {
 
 // tokenWriter returns functions that print one token and finish the output, or nil for an
 // unknown format. It streams, because there may be millions of tokens.
-func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcome string), end func()) {
+func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcome string), finish func()) {
 	columns := []string{"time", "jti", "client", "subject", "audience", "ring", "key_version", "expires", "outcome"}
 	switch format {
 	case "table":
@@ -186,7 +186,7 @@ func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcom
 				_ = t.Flush()
 			}
 		}
-		end = func() { _ = t.Flush() }
+		finish = func() { _ = t.Flush() }
 	case "csv":
 		w := csv.NewWriter(out)
 		_ = w.Write(columns)
@@ -197,7 +197,7 @@ func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcom
 			}
 			_ = w.Write(cells)
 		}
-		end = w.Flush
+		finish = w.Flush
 	case "json": // {"v":1,"tokens":[...]}, where each token is its issuance record plus the outcome
 		prefix := `{"v":1,"tokens":[`
 		add = func(r *audit.Record, outcome string) {
@@ -210,14 +210,14 @@ func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcom
 			_, _ = fmt.Fprintf(out, "%s\n%s", prefix, text)
 			prefix = ","
 		}
-		end = func() {
+		finish = func() {
 			if prefix == "," { // at least one token was printed
 				prefix = "\n"
 			}
 			_, _ = fmt.Fprintln(out, prefix+"]}")
 		}
 	}
-	return add, end
+	return add, finish
 }
 
 func tokenValues(r *audit.Record, outcome string) []any {

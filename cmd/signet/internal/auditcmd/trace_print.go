@@ -66,20 +66,20 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	if !r.Subject.Token {
 		subject = "a token with this jti"
 	}
-	ended := describeEnd(r)
+	revocation := describeRevocation(r)
 	switch r.Verdict {
 	case trace.Signed:
 		if r.Covered.Records.From.IsZero() {
-			ended += "; no issuance records were checked" // command records may still have revoked the token
+			revocation += "; no issuance records were checked" // command records may still have revoked the token
 		}
-		return "SIGNED: Vault signed " + subject + ended, nil
+		return "SIGNED: Vault signed " + subject + revocation, nil
 	case trace.ClaimsMismatch:
 		for _, c := range r.Claims {
 			if c.Differs() {
 				reasons = append(reasons, fmt.Sprintf("The token has %s %s, but its record has %s", c.Name, c.Token, cli.OrNone(c.Record)))
 			}
 		}
-		return "SIGNED, NOT AS RECORDED: the token does not match its issuance record" + ended, reasons
+		return "SIGNED, NOT AS RECORDED: the token does not match its issuance record" + revocation, reasons
 	case trace.Unrecorded:
 		if r.Caveat == "" {
 			return "SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of " + subject, []string{"Vault signed it" + signedFor(r)}
@@ -93,7 +93,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		}
 		return "NOT GENUINE: the token's signature is not valid, although Vault " + did + " its header and claims", nil
 	case trace.PossiblySigned:
-		return "POSSIBLY SIGNED: Vault received a request to sign " + subject + ", but its log has no response" + ended, nil
+		return "POSSIBLY SIGNED: Vault received a request to sign " + subject + ", but its log has no response" + revocation, nil
 	case trace.AnotherToken:
 		return "NOT SIGNED: Vault signed a different token with this jti", nil
 	case trace.NotFound:
@@ -102,7 +102,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 }
 
 // signedFor returns a clause that names the role and address that requested the signature,
-// and why that was not Signet. It returns "" if the log has no role.
+// and explains why the requester was not Signet. It returns "" if the log has no role.
 func signedFor(r *trace.Report) string {
 	for _, s := range r.OwnSignatures(trace.ResultSigned) {
 		if s.Role == "" {
@@ -117,12 +117,12 @@ func signedFor(r *trace.Report) string {
 	return ""
 }
 
-// describeEnd returns a clause for the first event that invalidated the token, or "" if
+// describeRevocation returns a clause for the first event that invalidated the token, or "" if
 // there is none.
 //
-// An event before issuance revoked only the session. It is mentioned as well, because no
-// token should be issued for a revoked session.
-func describeEnd(r *trace.Report) string {
+// An event that precedes issuance revoked only the session. The clause mentions it too,
+// because no token should be issued for a revoked session.
+func describeRevocation(r *trace.Report) string {
 	var issued time.Time // zero without a record, so that every event counts
 	// A retried signature has several records; use the last.
 	for _, record := range r.Records {

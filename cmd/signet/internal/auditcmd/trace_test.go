@@ -161,7 +161,7 @@ func TestAuditTrace(t *testing.T) {
 	}
 }
 
-// If the issuing replica's records are missing, the verdict must not accuse anyone. It names
+// If the issuing replica's records are missing, the verdict must not report misuse. It names
 // the replicas whose records were given.
 func TestTraceMissingReplicaRecords(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)

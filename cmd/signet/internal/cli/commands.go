@@ -33,8 +33,8 @@ func groupCommands(root *cobra.Command) {
 	}
 }
 
-// rejectUnknownCommand validates the arguments of a command group, which has some only if
-// the first is not one of its subcommands.
+// rejectUnknownCommand validates the arguments of a command group. A group receives arguments
+// only if the first one is not a known subcommand.
 func rejectUnknownCommand(group *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -46,8 +46,8 @@ func rejectUnknownCommand(group *cobra.Command, args []string) error {
 	return Usagef("unknown command %q%s; see %s --help", args[0], hint, group.CommandPath())
 }
 
-// nearestCommands returns the subcommands that start with typo or are the fewest edits
-// away from it, up to two.
+// nearestCommands returns the subcommands that start with typo or are closest to it, within an
+// edit distance of two.
 func nearestCommands(group *cobra.Command, typo string) (names []string) {
 	const maxEdits = 2
 	for edits := 1; edits <= maxEdits && len(names) == 0 && typo != ""; edits++ {

@@ -57,8 +57,8 @@ func defaultConfig() string {
 	return LocalConfig
 }
 
-// IsMissing reports whether nothing exists at path. A dangling symlink is not missing,
-// because its owner meant that target and no other file.
+// IsMissing reports whether nothing exists at path. A dangling symlink does not count as
+// missing, because whoever created it intended that target and not a fallback.
 func IsMissing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)

@@ -41,7 +41,7 @@ func IsTerminal(stream any) bool {
 
 var errNotConfirmed = errors.New("not confirmed; no changes were made")
 
-// IgnoreBrokenPipe lets a command finish after its reader has gone, as with `| head -1`.
+// IgnoreBrokenPipe lets a command finish after its reader has exited, as with `| head -1`.
 // SIGPIPE could otherwise kill it between two steps, such as revoking all keys and creating
 // a new one.
 func IgnoreBrokenPipe() { signal.Ignore(syscall.SIGPIPE) }

@@ -44,7 +44,7 @@ func TestConfirmCanceled(t *testing.T) {
 	}
 }
 
-// /dev/zero plays the terminal, because tests may not have a real one.
+// /dev/zero stands in for a terminal, because tests may not have a real one.
 func TestIsTerminal(t *testing.T) {
 	for path, want := range map[string]bool{
 		os.DevNull:  false,

@@ -21,8 +21,9 @@ const (
 )
 
 // SignalContext returns a context that is canceled by the first SIGINT or SIGTERM. The handler
-// is removed first, so a second signal kills the process. signal.NotifyContext would swallow a
-// second signal that arrives before its stop function is called.
+// is removed before the cancellation, so a second signal kills the process.
+// signal.NotifyContext would swallow a second signal that arrives before its stop function is
+// called.
 func SignalContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)

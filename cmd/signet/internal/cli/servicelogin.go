@@ -18,8 +18,9 @@ import (
 const CheckTimeout = 10 * time.Second
 
 // ServiceLogins lets a command test Signet's own Vault credentials. open returns a connection
-// and logs in in the background. The caller must call end, which revokes the resulting tokens.
-func ServiceLogins(cmd *cobra.Command, v config.Vault) (open func(config.Auth) (*vaultapi.Conn, error), end func()) {
+// that authenticates in the background. The caller must call cleanup, which revokes the
+// resulting tokens.
+func ServiceLogins(cmd *cobra.Command, v config.Vault) (open func(config.Auth) (*vaultapi.Conn, error), cleanup func()) {
 	ctx := cmd.Context()
 	workCtx, cancel := context.WithCancel(ctx)
 	work := background.New()

@@ -31,8 +31,8 @@ type secretRemoval struct {
 	format   cli.Format
 }
 
-// run removes all but the client's newest secret. Unless it may prompt, it queries Redis only
-// afterward, so that an outage cannot keep a leaked secret valid.
+// run removes all but the client's newest secret. When not interactive, it queries Redis only
+// after the removal, so that an outage cannot keep a leaked secret valid.
 func (r *secretRemoval) run(cmd *cobra.Command) error {
 	var reviewed *secretUses
 	if r.mayPrompt(cmd) {
@@ -63,7 +63,7 @@ func (r *secretRemoval) run(cmd *cobra.Command) error {
 	return err
 }
 
-// mayPrompt reports whether a person is watching. Scripts must never be prompted.
+// mayPrompt reports whether the command is interactive. Scripts must never be prompted.
 func (r *secretRemoval) mayPrompt(cmd *cobra.Command) bool {
 	onTerminal := cli.IsTerminal(cmd.InOrStdin()) && cli.IsTerminal(cli.Stdout(cmd)) && cli.IsTerminal(cmd.ErrOrStderr())
 	return onTerminal && !r.Yes && !r.DryRun && r.format != cli.FormatJSON
@@ -95,8 +95,8 @@ func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 	return uses, nil
 }
 
-// edit removes the old secrets from the file and returns the previous hashes, the newest
-// last. If reviewed is not nil, they must be the ones that the user has seen.
+// edit removes the old secrets from the file and returns the previous hashes, newest last. If
+// reviewed is not nil, the hashes must match those that the user reviewed.
 func (r *secretRemoval) edit(dryRun bool, reviewed *secretUses) (before []string, err error) {
 	err = editClients(r.file, r.id, func(path, text string) (changed string, err error) {
 		changed, before, err = clients.DropOldSecrets(path, text, r.id)

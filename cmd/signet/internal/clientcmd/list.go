@@ -142,7 +142,7 @@ func (l *clientList) fill(t cli.Table) {
 			location += " (rejected)"
 		}
 		if len(client.Credentials) == 0 {
-			t.Row(client.ID, location, cli.None, cli.None, cli.None) // not "not since": its credentials may be misspelled but in use
+			t.Row(client.ID, location, cli.None, cli.None, cli.None) // do not report it as unused: its credentials may be misspelled but still in use
 		}
 		for _, c := range client.Credentials {
 			t.Row(client.ID, location, strings.TrimSpace(fmt.Sprintf("%s %.40s", c.Name, c.KID)), l.lastUse(c), c.From)

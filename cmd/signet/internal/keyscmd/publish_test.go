@@ -195,7 +195,7 @@ func TestKeysPublishErrors(t *testing.T) {
 			wantError: "--from must point to Signet",
 		},
 		"plain HTTP": {
-			change:    func(p *publisher) { p.url = strings.Replace(p.url, "127.0.0.1", "[::ffff:127.0.0.1]", 1) }, // the same server, but not an exempt name
+			change:    func(p *publisher) { p.url = strings.Replace(p.url, "127.0.0.1", "[::ffff:127.0.0.1]", 1) }, // the same server, under a name that is not recognized as loopback
 			code:      clitest.ExitUsage,
 			wantError: "--from must be an https URL",
 		},

@@ -38,8 +38,8 @@ type initOptions struct {
 	dryRun bool
 	ticket bool // print a script for the team that runs Vault
 
-	// answers is the terminal, if the user was prompted. An interactive user must also confirm
-	// the Vault plan.
+	// answers reads from the terminal, and is nil unless the user was prompted. An interactive
+	// user must also confirm the Vault plan.
 	answers *bufio.Reader
 }
 
@@ -176,8 +176,8 @@ func (o *initOptions) loadOrGenerate(cmd *cobra.Command, path string) (cfg *conf
 	return cfg, nil, nil
 }
 
-// ignoredSettings returns the flags and variables that an existing signet.yaml makes
-// ineffective.
+// ignoredSettings returns the flags and variables that have no effect because signet.yaml
+// already exists.
 func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (ignored []string) {
 	for _, s := range o.settings() {
 		if cmd.Flags().Changed(s.flag) {
@@ -198,7 +198,7 @@ func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (i
 func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
 	o.Vault = cmp.Or(o.Vault, os.Getenv("VAULT_ADDR"))
 	if stdin := cmd.InOrStdin(); cli.IsTerminal(stdin) {
-		if err := o.ask(cmd.Context(), bufio.NewReader(stdin), cmd.ErrOrStderr()); err != nil {
+		if err := o.prompt(cmd.Context(), bufio.NewReader(stdin), cmd.ErrOrStderr()); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -232,7 +232,7 @@ func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config
 	if o.RedisPassword != "" { // the password file is not written yet
 		r.Password = config.Secret{Env: "REDIS_PASSWORD"}
 	}
-	if r.TLS != nil && o.RedisCA != "" { // nor is the copy of the CA file
+	if r.TLS != nil && o.RedisCA != "" { // the CA file has not been copied yet
 		withCA := *r.TLS
 		withCA.CACert = o.RedisCA
 		r.TLS = &withCA

@@ -78,14 +78,14 @@ func (o *initOptions) settings() []initSetting {
 	}
 }
 
-// ask prompts for each required setting that is still empty.
-func (o *initOptions) ask(ctx context.Context, terminal *bufio.Reader, out io.Writer) error {
+// prompt reads a value from the terminal for each required setting that is still empty.
+func (o *initOptions) prompt(ctx context.Context, terminal *bufio.Reader, out io.Writer) error {
 	for _, s := range o.settings() {
 		if s.question == "" || *s.value != "" {
 			continue
 		}
 		o.answers = terminal
-		_, _ = fmt.Fprintf(out, "%s: ", s.question) // a lost prompt just yields no answer
+		_, _ = fmt.Fprintf(out, "%s: ", s.question) // if the prompt cannot be written, the setting just stays empty
 		answer, err := cli.ReadLine(ctx, terminal)
 		if err != nil {
 			return err

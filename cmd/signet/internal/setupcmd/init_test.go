@@ -142,12 +142,12 @@ func TestInitPrompts(t *testing.T) {
 	}
 
 	var o initOptions
-	var asked strings.Builder
-	if err := o.ask(t.Context(), bufio.NewReader(strings.NewReader(answers)), &asked); err != nil {
+	var prompts strings.Builder
+	if err := o.prompt(t.Context(), bufio.NewReader(strings.NewReader(answers)), &prompts); err != nil {
 		t.Fatal(err)
 	}
-	if asked.String() != questions {
-		t.Errorf("got prompts %q, want %q", &asked, questions)
+	if prompts.String() != questions {
+		t.Errorf("got prompts %q, want %q", &prompts, questions)
 	}
 	files, err := o.Configuration(t.Context())
 	if err != nil {
@@ -164,12 +164,12 @@ func TestInitPrompts(t *testing.T) {
 func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
 	t.Parallel()
 	o := initOptions{Options: setup.Options{Issuer: "https://t", Redis: "r:1"}}
-	var asked strings.Builder
-	if err := o.ask(t.Context(), bufio.NewReader(strings.NewReader("\n")), &asked); err != nil {
+	var prompts strings.Builder
+	if err := o.prompt(t.Context(), bufio.NewReader(strings.NewReader("\n")), &prompts); err != nil {
 		t.Fatal(err)
 	}
-	if asked.String() != "Vault URL: " {
-		t.Errorf("got prompts %q, want only the Vault URL", &asked)
+	if prompts.String() != "Vault URL: " {
+		t.Errorf("got prompts %q, want only the Vault URL", &prompts)
 	}
 	if got := strings.Join(o.unanswered(), " "); got != "--vault" {
 		t.Errorf("unanswered() = %s, want --vault", got)

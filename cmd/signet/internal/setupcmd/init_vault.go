@@ -57,8 +57,8 @@ func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFi
 func needsCredentials(cmd *cobra.Command, v config.Vault, auth config.Auth, policy string) bool {
 	var login vaultinit.Login
 	connect.SetAuth(&login, auth)
-	open, end := cli.ServiceLogins(cmd, v)
-	defer end()
+	open, cleanup := cli.ServiceLogins(cmd, v)
+	defer cleanup()
 	return login.NeedsCredentials(cmd.Context(), policy, func() (transit.ReadWriter, error) { return open(auth) })
 }
 

@@ -93,8 +93,8 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 }
 
 // reportViolations turns the violations in err into findings, since a configuration error is
-// not a failure of the command. It adds a finding, with problem and remedy, that Vault was
-// not checked. Any other error is returned unchanged.
+// not a failure of the command. It uses problem and remedy for an extra finding that says
+// Vault was not checked. Any other error is returned unchanged.
 func reportViolations(err error, problem, remedy string) (vaultcheck.Report, error) {
 	invalid, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
@@ -116,12 +116,12 @@ func (p justPrepared) wrap(conn transit.ReadWriter) transit.ReadWriter {
 }
 
 // checkVault checks Vault with Signet's credentials and then revokes the resulting tokens.
-// With an operator's token it also runs the checks that need one. The report's notes cover
-// Vault's version and user lockout, which should be disabled for AppRoles.
+// With an operator's token it also runs the checks that need one. The report's notes give
+// Vault's version and advice on user lockout, which should be disabled for AppRoles.
 func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
-	open, end := cli.ServiceLogins(login.Cmd, cfg.Vault)
-	defer end()
+	open, cleanup := cli.ServiceLogins(login.Cmd, cfg.Vault)
+	defer cleanup()
 	check := connect.VaultCheck(cfg)
 	reopen := func(auth config.Auth) (transit.ReadWriter, error) {
 		conn, err := open(auth)

@@ -137,7 +137,7 @@ func (r *appRole) file() (string, error) {
 // A wrapping token can be used only once, so write reserves disk space before calling secretID.
 func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string, error)) error {
 	oldInfo, statErr := os.Stat(file)
-	var secretIDErr error // returned unwrapped
+	var secretIDErr error // returned without wrapping
 	err := regularfile.Replace(file, func(f *os.File) error {
 		if statErr == nil {
 			if err := regularfile.CopyOwnerAndMode(f, oldInfo); err != nil {
@@ -185,8 +185,8 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	}
 	auth := r.auth
 	auth.SecretID = config.Secret{File: secretIDFile}
-	open, end := cli.ServiceLogins(cmd, r.cfg.Vault)
-	defer end()
+	open, cleanup := cli.ServiceLogins(cmd, r.cfg.Vault)
+	defer cleanup()
 	conn, err := open(auth)
 	if err != nil {
 		return err

@@ -83,7 +83,7 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 	}
 	err = r.write(cmd, file, func() (string, error) { return created.ID, nil })
 	if err != nil {
-		return r.destroyAfter(ctx, err, created.Accessor)
+		return r.revokeUnused(ctx, err, created.Accessor)
 	}
 	cli.PrintStatus(cmd, "written", "credential", file)
 	cmd.Println("\nSignet starts using it within a day, or immediately if Vault rejects the old one.")
@@ -102,18 +102,18 @@ func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	}
 	token, err := r.login.Conn.Wrap(ctx, map[string]string{"secret_id": created.ID, "secret_id_accessor": created.Accessor}, wrapTTL)
 	if err != nil {
-		return r.destroyAfter(ctx, fmt.Errorf("wrapping the SecretID: %w", err), created.Accessor)
+		return r.revokeUnused(ctx, fmt.Errorf("wrapping the SecretID: %w", err), created.Accessor)
 	}
 	cmd.PrintErrf("This single-use wrapping token holds the SecretID for %s and expires in three days. On that host, pass it to `signet vault secret-id unwrap --config FILE` on stdin.\n", host)
 	if _, err := fmt.Fprintln(cmd.OutOrStdout(), token); err != nil {
-		return r.destroyAfter(ctx, fmt.Errorf("printing the token: %w", err), created.Accessor)
+		return r.revokeUnused(ctx, fmt.Errorf("printing the token: %w", err), created.Accessor)
 	}
 	return nil
 }
 
-// destroyAfter revokes a SecretID that a failure left unused, and returns failure. If the
+// revokeUnused revokes a SecretID that a failure left unused, and returns failure. If the
 // revocation fails too, the error includes the accessor so that the user can revoke it.
-func (r *appRole) destroyAfter(ctx context.Context, failure error, accessor string) error {
+func (r *appRole) revokeUnused(ctx context.Context, failure error, accessor string) error {
 	if err := secretid.Destroy(ctx, r.login.Conn, r.path, accessor); err != nil {
 		return fmt.Errorf("%w; the new SecretID with accessor %s is still valid: %w", failure, accessor, err)
 	}

@@ -99,8 +99,8 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	return err
 }
 
-// planText summarizes the revocation below the table of selected SecretIDs. ids is their
-// number.
+// planText returns the summary printed below the table of selected SecretIDs. ids is the
+// number of selected SecretIDs.
 func (o *secretIDRevocation) planText(role string, ids int) string {
 	switch {
 	case ids == 0:

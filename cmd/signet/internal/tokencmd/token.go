@@ -168,7 +168,7 @@ func renewAfter(ttl time.Duration) time.Duration {
 }
 
 // retryAfter returns the backoff given the number of previous consecutive failures. It doubles
-// from 1s up to a minute, less up to 50% jitter.
+// from one second up to a minute, and jitter shortens it by up to 50%.
 func retryAfter(failures int) time.Duration {
 	doublings := min(failures, 6) // 2^6 seconds already exceeds the cap
 	longest := min(time.Second<<doublings, time.Minute)
