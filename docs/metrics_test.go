@@ -143,7 +143,7 @@ func metricsIn(file *ast.File) (metrics []metric) {
 	return metrics
 }
 
-// declaration parses a call of prometheus.NewDesc, or of a constructor whose first argument is
+// declaration parses a call to prometheus.NewDesc, or to a constructor whose first argument is
 // an options struct such as prometheus.CounterOpts.
 func declaration(node ast.Node, variables map[string]ast.Expr) (m metric, ok bool) {
 	call, ok := node.(*ast.CallExpr)

@@ -57,7 +57,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			m.vaultInit(t)
 			m.rollingRestart(t)
 
-			// Step 3.
+			// Step 3: wait for verifiers to refresh the JWKS.
 			m.useSessionFor(t, migrationTimes.PublishDelay)
 			if n := newTokens.Load(); n > 0 {
 				t.Errorf("the new ring signed %d tokens before any client was moved", n)
@@ -73,7 +73,7 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			m.setRings(t, newRing)
 			m.rollingRestart(t)
 
-			// Step 6.
+			// Step 6: remove the old ring from the Vault policies.
 			m.vaultInit(t, "--narrow-policies")
 			m.useSessionFor(t, time.Second)
 			tr.stop()
@@ -139,7 +139,7 @@ func newAlgorithmMigration(t *testing.T) *algorithmMigration {
 	}))
 	t.Cleanup(balancer.Close)
 	m.balanced = &integration.Signet{URL: balancer.URL}
-	_, m.refreshToken = m.balanced.Pair(t, m.stack.Other, "user:alice")
+	_, m.refreshToken = m.balanced.StartSession(t, m.stack.Other, "user:alice")
 	return m
 }
 
@@ -166,8 +166,8 @@ func (m *algorithmMigration) setRings(t *testing.T, lines string) {
 	}
 }
 
-// moveOtherClient sets the ring of the session's client and waits until both replicas use it.
-// Meanwhile a request of that client may get a 503, as after any change to its entry.
+// moveOtherClient switches the session's client to ring and waits until both replicas use it.
+// Meanwhile that client's requests may get a 503, as after any change to its entry.
 func (m *algorithmMigration) moveOtherClient(t *testing.T, ring, oldKID string) {
 	t.Helper()
 	file := filepath.Join(filepath.Dir(m.stack.Config(0)), "clients.yaml")

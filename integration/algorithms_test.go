@@ -51,7 +51,7 @@ func TestAlgorithms(t *testing.T) {
 
 	for _, algorithm := range asymmetricAlgorithms {
 		t.Run(algorithm, func(t *testing.T) {
-			token := s.IssueOn(t, stack.Demo, "user:alice", ringOf(algorithm))
+			token := s.IssueWithRing(t, stack.Demo, "user:alice", ringOf(algorithm))
 			key := keyOf(t, set, token)
 			if key.Algorithm != algorithm || key.Use != "sig" {
 				t.Errorf("JWK alg %q use %q, want %q sig", key.Algorithm, key.Use, algorithm)
@@ -64,7 +64,7 @@ func TestAlgorithms(t *testing.T) {
 	}
 
 	t.Run("HS256", func(t *testing.T) {
-		token := s.IssueOn(t, stack.Demo, "user:alice", ringOf("HS256"))
+		token := s.IssueWithRing(t, stack.Demo, "user:alice", ringOf("HS256"))
 		if slices.Contains(s.KIDs(t), kidOf(t, token)) {
 			t.Error("the JWKS lists the kid of an HS256 key")
 		}
@@ -278,7 +278,7 @@ func TestFIPS(t *testing.T) {
 	if !strings.Contains(s.Log(), `"fips140":"latest"`) {
 		t.Error("the log does not report FIPS mode")
 	}
-	_, refreshToken := s.Pair(t, stack.Demo, "user:alice")
+	_, refreshToken := s.StartSession(t, stack.Demo, "user:alice")
 	provider, err := oidc.NewProvider(t.Context(), s.URL)
 	if err != nil {
 		t.Fatal(err)
@@ -286,7 +286,7 @@ func TestFIPS(t *testing.T) {
 	verifier := provider.Verifier(&oidc.Config{ClientID: "https://api.example.com", SupportedSigningAlgs: []string{"ES256", "EdDSA"}})
 	for _, token := range []string{
 		s.Refresh(t, stack.Demo, refreshToken).Want(t, http.StatusOK).String(t, "access_token"),
-		s.IssueOn(t, stack.Demo, "user:alice", "signet-eddsa"),
+		s.IssueWithRing(t, stack.Demo, "user:alice", "signet-eddsa"),
 	} {
 		if _, err := verifier.Verify(t.Context(), token); err != nil {
 			t.Error(err)

@@ -243,7 +243,8 @@ func credentialFaults() []fault {
 	}
 }
 
-// useAuditorToken gives the check a token with the signet-auditor policy, which suffices.
+// useAuditorToken runs the check with a token that has the signet-auditor policy, which is all
+// that the check needs.
 func useAuditorToken(t *testing.T, c *checkedSetup, finding string) {
 	t.Helper()
 	if !strings.Contains(finding, "VAULT_TOKEN") && !strings.Contains(finding, "signet-auditor") {

@@ -17,8 +17,8 @@ func TestVaultConnectionConforms(t *testing.T) {
 	vaultapitest.Run(t, integration.NewVault(t))
 }
 
-// TestTransitConforms runs the suite that the unit tests run against the fake Vault, to show
-// that the fake matches the real one. Package refresh does the same for Redis.
+// TestTransitConforms runs the fake Vault's conformance suite against a real Vault, to show
+// that the two behave alike. Package refresh does the same for Redis.
 func TestTransitConforms(t *testing.T) {
 	t.Parallel()
 	vault := integration.NewVault(t)

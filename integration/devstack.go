@@ -30,7 +30,7 @@ func StartDevstack(t testing.TB, args ...string) *Devstack {
 		args = append([]string{"run"}, args...)
 	} else {
 		if CurrentBackend(t) == Process {
-			// Neither Docker nor Vault may be installed. bin/devstack accepts "server -dev"
+			// The machine may have neither Docker nor Vault. bin/devstack accepts "server -dev"
 			// as Vault does, so put it in PATH under the name vault.
 			dir := t.TempDir()
 			if err := os.Symlink(devstackBinary(t), filepath.Join(dir, "vault")); err != nil {

@@ -21,7 +21,7 @@ func TestDevstackPersistsState(t *testing.T) {
 	args := []string{"--data", filepath.Join(t.TempDir(), "data"), "--algorithms", "EdDSA,ES256"}
 	first := integration.StartDevstack(t, args...)
 	s, client := readEnvFile(t, first)
-	_, refreshToken := s.Pair(t, client, "user:alice")
+	_, refreshToken := s.StartSession(t, client, "user:alice")
 	kids := s.KIDs(t)
 	first.Stop(t)
 	if _, err := os.Stat(filepath.Join(first.Dir, "env")); !os.IsNotExist(err) {

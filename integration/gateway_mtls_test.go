@@ -35,7 +35,8 @@ type tlsGateway struct {
 	dir  string // holds the PEM files that bindingSection names
 }
 
-// bindingQuery replaces the examples' scope, which the clients of an mtlsStack lack.
+// bindingQuery is an old, new pair that replaces the scope check in the examples with a
+// certificate check. The clients of an mtlsStack do not have that scope.
 var bindingQuery = []string{"&scope=orders%3Aread", "&certificate=header"}
 
 // TestGatewaysCheckCertificateBinding follows bindingSection for each gateway. A bound token

@@ -16,7 +16,7 @@ import (
 
 // httpClient does not follow redirects and pools enough connections for highly concurrent
 // tests. Signet closes a connection that sends no request within five seconds, and a POST
-// that races with the close fails, so idle connections are dropped sooner.
+// that races with the close fails, so this client drops idle connections sooner.
 var httpClient = &http.Client{
 	Timeout:       15 * time.Second,
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -223,15 +223,15 @@ func (s *Signet) ClientCredentials(t testing.TB, as Client) string {
 		Want(t, http.StatusOK).String(t, "access_token")
 }
 
-// Pair starts a session for subject and returns its access and refresh tokens.
-func (s *Signet) Pair(t testing.TB, as Client, subject string) (access, refresh string) {
+// StartSession starts a session for subject and returns its access and refresh tokens.
+func (s *Signet) StartSession(t testing.TB, as Client, subject string) (access, refresh string) {
 	t.Helper()
 	r := s.PostJSON(t, "/v1/tokens", as, map[string]any{"subject": subject, "refresh": true}).Want(t, http.StatusOK)
 	return r.String(t, "access_token"), r.String(t, "refresh_token")
 }
 
-// IssueOn returns an access token for subject, signed by the given ring.
-func (s *Signet) IssueOn(t testing.TB, as Client, subject, ring string) string {
+// IssueWithRing returns an access token for subject, signed by the given ring.
+func (s *Signet) IssueWithRing(t testing.TB, as Client, subject, ring string) string {
 	t.Helper()
 	return s.PostJSON(t, "/v1/tokens", as, map[string]any{"subject": subject, "ring": ring}).
 		Want(t, http.StatusOK).String(t, "access_token")

@@ -34,7 +34,7 @@ func TestPausedReplicaDoesNotRevokeSession(t *testing.T) {
 	t.Parallel()
 	stack := integration.New(t, &integration.Options{Replicas: 2})
 	stopped, other := stack.Signet(0), stack.Signet(1)
-	_, first := other.Pair(t, stack.Demo, "user:alice")
+	_, first := other.StartSession(t, stack.Demo, "user:alice")
 
 	signal(t, stopped, syscall.SIGSTOP)
 	defer signal(t, stopped, syscall.SIGCONT)
@@ -99,10 +99,10 @@ func TestRedisOutOfMemory(t *testing.T) {
 		integration.Command{VaultToken: stack.Vault.RootToken}.Run(t, append(args, "--config", stack.Config(0), "--yes")...).Want(t, 0)
 	}
 	serviceToken := s.ClientCredentials(t, stack.Demo)
-	aliceToken, aliceRefresh := s.Pair(t, stack.Demo, "user:alice")
-	bobToken, _ := s.Pair(t, stack.Demo, "user:bob")
-	carolToken, _ := s.Pair(t, stack.Demo, "user:carol")
-	ringTokens := []string{s.IssueOn(t, stack.Demo, "user:dave", esRing), s.IssueOn(t, stack.Demo, "user:dave", hsRing)}
+	aliceToken, aliceRefresh := s.StartSession(t, stack.Demo, "user:alice")
+	bobToken, _ := s.StartSession(t, stack.Demo, "user:bob")
+	carolToken, _ := s.StartSession(t, stack.Demo, "user:carol")
+	ringTokens := []string{s.IssueWithRing(t, stack.Demo, "user:dave", esRing), s.IssueWithRing(t, stack.Demo, "user:dave", hsRing)}
 
 	if err := stack.Redis.Client.ConfigSet(t.Context(), "maxmemory", "1").Err(); err != nil {
 		t.Fatal(err)

@@ -87,8 +87,8 @@ func TestInit(t *testing.T) {
 		t.Errorf("the second run changed something:\n%s", out)
 	}
 
-	// A new directory with a different issuer must not join the deployment, and leaves no
-	// configuration behind. The same issuer may join.
+	// Running init in a new directory with a different issuer must not join the deployment or
+	// leave a configuration behind. With the same issuer, it may join.
 	second := append([]string{"init", "--dir", t.TempDir()}, servers...)
 	operator.Run(t, append(second, "--issuer", "https://other.example.com")...).Want(t, 1, issuer, "--name NAME", "--for replica")
 	operator.Run(t, append(second, "--issuer", issuer)...).Want(t, 0, "It has the same issuer")

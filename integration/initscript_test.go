@@ -32,11 +32,11 @@ keeper:
     auth: {method: approle, role_id: {file: keeper/role_id}, secret_id: {file: keeper/secret_id}}
 `
 
-// TestInitByTicket sets up Signet where another team operates Vault. Without a Vault token,
+// TestInitWithTicket sets up Signet where another team operates Vault. Without a Vault token,
 // signet vault init --dry-run prints a script for that team. The test runs it with the root
 // token and installs the resulting credentials, after which signet vault check must pass. A
 // second host gets its credentials the same way.
-func TestInitByTicket(t *testing.T) {
+func TestInitWithTicket(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
 	openssl := integration.NeedProgram(t, "openssl", "openssl")

@@ -121,7 +121,8 @@ func (s *laggingStandby) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = fmt.Fprintf(w, `{"errors": [%q]}`, message)
 }
 
-// staleResponse returns the error for r, or a zero status if the standby is recent enough.
+// staleResponse returns the error that a lagging standby would give for r. The status is zero
+// if the standby has seen every write that r depends on.
 func (s *laggingStandby) staleResponse(r *http.Request) (status int, message string) {
 	var body struct {
 		SecretID string `json:"secret_id"`

@@ -111,7 +111,7 @@ func newMigration(t *testing.T) *migration {
 	m.page = readPage(t, "recipes/moving.md", m.issuer)
 	m.former = newFormerIssuer(t, m.issuer, append(m.clients, m.login)...)
 	m.sessions = map[string]string{"alice": formerSession + "alice"}
-	hashes := m.learnSecrets(t)
+	hashes := m.captureSecretHashes(t)
 	m.startProxy(t, beforeMove)
 	dir := t.TempDir()
 	runShell(t, dir, m.page.code(t, beforeSection, 0))
@@ -147,7 +147,7 @@ const (
 // keys, as the page requires after step 1.
 func (m *migration) run(t *testing.T, waitForKeys func()) {
 	t.Helper()
-	m.rehearse(t)
+	m.checkMirroredTraffic(t)
 	m.check(t, "before", true)
 	m.startProxy(t, step1)
 	m.check(t, "step 1", true)
@@ -286,8 +286,9 @@ func (m *migration) startHAProxy(t *testing.T, config string) {
 	})
 }
 
-// learnSecrets has HAProxy log the hash of each client secret and returns them by client ID.
-func (m *migration) learnSecrets(t *testing.T) (hashes map[string]string) {
+// captureSecretHashes has HAProxy log the hash of each client secret, and returns the hashes by
+// client ID.
+func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string) {
 	t.Helper()
 	m.startHAProxy(t, m.page.gatewayFile(t, "haproxy-secrets.cfg", "bind :8080", "bind "+strings.TrimPrefix(m.issuer, "http://"))+
 		"backend former\n    server former "+m.former.Listener.Addr().String()+"\n")
@@ -308,8 +309,9 @@ func (m *migration) learnSecrets(t *testing.T) (hashes map[string]string) {
 	return hashes
 }
 
-// rehearse mirrors a request from a client unknown to Signet, which must record it.
-func (m *migration) rehearse(t *testing.T) {
+// checkMirroredTraffic has nginx mirror a token request to Signet. Signet does not know the client and
+// must record its ID.
+func (m *migration) checkMirroredTraffic(t *testing.T) {
 	t.Helper()
 	address, dir := integration.FreeAddr(t), t.TempDir()
 	config := "daemon off; master_process off; pid pid; error_log stderr;\nevents {}\nhttp {\naccess_log off;\n" +

@@ -29,8 +29,9 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// An mtlsStack is a replica with a mutual TLS listener. Its clients orders, billing
-// (certificate-bound) and retired each accept their SPIFFE ID under ca.
+// An mtlsStack is a replica with a mutual TLS listener. It has three clients: "orders",
+// "billing", whose tokens are certificate-bound, and "retired". Each authenticates with a
+// certificate from ca for its SPIFFE ID.
 type mtlsStack struct {
 	*integration.Stack
 
@@ -59,7 +60,7 @@ func newMTLSStack(t *testing.T) *mtlsStack {
 	return s
 }
 
-// An mtlsClient is x/oauth2 with a certificate that can be renewed. It reuses connections.
+// An mtlsClient is an x/oauth2 client with a renewable certificate. It reuses connections.
 type mtlsClient struct {
 	certificate atomic.Pointer[tls.Certificate]
 	handshakes  atomic.Int64
@@ -181,7 +182,8 @@ func (s *mtlsStack) testOAuth2(t *testing.T) {
 	}
 }
 
-// testAnotherCA also checks that the rejection makes the client present its next certificate.
+// testAnotherCA presents a certificate from an untrusted CA. After the rejection, the client's
+// next request must present its new certificate.
 func (s *mtlsStack) testAnotherCA(t *testing.T) {
 	c := s.newClient(t, "orders", pemtest.NewCA(t).Issue(t, spiffeID("orders")), false)
 	_, err := c.token(t.Context())
@@ -190,8 +192,8 @@ func (s *mtlsStack) testAnotherCA(t *testing.T) {
 	c.mustToken(t)
 }
 
-// testExpiredOnOpenConnection delays the first request, because a response would close a
-// connection whose certificate is about to expire.
+// testExpiredOnOpenConnection sends its first request only after the certificate has expired,
+// because Signet closes the connection after a response if the certificate is about to expire.
 func (s *mtlsStack) testExpiredOnOpenConnection(t *testing.T) {
 	certificate := s.ca.Issue(t, spiffeID("orders"), pemtest.ExpiresIn(2*time.Second))
 	c := s.newClient(t, "orders", certificate, false)

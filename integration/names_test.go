@@ -101,7 +101,7 @@ func newIsolationTest(t *testing.T, owner, neighbor *deployment) *isolationTest 
 	// In the second run, the owner has just revoked all of the demo client's sessions. New
 	// tokens stay inactive for a second or two after that (see docs/api.md).
 	integration.Eventually(t, 20*time.Second, "tokens are active", func() bool {
-		i.access, i.refresh = i.ownerSignet.Pair(t, owner.Demo, i.subject)
+		i.access, i.refresh = i.ownerSignet.StartSession(t, owner.Demo, i.subject)
 		i.accessWithoutSession = i.ownerSignet.ClientCredentials(t, owner.Demo)
 		return i.ownerSignet.Active(t, owner.Demo, i.access) && i.ownerSignet.Active(t, owner.Demo, i.accessWithoutSession)
 	})

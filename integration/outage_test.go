@@ -64,8 +64,8 @@ func TestOutages(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var tokens userTokens
-			tokens.access, tokens.refresh = running.Pair(t, stack.Demo, "user:alice")
-			_, tokens.toRevoke = running.Pair(t, stack.Demo, "user:alice")
+			tokens.access, tokens.refresh = running.StartSession(t, stack.Demo, "user:alice")
+			_, tokens.toRevoke = running.StartSession(t, stack.Demo, "user:alice")
 			keysSettings = outage.settings
 
 			outage.begin()

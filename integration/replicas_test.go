@@ -17,10 +17,10 @@ func TestTwoReplicas(t *testing.T) {
 	one, two := stack.Signet(0), stack.Signet(1)
 
 	// A session started on one replica continues on the other.
-	_, refreshToken := one.Pair(t, stack.Demo, "user:alice")
+	_, refreshToken := one.StartSession(t, stack.Demo, "user:alice")
 	refreshed := two.Refresh(t, stack.Demo, refreshToken).Want(t, http.StatusOK)
 	sessionToken := refreshed.String(t, "access_token")
-	withoutSession := two.IssueOn(t, stack.Demo, "user:alice", "signet-es256")
+	withoutSession := two.IssueWithRing(t, stack.Demo, "user:alice", "signet-es256")
 	for _, token := range []string{sessionToken, withoutSession} {
 		if !one.Active(t, stack.Demo, token) {
 			t.Error("a token is not active at the other replica")
@@ -35,7 +35,7 @@ func TestTwoReplicas(t *testing.T) {
 			t.Error("after a logout a token is active at the other replica")
 		}
 	}
-	newLogin, _ := one.Pair(t, stack.Demo, "user:alice")
+	newLogin, _ := one.StartSession(t, stack.Demo, "user:alice")
 	if !two.Active(t, stack.Demo, newLogin) {
 		t.Error("a new login after the logout is not active at the other replica")
 	}

@@ -90,7 +90,7 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 
 // checkRevokedKeyIsUnused checks that the replicas neither use nor publish the revoked key
 // that signed token, although Vault lists it. Each read of the key raises an alarm, so the
-// check watches each replica for five alarms.
+// check continues until every replica has raised five.
 func checkRevokedKeyIsUnused(t *testing.T, stack *integration.Stack, replicas []*integration.Signet, token string) {
 	t.Helper()
 	revokedKID := kidOf(t, token)

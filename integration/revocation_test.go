@@ -68,8 +68,9 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 	}
 }
 
-// TestRevokeWhileVaultIsSealed seals Vault during keys revoke. Before the rotation, the
-// command must leave the key alone. After it, the command must wait for Vault and finish.
+// TestRevokeWhileVaultIsSealed seals Vault during keys revoke. If Vault is sealed before the
+// rotation, the command must leave the key alone. If it is sealed afterward, the command must
+// wait for Vault and finish.
 func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // seals Vault

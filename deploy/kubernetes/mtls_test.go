@@ -13,7 +13,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// requiredConfig begins a config value, which replaces that of the values file.
+// requiredConfig holds the mandatory settings of the chart's config value. An override must
+// repeat them, because its config replaces the one in the values file.
 const requiredConfig = `config:
   issuer: https://tokens.example.com
   vault: {address: "https://vault.example.com:8200"}

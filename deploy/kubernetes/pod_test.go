@@ -34,7 +34,7 @@ spec:
   volumes: [{name: cache, emptyDir: {sizeLimit: 1Mi}}]
 `
 
-// TestPod checks that the pod value has the same effect as a strategic merge patch.
+// TestPod checks that the chart applies its `pod` value like a strategic merge patch.
 func TestPod(t *testing.T) {
 	patchJSON, err := yaml.YAMLToJSON([]byte(podPatch))
 	if err != nil {

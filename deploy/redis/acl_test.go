@@ -38,7 +38,7 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 	try := func() ([]string, error) {
 		client := open("signet")
 		resetDenials(t, admin)
-		err := doEverything(t.Context(), client, replicas)
+		err := runAllOperations(t.Context(), client, replicas)
 		return denials(t, admin, "signet"), err
 	}
 	wantAllAllowed(t, try)

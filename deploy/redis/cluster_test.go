@@ -30,7 +30,7 @@ func TestCluster(t *testing.T) {
 		for _, n := range c.Nodes() {
 			resetDenials(t, n.Admin)
 		}
-		err = doEverything(t.Context(), client, replicas)
+		err = runAllOperations(t.Context(), client, replicas)
 		for _, n := range c.Nodes() {
 			denied = append(denied, denials(t, n.Admin, "signet")...)
 		}

@@ -11,9 +11,9 @@ import (
 	"signet/testutil/redistest"
 )
 
-// restartable starts a server with an append-only file and the given ACL. open returns a store
+// startRestartable starts a server with an append-only file and the given ACL. open returns a store
 // that authenticates as user.
-func restartable(t *testing.T, users string) (server *redistest.Process, open func(user string) *refresh.Store) {
+func startRestartable(t *testing.T, users string) (server *redistest.Process, open func(user string) *refresh.Store) {
 	t.Helper()
 	config := "port PORT\nbind 127.0.0.1\ndir DIR\nsave \"\"\nappendonly yes\n"
 	server = redistest.StartConfigured(t, config+"aclfile "+filetest.New(t, "users.acl", users)+"\n")
@@ -26,7 +26,7 @@ func restartable(t *testing.T, users string) (server *redistest.Process, open fu
 // TestRestartKeepsIndexes checks that a session is still listed after a restart, so that a logout finds it.
 func TestRestartKeepsIndexes(t *testing.T) {
 	t.Parallel()
-	server, open := restartable(t, filledIn(t, "users.acl"))
+	server, open := startRestartable(t, filledIn(t, "users.acl"))
 	mustLogin(t, open("signet"))
 	server.Stop(t)
 	server.Restart(t)
@@ -39,11 +39,11 @@ func TestRestartKeepsIndexes(t *testing.T) {
 	}
 }
 
-// TestRestartKeepsRevocations uses the 0.6.0 rules for the default user, which existing
-// installations still have.
+// TestRestartKeepsRevocations runs with the default user's ACL rules from 0.6.0, which
+// existing installations still have.
 func TestRestartKeepsRevocations(t *testing.T) {
 	t.Parallel()
-	server, open := restartable(t, strings.Replace(filledIn(t, "users.acl"), "default reset ~* +@all", "default reset", 1))
+	server, open := startRestartable(t, strings.Replace(filledIn(t, "users.acl"), "default reset ~* +@all", "default reset", 1))
 	store := open("signet")
 	_, session := mustLogin(t, store)
 	if _, err := store.Revoke(t.Context(), session.SID, refresh.Owner{}); err != nil {

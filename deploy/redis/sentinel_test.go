@@ -114,7 +114,7 @@ func TestSentinel(t *testing.T) {
 	client := redistest.Open(t, s.config)
 	wantAllAllowed(t, func() ([]string, error) {
 		resetDenials(t, primary.admin)
-		err := doEverything(t.Context(), client, 1)
+		err := runAllOperations(t.Context(), client, 1)
 		return denials(t, primary.admin, "signet"), err
 	})
 	testConcurrentCallers(t, s.config)
@@ -127,9 +127,9 @@ func TestSentinel(t *testing.T) {
 // testConcurrentCallers has 40 callers use a new client at once, so that every connection must
 // first query a Sentinel for the primary.
 //
-// On a slow machine some callers time out while connecting. The client must still complete those
-// connections for later use, so that some round eventually succeeds. If it abandoned them, every
-// round would have failures.
+// On a slow machine some callers time out while connecting. The client must still finish opening
+// those connections for later use, so that eventually all 40 calls in a round succeed. If it
+// abandoned them, every round would have failures.
 func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 	t.Helper()
 	const callers, maxRounds = 40, 20

@@ -1,7 +1,7 @@
 // Command run implements `make run`, which starts Signet with Vault and Redis. It prefers an
 // installed Vault, because the embedded one takes minutes to compile. It builds and runs
-// bin/devstack instead if there is none, or if data must persist, which `vault server -dev`
-// does not support.
+// bin/devstack instead if Vault is not installed, or if data must persist, which
+// `vault server -dev` does not support.
 package main
 
 import (

@@ -46,7 +46,7 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	switch {
 	case given["algorithm"] && given["algorithms"], strings.Contains(*algorithm, ","):
 		return Config{}, errors.New("use either -algorithm for one key ring or -algorithms for several")
-	case given["algorithms"]: // keeps Signet's default size, which the keys in a data directory may have
+	case given["algorithms"]: // keep Signet's default RSA size, which existing keys in a data directory may have
 		cfg.Algorithms = strings.Split(*algorithms, ",")
 	case usesRSA(*algorithm):
 		cfg.Algorithms = []string{*algorithm}

@@ -11,7 +11,7 @@ import (
 // lockDir creates dir and locks it until unlock is called or the process exits. The caller
 // must retain unlock, because it holds the only reference to the lock file, which the
 // garbage collector would otherwise close. If another stack holds the lock, the error
-// suggests hint.
+// includes hint.
 func lockDir(dir, hint string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("creating %s: %w", dir, err)

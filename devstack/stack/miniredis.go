@@ -32,14 +32,14 @@ type clock struct {
 	pause     time.Duration // minimum delay before the next one
 }
 
-// forward advances miniredis to the current time. FastForward scans every key, so calls are
-// spaced by 20 times their duration.
+// forward advances miniredis to the current time. FastForward scans every key, so after each
+// call, further calls are skipped for 20 times as long as it took.
 func (c *clock) forward() {
 	// FastForward needs the miniredis lock, which a Lua script holds while its commands call
 	// forward. To avoid a deadlock, leave the update to a later command if the lock is held.
 	//
-	// If a script takes the lock after Unlock, FastForward only waits for it to finish,
-	// because the script's own commands return here.
+	// If a script takes the lock right after the Unlock below, FastForward just waits for the
+	// script to finish. That cannot deadlock, because TryLock fails for the script's commands.
 	if !c.redis.TryLock() {
 		return
 	}

@@ -9,8 +9,8 @@ import (
 
 const host = "127.0.0.1"
 
-// listen listens on a loopback port, or on any free one if port is "" or "0". Errors name
-// variable, the environment variable that sets the port.
+// listen listens on a loopback port, or on any free one if port is "" or "0". variable is
+// the environment variable that sets the port, for use in error messages.
 func listen(ctx context.Context, port, variable string) (net.Listener, error) {
 	if port == "" {
 		port = "0"

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// progress prints name the stack is doing.
+// progress reports what the stack is doing.
 type progress struct{ out io.Writer }
 
 func (p *progress) println(text string) { _, _ = fmt.Fprintln(p.out, text) }

@@ -31,7 +31,7 @@ func newPlugins() plugins {
 			"cert":       cert.Factory,
 			"jwt":        jwt.Factory,
 			"kubernetes": kubernetes.Factory,
-			"userpass":   userpass.Factory, // for insiders in tests
+			"userpass":   userpass.Factory, // used by tests that simulate insider attacks
 		},
 	}
 }

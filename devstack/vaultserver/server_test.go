@@ -196,8 +196,8 @@ func TestCloseWithUnusedConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	// Connections are accepted in order, so a response on a second one proves that the first
-	// was accepted.
+	// Connections are accepted in order, so a response on a second connection proves that the
+	// unused one was accepted.
 	mustSend(t, http.MethodGet, url+"/v1/sys/mounts", nil)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)

@@ -17,8 +17,9 @@ import (
 )
 
 // TestBalancer runs three replicas behind HAProxy, configured as in deploy/haproxy, and fills
-// their records disks so that they cannot sign. With one disk full, HAProxy must route around
-// that replica unnoticed. With all disks full, it must still serve the JWKS.
+// the disks that hold their issuance records so that they cannot sign. With one disk full,
+// HAProxy must route around that replica without callers noticing. With all disks full, it must
+// still serve the JWKS.
 func TestBalancer(t *testing.T) {
 	// The first replica has its own disk, and the other two share one. Each records file is a
 	// symlink to the replica's disk.

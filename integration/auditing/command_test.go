@@ -111,10 +111,11 @@ func (a *auditor) reconcile(t *testing.T, log string, records []string, moreFlag
 	return c, exitCode
 }
 
-// wantClean asserts that reconciling the current logs yields no findings. when labels messages.
+// wantClean asserts that reconciling the current logs yields no findings. The when argument
+// identifies the check in failure messages.
 func (a *auditor) wantClean(t *testing.T, when string) {
 	t.Helper()
-	log := a.copyLog(t) // first, so that the records cover every signature in it
+	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	got, exitCode := a.reconcile(t, log, a.copyRecords(t))
 	if exitCode != exitClean || len(got.Findings) > 0 {
 		t.Errorf("%s: got exit code %d and %d findings, starting with %+v", when, exitCode, len(got.Findings), got.first())

@@ -24,7 +24,7 @@ import (
 )
 
 // margin is the --margin used in this file: the longest acceptable delay between an intent
-// record and its signature. It is short because the test has to outwait it.
+// record and its signature. It is short because the test has to wait for it to pass.
 const margin = time.Second
 
 // TestCompromisedHost first checks that logouts, a Vault stall and a replica restart produce no
@@ -38,7 +38,7 @@ func TestCompromisedHost(t *testing.T) {
 			stack := integration.New(t, &integration.Options{Replicas: 2, Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			runDisruptedLoad(t, stack)
-			log := a.copyLog(t) // first, so that the records cover every signature in it
+			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 			got, exitCode := a.reconcileWithMargin(t, log, a.copyRecords(t))
 			if exitCode != exitClean || len(got.Findings) > 0 {
 				t.Fatalf("false positive: exit code %d, %+v", exitCode, got.Findings)
@@ -201,7 +201,7 @@ func (m *misuser) restoreSession(t *testing.T) {
 	replica := m.stack.Signet(0)
 	demo := m.stack.Demo
 	redisClient := m.stack.Redis.Client
-	access, refresh := replica.Pair(t, demo, "user:mallory")
+	access, refresh := replica.StartSession(t, demo, "user:mallory")
 	key := "signet:s:" + claimsOf(t, access).SID
 	session := redisClient.Get(t.Context(), key).Val()
 	replica.Post(t, "/oauth2/revoke", demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
@@ -222,7 +222,7 @@ func waitBeyondMargin(t *testing.T) {
 }
 
 // wantHostMisuse asserts that reconciling yields exactly the expected findings, each attributed
-// to the right role. form labels messages.
+// to the right role. form identifies the case in failure messages.
 func (a *auditor) wantHostMisuse(t *testing.T, form, log string, records []string) {
 	t.Helper()
 	got, exitCode := a.reconcileWithMargin(t, log, records)
@@ -310,7 +310,7 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 	}
 }
 
-// wantRestoredAgain reuses the restored session on the next day and reconciles only that day.
+// wantRestoredAgain uses the restored session again the next day and reconciles only that day.
 func (a *auditor) wantRestoredAgain(t *testing.T, m *misuser) {
 	t.Helper()
 	midnight := time.Now()

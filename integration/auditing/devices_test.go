@@ -10,8 +10,8 @@ import (
 )
 
 // TestDevices reconciles the hashed logs of two audit devices. Each device has its own salt,
-// which changes when it is re-enabled. Request IDs are never hashed, so either log must
-// reconcile whichever device --audit-device names.
+// which changes when it is re-enabled. Request IDs are never hashed, so both logs must
+// reconcile regardless of which device --audit-device names.
 func TestDevices(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
 	stack := integration.New(t, &integration.Options{Audit: true, Times: &times, LogLevel: "error"})

@@ -47,9 +47,9 @@ func (c *statusCounter) requestUntilUnavailable(t *testing.T) {
 	callers.Wait()
 }
 
-// TestDiskFull checks that a replica with a full records disk returns 503 rather than issue an
-// unrecorded token, and recovers without a restart once space is freed. Its records must still
-// reconcile with Vault's audit log.
+// TestDiskFull checks that a replica whose disk has no room for issuance records returns 503
+// rather than issue an unrecorded token, and recovers without a restart once space is freed. Its
+// records must still reconcile with Vault's audit log.
 func TestDiskFull(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // needs Vault's audit log
 	for _, fsync := range []string{"everysec", "always"} {

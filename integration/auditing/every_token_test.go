@@ -49,7 +49,7 @@ func TestLongEveryTokenIsTraced(t *testing.T) {
 				if version > 1 {
 					stack.Vault.Rotate(t, ring)
 				}
-				// Run until this version has signed its third of the tokens.
+				// Run until this key version has signed its share, a third of the tokens.
 				enough := func(tokens int) bool {
 					if t.Failed() {
 						return true
@@ -238,7 +238,7 @@ type tracer struct {
 }
 
 // wantTraced asserts that tracing finds a token's signature and record, given either the token
-// or its jti, and returns the output. name labels messages.
+// or its jti, and returns the output. name identifies the token in failure messages.
 func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOutput {
 	t.Helper()
 	jti := claimsOf(t, tok.token).JTI
@@ -276,7 +276,7 @@ func (tr *tracer) wantTraced(t *testing.T, name string, tok issuedToken) traceOu
 }
 
 // wantLineage asserts that lineage is a login at generation 0 followed by consecutive
-// refreshes, each with one signature. name labels messages.
+// refreshes, each with one signature. name identifies the token in failure messages.
 func wantLineage(t *testing.T, name string, lineage []lineageStep) {
 	t.Helper()
 	for generation, step := range lineage {

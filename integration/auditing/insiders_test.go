@@ -54,7 +54,7 @@ type attack struct {
 	note string // expected substring of a note
 }
 
-// insiderAttacks run in order of name; see doAll.
+// insiderAttacks run in alphabetical order; see doAll.
 var insiderAttacks = map[string]attack{
 	// Vault requests, some covered up by forged records.
 
@@ -102,8 +102,8 @@ var insiderAttacks = map[string]attack{
 		kind: "undeclared_signature",
 	},
 
-	// Signet's permissions obtained other than through its own logins. The first use of such a
-	// token must be reported.
+	// Tokens that get Signet's permissions by some route other than Signet's own logins. The
+	// first use of such a token must be reported.
 
 	"a token that was unwrapped": {
 		act: func(t *testing.T, i *insider) string {
@@ -444,7 +444,7 @@ func TestInsiders(t *testing.T) {
 			done := i.doAll(t, attacks)
 			issueAtEachReplica(t, stack)
 
-			log := a.copyLog(t) // first, so that the records cover every signature in it
+			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 			got, exitCode := a.reconcile(t, log, append(a.copyRecords(t), i.records...))
 			if exitCode != exitFound {
 				t.Errorf("exit code %d, want %d", exitCode, exitFound)
@@ -465,8 +465,8 @@ func issueAtEachReplica(t *testing.T, stack *integration.Stack) {
 	}
 }
 
-// doAll runs the attacks in order of name. For those that must produce a finding, it returns the
-// names keyed by request ID or path.
+// doAll runs the attacks in alphabetical order. It returns the names of those that must produce
+// a finding, keyed by request ID or path.
 func (i *insider) doAll(t *testing.T, attacks map[string]attack) (done map[string]string) {
 	t.Helper()
 	done = map[string]string{}
@@ -487,7 +487,7 @@ func wantInsiders(t *testing.T, got *reconcileOutput, attacks map[string]attack,
 		if f.Kind == "not_judged" {
 			continue // implicates no one
 		}
-		if standing := f.Path == "" && f.Record == ""; standing { // describes a state, so it has no request or principal
+		if stateFinding := f.Path == "" && f.Record == ""; stateFinding { // the finding describes a state, so it has no request or principal
 			found[done[f.RequestID]] = append(found[done[f.RequestID]], f.Kind)
 			continue
 		}

@@ -21,7 +21,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The misuses in TestLongPlantedMisuse, by actor.
+// The misuses in TestLongInjectedMisuse, by actor.
 
 // An attacker with the replicas' Vault credentials.
 const (
@@ -62,7 +62,7 @@ var wantKinds = map[string][]string{
 	signWithReusedJTI: {"undeclared_signature"},
 	signWithoutJTI:    {"undeclared_signature"},
 	signWithoutBatch:  {"undeclared_signature"},
-	// Three replayed items and one of the attacker's. No record names the request.
+	// Three replayed items and one of the attacker's own. No record names this request.
 	signInReplayedBatch: {"undeclared_signature", "undeclared_signature", "undeclared_signature", "undeclared_signature"},
 
 	signByOtherPath:  {"other_path"},
@@ -107,14 +107,14 @@ func newMisuser(stack *integration.Stack) *misuser {
 	return &misuser{stack: stack, done: map[string]string{}, tokens: map[string]misusedToken{}, removedInputs: map[string]bool{}}
 }
 
-// TestLongPlantedMisuse first checks that two replicas with keepers produce no findings under
+// TestLongInjectedMisuse first checks that two replicas with keepers produce no findings under
 // load, across a key rotation and three Vault outages. It then performs the misuses above, and
 // the audit commands must report exactly those. The test logs a table of each command's results.
 //
 // The commands read the logs of both audit devices. The first stolen signature must also be
-// found in the other input layouts of formsOf. Those are skipped for hashed logs, where
-// reconciling costs a Vault call per record.
-func TestLongPlantedMisuse(t *testing.T) {
+// found in the other input layouts that inputLayouts returns. Those are skipped for hashed logs,
+// where reconciling costs a Vault call per record.
+func TestLongInjectedMisuse(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the second device writes to the test's directory
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
@@ -147,8 +147,8 @@ func TestLongPlantedMisuse(t *testing.T) {
 			}
 			integration.Eventually(t, time.Minute, "the new version signs", func() bool { return l.versionSigns(t, 2) })
 			l.waitFor(t, l.count()+100)
-			logs := copyLogs() // first, so that the records cover every signature in them
-			for name, args := range formsOf(t, form, logs, a.copyRecords(t)) {
+			logs := copyLogs() // copy the logs first, so that the records cover every signature in them
+			for name, args := range inputLayouts(t, form, logs, a.copyRecords(t)) {
 				var got reconcileOutput
 				if exitCode := a.run(t, noInput, &got, append([]string{"reconcile"}, args...)...); exitCode != exitClean || len(got.Findings) > 0 {
 					t.Errorf("%s: false positive: exit code %d, %+v", name, exitCode, got.first())
@@ -169,8 +169,8 @@ func TestLongPlantedMisuse(t *testing.T) {
 			originalRecords := a.copyRecords(t)
 			forgedRecords := a.copyRecords(t)
 			m.forgeRecords(t, forgedRecords, l.all())
-			forms := formsOf(t, form, copyLogs(), forgedRecords)
-			m.wantFound(t, a, forms, originalRecords)
+			layouts := inputLayouts(t, form, copyLogs(), forgedRecords)
+			m.wantFound(t, a, layouts, originalRecords)
 		})
 	}
 }
@@ -198,9 +198,9 @@ func (l *load) waitFor(t *testing.T, tokens int) {
 // bothDevices names the input layout in which every misuse must be found.
 const bothDevices = "both devices"
 
-// formsOf returns the arguments for several layouts in which an auditor might receive the logs,
+// inputLayouts returns the arguments for several layouts in which an auditor might receive the logs,
 // keyed by name. For a hashed log it returns only bothDevices, because reconciling is slow.
-func formsOf(t *testing.T, logForm string, logs, records []string) map[string][]string {
+func inputLayouts(t *testing.T, logForm string, logs, records []string) map[string][]string {
 	t.Helper()
 	wholeRecords := flags("--records", records)
 	both := slices.Concat(flags("--vault-log", logs), wholeRecords)
@@ -235,7 +235,7 @@ func rotate(t *testing.T, dir, path string) []string {
 	return []string{older, newer}
 }
 
-// do sends a Vault request, registers it as the misuse what, and returns the response's data.
+// do sends a Vault request, registers it under the misuse name what, and returns the response's data.
 // A nil body sends a read.
 func (m *misuser) do(t *testing.T, token, what, path string, body map[string]any) map[string]any {
 	t.Helper()
@@ -278,8 +278,8 @@ func forgedInput(text string) string {
 // loginAsIssuer logs in with the replicas' credentials and returns the Vault token.
 func loginAsIssuer(t *testing.T, stack *integration.Stack) (token string) {
 	t.Helper()
-	// In Vault's audit log, logins with the same SecretID differ only in their time, to the
-	// second, so avoid sharing a second with a replica's login.
+	// Vault's audit log tells logins with the same SecretID apart only by their timestamps, at
+	// one-second resolution, so avoid logging in during the same second as a replica.
 	second := time.Now().Unix()
 	integration.Eventually(t, 5*time.Second, "the next second begins", func() bool { return time.Now().Unix() > second })
 	return stack.Vault.Login(t, readCredential(t, stack.CredentialsDir, "role_id"), readCredential(t, stack.CredentialsDir, "secret_id"))
@@ -436,9 +436,9 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 
 // wantFound asserts that each audit command reports the misuses, and logs a table of the results.
 // originalRecords are the records before forgery.
-func (m *misuser) wantFound(t *testing.T, a *auditor, forms map[string][]string, originalRecords []string) {
+func (m *misuser) wantFound(t *testing.T, a *auditor, layouts map[string][]string, originalRecords []string) {
 	t.Helper()
-	logs := forms[bothDevices]
+	logs := layouts[bothDevices]
 	var reconciled reconcileOutput
 	if exitCode := a.run(t, noInput, &reconciled, append([]string{"reconcile"}, logs...)...); exitCode != exitFound {
 		t.Errorf("reconcile: exit code %d, want %d", exitCode, exitFound)
@@ -446,10 +446,10 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, forms map[string][]string,
 	found := m.wantAllFound(t, "reconcile", reconciled.Findings)
 
 	reported := map[string][]string{}
-	if len(forms) > 1 { // the log is unhashed; see formsOf
-		for form, args := range forms {
-			if form != bothDevices {
-				m.wantTheftFound(t, a, form, args)
+	if len(layouts) > 1 { // the log is unhashed; see inputLayouts
+		for layout, args := range layouts {
+			if layout != bothDevices {
+				m.wantTheftFound(t, a, layout, args)
 			}
 		}
 		var report struct{ Comparison struct{ Listed []finding } }
@@ -488,13 +488,13 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, forms map[string][]string,
 }
 
 // wantTheftFound asserts that the attacker's first signature is found in one input layout.
-func (m *misuser) wantTheftFound(t *testing.T, a *auditor, form string, args []string) {
+func (m *misuser) wantTheftFound(t *testing.T, a *auditor, layout string, args []string) {
 	t.Helper()
 	var got reconcileOutput
 	a.run(t, noInput, &got, append([]string{"reconcile"}, args...)...)
 	isTheft := func(f finding) bool { return m.done[f.RequestID] == signToken }
 	if !slices.ContainsFunc(got.Findings, isTheft) {
-		t.Errorf("%s: stolen signature not found: %+v", form, got.first())
+		t.Errorf("%s: stolen signature not found: %+v", layout, got.first())
 	}
 }
 

@@ -45,7 +45,7 @@ var nextDayAttacks = map[string]attack{
 func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 	t.Helper()
 	midnight := time.Now()
-	a.stack.Signet(0).IssueOn(t, a.stack.Demo, "user:late", removedRing)
+	a.stack.Signet(0).IssueWithRing(t, a.stack.Demo, "user:late", removedRing)
 	done := i.doAll(t, nextDayAttacks)
 	accepted := i.sign(t, a.stack.Vault.RootToken, "accepted")
 	issueAtEachReplica(t, a.stack)
@@ -54,7 +54,7 @@ func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 	next := *a
 	next.config = filepath.Join(filepath.Dir(a.config), "next-day.yaml") // next to the credential files that it references
 	filetest.Write(t, next.config, text)
-	log := a.copyLog(t) // first, so that the records cover every signature in it
+	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	records := append(a.copyRecords(t), i.records...)
 	got, _ := next.reconcile(t, log, records, "--since", midnight.Format(time.RFC3339Nano), "--accept", filetest.New(t, "accept", accepted))
 

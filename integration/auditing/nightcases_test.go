@@ -52,7 +52,7 @@ var benignNights = []nightCase{
 	{name: "the log has only requests", kinds: []string{"not_judged"}, wantText: "contains only requests", act: func(t *testing.T, n *night) {
 		n.attemptExport(t)
 		n.flags = []string{"--margin", margin.String()}
-		passTime(t, margin) // within the margin of the log's end, a response may still follow
+		passTime(t, margin) // a request within the margin of the log's end might still get a response
 		n.dropLines(func(line string) bool { return strings.Contains(line, `"type":"response"`) })
 	}},
 	{name: "numbers are written as 1.0", act: func(_ *testing.T, n *night) {
@@ -116,15 +116,15 @@ var misuseNights = []nightCase{
 		act: func(t *testing.T, n *night) { n.useKey(t, "loose") },
 	},
 	{name: "a signature backdated by a day", kinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *night) {
-		n.misdate(n.sign(t, n.stack.Vault.RootToken, "back"), -24*time.Hour)
+		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "back"), -24*time.Hour)
 	}},
 	{name: "a signature postdated by a year", kinds: []string{"undeclared_signature"}, wantText: "timestamp is out of sequence", act: func(t *testing.T, n *night) {
-		n.misdate(n.sign(t, n.stack.Vault.RootToken, "ahead"), 365*24*time.Hour)
+		n.shiftTimestamps(n.sign(t, n.stack.Vault.RootToken, "ahead"), 365*24*time.Hour)
 		n.issue(t)
 		n.flags = []string{"--until", time.Now().Format(time.RFC3339Nano)}
 	}},
 	{name: "a root token backdated by a day", kinds: []string{"root_token_made"}, act: func(t *testing.T, n *night) {
-		n.misdate(n.root(t, "auth/token/create", map[string]any{}).RequestID, -24*time.Hour)
+		n.shiftTimestamps(n.root(t, "auth/token/create", map[string]any{}).RequestID, -24*time.Hour)
 	}},
 	{name: "an audit log entry is removed", kinds: []string{"unsigned_record"}, act: func(t *testing.T, n *night) {
 		n.issue(t)
@@ -165,7 +165,7 @@ var misuseNights = []nightCase{
 	}},
 }
 
-// lastNights change Vault or Signet permanently.
+// lastNights run last, because they change Vault or Signet permanently.
 var lastNights = []nightCase{
 	{name: "the log of the active node is missing", kinds: []string{"not_judged"}, wantText: "another Vault node's log is missing", act: func(t *testing.T, n *night) {
 		passTime(t, 2*time.Second)
@@ -289,8 +289,8 @@ func (n *night) dropLines(drop func(line string) bool) {
 	}
 }
 
-// misdate shifts the timestamps of a request's log entries, as clock skew would.
-func (n *night) misdate(requestID string, shift time.Duration) {
+// shiftTimestamps shifts the timestamps of a request's log entries, as clock skew would.
+func (n *night) shiftTimestamps(requestID string, shift time.Duration) {
 	lineOf := regexp.MustCompile(`(?m)^(.*` + requestID + `.*"time":")[^"]+`)
 	n.editLog = func(log string) string {
 		return lineOf.ReplaceAllString(log, "${1}"+time.Now().Add(shift).UTC().Format(time.RFC3339Nano))

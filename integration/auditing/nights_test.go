@@ -37,9 +37,9 @@ type nightCase struct {
 
 const exitInconclusive = 1
 
-// TestLongNights reconciles consecutive nights on one deployment, so each night's log includes
+// TestLongNightlyReconciliation reconciles consecutive nights on one deployment, so each night's log includes
 // all earlier ones. No finding may implicate anyone but the insider.
-func TestLongNights(t *testing.T) {
+func TestLongNightlyReconciliation(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {
 		t.Run(form, func(t *testing.T) {
@@ -67,7 +67,7 @@ func (a *auditor) runNight(t *testing.T, c *nightCase) {
 	c.act(t, n)
 	issueAtEachReplica(t, a.stack)
 
-	log := a.copyLog(t) // first, so that the records cover every signature in it
+	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	if n.editLog != nil {
 		filetest.Write(t, log, n.editLog(string(filetest.Read(t, log))))
 	}
@@ -126,7 +126,7 @@ func TestRetiredReplica(t *testing.T) {
 			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			stack.Signet(0).Stop(t)
-			passTime(t, time.Second) // logins with one SecretID are told apart only by their second
+			passTime(t, time.Second) // logins with the same SecretID must be in different seconds to be told apart
 			i := newInsider(stack, insiderAddress)
 			i.sign(t, i.logIn(t), "retired")
 			later := &recordstest.Chain{Replica: "later"}

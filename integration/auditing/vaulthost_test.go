@@ -23,7 +23,8 @@ import (
 // generateRootPath creates a root token from the unseal key, without authentication.
 const generateRootPath = "sys/generate-root/update"
 
-// vaultHostAttacks require root on Vault's host, and so its storage, binaries and unseal key.
+// vaultHostAttacks require root on Vault's host, which gives access to its storage, binaries
+// and unseal key.
 var vaultHostAttacks = map[string]attack{
 	"a root token, generated with the unseal key": {
 		act: func(t *testing.T, i *insider) string {
@@ -87,7 +88,7 @@ func TestLongSnapshotRestore(t *testing.T) {
 				resp, err := stack.Signet(0).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"client_credentials"}})
 				return err == nil && resp.Status == http.StatusOK
 			})
-			log := a.copyLog(t) // first, so that the records cover every signature in it
+			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 			got, _ := a.reconcile(t, log, a.copyRecords(t))
 			wantInsiders(t, &got, map[string]attack{"snapshot restored": {kind: "restore"}}, map[string]string{path: "snapshot restored"})
 		})

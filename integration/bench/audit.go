@@ -37,7 +37,7 @@ type auditResult struct {
 	Runs        []auditRun `json:"runs"`
 }
 
-// An auditRun holds one program's median round, with the peak memory of all rounds.
+// An auditRun holds the timing of one program's median round and its peak memory over all rounds.
 type auditRun struct {
 	Name    string        `json:"name"`
 	Wall    time.Duration `json:"wall_ns"`

@@ -49,7 +49,7 @@ func TestMeasure(t *testing.T) {
 }
 
 // The generated log and records reconcile without findings.
-func TestWrittenAudit(t *testing.T) {
+func TestGeneratedLogsReconcile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	written, jti, err := writeAudit(dir, 1<<20)

@@ -72,7 +72,7 @@ func TestQuick(t *testing.T) {
 }
 
 // A failed run leaves the results of an earlier run in the -json file.
-func TestFailedRunKeepsFigures(t *testing.T) {
+func TestFailedRunKeepsResults(t *testing.T) {
 	t.Parallel()
 	path := filetest.New(t, "bench.json", "earlier figures")
 	ctx, cancel := context.WithCancel(t.Context())

@@ -93,8 +93,8 @@ func readUsage(pid int) (u usage, err error) {
 	return usage{cpu: time.Duration(t.Nano()), peak: u.peak << 10}, nil // from KiB
 }
 
-// read returns each process's usage by name. It omits processes that have exited, since
-// the failing requests report that better.
+// read returns each process's usage by name. It omits processes that have exited, because
+// the resulting request failures give a more useful error.
 func (p *processes) read() map[string]usage {
 	usages := map[string]usage{}
 	for name, pid := range p.pids {

@@ -37,8 +37,8 @@ const (
 	mutualTLS     = "client_credentials, mutual TLS"
 
 	// With the unhashed audit log that `signet vault init --dedicated-mount` configures.
-	directClear      = "direct transit/sign, clear log"
-	credentialsClear = "client_credentials, clear log"
+	directUnhashed      = "direct transit/sign, clear log"
+	credentialsUnhashed = "client_credentials, clear log"
 )
 
 const (
@@ -97,7 +97,7 @@ func tokenGroups(levels []int) []group {
 		}
 		groups = append(groups, g)
 		if n == mainLevel {
-			unhashedLog := group{members: []measurement{{directClear, n}, {credentialsClear, n}}, unhashed: true}
+			unhashedLog := group{members: []measurement{{directUnhashed, n}, {credentialsUnhashed, n}}, unhashed: true}
 			groups = append(groups, unhashedLog)
 		}
 	}
@@ -113,8 +113,8 @@ type series struct {
 	// time are reported per signature or document.
 	perResponse int
 	newCaller   func() loadgen.Caller
-	// slow doubles the length of a round, because with so few responses each one would
-	// skew the rate.
+	// slow doubles the length of a round, for series with so few responses that a single
+	// one would skew the rate.
 	slow      bool
 	simulated bool // uses the delaying proxy, so CPU time and memory are not reported
 }
@@ -156,8 +156,8 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	all[static] = repeat(floor, s.jwkSetRequest(), `{"keys":`, 1)
 
 	// Only Vault's settings differ for these.
-	all[directClear] = all[direct]
-	all[credentialsClear] = all[credentials]
+	all[directUnhashed] = all[direct]
+	all[credentialsUnhashed] = all[credentials]
 
 	all[workload] = repeat(signet, s.assertionRequest(p.workloadToken(s)), accessToken, 1)
 	all[privateKey] = p.privateKeySeries(s)

@@ -114,7 +114,7 @@ func (b *sessionBench) usedMemory(ctx context.Context) (bytes float64, err error
 // subject returns the subject of the ith session. Each subject has one session.
 func subject(i int) string { return fmt.Sprintf("user:%016d", i) }
 
-// createSessions creates n sessions through Signet's store, so the data is as in production.
+// createSessions creates n sessions through Signet's store, so that the data matches production.
 func (b *sessionBench) createSessions(ctx context.Context) error {
 	var created atomic.Int64
 	ctx, cancel := context.WithCancelCause(ctx)

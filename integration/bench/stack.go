@@ -47,7 +47,7 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 	var output bytes.Buffer
 	s.cmd.Stdout, s.cmd.Stderr = &output, &output
 	// Terminate the devstack if this program is killed. Pdeathsig is tied to the starting
-	// thread (prctl(2)), which is safe because Go only ends threads locked to a goroutine.
+	// thread (prctl(2)), which is safe because Go terminates only threads locked to a goroutine.
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	_, _ = fmt.Fprintln(progress, "starting Vault, Redis and Signet ...")
 	if err := s.cmd.Start(); err != nil {

@@ -82,23 +82,25 @@ var tokenTargets = []target{
 		figure: p99Of, required: 0.5,
 	},
 	// A single caller waits for two sequential requests, its own and Signet's to Vault.
-	// Waking the idle processes in between varies by a fifth from run to run.
+	// The time to wake the idle processes in between varies by 20% from run to run.
 	{
 		name: "client_credentials over direct, p50", measurement: measurement{credentials, 1}, dividedBy: measurement{direct, 1},
 		figure: p50Of, required: 2.5, goal: 1.8,
 	},
-	// Single requests are batched too, so a ratio to them would fall whenever they improve.
+	// The baseline is direct batches. Signet batches single-token requests too, so a ratio to
+	// those would fall whenever they got faster.
 	{
 		name: "list of 1,000 over raw batches, rate", measurement: measurement{lists, 1}, dividedBy: measurement{batches, batchConnections},
 		figure: rateOf, atLeast: true, required: 0.5, goal: 0.7,
 	},
-	// Signet sends eight more headers and counts each request, which is a quarter of the
-	// CPU time of such a small request.
+	// Signet sends eight more headers and counts each request, which together account for a
+	// quarter of the CPU time of such a small request.
 	{
 		name: "JWK set over a static handler, rate", measurement: measurement{jwkSet, mainLevel}, dividedBy: measurement{static, mainLevel},
 		figure: rateOf, atLeast: true, required: 0.75,
 	},
-	// 3.1 is 0.25 ms over the baseline's 0.08 ms. A ratio also holds on slower machines.
+	// 3.1 is the goal of 0.25 ms divided by the baseline's 0.08 ms. Unlike an absolute time,
+	// the ratio also holds on slower machines.
 	{
 		name: "client_credentials over the floor, CPU", measurement: measurement{credentials, lowLevel}, dividedBy: measurement{floorCredentials, lowLevel},
 		figure: serviceCPU, required: 3.1,
@@ -180,7 +182,7 @@ func (v *verdict) results() (required, goal string) {
 	return required, goal
 }
 
-// Short rounds are noisy, so an unenforced target can be met but never missed.
+// requiredResult never reports an unenforced target as missed, because short rounds are noisy.
 func (v *verdict) requiredResult() string {
 	switch {
 	case v.Missed:

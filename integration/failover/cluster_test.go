@@ -133,7 +133,7 @@ func (c *cluster) failOnUnplannedFailover(t *testing.T) {
 }
 
 // killPrimary kills a shard's primary and waits until its replica accepts writes. See
-// load.killNode for lagging.
+// load.killNode for the meaning of lagging.
 func (c *cluster) killPrimary(t *testing.T, l *load, s *shard, lagging bool) *outage {
 	t.Helper()
 	c.waitReady(t)

@@ -102,7 +102,7 @@ func TestLongRedisMigration(t *testing.T) {
 	first, second := stack.Signet(0), stack.Signet(1)
 	l := &sessionLoad{balancer: &balancer{client: stack.Demo, replicas: []*integration.Signet{first, second}}}
 	for i := range callers {
-		_, token := first.Pair(t, stack.Demo, "user:"+strconv.Itoa(i))
+		_, token := first.StartSession(t, stack.Demo, "user:"+strconv.Itoa(i))
 		l.wg.Go(func() { l.run(token) })
 	}
 	var revoked []*revokedSession
@@ -119,7 +119,7 @@ func TestLongRedisMigration(t *testing.T) {
 	})
 
 	l.waitRefreshes(t)
-	access, refresh := first.Pair(t, stack.Demo, "user:alice")
+	access, refresh := first.StartSession(t, stack.Demo, "user:alice")
 	move.runAll(t)
 	useNewRedis := func(i int) {
 		config := stack.Config(i)

@@ -120,7 +120,7 @@ func (g *replicationGroup) failOnUnplannedFailover(t *testing.T) {
 }
 
 // killPrimary kills the primary and waits until a replica accepts writes. See load.killNode for
-// lagging.
+// the meaning of lagging.
 func (g *replicationGroup) killPrimary(t *testing.T, l *load, lagging bool) *outage {
 	t.Helper()
 	g.waitReady(t)

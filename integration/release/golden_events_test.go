@@ -22,8 +22,8 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 		t.Helper()
 		integration.Eventually(t, 30*time.Second, name+" with "+label, func() bool { return s.Metric(t, name, label) >= atLeast })
 	}
-	// TestGolden revoked version 1, so version 2 signs. One finding is always unknown because
-	// replicas may not list Vault's audit devices.
+	// TestGolden revoked version 1, so version 2 signs. The Vault check always has one "unknown"
+	// finding, because replicas are not allowed to list Vault's audit devices.
 	waitMetric("signet_ring_signing_version", "signet-es256", 2)
 	waitMetric("signet_vault_check_findings", "unknown", 1)
 
@@ -37,10 +37,10 @@ func triggerEvents(t *testing.T, stack *integration.Stack) (refreshedToken strin
 	s.Post(t, "/oauth2/token", integration.Client{ID: demo.ID, Secret: "wrong"}, clientCredentials).Want(t, http.StatusUnauthorized)
 
 	refreshedToken = triggerRefreshEvents(t, stack)
-	_, revoked := s.Pair(t, demo, "user:bob")
+	_, revoked := s.StartSession(t, demo, "user:bob")
 	s.Post(t, "/oauth2/revoke", demo, url.Values{"token": {revoked}}).Want(t, http.StatusOK)
 	for _, query := range []string{"subject=user:bob", "client=other", "subject=user:bob&client=demo"} {
-		s.Pair(t, demo, "user:bob")
+		s.StartSession(t, demo, "user:bob")
 		s.Request(t, http.MethodDelete, "/v1/sessions?"+query, demo).Want(t, http.StatusOK)
 	}
 
@@ -81,10 +81,10 @@ func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 	}
 
 	// Replay a token from two refreshes ago, then present another client's token.
-	_, reused := s.Pair(t, demo, "user:bob")
+	_, reused := s.StartSession(t, demo, "user:bob")
 	refresh(refresh(reused))
 	s.Refresh(t, demo, reused).Want(t, http.StatusBadRequest)
-	_, demoToken := s.Pair(t, demo, "user:bob")
+	_, demoToken := s.StartSession(t, demo, "user:bob")
 	s.Refresh(t, stack.Other, demoToken).Want(t, http.StatusBadRequest)
 
 	// Each case overwrites a session record. Two restore an earlier record, as a failover
@@ -98,7 +98,7 @@ func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 		"rolled_back":  {lostRefreshes: 3, status: http.StatusBadRequest},
 		"tampered":     {macXOR: 1, status: http.StatusBadRequest},
 	} {
-		firstAccess, token := s.Pair(t, demo, "user:bob")
+		firstAccess, token := s.StartSession(t, demo, "user:bob")
 		key := "signet:s:" + s.Post(t, "/oauth2/introspect", demo, url.Values{"token": {firstAccess}}).String(t, "sid")
 		record := []byte(store.Get(t.Context(), key).Val())
 		const macOffset = 50 // an offset within the MAC
@@ -115,7 +115,7 @@ func triggerRefreshEvents(t *testing.T, stack *integration.Stack) (access string
 	}
 
 	// A retry within the grace period leaves the session active.
-	_, repeated := s.Pair(t, demo, "user:alice")
+	_, repeated := s.StartSession(t, demo, "user:alice")
 	refresh(repeated)
 	refresh(repeated)
 	return access

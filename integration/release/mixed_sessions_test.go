@@ -24,10 +24,10 @@ import (
 
 // TestMixedVersionSessions checks that a rolling upgrade does not affect sessions. One
 // session is refreshed only at an old replica, and another at a randomly chosen old or new
-// replica. Both must get the same responses for as long as the first is active.
+// replica. Both sessions must get the same responses for as long as the first is active.
 //
-// Releases before 0.4.0 do not support late retries, so in that case they keep the short
-// grace period.
+// Releases before 0.4.0 do not support late retries, so in the "late retry" case their
+// replicas use the short grace period instead.
 func TestMixedVersionSessions(t *testing.T) {
 	t.Parallel()
 	const idle = 24 * time.Hour

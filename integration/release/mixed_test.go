@@ -66,7 +66,7 @@ func (i *installation) checkVault(t *testing.T) {
 // issue returns an access token that r signed with ring.
 func (i *installation) issue(t *testing.T, r replica, ring string) string {
 	t.Helper()
-	return r.IssueOn(t, i.Demo, "user:alice", ring)
+	return r.IssueWithRing(t, i.Demo, "user:alice", ring)
 }
 
 func parseToken(t *testing.T, token string) *jose.JSONWebSignature {
@@ -105,7 +105,7 @@ func verify(t *testing.T, r replica, token string) (c claims) {
 	return c
 }
 
-// checkTokens issues a token from each ring at first. The second replica must report it
+// checkTokens has the first replica issue a token from each ring. The second must report it
 // active and, except for the symmetric hs256Ring, publish its key.
 func (i *installation) checkTokens(t *testing.T, first, second replica) {
 	for _, ring := range []string{i.release.ring, i.head.ring, hs256Ring} {
@@ -129,7 +129,7 @@ func (i *installation) refresh(t *testing.T, r replica, token string) (access, s
 // checkSession refreshes a session at alternating replicas. A retry after a lost response
 // must get the same refresh token from either.
 func (i *installation) checkSession(t *testing.T, first, second replica) {
-	_, token := first.Pair(t, i.Demo, "user:alice")
+	_, token := first.StartSession(t, i.Demo, "user:alice")
 	for range 3 {
 		_, token = i.refresh(t, second, token)
 		_, token = i.refresh(t, first, token)
@@ -150,7 +150,7 @@ func (i *installation) checkSession(t *testing.T, first, second replica) {
 // session at the third. The current code resets the count, so the session must survive.
 func (i *installation) checkTabs(t *testing.T) {
 	const tabs = 4
-	_, token := i.head.Pair(t, i.Demo, "user:tabs")
+	_, token := i.head.StartSession(t, i.Demo, "user:tabs")
 	for round := range 100 {
 		var successors [tabs]string
 		var wg sync.WaitGroup
@@ -180,7 +180,7 @@ func (i *installation) checkTabs(t *testing.T) {
 // checkReplay replays a token from two refreshes ago, which must revoke the session at both
 // replicas. Replaying the most recently used token would count as a retry.
 func (i *installation) checkReplay(t *testing.T, first, second replica) {
-	_, oldToken := first.Pair(t, i.Demo, "user:alice")
+	_, oldToken := first.StartSession(t, i.Demo, "user:alice")
 	_, usedToken := i.refresh(t, second, oldToken)
 	access, newestToken := i.refresh(t, first, usedToken)
 	second.Refresh(t, i.Demo, oldToken).WantError(t, http.StatusBadRequest, "invalid_grant")
@@ -197,11 +197,11 @@ func (i *installation) wantRevoked(t *testing.T, r replica, owner integration.Cl
 	r.Refresh(t, owner, refresh).WantError(t, http.StatusBadRequest, "invalid_grant")
 }
 
-// checkRevocations revokes tokens and sessions at first in every way that the API offers,
-// and checks that second rejects them.
+// checkRevocations revokes tokens and sessions at the first replica in every way that the API
+// offers, and checks that the second replica rejects them.
 func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 	client := first.client
-	access, refresh := first.Pair(t, client, "user:bob")
+	access, refresh := first.StartSession(t, client, "user:bob")
 	first.Post(t, "/oauth2/revoke", client, url.Values{"token": {access}}).Want(t, http.StatusOK)
 	if second.Active(t, i.Demo, access) {
 		t.Error("revoked access token is active")
@@ -214,7 +214,7 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 	// the client-wide logout comes last. Uppercase words are placeholders.
 	for n, sessions := range []string{"/SID", "?subject=SUBJECT&client=CLIENT", "?subject=SUBJECT", "?client=CLIENT"} {
 		subject := fmt.Sprintf("user:%s-%d", client.ID, n)
-		access, refresh := first.Pair(t, client, subject)
+		access, refresh := first.StartSession(t, client, subject)
 		withoutSession := first.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject}).Want(t, http.StatusOK).String(t, "access_token")
 		names := strings.NewReplacer("SID", verify(t, first, access).SID, "SUBJECT", subject, "CLIENT", client.ID)
 		path := "/v1/sessions" + names.Replace(sessions)
@@ -231,8 +231,8 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 // checkSessionList creates a session at each replica and checks that both list the two
 // identically.
 func (i *installation) checkSessionList(t *testing.T) {
-	i.release.Pair(t, i.Demo, "user:carol")
-	i.head.Pair(t, i.Demo, "user:carol")
+	i.release.StartSession(t, i.Demo, "user:carol")
+	i.head.StartSession(t, i.Demo, "user:carol")
 	type session struct {
 		SID       string    `json:"sid"`
 		ClientID  string    `json:"client_id"`
@@ -260,7 +260,7 @@ func (i *installation) checkSessionList(t *testing.T) {
 // with the released one. No other replica is running, so all state comes from Vault, Redis
 // and the files. Tokens must keep their status, and the session must remain refreshable.
 func (i *installation) checkUpgradeAndRollback(t *testing.T) {
-	access, refreshToken := i.release.Pair(t, i.Demo, "user:alice")
+	access, refreshToken := i.release.StartSession(t, i.Demo, "user:alice")
 	revoked := i.release.ClientCredentials(t, i.Demo)
 	i.release.Post(t, "/oauth2/revoke", i.Demo, url.Values{"token": {revoked}}).Want(t, http.StatusOK)
 	i.head.Stop(t)

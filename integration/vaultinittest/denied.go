@@ -205,8 +205,8 @@ func orNil(b body) any {
 }
 
 // testUnexpectedTypes sends lists, and strings with commas or spaces, for restricted
-// parameters. Some pass the policy (an empty list has no value to deny), so the transit
-// engine must reject them.
+// parameters. Some get past the policy (an empty list contains no value to deny), so the
+// transit engine must reject them.
 func (s *suite) testUnexpectedTypes(t *testing.T) {
 	control := signBody(signer.ES256)
 	path := "transit/sign/" + ringOf(signer.ES256)

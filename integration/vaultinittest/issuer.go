@@ -64,7 +64,7 @@ func (s *suite) testIssuerSigns(t *testing.T) {
 	}
 	queue := signqueue.New(signqueue.Config{Vault: conn, InFlight: 1, BatchMax: 1, QueueMax: 1, VerifyAll: true})
 	t.Cleanup(func() {
-		// t.Context() is canceled before cleanup, so Close may return its error.
+		// t.Context() is canceled before cleanup, so Close may return the context's error.
 		if err := queue.Close(t.Context()); err != nil && !errors.Is(err, t.Context().Err()) {
 			t.Error(err)
 		}

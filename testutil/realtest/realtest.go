@@ -17,7 +17,7 @@ func Strict() bool { return os.Getenv("SIGNET_TEST_STRICT") != "" }
 func Soak() bool { return os.Getenv("SIGNET_SOAK") != "" }
 
 // Use skips the test under -short, or fails it if the run is also strict. Call it before
-// starting or connecting to a real server or program, which what names.
+// starting or connecting to a real server or program. what names that dependency in messages.
 func Use(t testing.TB, what string) {
 	t.Helper()
 	switch {

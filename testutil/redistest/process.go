@@ -20,7 +20,7 @@ import (
 type Process struct {
 	Addr string // 127.0.0.1:PORT
 	Port string
-	Dir  string // data and configuration directory; empty after StartProcess
+	Dir  string // data and configuration directory; not set by StartProcess
 
 	cmd *exec.Cmd
 }

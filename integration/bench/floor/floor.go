@@ -1,6 +1,6 @@
-// Package floor implements the benchmark's baseline, the least that a token service in Go
-// can do: a net/http server that signs with an in-memory key, authenticates no one and
-// stores nothing. Like Signet, it runs in its own process.
+// Package floor implements the benchmark's baseline, a minimal token service in Go: a
+// net/http server that signs with an in-memory key and has no authentication or storage.
+// Like Signet, it runs in its own process.
 package floor
 
 import (

@@ -1,8 +1,8 @@
 // Package loadgen measures the throughput and latency of an HTTP/1.1 server with a closed
 // loop: each persistent connection sends its next request once it has a response.
 //
-// The generator shares a machine with the server, so it must use little CPU time, and the
-// same for every server. It writes pre-encoded requests and parses only the status and body.
+// The generator shares a machine with the server, so its CPU cost must be low and independent
+// of the server under test. It writes pre-encoded requests and parses only the status and body.
 package loadgen
 
 import (
@@ -29,7 +29,7 @@ type Config struct {
 	NewCaller func() Caller
 	// A run warms up for Warm, then counts responses for Length.
 	Warm, Length time.Duration
-	// Edge is called when Length begins and when it ends.
+	// Edge is called at the start and at the end of the measured period.
 	Edge func()
 }
 
@@ -83,7 +83,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	}
 	for _, err := range errs {
 		if err != nil {
-			return Result{}, err // the others usually fail the same way
+			return Result{}, err // the other connections usually fail the same way
 		}
 	}
 	return newResult(conns, cfg.Length)
@@ -177,7 +177,7 @@ func (c *conn) measure(nextRequest Caller, from, to time.Time) error {
 }
 
 // exchange sends request and returns the response body. It retries a 503 immediately, so
-// latency includes rejected attempts. Any other status than 200 is an error, because the
+// latency includes rejected attempts. Any other non-200 status is an error, because the
 // rate of errors says nothing about the server's speed.
 func (c *conn) exchange(request []byte) ([]byte, error) {
 	for {

@@ -1,5 +1,5 @@
-// Package spiffe_test obtains tokens with go-spiffe. It shares the module of the cloud SDKs
-// so that Signet does not depend on go-spiffe.
+// Package spiffe_test obtains tokens with go-spiffe. It lives in the same module as the cloud
+// SDK tests so that Signet does not depend on go-spiffe.
 package spiffe_test
 
 import (
