@@ -88,8 +88,8 @@ func jwtHeader(m *strictyaml.Map) (kid, header string) {
 	return kid, object(members)
 }
 
-// stringMember returns a header member, or "" if it is absent. It rejects non-strings, as
-// RFC 7515 section 4.1 requires for kid and typ.
+// stringMember returns a header member, or "" if it is absent. It rejects other types,
+// because RFC 7515 section 4.1 requires kid and typ to be strings.
 func stringMember(m *strictyaml.Map, members map[string]json.RawMessage, name string) string {
 	value, present := members[name]
 	if !present {
@@ -117,8 +117,8 @@ func jwtClaims(m *strictyaml.Map, issuer string) string {
 	return object(members)
 }
 
-// fixedMembers returns the entries of m as JSON members. It rejects reserved names in any
-// case, because Signet either sets or forbids those members.
+// fixedMembers returns the entries of m as JSON members. It rejects reserved names
+// case-insensitively, because Signet either sets or forbids those members.
 func fixedMembers(m *strictyaml.Map, reserved ...string) map[string]json.RawMessage {
 	members := map[string]json.RawMessage{}
 	_ = json.Unmarshal([]byte(m.JSON()), &members) // cannot fail: m.JSON returns an object

@@ -19,7 +19,7 @@ func (l *loader) vaultTLS(vault *strictyaml.Map) VaultTLS {
 	m := vault.Map("tls")
 	t := VaultTLS{ServerName: m.String("server_name", "")}
 	t.Cert, t.Key = l.certificate(m)
-	if m.Has("ca_cert") { // redis.tls has this key
+	if m.Has("ca_cert") { // a likely mistake, because redis.tls has this key
 		m.Reject("ca_cert", "is not a setting of vault.tls", "move it to vault.ca_cert")
 	}
 	if t != (VaultTLS{}) && vault.Bool("insecure") {

@@ -22,7 +22,7 @@ type entry struct {
 	sid   string
 }
 
-// entryOf clamps score to the valid time range, which only a foreign write can exceed.
+// entryOf clamps score to the valid time range. Only other programs write scores outside it.
 func entryOf(sid string, score float64) entry {
 	return entry{start: int64(min(max(0, score), maxTime)), sid: sid}
 }
@@ -31,9 +31,9 @@ func entryOf(sid string, score float64) entry {
 // An older entry without a record is an orphan.
 const maxCreateDelay = time.Minute
 
-// errEmptyLifetime indicates that the requested expiry is already past on the Redis clock, or
-// precedes a revoked-before time. Signet only requests distant expiries, so this implies
-// clock skew and is treated as an outage.
+// errEmptyLifetime indicates that the requested expiry has already passed on the Redis clock,
+// or precedes a revoked-before time. Signet only requests expiries far in the future, so this
+// implies clock skew and is treated as an outage.
 var errEmptyLifetime = errors.New("the session would expire before it starts")
 
 // addToIndexes adds a session to its client's and subject's indexes, and returns its creation
@@ -119,7 +119,8 @@ func parseIndexResult(cmd *redis.Cmd) (parsed indexResult, err error) {
 }
 
 // prune removes orphans among the few entries sampled at each login, which is enough to keep
-// the index proportional to the number of active sessions. Errors are left to a later login.
+// the index proportional to the number of active sessions. It ignores errors, since later
+// logins prune again.
 func (s *Store) prune(ctx context.Context, o Owner, added indexResult) {
 	// Skip sessions created within the idle timeout, which are probably still active. The new
 	// session's start stands in for the current time; if a future revoked-before time moved
@@ -148,7 +149,8 @@ func orphansOf(entries []entry, records []string, now int64) (sids []string) {
 	return sids
 }
 
-// isOrphan reports whether e is too old to still lack a record. now is the Redis time in ms.
+// isOrphan reports whether e has no record and is too old to be a login in progress. now is
+// the Redis time in ms.
 func isOrphan(e entry, record string, now int64) bool {
 	return record == "" && e.start < now-maxCreateDelay.Milliseconds()
 }
@@ -194,8 +196,8 @@ func hashed(name string) string {
 
 func hashTag(name string) string { return "{" + hashed(name) + "}" }
 
-// index returns the key of o's index. There are no per-subject-and-client indexes, so such an
-// owner gets the subject's index, which spans all clients.
+// index returns the key of o's index. If o has both a subject and a client, that is the
+// subject's index, which spans all clients, because pairs have no index of their own.
 func (k keyspace) index(o Owner) string {
 	if o.Subject == "" {
 		return string(k) + "c:" + hashTag(o.ClientID)

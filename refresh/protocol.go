@@ -68,7 +68,7 @@ func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, more ...a
 	}
 	r, ok := parseRecord(reply[2])
 	if !ok || r.revoked {
-		// The script only returns active records. Distrust one that parseRecord disagrees with.
+		// The script only returns active records, so distrust the record if parseRecord disagrees.
 		v.outcome = outcomeBad
 		return v, nil
 	}

@@ -114,7 +114,7 @@ func (s *Store) fetch(ctx context.Context, sids []string) (now int64, records []
 	defer cancel()
 	pipe := s.cfg.Redis.Pipeline()
 	read := s.queueRecords(ctx, pipe, sids)
-	// Exec also fails on a missing key, so read checks each command instead.
+	// Exec also fails on a missing key, so the read function checks each command instead.
 	_, _ = pipe.Exec(ctx)
 	return read()
 }
@@ -124,8 +124,8 @@ func (s *Store) fetch(ctx context.Context, sids []string) (now int64, records []
 const timeScript = `local clock = redis.call('TIME')
 return tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)`
 
-// queueRecords adds fetch's commands to pipe. sids must not be empty. Call the result after
-// executing pipe.
+// queueRecords adds fetch's commands to pipe. sids must not be empty. Call the returned
+// function after executing pipe.
 func (s *Store) queueRecords(ctx context.Context, pipe redis.Pipeliner, sids []string) func() (now int64, records []string, err error) {
 	timeCmd := pipe.Eval(ctx, timeScript, []string{s.keyspace.session(sids[0])})
 	gets := make([]*redis.StringCmd, len(sids))

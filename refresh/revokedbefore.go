@@ -57,7 +57,8 @@ func (s *Store) readRevokedBefores(ctx context.Context, keys []string) (map[stri
 	return read()
 }
 
-// queueRevokedBefores adds reads of keys to pipe. Call the result after executing pipe.
+// queueRevokedBefores adds reads of keys to pipe. Call the returned function after executing
+// pipe.
 func queueRevokedBefores(ctx context.Context, pipe redis.Pipeliner, keys []string) func() (map[string]int64, error) {
 	gets := map[string]*redis.StringCmd{}
 	for _, key := range keys {
@@ -100,8 +101,8 @@ func parseRevokedBefore(get *redis.StringCmd) (int64, error) {
 	return at, err
 }
 
-// filterRevoked drops the sessions covered by a revoked-before time. It disregards change,
-// which lets RevokeAll count the sessions that were active before its own update.
+// filterRevoked drops the sessions covered by a revoked-before time. It acts as if change had
+// not been applied, which lets RevokeAll count the sessions that were active before its update.
 func (s *Store) filterRevoked(ctx context.Context, sessions []Session, change revokedBeforeChange) ([]Session, error) {
 	if len(sessions) == 0 {
 		return nil, nil

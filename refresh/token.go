@@ -48,7 +48,7 @@ func (f Family) SID() string {
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
 }
 
-// IsSID reports whether text is a well-formed sid. Nothing else is looked up in Redis.
+// IsSID reports whether text is a well-formed sid. Malformed sids are never looked up in Redis.
 func IsSID(text string) bool {
 	sum, err := base64.RawURLEncoding.DecodeString(text)
 	return err == nil && len(sum) == 16 && len(text) == 22 // check both, since the decoder ignores newlines

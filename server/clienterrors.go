@@ -48,11 +48,11 @@ var clientErrorDesc = prometheus.NewDesc("signet_clients_mistake_info",
 func (clientConfigErrors) Describe(ch chan<- *prometheus.Desc) { ch <- clientErrorDesc }
 
 func (errs clientConfigErrors) Collect(ch chan<- prometheus.Metric) {
-	places := map[string]bool{} // one location may have several errors, but series must be unique
+	locations := map[string]bool{} // one location may have several errors, but series must be unique
 	for _, f := range errs.first() {
-		places[strings.ToValidUTF8(f.Where, "?")] = true
+		locations[strings.ToValidUTF8(f.Where, "?")] = true
 	}
-	for place := range places {
+	for place := range locations {
 		ch <- prometheus.MustNewConstMetric(clientErrorDesc, prometheus.GaugeValue, 1, place)
 	}
 }

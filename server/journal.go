@@ -36,7 +36,7 @@ func (s *service) openJournal(stdout io.Writer) error {
 		Registerer: s.metrics,
 	}
 	if a.Stdout {
-		// A closed pipe must stop signing, by failing the write, but not kill the process.
+		// A closed pipe must fail the write, which stops signing, rather than kill the process.
 		signal.Ignore(syscall.SIGPIPE)
 		c.Stdout = stdout
 	}
@@ -134,7 +134,7 @@ func newJWKSStamp(etag string, at time.Time) jwksStamp {
 	return jwksStamp{etag: etag, day: at.UTC().Format(time.DateOnly)}
 }
 
-// jwksRecord returns the record for the published keys, which may include former ones.
+// jwksRecord returns the record for the published keys, which may include a former issuer's.
 func jwksRecord(keys, former []signer.Key) audit.Record {
 	r := audit.Record{Event: audit.EventJWKS}
 	for _, k := range keys {

@@ -11,8 +11,8 @@ import (
 	"signet/internal/wait"
 )
 
-// listenMTLS returns the server for mutual TLS. Its connections are tracked by public and
-// count against the same limit.
+// listenMTLS returns the server for mutual TLS. Its connections are tracked by the public
+// server and count against the same limit.
 func (s *service) listenMTLS(ctx context.Context, public *server, slots connectionSlots) (*server, error) {
 	settings := s.cfg.Listen.MTLS
 	tlsConfig, err := tlsutil.ServerConfig(settings.TLS.Cert, settings.TLS.Key, s.logger)
@@ -22,7 +22,7 @@ func (s *service) listenMTLS(ctx context.Context, public *server, slots connecti
 	// The handshake only proves possession of the key. Each client has its own CAs, so the
 	// chain is verified per request, where a rejection can also be explained.
 	tlsConfig.ClientAuth = tls.RequestClientCert
-	// A resumed session would keep the certificate that the client has since renewed.
+	// A resumed TLS session would keep the client's old certificate after a renewal.
 	tlsConfig.SessionTicketsDisabled = true
 
 	mtls := newServer(public.Handler, s.logger)
@@ -41,8 +41,9 @@ func (s *service) listenMTLS(ctx context.Context, public *server, slots connecti
 // ctx is done. Otherwise the next request on them would be rejected even though the client
 // has a renewed certificate.
 //
-// A request that races with the close fails, so it waits for half of the margin, by which
-// time responses have closed every busy connection gracefully.
+// A request that races with the close fails, so closeExpiring waits until only half of
+// [httpapi.ReconnectMargin] remains. By then every busy connection has been closed gracefully
+// after a response.
 func (s *server) closeExpiring(ctx context.Context) error {
 	for wait.Sleep(ctx, time.Second) {
 		for conn, since := range s.idle() {

@@ -44,7 +44,7 @@ func openFileLimit() uint64 {
 	return limit.Cur
 }
 
-// listenPublic opens the public listener, whose connections each take one of slots.
+// listenPublic opens the public listener. Each of its connections holds a slot.
 func (s *service) listenPublic(ctx context.Context, slots connectionSlots) (*server, error) {
 	settings := s.cfg.Listen
 	public := newServer(s.api.Public(), s.logger)
@@ -94,7 +94,7 @@ func newEvictor(public *server, limit int, logger *slog.Logger, metrics promethe
 
 // Run evicts connections as needed until ctx is done. It always returns nil.
 func (e *evictor) Run(ctx context.Context) error {
-	var lastFull time.Time // zero unless full within the last minute
+	var lastFull time.Time // when the limit was last reached; zero if not within the last minute
 	for wait.Sleep(ctx, 100*time.Millisecond) {
 		switch {
 		case e.server.open.Load() >= int64(e.limit):

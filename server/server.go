@@ -26,8 +26,8 @@ type server struct {
 	idleSince sync.Map
 }
 
-// newServer returns a server that sets the limits net/http leaves open, so that a slow or
-// silent client cannot hold a connection forever.
+// newServer returns a server with the limits that net/http leaves unset, so that a slow or
+// idle client cannot hold a connection forever.
 func newServer(handler http.Handler, logger *slog.Logger) *server {
 	const (
 		sendTimeout    = 10 * time.Second // for the client to send a request
@@ -52,7 +52,7 @@ func newServer(handler http.Handler, logger *slog.Logger) *server {
 	return s
 }
 
-// listen opens the listener. field names the address's setting in errors.
+// listen opens the listener. field is the name of the address setting, for error messages.
 func (s *server) listen(ctx context.Context, address, field string) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -65,8 +65,8 @@ func (s *server) listen(ctx context.Context, address, field string) error {
 	return nil
 }
 
-// serve serves, with TLS if TLSConfig is set, and returns nil once the server is closed or
-// shut down. It ignores the context.
+// serve handles connections, with TLS if TLSConfig is set, and returns nil once the server is
+// closed or shut down. It ignores the context.
 func (s *server) serve(context.Context) error {
 	var err error
 	if s.TLSConfig != nil {
@@ -107,7 +107,7 @@ func (s *server) idle() map[net.Conn]time.Time {
 
 // closeUnused closes connections that never carried a request, which clients and load
 // balancers open in advance. http.Server.Shutdown would otherwise wait five seconds for
-// them, longer than the request deadline. Shutdown runs it in its own goroutine.
+// them, longer than the request deadline. Shutdown runs closeUnused in its own goroutine.
 func (s *server) closeUnused() {
 	time.Sleep(250 * time.Millisecond) // allow for a request sent just before the listener closed
 	for conn, since := range s.idle() {

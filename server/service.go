@@ -86,7 +86,7 @@ func (s *service) assemble() error {
 	s.canary = signer.NewCanary(signer.CanaryConfig{
 		Keys:        s.rings,
 		Backend:     s.queue,
-		RecordCount: s.countRecords, // while it grows, canaries anchor the journal's hash in Vault's audit log
+		RecordCount: s.countRecords, // while the count grows, canaries anchor the hash chain in Vault's audit log
 		Rings:       cfg.RingNames(),
 		Logger:      s.logger,
 		Registerer:  s.metrics,

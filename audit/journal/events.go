@@ -94,9 +94,9 @@ func (b *eventBuffer) summarize(now time.Time) {
 
 // push buffers r, or drops it if the buffer is full. b.mu must be held.
 //
-// Derivations are never dropped, because an auditor would take an unrecorded one in Vault's
-// log for an attack. They are rare, happening only after authenticating to Vault or
-// rotating a key.
+// Derivation records are never dropped, because an auditor would treat a derivation that
+// appears only in Vault's audit log as an attack. They are rare, occurring only after
+// authenticating to Vault or rotating a key.
 func (b *eventBuffer) push(r audit.Record) {
 	if len(b.records) >= maxBuffered && r.Event != audit.EventDerived {
 		b.lost++

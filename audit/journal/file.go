@@ -21,9 +21,8 @@ import (
 // Fsync selects when records are synced to disk. The values match Redis's appendfsync.
 type Fsync string
 
-// No policy loses records if only the process crashes. If the host crashes, unsynced
-// records are lost, and `signet audit reconcile` reports their signatures as
-// undeclared_signature.
+// A process crash loses no records under any policy. If the host crashes, unsynced records
+// are lost, and `signet audit reconcile` reports their signatures as undeclared_signature.
 const (
 	Always      Fsync = "always"   // before signing; concurrent batches share an fsync
 	EverySecond Fsync = "everysec" // within a second
@@ -41,7 +40,7 @@ type file struct {
 	checked  time.Time   // when Write last checked for a rename
 	checkNow atomic.Bool // forces that check on the next Write
 
-	f       *os.File     // replaced after a rename, under syncing
+	f       *os.File     // replaced after a rename, while holding syncing
 	written atomic.Int64 // total bytes written, across all files
 
 	// syncing is held during an fsync and guards the fields below.

@@ -19,7 +19,7 @@ import (
 // records cannot be altered without breaking the match.
 func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references []string, err error) {
 	id, references, upTo, err := j.writeIntents(batch)
-	// Only Always requires the records to be on disk before signing.
+	// Only the Always policy requires the records to be on disk before signing.
 	if err != nil || j.file == nil || j.cfg.Fsync != Always {
 		return id, references, err
 	}
@@ -35,8 +35,8 @@ func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references [
 }
 
 // writeIntents writes a batch's intent records. upTo is the byte count that must be synced
-// before signing. It is read under j.mu because, if it included a later batch, [file.sync]
-// could miss a failed fsync of this one.
+// before signing. It is read while holding j.mu: if it included a later batch's bytes,
+// [file.sync] could miss a failed fsync of this batch.
 func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references []string, upTo int64, err error) {
 	now := j.cfg.Now()
 	j.mu.Lock()

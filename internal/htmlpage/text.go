@@ -62,7 +62,7 @@ func fitWidth(text string, pixels float64) string {
 func widthOf(r rune) float64 {
 	const lastLatin, firstHangul = 0x24f, 0x1100
 	switch {
-	case r >= firstHangul: // ideographs and emoji too; some of the others are narrower
+	case r >= firstHangul: // includes ideographs and emoji; overestimates some other characters
 		return 1.1 * fontSize
 	case strings.ContainsRune("MWmw@%—…", r), unicode.IsUpper(r):
 		return 0.9 * fontSize
@@ -82,7 +82,8 @@ func Timestamp(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04:05")
 }
 
-// Age formats d in the largest unit that gives at least two: "47 hours", not "1 day".
+// Age formats d in the largest unit that yields a count of at least two: "47 hours", not
+// "1 day".
 func Age(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:

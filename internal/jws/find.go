@@ -45,7 +45,7 @@ func Find(text string) (tokens []string) {
 	}
 }
 
-// scanToken returns the JWT at the start of text, if any, and the bytes it occupies there.
+// scanToken returns the JWT at the start of text, if any, and the number of bytes consumed.
 func scanToken(text string) (token string, length int) {
 	header, rest, hasHeader := strings.Cut(text[:min(len(text), 2*MaxSize)], ".")
 	payload, rest, hasPayload := strings.Cut(rest, ".")

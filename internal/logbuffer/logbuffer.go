@@ -1,5 +1,5 @@
-// Package logbuffer batches log writes. Unbuffered logging makes one system call per
-// request under a lock, which under load is a tenth of the cost of issuing a token.
+// Package logbuffer batches log writes. Unbuffered logging makes one system call per request
+// while holding a lock. Under load, that accounts for a tenth of the cost of issuing a token.
 package logbuffer
 
 import (

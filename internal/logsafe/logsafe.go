@@ -38,12 +38,12 @@ func MaskSecrets(text string) string {
 // bidirectional controls, which JSON encoders leave as they are. It returns line itself if
 // nothing needs to change, and never modifies it.
 //
-// A control is escaped in the decoded value, not merely in its encoding: U+202E decodes as
-// the six characters \u202e. The result therefore survives a log shipper that re-encodes
-// it, and auditors of any release can still recompute a shipped record's hash.
+// The escaping applies to the decoded value, not just its encoding: U+202E becomes a string
+// that decodes to the six characters \u202e. The result therefore survives a log shipper that
+// re-encodes it, and auditors of any release can still recompute a shipped record's hash.
 func JSON(line []byte) []byte { return sanitize(line, `\\u%04x`) }
 
-// Text returns what s decodes to after its JSON encoding has passed through [JSON].
+// Text sanitizes a plain string. The result equals encoding s, applying [JSON] and decoding.
 func Text(s string) string { return string(sanitize([]byte(s), `\u%04x`)) }
 
 func sanitize(text []byte, escapeFormat string) []byte {

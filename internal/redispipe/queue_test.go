@@ -53,8 +53,8 @@ func echoAll(cmds []redis.Cmder) error {
 
 var errReset = errors.New("connection reset by peer")
 
-// resetConnection simulates a connection that breaks, in a batch after the first command
-// has received redis.Nil. Like go-redis, it leaves the other commands without an error
+// resetConnection simulates a broken connection. In a batch, it breaks after the first
+// command has received redis.Nil. Like go-redis, it leaves the other commands' errors unset,
 // for the Client to fill in.
 func resetConnection(cmds []redis.Cmder) error {
 	if len(cmds) > 1 {
@@ -65,8 +65,8 @@ func resetConnection(cmds []redis.Cmder) error {
 	return errReset
 }
 
-// panicInClient simulates a panic in go-redis, in a batch after the first command has
-// received redis.Nil.
+// panicInClient simulates a panic in go-redis. In a batch, it panics after the first command
+// has received redis.Nil.
 func panicInClient(cmds []redis.Cmder) error {
 	if len(cmds) > 1 {
 		cmds[0].SetErr(redis.Nil)
@@ -283,8 +283,8 @@ func TestLargeCalls(t *testing.T) {
 func TestCanceledCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		// Under 50 ms, after which the Client would send the queued calls in a third round
-		// trip.
+		// Stay under 50 ms, after which the Client would send the queued calls in a third
+		// round trip.
 		const timeout = 40 * time.Millisecond
 		c, network := newClient(t, nil)
 		canceled, cancel := context.WithCancel(t.Context())
@@ -393,7 +393,7 @@ func TestStalledConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const (
 			maxTrips  = 8
-			stallTime = 51 * time.Millisecond // slightly longer than the Client's
+			stallTime = 51 * time.Millisecond // slightly longer than the Client's stallTime
 		)
 		c, network := newClient(t, nil)
 		echo(t.Context(), c, "0")

@@ -178,8 +178,8 @@ func TestReconnectsImmediately(t *testing.T) {
 	port := redistest.FreePort(t)
 	client := open(t, redisstate.Config{Addresses: []string{"127.0.0.1:" + port}})
 	var callers sync.WaitGroup
-	// Fail 200 commands. Beyond the pool size of 64, go-redis would normally redial only once
-	// a second.
+	// Fail 200 commands. After 64 failed dials (the pool size), go-redis would normally redial
+	// only once a second.
 	for range 8 {
 		callers.Go(func() {
 			for range 25 {

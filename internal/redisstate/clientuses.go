@@ -88,7 +88,7 @@ func (u *ClientUses) Run(ctx context.Context) error {
 		RecoveryMessage: "storing client last-use times again",
 	}
 	const secondsPerMinute = 60
-	var stored map[ClientCredential]bool // during the current minute
+	var stored map[ClientCredential]bool // flushed during the current minute
 	var err error
 	for second := 0; ctx.Err() == nil; second++ {
 		newMinute := second%secondsPerMinute == 0
@@ -142,9 +142,9 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	return nil
 }
 
-// Read returns the last use of each credential that has one, and the time since which uses are
-// known, which is zero if tracking has not begun. Addresses are untrusted, since anyone with
-// write access to Redis can change them.
+// Read returns the last use of each credential that has one, and the start of the period that
+// the data covers, which is zero if tracking has not begun. Addresses are untrusted, since
+// anyone with write access to Redis can change them.
 func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (uses map[ClientCredential]ClientUse, since time.Time, err error) {
 	const op = "reading client last-use times"
 	first, err := u.client.Get(ctx, u.sinceKey()).Result()

@@ -10,7 +10,7 @@ import (
 	"signet/testutil/redistest"
 )
 
-// The second round overwrites an existing use, and must keep the start of tracking.
+// The second round overwrites an existing use, but must not change when tracking began.
 func TestClientUsesInFullRedis(t *testing.T) {
 	t.Parallel()
 	address := redistest.Start(t, "--maxmemory", "1", "--maxmemory-policy", "noeviction")

@@ -78,7 +78,7 @@ return 1`)
 // usable again. The marker remains if Redis is unavailable at that point.
 //
 // Markers share the denylist's key prefix because existing ACLs allow only certain keys.
-// They are longer than token IDs, so the two cannot collide.
+// Single-use IDs are longer than token IDs, so the two cannot collide.
 func (d *Denylist) UseOnce(ctx context.Context, id string, ttl time.Duration) (first bool, release func(), err error) {
 	first, err = d.mark(ctx, d.key(id), max(1, ttl.Milliseconds()))
 	if err != nil {
@@ -97,8 +97,8 @@ func (d *Denylist) mark(ctx context.Context, key string, ms int64) (first bool, 
 	set := redis.NewBoolCmd(ctx, "set", key, "1", "px", ms, "nx")
 	err = d.send(ctx, set)
 	if isFull(err) {
-		// Clients that authenticate with an assertion must still be able to revoke. Markers
-		// expire as fast as they are added, so memory use does not grow.
+		// Clients that authenticate with an assertion must still be able to revoke tokens.
+		// Markers expire as fast as they are added, so memory use does not grow.
 		return markScript.Run(ctx, d.client, []string{key}, ms).Bool()
 	}
 	if err != nil {

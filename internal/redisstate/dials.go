@@ -46,8 +46,8 @@ func (d finishDials) DialHook(next redis.DialHook) redis.DialHook {
 }
 
 // tlsConn lets the pool detect that the server has closed a TLS connection. go-redis checks
-// the socket of each pooled connection before use, but tls.Conn does not expose it. After
-// a server restart or ACL LOAD, every pooled connection would fail one caller.
+// the socket of each pooled connection before use, but tls.Conn does not expose it. Without
+// this, each pooled connection would fail one call after a server restart or ACL LOAD.
 type tlsConn struct{ *tls.Conn }
 
 // SyscallConn returns the underlying socket. go-redis discards the connection if the socket

@@ -12,8 +12,8 @@ import (
 )
 
 // ErrNotReplicated indicates that a write reached the primary but too few replicas. The
-// caller may rerun the script, provided that it writes even when the value is unchanged.
-// WAIT covers only its own connection's writes, so without one it succeeds immediately.
+// caller may rerun the script, provided that it writes even when the value is unchanged:
+// WAIT covers only its own connection's writes, and succeeds immediately if there are none.
 var ErrNotReplicated = errors.New("too few replicas acknowledged the write")
 
 // A ReplicatedWriter runs scripts and waits for Redis replicas to acknowledge their writes.

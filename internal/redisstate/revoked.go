@@ -95,7 +95,7 @@ func (r *Revocations) RestoreRevoked(ctx context.Context, kid string) error {
 	return r.Revoke(ctx, kid, Revocation{})
 }
 
-// successorTTL can be short because an overlapping run checks the marker within seconds.
+// successorTTL can be short because a concurrent revocation checks the marker within seconds.
 const successorTTL = time.Minute
 
 // successorKey uses the seen: prefix, which deploy/redis/users.acl allows.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// CreateReadable is like [Replace], but lets everyone who can list the directory read the
-// file, whatever the umask. As far as the caller is permitted, the file gets the directory's
-// owner and group, so that a service can read what an operator creates with sudo.
+// CreateReadable is like [Replace], but makes the file readable by everyone who can list the
+// directory, regardless of the umask. If the caller has permission, the file also gets the
+// directory's owner and group, so that a service can read what an operator creates with sudo.
 func CreateReadable(path string, write func(io.Writer) error) error {
 	dir, err := os.Stat(filepath.Dir(path))
 	if err != nil {

@@ -34,9 +34,9 @@ func nestedAliases(n int) string {
 	return text.String()
 }
 
-// These files would cost the parser gigabytes or hours, except for the two ordinary ones.
-// Those end in a control character, which shows that they pass the limits without waiting for
-// the parser.
+// All but the two ordinary files would cost the parser gigabytes or hours. The ordinary files
+// end in a control character: rejection for that reason shows that they passed the limits,
+// without the cost of parsing them.
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("k", strictyaml.MaxSize/2)

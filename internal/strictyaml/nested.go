@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// NestedStrings yields the strings in a tree of mappings with arbitrary keys, each with the
-// keys that lead to it. An empty nested mapping and any other value, including null, are
-// violations, and are yielded as "".
+// NestedStrings yields the strings in a tree of mappings with arbitrary keys, each with its
+// key path. Empty nested mappings and non-string values, including null, are violations and
+// are yielded as "".
 func (m *Map) NestedStrings() iter.Seq2[[]string, string] {
 	return func(yield func([]string, string) bool) { m.walkStrings(nil, yield) }
 }

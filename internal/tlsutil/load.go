@@ -93,8 +93,9 @@ func NewClient(caFile string) (*http.Client, error) {
 	}, nil
 }
 
-// Remedy suggests a fix for a certificate verification error, returning trust for an
-// unknown CA. It matches crypto/x509's text, because intermediate packages lose the type.
+// Remedy suggests a fix for a certificate verification error. For an unknown CA, it returns
+// the caller's advice, trust. It matches crypto/x509's error text, because intermediate
+// packages lose the error type.
 func Remedy(err error, trust string) string {
 	contains := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
@@ -113,7 +114,7 @@ const maxDocumentSize = 1 << 20
 // A ResponseError reports a response that is not the requested document. Its text is safe
 // to show to clients, unlike other errors, which may reveal how the server is reached.
 type ResponseError struct {
-	// Reason is a predicate such as "returned 502 Bad Gateway".
+	// Reason is a verb phrase such as "returned 502 Bad Gateway".
 	Reason string
 }
 

@@ -10,8 +10,8 @@ import (
 	"signet/internal/wait"
 )
 
-// reloadInterval is how often the certificate files are reread. Renewal then needs no
-// restart, and few handshakes touch the disk.
+// reloadInterval is how often the certificate files are reread, so that renewal needs no
+// restart while few handshakes touch the disk.
 const reloadInterval = 10 * time.Second
 
 // ServerConfig returns a TLS configuration that serves the certificate in the given PEM

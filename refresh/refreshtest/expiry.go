@@ -18,8 +18,8 @@ var expiryTests = map[string]func(*fixture){
 	"ExpiresBetweenCheckAndCommit": expiresBeforeCommit,
 }
 
-// useShortLifetimes sets the idle timeout to 2 × Harness.Grace and the absolute lifetime to
-// 3 ×.
+// useShortLifetimes sets the idle timeout to twice Harness.Grace and the absolute lifetime to
+// three times Harness.Grace.
 func (f *fixture) useShortLifetimes() {
 	f.configure(func(c *refresh.Config) {
 		c.Grace = f.harness.Grace

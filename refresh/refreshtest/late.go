@@ -87,7 +87,7 @@ func lateRetriesShareOneSuccessor(f *fixture) {
 	}
 	f.wantEvents(refresh.EventGrace)
 
-	// They do so again after the response counts as lost.
+	// They refresh again once the response is presumed lost.
 	f.waitUntilLost()
 	next, _ := f.mustRefresh(token)
 	f.wantEvents(refresh.EventReplaced)
@@ -117,9 +117,9 @@ func lateTwoHolders(f *fixture) {
 	f.wantRejected(attackerToken, refresh.CauseRevoked)
 }
 
-// Shortly after a refresh, any of the five tokens before the last used one may be a delayed
-// request, and gets ErrSuperseded. An older token is reuse, as are those five once
-// LostAfter has passed.
+// Shortly after a refresh, any of the five tokens before the last used one may come from a
+// delayed request, and gets ErrSuperseded. Presenting an older token counts as reuse, as does
+// presenting one of those five once LostAfter has passed.
 func lateSlowRequest(f *fixture) {
 	f.useLatePolicy()
 	const (
@@ -178,8 +178,8 @@ func lateGraceIsRemoved(f *fixture) {
 	f.wantEnded(session.SID)
 }
 
-// A client that never stores its new tokens can refresh with the same one 255 times, after
-// which it is reuse.
+// A client that never stores its new tokens can refresh with the same one 255 times. The next
+// attempt counts as reuse.
 //
 // The limit exists because replicas before 0.4.0 write random bytes where the record holds the
 // parent generation, and the script recognizes those by a gap of more than 255.
@@ -217,7 +217,7 @@ func lateAfterOldReplica(f *fixture) {
 	}
 }
 
-// Once the default grace period has passed, only the client with its own long one can retry.
+// Once the default grace period has passed, only the client with a longer one can retry.
 func latePolicyIsPerClient(f *fixture) {
 	phonePolicy := refresh.SessionPolicy{Idle: 48 * time.Hour, Grace: 48 * time.Hour, LostAfter: f.harness.Grace}
 	f.configure(func(c *refresh.Config) {

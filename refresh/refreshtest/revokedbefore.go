@@ -257,8 +257,8 @@ func revokedBeforeForged(f *fixture) {
 	}
 }
 
-// With too little time left to count, RevokeAll still revokes everything and reports an
-// incomplete count.
+// If the deadline leaves no time to count the sessions, RevokeAll still revokes them all and
+// reports an incomplete count.
 func revokeAllNearDeadline(f *fixture) {
 	alice := f.uniqueName("alice")
 	owner := refresh.Owner{Subject: alice}
@@ -396,8 +396,9 @@ func revokeChecksOwner(f *fixture) {
 // Clock skew between cluster nodes, or a clock set back, can put a session's start in the
 // future. RevokeAll must cover that session too.
 //
-// The test creates one by setting a future revoked-before time, which new sessions start
-// after. It blocks tombstones so that only the new revoked-before time can take effect.
+// The test creates such a session by setting a future revoked-before time, because new
+// sessions start after that time. It blocks tombstone writes so that only the new
+// revoked-before time can take effect.
 func coversFutureSessions(f *fixture) {
 	for i := range ownerKinds {
 		for _, bySubject := range []bool{true, false} {

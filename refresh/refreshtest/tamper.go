@@ -94,9 +94,9 @@ func changedBeforeEachStep(f *fixture) {
 	}
 }
 
-// recordHeader returns a record header that expires far in the future. firstBytes holds the
-// format and status. idleExpiry is the first byte of the idle expiry; that of the absolute
-// expiry is 2.
+// recordHeader returns a record header whose absolute expiry is far in the future (its first
+// byte is 2). firstBytes holds the format and status, and idleExpiry is the first byte of the
+// idle expiry.
 func recordHeader(firstBytes, idleExpiry string) string {
 	const (
 		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is the MAC key's
@@ -186,9 +186,9 @@ func tamperedIndexValue(f *fixture) {
 			f.loginAt(session.Subject, session.ClientID) // works again
 		}
 
-		// Corrupt the subject's index again, by renaming because some writers fail on an
-		// existing key. RevokeAll revokes the session but counts 0, since it cannot read
-		// the index.
+		// Corrupt the subject's index again. Write to another key and rename it, because some of
+		// the write functions fail on an existing key. RevokeAll revokes the session but counts
+		// 0, since it cannot read the index.
 		index := subjectIndex(session.Subject)
 		if err := write(index + "x"); err != nil {
 			f.t.Fatalf("writing %s: %v", name, err)

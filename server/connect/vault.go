@@ -48,9 +48,9 @@ func Credentials(a config.Auth) vaultapi.Credentials {
 	}
 }
 
-// SetAuth copies a into l, from which `signet vault init` creates a role. With token auth,
-// another program logs in by an unknown method, so l is left unchanged and defaults to an
-// AppRole.
+// SetAuth copies the auth settings into l, from which `signet vault init` creates a role. With
+// token auth, another program authenticates by an unknown method, so l is left unchanged and
+// defaults to an AppRole.
 func SetAuth(l *vaultinit.Login, a config.Auth) {
 	if a.Method == config.AuthToken || a.Method == config.AuthTokenFile {
 		return

@@ -140,7 +140,7 @@ func (h *history) hour(now *sample) hour {
 	return out
 }
 
-// add attributes the increase between two samples to the minute of the first.
+// add attributes the increase between two samples to the minute of the earlier one.
 func (h *hour) add(before, after *sample) {
 	valid := after.tokens >= before.tokens && after.unauthenticated >= before.unauthenticated
 	if !valid { // counters never decrease
