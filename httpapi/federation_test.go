@@ -299,7 +299,7 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
 			onLaptop := s.okta.idToken("alice", 2*time.Minute, map[string]any{"sid": nil})
 			if w := s.exchange("portal", onLaptop, false); w.Code != http.StatusOK {
-				s.t.Errorf("logging out on the phone also ended the laptop's login: %s", w.Body)
+				s.t.Errorf("logging out on the phone also revoked the laptop's session: %s", w.Body)
 			}
 			s.logIn("portal", onLaptop)
 		},

@@ -33,7 +33,7 @@ func TestMixedVersionSessions(t *testing.T) {
 	const idle = 24 * time.Hour
 	halfMinute := refresh.SessionPolicy{Idle: idle, Grace: 30 * time.Second}
 	late := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
-	for _, commit := range []string{released, "5320e2d", "f0a6354", "4740854d"} { // all releases
+	for _, commit := range []string{released, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238"} { // all releases
 		oldScript := integration.FileAt(t, commit, "refresh/protocol.lua")
 		lateAtOld := halfMinute
 		if supportsLateRetry(oldScript) {
@@ -197,6 +197,7 @@ func newOldScriptHook(t *testing.T, old string) *oldScriptHook {
 		withoutFourth := "local sent = ARGV\nlocal ARGV = {}\nfor i, value in ipairs(sent) do if i ~= 4 then ARGV[#ARGV + 1] = value end end\n"
 		old = withoutFourth + old
 	}
+	old = redisstate.SetEvenIfFull + old // called by the scripts of 0.7.0 and later
 	// This must match the script that the store sends, including its prefix.
 	head := redisstate.SetEvenIfFull + string(filetest.Read(t, "../../refresh/protocol.lua"))
 	h.scripts = map[string]string{head: old, redis.NewScript(head).Hash(): redis.NewScript(old).Hash()}
