@@ -40,8 +40,8 @@ func TestUnresponsiveNode(t *testing.T) {
 			t.Fatalf("listed %d sessions, %v, want 1", len(page), err)
 		}
 	}
-	if ended, err := store.Revoke(t.Context(), session.SID, refresh.Owner{ClientID: session.ClientID}); err != nil || !ended {
-		t.Fatalf("Revoke = %v, %v, want true", ended, err)
+	if revoked, err := store.Revoke(t.Context(), session.SID, refresh.Owner{ClientID: session.ClientID}); err != nil || !revoked {
+		t.Fatalf("Revoke = %v, %v, want true", revoked, err)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 			return nil
 		},
 		"by login": func(session *refresh.Session, _ string) error {
-			_, err := store.EndLogin(ctx, "login "+session.SID, time.Now())
+			_, err := store.RevokeLogin(ctx, "login "+session.SID, time.Now())
 			return err
 		},
 		"by subject":            revokeAll(refresh.Owner{Subject: subject}),

@@ -24,9 +24,9 @@ func (f *fixture) createFromLogin(signedAt time.Time, names ...string) (token st
 	return token, loggedOut
 }
 
-func (f *fixture) endLogin(name string, until time.Time, want int) {
+func (f *fixture) revokeLogin(name string, until time.Time, want int) {
 	f.t.Helper()
-	ended, err := f.store.EndLogin(f.ctx(), name, until)
+	ended, err := f.store.RevokeLogin(f.ctx(), name, until)
 	if err != nil || len(ended) != want {
 		f.t.Errorf("revoked %d sessions, want %d: %v", len(ended), want, err)
 	}
@@ -45,17 +45,17 @@ func logoutRevokesSessions(f *fixture) {
 	signedAt := f.serverNow().Truncate(time.Second)
 	laptop, _ := f.createFromLogin(signedAt, first, user)
 	phone, _ := f.createFromLogin(signedAt, second, user)
-	f.endLogin(first, signedAt, 1)
+	f.revokeLogin(first, signedAt, 1)
 	if f.isActive(laptop) || !f.isActive(phone) {
 		f.t.Error("want only the logged-out session to be revoked")
 	}
-	f.endLogin(user, signedAt, 1)
+	f.revokeLogin(user, signedAt, 1)
 	if f.isActive(phone) {
 		f.t.Error("a session survived the end of all logins")
 	}
 	later, loggedOut := f.createFromLogin(signedAt.Add(time.Second), second, user)
-	f.endLogin(user, signedAt, 0)
-	f.endLogin(second, signedAt.Add(-time.Minute), 0) // must not move the logout time back
+	f.revokeLogin(user, signedAt, 0)
+	f.revokeLogin(second, signedAt.Add(-time.Minute), 0) // must not move the logout time back
 	if loggedOut || !f.isActive(later) {
 		f.t.Error("a later login was ended")
 	}
@@ -68,7 +68,7 @@ func logoutRevokesSessions(f *fixture) {
 func logoutPrecedesSession(f *fixture) {
 	name := f.uniqueName("login")
 	signedAt := f.serverNow()
-	f.endLogin(name, signedAt, 0)
+	f.revokeLogin(name, signedAt, 0)
 	if _, loggedOut := f.createFromLogin(signedAt, name); !loggedOut {
 		f.t.Error("AddLogin did not report the logout")
 	}
@@ -108,7 +108,7 @@ func revokeAllEndsLogin(f *fixture) {
 	}
 }
 
-// EndLogin handles more sessions than fit in one batch.
+// RevokeLogin handles more sessions than fit in one batch.
 func loginWithManySessions(f *fixture) {
 	name := f.uniqueName("login")
 	signedAt := f.serverNow()
@@ -116,6 +116,6 @@ func loginWithManySessions(f *fixture) {
 	for range n {
 		f.createFromLogin(signedAt, name)
 	}
-	f.endLogin(name, signedAt, n)
-	f.endLogin(name, signedAt, 0)
+	f.revokeLogin(name, signedAt, n)
+	f.revokeLogin(name, signedAt, 0)
 }
