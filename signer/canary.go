@@ -152,7 +152,8 @@ func (c *Canary) Status() map[string]error {
 }
 
 // Suspect implements [Breaker]. It triggers an immediate probe after a failed signature or
-// key read, unless ring is already failing and so probed every second.
+// key read. It does nothing if ring is already failing, since a failing ring is probed
+// every second anyway.
 func (c *Canary) Suspect(ring string) {
 	health := c.rings[ring]
 	if health == nil || c.Err(ring) != nil {

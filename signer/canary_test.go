@@ -118,8 +118,8 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 			t.Fatalf("b: %v", err)
 		}
 
-		// Ring a is probed every 0.8-1s, or 10 to 13 times in 10s. Ring b is probed every
-		// 8-10s at most, which adds up to two.
+		// Ring a is probed every 0.8-1s, or 10 to 13 times in 10s. Ring b is probed at
+		// most every 8-10s, which adds no more than two probes.
 		before := h.SignCalls()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()

@@ -280,7 +280,7 @@ func wrongDates(f *forger) map[string]string {
 		tokens["no "+claim] = f.withPayload(valid+",", ``)
 	}
 
-	// Verify allows one skew of leeway for exp and two for nbf and iat. See
+	// Verify allows a leeway of ClockSkew for exp, and twice that for nbf and iat. See
 	// Signer.checkValidity.
 	skew := seconds(testSkew)
 	tokens["expired"] = f.withPayload(exp, date("exp", now-skew))

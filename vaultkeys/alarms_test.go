@@ -48,7 +48,8 @@ func TestConditionAlarms(t *testing.T) {
 }
 
 // After a ring gets its own key again, it publishes the shared key until that key's last
-// token expires, and the alarm lasts as long. Each key replacement also raises key_changed.
+// token expires, and the alarm stays active until then. Each key replacement also raises
+// key_changed.
 func TestDuplicateKeyAlarm(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("other", signer.ES256))

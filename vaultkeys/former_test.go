@@ -11,8 +11,8 @@ import (
 	"signet/vaultkeys"
 )
 
-// For each algorithm, Signet's own keys must stay first and, if there are two, last,
-// because those are the keys used for gateways that accept only two.
+// For each algorithm, Signet's own keys must stay in first place and, if there are two, in
+// last place, because gateways that accept only two keys are given the first and the last.
 //
 // One former key is Signet's own, as if the file had been saved from Signet. It must be
 // logged and published only once. Former keys must expire without a ring reload.

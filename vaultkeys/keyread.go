@@ -24,8 +24,9 @@ type KeyRead struct {
 	// ListedVersions holds the unretired versions in ascending order. For HS256, Vault
 	// reports only their numbers, and [KeyRead.SyncShared] adds the kids and times.
 	ListedVersions []KeyVersion
-	// Unusable holds, by version, why a key was omitted from ListedVersions as incompatible
-	// with the ring's algorithm. Vault 2.2 Enterprise can rotate a key to another type.
+	// Unusable maps each version that is incompatible with the ring's algorithm to the
+	// reason. Such versions are omitted from ListedVersions. They can occur because Vault
+	// 2.2 Enterprise can rotate a key to another type.
 	Unusable map[int]error
 	// RingState is set by [KeyRead.Evaluate]. Its Versions holds only the ListedVersions
 	// that are eligible to sign.
@@ -130,7 +131,8 @@ func (r *KeyRead) VaultTime() time.Time {
 }
 
 // Evaluate sets r.RingState as of now. Every listed version is eligible to sign unless
-// its kid is excluded (revoked, for example) or [FromProof], which implies deactivation.
+// its kid is excluded (revoked, for example) or was recovered from a proof ([FromProof]),
+// which implies that the version is deactivated.
 func (r *KeyRead) Evaluate(now time.Time, excluded func(kid string) bool) {
 	r.RingState = lifecycle.RingState{Ring: r.Key.Ring, Policy: r.Config.EffectivePolicy(), Now: now}
 	for _, v := range r.ListedVersions {

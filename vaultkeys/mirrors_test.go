@@ -32,8 +32,8 @@ func (m *fakeMirror) set(body string) { m.body.Store(body) }
 func (m *fakeMirror) publish(f *fixture) { m.set(string(f.rings.JWKS().Body)) }
 
 // newMirrorFixture returns an empty mirror and a replica that monitors it. The replica has
-// three rings with a publish_delay of delay, and its configuration revokes the kid
-// revoked. Ring hs is symmetric and never raises mirror alarms.
+// three rings with the given publish_delay, and its configuration revokes the given kid.
+// Ring hs is symmetric and never raises mirror alarms.
 //
 // check polls the mirror, reloads the rings and returns the active alarms as "ring kind
 // version", such as "es copy_lags 2". Version 0 stands for the whole ring.

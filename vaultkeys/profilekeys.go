@@ -63,7 +63,7 @@ func (p *ProfileKeys) Run(ctx context.Context, interval time.Duration) error {
 	for {
 		for _, r := range p.readers {
 			if r.last.Load().err != nil {
-				_ = r.reads.Join(ctx) // read logs its error
+				_ = r.reads.Join(ctx) // errors are logged by read
 			}
 		}
 		if !wait.Sleep(ctx, wait.Jitter(interval)) {

@@ -15,7 +15,7 @@ import (
 )
 
 // If the ring changes between the two reads that precede a write, the keeper must drop the
-// action it planned from the first.
+// action that it planned after the first read.
 func TestRereadsBeforeWrite(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

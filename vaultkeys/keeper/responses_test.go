@@ -89,8 +89,8 @@ func TestHMACWithoutVersions(t *testing.T) {
 	f.roundFails(k, vaultapi.ErrMalformed)
 }
 
-// Older Vault versions return imported RSA keys as PKCS #1. Revoking the expected kid
-// shows that the keeper computes the same one, since it then finds no usable version.
+// Older Vault versions return imported RSA keys as PKCS #1. The test revokes the expected
+// kid, so the keeper finds no usable version only if it computes the same kid.
 func TestPKCS1PublicKey(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("rs", signer.RS256))
@@ -106,9 +106,10 @@ func TestPKCS1PublicKey(t *testing.T) {
 	}
 }
 
-// The keeper may count only the time for which a deactivation has certainly held: from the
-// arrival of the first response that shows it to the sending of the latest request. The
-// minimum could have been raised just before the former or lowered just after the latter.
+// The keeper may count only the time for which a deactivation has certainly been in effect.
+// That time starts when the first response that shows it arrives, because the minimum may
+// only just have been raised. It ends when the latest request is sent, because the minimum
+// may have been lowered right afterward.
 func TestSlowResponses(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, unrotated("es", signer.ES256))

@@ -7,7 +7,7 @@ import (
 	"signet/signer"
 )
 
-// A batchSizer adapts the batch size to Vault's latency. Key speeds vary widely: 128
+// A batchSizer adapts the batch size to Vault's latency. Signing speed varies widely: 128
 // signatures take milliseconds with ECDSA P-256 but can exceed the timeout with RSA-4096.
 // Because new callers wait for the in-flight request, batches shrink if they take over a
 // quarter of the timeout and grow otherwise.

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// minInFlight keeps one core of Vault busy: it processes one request while the other's
-	// response is validated.
+	// minInFlight keeps one Vault core busy: Vault processes one request while Signet
+	// validates the response to the other.
 	minInFlight = 2
 	// maxInFlight keeps 16 cores busy even with a round trip of 30 ms.
 	maxInFlight = 64
@@ -21,17 +21,18 @@ const (
 
 // cheap reports whether a signature with alg costs Vault far less than the request that
 // carries it, about 65 µs against 640 µs. Splitting such a batch would multiply Vault's
-// CPU time and audit log volume, so these keys exceed minInFlight only with full batches.
+// CPU time and audit log volume, so lanes for these algorithms exceed minInFlight only
+// when their batches are full.
 func cheap(alg signer.Algorithm) bool {
 	return alg == signer.ES256 || alg == signer.EdDSA || alg == signer.HS256
 }
 
-// An inFlightLimiter adapts the number of concurrent requests to Vault's idle cores.
+// An inFlightLimiter adapts the number of concurrent requests to the number of idle Vault cores.
 //
-// Vault signs a batch sequentially on one core. Requests should therefore be many while
-// it has idle cores, and otherwise few and large, which costs less per signature. Latency
-// tells the cases apart: a response that is much slower than the fastest ones predict has
-// waited for a core.
+// Vault signs a batch sequentially on one core. While it has idle cores, many concurrent
+// requests are faster. Otherwise a few large requests are better, because they cost less
+// per signature. Latency tells the cases apart: if a request takes much longer than the
+// fastest ones predict, it had to wait for a core.
 type inFlightLimiter struct {
 	floor, ceiling float64
 
@@ -72,7 +73,7 @@ func (f *inFlightLimiter) observe(items int, d time.Duration, constrained bool) 
 		}
 	case f.current > f.floor:
 		f.current = max(f.floor, f.current-step)
-	default: // concurrency is not the cause, so Vault has become slower or more distant
+	default: // concurrency is not the cause, so Vault or the network has become slower
 		f.fastest += f.fastest / 100
 		f.fastestPerItem += f.fastestPerItem / 100
 	}
@@ -87,7 +88,7 @@ func (f *inFlightLimiter) observeRateLimit() {
 }
 
 // observeTimeout resets the limit. Timed-out items get only one retry, so few of them
-// should be at stake while the batch sizer searches for a size that works.
+// should be in flight while the batch sizer searches for a size that works.
 func (f *inFlightLimiter) observeTimeout() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -23,8 +23,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// The journal holds an intent record (EventToken or EventCanary) per signature before each
-// Vault request, and one EventBatch record with the outcomes after it.
+// The journal writes one intent record (EventToken or EventCanary) per signature before
+// each Vault request, and one EventBatch record with the outcomes after the request.
 
 // A disk collects a journal's output. Writes fail while it is full.
 type disk struct {
@@ -232,8 +232,8 @@ func (c *racingContext) Err() error {
 	return err
 }
 
-// When cancellation races with Vault's response, the signature is recorded as issued
-// exactly if the caller receives it.
+// When cancellation races with Vault's response, the signature is recorded as issued if
+// and only if the caller receives it.
 func TestIssuedOutcomesMatchDeliveries(t *testing.T) {
 	for name, onResponse := range map[string]func(*racingContext){
 		"not canceled":                               func(*racingContext) {},

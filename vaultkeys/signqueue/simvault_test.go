@@ -19,7 +19,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// This file simulates a multi-core Vault in synctest's time. Signet's own work is free.
+// This file simulates a multi-core Vault on synctest's fake clock. Signet's own work takes
+// no time.
 
 // requestCost is the CPU time of a request, excluding its signatures. Like the signature
 // costs below, it was measured on an AMD EPYC with Vault 1.21 and its file audit device.
@@ -82,8 +83,8 @@ func (s scenario) newVault() *simulatedVault {
 	return &simulatedVault{scenario: s, busyCores: make(chan struct{}, s.cores), random: rand.New(rand.NewPCG(1, 2))}
 }
 
-// signedMark is an item error that replaces the signature, which the queue would have to
-// verify.
+// signedMark is an item error that the simulated Vault returns in place of a signature,
+// because the queue would verify a signature.
 const signedMark = "signed in a simulation"
 
 func (v *simulatedVault) Write(ctx context.Context, _ string, in, out any) (vaultapi.Meta, error) {
@@ -199,7 +200,7 @@ func (s scenario) queued(t *testing.T) (m measurement) {
 	return m
 }
 
-// maxThinkTime bounds a random delay before each call, which keeps callers out of step.
+// maxThinkTime bounds a random delay before each call, so that callers do not run in lockstep.
 const maxThinkTime = 100 * time.Microsecond
 
 // measure times a fixed number of calls after warmUp calls. The load continues until the
@@ -248,8 +249,8 @@ func (v *simulatedVault) measure(ctx context.Context, warmUp int, sign signFunc)
 // requestDeadline is the time that Signet allows an HTTP request.
 const requestDeadline = 3 * time.Second
 
-// queuedBetween loads a new queue until the time to, and measures its rate since from.
-// Unlike queued, it spans whole intervals of a quota, and its calls have a deadline.
+// queuedBetween runs callers against a new queue and measures the rate in the interval
+// [from, to]. Unlike queued, it spans whole quota intervals, and its calls have a deadline.
 func (s scenario) queuedBetween(t *testing.T, from, to time.Duration) measurement {
 	t.Helper()
 	var signed, failed atomic.Int64

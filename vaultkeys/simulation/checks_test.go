@@ -152,7 +152,7 @@ func (w *world) compareReplicas() {
 }
 
 // settled reports whether r publishes exactly the versions Vault lists. Versions removed by
-// a restore stay published for max_ttl after r notices it.
+// a restore stay published for max_ttl after r notices the restore.
 func (w *world) settled(r *replica) bool {
 	// A disconnected replica notices the restore when it reconnects. Reconnections after
 	// missingUntil are unrelated.
@@ -163,7 +163,7 @@ func (w *world) settled(r *replica) bool {
 // A choice is a replica's signing key. Replicas with equal delay and sawRestore must agree.
 type choice struct {
 	delay      time.Duration
-	sawRestore bool // running at the last restore, so it quarantines the versions that went missing
+	sawRestore bool // was running at the last restore, so it quarantines the versions that went missing
 	replica    int
 	kid        string
 }

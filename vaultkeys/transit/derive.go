@@ -13,9 +13,9 @@ import (
 type Deriver struct {
 	Vault ReadWriter
 	Paths Paths
-	// Emit, if non-nil, receives an issuance record for each derivation, which lets an
-	// auditor distinguish it from an attacker's. It must not block, because keys are
-	// loaded even while records cannot be written.
+	// Emit, if non-nil, receives an issuance record for each derivation, so that an auditor
+	// can tell Signet's derivations from an attacker's. It must not block, because keys
+	// must load even while records cannot be written.
 	Emit func(audit.Record)
 }
 

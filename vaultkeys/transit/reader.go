@@ -21,13 +21,14 @@ const (
 // a previously seen version may therefore be stale, or the key may have been deleted or
 // restored from a backup. These constants determine when to trust such a response.
 const (
-	// Confirmations is how many consecutive such responses a replica requires. Being wrong
-	// is recoverable, since a version that reappears signs again. Waiting longer is not an
-	// option, because all replicas must publish the same keys within a refresh interval.
+	// Confirmations is how many consecutive such responses a replica requires. A wrong
+	// conclusion is recoverable, since a version that reappears signs again. A replica
+	// cannot wait longer, because all replicas must publish the same keys within a refresh
+	// interval.
 	Confirmations = 3
-	// MaxLag is how long a version must be absent for keepers, commands and refresh token
-	// secrets. For them, being wrong is irreversible: it would add a superfluous version
-	// or log users out. See [LagDetector].
+	// MaxLag is how long a version must be absent before keepers, commands and package
+	// mackeys accept that it is gone. For them, a wrong conclusion is irreversible: it would
+	// add a superfluous version or log users out. See [LagDetector].
 	MaxLag = time.Minute
 )
 
@@ -64,7 +65,7 @@ func (s *SharedReader) Poll(ctx context.Context, interval time.Duration) {
 		if !wait.Sleep(ctx, wait.Jitter(next)) {
 			return
 		}
-		_ = s.Join(ctx) // read logs its own errors
+		_ = s.Join(ctx) // errors are logged by read
 	}
 }
 

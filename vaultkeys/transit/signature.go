@@ -17,8 +17,8 @@ import (
 // errFormat omits the malformed input, which may contain most of a secret HMAC.
 var errFormat = errors.New(`not of the form "vault:vN:BASE64"`)
 
-// ParseSignature parses the "vault:vN:BASE64" output of transit/sign or transit/hmac. See
-// [SignatureEncoding] for encoding. Only Vault's canonical form is accepted, so each
+// ParseSignature parses the "vault:vN:BASE64" output of transit/sign or transit/hmac, using
+// the encoding from [SignatureEncoding]. Only Vault's canonical form is accepted, so each
 // signature has exactly one representation.
 func ParseSignature(s string, encoding *base64.Encoding) (version int, sig []byte, err error) {
 	rest, ok := strings.CutPrefix(s, "vault:v")
@@ -88,7 +88,7 @@ type verifyRequest struct {
 // path (see [Paths.Verify]). Vault verifies with any version from min_decryption_version
 // up, including those that can no longer sign
 // (https://developer.hashicorp.com/vault/api-docs/secret/transit#verify-signed-data).
-// Other versions yield false. An error is inconclusive.
+// Other versions yield false. An error means that validity could not be determined.
 func VerifyHMAC(ctx context.Context, v ReadWriter, path string, version int, input, mac []byte) (bool, error) {
 	in := verifyRequest{
 		Input:         input,

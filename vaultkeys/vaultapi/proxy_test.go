@@ -48,7 +48,7 @@ func newProxy(t *testing.T, to string, connects *atomic.Int32) *httptest.Server 
 	return srv
 }
 
-// thisMachine is a local address that Go will proxy, unlike localhost and 127.0.0.1.
+// thisMachine is a local address for which Go uses a proxy, unlike localhost and 127.0.0.1.
 const thisMachine = "0.0.0.0"
 
 // HTTPS_PROXY is used only if it is allowed and the direct connection fails. Errors never

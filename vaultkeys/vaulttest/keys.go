@@ -192,8 +192,8 @@ func (f *Fake) withKey(name string, do func(*key)) {
 	})
 }
 
-// rsaPool shares RSA keys between fakes, because generating one can take seconds. Each fake
-// uses a key only once, so its versions have distinct public keys.
+// rsaPool shares RSA keys between fakes, because generating a key can take seconds. Each fake
+// uses a pooled key only once, so its versions have distinct public keys.
 var rsaPool = struct {
 	sync.Mutex
 	keys map[int][]*rsa.PrivateKey
