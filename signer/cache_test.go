@@ -16,9 +16,9 @@ import (
 // A cache hit skips signature verification, but must recheck everything that can change:
 // the time, the options and the key's status.
 func TestVerifyCachedToken(t *testing.T) {
-	h := signertest.New(allRings()...)
+	fake := signertest.New(allRings()...)
 	now := testTime
-	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Now: func() time.Time { return now }})
+	s := signer.New(signer.Config{Keys: fake, Backend: fake, Issuer: testIssuer, Now: func() time.Time { return now }})
 	token := mustSign(t, s, "ES256", testClaims()).Compact
 	noOpts := signer.VerifyOptions{}
 	verify := func(opts signer.VerifyOptions) (signer.Token, error) { return s.Verify(t.Context(), token, opts) }
@@ -54,19 +54,19 @@ func TestVerifyCachedToken(t *testing.T) {
 	wantInvalid("not valid yet", noOpts)
 	now = testTime
 	wantInvalid("rejected by Accept", signer.VerifyOptions{Accept: func(signer.Claims) bool { return false }})
-	h.Retire("ES256", 1)
+	fake.Retire("ES256", 1)
 	wantInvalid("retired key", noOpts)
 }
 
 // A cached token with a different signature must be verified again. It may still be valid:
 // anyone can turn the ECDSA signature (r, s) into (r, n-s).
 func TestCachedTokenWithDifferentSignature(t *testing.T) {
-	h := signertest.New(allRings()...)
-	s := newSigner(h)
+	fake := signertest.New(allRings()...)
+	s := newSigner(fake)
 	token := mustSign(t, s, "ES256", testClaims()).Compact
 	signature := string(decodePart(t, token, signaturePart))
 	r := signature[:32]
-	otherS := negatedS(t, h.Key("ES256", 1), signature[32:])
+	otherS := negatedS(t, fake.Key("ES256", 1), signature[32:])
 	withSignature := func(text string) string { return withoutSignature(token) + encode(text) }
 	for range 2 { // valid tokens are cached in the second round
 		for _, test := range []struct {

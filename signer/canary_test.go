@@ -25,15 +25,15 @@ import (
 
 // canaryRecords returns a RecordCount function for tests that sign only canaries, each of
 // which has an intent record and an outcome record.
-func canaryRecords(h *signertest.Fake) func() int64 {
-	return func() int64 { return 2 * int64(h.SignCalls()) }
+func canaryRecords(fake *signertest.Fake) func() int64 {
+	return func() int64 { return 2 * int64(fake.SignCalls()) }
 }
 
 // startCanary runs a Canary until the test ends, and waits for each ring's first probe.
-func startCanary(t *testing.T, h *signertest.Fake, log *bytes.Buffer, registry prometheus.Registerer, rings ...string) *signer.Canary {
+func startCanary(t *testing.T, fake *signertest.Fake, log *bytes.Buffer, registry prometheus.Registerer, rings ...string) *signer.Canary {
 	t.Helper()
 	c := signer.NewCanary(signer.CanaryConfig{
-		Keys: h, Backend: h, RecordCount: canaryRecords(h), Rings: rings, Interval: 10 * time.Second,
+		Keys: fake, Backend: fake, RecordCount: canaryRecords(fake), Rings: rings, Interval: 10 * time.Second,
 		Logger: slog.New(slog.NewTextHandler(log, nil)), Registerer: registry,
 	})
 	if status := c.Status(); len(status) != 0 {
@@ -67,19 +67,19 @@ func runCanary(t *testing.T, c *signer.Canary) {
 // Canaries succeed with every algorithm, never look like a JWS signing input, and are
 // recorded without a client.
 func TestCanaryForEveryAlgorithm(t *testing.T) {
-	h := signertest.New(allRings()...)
+	fake := signertest.New(allRings()...)
 	synctest.Test(t, func(t *testing.T) {
 		var names []string
 		for _, a := range signer.Algorithms() {
 			names = append(names, string(a))
 		}
-		c := startCanary(t, h, new(bytes.Buffer), prometheus.NewRegistry(), names...)
+		c := startCanary(t, fake, new(bytes.Buffer), prometheus.NewRegistry(), names...)
 		for ring, err := range c.Status() {
 			if err != nil {
 				t.Errorf("%s: %v", ring, err)
 			}
 		}
-		for _, request := range h.Requests() {
+		for _, request := range fake.Requests() {
 			if bytes.ContainsRune(request.Input, '.') || !bytes.ContainsRune(request.Input, ' ') {
 				t.Errorf("canary input = %q, want spaces and no dot", request.Input)
 			}
@@ -87,7 +87,7 @@ func TestCanaryForEveryAlgorithm(t *testing.T) {
 				t.Errorf("got record %+v, want a canary record", request.Record)
 			}
 		}
-		if n := h.VerifyMACCalls(); n != 1 { // only HS256 is verified by the backend
+		if n := fake.VerifyMACCalls(); n != 1 { // only HS256 is verified by the backend
 			t.Errorf("got %d MAC verifications, want 1", n)
 		}
 	})
@@ -96,13 +96,13 @@ func TestCanaryForEveryAlgorithm(t *testing.T) {
 // While ring a fails, it is rejected and probed every second, and ring b is unaffected. The
 // failure and the recovery are each logged once.
 func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
+	fake := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		registry := prometheus.NewRegistry()
-		c := startCanary(t, h, &log, registry, "a", "b")
+		c := startCanary(t, fake, &log, registry, "a", "b")
 
-		h.OnSign(func(_ context.Context, request *signer.Request) error {
+		fake.OnSign(func(_ context.Context, request *signer.Request) error {
 			if request.Key.Ring == "a" {
 				return fmt.Errorf("%w: sealed", signer.ErrUnavailable)
 			}
@@ -120,15 +120,15 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 
 		// Ring a is probed every 0.8-1s, or 10 to 13 times in 10s. Ring b is probed at
 		// most every 8-10s, which adds no more than two probes.
-		before := h.SignCalls()
+		before := fake.SignCalls()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		if n := h.SignCalls() - before; n < 8 || n > 16 {
+		if n := fake.SignCalls() - before; n < 8 || n > 16 {
 			t.Errorf("got %d canaries in 10s of failure, want about one per second", n)
 		}
 
 		// The next probe, within a second, detects the recovery.
-		h.OnSign(nil)
+		fake.OnSign(nil)
 		time.Sleep(1300 * time.Millisecond)
 		synctest.Wait()
 		if err := c.Err("a"); err != nil {
@@ -155,17 +155,17 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 // An idle replica probes each ring about every 45s, and any other record triggers a canary
 // within 10s. The last-success metric goes stale only when canaries stop succeeding.
 func TestCanarySchedule(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
+	fake := signertest.New(signertest.Ring{Name: "a"}, signertest.Ring{Name: "b"})
 	synctest.Test(t, func(t *testing.T) {
 		var otherRecords atomic.Int64
 		registry := prometheus.NewRegistry()
 		c := signer.NewCanary(signer.CanaryConfig{
-			Keys: h, Backend: h, RecordCount: func() int64 { return canaryRecords(h)() + otherRecords.Load() }, Rings: []string{"a", "b"},
+			Keys: fake, Backend: fake, RecordCount: func() int64 { return canaryRecords(fake)() + otherRecords.Load() }, Rings: []string{"a", "b"},
 			Logger: slog.New(slog.DiscardHandler), Registerer: registry,
 		})
 		var mu sync.Mutex // rings are probed concurrently
 		lastCanary := map[string]time.Time{}
-		h.OnSign(func(_ context.Context, request *signer.Request) error {
+		fake.OnSign(func(_ context.Context, request *signer.Request) error {
 			mu.Lock()
 			defer mu.Unlock()
 			ring := request.Key.Ring
@@ -179,7 +179,7 @@ func TestCanarySchedule(t *testing.T) {
 		synctest.Wait()
 
 		// Idle for an hour.
-		before := h.SignCalls()
+		before := fake.SignCalls()
 		for range 3600 {
 			time.Sleep(time.Second)
 			synctest.Wait()
@@ -187,23 +187,23 @@ func TestCanarySchedule(t *testing.T) {
 				t.Fatalf("last-success metric is %v old, want at most 11s", age)
 			}
 		}
-		if n := h.SignCalls() - before; n < 2*80 || n > 2*100 { // one per ring every 36-45s
+		if n := fake.SignCalls() - before; n < 2*80 || n > 2*100 { // one per ring every 36-45s
 			t.Errorf("%d canaries in an hour, want 160 to 200", n)
 		}
 
 		// Add a record every 10s.
 		for range 100 {
-			before := h.SignCalls()
+			before := fake.SignCalls()
 			otherRecords.Add(1)
 			time.Sleep(10 * time.Second)
 			synctest.Wait()
-			if h.SignCalls() == before {
+			if fake.SignCalls() == before {
 				t.Fatal("no canary within 10s of a record")
 			}
 		}
 
 		// The queue is full, so no canary is signed.
-		h.OnSign(func(context.Context, *signer.Request) error { return signer.ErrOverloaded })
+		fake.OnSign(func(context.Context, *signer.Request) error { return signer.ErrOverloaded })
 		time.Sleep(2 * time.Minute)
 		if age := oldestSuccess(t, registry); age < time.Minute {
 			t.Errorf("last-success metric is %v old after 2m without a signature, want at least 1m", age)
@@ -263,11 +263,11 @@ func TestCanaryWithManyRings(t *testing.T) {
 		rings = append(rings, signertest.Ring{Name: name, Algorithm: signer.EdDSA})
 		names = append(names, name)
 	}
-	h := signertest.New(rings...)
+	fake := signertest.New(rings...)
 	synctest.Test(t, func(t *testing.T) {
 		var records atomic.Int64
 		var canaries inFlight
-		h.OnSign(func(context.Context, *signer.Request) error {
+		fake.OnSign(func(context.Context, *signer.Request) error {
 			records.Add(1) // intent
 			canaries.begin()
 			time.Sleep(10 * time.Millisecond)
@@ -276,13 +276,13 @@ func TestCanaryWithManyRings(t *testing.T) {
 			time.AfterFunc(time.Microsecond, func() { records.Add(1) })
 			return nil
 		})
-		c := signer.NewCanary(signer.CanaryConfig{Keys: h, Backend: h, RecordCount: records.Load, Rings: names, Logger: slog.New(slog.DiscardHandler)})
+		c := signer.NewCanary(signer.CanaryConfig{Keys: fake, Backend: fake, RecordCount: records.Load, Rings: names, Logger: slog.New(slog.DiscardHandler)})
 
 		// Every ring is probed at startup.
 		runCanary(t, c)
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
-		before := h.SignCalls()
+		before := fake.SignCalls()
 		if before != 200 {
 			t.Errorf("%d canaries at the start, want one for each of 200 rings", before)
 		}
@@ -294,7 +294,7 @@ func TestCanaryWithManyRings(t *testing.T) {
 		// limit. A few rings may notice the record simultaneously, but far fewer than 200.
 		records.Add(1)
 		time.Sleep(20 * time.Second)
-		if n := h.SignCalls() - before; n < 1 || n > 20 {
+		if n := fake.SignCalls() - before; n < 1 || n > 20 {
 			t.Errorf("%d canaries after one record, want 1 to 20", n)
 		}
 	})
@@ -308,29 +308,29 @@ func TestCanaryResults(t *testing.T) {
 		wantRejected bool
 	}{
 		"Vault unavailable": {
-			prepare:      func(h *signertest.Fake) { h.FailBackend(signer.ErrUnavailable) },
+			prepare:      func(fake *signertest.Fake) { fake.FailBackend(signer.ErrUnavailable) },
 			wantRejected: true,
 		},
 		"unknown error": {
-			prepare:      func(h *signertest.Fake) { h.FailBackend(errors.New("malformed response")) },
+			prepare:      func(fake *signertest.Fake) { fake.FailBackend(errors.New("malformed response")) },
 			wantRejected: true,
 		},
 		"no key": {
-			prepare:      func(h *signertest.Fake) { h.FailKeys(signer.ErrUnavailable) },
+			prepare:      func(fake *signertest.Fake) { fake.FailKeys(signer.ErrUnavailable) },
 			wantRejected: true,
 		},
 		"every version rejected": {
-			prepare:      func(h *signertest.Fake) { h.RejectBelow("a", 9) }, // only version 1 exists
+			prepare:      func(fake *signertest.Fake) { fake.RejectBelow("a", 9) }, // only version 1 exists
 			wantRejected: true,
 		},
 		"Vault hangs": {
-			prepare:      func(h *signertest.Fake) { h.OnSign(hang) },
+			prepare:      func(fake *signertest.Fake) { fake.OnSign(hang) },
 			wantRejected: true,
 		},
 		"only the first request hangs": {
-			prepare: func(h *signertest.Fake) {
+			prepare: func(fake *signertest.Fake) {
 				var calls atomic.Int32
-				h.OnSign(func(ctx context.Context, request *signer.Request) error {
+				fake.OnSign(func(ctx context.Context, request *signer.Request) error {
 					if calls.Add(1) == 1 {
 						return hang(ctx, request)
 					}
@@ -338,14 +338,14 @@ func TestCanaryResults(t *testing.T) {
 				})
 			},
 		},
-		"queue full":           {prepare: func(h *signertest.Fake) { h.FailBackend(signer.ErrOverloaded) }},
-		"old version rejected": {prepare: func(h *signertest.Fake) { h.RotateAndRejectOlder("a") }},
+		"queue full":           {prepare: func(fake *signertest.Fake) { fake.FailBackend(signer.ErrOverloaded) }},
+		"old version rejected": {prepare: func(fake *signertest.Fake) { fake.RotateAndRejectOlder("a") }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := signertest.New(signertest.Ring{Name: "a"})
+			fake := signertest.New(signertest.Ring{Name: "a"})
 			synctest.Test(t, func(t *testing.T) {
-				c := startCanary(t, h, new(bytes.Buffer), prometheus.NewRegistry(), "a")
-				test.prepare(h)
+				c := startCanary(t, fake, new(bytes.Buffer), prometheus.NewRegistry(), "a")
+				test.prepare(fake)
 				c.Suspect("a")
 				time.Sleep(5 * time.Second)
 				synctest.Wait()
@@ -378,11 +378,11 @@ func (w wrongSignatures) Sign(ctx context.Context, req *signer.Request) ([]byte,
 
 // Invalid signatures open the breaker, whether verified locally (ec) or by Vault (mac).
 func TestCanaryVerifiesSignature(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "ec"}, signertest.Ring{Name: "mac", Algorithm: signer.HS256})
+	fake := signertest.New(signertest.Ring{Name: "ec"}, signertest.Ring{Name: "mac", Algorithm: signer.HS256})
 	synctest.Test(t, func(t *testing.T) {
 		rings := []string{"ec", "mac"}
 		c := signer.NewCanary(signer.CanaryConfig{
-			Keys: h, Backend: wrongSignatures{h}, RecordCount: canaryRecords(h), Rings: rings, Logger: slog.New(slog.DiscardHandler),
+			Keys: fake, Backend: wrongSignatures{fake}, RecordCount: canaryRecords(fake), Rings: rings, Logger: slog.New(slog.DiscardHandler),
 		})
 		runCanary(t, c)
 		time.Sleep(time.Second)

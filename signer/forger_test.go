@@ -25,8 +25,8 @@ type forger struct {
 
 func newForger(t *testing.T) *forger {
 	t.Helper()
-	h := signertest.New(allRings()...)
-	return &forger{t: t, backend: h, signer: newSigner(h)}
+	fake := signertest.New(allRings()...)
+	return &forger{t: t, backend: fake, signer: newSigner(fake)}
 }
 
 func (f *forger) valid(ring string) string {

@@ -32,8 +32,8 @@ func allRings() []signertest.Ring {
 }
 
 // newSigner returns a signer whose clock is fixed at testTime.
-func newSigner(h *signertest.Fake) *signer.Signer {
-	return signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, ClockSkew: testSkew, MaxTTL: maxTTL, Now: testNow})
+func newSigner(fake *signertest.Fake) *signer.Signer {
+	return signer.New(signer.Config{Keys: fake, Backend: fake, Issuer: testIssuer, ClockSkew: testSkew, MaxTTL: maxTTL, Now: testNow})
 }
 
 func testClaims() signer.Claims {

@@ -212,9 +212,9 @@ func macsWithPublicSecrets(f *forger) map[string]string {
 }
 
 // publicJWK returns the public key of a ring's first version as a JWK.
-func publicJWK(f *forger, h *signertest.Fake, ring string) []byte {
+func publicJWK(f *forger, fake *signertest.Fake, ring string) []byte {
 	f.t.Helper()
-	text, err := json.Marshal(jose.JSONWebKey{Key: h.Key(ring, 1).Public})
+	text, err := json.Marshal(jose.JSONWebKey{Key: fake.Key(ring, 1).Public})
 	if err != nil {
 		f.t.Fatal(err)
 	}

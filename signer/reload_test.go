@@ -14,32 +14,32 @@ import (
 
 // After the only version is revoked, Sign reloads the ring until its replacement appears.
 func TestSignWaitsForReplacementVersion(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := newSigner(h)
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := newSigner(fake)
 	const readsUntilNext = 3
-	next := h.Revoke("r", readsUntilNext)
+	next := fake.Revoke("r", readsUntilNext)
 	if token := mustSign(t, s, "r", testClaims()); token.Key.KID != next.KID {
 		t.Errorf("got kid %s, want %s", token.Key.KID, next.KID)
 	}
-	if h.Refreshes() != readsUntilNext || h.SignCalls() != 1 {
-		t.Errorf("got %d reloads and %d signatures, want %d and 1", h.Refreshes(), h.SignCalls(), readsUntilNext)
+	if fake.Refreshes() != readsUntilNext || fake.SignCalls() != 1 {
+		t.Errorf("got %d reloads and %d signatures, want %d and 1", fake.Refreshes(), fake.SignCalls(), readsUntilNext)
 	}
 }
 
 // If a revoked version is never replaced, Sign gives up after eight reloads and notifies
 // the circuit breaker, so that other callers fail fast.
 func TestSignLimitsReloads(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
+	fake := signertest.New(signertest.Ring{Name: "r"})
 	b := &manualBreaker{}
-	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Breaker: b, Now: testNow})
+	s := signer.New(signer.Config{Keys: fake, Backend: fake, Issuer: testIssuer, Breaker: b, Now: testNow})
 	const never = 1000 // far more reloads than Sign attempts
-	h.Revoke("r", never)
+	fake.Revoke("r", never)
 	_, err := s.Sign(t.Context(), "r", testClaims(), audit.Record{})
 	if !errors.Is(err, signer.ErrUnavailable) || !errors.Is(err, signer.ErrNoVersion) {
 		t.Errorf("got %v, want ErrUnavailable and ErrNoVersion", err)
 	}
-	if h.Refreshes() != 8 || h.SignCalls() != 0 {
-		t.Errorf("got %d reloads and %d signatures, want 8 and 0", h.Refreshes(), h.SignCalls())
+	if fake.Refreshes() != 8 || fake.SignCalls() != 0 {
+		t.Errorf("got %d reloads and %d signatures, want 8 and 0", fake.Refreshes(), fake.SignCalls())
 	}
 	if len(b.suspected) != 1 {
 		t.Errorf("got %d calls to Suspect, want 1", len(b.suspected))
@@ -48,15 +48,15 @@ func TestSignLimitsReloads(t *testing.T) {
 
 // Sign does not retry a failed reload, because an outage is likely to persist.
 func TestSignDoesNotRetryFailedReload(t *testing.T) {
-	h := &unreadableKeys{Fake: signertest.New(signertest.Ring{Name: "r"})}
-	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Now: testNow})
-	h.Revoke("r", 1) // one successful reload would be enough
+	fake := &unreadableKeys{Fake: signertest.New(signertest.Ring{Name: "r"})}
+	s := signer.New(signer.Config{Keys: fake, Backend: fake, Issuer: testIssuer, Now: testNow})
+	fake.Revoke("r", 1) // one successful reload would be enough
 	_, err := s.Sign(t.Context(), "r", testClaims(), audit.Record{})
 	if !errors.Is(err, signer.ErrUnavailable) || !errors.Is(err, errSealed) {
 		t.Errorf("got %v, want ErrUnavailable wrapping the reload error", err)
 	}
-	if h.failedReads != 1 {
-		t.Errorf("got %d reloads, want 1", h.failedReads)
+	if fake.failedReads != 1 {
+		t.Errorf("got %d reloads, want 1", fake.failedReads)
 	}
 }
 
@@ -77,17 +77,17 @@ func (u *unreadableKeys) Refresh(context.Context, string) error {
 // Like Sign, a canary waits for a revoked version's replacement. Failing immediately would
 // block all token requests until the next probe.
 func TestCanaryWaitsForReplacementVersion(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "a"})
+	fake := signertest.New(signertest.Ring{Name: "a"})
 	synctest.Test(t, func(t *testing.T) {
-		c := startCanary(t, h, new(bytes.Buffer), nil, "a")
+		c := startCanary(t, fake, new(bytes.Buffer), nil, "a")
 		const readsUntilNext = 3
-		h.Revoke("a", readsUntilNext)
+		fake.Revoke("a", readsUntilNext)
 		c.Suspect("a")
 		synctest.Wait()
 		if err := c.Err("a"); err != nil {
 			t.Errorf("the canary failed: %v", err)
 		}
-		if n := h.Refreshes(); n != readsUntilNext {
+		if n := fake.Refreshes(); n != readsUntilNext {
 			t.Errorf("got %d reloads, want %d", n, readsUntilNext)
 		}
 	})

@@ -23,11 +23,11 @@ import (
 // For each algorithm, Verify and two independent libraries accept a token signed by the
 // ring's second version, looking up the key by kid.
 func TestSignedTokensVerifyIndependently(t *testing.T) {
-	h := signertest.New(allRings()...)
-	s := newSigner(h)
+	fake := signertest.New(allRings()...)
+	s := newSigner(fake)
 	for _, a := range signer.Algorithms() {
 		t.Run(string(a), func(t *testing.T) {
-			h.Rotate(string(a))
+			fake.Rotate(string(a))
 			token := mustSign(t, s, string(a), testClaims())
 			verified, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{})
 			if err != nil {
@@ -42,16 +42,16 @@ func TestSignedTokensVerifyIndependently(t *testing.T) {
 			if a.Symmetric() {
 				return // no public key for the other libraries
 			}
-			verifyWithGoJose(t, h, token.Compact, a)
-			verifyWithGolangJWT(t, h, token.Compact, a)
+			verifyWithGoJose(t, fake, token.Compact, a)
+			verifyWithGolangJWT(t, fake, token.Compact, a)
 		})
 	}
 }
 
-func verifyWithGoJose(t *testing.T, h *signertest.Fake, compact string, a signer.Algorithm) {
+func verifyWithGoJose(t *testing.T, fake *signertest.Fake, compact string, a signer.Algorithm) {
 	t.Helper()
 	var set jose.JSONWebKeySet
-	if err := json.Unmarshal(h.JWKS(), &set); err != nil {
+	if err := json.Unmarshal(fake.JWKS(), &set); err != nil {
 		t.Fatal(err)
 	}
 	jws, err := jose.ParseSignedCompact(compact, []jose.SignatureAlgorithm{jose.SignatureAlgorithm(a)})
@@ -67,7 +67,7 @@ func verifyWithGoJose(t *testing.T, h *signertest.Fake, compact string, a signer
 	}
 }
 
-func verifyWithGolangJWT(t *testing.T, h *signertest.Fake, compact string, a signer.Algorithm) {
+func verifyWithGolangJWT(t *testing.T, fake *signertest.Fake, compact string, a signer.Algorithm) {
 	t.Helper()
 	parser := jwt.NewParser(jwt.WithValidMethods([]string{string(a)}), jwt.WithIssuer(testIssuer), jwt.WithTimeFunc(testNow), jwt.WithExpirationRequired())
 	findKey := func(token *jwt.Token) (any, error) {
@@ -75,7 +75,7 @@ func verifyWithGolangJWT(t *testing.T, h *signertest.Fake, compact string, a sig
 		if !ok {
 			return nil, errors.New("no kid")
 		}
-		key, ok := h.VerificationKey(kid)
+		key, ok := fake.VerificationKey(kid)
 		if !ok {
 			return nil, errors.New("unknown kid")
 		}
@@ -88,13 +88,13 @@ func verifyWithGolangJWT(t *testing.T, h *signertest.Fake, compact string, a sig
 
 // Times are truncated to seconds, and custom claims come last, sorted and compacted.
 func TestSignExactEncoding(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := newSigner(h)
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := newSigner(fake)
 	c := testClaims()
 	c.IssuedAt = c.IssuedAt.Add(999 * time.Millisecond)
 	c.Custom = map[string]json.RawMessage{"tenant": json.RawMessage(` "a\u00e9" `), "roles": json.RawMessage(`[ "x", {"y": 1} ]`)}
 	token := mustSign(t, s, "r", c)
-	key := h.Key("r", 1)
+	key := fake.Key("r", 1)
 
 	wantHeader := `{"alg":"ES256","kid":"` + key.KID + `","typ":"at+jwt"}`
 	if got := string(decodePart(t, token.Compact, headerPart)); got != wantHeader {
@@ -113,7 +113,7 @@ func TestSignExactEncoding(t *testing.T) {
 	if token.Key.KID != key.KID || token.Claims.Issuer != testIssuer {
 		t.Errorf("got kid %s and issuer %s, want %s and %s", token.Key.KID, token.Claims.Issuer, key.KID, testIssuer)
 	}
-	request := h.Requests()[0]
+	request := fake.Requests()[0]
 	if string(request.Input) != signingInputOf(token.Compact) {
 		t.Errorf("the backend got %s, want the token without its signature", request.Input)
 	}
@@ -127,8 +127,8 @@ func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 // Multiple audiences are encoded as an array that round-trips through encoding/json and
 // Verify, including characters that need escaping.
 func TestSignWritesAudience(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := newSigner(h)
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := newSigner(fake)
 	c := testClaims()
 	const escaped, plain = "\"\\\n", "\x7f<é" // only the first must be escaped in JSON
 	c.Audience = []string{"a", escaped + plain}
@@ -151,8 +151,8 @@ func TestSignWritesAudience(t *testing.T) {
 
 // typ defaults to at+jwt and can be set to JWT. Verify accepts both.
 func TestSignWritesType(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := newSigner(h)
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := newSigner(fake)
 	for _, test := range []struct{ typ, wantInHeader string }{
 		{"JWT", `,"typ":"JWT"}`},
 		{"", `,"typ":"at+jwt"}`},
@@ -171,8 +171,8 @@ func TestSignWritesType(t *testing.T) {
 
 // Sign rejects invalid claims and registered custom claims without calling the backend.
 func TestSignRejectsInvalidClaims(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := newSigner(h)
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := newSigner(fake)
 	custom := func(name, value string) func(*signer.Claims) {
 		return func(c *signer.Claims) { c.Custom = map[string]json.RawMessage{name: json.RawMessage(value)} }
 	}
@@ -213,7 +213,7 @@ func TestSignRejectsInvalidClaims(t *testing.T) {
 			}
 		})
 	}
-	if n := h.SignCalls(); n != 0 {
+	if n := fake.SignCalls(); n != 0 {
 		t.Errorf("%d requests reached the backend, want 0", n)
 	}
 }
@@ -221,9 +221,9 @@ func TestSignRejectsInvalidClaims(t *testing.T) {
 // When Vault rejects the cached version, Sign reloads the ring and signs a new header with
 // the new version's kid.
 func TestSignRebuildsHeaderAfterVersionRejected(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := newSigner(h)
-	newer := h.RotateAndRejectOlder("r")
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := newSigner(fake)
+	newer := fake.RotateAndRejectOlder("r")
 	token := mustSign(t, s, "r", testClaims())
 	if token.Key.KID != newer.KID {
 		t.Errorf("got kid %s, want %s", token.Key.KID, newer.KID)
@@ -234,20 +234,20 @@ func TestSignRebuildsHeaderAfterVersionRejected(t *testing.T) {
 	if _, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{}); err != nil {
 		t.Errorf("Verify: %v", err)
 	}
-	if h.Refreshes() != 1 || h.SignCalls() != 2 {
-		t.Errorf("got %d reloads and %d signing requests, want 1 and 2", h.Refreshes(), h.SignCalls())
+	if fake.Refreshes() != 1 || fake.SignCalls() != 2 {
+		t.Errorf("got %d reloads and %d signing requests, want 1 and 2", fake.Refreshes(), fake.SignCalls())
 	}
 }
 
 // Concurrent revocations can replace the signing version twice during one call.
 func TestSignFollowsSeveralVersions(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := newSigner(h)
-	h.RotateAndRejectOlder("r")
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := newSigner(fake)
+	fake.RotateAndRejectOlder("r")
 	var newest signer.Key
-	h.OnSign(func(_ context.Context, request *signer.Request) error {
+	fake.OnSign(func(_ context.Context, request *signer.Request) error {
 		if request.Key.Version == 2 {
-			newest = h.RotateAndRejectOlder("r")
+			newest = fake.RotateAndRejectOlder("r")
 		}
 		return nil
 	})
@@ -271,32 +271,32 @@ func TestSignErrors(t *testing.T) {
 			want: signer.ErrUnknownRing,
 		},
 		"ring not loaded": {
-			prepare: func(h *signertest.Fake) { h.FailKeys(outage) },
+			prepare: func(fake *signertest.Fake) { fake.FailKeys(outage) },
 			want:    signer.ErrUnavailable,
 		},
 		"Vault unavailable": {
-			prepare: func(h *signertest.Fake) { h.FailBackend(outage) },
+			prepare: func(fake *signertest.Fake) { fake.FailBackend(outage) },
 			want:    signer.ErrUnavailable, wantSigns: 1,
 		},
 		"queue full": {
-			prepare: func(h *signertest.Fake) { h.FailBackend(signer.ErrOverloaded) },
+			prepare: func(fake *signertest.Fake) { fake.FailBackend(signer.ErrOverloaded) },
 			want:    signer.ErrOverloaded, wantSigns: 1,
 		},
 		"only version rejected": {
-			prepare: func(h *signertest.Fake) { h.RejectBelow("r", 2) },
+			prepare: func(fake *signertest.Fake) { fake.RejectBelow("r", 2) },
 			want:    signer.ErrUnavailable, wantSigns: 1,
 		},
 		"both versions rejected": {
-			prepare: func(h *signertest.Fake) {
-				h.RotateAndRejectOlder("r")
-				h.RejectBelow("r", 3) // only versions 1 and 2 exist
+			prepare: func(fake *signertest.Fake) {
+				fake.RotateAndRejectOlder("r")
+				fake.RejectBelow("r", 3) // only versions 1 and 2 exist
 			},
 			want: signer.ErrUnavailable, wantSigns: 2,
 		},
 		"version rejected and reload fails": {
-			prepare: func(h *signertest.Fake) {
-				h.OnSign(func(context.Context, *signer.Request) error {
-					h.FailKeys(outage)
+			prepare: func(fake *signertest.Fake) {
+				fake.OnSign(func(context.Context, *signer.Request) error {
+					fake.FailKeys(outage)
 					return signer.ErrVersionRejected
 				})
 			},
@@ -304,15 +304,15 @@ func TestSignErrors(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := signertest.New(signertest.Ring{Name: "r"})
-			s := newSigner(h)
-			test.prepare(h)
+			fake := signertest.New(signertest.Ring{Name: "r"})
+			s := newSigner(fake)
+			test.prepare(fake)
 			_, err := s.Sign(t.Context(), cmp.Or(test.ring, "r"), testClaims(), audit.Record{})
 			if !errors.Is(err, test.want) {
 				t.Errorf("got %v, want %v", err, test.want)
 			}
-			if h.SignCalls() != test.wantSigns {
-				t.Errorf("got %d signing requests, want %d", h.SignCalls(), test.wantSigns)
+			if fake.SignCalls() != test.wantSigns {
+				t.Errorf("got %d signing requests, want %d", fake.SignCalls(), test.wantSigns)
 			}
 		})
 	}
@@ -330,9 +330,9 @@ func (b *manualBreaker) Suspect(ring string) { b.suspected = append(b.suspected,
 // While the breaker is open, Sign returns ErrUnavailable without calling Vault. It calls
 // Suspect only after a failure.
 func TestSignWithBreaker(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
+	fake := signertest.New(signertest.Ring{Name: "r"})
 	b := &manualBreaker{}
-	s := signer.New(signer.Config{Keys: h, Backend: h, Issuer: testIssuer, Breaker: b, Now: testNow})
+	s := signer.New(signer.Config{Keys: fake, Backend: fake, Issuer: testIssuer, Breaker: b, Now: testNow})
 	sign := func() error {
 		_, err := s.Sign(t.Context(), "r", testClaims(), audit.Record{})
 		return err
@@ -342,8 +342,8 @@ func TestSignWithBreaker(t *testing.T) {
 	if err := sign(); !errors.Is(err, signer.ErrUnavailable) {
 		t.Errorf("breaker open: got %v, want ErrUnavailable", err)
 	}
-	if h.SignCalls() != 0 {
-		t.Errorf("breaker open: got %d signing requests, want 0", h.SignCalls())
+	if fake.SignCalls() != 0 {
+		t.Errorf("breaker open: got %d signing requests, want 0", fake.SignCalls())
 	}
 
 	b.err = nil
@@ -354,7 +354,7 @@ func TestSignWithBreaker(t *testing.T) {
 		t.Errorf("suspected rings after success = %q, want none", b.suspected)
 	}
 
-	h.FailBackend(signer.ErrUnavailable)
+	fake.FailBackend(signer.ErrUnavailable)
 	if err := sign(); err == nil {
 		t.Error("Sign succeeded while Vault was unavailable")
 	}
@@ -364,8 +364,8 @@ func TestSignWithBreaker(t *testing.T) {
 }
 
 func BenchmarkSign(b *testing.B) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := signer.New(signer.Config{Keys: h, Backend: instantBackend{}, Issuer: testIssuer, Now: testNow})
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := signer.New(signer.Config{Keys: fake, Backend: instantBackend{}, Issuer: testIssuer, Now: testNow})
 	c := testClaims()
 	b.ReportAllocs()
 	for b.Loop() {
@@ -376,8 +376,8 @@ func BenchmarkSign(b *testing.B) {
 }
 
 func BenchmarkVerify(b *testing.B) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := newSigner(h)
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := newSigner(fake)
 	token := mustSign(b, s, "r", testClaims()).Compact
 	b.ReportAllocs()
 	for b.Loop() {
@@ -389,8 +389,8 @@ func BenchmarkVerify(b *testing.B) {
 
 // The limit of eight allocations includes one in instantBackend, for the signature.
 func TestSignAllocations(t *testing.T) {
-	h := signertest.New(signertest.Ring{Name: "r"})
-	s := signer.New(signer.Config{Keys: h, Backend: instantBackend{}, Issuer: testIssuer, Now: testNow})
+	fake := signertest.New(signertest.Ring{Name: "r"})
+	s := signer.New(signer.Config{Keys: fake, Backend: instantBackend{}, Issuer: testIssuer, Now: testNow})
 	c := testClaims()
 	n := testing.AllocsPerRun(100, func() {
 		if _, err := s.Sign(t.Context(), "r", c, audit.Record{}); err != nil {

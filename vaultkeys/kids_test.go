@@ -36,24 +36,24 @@ func newFakeKIDStore() *fakeKIDStore {
 	return &fakeKIDStore{kids: map[string]map[int]string{}, proofs: map[string]map[int]string{}}
 }
 
-func (n *fakeKIDStore) Save(_ context.Context, ring string, version int, kid string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.err != nil {
-		return n.err
+func (s *fakeKIDStore) Save(_ context.Context, ring string, version int, kid string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil {
+		return s.err
 	}
-	n.writes++
-	setEntry(n.kids, ring, version, kid)
+	s.writes++
+	setEntry(s.kids, ring, version, kid)
 	return nil
 }
 
-func (n *fakeKIDStore) SaveProof(_ context.Context, ring string, version int, proof string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.err == nil {
-		setEntry(n.proofs, ring, version, proof)
+func (s *fakeKIDStore) SaveProof(_ context.Context, ring string, version int, proof string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err == nil {
+		setEntry(s.proofs, ring, version, proof)
 	}
-	return n.err
+	return s.err
 }
 
 // setEntry sets a version's entry in a fakeKIDStore's kids or proofs.
@@ -64,19 +64,19 @@ func setEntry(entries map[string]map[int]string, ring string, version int, value
 	entries[ring][version] = value
 }
 
-func (n *fakeKIDStore) Load(_ context.Context, ring string) (map[int]string, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if ring == n.broken {
+func (s *fakeKIDStore) Load(_ context.Context, ring string) (map[int]string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ring == s.broken {
 		return nil, errRedisDown
 	}
-	return maps.Clone(n.kids[ring]), n.err
+	return maps.Clone(s.kids[ring]), s.err
 }
 
-func (n *fakeKIDStore) LoadProofs(_ context.Context, ring string) (map[int]string, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return maps.Clone(n.proofs[ring]), n.err
+func (s *fakeKIDStore) LoadProofs(_ context.Context, ring string) (map[int]string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.proofs[ring]), s.err
 }
 
 var errRedisDown = errors.New("connection refused")

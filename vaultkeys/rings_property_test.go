@@ -21,10 +21,10 @@ type simulation struct {
 	revoked  string // a kid of ring "es" revoked in the configuration
 
 	sealed bool
-	// orderly is true until a version is hidden or a key is replaced. After that, the
+	// mustAgree is true until a version is hidden or a key is replaced. After that, the
 	// replicas may disagree, depending on when each read the ring.
-	orderly bool
-	rings   map[string]*ringNumbers // by name
+	mustAgree bool
+	rings     map[string]*ringNumbers // by name
 }
 
 // ringNumbers tracks a ring's version numbers in Vault.
@@ -39,7 +39,7 @@ var ringNames = []string{"es", "ed"}
 // newSimulation returns a simulation with both replicas loaded. Version 2 of ring "es" is
 // revoked.
 func newSimulation(t *rapid.T) *simulation {
-	s := &simulation{Clock: newClock(), orderly: true, rings: map[string]*ringNumbers{}}
+	s := &simulation{Clock: newClock(), mustAgree: true, rings: map[string]*ringNumbers{}}
 	s.vault = vaulttest.New(s.Now)
 	s.createKey("es")
 	s.createKey("ed")
@@ -92,12 +92,12 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 			// Hiding the only version would merely make all reads of the ring fail.
 			if r.latest > r.minDec {
 				s.vault.Hide(name, version, rapid.Bool().Draw(t, "hide"))
-				s.orderly = false
+				s.mustAgree = false
 			}
 		},
 		"recreate": func(t *rapid.T) {
 			s.createKey(anyRing.Draw(t, "ring"))
-			s.orderly = false
+			s.mustAgree = false
 		},
 		"seal": func(t *rapid.T) {
 			s.sealed = rapid.Bool().Draw(t, "sealed")
@@ -134,7 +134,7 @@ func (s *simulation) check(t *rapid.T) {
 				t.Fatalf("SigningKey: %v", errs[i])
 			}
 		}
-		if s.orderly && (keys[0].KID != keys[1].KID || (errs[0] == nil) != (errs[1] == nil)) {
+		if s.mustAgree && (keys[0].KID != keys[1].KID || (errs[0] == nil) != (errs[1] == nil)) {
 			t.Fatalf("replicas with the same Vault responses sign with %+v and %+v", keys[0], keys[1])
 		}
 	}
@@ -142,7 +142,7 @@ func (s *simulation) check(t *rapid.T) {
 	if !first.Loaded || !second.Loaded {
 		t.Fatal("JWKS is not loaded")
 	}
-	if s.orderly && first.ETag != second.ETag {
+	if s.mustAgree && first.ETag != second.ETag {
 		t.Fatalf("replicas with the same Vault responses publish different sets:\n%s\n%s", first.Body, second.Body)
 	}
 }

@@ -104,14 +104,14 @@ type laggingVault struct {
 	copyFirst func(out any)
 }
 
-func (s *laggingVault) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
-	if s.copyFirst == nil {
-		meta, err := s.ReadWriter.Read(ctx, path, out)
-		s.copyFirst = jsonCopier(out)
+func (v *laggingVault) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
+	if v.copyFirst == nil {
+		meta, err := v.ReadWriter.Read(ctx, path, out)
+		v.copyFirst = jsonCopier(out)
 		return meta, err
 	}
-	s.copyFirst(out)
-	return s.ReadWriter.Read(ctx, path, nil) // for the Date header
+	v.copyFirst(out)
+	return v.ReadWriter.Read(ctx, path, nil) // for the Date header
 }
 
 // However the keepers' requests interleave, no minimum is lowered, no version is retired

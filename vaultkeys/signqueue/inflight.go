@@ -50,47 +50,47 @@ func newInFlightLimiter(inFlight int) *inFlightLimiter {
 	return &inFlightLimiter{floor: floor, ceiling: float64(cmp.Or(inFlight, maxInFlight)), current: floor}
 }
 
-func (f *inFlightLimiter) limit() int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return int(f.current)
+func (l *inFlightLimiter) limit() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return int(l.current)
 }
 
 // observe adjusts the limit after a batch of the given size took d. The limit rises only
 // if constrained is set, meaning that a higher limit would have been used.
-func (f *inFlightLimiter) observe(items int, d time.Duration, constrained bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (l *inFlightLimiter) observe(items int, d time.Duration, constrained bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	perItem := d / time.Duration(items)
-	f.fastest = min(d, cmp.Or(f.fastest, d))
-	f.fastestPerItem = min(perItem, cmp.Or(f.fastestPerItem, perItem))
-	expected := f.fastest + time.Duration(items-1)*f.fastestPerItem
+	l.fastest = min(d, cmp.Or(l.fastest, d))
+	l.fastestPerItem = min(perItem, cmp.Or(l.fastestPerItem, perItem))
+	expected := l.fastest + time.Duration(items-1)*l.fastestPerItem
 	const step = 0.25 // changes the limit by a quarter per round of responses
 	switch {
 	case d <= expected*3/2:
-		if constrained && !time.Now().Before(f.pausedUntil) {
-			f.current = min(f.ceiling, f.current+step)
+		if constrained && !time.Now().Before(l.pausedUntil) {
+			l.current = min(l.ceiling, l.current+step)
 		}
-	case f.current > f.floor:
-		f.current = max(f.floor, f.current-step)
+	case l.current > l.floor:
+		l.current = max(l.floor, l.current-step)
 	default: // concurrency is not the cause, so Vault or the network has become slower
-		f.fastest += f.fastest / 100
-		f.fastestPerItem += f.fastestPerItem / 100
+		l.fastest += l.fastest / 100
+		l.fastestPerItem += l.fastestPerItem / 100
 	}
 }
 
 // observeRateLimit falls back to few, large requests, because Vault's quotas count
 // requests rather than signatures.
-func (f *inFlightLimiter) observeRateLimit() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.current, f.pausedUntil = f.floor, time.Now().Add(rateLimitPause)
+func (l *inFlightLimiter) observeRateLimit() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.current, l.pausedUntil = l.floor, time.Now().Add(rateLimitPause)
 }
 
 // observeTimeout resets the limit. Timed-out items get only one retry, so few of them
 // should be in flight while the batch sizer searches for a size that works.
-func (f *inFlightLimiter) observeTimeout() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.current = f.floor
+func (l *inFlightLimiter) observeTimeout() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.current = l.floor
 }

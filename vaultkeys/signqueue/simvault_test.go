@@ -83,9 +83,9 @@ func (s scenario) newVault() *simulatedVault {
 	return &simulatedVault{scenario: s, busyCores: make(chan struct{}, s.cores), random: rand.New(rand.NewPCG(1, 2))}
 }
 
-// signedMark is an item error that the simulated Vault returns in place of a signature,
+// signedMarker is an item error that the simulated Vault returns in place of a signature,
 // because the queue would verify a signature.
-const signedMark = "signed in a simulation"
+const signedMarker = "signed in a simulation"
 
 func (v *simulatedVault) Write(ctx context.Context, _ string, in, out any) (vaultapi.Meta, error) {
 	req, _ := in.(*batchRequest)
@@ -94,7 +94,7 @@ func (v *simulatedVault) Write(ctx context.Context, _ string, in, out any) (vaul
 		return vaultapi.Meta{}, err
 	}
 	for _, input := range req.BatchInput {
-		resp.Results = append(resp.Results, batchResult{Reference: input.Reference, Error: signedMark})
+		resp.Results = append(resp.Results, batchResult{Reference: input.Reference, Error: signedMarker})
 	}
 	return vaultapi.Meta{}, nil
 }
@@ -165,7 +165,7 @@ func (v *simulatedVault) newQueue(t *testing.T) signFunc {
 	var ids atomic.Int64
 	return func(ctx context.Context) bool {
 		_, err := q.Sign(ctx, &signer.Request{Key: key, Record: audit.Record{JTI: strconv.FormatInt(ids.Add(1), 10)}})
-		return strings.HasSuffix(err.Error(), signedMark)
+		return strings.HasSuffix(err.Error(), signedMarker)
 	}
 }
 

@@ -11,29 +11,29 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// caching is a verifier's JWKS caching strategy.
-type caching int
+// cacheStrategy is a verifier's JWKS caching strategy.
+type cacheStrategy int
 
 const (
-	honorsMaxAge          caching = iota // caches for the response's max-age
-	fixed5m                              // caches for 5 minutes, ignoring max-age
-	fixed15m                             // caches for 15 minutes
-	honorsMaxAgeRefetches                // caches for max-age and refetches on an unknown kid
-	twoHoursRefetches                    // caches for 2 hours and refetches on an unknown kid
-	twoHours                             // caches for 2 hours
-	numCachings           int     = iota
+	honorsMaxAge          cacheStrategy = iota // caches for the response's max-age
+	fixed5m                                    // caches for 5 minutes, ignoring max-age
+	fixed15m                                   // caches for 15 minutes
+	honorsMaxAgeRefetches                      // caches for max-age and refetches on an unknown kid
+	twoHoursRefetches                          // caches for 2 hours and refetches on an unknown kid
+	twoHours                                   // caches for 2 hours
+	numStrategies         int           = iota
 )
 
-func (c caching) String() string {
+func (c cacheStrategy) String() string {
 	return [...]string{"honors max-age", "caches 5m", "caches 15m", "honors max-age, refetches unknown kids", "caches 2h, refetches unknown kids", "caches 2h"}[c]
 }
 
 // covered reports whether Signet guarantees that such a verifier accepts all valid tokens,
 // which requires caching no longer than the shortest publish_delay allows for.
-func (c caching) covered() bool { return c <= honorsMaxAgeRefetches }
+func (c cacheStrategy) covered() bool { return c <= honorsMaxAgeRefetches }
 
 // refetches reports whether the verifier refetches the JWKS on an unknown kid.
-func (c caching) refetches() bool { return c == honorsMaxAgeRefetches || c == twoHoursRefetches }
+func (c cacheStrategy) refetches() bool { return c == honorsMaxAgeRefetches || c == twoHoursRefetches }
 
 // A verifier is a busy resource server that refetches the JWKS as soon as it goes stale. On
 // failure, it retries every 30s and keeps using the old set for a limited time.
@@ -41,7 +41,7 @@ type verifier struct {
 	w       *world
 	id      int
 	rng     *rand.Rand
-	caching caching
+	caching cacheStrategy
 	clock   time.Duration // offset from the true time
 
 	refetchInterval time.Duration // minimum time between refetches for unknown kids
@@ -53,20 +53,20 @@ type verifier struct {
 	usableUntil instant      // set must not be used after this, even if fetches fail
 }
 
-// cachings is the mix of strategies, assigned to verifiers round robin.
-var cachings = slices.Concat(
-	slices.Repeat([]caching{honorsMaxAge}, 8),
-	slices.Repeat([]caching{fixed5m}, 2),
-	slices.Repeat([]caching{fixed15m}, 3),
-	slices.Repeat([]caching{honorsMaxAgeRefetches}, 4),
-	slices.Repeat([]caching{twoHoursRefetches}, 2),
-	slices.Repeat([]caching{twoHours}, 1),
+// strategyMix is the mix of strategies, assigned to verifiers round robin.
+var strategyMix = slices.Concat(
+	slices.Repeat([]cacheStrategy{honorsMaxAge}, 8),
+	slices.Repeat([]cacheStrategy{fixed5m}, 2),
+	slices.Repeat([]cacheStrategy{fixed15m}, 3),
+	slices.Repeat([]cacheStrategy{honorsMaxAgeRefetches}, 4),
+	slices.Repeat([]cacheStrategy{twoHoursRefetches}, 2),
+	slices.Repeat([]cacheStrategy{twoHours}, 1),
 )
 
 func newVerifier(w *world, id int) *verifier {
 	rng := rand.New(rand.NewPCG(w.seed, verifierStream+uint64(id)))
 	return &verifier{
-		w: w, id: id, rng: rng, caching: cachings[id%len(cachings)],
+		w: w, id: id, rng: rng, caching: strategyMix[id%len(strategyMix)],
 		clock: between(rng, -clockSkew, clockSkew), refetchInterval: between(rng, 10*time.Second, 5*time.Minute), lastRefetch: -day,
 	}
 }

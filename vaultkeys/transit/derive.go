@@ -21,7 +21,7 @@ type Deriver struct {
 
 // Derive returns the HMAC of label under the given key version. It sends only the two
 // string parameters that issuer.hcl allows, and relies on transit's default of SHA-256.
-func (c *Deriver) Derive(ctx context.Context, key string, version int, label string) ([]byte, error) {
+func (d *Deriver) Derive(ctx context.Context, key string, version int, label string) ([]byte, error) {
 	in := map[string]string{
 		"input":       base64.StdEncoding.EncodeToString([]byte(label)),
 		"key_version": strconv.Itoa(version),
@@ -29,12 +29,12 @@ func (c *Deriver) Derive(ctx context.Context, key string, version int, label str
 	var out struct {
 		HMAC string `json:"hmac"`
 	}
-	meta, err := c.Vault.Write(ctx, c.Paths.HMAC(key), in, &out)
+	meta, err := d.Vault.Write(ctx, d.Paths.HMAC(key), in, &out)
 	if err != nil {
 		return nil, err
 	}
-	if c.Emit != nil {
-		c.Emit(audit.Record{Event: audit.EventDerived, Ring: key, KeyVersion: version, RequestID: meta.RequestID})
+	if d.Emit != nil {
+		d.Emit(audit.Record{Event: audit.EventDerived, Ring: key, KeyVersion: version, RequestID: meta.RequestID})
 	}
 	return parseHMAC(out.HMAC, version)
 }

@@ -133,18 +133,18 @@ type LagDetector struct {
 }
 
 // Expect records a version created by this process, so that responses without it are stale.
-func (n *LagDetector) Expect(version int) { n.version = max(n.version, version) }
+func (d *LagDetector) Expect(version int) { d.version = max(d.version, version) }
 
 // Stale reports whether a response with the given latest version and arrival time is stale.
-func (n *LagDetector) Stale(latest int, at time.Time) bool {
-	if latest < n.version {
-		if n.missingSince.IsZero() {
-			n.missingSince = at
+func (d *LagDetector) Stale(latest int, at time.Time) bool {
+	if latest < d.version {
+		if d.missingSince.IsZero() {
+			d.missingSince = at
 		}
-		if at.Sub(n.missingSince) < MaxLag {
+		if at.Sub(d.missingSince) < MaxLag {
 			return true
 		}
 	}
-	*n = LagDetector{version: latest}
+	*d = LagDetector{version: latest}
 	return false
 }

@@ -48,13 +48,13 @@ func newProxy(t *testing.T, to string, connects *atomic.Int32) *httptest.Server 
 	return srv
 }
 
-// thisMachine is a local address for which Go uses a proxy, unlike localhost and 127.0.0.1.
-const thisMachine = "0.0.0.0"
+// proxiedLocalHost is a local address for which Go uses a proxy, unlike localhost and 127.0.0.1.
+const proxiedLocalHost = "0.0.0.0"
 
 // HTTPS_PROXY is used only if it is allowed and the direct connection fails. Errors never
 // contain the proxy's password.
 func TestProxy(t *testing.T) {
-	cert, key := pemtest.Pair(t, thisMachine)
+	cert, key := pemtest.Pair(t, proxiedLocalHost)
 	caCert := filetest.New(t, "ca.pem", cert)
 	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
 	if err != nil {
@@ -80,7 +80,7 @@ func TestProxy(t *testing.T) {
 	}{
 		"direct connection": {port: open, useProxy: true},
 		"through the proxy": {port: closed, useProxy: true, wantConnects: 1},
-		"host in NO_PROXY":  {port: closed, useProxy: true, noProxy: thisMachine, wantError: []string{"connection refused"}},
+		"host in NO_PROXY":  {port: closed, useProxy: true, noProxy: proxiedLocalHost, wantError: []string{"connection refused"}},
 		"proxy not allowed": {port: closed, wantError: []string{"connection refused", "connect directly and ignore " + proxyName}},
 		"proxy is down":     {port: closed, useProxy: true, proxyIsDown: true, wantError: []string{"directly: dial tcp", "via " + proxyName}},
 	} {
@@ -92,7 +92,7 @@ func TestProxy(t *testing.T) {
 			}
 			t.Setenv("HTTPS_PROXY", strings.Replace(proxy.URL, "://", "://user:word@", 1))
 			t.Setenv("NO_PROXY", c.noProxy)
-			conn := dial(t, "https://"+thisMachine+":"+c.port, func(cfg *vaultapi.Config) {
+			conn := dial(t, "https://"+proxiedLocalHost+":"+c.port, func(cfg *vaultapi.Config) {
 				cfg.CACert = caCert
 				cfg.UseProxy = c.useProxy
 			})

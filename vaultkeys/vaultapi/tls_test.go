@@ -123,8 +123,8 @@ func TestTLSSettingsApplyThroughProxy(t *testing.T) {
 	t.Setenv("NO_PROXY", "")
 	t.Setenv("no_proxy", "")
 	settings := writePair(t, t.TempDir(), "operator")
-	settings.ServerName = "vault.internal" // the certificate does not cover thisMachine
-	dial(t, "https://"+thisMachine+":"+redistest.FreePort(t), func(c *vaultapi.Config) {
+	settings.ServerName = "vault.internal" // the certificate does not cover proxiedLocalHost
+	dial(t, "https://"+proxiedLocalHost+":"+redistest.FreePort(t), func(c *vaultapi.Config) {
 		c.CACert, c.TLS, c.UseProxy = vault.caCert, settings, true
 	}).mustRead(t)
 	vault.wantPresented(t, goodPath, "operator")

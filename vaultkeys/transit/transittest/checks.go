@@ -305,9 +305,9 @@ func hmacVerify(t *testing.T, s *suite) {
 	s.wantRejected(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}, vaultapi.ErrVersionRejected)
 }
 
-// hmacListsNone checks that an hmac key requires key_size, lists no versions and cannot
+// hmacListsNoVersions checks that an hmac key requires key_size, lists no versions and cannot
 // sign.
-func hmacListsNone(t *testing.T, s *suite) {
+func hmacListsNoVersions(t *testing.T, s *suite) {
 	if _, err := s.backend.Write(t.Context(), "transit/keys/conformance-no-size", params{"type": "hmac"}, nil); err == nil {
 		t.Fatal("created an hmac key without key_size")
 	}

@@ -41,7 +41,7 @@ func Run(t *testing.T, backend Backend) {
 		"HMACVerifiesDownToTheMinimum":     hmacVerify,
 		"NumbersAreReusedAfterADelete":     newKeyRestartsAtVersion1,
 		"ResponsesIncludeDateAndRequestID": responsesIncludeDate,
-		"HMACKeysListNoVersions":           hmacListsNone,
+		"HMACKeysListNoVersions":           hmacListsNoVersions,
 		"SignaturesVerifyDownToTheMinimum": signatureVerify,
 	} {
 		t.Run(name, func(t *testing.T) { check(t, &suite{backend: backend}) })
