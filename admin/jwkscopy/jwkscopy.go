@@ -1,5 +1,5 @@
-// Package jwkscopy writes a JWKS mirror, an issuer's discovery document and JWKS as static
-// files, for verifiers that cannot reach a replica.
+// Package jwkscopy writes a JWKS mirror for verifiers that cannot reach a replica. The mirror
+// holds an issuer's discovery document and JWKS as static files.
 package jwkscopy
 
 import (
@@ -41,9 +41,9 @@ func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONW
 	return discovery.Issuer, set, errors.Join(discoveryErr, setErr)
 }
 
-// Keys returns the keys in set whose algorithm is only, or all keys if only is empty. It
-// sorts them by algorithm, so that the output does not depend on ring order. The sort is
-// stable, because each algorithm's first key is the signing key.
+// Keys returns the keys in set. If only is not empty, it returns just the keys with that
+// algorithm. It sorts them by algorithm, so that the output does not depend on ring order. The
+// sort is stable, because each algorithm's first key is the signing key.
 func Keys(set jose.JSONWebKeySet, only signer.Algorithm) (keys []signer.Key) {
 	for _, k := range set.Keys {
 		algorithm := signer.Algorithm(k.Algorithm)

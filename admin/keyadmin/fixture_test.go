@@ -30,7 +30,7 @@ const (
 	margin   = time.Minute
 	period   = time.Hour
 
-	// retireWait is how long after deactivation a version's last tokens have expired.
+	// retireWait is the time from a version's deactivation until its last tokens have expired.
 	retireWait = maxTTL + margin
 	// recordDelay is added to recorded deactivation times. Vault's Date header is truncated to
 	// whole seconds, so a version could otherwise retire too early.
@@ -101,7 +101,7 @@ func (r *redis) Observe(_ context.Context, ring string, minEncryption int, now t
 
 func (r *redis) Since(_ context.Context, ring string, version int) (time.Time, bool, error) {
 	s := r.deactivations[ring]
-	// Subtracting HeldFor from any reference time yields the time of the rise.
+	// Subtracting HeldFor from any reference time yields the time when the minimum was raised.
 	anyTime := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	held, ok := s.HeldFor(version, anyTime)
 	return anyTime.Add(-held), ok && r.err == nil, r.err

@@ -9,8 +9,8 @@ import (
 	"signet/signer"
 )
 
-// Vault cannot supply the kid of version 1, and the record in Redis is forged to hold a good
-// key's kid. That kid must not be revoked, and the plan must say so.
+// Vault cannot supply the kid of version 1, and the record in Redis is forged to hold the kid of
+// an uncompromised key. That kid must not be revoked, and the plan must say so.
 //
 // In the last case the operator revokes that other key by kid, and the forged record must not
 // drag ring hs into the revocation.

@@ -100,7 +100,7 @@ func unlistedRows(state *ringState) []VersionListing {
 	return out
 }
 
-// versionState returns v's state. A listed version that may not sign is revoked.
+// versionState returns v's state. A listed version that is not eligible to sign is revoked.
 func (state *ringState) versionState(v *vaultkeys.KeyVersion) lifecycle.State {
 	return cmp.Or(state.State(v.Version), lifecycle.Revoked)
 }
@@ -192,23 +192,23 @@ type Usage struct {
 type Estimate lifecycle.Estimate
 
 // MarshalJSON implements json.Marshaler.
-func (w Estimate) MarshalJSON() ([]byte, error) {
+func (e Estimate) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		At      Timestamp `json:"at"`
 		Planned bool      `json:"planned,omitempty"`
 		Reason  string    `json:"reason,omitempty"`
-	}{At: Timestamp{w.At}, Planned: w.Planned, Reason: w.Reason})
+	}{At: Timestamp{e.At}, Planned: e.Planned, Reason: e.Reason})
 }
 
 // A Timestamp is a time that encodes in UTC, or as null if it is zero (unknown).
 type Timestamp struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
-func (m Timestamp) MarshalJSON() ([]byte, error) {
-	if m.IsZero() {
+func (t Timestamp) MarshalJSON() ([]byte, error) {
+	if t.IsZero() {
 		return []byte("null"), nil
 	}
-	return m.UTC().MarshalJSON()
+	return t.UTC().MarshalJSON()
 }
 
 // Seconds is a duration that encodes as whole seconds.

@@ -63,7 +63,7 @@ func TestListAcrossLifecycle(t *testing.T) {
 	at := func(at time.Time) keyadmin.Estimate { return keyadmin.Estimate{At: at} }
 	planned := func(at time.Time) keyadmin.Estimate { return keyadmin.Estimate{At: at, Planned: true} }
 
-	// Version 1 is alone, and due for rotation in a minute.
+	// Version 1 is the only version, and is due for rotation in a minute.
 	firstCreated := f.now.Add(-time.Hour)
 	f.advance(-time.Minute)
 	f.wantListed(1, wantVersion{state: lifecycle.Active, signsFrom: at(firstCreated), signsUntil: planned(firstCreated.Add(period + delay))})

@@ -22,8 +22,8 @@ type Outcome struct {
 	// SigningVersions maps each ring that was revoked successfully in Vault to its signing version.
 	SigningVersions map[string]int
 	Removed         map[string][]vaultkeys.KeyVersion // by ring; the versions that Vault stopped listing
-	// Remaining lists the runs needed, in order, to finish a failed revocation. Repeating the
-	// original suspects could also match versions that this run added.
+	// Remaining lists the runs needed, in order, to finish a failed revocation. Rerunning with the
+	// original options could also select versions that this run added.
 	Remaining []RevokeOptions
 	// Skipped lists the rings left untouched because no other version can sign and Vault
 	// rejected the rotation. Each entry revokes its ring with Force.
@@ -90,8 +90,8 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	return out, err
 }
 
-// listsKIDOf reports whether p adds one of ring's kids to the revocation list. If not, an earlier
-// run has.
+// listsKIDOf reports whether p adds one of ring's kids to the revocation list. If it does not, an
+// earlier run already did.
 func (p *RevocationPlan) listsKIDOf(ring *RingRevocation) bool {
 	kids := ring.kids()
 	return slices.ContainsFunc(p.KIDs, func(k RevokedKID) bool { return slices.Contains(kids, k.KID) })

@@ -646,7 +646,7 @@ func TestRevokeRejectsInvalidSuspects(t *testing.T) {
 		{Ring: "a", Version: 2},
 		{Ring: "c", Version: 1},
 		{Ring: "a", Version: -1},
-		{KIDs: []string{unknownKID}, Ring: "a"}, // a kid excludes a ring
+		{KIDs: []string{unknownKID}, Ring: "a"}, // KIDs and Ring are mutually exclusive
 		{KIDs: []string{unknownKID}, Version: 1},
 		{KIDs: []string{unknownKID}, All: true},
 		{KIDs: []string{"k"}}, // too short

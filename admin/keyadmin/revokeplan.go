@@ -14,7 +14,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A RevocationPlan is the plan for revoking [RevokeOptions] across all rings.
+// A RevocationPlan is the plan for revoking the keys that [RevokeOptions] selects, across all rings.
 type RevocationPlan struct {
 	KIDs    []RevokedKID // to add to the revocation list in Redis
 	Rings   []RingRevocation
@@ -36,7 +36,7 @@ type RevocationPlan struct {
 type RingRevocation struct {
 	Ring            string
 	SuspectVersions []vaultkeys.KeyVersion // unknown kids are empty
-	// UpTo is the highest suspect version. Vault trims only from the bottom, so all older
+	// UpTo is the highest suspect version. Vault can trim only the oldest versions, so all older
 	// versions are deleted too.
 	UpTo     int
 	Affected []AffectedVersion // listed versions to delete, invalidating their tokens
@@ -240,8 +240,8 @@ func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bo
 	return !state.revoked.isKnown() || after.SigningVersion() == 0
 }
 
-// signingFrom returns the signing version once min_encryption_version is raised to v, or v if
-// it does not exist yet.
+// signingFrom returns the version that would sign once min_encryption_version is raised to v. It
+// returns v if that version does not exist yet.
 func (state *ringState) signingFrom(v int) int {
 	raised := state.RingState
 	raised.MinEncryption = max(raised.MinEncryption, v)

@@ -77,7 +77,8 @@ func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 }
 
 // addSuccessor reads the ring and starts a rotation if no other version can sign. The next call
-// waits for the result. The ring has a successor once it returns nil with none in flight.
+// waits for the result. The ring has a successor once addSuccessor returns nil with no rotation
+// in flight.
 func (r *ringRevoker) addSuccessor(ctx context.Context) error {
 	if r.rotating != nil {
 		return r.awaitVersion(ctx)

@@ -63,7 +63,7 @@ func (r *revokedList) has(kid string) bool {
 	return kid != "" && (listed || slices.Contains(r.config, kid))
 }
 
-// with returns the sorted union of the revoked kids and kids.
+// with returns the sorted union of the revocation list and kids.
 func (r *revokedList) with(kids []string) []string {
 	all := slices.AppendSeq(slices.Concat(kids, r.config), maps.Keys(r.redis))
 	slices.Sort(all)
@@ -159,10 +159,10 @@ func (o *Operator) recordedDeactivation(ctx context.Context, state *ringState, v
 // time. A minimum cannot rise to a nonexistent version, so an earlier record is wrong or was
 // forged by someone with write access to Redis.
 //
-// A forged record can thus advance a retirement by at most the time between v's creation and
-// the real rise. Forging the replicas' max_ttl reports too can further shorten the wait by as
-// much as a replica's max_ttl exceeds the configured one. For HS256, creation times also come
-// from Redis, so there is no bound.
+// A forged record can thus bring a retirement forward by at most the time between v's creation
+// and the moment the minimum was really raised. An attacker who also forges the replicas' max_ttl
+// reports can shorten the wait further, by as much as a replica's max_ttl exceeds the configured
+// one. For HS256, creation times also come from Redis, so there is no bound.
 func (state *ringState) notBefore(v int, recorded time.Time, minimum lifecycle.Minimum) time.Time {
 	listed := state.Listed(v)
 	if listed == nil || !recorded.Before(listed.CreatedAt.Truncate(time.Second)) { // Redis has whole seconds

@@ -10,12 +10,12 @@ import (
 // the same keys concurrently. Each run performs all its steps, since another may fail, but keeps
 // the others' recent successors, which are not suspect and may already have signed tokens.
 
-// successorGrace is how long a successor is kept. A later revocation of all versions is assumed
-// to include it.
+// successorGrace is how long other revocations spare a successor. After that, a revocation of all
+// versions is assumed to include it.
 const successorGrace = 10 * time.Second
 
-// markSuccessor records version in Redis. Without the mark, concurrent runs replace it with
-// their own.
+// markSuccessor records version in Redis. Without the mark, concurrent runs would replace the
+// version with their own successors.
 func (o *Operator) markSuccessor(ctx context.Context, ring string, version int) {
 	if o.cfg.OtherVault {
 		return
@@ -45,7 +45,7 @@ func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bo
 // newestSuspect returns the ring's latest version, excluding recent successors.
 //
 // A mark in Redis could be forged to protect a leaked key, so Vault must confirm that the
-// version is new. It cannot for HS256; see awaitOtherPlans.
+// version is new. Vault cannot do that for HS256; see awaitOtherPlans.
 func (o *Operator) newestSuspect(ctx context.Context, state *ringState) int {
 	ring := state.Config.Name
 	newest := state.Key.Latest

@@ -175,7 +175,7 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 
 // dropUnverifiedKIDs removes kids that come only from Redis and could belong to another key:
 // another version has the same kid, or a ring is unreadable. An attacker with write access to
-// Redis could otherwise get a good key permanently revoked.
+// Redis could otherwise get an uncompromised key permanently revoked.
 //
 // The version stays suspect without its kid, unless it was selected only by that kid.
 func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, s RevokeOptions) error {
@@ -244,7 +244,7 @@ func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states map[string]*ri
 				continue
 			}
 			sameVersion := name == ring && other.Version == v.Version
-			// If two suspect versions share a forged record, revoking the kid harms no good key.
+			// If two suspect versions share a forged record, revoking the kid harms no uncompromised key.
 			alsoSuspect := other.KIDFrom == vaultkeys.FromRecord && requested.covers(name, other.Version)
 			if sameVersion || alsoSuspect {
 				continue

@@ -43,7 +43,7 @@ func (o *Options) redisServer() (redisServer, error) {
 	}
 	user := u.User.Username()
 	if user != "" && o.RedisPassword == "" {
-		// The user is not quoted, because redis-cli reads SECRET@HOST as a password.
+		// Keep the user out of the error: redis-cli reads SECRET@HOST as a password, so it may be one.
 		return redisServer{}, badOption("--redis: the user needs a password, but REDIS_PASSWORD is not set (`sudo -E` preserves it)")
 	}
 	return redisServer{scheme: u.Scheme, user: user, address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultRedisPort))}, nil

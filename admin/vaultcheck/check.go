@@ -6,9 +6,9 @@
 //   - This host's clock agrees with Vault's.
 //   - Vault keeps an audit log that contains no secrets.
 //
-// Each finding includes a remedy. The check changes nothing: it sends harmless requests to
-// test permissions, and queries sys/capabilities-self for harmful ones (rotate, export,
-// delete). It covers only these two identities, not other users of Vault.
+// Each finding includes a remedy. The check changes nothing: it tests permissions by sending
+// harmless requests, and queries sys/capabilities-self for destructive operations (rotate,
+// export, delete). It covers only these two identities, not other users of Vault.
 package vaultcheck
 
 import (

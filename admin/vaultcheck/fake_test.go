@@ -33,28 +33,28 @@ type fakeConn struct {
 	derived      []string                                  // paths at which Vault derived a value
 }
 
-func (l *fakeConn) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
-	if err := l.fail[path]; err != nil {
+func (c *fakeConn) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
+	if err := c.fail[path]; err != nil {
 		return vaultapi.Meta{}, err
 	}
-	if data, ok := l.stored[path]; ok {
+	if data, ok := c.stored[path]; ok {
 		return vaultapi.Meta{}, recode(data, out)
 	}
 	if !strings.HasPrefix(path, "transit/") {
 		return vaultapi.Meta{}, fmt.Errorf("fake: read %s: %w", path, vaultapi.ErrPermissionDenied)
 	}
 	data := map[string]any{}
-	meta, err := l.vault.Read(ctx, path, &data)
+	meta, err := c.vault.Read(ctx, path, &data)
 	if err != nil || out == nil {
 		return meta, err
 	}
-	maps.Copy(data, l.extra[path])
+	maps.Copy(data, c.extra[path])
 	return meta, recode(data, out)
 }
 
-func (l *fakeConn) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
-	l.wrote = append(l.wrote, path)
-	if err := l.fail[path]; err != nil {
+func (c *fakeConn) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
+	c.wrote = append(c.wrote, path)
+	if err := c.fail[path]; err != nil {
 		return vaultapi.Meta{}, err
 	}
 	params := map[string]any{}
@@ -66,29 +66,29 @@ func (l *fakeConn) Write(ctx context.Context, path string, in, out any) (vaultap
 		if len(paths) > maxPaths {
 			return vaultapi.Meta{}, fmt.Errorf("fake: too many paths (%d): %w", len(paths), vaultapi.ErrUnavailable)
 		}
-		return vaultapi.Meta{}, recode(l.capabilitiesOn(paths), out)
+		return vaultapi.Meta{}, recode(c.capabilitiesOn(paths), out)
 	}
-	if l.deny != nil && l.deny(path, params) {
+	if c.deny != nil && c.deny(path, params) {
 		return vaultapi.Meta{}, fmt.Errorf("fake: write %s: %w", path, vaultapi.ErrPermissionDenied)
 	}
-	meta, err := l.vault.Write(ctx, path, in, out)
+	meta, err := c.vault.Write(ctx, path, in, out)
 	if err == nil && (strings.HasPrefix(path, "transit/sign/") || strings.HasPrefix(path, "transit/hmac/")) {
-		l.recordUse(path, params, out)
+		c.recordUse(path, params, out)
 	}
 	return meta, err
 }
 
 // recordUse records a successful signature or derivation. Signet signs only in batches.
-func (l *fakeConn) recordUse(path string, params map[string]any, resp any) {
+func (c *fakeConn) recordUse(path string, params map[string]any, resp any) {
 	if params["batch_input"] == nil {
-		l.derived = append(l.derived, path)
+		c.derived = append(c.derived, path)
 		return
 	}
 	var items struct {
 		Results []struct{ Error string } `json:"batch_results"`
 	}
 	if recode(resp, &items) == nil && items.Results[0].Error == "" {
-		l.signed = append(l.signed, path)
+		c.signed = append(c.signed, path)
 	}
 }
 
@@ -97,11 +97,11 @@ func (l *fakeConn) recordUse(path string, params map[string]any, resp any) {
 const maxPaths = 32
 
 // capabilitiesOn returns the sys/capabilities-self response for paths.
-func (l *fakeConn) capabilitiesOn(paths []any) map[string][]string {
+func (c *fakeConn) capabilitiesOn(paths []any) map[string][]string {
 	resp := map[string][]string{}
 	for _, p := range paths {
 		path, _ := p.(string)
-		capabilities, ok := l.capabilities[path]
+		capabilities, ok := c.capabilities[path]
 		if !ok {
 			capabilities = []string{"deny"}
 		}
@@ -150,10 +150,10 @@ func newFixture(t *testing.T) *fixture {
 	s.operator = &fakeConn{vault: s.vault, stored: map[string]map[string]any{
 		"sys/audit": {"file/": map[string]any{"type": "file", "options": map[string]any{}}},
 	}}
-	for _, l := range []*fakeConn{s.issuer, s.keeper, s.operator} {
-		l.fail = map[string]error{}
-		l.extra = map[string]map[string]any{}
-		l.capabilities = map[string][]string{}
+	for _, c := range []*fakeConn{s.issuer, s.keeper, s.operator} {
+		c.fail = map[string]error{}
+		c.extra = map[string]map[string]any{}
+		c.capabilities = map[string][]string{}
 	}
 	for _, ring := range []string{"es", "ed", "hs"} {
 		for _, verb := range []string{"rotate", "config", "trim"} {

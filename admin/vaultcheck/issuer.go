@@ -27,7 +27,7 @@ func (c *checker) checkIssuer(ctx context.Context) error {
 		return err
 	}
 	c.issuer = id
-	for _, part := range []func(context.Context, *identity) error{c.readKeys, c.checkSigning, c.checkDerivation, c.issuerPermissions} {
+	for _, part := range []func(context.Context, *identity) error{c.readKeys, c.checkSigning, c.checkDerivation, c.checkIssuerPermissions} {
 		if err := part(ctx, id); err != nil {
 			return err
 		}
@@ -151,8 +151,8 @@ func (c *checker) checkClock(sent, received, date time.Time) {
 }
 
 // checkSigning checks that requests with a key version are allowed and those without are
-// denied. Vault would use the latest version, which may not match the kid that Signet has
-// already put in the token's header.
+// denied. Without one, Vault would use the latest version, which may not match the kid that
+// Signet has already put in the token's header.
 func (c *checker) checkSigning(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.SigningKeys() {
 		if !c.typeOK[r.Name] {
@@ -247,9 +247,9 @@ func (c *checker) expectAllowed(ctx context.Context, id *identity, path string, 
 	return nil
 }
 
-// expectDenied adds a finding unless the policy denies every attempt, even if Vault rejects
-// one for another reason. misuse describes what such requests would allow. Root tokens are
-// skipped, because they are already reported.
+// expectDenied adds a finding unless the policy denies every attempt. A request that Vault
+// rejects for another reason counts as allowed. misuse describes what such requests would
+// permit. Root tokens are skipped, because they are already reported.
 func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse string, attempts []attempt) error {
 	if id.root() {
 		return nil

@@ -31,9 +31,9 @@ func (c *checker) checkKeeper(ctx context.Context) error {
 		c.expect(!sameToken && !sameEntity, finding.Fail, id.Name, "is the same identity as the issuer, so anyone who can sign can also rotate and retire keys",
 			fmt.Sprintf("run %s to create a separate identity, and set it under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
 	}
-	parts := []func(context.Context, *identity) error{c.keeperReads}
+	parts := []func(context.Context, *identity) error{c.checkKeeperReads}
 	if !id.root() { // a root token is already reported
-		parts = append(parts, c.keeperRotates, c.keeperRaises, c.keeperCannotSign, c.keeperCannotUnprotect, c.keeperPermissions)
+		parts = append(parts, c.checkKeeperRotates, c.checkKeeperRaisesMinimums, c.checkKeeperCannotSign, c.checkKeeperCannotWeakenKeys, c.checkKeeperPermissions)
 	}
 	for _, part := range parts {
 		if err := part(ctx, id); err != nil {
@@ -43,8 +43,8 @@ func (c *checker) checkKeeper(ctx context.Context) error {
 	return nil
 }
 
-// keeperReads checks that the keeper can read each ring. checkIssuer reports missing keys.
-func (c *checker) keeperReads(ctx context.Context, id *identity) error {
+// checkKeeperReads checks that the keeper can read each ring. checkIssuer reports missing keys.
+func (c *checker) checkKeeperReads(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		path := c.paths.Key(r.Name)
 		_, err := id.conn.Read(ctx, path, nil)
@@ -56,8 +56,8 @@ func (c *checker) keeperReads(ctx context.Context, id *identity) error {
 	return nil
 }
 
-// keeperRotates checks the keeper's capabilities, because a real rotation would add a version.
-func (c *checker) keeperRotates(ctx context.Context, id *identity) error {
+// checkKeeperRotates checks the keeper's capabilities, because a real rotation would add a version.
+func (c *checker) checkKeeperRotates(ctx context.Context, id *identity) error {
 	var paths []string
 	for _, r := range c.cfg.Setup.Rings {
 		paths = append(paths, c.paths.Rotate(r.Name))
@@ -73,9 +73,9 @@ func (c *checker) keeperRotates(ctx context.Context, id *identity) error {
 	return nil
 }
 
-// keeperRaises sends the requests that raise each minimum. Capabilities would not reveal
+// checkKeeperRaisesMinimums sends the requests that raise each minimum. Capabilities would not reveal
 // which parameters the policy allows.
-func (c *checker) keeperRaises(ctx context.Context, id *identity) error {
+func (c *checker) checkKeeperRaisesMinimums(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		for _, raise := range []struct {
 			kind lifecycle.Kind
@@ -96,8 +96,8 @@ func (c *checker) keeperRaises(ctx context.Context, id *identity) error {
 	return nil
 }
 
-// keeperCannotSign checks that the keeper is denied the issuer's signing requests.
-func (c *checker) keeperCannotSign(ctx context.Context, id *identity) error {
+// checkKeeperCannotSign checks that the keeper is denied the issuer's signing requests.
+func (c *checker) checkKeeperCannotSign(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		if !c.typeOK[r.Name] {
 			continue
@@ -109,9 +109,9 @@ func (c *checker) keeperCannotSign(ctx context.Context, id *identity) error {
 	return nil
 }
 
-// keeperCannotUnprotect checks that the keeper is denied the flags that allow exporting or
+// checkKeeperCannotWeakenKeys checks that the keeper is denied the flags that allow exporting or
 // deleting a key. It only writes false to flags that are already false, so it is harmless.
-func (c *checker) keeperCannotUnprotect(ctx context.Context, id *identity) error {
+func (c *checker) checkKeeperCannotWeakenKeys(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		d, found := c.keys[r.Name]
 		if !found {
@@ -137,9 +137,9 @@ func (c *checker) keeperCannotUnprotect(ctx context.Context, id *identity) error
 	return nil
 }
 
-// keeperPermissions checks that the keeper cannot sign on any other path, cannot change the
+// checkKeeperPermissions checks that the keeper cannot sign on any other path, cannot change the
 // refresh token MAC key, and has none of the forbiddenPermissions.
-func (c *checker) keeperPermissions(ctx context.Context, id *identity) error {
+func (c *checker) checkKeeperPermissions(ctx context.Context, id *identity) error {
 	const sign, hmac = "<mount>/sign/<key>", "<mount>/hmac/<key>"
 	macKey := c.cfg.Setup.MACKey
 	return c.expectNoPermissions(ctx, id, append([]permission{

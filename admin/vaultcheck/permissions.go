@@ -58,7 +58,7 @@ func withHashes(path string) []string {
 	return all
 }
 
-func (c *checker) issuerPermissions(ctx context.Context, id *identity) error {
+func (c *checker) checkIssuerPermissions(ctx context.Context, id *identity) error {
 	return c.expectNoPermissions(ctx, id, append([]permission{
 		{what: "rotate a key", paths: []string{"<mount>/keys/<key>/rotate"}},
 		{what: "configure a key", paths: []string{"<mount>/keys/<key>/config", "<mount>/config/keys"}},

@@ -14,8 +14,8 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// A Preflight checks a replica's Vault permissions once, in the background of
-// `signet serve`. It logs and counts its findings, but never delays or stops the service.
+// A Preflight checks a replica's Vault permissions once, in the background, when `signet serve`
+// starts. It logs and counts its findings, but never delays or stops the service.
 type Preflight struct {
 	check    Config
 	conn     transit.Vault

@@ -19,7 +19,7 @@ import (
 )
 
 // deniedConn simulates a Vault that is sealed for the first sealedFor requests and denies the
-// rest. It reports a login from the second call to Logins on.
+// rest. Its Logins method reports no login on the first call, and one afterward.
 type deniedConn struct {
 	sealedFor, requests int
 	loginsCalls         uint64 // calls to Logins

@@ -31,8 +31,8 @@ const DefaultMount = "transit"
 
 // Config configures [Run].
 type Config struct {
-	// Conn is the operator's connection. If it is nil, Run prints a script with which
-	// another team can prepare a Vault for first use.
+	// Conn is the operator's connection. If it is nil, Run prints a script that another team
+	// can run to prepare a Vault for first use.
 	Conn secretid.Vault
 	// Out receives the report. It is required.
 	Out io.Writer

@@ -118,7 +118,7 @@ func TestSharingWarningPrecedesPrompt(t *testing.T) {
 	wantWrites(t, f)
 }
 
-// On a host with credentials, the advice would only bury the run's changes.
+// On a host that already has credentials, the advice would only obscure what the run changed.
 func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 	const advice = "In signet.yaml:"
 	dir := t.TempDir()

@@ -77,9 +77,9 @@ func KnownPolicies(cfg Config) (all []Policy, err error) {
 	return all, nil
 }
 
-// earlierLists returns list and its nonempty predecessors, assuming that operators added
-// any number of elements at one end, or one in the middle. Trying all subsets would be too
-// costly, because each policy takes a Vault request to hash.
+// earlierLists returns list and the nonempty lists that it may have grown from, assuming that
+// operators added any number of elements at one end, or one in the middle. Trying all subsets
+// would be too costly, because hashing each policy takes a Vault request.
 func earlierLists[T any](list []T) (all [][]T) {
 	if len(list) > 0 {
 		all = append(all, list)
@@ -209,9 +209,9 @@ func (d policyData) KeyOperatorRules(r vaultkeys.RingConfig) []rule {
 	return rules
 }
 
-func (l rule) Required() string {
+func (r rule) Required() string {
 	var names []string
-	for _, p := range l.Params {
+	for _, p := range r.Params {
 		if !p.optional {
 			names = append(names, p.name)
 		}
@@ -219,13 +219,13 @@ func (l rule) Required() string {
 	return quoted(names)
 }
 
-func (l rule) Allowed() string { return table(l.Params, func(p param) []string { return p.values }) }
+func (r rule) Allowed() string { return table(r.Params, func(p param) []string { return p.values }) }
 
 // Denied denies the empty string for every pinned parameter. Allowed is not enough, because
 // Vault (vault/acl.go) splits a value at commas and finds nothing to reject in an empty
 // one. Transit would then use its default: the latest version, SHA-256, PSS or unhashed input.
-func (l rule) Denied() string {
-	fixed := slices.DeleteFunc(slices.Clone(l.Params), func(p param) bool { return len(p.values) == 0 })
+func (r rule) Denied() string {
+	fixed := slices.DeleteFunc(slices.Clone(r.Params), func(p param) bool { return len(p.values) == 0 })
 	return table(fixed, func(param) []string { return []string{""} })
 }
 

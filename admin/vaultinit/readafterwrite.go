@@ -14,8 +14,8 @@ import (
 )
 
 // A ReadAfterWriteClient retries requests that fail because a standby lacks a recent write,
-// for up to [maxStandbyLag]. Standbys of Vault Enterprise and OpenBao answer from their own
-// state. They reject even a write if they lack its mount, in which case it has no effect.
+// for up to [maxStandbyLag]. Vault Enterprise and OpenBao standbys respond from their local
+// state. A standby that lacks a mount also rejects writes to it, without applying them.
 type ReadAfterWriteClient struct {
 	transit.ReadWriter
 

@@ -106,7 +106,7 @@ var plainIssuer = regexp.MustCompile(`^[a-z0-9_.:/-]+$`)
 // SecretIDRequest returns the command that creates a SecretID for owner under the AppRole at
 // path role. The command prints a single-use wrapping token that is valid for three days.
 //
-// An issuer that is not plain, or does not fit on a script line, is not recorded.
+// The issuer is not recorded if it does not match plainIssuer or does not fit on a script line.
 func SecretIDRequest(role string, owner secretid.Owner) string {
 	command := "vault write -f -wrap-ttl=72h " + role + "/secret-id"
 	var pairs []string
@@ -132,8 +132,8 @@ type commandRecorder struct {
 	preservedPolicy string // the policy that must not be overwritten
 }
 
-func (v *commandRecorder) Read(_ context.Context, path string, out any) (meta vaultapi.Meta, err error) {
-	stored, ok := v.stored[path]
+func (rec *commandRecorder) Read(_ context.Context, path string, out any) (meta vaultapi.Meta, err error) {
+	stored, ok := rec.stored[path]
 	if !ok {
 		return meta, vaultapi.ErrNotFound
 	}
@@ -155,15 +155,15 @@ var plainValue = regexp.MustCompile(`^(\w[\w.:/-]*|\[?"\w[\w.:/-]*"\]?)$`)
 //   - otherwise, `vault write PATH -` with the JSON body on stdin
 //
 // It assumes that in has at least one nonempty value and no nulls.
-func (v *commandRecorder) Write(_ context.Context, path string, in, _ any) (meta vaultapi.Meta, err error) {
-	v.stored[path] = in
+func (rec *commandRecorder) Write(_ context.Context, path string, in, _ any) (meta vaultapi.Meta, err error) {
+	rec.stored[path] = in
 	if name, ok := strings.CutPrefix(path, "sys/policies/acl/"); ok {
 		body, _ := in.(map[string]string)
 		write := "vault policy write " + name + " " + name + ".hcl"
-		if name == v.preservedPolicy {
+		if name == rec.preservedPolicy {
 			write = "vault policy read " + name + " > /dev/null 2>&1 || " + write
 		}
-		v.commands = append(v.commands, hereDocument("cat > "+name+".hcl", strings.TrimSpace(body["policy"]))+"\n"+wrapScript(write))
+		rec.commands = append(rec.commands, hereDocument("cat > "+name+".hcl", strings.TrimSpace(body["policy"]))+"\n"+wrapScript(write))
 		return meta, nil
 	}
 	text, err := json.Marshal(in)
@@ -181,12 +181,12 @@ func (v *commandRecorder) Write(_ context.Context, path string, in, _ any) (meta
 			continue // empty is Vault's default
 		}
 		if !plainValue.MatchString(value) { // send the whole body on stdin
-			v.commands = append(v.commands, hereDocument("vault write "+path+" -", string(text)))
+			rec.commands = append(rec.commands, hereDocument("vault write "+path+" -", string(text)))
 			return meta, nil
 		}
 		// Vault reads NAME=text as the one-element list ["text"].
 		command = append(command, name+"="+strings.Trim(value, `["]`))
 	}
-	v.commands = append(v.commands, wrapScript(strings.Join(command, " ")))
+	rec.commands = append(rec.commands, wrapScript(strings.Join(command, " ")))
 	return meta, nil
 }

@@ -32,7 +32,7 @@ type Token struct {
 	Issuer []byte
 
 	// Input and IssuedAt are set only for a complete token. Input is what Signet would
-	// have sent to Vault for signing, as stored in the issuance record.
+	// have sent to Vault for signing, in the form stored in the issuance record.
 	Input    []byte
 	IssuedAt time.Time
 

@@ -23,8 +23,8 @@ func read(t *testing.T, log string, fn func(*apilog.Token)) (apilog.Stats, error
 	return apilog.Read(t.Context(), logscan.Source{Stdin: strings.NewReader(log)}, logscan.Stdin, map[string]bool{ownKID: true}, fn)
 }
 
-// tokensIn describes each token in log as "line jti kid iss", with "-" for a missing
-// value and without trailing missing values.
+// tokensIn describes each token in log as "line jti kid iss". A missing value is written
+// as "-", or omitted if it is trailing.
 func tokensIn(t *testing.T, log string) string {
 	t.Helper()
 	var all []string

@@ -25,8 +25,8 @@ type name struct {
 	prefix []byte
 }
 
-// qualified reports whether the name may belong to another token, as dpop_jti does. A
-// path such as claims.jti is not qualified.
+// qualified reports whether the name has a prefix that may refer to another token, as in
+// dpop_jti. A path such as claims.jti is not qualified.
 func (n name) qualified() bool { return len(n.prefix) > 0 && base64URLChars[n.prefix[len(n.prefix)-1]] }
 
 var lastWords = []struct {

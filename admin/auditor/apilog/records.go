@@ -11,7 +11,7 @@ import (
 // unless the entry is a list with tokens in several elements, as log stores export it.
 type record struct {
 	text   []byte
-	line   int // relative to the entry's first
+	line   int // relative to the entry's first line
 	fields [compactToken + 1][]*field
 
 	loggedAt *time.Time // nil until requested
@@ -35,7 +35,7 @@ func (s *scanner) records() []*record {
 	if len(s.fields) == 0 {
 		return nil
 	}
-	counts := make([]int, len(s.nodes)) // of tokens, including those in descendants
+	counts := make([]int, len(s.nodes)) // tokens per node, including its descendants
 	for i := range s.fields {
 		if f := &s.fields[i]; f.kind == jtiField || f.kind == compactToken {
 			counts[f.node]++
@@ -109,8 +109,8 @@ func (r *record) kidsFor(jtis []*field, ownKIDs map[string]bool) [][]byte {
 	return kids
 }
 
-// issuersFor returns the iss for each of jtis, or nil unless the jti's object has exactly
-// one of each. In a flattened object, the prefix of a name stands for the nesting.
+// issuersFor returns the iss for each of jtis, or nil unless the enclosing object has exactly
+// one jti and one iss. In a flattened object, a name's prefix identifies that object.
 func (r *record) issuersFor(jtis []*field) [][]byte {
 	issuers := make([][]byte, len(jtis))
 	if len(r.fields[issField]) == 0 {

@@ -15,7 +15,7 @@ type scanner struct {
 	fields []field
 	// plain is the decoded entry without the parts that callers control.
 	plain []byte
-	line  int // current line, relative to the entry's first
+	line  int // current line, relative to the entry's first line
 }
 
 // A node is the entry itself, a pair of brackets, or a quoted string.
@@ -35,7 +35,7 @@ type field struct {
 	name
 
 	value     []byte
-	token     *Token // only for a wholeToken
+	token     *Token // set only if kind is compactToken
 	separator byte   // the first byte between name and value
 	node      int
 	layer     layer
@@ -232,7 +232,7 @@ func (c *cursor) dropValue(n int, quotedName bool) {
 	case oneOf(c.text[at], quotes):
 		c.dropAt = at
 	case c.text[at-1] == ' ' && !quotedName:
-		// In "query: jti=x", the name may be a logger's, or the value may be empty.
+		// In "query: jti=x", "query" may be the logger's name, or its value may be empty.
 	case oneOf(c.text[opening], openers):
 		c.dropAt = opening
 	case !quotedName:

@@ -1,6 +1,6 @@
 // Package logmerge merges issuance records and Vault's audit log into one chronological
 // stream of events, from any number of replicas, nodes, audit devices and files. Each
-// Vault request is paired with its response, so requests without one come last.
+// Vault request is paired with its response; requests without a response come last.
 package logmerge
 
 import (
@@ -26,11 +26,11 @@ type Logs struct {
 //
 // Data appended after Open is not read. Signet writes a record before it signs, so opening
 // the audit log first ensures that every signature in it has its record.
-func Open(issued, vault logscan.Source, interest vaultlog.Filter) (*Logs, error) {
+func Open(issued, vault logscan.Source, filter vaultlog.Filter) (*Logs, error) {
 	l := &Logs{vault: &vaultlog.Log{Files: &logscan.Files{}}}
 	var logErr, recordsErr error
 	if len(vault.Paths) > 0 {
-		l.vault, logErr = vaultlog.Open(vault, interest)
+		l.vault, logErr = vaultlog.Open(vault, filter)
 	}
 	l.records, recordsErr = records.Open(issued)
 	if err := errors.Join(recordsErr, logErr); err != nil {
@@ -58,7 +58,7 @@ type Reader struct {
 	records *records.Reader
 	vault   *vaultlog.Reader
 
-	// Each underlying reader is one event ahead. The earlier of the two is the current one.
+	// Each underlying reader holds its next event. The earlier of the two is the current event.
 	hasRecord  bool
 	hasRequest bool
 	isRecord   bool // the current event is the record
@@ -141,8 +141,8 @@ type Coverage struct {
 	Replicas int
 }
 
-// NewCoverage returns the coverage of an audit log that spans log, and of the replicas'
-// records.
+// NewCoverage returns the coverage of the audit log, whose time span is log, and of the
+// replicas' records.
 func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 	c := Coverage{Log: log}
 	for i := range replicas {
@@ -157,8 +157,8 @@ func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 	return c
 }
 
-// String describes the coverage for command output. It counts replicas as chains, because
-// each writes one.
+// String describes the coverage for command output. It reports the number of replicas as
+// the number of chains, because each replica writes one chain.
 func (c *Coverage) String() string {
 	return "Vault's audit log: " + formatSpan(c.Log) + "; " + c.RecordsString()
 }
@@ -182,8 +182,8 @@ func formatSpan(s logscan.Span) string {
 // FormatTime formats t for messages, in UTC and to the second.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") }
 
-// Missing returns a message for each end of period that a log falls short of by more than
-// slack. Logs that were not provided are skipped.
+// Missing returns a message for each log that starts after period starts, or ends before it
+// ends, by more than slack. Logs that were not provided are skipped.
 func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (all []string) {
 	for _, log := range []struct {
 		name    string

@@ -124,9 +124,9 @@ func (d *document) setLine(value []byte) {
 	d.line = append(onOneLine(d.line), '\n')
 }
 
-// open descends into a value longer than maxValue by consuming its opening bracket. A
-// record or a string has no records as members, so open consumes it whole and emits an
-// oversized line.
+// open descends into a value longer than maxValue by consuming its opening bracket. Records
+// and strings cannot contain records, so open consumes them whole and emits an oversized
+// line.
 func (d *document) open(s *scanner) {
 	newlineAt := bytes.IndexByte(d.rest, '\n')
 	switch {

@@ -44,7 +44,7 @@ type Location struct {
 	Line int    `json:"line"` // 1-based
 }
 
-func (p Location) String() string { return p.File + ":" + strconv.Itoa(p.Line) }
+func (l Location) String() string { return l.File + ":" + strconv.Itoa(l.Line) }
 
 // A Format defines how a log's records are recognized and ordered.
 type Format struct {
@@ -73,7 +73,7 @@ type file struct {
 	// line number and a space.
 	numbered   bool
 	isDocument bool // see [document]
-	// origins holds, for a sorted part, the record origins of the original file.
+	// origins is set for a sorted part. It holds the origins of the original file's records.
 	origins map[string]bool
 }
 

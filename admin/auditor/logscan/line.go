@@ -57,15 +57,15 @@ const (
 
 // nextLine reads a line into one.line and returns its record. It returns false for a blank
 // line, a non-final fragment, or EOF.
-func (s *stream[T]) nextLine(one *item[T]) (Line, bool) {
+func (s *stream[T]) nextLine(it *item[T]) (Line, bool) {
 	if len(s.more) > 0 {
 		l := s.line
 		l.Text = s.more[0]
 		s.more = s.more[1:]
 		return l, true
 	}
-	tooLong := s.readLine(one)
-	text := one.line
+	tooLong := s.readLine(it)
+	text := it.line
 	if len(text) == 0 && !tooLong {
 		return Line{}, false // EOF
 	}
@@ -87,18 +87,18 @@ func (s *stream[T]) nextLine(one *item[T]) (Line, bool) {
 }
 
 // readLine reads a line, including its newline, into one.line. It truncates oversized lines.
-func (s *stream[T]) readLine(one *item[T]) (tooLong bool) {
-	one.line = one.line[:0]
-	if cap(one.line) > 4*bufferLen {
-		one.line = nil // release the memory of a long line
+func (s *stream[T]) readLine(it *item[T]) (tooLong bool) {
+	it.line = it.line[:0]
+	if cap(it.line) > 4*bufferLen {
+		it.line = nil // release the memory of a long line
 	}
 	for {
 		part, err := s.in.ReadSlice('\n')
-		if len(one.line)+len(bytes.TrimSuffix(part, newline)) > MaxLine {
+		if len(it.line)+len(bytes.TrimSuffix(part, newline)) > MaxLine {
 			tooLong = true
 		}
 		if !tooLong {
-			one.line = append(one.line, part...)
+			it.line = append(it.line, part...)
 		}
 		if !errors.Is(err, bufio.ErrBufferFull) {
 			s.err = err

@@ -88,7 +88,7 @@ func parse(l *logscan.Line, to *item) (at time.Time, keep bool) {
 	return to.Time, true
 }
 
-// read returns all lines of a log. If TempDir is set, it reads twice to check that this works.
+// read returns all lines of a log. If TempDir is set, it also checks that the log can be reread.
 func read(t *testing.T, source logscan.Source) (all []item, err error) {
 	t.Helper()
 	files, err := logscan.Open(source, format)

@@ -57,7 +57,7 @@ type stream[T any] struct {
 	line      Line            // last line read
 	more      [][]byte        // remaining records of line
 	err       error           // non-nil if the file ends after line
-	origins   map[string]bool // of records; see [Line.Origin]
+	origins   map[string]bool // of the file's records; see [Line.Origin]
 	busy      []Span          // periods with at most MaxSilence between lines
 
 	ready chan []item[T] // filled chunks
@@ -159,26 +159,26 @@ const MaxSuspect = 100_000
 // maxOrigins exceeds the number of containers and units in any deployment.
 const maxOrigins = 10_000
 
-func (s *stream[T]) read(one *item[T], parse Parser[T]) {
-	one.kept = false
-	one.span = Span{}
-	for n := 0; n < maxSkipped && !one.kept && !one.isLast; n++ {
-		l, ok := s.nextLine(one)
-		one.isLast = s.err != nil && len(s.more) == 0
+func (s *stream[T]) read(it *item[T], parse Parser[T]) {
+	it.kept = false
+	it.span = Span{}
+	for n := 0; n < maxSkipped && !it.kept && !it.isLast; n++ {
+		l, ok := s.nextLine(it)
+		it.isLast = s.err != nil && len(s.more) == 0
 		if !ok {
 			continue
 		}
-		one.at, one.kept = parse(&l, &one.value)
-		if !Plausible(one.at) {
-			one.at = time.Time{}
+		it.at, it.kept = parse(&l, &it.value)
+		if !Plausible(it.at) {
+			it.at = time.Time{}
 		}
-		one.span.Widen(one.at)
-		s.busy = widenLast(s.busy, Span{From: one.at, To: one.at})
+		it.span.Widen(it.at)
+		s.busy = widenLast(s.busy, Span{From: it.at, To: it.at})
 	}
 }
 
 // Plausible reports whether a log could have been written at the given time. A [Reader]
-// returns a line with any other timestamp in its file position, so that the line neither
+// returns a line with an implausible timestamp in file order, so that the line neither
 // holds back the rest of the file nor extends the period that the log covers.
 func Plausible(at time.Time) bool {
 	const year2200 = 7_258_118_400
@@ -293,8 +293,8 @@ func (r *Reader[T]) More() bool {
 	}
 	for r.err == nil {
 		r.last = r.oldest()
-		// Open a file before returning any item at or after its first record, which would
-		// otherwise be out of order.
+		// Open the next file before returning an item dated at or after the file's first record.
+		// Otherwise that record would be returned out of order.
 		due := len(r.queued) > 0 && (r.last == nil || !r.queued[0].first.After(r.last.at))
 		if !due {
 			return r.last != nil
@@ -356,8 +356,8 @@ type TruncatedError struct {
 	Err error
 }
 
-func (c *TruncatedError) Error() string {
-	return fmt.Sprintf("%s: after line %d: gzip file is truncated or corrupt: %v", c.File, c.Line, c.Err)
+func (e *TruncatedError) Error() string {
+	return fmt.Sprintf("%s: after line %d: gzip file is truncated or corrupt: %v", e.File, e.Line, e.Err)
 }
 
-func (c *TruncatedError) Unwrap() error { return c.Err }
+func (e *TruncatedError) Unwrap() error { return e.Err }

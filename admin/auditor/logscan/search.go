@@ -188,7 +188,7 @@ func openTelemetryValue(object []byte) []byte {
 }
 
 // removeParts deduplicates s.found[before:]. Besides the full line, a log store may keep a
-// copy, a prefix as a short message, or a value from inside it, such as a header.
+// copy of it, a truncated summary, or a value extracted from it, such as a header.
 func (s *search) removeParts(before int) {
 	inside := search{isRecord: s.isRecord}
 	for _, record := range s.found[before:] {

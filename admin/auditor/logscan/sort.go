@@ -36,7 +36,8 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bo
 			if p.At.IsZero() {
 				continue
 			}
-			// Log stores shuffle ties. A lower number at a later time starts a new sequence.
+			// Log stores shuffle records with equal timestamps. A lower number at a later time starts
+			// a new sequence.
 			before := lastOf[p.Writer]
 			older := p.Number < before.Number && !p.At.After(before.At)
 			if older || p.At.Before(last.Add(-maxReorder)) {

@@ -124,7 +124,7 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isPart, ok
 	return "", nil, false, false
 }
 
-// fragmentMarkers are substrings of which every JSON-wrapped fragment contains at least one.
+// Every JSON-wrapped fragment contains at least one of fragmentMarkers.
 var fragmentMarkers = [][]byte{[]byte(`{"log":"`), []byte(`"line-max"`), []byte(`artial_`), []byte(`_PARTIAL_`), []byte(`"P"`)}
 
 // wrapped is the JSON envelope of a line or fragment.

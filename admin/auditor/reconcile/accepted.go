@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// acceptedBy matches the comment that names who accepts the IDs below it.
+// acceptedBy matches the comment that names who accepted the IDs that follow it.
 var acceptedBy = regexp.MustCompile(`(?i)^accepted by\b:?\s*(.*)$`)
 
 const cellSeparators = ",;\t"
@@ -45,9 +45,9 @@ func cutAcceptedRow(text string) (id, reason, rest string) {
 	return strings.TrimSpace(row), reason, rest
 }
 
-// quotedRow parses the start of text as a CSV row, which may span lines, and returns its
-// cells without trailing empty ones, and its length. It returns nothing if the first line
-// has no quotes or the row is free text rather than CSV.
+// quotedRow parses the start of text as a CSV row, which may span lines. It returns the row's
+// cells, minus trailing empty ones, and its length in bytes. It returns zero values if the
+// first line has no quotes or the row is free text rather than CSV.
 func quotedRow(text, firstLine string) (cells []string, n int) {
 	if !strings.Contains(firstLine, `"`) {
 		return nil, 0

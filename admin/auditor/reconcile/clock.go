@@ -6,7 +6,8 @@ import "time"
 // measures it to within Vault's latency. Either clock may be stepped or suspended at any time.
 type clock struct {
 	ahead time.Duration // replica minus Vault, from the latest corroborated pair
-	// offsets holds the pairs more than one margin apart, by their offset in margins.
+	// offsets groups the pairs whose skew exceeds the margin. The key is the skew divided by
+	// the margin.
 	offsets map[int64]offset
 }
 
@@ -15,8 +16,9 @@ type offset struct {
 	late  *Finding // for the first pair, if it was recorded after signing
 }
 
-// minDelayedPairs is how many equally delayed signatures indicate skew; fewer may have waited
-// for a stalled Vault. A signature never precedes its record, so in that direction two suffice.
+// minDelayedPairs is the number of signatures that must lag their records by the same amount to
+// indicate skew. Fewer may just have waited for a stalled Vault. A signature never really precedes
+// its record, so in that direction two pairs suffice.
 const minDelayedPairs = 10
 
 // compare adds a pair. late is the finding to report if skew does not explain a record that is
@@ -31,12 +33,12 @@ func (c *clock) compare(recorded, signed time.Time, margin time.Duration, late *
 		c.offsets = map[int64]offset{}
 	}
 	key := int64(ahead / margin)
-	canary := c.offsets[key]
-	if canary.late == nil {
-		canary.late = late
+	entry := c.offsets[key]
+	if entry.late == nil {
+		entry.late = late
 	}
-	canary.pairs++
-	c.offsets[key] = canary
+	entry.pairs++
+	c.offsets[key] = entry
 	if n := c.pairsNear(key); n >= minDelayedPairs || n > 1 && ahead > 0 {
 		c.ahead = ahead
 	}

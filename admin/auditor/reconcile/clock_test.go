@@ -59,8 +59,8 @@ func (w *world) issueWithClock(ahead time.Duration) {
 	w.now = now.Add(3 * time.Millisecond)
 }
 
-// r2's last records have not arrived. Signatures with its credentials in the following hour are
-// not evaluated. Later ones, and those with other credentials, are findings.
+// r2's last records have not arrived. Signatures made with its credentials in the following hour
+// are not evaluated. Later signatures, and those made with other credentials, are findings.
 func TestLateRecords(t *testing.T) {
 	login := func(replica string) vaultlogtest.Identity {
 		return vaultlogtest.Identity{Accessor: replica, SecretID: replica}

@@ -4,9 +4,9 @@ import (
 	"slices"
 )
 
-// evaluateChains reports each chain that explains something and lies entirely within another
-// chain of the same replica. Chains may overlap during a restart, but never nest. Commands are
-// exempt, because they can run concurrently.
+// evaluateChains reports each chain that explains requests or tokens and lies entirely within
+// another chain of the same replica. Chains may overlap during a restart, but never nest. Commands
+// are exempt, because they can run concurrently.
 func (rs *replicas) evaluateChains() {
 	for _, rep := range rs.byName {
 		if rep.isCommand() {
@@ -73,12 +73,12 @@ func (rs *replicas) notProvided() []string {
 // evaluateOtherRings handles intent records for rings not in the configuration. If the replica
 // also uses Signet's keys, the ring was removed; otherwise it may belong to another deployment.
 func (rs *replicas) evaluateOtherRings() {
-	ofOthers := 0
+	foreignIntents := 0
 	for _, rep := range rs.sorted() {
 		switch {
 		case rep.otherRings == 0:
 		case len(rep.origins) == 0:
-			ofOthers += rep.otherRings
+			foreignIntents += rep.otherRings
 		default:
 			rs.findings.add(&Finding{
 				Kind: NotEvaluated, Count: rep.otherRings, Replica: rep.name,
@@ -86,5 +86,5 @@ func (rs *replicas) evaluateOtherRings() {
 			})
 		}
 	}
-	rs.notes.addCount("skipped %s for rings that are not in this configuration", ofOthers, "intent record", "intent records")
+	rs.notes.addCount("skipped %s for rings that are not in this configuration", foreignIntents, "intent record", "intent records")
 }

@@ -16,8 +16,8 @@ type Exposure struct {
 	Description string // a verb phrase
 }
 
-// Exposures returns the exposures that state shows. Vault reports them permanently, regardless
-// of when or under which name the key was outside.
+// Exposures returns the exposures that the key's state reveals. Vault reports them permanently,
+// regardless of when, or under which name, the key was outside Vault.
 func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 	if state.Imported && !k.Imported {
 		all = append(all, Exposure{Import, "was generated outside Vault"})
@@ -35,13 +35,14 @@ func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 }
 
 // exposures detects lasting conditions: exposed keys, and audit devices that log secrets. Every
-// run reports them until they are accepted, under stable IDs such as import:signet-es256. They
-// name no identity, because the requests that reveal them are only reads.
+// run reports them, under stable IDs such as import:signet-es256, until they are accepted. The
+// findings name no identity, because the requests that reveal them are only reads.
 type exposures struct {
 	*shared
 
 	byID map[string]*Finding
-	// caused holds the IDs of exposures whose cause is already a finding, with an identity.
+	// caused holds the IDs of exposures whose cause is already reported, in a finding that names
+	// the identity.
 	caused map[string]bool
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // maxFindings limits the findings kept per kind and the requests listed per finding, because
-// anyone who can sign can cause any number. The rest are only counted.
+// anyone who can sign can generate an unlimited number of them. The rest are only counted.
 const maxFindings = 100_000
 
 type findings struct {
@@ -106,8 +106,8 @@ func (fs *findings) accept(f *Finding) {
 	}
 }
 
-// recordedKinds concern requests that a replica did record, though inaccurately. They do not
-// implicate its credentials.
+// recordedKinds are the findings about requests that a replica did record, though inaccurately.
+// They do not implicate the replica's credentials.
 var recordedKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
 
 // revokeCommand returns the command that revokes the SecretID behind f. It returns "" if no

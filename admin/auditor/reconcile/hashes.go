@@ -19,8 +19,8 @@ type hashCache struct {
 	// The first and latest salt marker of each audit log file.
 	first, latest map[string]string
 
-	// vaultErr stops further calls to Vault. The run continues, and reports whatever only
-	// Vault could resolve as not evaluated.
+	// vaultErr, once set, stops further calls to Vault. The run continues, and anything that
+	// needs Vault is reported as not evaluated.
 	vaultErr error
 }
 
@@ -73,7 +73,7 @@ type salt struct {
 
 var marshalingAlgorithms = []string{"jws", "asn1"}
 
-// saltOf returns the salt of e, as far as the entries so far show it.
+// saltOf returns the salt of e, based on the entries read so far.
 func (h *hashCache) saltOf(e *vaultlog.Entry) salt {
 	if len(e.Marshaling) > 0 && h.latest[e.File] != string(e.Marshaling) {
 		h.latest[e.File] = string(e.Marshaling)

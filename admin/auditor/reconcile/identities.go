@@ -19,50 +19,50 @@ type identities struct {
 }
 
 // evaluateTokens checks the token that sent a request, and any token in the response.
-func (l *identities) evaluateTokens(e *vaultlog.Entry, path string) {
+func (ids *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	if e.Duplicate {
 		return
 	}
 	// If Signet is configured with a bare token, an operator has to create that token.
-	created := strings.HasPrefix(path, "auth/token/create") && l.cfg.OwnRoles != nil
+	created := strings.HasPrefix(path, "auth/token/create") && ids.cfg.OwnRoles != nil
 	switch {
 	case slices.Contains(e.Granted, "root"):
 		return // handled in vaultchanges.go
 	case e.Granted != nil && created:
-		l.findings.aggregate(OtherLogin, e, 1, foreignIdentity)
+		ids.findings.aggregate(OtherLogin, e, 1, foreignIdentity)
 	case e.Granted != nil || e.HasSignetPolicy:
-		l.evaluateHolder(e, 1, foreignIdentity)
+		ids.evaluateHolder(e, 1, foreignIdentity)
 	}
 	from := origin{address: e.RemoteAddress, identity: e.Name()}
 	// For a login, Vault logs the new token as the requester, even if the response is wrapped.
-	login := strings.Contains(path, "/login") && slices.Contains(e.Policies, l.cfg.Filter.Name.Issuer()) && l.cfg.inPeriod(e.Time)
-	if login && l.issuers[from] == nil && len(l.issuers) < maxFindings {
-		l.issuers[from] = &Finding{Time: e.Time, Principal: e.Principal}
+	login := strings.Contains(path, "/login") && slices.Contains(e.Policies, ids.cfg.Filter.Name.Issuer()) && ids.cfg.inPeriod(e.Time)
+	if login && ids.issuers[from] == nil && len(ids.issuers) < maxFindings {
+		ids.issuers[from] = &Finding{Time: e.Time, Principal: e.Principal}
 	}
 }
 
 const foreignIdentity = "a token with Signet's permissions was created other than through Signet's roles"
 
 // evaluateHolder reports n signatures or requests if the request's token is not Signet's.
-func (l *identities) evaluateHolder(e *vaultlog.Entry, n int, description string) {
-	if l.cfg.isOwn(&e.Principal) {
+func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description string) {
+	if ids.cfg.isOwn(&e.Principal) {
 		return
 	}
-	if e.Role != "" && !l.cfg.hasOwnName(e.Role) {
+	if e.Role != "" && !ids.cfg.hasOwnName(e.Role) {
 		description += "; if it is yours: --role " + e.Role
 	}
-	l.findings.aggregate(OtherLogin, e, n, description)
+	ids.findings.aggregate(OtherLogin, e, n, description)
 }
 
 // finish notes authentications as Signet's issuer from addresses where no replica signed.
-func (l *identities) finish() {
+func (ids *identities) finish() {
 	var elsewhere []string
-	for from, login := range l.issuers {
-		if !slices.ContainsFunc(l.replicas.sorted(), func(rep *replica) bool { return rep.isAt(from.address) }) {
-			l.replicas.dropSpoofedHost(&login.Principal)
+	for from, login := range ids.issuers {
+		if !slices.ContainsFunc(ids.replicas.sorted(), func(rep *replica) bool { return rep.isAt(from.address) }) {
+			ids.replicas.dropSpoofedHost(&login.Principal)
 			elsewhere = append(elsewhere, login.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(login.Time))
 		}
 	}
 	slices.Sort(elsewhere)
-	l.notes.addList("Signet's role was used from an address with no known replica, which may be `signet vault check`, a replica whose records are missing, or a stolen SecretID: %s", elsewhere)
+	ids.notes.addList("Signet's role was used from an address with no known replica, which may be `signet vault check`, a replica whose records are missing, or a stolen SecretID: %s", elsewhere)
 }

@@ -17,29 +17,29 @@ type logProfile struct {
 	hasResponses bool // false if a shipper kept only requests
 
 	signingMounts map[string]bool // accessors of the mounts that made recorded signatures
-	remounted     bool            // so another mount at Signet's path may belong to the same Vault
+	remounted     bool            // if set, another mount at Signet's path may belong to the same Vault
 
 	firstSigner *vaultlog.Principal // of the first recorded signature, or nil
 	firstByOwn  time.Time           // first recorded signature by a configured identity, or zero
 }
 
-func (w *logProfile) add(e *vaultlog.Entry, path string) {
-	file := w.files[e.File]
+func (p *logProfile) add(e *vaultlog.Entry, path string) {
+	file := p.files[e.File]
 	if file == nil {
 		file = &logFile{mounts: map[string]bool{}}
-		w.files[e.File] = file
+		p.files[e.File] = file
 	}
 	if isAtOwnMount(e) {
 		file.mounts[e.MountAccessor] = true
 	}
-	w.hasResponses = w.hasResponses || e.HasResponse
-	unmount := e.Operation == "delete" && path == "sys/mounts/"+w.cfg.Filter.Mount
-	w.remounted = w.remounted || unmount || path == "sys/remount"
+	p.hasResponses = p.hasResponses || e.HasResponse
+	unmount := e.Operation == "delete" && path == "sys/mounts/"+p.cfg.Filter.Mount
+	p.remounted = p.remounted || unmount || path == "sys/remount"
 
 	switch {
-	case w.cfg.inPeriod(e.Time):
+	case p.cfg.inPeriod(e.Time):
 		file.addInPeriod(e.Line)
-	case e.Time.After(w.cfg.Since):
+	case e.Time.After(p.cfg.Since):
 		file.addLater(e.Line)
 	default:
 		file.lastEarlier = max(file.lastEarlier, e.Line)
@@ -51,30 +51,30 @@ func isAtOwnMount(e *vaultlog.Entry) bool {
 }
 
 // addRecorded adds a request that has intent records.
-func (w *logProfile) addRecorded(r *signRequest) {
-	w.signingMounts[r.MountAccessor] = true
-	if w.firstSigner == nil {
-		w.firstSigner = new(r.Principal)
+func (p *logProfile) addRecorded(r *signRequest) {
+	p.signingMounts[r.MountAccessor] = true
+	if p.firstSigner == nil {
+		p.firstSigner = new(r.Principal)
 	}
-	if w.firstByOwn.IsZero() && w.cfg.isOwn(&r.Principal) {
-		w.firstByOwn = r.Time
+	if p.firstByOwn.IsZero() && p.cfg.isOwn(&r.Principal) {
+		p.firstByOwn = r.Time
 	}
 }
 
 // isMisdated reports whether an entry dated outside the audit period belongs to it: the entry
 // lies among the period's entries, or follows them with an earlier time. After clock skew or
 // late delivery, the run for its own date might never see it.
-func (w *logProfile) isMisdated(place logscan.Location, at time.Time) bool {
-	file := w.files[place.File]
-	nearBoundary := w.cfg.inPeriod(at.Add(w.cfg.Margin)) || w.cfg.inPeriod(at.Add(-w.cfg.Margin)) // concurrent requests are logged out of order
+func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
+	file := p.files[location.File]
+	nearBoundary := p.cfg.inPeriod(at.Add(p.cfg.Margin)) || p.cfg.inPeriod(at.Add(-p.cfg.Margin)) // concurrent requests are logged out of order
 	if file == nil || nearBoundary {
 		return false
 	}
-	if !file.inWriteOrder() || place.Line < file.first {
+	if !file.inWriteOrder() || location.Line < file.first {
 		return false
 	}
-	cameLate := at.Before(w.cfg.Since) && (file.end == 0 || place.Line < file.end)
-	return place.Line < file.last || cameLate
+	cameLate := at.Before(p.cfg.Since) && (file.end == 0 || location.Line < file.end)
+	return location.Line < file.last || cameLate
 }
 
 // A logFile describes one audit log file.

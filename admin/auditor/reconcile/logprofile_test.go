@@ -217,7 +217,8 @@ func TestRetiredReplica(t *testing.T) {
 	w.compare(t).wantKinds(t, "later", reconcile.UndeclaredSignature)
 }
 
-// A host is named if its own SecretID signed, but not if an insider put its name on theirs.
+// A finding names a host if that host's SecretID signed, but not if an insider put the host's name
+// on their own SecretID.
 func TestSpoofedHost(t *testing.T) {
 	for secretID, want := range map[string]string{"r1": "r1", "insider's": ""} {
 		w := newWorld(unhashedLog)
@@ -239,7 +240,8 @@ func TestSpoofedHost(t *testing.T) {
 }
 
 // After the audit device is re-enabled, Vault cannot compute its older hashes. One signature may
-// come from `signet vault check`. Two distinct inputs cannot, and implicate only their sender.
+// come from `signet vault check`. Two with distinct inputs cannot, but they implicate only the
+// identity that requested them.
 func TestOlderSalt(t *testing.T) {
 	w := worldWith(hashedLog, func(w *world) {
 		w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "check"}

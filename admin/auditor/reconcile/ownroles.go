@@ -57,7 +57,8 @@ func methodOf(role vaultinit.Role) string {
 	return strings.TrimPrefix(path.Dir(path.Dir(role.Path)), "auth/")
 }
 
-// otherRolesOf returns the [Config.OtherRoles] of who's auth method, or nil if who used none of them.
+// otherRolesOf returns the [Config.OtherRoles] for the principal's auth method, or nil if the
+// principal used none of them.
 func (c *Config) otherRolesOf(who *vaultlog.Principal) []vaultinit.Role {
 	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultinit.Role) bool { return !who.MatchesAuthMethod(methodOf(role)) })
 	if !slices.ContainsFunc(roles, func(role vaultinit.Role) bool { return strings.EqualFold(role.Name, who.Role) }) {
@@ -66,8 +67,8 @@ func (c *Config) otherRolesOf(who *vaultlog.Principal) []vaultinit.Role {
 	return roles
 }
 
-// isOwn reports whether who may be one of Signet's identities. The name is not enough, because a
-// user or a role of another auth method can share it.
+// isOwn reports whether the principal may be one of Signet's identities. The name is not enough,
+// because a user or a role of another auth method can share it.
 func (c *Config) isOwn(who *vaultlog.Principal) bool {
 	inNamespace := strings.Trim(c.Filter.Namespace, "/") + "/auth/"
 	matchesRole := func(own OwnRole) bool {

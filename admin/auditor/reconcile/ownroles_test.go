@@ -11,7 +11,7 @@ import (
 
 // Roles are returned in lowercase, with their auth methods.
 func TestOwnRoles(t *testing.T) {
-	made := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
+	created := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
 	for name, c := range map[string]struct {
 		auth     config.Auth
 		provided []string
@@ -38,7 +38,7 @@ func TestOwnRoles(t *testing.T) {
 			want:     []reconcile.OwnRole{{Name: "agent"}, {Name: "signet-issuer"}, {Name: "shop"}},
 		},
 	} {
-		got := reconcile.OwnRolesOf(&config.Config{Vault: config.Vault{Auth: c.auth}}, made, c.provided)
+		got := reconcile.OwnRolesOf(&config.Config{Vault: config.Vault{Auth: c.auth}}, created, c.provided)
 		if !slices.Equal(got, c.want) || (got == nil) != (c.want == nil) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}

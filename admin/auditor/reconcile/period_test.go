@@ -13,7 +13,7 @@ import (
 // An event occurs on the first day and optionally on the second, which is audited. An aggregate
 // finding counts only the second day.
 func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
-	refreshEnded := func(w *world) { w.refresh("s1", "user:alice") }
+	refreshRevoked := func(w *world) { w.refresh("s1", "user:alice") }
 	for name, c := range map[string]struct {
 		before func(w *world) // once, on the first day
 		act    func(w *world) // on the first day, and optionally the second
@@ -24,7 +24,7 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 				w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1", ClientID: "login"})
 				w.advance(time.Minute)
 			},
-			act:  refreshEnded,
+			act:  refreshRevoked,
 			want: reconcile.EndedSession,
 		},
 		"a restored key signs": {

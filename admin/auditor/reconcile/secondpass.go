@@ -19,57 +19,57 @@ type secondPass struct {
 	otherMounts, otherFiles map[string]bool
 
 	// formerRoles belong to the auth method that Signet used before the configured one. They
-	// remain valid after switched, because replicas are updated one at a time.
+	// remain valid after the switch, because replicas are updated one at a time.
 	formerRoles []vaultinit.Role
-	switched    time.Time // zero if not yet
+	switched    time.Time // zero if the switch has not happened
 }
 
-func (w *logProfile) secondPass() secondPass {
-	h := secondPass{otherMounts: map[string]bool{}, otherFiles: map[string]bool{}, switched: w.firstByOwn}
-	if w.firstSigner == nil {
-		return h
+func (p *logProfile) secondPass() secondPass {
+	s := secondPass{otherMounts: map[string]bool{}, otherFiles: map[string]bool{}, switched: p.firstByOwn}
+	if p.firstSigner == nil {
+		return s
 	}
-	if !w.cfg.isOwn(w.firstSigner) {
-		h.formerRoles = w.cfg.otherRolesOf(w.firstSigner)
+	if !p.cfg.isOwn(p.firstSigner) {
+		s.formerRoles = p.cfg.otherRolesOf(p.firstSigner)
 	}
-	if w.remounted || w.signingMounts[""] {
-		return h
+	if p.remounted || p.signingMounts[""] {
+		return s
 	}
-	for name, file := range w.files {
+	for name, file := range p.files {
 		others := 0
 		for mount := range file.mounts {
-			if !w.signingMounts[mount] {
-				h.otherMounts[mount] = true
+			if !p.signingMounts[mount] {
+				s.otherMounts[mount] = true
 				others++
 			}
 		}
 		if others > 0 && others == len(file.mounts) {
-			h.otherFiles[name] = true
+			s.otherFiles[name] = true
 		}
 	}
-	return h
+	return s
 }
 
-func (h *secondPass) isEmpty() bool { return len(h.otherMounts) == 0 && len(h.formerRoles) == 0 }
+func (s *secondPass) isEmpty() bool { return len(s.otherMounts) == 0 && len(s.formerRoles) == 0 }
 
-func (h *secondPass) isFromOtherVault(e *vaultlog.Entry) bool {
-	return h.otherFiles[e.File] || isAtOwnMount(e) && h.otherMounts[e.MountAccessor]
+func (s *secondPass) isFromOtherVault(e *vaultlog.Entry) bool {
+	return s.otherFiles[e.File] || isAtOwnMount(e) && s.otherMounts[e.MountAccessor]
 }
 
 // isBeforeSwitch reports whether Signet was still signing only with its former auth method.
-func (h *secondPass) isBeforeSwitch(at time.Time) bool {
-	return len(h.formerRoles) > 0 && (h.switched.IsZero() || at.Before(h.switched))
+func (s *secondPass) isBeforeSwitch(at time.Time) bool {
+	return len(s.formerRoles) > 0 && (s.switched.IsZero() || at.Before(s.switched))
 }
 
 func (r *run) noteSecondPass() {
-	h := &r.secondPass
-	others := slices.Concat(slices.Sorted(maps.Keys(h.otherFiles)), slices.Sorted(maps.Keys(h.otherMounts)))
+	s := &r.secondPass
+	others := slices.Concat(slices.Sorted(maps.Keys(s.otherFiles)), slices.Sorted(maps.Keys(s.otherMounts)))
 	r.notes.addList("skipped these files and mounts, which belong to another Vault because they signed nothing for the provided records: %s", others)
-	if len(h.formerRoles) > 0 {
+	if len(s.formerRoles) > 0 {
 		until := "the end of the log"
-		if !h.switched.IsZero() {
-			until = logmerge.FormatTime(h.switched)
+		if !s.switched.IsZero() {
+			until = logmerge.FormatTime(s.switched)
 		}
-		r.notes.add(fmt.Sprintf("until %s, Signet authenticated only with auth/%s, which is not in signet.yaml; delete its roles once no replica needs them", until, methodOf(h.formerRoles[0])))
+		r.notes.add(fmt.Sprintf("until %s, Signet authenticated only with auth/%s, which is not in signet.yaml; delete its roles once no replica needs them", until, methodOf(s.formerRoles[0])))
 	}
 }

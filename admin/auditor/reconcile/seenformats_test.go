@@ -29,8 +29,8 @@ func reconcileSeen(t *testing.T, logs ...string) *comparison {
 }
 
 // Each line follows the format that its product documents, with the token's jti and kid
-// added in the way that the product offers. The caller sends a URL and a User-Agent that
-// try to accuse another token, exempt their own, and backdate the line.
+// added in the way that the product supports. The caller sends a URL and a User-Agent that
+// try to implicate another token, exempt the caller's own token, and backdate the line.
 func TestGatewayLogFormats(t *testing.T) {
 	const (
 		hostileURL   = "/orders/2020-01-01T00:00:00Z?jti=framed&kid=other"
@@ -83,7 +83,7 @@ func TestGatewayLogFormats(t *testing.T) {
 	}
 }
 
-// A readable log must not make up for one that was not understood.
+// A readable log must not mask another log whose format was not recognized.
 func TestSecondSeenFile(t *testing.T) {
 	const at = "2026-11-27T12:00:50Z "
 	inconclusive, unknown := kinds{reconcile.NotEvaluated}, kinds{reconcile.UnknownToken}

@@ -64,8 +64,8 @@ func TestAbsurdTimestampHidesNoSignature(t *testing.T) {
 	}
 }
 
-// A request near the end of the log may still be in flight, but one from the far future is
-// not.
+// A request near the end of the log may still be in flight, but one dated in the far future
+// cannot be.
 func TestAbsurdTimestampWithoutResponse(t *testing.T) {
 	var id string
 	w := worldWith(unhashedLog, func(w *world) {

@@ -21,7 +21,7 @@ type Batches[B any] struct {
 // A batchID includes the chain because sequence numbers restart at 1 in each chain.
 type batchID struct {
 	chain int    // see [Record.Chain]
-	first uint64 // Seq of the batch's first record; the Batch of the others
+	first uint64 // Seq of the batch's first record, which the others carry in Batch
 }
 
 type openBatch[B any] struct {
@@ -83,7 +83,7 @@ func (bs *Batches[B]) take(id batchID, b *openBatch[B]) B {
 }
 
 // OutcomeOf returns the outcome of the intent record at a zero-based index in its batch.
-// all and each are the Outcome and Outcomes of the batch's outcome record.
+// The arguments all and each are the Outcome and Outcomes fields of the batch's outcome record.
 func OutcomeOf(all audit.Outcome, each []audit.Outcome, index uint64) audit.Outcome {
 	switch {
 	case len(each) == 0:

@@ -41,8 +41,9 @@ func (c *Coverage) Services() (n int) {
 	return n
 }
 
-// reaches reports whether any replica's records overlap the interval. A zero to is unbounded.
-func (c *Coverage) reaches(from, to time.Time) bool {
+// overlaps reports whether any replica's records overlap the interval. If to is zero, the
+// interval has no end.
+func (c *Coverage) overlaps(from, to time.Time) bool {
 	return slices.ContainsFunc(c.Replicas, func(replica Replica) bool {
 		endsBefore := replica.To.Before(from)
 		beginsAfter := !to.IsZero() && replica.From.After(to)
@@ -50,8 +51,8 @@ func (c *Coverage) reaches(from, to time.Time) bool {
 	})
 }
 
-// CoveredBy reports whether part of Vault's audit log covers the reporting period. It allows
-// a minute at each end, because the two logs are not copied at the same moment.
+// CoveredBy reports whether part, a span of Vault's audit log, covers the reporting period. It
+// allows a minute at each end, because the two logs are not copied at the same moment.
 func (r *Report) CoveredBy(part logscan.Span) bool {
 	const margin = time.Minute
 	return !part.From.After(r.From.Add(margin)) && !part.To.Before(r.To.Add(-margin))
@@ -93,7 +94,7 @@ func (c *Collector) replica(name string) *Replica {
 	return r
 }
 
-func (c *Collector) cover(r *audit.Record) {
+func (c *Collector) addToCoverage(r *audit.Record) {
 	replica := c.replica(r.Replica)
 	replica.Widen(r.Time.UTC())
 	if replica.Records == 0 || r.Seq < replica.FirstSeq {

@@ -78,8 +78,8 @@ type Summary struct {
 	Keys                 AgeVerdict `json:"keys"` // worst verdict
 }
 
-// Events returns the number of events that need review. Revoking a key is usually also
-// an emergency, and counts once.
+// Events returns the number of events that need review. A key revocation is usually also
+// counted in Emergencies, but counts only once here.
 func (s *Summary) Events() uint64 {
 	return s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + s.Alarms + max(s.Emergencies, s.RevokedKeys)
 }
@@ -184,8 +184,8 @@ type Comparison struct {
 	Command string `json:"command,omitempty"`
 }
 
-// Compared adds the result of package reconcile, which may have found a second chain that
-// is intact in itself.
+// Compared adds the result of package reconcile. Reconciliation may reveal a second chain for
+// a replica, which counts as broken even though its hashes are intact.
 func (r *Report) Compared(c Comparison) {
 	r.Comparison = c
 	if c.Findings[reconcile.BrokenChain] > 0 {
@@ -282,7 +282,8 @@ func (c *Collector) Report() *Report {
 	return out
 }
 
-// allEvents merges the events. Logouts are numerous and routine, so they only fill spare room.
+// allEvents merges events and logouts. Logouts are numerous and routine, so they are listed only
+// if there is room.
 func (c *Collector) allEvents() Events {
 	c.events.trim(maxEvents)
 	c.logouts.trim(maxEvents - len(c.events.Listed))
@@ -298,7 +299,7 @@ func (d *dimension) report(name string, shown int) Dimension {
 		out.Total += s.total()
 	}
 	slices.SortFunc(out.Values, func(a, b Value) int { return cmp.Or(cmp.Compare(b.Total, a.Total), strings.Compare(a.Value, b.Value)) })
-	if closed[name] || len(out.Values) < shown {
+	if fixedDimensions[name] || len(out.Values) < shown {
 		shown = len(out.Values)
 	}
 	hidden := out.Values[shown:]
@@ -325,7 +326,8 @@ func (r *Report) summary() Summary {
 	canaries := r.Dimension(Canaries)
 	refreshes := r.Dimension(Refresh)
 	revoked := r.Dimension(Revoked)
-	// A canary without an outcome has not failed; its process exited or the records end.
+	// A canary without an outcome does not count as failed, because its process may have exited
+	// or the records may end first.
 	s := Summary{
 		Replicas: r.Coverage.Services(), Chain: ChainIntact, Keys: r.Keys.Verdict,
 
@@ -340,7 +342,7 @@ func (r *Report) summary() Summary {
 	for _, target := range logouts {
 		s.Logouts += revoked.Of(target)
 	}
-	for kind := range security {
+	for kind := range securityEvents {
 		if kind != refresh.EventReuse {
 			s.OtherSecurity += refreshes.Of(string(kind))
 		}
@@ -348,7 +350,7 @@ func (r *Report) summary() Summary {
 
 	s.Alarms = r.Dimension(LostRecords).Total + s.CanariesFailed
 	for _, v := range r.Dimension(RingsSeen).Values {
-		if !routine[v.Value] {
+		if !routineRingEvents[v.Value] {
 			s.Alarms += v.Total
 		}
 	}
@@ -360,7 +362,7 @@ func (r *Report) summary() Summary {
 
 	if r.Coverage.Breaks.Count > 0 {
 		s.Chain = ChainBroken
-	} else if !r.Coverage.reaches(r.From, r.To) {
+	} else if !r.Coverage.overlaps(r.From, r.To) {
 		s.Chain = ChainNone
 	}
 	return s

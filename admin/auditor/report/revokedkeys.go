@@ -58,7 +58,7 @@ func (rs *revocations) observe(r *audit.Record) {
 	rs.versions[v] = seen
 }
 
-// addEmergency adds the versions in [from, to), which change retired too early.
+// addEmergency adds the versions in [from, to), which the given change retired too early.
 func (rs *revocations) addEmergency(change *Change, from, to int) {
 	for n := from; n < to && len(rs.inVaultLog) < maxVersions; n++ {
 		rs.inVaultLog[version{change.Key, n}] = RevokedKey{Time: change.Time, Identity: change.Name()}
@@ -89,8 +89,8 @@ func (rs *revocations) keys() (out []RevokedKey) {
 
 // revokes reports whether a run of `signet keys revoke` revoked v. The command's record
 // holds only its flags, which name neither the versions that --all selects nor older
-// versions deleted along with the target. Those are recognized by a replica seeing them
-// retired at about the same time.
+// versions deleted along with the target. Such a version counts as revoked if a replica saw
+// it retired at about the time of the command.
 func revokes(command *audit.Record, v version, seen versionRecords) bool {
 	if command.Ring != "" && command.Ring != v.ring {
 		return false

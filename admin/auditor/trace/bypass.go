@@ -55,8 +55,9 @@ func (s *logSearch) keepBypass(e *vaultlog.Entry) {
 	s.bypasses = append(s.bypasses, b)
 }
 
-// bypassesOf returns the bypasses up to issuedAt, or all if it is zero. It includes the next
-// audit device enabled after that, because logging may have been off until then.
+// bypassesOf returns the bypasses up to issuedAt, or all of them if issuedAt is zero. It also
+// includes the first later request that enabled an audit device, because logging may have been
+// off until then.
 func (s *logSearch) bypassesOf(issuedAt time.Time) []Bypass {
 	slices.SortStableFunc(s.bypasses, func(a, b Bypass) int { return a.Time.Compare(b.Time) })
 	if issuedAt.IsZero() {

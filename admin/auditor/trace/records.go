@@ -37,7 +37,8 @@ func (r *Report) searchRecords(ctx context.Context, source logscan.Source) error
 	return r.collectRecords(ctx, files, sid)
 }
 
-// findSession looks up the sid of a subject that carries none. It returns "" if there is no session.
+// findSession looks up the subject's sid in the records, for a subject without a sid claim. It
+// returns "" if there is no session.
 func (r *Report) findSession(ctx context.Context, files *logscan.Files) (sid string, err error) {
 	s := &r.Subject
 	err = r.eachRecord(ctx, files, quoted(s.JTI, s.input), func(record *Record) {
@@ -77,8 +78,8 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 			if record.Event == audit.EventCommand && record.Kind == audit.KeysRevoke {
 				keyRevocations = append(keyRevocations, record)
 			}
-			matters := mentioned || inSession || r.isRevokedBy(record)
-			if matters && len(r.Events) < maxRecords {
+			relevant := mentioned || inSession || r.isRevokedBy(record)
+			if relevant && len(r.Events) < maxRecords {
 				r.Events = append(r.Events, record)
 			}
 		}
@@ -121,8 +122,8 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 	defer in.Close()
 	for {
 		if !in.More() {
-			isCut := errors.As(in.Err(), new(*logscan.TruncatedError))
-			if !isCut {
+			truncated := errors.As(in.Err(), new(*logscan.TruncatedError))
+			if !truncated {
 				break
 			}
 			r.broken = true // corrupt gzip file; continue with the others

@@ -22,7 +22,7 @@ type Report struct {
 	// verdict. It is empty for other verdicts, and if Signet cannot have requested any of
 	// the signatures (see [Signature.Outside]).
 	Caveat string `json:"doubt,omitempty"`
-	// Found is set if the audit log has a signature of the subject, or a request for one.
+	// Found is set if the audit log has a signature for the subject, or a request for one.
 	Found      bool        `json:"found"`
 	Signatures []Signature `json:"signatures"`        // matching the input or jti, in chronological order
 	Records    []*Record   `json:"records"`           // intent records matching the input or jti

@@ -18,8 +18,8 @@ import (
 type logSearch struct {
 	hasher vaultlog.Hasher
 	values []string
-	// isNamed is set if the deployment name, and hence its policy names, are known.
-	isNamed bool
+	// nameKnown is set if the deployment name, and hence its policy names, are known.
+	nameKnown bool
 	// valueOf maps each value and its hash to the value.
 	valueOf map[string]string
 	// lines is read concurrently. If it is nil, every line is parsed.
@@ -168,7 +168,7 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 // It returns "" if Signet may have.
 func (s *logSearch) outside(e *vaultlog.Entry) string {
 	fromSignet := e.HasSignetPolicy
-	if !s.isNamed { // unknown deployment: match any by policy suffix
+	if !s.nameKnown { // unknown deployment name, so match any deployment's policies by suffix
 		fromSignet = slices.ContainsFunc(e.Policies, func(policy string) bool {
 			return strings.HasSuffix(policy, deployment.Name("").Issuer()) || strings.HasSuffix(policy, deployment.Name("").Keeper())
 		})

@@ -42,7 +42,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 		return nil, err
 	}
 	search := newLogSearch(r.values(), cfg.Hasher)
-	search.isNamed = cfg.Filter.Name != ""
+	search.nameKnown = cfg.Filter.Name != ""
 	cfg.Filter.Prefilter = search.prefilter
 	stats, err := vaultlog.Scan(ctx, cfg.Log, cfg.Filter, func(e *vaultlog.Entry) error { return search.entry(ctx, e) })
 	if err != nil {
@@ -230,7 +230,7 @@ func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// missingAt describes each log that falls short of moment by more than tolerance.
+// missingAt describes each log that starts more than tolerance after moment.
 func (r *Report) missingAt(moment time.Time, tolerance time.Duration) []string {
 	return r.Covered.Missing(logscan.Span{From: moment}, tolerance) // with no end, only the start is checked
 }

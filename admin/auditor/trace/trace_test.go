@@ -54,8 +54,8 @@ func input(tb testing.TB, token string, hash crypto.Hash) string {
 	return base64.StdEncoding.EncodeToString(sent)
 }
 
-// clearKeys are the parameters left unhashed in a readable log.
-var clearKeys = []string{"input", "reference", "key_version"}
+// unhashedKeys are the parameters left unhashed in a readable log.
+var unhashedKeys = []string{"input", "reference", "key_version"}
 
 // fixture holds Vault's audit log and the issuance records of replica signet-1.
 type fixture struct {
@@ -75,7 +75,7 @@ type fixture struct {
 func newFixture(t *testing.T, readable bool) *fixture {
 	w := &fixture{t: t}
 	if readable {
-		w.cfg.Unhashed = clearKeys
+		w.cfg.Unhashed = unhashedKeys
 	}
 	w.log = vaultlogtest.New(&w.logText, w.cfg)
 	return w
@@ -603,7 +603,7 @@ func TestHashedWithoutVault(t *testing.T) {
 	}
 
 	// The mount is then tuned to log inputs unhashed.
-	w.cfg.Unhashed = clearKeys
+	w.cfg.Unhashed = unhashedKeys
 	w.log = vaultlogtest.New(&w.logText, w.cfg)
 	w.sign(noon, batchWith(in, "jti-1"))
 	r, err := w.run(text, failingHasher{denied})
@@ -727,7 +727,7 @@ func TestForgedRecord(t *testing.T) {
 	otherSession, withoutSession := genuine, genuine
 	otherSession.SID = "sid-2"
 	withoutSession.SID = ""
-	withClient := genuine // which the token does not name
+	withClient := genuine // plus a client that the token does not name
 	withClient.ClientID = "shop"
 	withProfile := withClient
 	withProfile.Profile = "github"

@@ -16,8 +16,8 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 )
 
-// clearKeys are the parameters left unhashed when Signet has a dedicated transit mount.
-var clearKeys = []string{"input", "reference", "key_version"}
+// unhashedKeys are the parameters left unhashed when Signet has a dedicated transit mount.
+var unhashedKeys = []string{"input", "reference", "key_version"}
 
 // fill writes a log of at least size bytes and returns the number of signatures in it.
 func fill(tb testing.TB, w io.Writer, cfg vaultlogtest.Config, perBatch int, size int64) (signatures int) {
@@ -65,7 +65,7 @@ func BenchmarkScan(b *testing.B) {
 		perBatch int
 	}{
 		{"hashed/128", vaultlogtest.Config{}, 128},
-		{"clear/128", vaultlogtest.Config{Unhashed: clearKeys}, 128},
+		{"clear/128", vaultlogtest.Config{Unhashed: unhashedKeys}, 128},
 		{"hashed/1", vaultlogtest.Config{}, 1},
 	} {
 		b.Run(c.name, func(b *testing.B) {

@@ -68,19 +68,19 @@ func newMatcher(in Filter) *matcher {
 }
 
 // classify sets e's path parts and role title, and reports whether e matches.
-func (f *matcher) classify(e *Entry) bool {
+func (m *matcher) classify(e *Entry) bool {
 	hasSignetPolicy := func(policies []string) bool {
-		return slices.ContainsFunc(policies, func(policy string) bool { return slices.Contains(f.signetPolicies, policy) })
+		return slices.ContainsFunc(policies, func(policy string) bool { return slices.Contains(m.signetPolicies, policy) })
 	}
 	if !e.isUser {
-		e.title = f.roleTitles[strings.ToLower(e.Role)]
+		e.title = m.roleTitles[strings.ToLower(e.Role)]
 	}
-	path, inNamespace, visible := f.relative(strings.Trim(e.Namespace, "/"), e.Path)
+	path, inNamespace, visible := m.relative(strings.Trim(e.Namespace, "/"), e.Path)
 	e.HasSignetPolicy = inNamespace && hasSignetPolicy(e.Policies) // policy names are per namespace
 	if inNamespace {                                               // so are mounts
-		if below, ok := strings.CutPrefix(path, f.Mount); ok {
+		if below, ok := strings.CutPrefix(path, m.Mount); ok {
 			e.Verb, e.Key, e.Rest = splitPath(below)
-			concernsKeys := len(f.Keys) == 0 || e.Key == "" || slices.Contains(f.Keys, e.Key)
+			concernsKeys := len(m.Keys) == 0 || e.Key == "" || slices.Contains(m.Keys, e.Key)
 			return concernsKeys || e.HasSignetPolicy || e.mayUseCopy()
 		}
 		if below, ok := strings.CutPrefix(e.Path, e.mountPoint); ok && e.mountPoint != "" { // another transit mount
@@ -93,7 +93,7 @@ func (f *matcher) classify(e *Entry) bool {
 	if !hasSignetPolicy(e.Granted) && !slices.Contains(e.Granted, root) {
 		e.Granted = nil
 	}
-	return visible && (e.Granted != nil || e.HasSignetPolicy || f.matchSystemPath(path))
+	return visible && (e.Granted != nil || e.HasSignetPolicy || m.matchSystemPath(path))
 }
 
 // mayUseCopy reports whether e imports, restores or signs with a possible copy of a Signet key.
@@ -112,30 +112,30 @@ func (e *Entry) mayUseCopy() bool {
 //
 // inNamespace reports whether the path addresses Signet's namespace, and visible whether the
 // request was sent to that namespace or to an ancestor, where audit devices are configured.
-func (f *matcher) relative(namespace, path string) (rel string, inNamespace, visible bool) {
+func (m *matcher) relative(namespace, path string) (rel string, inNamespace, visible bool) {
 	path = trimDir(path, namespace)
-	if namespace == f.Namespace {
+	if namespace == m.Namespace {
 		return path, true, true
 	}
 	// down is the path from the request's namespace to Signet's. It equals f.Namespace if
 	// the request's namespace is the root or is not an ancestor.
-	down := trimDir(f.Namespace, namespace)
-	isAbove := down != "" && (namespace == "" || down != f.Namespace)
-	if !isAbove {
+	down := trimDir(m.Namespace, namespace)
+	ancestor := down != "" && (namespace == "" || down != m.Namespace)
+	if !ancestor {
 		return "", false, false
 	}
 	rel = trimDir(path, down)
 	return rel, rel != path, true // in the namespace if path starts with down
 }
 
-func trimDir(path, folder string) string {
-	if rest, ok := strings.CutPrefix(path, folder+"/"); ok && folder != "" {
+func trimDir(path, dir string) string {
+	if rest, ok := strings.CutPrefix(path, dir+"/"); ok && dir != "" {
 		return rest
 	}
 	return path
 }
 
-func (f *matcher) matchSystemPath(path string) bool {
+func (m *matcher) matchSystemPath(path string) bool {
 	isAuth := strings.HasPrefix(path, "auth/")
 	isPolicy := strings.HasPrefix(path, "sys/polic") // sys/policy and sys/policies
 	if isAuth || isPolicy {
@@ -143,9 +143,9 @@ func (f *matcher) matchSystemPath(path string) bool {
 	}
 	if isAuth {
 		setsTrust := strings.HasSuffix(path, "/config") // configures which credentials the auth method trusts
-		return setsTrust || slices.ContainsFunc(f.rolePaths, func(part string) bool { return strings.Contains(path, part) })
+		return setsTrust || slices.ContainsFunc(m.rolePaths, func(part string) bool { return strings.Contains(path, part) })
 	}
-	return path == "sys/audit" || slices.ContainsFunc(f.systemPaths, func(begin string) bool { return strings.HasPrefix(path, begin) })
+	return path == "sys/audit" || slices.ContainsFunc(m.systemPaths, func(begin string) bool { return strings.HasPrefix(path, begin) })
 }
 
 // splitPath splits a path below a transit mount. A segment before the key moves to rest, so

@@ -20,8 +20,8 @@ type parsedLine struct {
 type lineKind int
 
 const (
-	unreadable    lineKind = iota
-	uninteresting          // kept only because it contains NUL bytes
+	unreadable lineKind = iota
+	unmatched           // kept only because it contains NUL bytes
 	request
 	response
 )
@@ -51,9 +51,9 @@ func isAuditLine(object []byte) bool {
 const deviceTest = "sys/audit/test"
 
 // parse implements [logscan.Parser]. It is safe for concurrent use.
-func (f *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep bool) {
+func (m *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep bool) {
 	intact := line.Text != nil && line.Gap == logscan.NoGap // gaps must be reported
-	skipped := intact && f.Prefilter != nil && !f.Prefilter(line.Text)
+	skipped := intact && m.Prefilter != nil && !m.Prefilter(line.Text)
 	if skipped {
 		at = quickTime(line.Text)
 	}
@@ -81,8 +81,8 @@ func (f *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep 
 	}
 	isDeviceTest := e.Path == deviceTest && !e.HasResponse
 	switch {
-	case !f.classify(e) || isDeviceTest:
-		to.kind = uninteresting
+	case !m.classify(e) || isDeviceTest:
+		to.kind = unmatched
 		return e.Time, line.Gap != logscan.NoGap
 	case e.HasResponse:
 		to.kind = response

@@ -71,8 +71,8 @@ func check[T comparable](tb testing.TB, what string, got, want T) {
 }
 
 // batches returns a log of n requests a second apart, numbered starting at from. Each has two
-// items, of which only the first is signed. Its input and reference, and the request ID,
-// contain the number.
+// items, of which only the first is signed. The request's number appears in its ID and in that
+// item's input and reference.
 func batches(tb testing.TB, cfg vaultlogtest.Config, from, n int) []byte {
 	tb.Helper()
 	var b bytes.Buffer
@@ -119,7 +119,7 @@ func sameEntry(a, b entry) bool {
 }
 
 func TestEntry(t *testing.T) {
-	cfg := vaultlogtest.Config{Unhashed: clearKeys, RemotePort: 4711}
+	cfg := vaultlogtest.Config{Unhashed: unhashedKeys, RemotePort: 4711}
 	all, stats := scanText(t, batches(t, cfg, 1, 1), vaultlog.Filter{})
 	if len(all) != 1 || stats.Lines != 2 || stats.Problems != 0 {
 		t.Fatalf("%d entries, %+v", len(all), stats)
@@ -387,7 +387,7 @@ func TestNamespaces(t *testing.T) {
 // file. Request 141 has no response and must come last.
 func TestMissingResponse(t *testing.T) {
 	const n, moved, unansweredNumber = 400, 10, 141
-	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Unhashed: clearKeys}, 1, n), []byte("\n"))
+	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, n), []byte("\n"))
 	requestRow := func(number int) int { return 2 * (number - 1) }
 	responseRow := func(number int) int { return requestRow(number) + 1 }
 	cut := func(row int) []byte { // removes and returns a row
@@ -838,7 +838,7 @@ func TestIndependentOfGOMAXPROCS(t *testing.T) {
 // Duplicates arise from copied files, a second audit device and overlapping files.
 func TestDuplicate(t *testing.T) {
 	log := batches(t, vaultlogtest.Config{}, 1, 5)
-	otherDevice := batches(t, vaultlogtest.Config{Unhashed: clearKeys}, 1, 5)
+	otherDevice := batches(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, 5)
 	path := filetest.New(t, "a", log)
 	pathAnd := func(content []byte) []string { return []string{path, filetest.New(t, "b", content)} }
 	for name, files := range map[string][]string{

@@ -13,7 +13,7 @@ import (
 	"signet/internal/htmlpage"
 )
 
-// summarySections returns the executive summary, for a signatory who does not know Signet.
+// summarySections returns the executive summary, for an approver who does not know Signet.
 func summarySections(r *report.Report) []htmlpage.Section {
 	s := htmlpage.Section{
 		ID: "reconciliation", Title: "Reconciliation",
@@ -109,8 +109,8 @@ func exposureCard(r *report.Report) htmlpage.Card {
 		}
 	}
 	requests := r.Dimension(report.KeyRequests)
-	if taken := requests.Of(string(keychange.Exported)) + requests.Of(string(keychange.BackedUp)); taken > 0 {
-		exposed = append(exposed, grouped.Plural(taken, "export or backup", "exports and backups")+" in Vault's audit log")
+	if exports := requests.Of(string(keychange.Exported)) + requests.Of(string(keychange.BackedUp)); exports > 0 {
+		exposed = append(exposed, grouped.Plural(exports, "export or backup", "exports and backups")+" in Vault's audit log")
 	}
 	switch {
 	case len(exposed) > 0:

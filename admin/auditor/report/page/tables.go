@@ -104,9 +104,9 @@ func ageRow(v *report.VersionAge) []htmlpage.Field {
 		}
 		return htmlpage.Age(seconds(*n))
 	}
-	lastToken, ageByThen := htmlpage.Plain("none recorded"), ""
+	lastToken, ageLastSigned := htmlpage.Plain("none recorded"), ""
 	if !v.LastSigned.IsZero() {
-		lastToken, ageByThen = htmlpage.At(v.LastSigned), age(v.AgeLastSigned)
+		lastToken, ageLastSigned = htmlpage.At(v.LastSigned), age(v.AgeLastSigned)
 	}
 	source := sources[v.Source]
 	if !v.AsOf.IsZero() {
@@ -114,7 +114,7 @@ func ageRow(v *report.VersionAge) []htmlpage.Field {
 	}
 	return row(
 		versionName(v.Ring, v.Version), cmp.Or(stateOf(v), "not listed"), v.CreatedAt, age(v.AgeSeconds),
-		htmlpage.Age(seconds(v.RotationPeriodSeconds)), lastToken, ageByThen, versionVerdict(v), source,
+		htmlpage.Age(seconds(v.RotationPeriodSeconds)), lastToken, ageLastSigned, versionVerdict(v), source,
 	)
 }
 
