@@ -178,6 +178,7 @@ func editClients(path, id string, edit func(path, text string) (string, error)) 
 }
 
 // findConfigFor returns the configuration that refers to a clients file, or nil if none loads.
+// It does not require the service's environment variables, which an operator's shell may lack.
 func findConfigFor(file string) *config.Config {
 	dir := filepath.Dir(file)
 	for _, path := range []string{filepath.Join(dir, cli.LocalConfig), filepath.Join(dir, "..", cli.LocalConfig), cli.LocalConfig, cli.InstalledConfig} {
@@ -186,7 +187,7 @@ func findConfigFor(file string) *config.Config {
 		if info, err := os.Stat(filepath.Dir(path)); err != nil || info.Mode()&os.ModeSticky != 0 {
 			continue
 		}
-		cfg, err := config.Load(path)
+		cfg, err := config.LoadForCheck(path)
 		if err == nil && (cli.IsSameFile(cfg.Clients.File, file) || cli.IsSameFile(cfg.Clients.File, dir)) {
 			return cfg
 		}

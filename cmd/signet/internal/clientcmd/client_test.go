@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -28,6 +29,24 @@ func TestNewFileFollowsDirectoryMode(t *testing.T) {
 		if info.Mode() != want {
 			t.Errorf("in a directory with mode %v: got %v, want %v", dirMode, info.Mode(), want)
 		}
+	}
+}
+
+// useUnsetIssuer makes the configuration read its issuer from a variable that is not set.
+func (f clientsFixture) useUnsetIssuer(t *testing.T) {
+	t.Helper()
+	path := filepath.Join(f.dir, "signet.yaml")
+	text := regexp.MustCompile(`(?m)^issuer:.*\n`).ReplaceAllString(string(filetest.Read(t, path)), "")
+	filetest.Write(t, path, "issuer: {env: T_UNSET_ISSUER}\n"+text)
+}
+
+func TestNewClientFindsConfigWithUnsetVariable(t *testing.T) {
+	t.Parallel()
+	f := newClientsFixture(t, nil)
+	f.useUnsetIssuer(t)
+	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("shop.yaml"), "--id", "orders", "--introspect", "--audience", "api")
+	if stderr != "" {
+		t.Errorf("got %q, want no warning", stderr)
 	}
 }
 

@@ -44,6 +44,7 @@ func TestDropOldPrompt(t *testing.T) {
 	for name, c := range map[string]struct {
 		flags, input                   string
 		newUsed, redisDown, redirected bool
+		issuerUnset                    bool
 		wantPrompt, wantKept           bool
 	}{
 		"declined":          {input: "no", wantPrompt: true, wantKept: true},
@@ -53,6 +54,7 @@ func TestDropOldPrompt(t *testing.T) {
 		"redirected":        {redirected: true},
 		"Redis unreachable": {redisDown: true},
 		"new secret in use": {newUsed: true},
+		"issuer unset":      {issuerUnset: true, input: "no", wantPrompt: true, wantKept: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -61,6 +63,9 @@ func TestDropOldPrompt(t *testing.T) {
 			f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
 			if c.newUsed {
 				f.recordUse(t, "orders", clients.SecretName(fresh), "10.0.3.8")
+			}
+			if c.issuerUnset {
+				f.useUnsetIssuer(t)
 			}
 			if c.redisDown {
 				f.redis.SetError("LOADING Redis is loading the dataset in memory")
