@@ -50,6 +50,7 @@ func TestParseKeyFile(t *testing.T) {
 		"JWKS":          {`{"keys":[` + es + ",\n" + rs + "]}", "es rs"},
 		"one per line":  {es + "\r\n" + rs, "es rs"},
 		"whole output":  {"done: rotate\n" + `{"time":"","public_key":"-----BEGIN PUBLIC KEY-----\n"}` + "\n\nRing a, version 1:\n" + es + "\n\nRing b:\n" + rs + "\n", "es rs"},
+		"indented":      {"  Ring a:\n  " + es + "\n  null\n\t" + rs + "\n", "es rs"},
 		"private key":   {es + "\n" + private, "contains a private key"},
 		"no key at all": {"Nothing to do.\n{}\n", "is neither a JWKS nor PEM"},
 	} {

@@ -11,7 +11,7 @@ import (
 
 // parseKeyFile parses the --jwks file. Besides the formats of [jws.ParseKeys], it accepts
 // the saved output of `signet keys revoke`, `retire` or `trim`, in which each JWK has its
-// own line. The caller prefixes errors with the file's name.
+// own line, which may be indented. The caller prefixes errors with the file's name.
 func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
 	keys, fileErr := jws.ParseKeys(text)
 	if fileErr == nil {
@@ -21,7 +21,7 @@ func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
 		var jwk struct {
 			Type string `json:"kty"`
 		}
-		if line[0] != '{' || json.Unmarshal(line, &jwk) != nil || jwk.Type == "" {
+		if json.Unmarshal(line, &jwk) != nil || jwk.Type == "" {
 			continue
 		}
 		parsed, err := jws.ParseKeys(line)
