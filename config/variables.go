@@ -69,7 +69,11 @@ func (v *variables) lookup(at strictyaml.Position, name, placeholder string) str
 	if set {
 		state = " is empty"
 	}
-	v.unset = append(v.unset, at.Finding(finding.Fail, "environment variable "+name+state, "set it to this setting's value"))
+	remedy := "set it to this setting's value"
+	if strings.HasPrefix(name, "$") {
+		remedy = "write the name without $, as in `{env: " + strings.Trim(name, "${}") + "}`"
+	}
+	v.unset = append(v.unset, at.Finding(finding.Fail, "environment variable "+name+state, remedy))
 	return placeholder
 }
 

@@ -80,6 +80,10 @@ func (d *Document) stringValue(at Position, n ast.Node) (string, bool) {
 			d.Reject(at, CheckQuotes(first.Value), "use straight quotes, as in \"text\"")
 			return "", false
 		}
+		if isEnvReference(n) {
+			d.Reject(at, "expected a string, got {env: NAME}", "write the value itself, because this setting cannot come from the environment")
+			return "", false
+		}
 		d.Reject(at, "expected a string, got a mapping", "use a string, and quote it if it contains a colon")
 	default:
 		d.Reject(at, "expected a string, got "+kind(n), "use a string, or remove the key")
