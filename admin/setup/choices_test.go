@@ -85,6 +85,8 @@ func TestRejectedRedisURLs(t *testing.T) {
 		"r:6380,password=hunter2":        "want [USER@]HOST[:PORT]",
 		"unix:///run/redis.sock":         "want [USER@]HOST[:PORT]",
 		"redis://":                       "want [USER@]HOST[:PORT]",
+		"6379":                           "want [USER@]HOST[:PORT]",
+		"r1,r2:6379":                     "want [USER@]HOST[:PORT]",
 		"2001:db8::1":                    "want [USER@]HOST[:PORT]",
 	} {
 		_, err := generate(t, setup.Options{Redis: url})

@@ -36,6 +36,8 @@ func (o *Options) redisServer() (redisServer, error) {
 		return redisServer{}, badOption("--redis: remove the password from the URL and pass it in REDIS_PASSWORD, because other users can read command lines")
 	case err != nil, u.Fragment != "", strings.Contains(u.Hostname(), ":") && !strings.HasPrefix(u.Host, "["):
 		return redisServer{}, malformed
+	case strings.Trim(u.Hostname(), "0123456789") == "", strings.Contains(u.Hostname(), ","): // a bare port, or a list of hosts
+		return redisServer{}, malformed
 	case number != 0:
 		return redisServer{}, badOption("--redis: Signet always uses database 0, and separates its keys from others with a prefix (set by --name): remove /%d", number)
 	case u.RawQuery != "":
