@@ -115,7 +115,7 @@ type verification struct {
 	generation  uint64
 	from, until time.Time // the period during which matches may be reused
 	matches     []CertificateMatch
-	failure     error // why the last rule that named one of the certificate's SANs failed
+	failure     error // error from the last rule that matched a SAN but failed verification
 }
 
 func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {

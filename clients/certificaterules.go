@@ -126,8 +126,8 @@ func readCAs(path string) (cas []*x509.Certificate, err error) {
 		cas = append(cas, ca)
 	}
 	// pem.Decode skips malformed blocks. A block that is commented out does not count.
-	if begun := strings.Count(withoutComments(string(text)), "-----BEGIN CERTIFICATE-----"); len(cas) < begun {
-		return nil, fmt.Errorf("%s: cannot decode %d of %d certificates (each must be complete, with BEGIN and END on unindented lines of their own)", path, begun-len(cas), begun)
+	if blocks := strings.Count(withoutComments(string(text)), "-----BEGIN CERTIFICATE-----"); len(cas) < blocks {
+		return nil, fmt.Errorf("%s: cannot decode %d of %d certificates (each must be complete, with BEGIN and END on unindented lines of their own)", path, blocks-len(cas), blocks)
 	}
 	if len(cas) == 0 {
 		return nil, fmt.Errorf("no certificate in %s", path)
@@ -135,7 +135,7 @@ func readCAs(path string) (cas []*x509.Certificate, err error) {
 	return cas, nil
 }
 
-// A certificateIndex holds the certificate rules of a snapshot and the CAs that they trust.
+// A certificateIndex holds the certificate rules of a snapshot and the CAs they trust.
 type certificateIndex struct {
 	generation uint64 // increases with each snapshot
 	rules      map[SAN][]CertificateMatch
@@ -171,10 +171,10 @@ func loadBundles(clients map[string]*Client) map[string]caBundle {
 
 // lostCA reports whether x lacks a CA that c trusted in the previous index. Rewriting a bundle
 // or adding a CA to it does not count, so that requests in flight do not fail.
-func (x *certificateIndex) lostCA(before *certificateIndex, c *Client) bool {
+func (x *certificateIndex) lostCA(prev *certificateIndex, c *Client) bool {
 	return slices.ContainsFunc(c.Certificates, func(rule CertificateRule) bool {
 		removed := func(ca *x509.Certificate) bool { return !slices.ContainsFunc(x.bundles[rule.CACert].cas, ca.Equal) }
-		return slices.ContainsFunc(before.bundles[rule.CACert].cas, removed)
+		return slices.ContainsFunc(prev.bundles[rule.CACert].cas, removed)
 	})
 }
 

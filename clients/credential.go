@@ -82,8 +82,8 @@ func (c *Client) Credentials() (all []Credential) {
 		all = append(all, Credential{Name: SecretName(hashOf(sum))})
 	}
 	all = append(all, c.Keys.credentials()...)
-	for _, p := range c.proofs {
-		if workload := (Credential{Name: WorkloadName(p.name)}); !slices.Contains(all, workload) {
+	for _, rule := range c.proofs {
+		if workload := (Credential{Name: WorkloadName(rule.name)}); !slices.Contains(all, workload) {
 			all = append(all, workload)
 		}
 	}

@@ -78,20 +78,20 @@ type rule struct {
 func indexRules(clients map[string]*Client) map[Issuer]ruleIndex {
 	occurrences := map[claim]int{}
 	for _, c := range clients {
-		for _, p := range c.proofs {
-			for _, required := range p.claims {
+		for _, assertion := range c.proofs {
+			for _, required := range assertion.claims {
 				occurrences[required]++
 			}
 		}
 	}
 	byIssuer := map[Issuer]ruleIndex{}
 	for _, c := range clients {
-		for _, p := range c.proofs {
-			rarest := slices.MinFunc(p.claims, func(a, b claim) int { return occurrences[a] - occurrences[b] })
-			if byIssuer[p.issuer] == nil {
-				byIssuer[p.issuer] = ruleIndex{}
+		for _, assertion := range c.proofs {
+			rarest := slices.MinFunc(assertion.claims, func(a, b claim) int { return occurrences[a] - occurrences[b] })
+			if byIssuer[assertion.issuer] == nil {
+				byIssuer[assertion.issuer] = ruleIndex{}
 			}
-			byIssuer[p.issuer][rarest] = append(byIssuer[p.issuer][rarest], rule{client: c, claims: p.claims})
+			byIssuer[assertion.issuer][rarest] = append(byIssuer[assertion.issuer][rarest], rule{client: c, claims: assertion.claims})
 		}
 	}
 	return byIssuer
@@ -118,28 +118,28 @@ var issuerNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 func (p *parser) issuers(root *strictyaml.Map) {
 	for _, m := range root.Maps("issuers") {
 		entry, name := p.newEntry(m, p.contents.issuers, "issuer", "name", "prod-cluster")
-		i := Issuer{
+		issuer := Issuer{
 			Name:     name,
 			URL:      m.Required("issuer", "https://kubernetes.default.svc.cluster.local"),
 			Audience: m.String("audience", ""),
 		}
-		if i.Name != "" && !issuerNamePattern.MatchString(i.Name) {
-			m.Reject("name", strictyaml.Quote(i.Name)+" is not a valid issuer name", "use 1 to 64 letters, digits and . _ -")
+		if issuer.Name != "" && !issuerNamePattern.MatchString(issuer.Name) {
+			m.Reject("name", strictyaml.Quote(issuer.Name)+" is not a valid issuer name", "use 1 to 64 letters, digits and . _ -")
 		}
-		if i.URL != "" && IsSameIssuer(i.URL, p.cfg.Issuer) {
+		if issuer.URL != "" && IsSameIssuer(issuer.URL, p.cfg.Issuer) {
 			m.Reject("issuer", "is Signet's own issuer URL", "remove it, or a client could use its access token to get new tokens indefinitely")
 		}
 		if m.Has("jwks") {
-			i.Keys = p.keySource(m, "jwks", i.URL)
-			entry.keys = keyCredentials(m, "jwks", i.Keys.Set)
+			issuer.Keys = p.keySource(m, "jwks", issuer.URL)
+			entry.keys = keyCredentials(m, "jwks", issuer.Keys.Set)
 		} else {
-			i.Keys.Discovery = i.URL
+			issuer.Keys.Discovery = issuer.URL
 			entry.keys = []keyCredential{{text: credentialText(m.Source("issuer"))}} // the URL leads to the keys
 		}
-		if i.Keys.Discovery != "" && !IsSecureURL(i.URL) {
-			m.Reject("issuer", strictyaml.Quote(i.URL)+" is not an https URL, so its keys cannot be discovered", "set jwks: {file: PATH} or jwks: {url: URL}")
+		if issuer.Keys.Discovery != "" && !IsSecureURL(issuer.URL) {
+			m.Reject("issuer", strictyaml.Quote(issuer.URL)+" is not an https URL, so its keys cannot be discovered", "set jwks: {file: PATH} or jwks: {url: URL}")
 		}
-		entry.issuer = i
+		entry.issuer = issuer
 	}
 }
 

@@ -13,15 +13,15 @@ import (
 type nearMiss struct {
 	clientID        string
 	matched, missed int   // number of claims
-	first           claim // the first missed claim
-	prefix          int   // length of the prefix that first.value shares with the token's value
+	firstMissed     claim // the first missed claim
+	prefix          int   // length of the prefix that firstMissed.value shares with the token's value
 }
 
 // compare orders the closer miss first. Names break ties, so that the result is stable.
 func (a nearMiss) compare(b nearMiss) int {
 	return cmp.Or(
 		b.matched-a.matched, a.missed-b.missed, b.prefix-a.prefix,
-		strings.Compare(a.clientID, b.clientID), compareClaims(a.first, b.first), strings.Compare(a.first.value, b.first.value),
+		strings.Compare(a.clientID, b.clientID), compareClaims(a.firstMissed, b.firstMissed), strings.Compare(a.firstMissed.value, b.firstMissed.value),
 	)
 }
 
@@ -31,7 +31,7 @@ func (a nearMiss) compare(b nearMiss) int {
 // The result reveals the rule, so it is for the log only. ExplainMismatch scans every rule of
 // the issuers, so the caller must have verified the token's signature.
 func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, clientID string) string {
-	has, values := claimsOf(token), valuesOf(token)
+	tokenClaims, values := claimsOf(token), valuesOf(token)
 	var closest nearMiss
 	for _, issuer := range issuers {
 		for _, rules := range r.fresh().rules[issuer] {
@@ -39,7 +39,7 @@ func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, 
 				if clientID != "" && rule.client.ID != clientID {
 					continue
 				}
-				if miss := rule.measure(has, values); miss.missed > 0 && (closest.missed == 0 || miss.compare(closest) < 0) {
+				if miss := rule.measure(tokenClaims, values); miss.missed > 0 && (closest.missed == 0 || miss.compare(closest) < 0) {
 					closest = miss
 				}
 			}
@@ -52,22 +52,22 @@ func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, 
 		return "no client has an assertion rule for this issuer"
 	}
 	got := "is missing"
-	if value, ok := values[closest.first.name]; ok {
+	if value, ok := values[closest.firstMissed.name]; ok {
 		got = "is " + logsafe.Quote(value)
 	}
 	return fmt.Sprintf("closest rule is of client %s: claim %s %s, want %s",
-		closest.clientID, logsafe.Quote(closest.first.path()), got, logsafe.Quote(closest.first.value))
+		closest.clientID, logsafe.Quote(closest.firstMissed.path()), got, logsafe.Quote(closest.firstMissed.value))
 }
 
-func (r rule) measure(has map[claim]bool, values map[string]string) nearMiss {
+func (r rule) measure(tokenClaims map[claim]bool, values map[string]string) nearMiss {
 	miss := nearMiss{clientID: r.client.ID}
 	for _, required := range r.claims {
-		if has[required] {
+		if tokenClaims[required] {
 			miss.matched++
 			continue
 		}
 		if miss.missed == 0 {
-			miss.first, miss.prefix = required, commonPrefixLength(required.value, values[required.name])
+			miss.firstMissed, miss.prefix = required, commonPrefixLength(required.value, values[required.name])
 		}
 		miss.missed++
 	}

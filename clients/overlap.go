@@ -27,8 +27,8 @@ func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]findi
 	warnings := map[*file][]finding.Finding{}
 	for _, f := range r.files {
 		for _, id := range slices.Sorted(maps.Keys(f.validClients)) {
-			for _, p := range clients[id].proofs {
-				rules, audience := byIssuer[issuerKey(p.issuer.URL)], cmp.Or(p.issuer.Audience, r.cfg.Issuer)
+			for _, rule := range clients[id].proofs {
+				rules, audience := byIssuer[issuerKey(rule.issuer.URL)], cmp.Or(rule.issuer.Audience, r.cfg.Issuer)
 				n := slices.IndexFunc(rules, func(u userRule) bool { return isSameAudience(u.audience, audience) })
 				if n < 0 {
 					continue
@@ -36,7 +36,7 @@ func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]findi
 				entry := cmp.Or(f.contents.clients[id], f.validClients[id])
 				at := strictyaml.Position{Line: entry.line, Field: entry.field + ".assertions"}
 				warnings[f] = append(warnings[f], at.Finding(finding.Warn,
-					fmt.Sprintf("has the same issuer (%s) and audience as a users rule of client %s, so a user's token could authenticate as %s", p.name, rules[n].clientID, id),
+					fmt.Sprintf("has the same issuer (%s) and audience as a users rule of client %s, so a user's token could authenticate as %s", rule.name, rules[n].clientID, id),
 					"set a different `audience` in the users rule, such as the application's client ID at the issuer"))
 				break
 			}

@@ -106,10 +106,10 @@ func batchProblemOf(response errorResponse) batchProblem {
 	return p
 }
 
-func (l *batchStats) addFailure(failure outcome) {
-	l.failed++
-	if severity(failure.status) > severity(l.worst.status) {
-		l.worst = failure
+func (s *batchStats) addFailure(failure outcome) {
+	s.failed++
+	if severity(failure.status) > severity(s.worst.status) {
+		s.worst = failure
 	}
 }
 
@@ -128,9 +128,9 @@ func severity(status int) int {
 	}
 }
 
-// parseBatch splits a batch into its items, checking only their JSON syntax. parseItem
-// finds all other errors, so that they fail only that item. parseBatch returns nil if body
-// is not a batch or not JSON, and the caller then treats it as a single request.
+// parseBatch splits a batch into its items, checking only their JSON syntax. All other errors
+// are left to parseItem, so that they fail only one item. parseBatch returns nil if body is
+// not a batch or not JSON, and the caller then treats it as a single request.
 func parseBatch(body []byte) ([]json.RawMessage, error) {
 	if !utf8.Valid(body) {
 		return nil, nil

@@ -13,8 +13,8 @@ import (
 
 // parseExternal parses an external issuer's token and normalizes its claims. Half of the large
 // issuers deviate from the RFCs in some claim.
-func parseExternal(text string) (*jws.Token, error) {
-	token, err := jws.Parse(text)
+func parseExternal(rawToken string) (*jws.Token, error) {
+	token, err := jws.Parse(rawToken)
 	if err != nil {
 		return nil, reject("not a JWT of at most %d bytes: if the issuer's access tokens are opaque, like Google's, send the ID token", jws.MaxSize)
 	}

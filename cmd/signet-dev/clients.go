@@ -52,7 +52,7 @@ func (s settings) withIDsAsSecrets(path string, text []byte, jwksURL string) (st
 	var b strings.Builder
 	b.WriteString("clients: [")
 	line := 1
-	hasUsers := map[any]bool{}
+	userIssuers := map[any]bool{}
 	for _, m := range doc.Root().Maps("clients") {
 		id := m.String("id", "")
 		s.checkRing(m)
@@ -73,7 +73,7 @@ func (s settings) withIDsAsSecrets(path string, text []byte, jwksURL string) (st
 			if err != nil {
 				return "", err
 			}
-			hasUsers[rule["issuer"]] = true
+			userIssuers[rule["issuer"]] = true
 		}
 	}
 	b.WriteString("]\nissuers: [")
@@ -82,7 +82,7 @@ func (s settings) withIDsAsSecrets(path string, text []byte, jwksURL string) (st
 		if err != nil {
 			return "", err
 		}
-		if hasUsers[issuer["name"]] {
+		if userIssuers[issuer["name"]] {
 			issuer["jwks"] = map[string]string{"url": jwksURL}
 			b.WriteString(flowItem(issuer))
 		}

@@ -43,7 +43,7 @@ func newJWTHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fak
 	if err := rings.Load(ctx); err != nil {
 		return nil, err
 	}
-	j := &jwtHandler{
+	h := &jwtHandler{
 		issuer:   cfg.Issuer,
 		audience: audience,
 		registry: registry,
@@ -58,12 +58,12 @@ func newJWTHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fak
 		if err != nil {
 			return nil, err
 		}
-		j.keys[ring.Name] = key
+		h.keys[ring.Name] = key
 		if i == 0 {
-			j.keys[""] = key
+			h.keys[""] = key
 		}
 	}
-	return j, nil
+	return h, nil
 }
 
 // A jwtRequest overrides the header and claims of a valid token; null removes a member. The
@@ -78,7 +78,7 @@ type jwtRequest struct {
 
 const maxBody = 1 << 20
 
-func (j *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (h *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
 		http.Error(w, "use POST, for example with `curl -d '{}'`", http.StatusMethodNotAllowed)
@@ -91,12 +91,12 @@ func (j *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, `expected {"claims": {...}, "header": {...}, "ring": "...", "wrong_key": true}, all optional: `+err.Error(), http.StatusBadRequest)
 		return
 	}
-	key, ok := j.keys[req.Ring]
+	key, ok := h.keys[req.Ring]
 	if !ok {
 		http.Error(w, fmt.Sprintf("unknown ring %q: add it to %s", req.Ring, ringsVariable.name), http.StatusBadRequest)
 		return
 	}
-	jwt, err := j.sign(r.Context(), key, req)
+	jwt, err := h.sign(r.Context(), key, req)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -105,8 +105,8 @@ func (j *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]string{"jwt": jwt}) // fails only if the caller disconnected
 }
 
-func (j *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (string, error) {
-	baseHeader, baseClaims := j.validToken(key, req.Claims["iss"])
+func (h *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (string, error) {
+	baseHeader, baseClaims := h.validToken(key, req.Claims["iss"])
 	header, err := encode(baseHeader, req.Header)
 	if err != nil {
 		return "", err
@@ -116,11 +116,11 @@ func (j *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (
 		return "", err
 	}
 	if req.WrongKey {
-		key = j.newKey(key.Algorithm)
-		defer j.vault.DeleteKey(key.Ring)
+		key = h.newKey(key.Algorithm)
+		defer h.vault.DeleteKey(key.Ring)
 	}
 	input := header + "." + claims
-	signature, err := j.queue.Sign(ctx, &signer.Request{Key: key, Input: []byte(input)})
+	signature, err := h.queue.Sign(ctx, &signer.Request{Key: key, Input: []byte(input)})
 	if err != nil {
 		return "", err
 	}
@@ -129,18 +129,18 @@ func (j *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (
 
 // validToken returns the default header and claims for iss, a JSON value. A nil iss means
 // Signet.
-func (j *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, claims map[string]any) {
+func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, claims map[string]any) {
 	now := time.Now()
 	header = map[string]any{"alg": key.Algorithm, "kid": key.KID, "typ": "at+jwt"}
 	claims = map[string]any{
-		"iss": j.issuer, "sub": "test", "aud": j.audience, "client_id": "test", "jti": rand.Text(),
+		"iss": h.issuer, "sub": "test", "aud": h.audience, "client_id": "test", "jti": rand.Text(),
 		"iat": now.Unix(), "nbf": now.Unix() - 5, "exp": now.Add(config.DefaultTTL).Unix(),
 	}
 	requested := ""
 	_ = json.Unmarshal(iss, &requested) // stays empty if iss is absent or not a string
 	var rules []clients.UserRule
-	for _, id := range j.registry.IDs() {
-		if c, ok := j.registry.Lookup(id); ok {
+	for _, id := range h.registry.IDs() {
+		if c, ok := h.registry.Lookup(id); ok {
 			rules = append(rules, c.UserRules(requested)...)
 		}
 	}
@@ -153,17 +153,17 @@ func (j *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, cl
 	claims["auth_time"] = now.Unix()
 	var audiences []string
 	for _, rule := range rules {
-		audiences = append(audiences, cmp.Or(rule.Audience, j.issuer))
+		audiences = append(audiences, cmp.Or(rule.Audience, h.issuer))
 	}
 	claims["aud"] = audiences // so that any of these clients can exchange it
 	return header, claims
 }
 
 // newKey creates a key that signet does not know.
-func (j *jwtHandler) newKey(algorithm signer.Algorithm) signer.Key {
+func (h *jwtHandler) newKey(algorithm signer.Algorithm) signer.Key {
 	r := ring{name: "wrong-" + rand.Text(), algorithm: algorithm}
-	j.vault.CreateKey(r.name, r.keyType())
-	return signer.Key{Ring: r.name, Version: 1, Algorithm: algorithm, Public: j.vault.Public(r.name, 1)}
+	h.vault.CreateKey(r.name, r.keyType())
+	return signer.Key{Ring: r.name, Version: 1, Algorithm: algorithm, Public: h.vault.Public(r.name, 1)}
 }
 
 func encode(members map[string]any, changes map[string]json.RawMessage) (string, error) {

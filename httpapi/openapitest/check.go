@@ -34,26 +34,26 @@ func Check(e Exchange) error {
 	if err != nil {
 		return err
 	}
-	found := find(doc, e.Request, e.Ops)
-	if !isSampled(exchangeKind{operation: found.operation, status: e.Status}) {
+	ep := find(doc, e.Request, e.Ops)
+	if !isSampled(exchangeKind{operation: ep.operation, status: e.Status}) {
 		return nil
 	}
-	if err := checkExchange(doc, found, e); err != nil {
+	if err := checkExchange(doc, ep, e); err != nil {
 		return fmt.Errorf("%s %s returned %d: %s", e.Request.Method, e.Request.URL.Path, e.Status, summarize(err))
 	}
 	return nil
 }
 
-func checkExchange(doc *openapi3.T, found endpoint, e Exchange) error {
-	spec := found.responseSpec(doc, e.Request.Method, e.Status)
+func checkExchange(doc *openapi3.T, ep endpoint, e Exchange) error {
+	spec := ep.responseSpec(doc, e.Request.Method, e.Status)
 	if err := checkResponse(doc, spec, e); err != nil {
 		return err
 	}
 	isSuccess := e.Status/100 == 2
-	if found.operation == nil || !isSuccess {
+	if ep.operation == nil || !isSuccess {
 		return nil
 	}
-	return checkRequest(doc, found, e.Request)
+	return checkRequest(doc, ep, e.Request)
 }
 
 // compiled caches the schemas that kin-openapi compiles as JSON Schema 2020-12.
@@ -102,7 +102,7 @@ func checkResponse(doc *openapi3.T, spec *openapi3.Response, e Exchange) error {
 // httpHeaders are generic HTTP headers that the spec omits.
 var httpHeaders = []string{"Connection", "Content-Length", "Content-Type", "Date", "Vary"}
 
-func checkRequest(doc *openapi3.T, found endpoint, r *http.Request) error {
+func checkRequest(doc *openapi3.T, ep endpoint, r *http.Request) error {
 	r = r.Clone(context.Background())
 	if r.GetBody != nil {
 		body, err := r.GetBody()
@@ -112,8 +112,8 @@ func checkRequest(doc *openapi3.T, found endpoint, r *http.Request) error {
 		r.Body = body
 	}
 	return openapi3filter.ValidateRequest(context.Background(), &openapi3filter.RequestValidationInput{
-		Request: r, PathParams: found.parameters, Options: options(),
-		Route: &routers.Route{Spec: doc, PathItem: found.item, Operation: found.operation},
+		Request: r, PathParams: ep.parameters, Options: options(),
+		Route: &routers.Route{Spec: doc, PathItem: ep.item, Operation: ep.operation},
 	})
 }
 

@@ -41,16 +41,16 @@ func Examples(doc *openapi3.T) (all []Example, err error) {
 		item := doc.Paths.Value(path)
 		for method, operation := range item.Operations() {
 			for name := range exampleNames(operation) {
-				// x-client can override the default client.
-				x := Example{
+				// An example can override the default client with x-client.
+				ex := Example{
 					Name: method + " " + path + " " + name, Client: "login", Ops: len(item.Servers) > 0,
 					Method: method, Target: path, Header: http.Header{},
 				}
-				if err := x.buildRequest(operation, name); err != nil {
-					return nil, fmt.Errorf("%s: %w", x.Name, err)
+				if err := ex.buildRequest(operation, name); err != nil {
+					return nil, fmt.Errorf("%s: %w", ex.Name, err)
 				}
-				x.findResponse(operation, name)
-				all = append(all, x)
+				ex.findResponse(operation, name)
+				all = append(all, ex)
 			}
 		}
 	}
@@ -81,59 +81,59 @@ func exampleNames(operation *openapi3.Operation) map[string]bool {
 
 // value returns the value of the named example, or nil. It also applies the example's
 // extensions to x: x-client, x-bearer and x-status, which chooses among bodiless responses.
-func (x *Example) value(examples openapi3.Examples, name string) any {
+func (ex *Example) value(examples openapi3.Examples, name string) any {
 	example := examples[name]
 	if example == nil {
 		return nil
 	}
 	if client, ok := example.Value.Extensions["x-client"].(string); ok {
-		x.Client = client
+		ex.Client = client
 	}
 	if token, ok := example.Value.Extensions["x-bearer"].(string); ok {
-		x.Bearer = token
+		ex.Bearer = token
 	}
 	if status, ok := example.Value.Extensions["x-status"].(float64); ok {
-		x.status = int(status)
+		ex.status = int(status)
 	}
 	return example.Value.Value
 }
 
 // buildRequest assembles the request from the named examples of its parts.
-func (x *Example) buildRequest(operation *openapi3.Operation, name string) error {
+func (ex *Example) buildRequest(operation *openapi3.Operation, name string) error {
 	query := url.Values{}
 	for _, p := range operation.Parameters {
-		value := x.value(p.Value.Examples, name)
+		value := ex.value(p.Value.Examples, name)
 		if value == nil {
 			continue
 		}
 		text := fmt.Sprint(value)
 		switch p.Value.In {
 		case openapi3.ParameterInPath:
-			x.Target = strings.ReplaceAll(x.Target, "{"+p.Value.Name+"}", url.PathEscape(text))
+			ex.Target = strings.ReplaceAll(ex.Target, "{"+p.Value.Name+"}", url.PathEscape(text))
 		case openapi3.ParameterInQuery:
 			query.Set(p.Value.Name, text)
 		case openapi3.ParameterInHeader:
-			x.Header.Set(p.Value.Name, text)
+			ex.Header.Set(p.Value.Name, text)
 		}
 	}
 	if len(query) > 0 {
-		x.Target += "?" + query.Encode()
+		ex.Target += "?" + query.Encode()
 	}
 	if operation.RequestBody == nil {
 		return nil
 	}
 	for contentType, media := range operation.RequestBody.Value.Content {
-		x.Header.Set("Content-Type", contentType)
-		value := x.value(media.Examples, name)
+		ex.Header.Set("Content-Type", contentType)
+		value := ex.value(media.Examples, name)
 		if form, ok := value.(map[string]any); ok && contentType == "application/x-www-form-urlencoded" {
-			x.Body = encodeForm(form)
+			ex.Body = encodeForm(form)
 			continue
 		}
 		text, err := json.Marshal(value)
 		if err != nil {
 			return err
 		}
-		x.Body = string(text)
+		ex.Body = string(text)
 	}
 	return nil
 }
@@ -154,17 +154,17 @@ func encodeForm(form map[string]any) string {
 
 // findResponse sets the expected response to the one with an example of the given name. If
 // there is none, it picks the bodiless response, which cannot have examples.
-func (x *Example) findResponse(operation *openapi3.Operation, name string) {
+func (ex *Example) findResponse(operation *openapi3.Operation, name string) {
 	for status, response := range operation.Responses.Map() {
-		if len(response.Value.Content) == 0 && x.schema == nil && x.status == 0 {
-			x.status, _ = strconv.Atoi(status)
+		if len(response.Value.Content) == 0 && ex.schema == nil && ex.status == 0 {
+			ex.status, _ = strconv.Atoi(status)
 		}
 		for _, media := range response.Value.Content {
 			if example := media.Examples[name]; example != nil {
-				x.status, _ = strconv.Atoi(status)
-				x.schema = media.Schema.Value
-				x.want = example.Value.Value
-				x.Fault = x.status >= http.StatusInternalServerError
+				ex.status, _ = strconv.Atoi(status)
+				ex.schema = media.Schema.Value
+				ex.want = example.Value.Value
+				ex.Fault = ex.status >= http.StatusInternalServerError
 			}
 		}
 	}
@@ -172,15 +172,15 @@ func (x *Example) findResponse(operation *openapi3.Operation, name string) {
 
 // Compare returns an error if a response differs from the example. It skips values whose
 // schema has a format, such as dates, because they vary between runs. Check validates those.
-func (x *Example) Compare(status int, body []byte) error {
-	if status != x.status {
-		return fmt.Errorf("status %d, want %d: %s", status, x.status, body)
+func (ex *Example) Compare(status int, body []byte) error {
+	if status != ex.status {
+		return fmt.Errorf("status %d, want %d: %s", status, ex.status, body)
 	}
-	if x.schema == nil {
+	if ex.schema == nil {
 		return nil
 	}
-	got := normalize(x.schema, decode(body))
-	want := normalize(x.schema, x.want)
+	got := normalize(ex.schema, decode(body))
+	want := normalize(ex.schema, ex.want)
 	if !reflect.DeepEqual(got, want) {
 		return fmt.Errorf("got  %v\nwant %v", got, want)
 	}

@@ -60,8 +60,8 @@ func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any has no records")
 }
 
-// expandSeen expands the patterns in --seen. It checks the files now because they are read
-// last.
+// expandSeen expands the patterns in --seen and checks that the files exist. They are read
+// last, so a missing file would otherwise be reported only at the end of the run.
 func (o *comparisonOptions) expandSeen() (err error) {
 	o.seen, err = expandGlobs("seen", o.seen)
 	if err != nil {
@@ -267,13 +267,13 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	}
 	starts := map[reconcile.Stage]start{}
 	return func(stage reconcile.Stage, done, total int64) {
-		began, known := starts[stage]
-		if !known {
-			began = start{at: time.Now(), done: done}
-			starts[stage] = began
+		first, ok := starts[stage]
+		if !ok {
+			first = start{at: time.Now(), done: done}
+			starts[stage] = first
 		}
-		seconds := max(time.Since(began.at).Seconds(), 1e-3) // avoid dividing by zero
-		rate := float64(done-began.done) / seconds
+		seconds := max(time.Since(first.at).Seconds(), 1e-3) // avoid dividing by zero
+		rate := float64(done-first.done) / seconds
 		speed := "" // unknown at the first report
 		switch {
 		case rate == 0:
@@ -296,8 +296,8 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 // runComparison reconciles the logs with more frequent garbage collection. Most of the heap
 // stays live until the end, so the default GOGC could double memory use.
 func runComparison(cmd *cobra.Command, c *reconcile.Config) (*reconcile.Result, error) {
-	before := debug.SetGCPercent(50) // the default is 100
-	defer debug.SetGCPercent(before)
+	oldPercent := debug.SetGCPercent(50) // the default is 100
+	defer debug.SetGCPercent(oldPercent)
 	result, err := reconcile.Run(cmd.Context(), *c)
 	if err != nil {
 		return nil, err

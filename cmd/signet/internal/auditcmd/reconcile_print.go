@@ -58,9 +58,9 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, accepted bool) 
 
 // shortHash abbreviates the hash that identifies an unnamed Vault token.
 func shortHash(text string) string {
-	const kept = len("hmac-sha256:") + 8
-	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > kept {
-		return text[:kept] + "..."
+	const prefixLen = len("hmac-sha256:") + 8
+	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > prefixLen {
+		return text[:prefixLen] + "..."
 	}
 	return text
 }
@@ -134,8 +134,8 @@ func numberOrEmpty(n int) string {
 	return fmt.Sprint(n)
 }
 
-// writeSummary reports signatures over [reconcile.Key.FixedInputs] as "for checks and
-// derivation labels".
+// writeSummary prints the coverage, notes and totals. The count of signatures "for checks and
+// derivation labels" refers to [reconcile.Key.FixedInputs].
 func writeSummary(t cli.Table, r *reconcile.Result) {
 	s := &r.Summary
 	t.Row(&s.Coverage)

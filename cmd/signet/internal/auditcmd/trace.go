@@ -268,8 +268,8 @@ func (o *traceOptions) validate() error {
 }
 
 const (
-	// maxText limits the input that is searched for tokens. An email is far smaller.
-	maxText = 1 << 20
+	// maxInputSize limits the input that is searched for tokens. An email is far smaller.
+	maxInputSize = 1 << 20
 	// maxTokens limits the tokens per run, because the logs are reread for each one.
 	maxTokens = 20
 )
@@ -280,11 +280,11 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	text := o.subject
 	fromStdin := text == logscan.Stdin
 	if fromStdin {
-		raw, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxText+1))
+		raw, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxInputSize+1))
 		if err != nil {
 			return nil, fmt.Errorf("reading the token from stdin: %w", err)
 		}
-		if len(raw) > maxText {
+		if len(raw) > maxInputSize {
 			return nil, cli.Usagef("the input exceeds 1 MiB: pass only the part that contains the token")
 		}
 		text = string(raw)

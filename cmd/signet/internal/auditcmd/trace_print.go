@@ -87,11 +87,11 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		return "SIGNED, POSSIBLY OUTSIDE SIGNET: the given records do not include " + subject,
 			[]string{"Vault signed it" + signedFor(r), "Its record may be missing: " + r.Caveat}
 	case trace.NotGenuine:
-		did := "received a request to sign"
+		action := "received a request to sign"
 		if len(r.OwnSignatures(trace.ResultSigned)) > 0 {
-			did = "signed"
+			action = "signed"
 		}
-		return "NOT GENUINE: the token's signature is not valid, although Vault " + did + " its header and claims", nil
+		return "NOT GENUINE: the token's signature is not valid, although Vault " + action + " its header and claims", nil
 	case trace.PossiblySigned:
 		return "POSSIBLY SIGNED: Vault received a request to sign " + subject + ", but its log has no response" + revocation, nil
 	case trace.AnotherToken:
@@ -120,29 +120,29 @@ func signedFor(r *trace.Report) string {
 // describeRevocation returns a clause for the first event that invalidated the token, or "" if
 // there is none.
 //
-// An event that precedes issuance revoked only the session. The clause mentions it too,
-// because no token should be issued for a revoked session.
+// An event that precedes issuance can only have revoked the session. The clause mentions that
+// too, because no token should be issued for a revoked session.
 func describeRevocation(r *trace.Report) string {
 	var issued time.Time // zero without a record, so that every event counts
 	// A retried signature has several records; use the last.
 	for _, record := range r.Records {
 		issued = record.Time
 	}
-	sessionEnded := ""
+	sessionRevoked := ""
 	for _, event := range r.Events {
 		if event.Event == audit.EventUndelivered && event.JTI == r.Subject.JTI {
-			return sessionEnded + ", and it was never delivered"
+			return sessionRevoked + ", and it was never delivered"
 		}
-		how := revocationCause(event, r.Subject.JTI)
-		if how == "" {
+		cause := revocationCause(event, r.Subject.JTI)
+		if cause == "" {
 			continue
 		}
 		if !event.Time.Before(issued) {
-			return sessionEnded + ", and " + how + " at " + exactTime(event.Time)
+			return sessionRevoked + ", and " + cause + " at " + exactTime(event.Time)
 		}
-		sessionEnded = ", issued " + formatDelay(issued.Sub(event.Time)) + " after its session was revoked"
+		sessionRevoked = ", issued " + formatDelay(issued.Sub(event.Time)) + " after its session was revoked"
 	}
-	return sessionEnded
+	return sessionRevoked
 }
 
 // formatDelay formats d in seconds, or like "2m5s" from two minutes up.
@@ -208,12 +208,12 @@ func writeSignature(t cli.Table, s *trace.Signature) {
 	t.Row()
 }
 
-func writeClaims(t cli.Table, all []trace.Claim) {
-	if len(all) == 0 {
+func writeClaims(t cli.Table, claims []trace.Claim) {
+	if len(claims) == 0 {
 		return
 	}
 	t.Row("CLAIM", "IN TOKEN", "IN RECORD")
-	for _, c := range all {
+	for _, c := range claims {
 		mark := ""
 		if c.Differs() {
 			mark = "DIFFERENT"

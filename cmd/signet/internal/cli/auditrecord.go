@@ -94,8 +94,8 @@ func osUser() string {
 	if u, err := user.Current(); err == nil {
 		name = cmp.Or(u.Username, name)
 	}
-	if by := os.Getenv("SUDO_USER"); by != "" {
-		name += " (sudo by " + by + ")"
+	if sudoUser := os.Getenv("SUDO_USER"); sudoUser != "" {
+		name += " (sudo by " + sudoUser + ")"
 	}
 	return name
 }

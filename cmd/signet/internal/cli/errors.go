@@ -14,15 +14,15 @@ func WithoutLineNumbers(err error) error {
 	if !ok {
 		return err
 	}
-	all := make([]error, 0, len(invalid.Violations))
+	errs := make([]error, 0, len(invalid.Violations))
 	for _, v := range invalid.Violations {
 		field := v.Where
 		if field == "" { // file-level violation
 			field = "the file"
 		}
-		all = append(all, fmt.Errorf("%s: %s; %s", field, v.Problem, v.Remedy))
+		errs = append(errs, fmt.Errorf("%s: %s; %s", field, v.Problem, v.Remedy))
 	}
-	return errors.Join(all...)
+	return errors.Join(errs...)
 }
 
 // ErrFound yields exit code 3. Return it as is after printing the findings, or wrap it to

@@ -29,7 +29,7 @@ func NewLogger(out io.Writer, level slog.Level) *slog.Logger {
 // A noteOutput is shared by a logger and those derived from it.
 type noteOutput struct {
 	mu     sync.Mutex
-	fields bytes.Buffer // of the record being printed
+	fields bytes.Buffer // fields of the record being printed
 	out    io.Writer
 }
 

@@ -77,30 +77,30 @@ const (
 )
 
 // AddFlags adds --output.
-func (o *Format) AddFlags(cmd *cobra.Command) {
-	*o = FormatTable
-	cmd.Flags().VarP(o, "output", "o", "output format: table or json")
+func (f *Format) AddFlags(cmd *cobra.Command) {
+	*f = FormatTable
+	cmd.Flags().VarP(f, "output", "o", "output format: table or json")
 	Complete(cmd, "output", string(FormatTable), string(FormatJSON))
 }
 
 // String implements [pflag.Value].
-func (o *Format) String() string { return string(*o) }
+func (f *Format) String() string { return string(*f) }
 
 // Set implements [pflag.Value].
-func (o *Format) Set(text string) error {
-	*o = Format(text)
-	if *o != FormatTable && *o != FormatJSON {
+func (f *Format) Set(text string) error {
+	*f = Format(text)
+	if *f != FormatTable && *f != FormatJSON {
 		return errors.New("use table or json")
 	}
 	return nil
 }
 
 // Type implements [pflag.Value].
-func (o *Format) Type() string { return "string" }
+func (f *Format) Type() string { return "string" }
 
 // Show prints result as JSON, or prints the table that fill produces.
-func (o *Format) Show(cmd *cobra.Command, result any, fill func(Table)) error {
-	if *o == FormatJSON {
+func (f *Format) Show(cmd *cobra.Command, result any, fill func(Table)) error {
+	if *f == FormatJSON {
 		return EncodeJSON(cmd.OutOrStdout(), result)
 	}
 	t := NewTable(cmd.OutOrStdout())

@@ -58,7 +58,7 @@ func FitTable(rows [][]string, width int) (kept [][]string, dropped []string) {
 	const gap = 2 // padding used by NewTable
 	names := rows[0]
 	remaining := width
-	fitting := 0
+	columns := 0
 	for column := range names {
 		widest := 0
 		for _, cells := range rows {
@@ -68,10 +68,10 @@ func FitTable(rows [][]string, width int) (kept [][]string, dropped []string) {
 			break
 		}
 		remaining -= widest + gap
-		fitting++
+		columns++
 	}
 	for _, cells := range rows {
-		kept = append(kept, cells[:fitting])
+		kept = append(kept, cells[:columns])
 	}
-	return kept, names[fitting:]
+	return kept, names[columns:]
 }

@@ -89,8 +89,8 @@ type keys struct {
 }
 
 // command returns a `signet keys` command line for the current configuration.
-func (k *keys) command(words string) string {
-	return "signet keys " + words + " --config " + shellword.Quote(k.cfg.Path())
+func (k *keys) command(args string) string {
+	return "signet keys " + args + " --config " + shellword.Quote(k.cfg.Path())
 }
 
 // close records the kid derivations and disconnects from Redis.
@@ -179,8 +179,8 @@ func (k *keys) explain(err error) error {
 	return err
 }
 
-// policy describes the Vault policy that `signet keys` needs. A handwritten one may omit a
-// ring.
+// policy describes the Vault policy that `signet keys` needs. It mentions every ring because
+// a handwritten policy may omit one.
 func (k *keys) policy() string {
 	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates it; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
 }
@@ -218,11 +218,11 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
 	if o.DryRun {
 		return nil
 	}
-	word := "yes"
+	confirmation := "yes"
 	if o.deletes {
-		word = plan.Ring
+		confirmation = plan.Ring
 	}
-	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Apply this plan?", word); err != nil {
+	if err := o.Confirm(ctx, cmd.InOrStdin(), cmd.OutOrStdout(), "Apply this plan?", confirmation); err != nil {
 		return err
 	}
 	err = k.operator.Apply(ctx, plan, o.force)

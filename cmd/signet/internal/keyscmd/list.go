@@ -126,11 +126,11 @@ func (k *keys) vaultStatus(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 }
 
 // formatTime marks planned times with ~.
-func formatTime(w keyadmin.Estimate) string {
-	if w.At.IsZero() || !w.Planned {
-		return cli.UTC(w.At)
+func formatTime(e keyadmin.Estimate) string {
+	if e.At.IsZero() || !e.Planned {
+		return cli.UTC(e.At)
 	}
-	return "~" + cli.UTC(w.At)
+	return "~" + cli.UTC(e.At)
 }
 
 func formatAge(v *keyadmin.VersionListing, period keyadmin.Seconds) string {

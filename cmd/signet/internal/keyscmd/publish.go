@@ -20,7 +20,7 @@ import (
 )
 
 func newPublishCommand() *cobra.Command {
-	var p publishOptions
+	var o publishOptions
 	cmd := &cobra.Command{
 		Use:   "publish --from URL --out DIR",
 		Short: "Export the JWKS and discovery document as static files",
@@ -37,14 +37,14 @@ configuration. Because a JWK does not name its ring, keys from other rings with 
 algorithm are included too.`,
 		Example: `  signet keys publish --from https://signet.internal --out public
   signet keys publish --from https://signet.internal --out google --ring signet-rs256`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return p.run(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&p.from, "from", "", "URL of a replica, such as https://signet.internal (required)")
-	flags.StringVar(&p.out, "out", "", "output directory (required)")
-	flags.StringVar(&p.ring, "ring", "", "include only keys with this ring's algorithm (default: all keys)")
-	flags.StringVar(&p.config, "config", cli.LocalConfig, "with --ring, the "+cli.ConfigHelp)
-	flags.StringVar(&p.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
+	flags.StringVar(&o.from, "from", "", "URL of a replica, such as https://signet.internal (required)")
+	flags.StringVar(&o.out, "out", "", "output directory (required)")
+	flags.StringVar(&o.ring, "ring", "", "include only keys with this ring's algorithm (default: all keys)")
+	flags.StringVar(&o.config, "config", cli.LocalConfig, "with --ring, the "+cli.ConfigHelp)
+	flags.StringVar(&o.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
 	cli.RequireFlags(cmd, "from", "out")
 	return cmd
 }
@@ -52,22 +52,22 @@ algorithm are included too.`,
 // publishOptions holds the flags of `signet keys publish`.
 type publishOptions struct{ from, out, ring, config, caCert string }
 
-func (p *publishOptions) run(cmd *cobra.Command) error {
-	if !clients.IsSecureURL(p.from) || strings.Contains(p.from, "?") {
+func (o *publishOptions) run(cmd *cobra.Command) error {
+	if !clients.IsSecureURL(o.from) || strings.Contains(o.from, "?") {
 		return cli.Usagef("--from must be an https URL, such as https://signet.internal: an attacker who can replace a key in transit can forge tokens")
 	}
-	if p.out == "" { // an empty path would resolve to the root directory
+	if o.out == "" { // an empty path would resolve to the root directory
 		return cli.Usagef("--out is empty: specify a directory, such as public")
 	}
-	issuer, served, err := p.fetch(cmd.Context())
+	issuer, served, err := o.fetch(cmd.Context())
 	if err != nil {
-		return fmt.Errorf("cannot fetch the issuer's documents from %s; nothing was written: %w", p.from, err)
+		return fmt.Errorf("cannot fetch the issuer's documents from %s; nothing was written: %w", o.from, err)
 	}
-	keys, err := p.selectKeys(served)
+	keys, err := o.selectKeys(served)
 	if err != nil {
 		return err
 	}
-	dir, err := jwkscopy.Directory(p.out, issuer)
+	dir, err := jwkscopy.Directory(o.out, issuer)
 	if err != nil {
 		return err
 	}
@@ -85,10 +85,10 @@ func (p *publishOptions) run(cmd *cobra.Command) error {
 
 // fetch ignores the discovery document's jwks_uri, which may point at the mirror instead of the
 // replica.
-func (p *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
+func (o *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
 	issuer, set, err = jwkscopy.Read(func(name string) ([]byte, error) {
 		// The documents are public, so no bearer token is needed.
-		return tlsutil.Get(ctx, strings.TrimRight(p.from, "/")+"/.well-known/"+name, p.caCert, "")
+		return tlsutil.Get(ctx, strings.TrimRight(o.from, "/")+"/.well-known/"+name, o.caCert, "")
 	})
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return "", set, fmt.Errorf("%w; %s", err, tlsutil.Remedy(err, "pass the PEM file of its CA with --ca-cert"))
@@ -116,22 +116,22 @@ func printKeyChanges(cmd *cobra.Command, before jose.JSONWebKeySet, keys []signe
 }
 
 // selectKeys returns the served keys, filtered by the algorithm of --ring if that is set.
-func (p *publishOptions) selectKeys(served jose.JSONWebKeySet) ([]signer.Key, error) {
-	only := signer.Algorithm("") // any
-	if p.ring != "" {
-		cfg, err := config.Load(p.config)
+func (o *publishOptions) selectKeys(served jose.JSONWebKeySet) ([]signer.Key, error) {
+	algorithm := signer.Algorithm("") // any
+	if o.ring != "" {
+		cfg, err := config.Load(o.config)
 		if err != nil {
 			return nil, fmt.Errorf("--ring requires the configuration: %w", err)
 		}
-		i := slices.Index(cfg.RingNames(), p.ring)
+		i := slices.Index(cfg.RingNames(), o.ring)
 		if i < 0 {
-			return nil, cli.Usagef("%s has no ring %q", p.config, p.ring)
+			return nil, cli.Usagef("%s has no ring %q", o.config, o.ring)
 		}
-		only = cfg.Rings[i].Algorithm
+		algorithm = cfg.Rings[i].Algorithm
 	}
-	keys := jwkscopy.Keys(served, only)
+	keys := jwkscopy.Keys(served, algorithm)
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s serves no matching keys; nothing was written, because an empty JWKS would make cloud providers reject every token", p.from)
+		return nil, fmt.Errorf("%s serves no matching keys; nothing was written, because an empty JWKS would make cloud providers reject every token", o.from)
 	}
 	return keys, nil
 }

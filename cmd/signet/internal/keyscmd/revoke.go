@@ -24,7 +24,7 @@ import (
 
 func newRevokeCommand() *cobra.Command {
 	var o cli.PlanOptions
-	var s keyadmin.RevokeOptions
+	var target keyadmin.RevokeOptions
 	var sites []string
 	cmd := &cobra.Command{
 		Use:         "revoke --config FILE (--ring RING --version N | --kid KID[,KID] | --all)",
@@ -71,25 +71,25 @@ configuration, and deal with verifiers that have cached the key.`,
   signet keys revoke --config signet.yaml --ring signet-es256 --version 3 --force
   signet keys revoke --config berlin.yaml --config paris.yaml --all`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return runRevoke(cmd, &o, s, sites)
+			return runRevoke(cmd, &o, target, sites)
 		},
 	}
 	o.AddFlags(cmd)
 	flags := cmd.Flags()
 	cli.AddSitesFlag(cmd, &sites)
-	flags.StringVar(&s.Ring, "ring", "", "key ring name")
-	flags.IntVar(&s.Version, "version", 0, "key version to revoke")
-	flags.StringSliceVar(&s.KIDs, "kid", nil, "comma-separated kids to revoke, in any ring")
-	flags.BoolVar(&s.All, "all", false, "revoke every existing version of --ring, or of all rings")
-	flags.BoolVar(&s.Rotate, "rotate", false, "create a new signing version even if an uncompromised one is already published")
-	flags.BoolVar(&s.Force, "force", false, "revoke even if Vault denies the rotation, leaving the ring unable to issue tokens until it is rotated")
-	flags.IntVar(&s.Above, "above", 0, "with --rotate, treat versions above this one as replacements; the printed retry commands set this flag (default: the latest version)")
+	flags.StringVar(&target.Ring, "ring", "", "key ring name")
+	flags.IntVar(&target.Version, "version", 0, "key version to revoke")
+	flags.StringSliceVar(&target.KIDs, "kid", nil, "comma-separated kids to revoke, in any ring")
+	flags.BoolVar(&target.All, "all", false, "revoke every existing version of --ring, or of all rings")
+	flags.BoolVar(&target.Rotate, "rotate", false, "create a new signing version even if an uncompromised one is already published")
+	flags.BoolVar(&target.Force, "force", false, "revoke even if Vault denies the rotation, leaving the ring unable to issue tokens until it is rotated")
+	flags.IntVar(&target.Above, "above", 0, "with --rotate, treat versions above this one as replacements; the printed retry commands set this flag (default: the latest version)")
 	return cmd
 }
 
 // runRevoke plans, confirms and applies a revocation. It changes keys in the first site's
 // Vault; at the other sites it only updates the revocation lists in Redis.
-func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.RevokeOptions, sites []string) error {
+func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOptions, sites []string) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, sites[0], sites[1:]...)
 	if err != nil {
@@ -97,12 +97,12 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.RevokeOptions,
 	}
 	defer k.close()
 	if k.vaultErr != nil {
-		if len(s.KIDs) == 0 {
+		if len(target.KIDs) == 0 {
 			return fmt.Errorf("%w; use --kid with --force to add the key to the revocation list anyway", k.vaultErr)
 		}
 		k.note("%v", k.vaultErr) // not fatal: the revocation list does not need Vault
 	}
-	plan, err := k.operator.PlanRevoke(ctx, s)
+	plan, err := k.operator.PlanRevoke(ctx, target)
 	if err != nil {
 		return k.explain(err)
 	}
@@ -120,7 +120,7 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, s keyadmin.RevokeOptions,
 		return err
 	}
 	k.cmd.Println()
-	return k.revoke(cmd, plan, &s, sites)
+	return k.revoke(cmd, plan, &target, sites)
 }
 
 // noteMissingPermissions prints the steps that Vault would deny to the operator's token.
@@ -143,35 +143,35 @@ func (k *keys) noteMissingPermissions(ctx context.Context, plan *keyadmin.Revoca
 
 // revoke applies a revocation at all sites. It then prints the remaining manual steps or,
 // after a failure, the commands that finish the revocation.
-func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, s *keyadmin.RevokeOptions, sites []string) error {
+func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, target *keyadmin.RevokeOptions, sites []string) error {
 	ctx := cmd.Context()
-	done, err := k.operator.Revoke(ctx, plan)
+	result, err := k.operator.Revoke(ctx, plan)
 	defer func() { // last, so that the remaining steps are printed first
-		k.login.Record(audit.Record{Ring: s.Ring}, err)
+		k.login.Record(audit.Record{Ring: target.Ring}, err)
 	}()
 	for _, r := range plan.Rings {
-		k.printRemoved(r.Ring, done.Removed[r.Ring])
-		if signs := done.SigningVersions[r.Ring]; signs > 0 {
-			k.cmd.Printf("\nRing %s: the revoked versions are deleted from Vault. Version %d signs now.\n", r.Ring, signs)
+		k.printRemoved(r.Ring, result.Removed[r.Ring])
+		if version := result.SigningVersions[r.Ring]; version > 0 {
+			k.cmd.Printf("\nRing %s: the revoked versions are deleted from Vault. Version %d signs now.\n", r.Ring, version)
 		}
 	}
 	if err == nil {
 		printErr := k.printNextSteps(ctx, plan)
 		return errors.Join(printErr, k.checkUnlisted(plan, sites))
 	}
-	if len(done.Missing) > 0 { // without Redis, only the configuration can revoke these kids
-		k.cmd.PrintErrf("\n*** NOT ON THE REVOCATION LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart them:\n%s\n", revokedKIDsYAML(done.Missing))
+	if len(result.Missing) > 0 { // without Redis, only the configuration can revoke these kids
+		k.cmd.PrintErrf("\n*** NOT ON THE REVOCATION LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart them:\n%s\n", revokedKIDsYAML(result.Missing))
 	}
 	failure := k.explain(err)
 	inUnreadRing := plan.Incomplete != nil && len(plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
-	if inUnreadRing || len(done.SigningVersions)+len(done.Skipped) < len(plan.Rings) {
+	if inUnreadRing || len(result.SigningVersions)+len(result.Skipped) < len(plan.Rings) {
 		failure = fmt.Errorf("%w\nuntil the revocation is complete in Vault, a ring with no other signing version cannot issue tokens", failure)
 	}
-	if len(done.Skipped) > 0 {
+	if len(result.Skipped) > 0 {
 		// Omit --yes, so that each command prompts even if the whole output is pasted.
-		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, retryCommands("", sites, done.Skipped, ""))
+		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, retryCommands("", sites, result.Skipped, ""))
 	}
-	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, done.Remaining, " --yes"))
+	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, result.Remaining, " --yes"))
 }
 
 // checkUnlisted fails if VAULT_ADDR overrides the configured Vault and one of the revoked
@@ -282,42 +282,42 @@ func revokedKIDsYAML(kids []string) string {
 // retryCommands returns the commands that finish a revocation, one per line, each prefixed with
 // the shell variable assignments in env.
 //
-// yes is " --yes" if the user has already confirmed. Without it, the first of several pasted
+// yesFlag is " --yes" if the user has already confirmed. Without it, the first of several pasted
 // commands would prompt and consume the second as its input.
-func retryCommands(env string, sites []string, remaining []keyadmin.RevokeOptions, yes string) string {
+func retryCommands(env string, sites []string, remaining []keyadmin.RevokeOptions, yesFlag string) string {
 	var configs strings.Builder
 	for _, site := range sites {
 		configs.WriteString(" --config " + shellword.Quote(site))
 	}
 	lines := make([]string, 0, len(remaining))
-	for _, s := range remaining {
-		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s", env, configs.String(), suspectFlags(&s), yes))
+	for _, target := range remaining {
+		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s", env, configs.String(), selectorFlags(&target), yesFlag))
 	}
 	return strings.Join(slices.Compact(lines), "") // a ring and its version may yield the same command
 }
 
-// suspectFlags returns the `signet keys revoke` flags that select s.
-func suspectFlags(s *keyadmin.RevokeOptions) string {
+// selectorFlags returns the `signet keys revoke` flags that select target.
+func selectorFlags(target *keyadmin.RevokeOptions) string {
 	var flags strings.Builder
-	if s.Ring != "" {
-		flags.WriteString(" --ring " + s.Ring)
+	if target.Ring != "" {
+		flags.WriteString(" --ring " + target.Ring)
 	}
-	if s.All {
+	if target.All {
 		flags.WriteString(" --all")
 	}
-	if s.Version != 0 {
-		fmt.Fprintf(&flags, " --version %d", s.Version)
+	if target.Version != 0 {
+		fmt.Fprintf(&flags, " --version %d", target.Version)
 	}
-	if len(s.KIDs) > 0 {
-		flags.WriteString(" --kid " + strings.Join(s.KIDs, ","))
+	if len(target.KIDs) > 0 {
+		flags.WriteString(" --kid " + strings.Join(target.KIDs, ","))
 	}
-	if s.Rotate {
+	if target.Rotate {
 		flags.WriteString(" --rotate")
 	}
-	if s.Above != 0 {
-		fmt.Fprintf(&flags, " --above %d", s.Above)
+	if target.Above != 0 {
+		fmt.Fprintf(&flags, " --above %d", target.Above)
 	}
-	if s.Force {
+	if target.Force {
 		flags.WriteString(" --force")
 	}
 	return flags.String()

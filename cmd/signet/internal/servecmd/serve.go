@@ -119,8 +119,8 @@ func checkConfig(cmd *cobra.Command, path string, withoutSecrets bool) error {
 }
 
 // checkAsService repeats the check as the owner of the configuration directory, because root
-// can read files that the service cannot. Problems are only notes, since the service may run
-// as yet another user.
+// can read files that the service cannot. Problems are reported only as notes, since the
+// service may run as a different user than the owner.
 func checkAsService(cmd *cobra.Command, path string, cfg *config.Config) {
 	dir := filepath.Dir(cfg.Path())
 	user := "the current user"

@@ -298,8 +298,8 @@ func (o *initOptions) writeTicket(cmd *cobra.Command, cfg *config.Config, newFil
 	if err := o.writeConfiguration(cmd, cfg, newFiles); err != nil {
 		return err
 	}
-	for _, login := range []config.Auth{cfg.Vault.Auth, cfg.Keeper.Auth} { // a new configuration always has a keeper
-		if err := os.MkdirAll(filepath.Dir(login.SecretID.File), 0o700); err != nil {
+	for _, auth := range []config.Auth{cfg.Vault.Auth, cfg.Keeper.Auth} { // a new configuration always has a keeper
+		if err := os.MkdirAll(filepath.Dir(auth.SecretID.File), 0o700); err != nil {
 			return fmt.Errorf("creating the credentials directory: %w", err)
 		}
 	}

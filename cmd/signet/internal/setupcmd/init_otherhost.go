@@ -35,7 +35,7 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	if err := o.prepareProcess(); err != nil {
 		return err
 	}
-	cfg, text, err := o.otherConfiguration(path)
+	cfg, text, err := o.otherHostConfig(path)
 	if err != nil {
 		return err
 	}
@@ -70,9 +70,9 @@ On the other host, pass the token to `+"`signet vault secret-id unwrap --config 
 	return files.WriteArchive(out)
 }
 
-// otherConfiguration adapts the signet.yaml at path for the other host. It removes the keeper
+// otherHostConfig adapts the signet.yaml at path for the other host. It removes the keeper
 // section for a replica, and requires that section for a keeper.
-func (o *initOptions) otherConfiguration(path string) (cfg *config.Config, text []byte, err error) {
+func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []byte, err error) {
 	text, err = os.ReadFile(path) //nolint:gosec // G304: the operator chooses the path
 	if err != nil {
 		return nil, nil, cli.Usagef("--for copies this host's directory, given by --dir: %w", err)

@@ -131,18 +131,18 @@ func (f workloadFlags) apply(o *vaultinit.Config, cfg *config.Config) error {
 	return setWorkload(&o.Keeper, f.keeper, &keeper)
 }
 
-// setWorkload binds a role to flag, the value of --bound-to or --keeper-bound-to.
+// setWorkload binds a role to boundTo, the value of --bound-to or --keeper-bound-to.
 //
-// For cert auth, flag is the path of a certificate. It defaults to the configured
-// certificate if that file exists here. The default applies only to a new role; an existing
-// role keeps its own.
-func setWorkload(l *vaultinit.Login, flag string, a *config.Auth) error {
+// For cert auth, boundTo is the path of a certificate. It defaults to the configured
+// certificate if that file exists on this host. The default applies only to a new role; an
+// existing role keeps its certificate.
+func setWorkload(l *vaultinit.Login, boundTo string, a *config.Auth) error {
 	if a.Method != config.AuthCert {
-		l.Bound = flag
+		l.Bound = boundTo
 		return nil
 	}
-	l.BoundInferred = flag == ""
-	text, err := regularfile.Read(cmp.Or(flag, a.Cert), strictyaml.MaxSize)
+	l.BoundInferred = boundTo == ""
+	text, err := regularfile.Read(cmp.Or(boundTo, a.Cert), strictyaml.MaxSize)
 	if l.BoundInferred && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -194,10 +194,10 @@ func printFindings(cmd *cobra.Command, report vaultcheck.Report, format cli.Form
 	for _, f := range report.Findings {
 		cmd.Println(f)
 	}
-	last := cli.Plural(report.Passed, "check") + " passed"
+	summary := cli.Plural(report.Passed, "check") + " passed"
 	if n := len(report.Findings); n > 0 {
-		last += ", " + cli.Plural(n, "finding")
+		summary += ", " + cli.Plural(n, "finding")
 	}
-	cmd.Println(last)
+	cmd.Println(summary)
 	return nil
 }

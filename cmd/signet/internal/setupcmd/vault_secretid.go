@@ -98,12 +98,12 @@ func (f *secretIDFlags) connect(cmd *cobra.Command) (*appRole, error) {
 }
 
 // command returns a `signet vault secret-id` command line for this configuration and role.
-func (r *appRole) command(words string) string {
+func (r *appRole) command(args string) string {
 	keeper := ""
 	if r.identity.Name == "keeper" {
 		keeper = " --keeper"
 	}
-	return fmt.Sprintf("signet vault secret-id %s --config %s%s", words, shellword.Quote(r.cfg.Path()), keeper)
+	return fmt.Sprintf("signet vault secret-id %s --config %s%s", args, shellword.Quote(r.cfg.Path()), keeper)
 }
 
 // file returns the path of this host's SecretID. It resolves symlinks, so that the target is

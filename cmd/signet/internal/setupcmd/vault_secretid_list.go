@@ -54,12 +54,12 @@ each one was created for. An accessor identifies a SecretID but cannot be used t
 	return cmd
 }
 
-// writeSecretIDs prints ids and marks the one whose accessor is own, if any.
-func writeSecretIDs(t cli.Table, ids []secretid.Info, own string) {
+// writeSecretIDs prints ids, marking the entry whose accessor is ownAccessor, if any.
+func writeSecretIDs(t cli.Table, ids []secretid.Info, ownAccessor string) {
 	t.Row("ACCESSOR", "HOST", "CREATED", "EXPIRES")
 	for _, id := range ids {
 		host := cli.OrNone(id.Host())
-		if id.Accessor == own {
+		if id.Accessor == ownAccessor {
 			host += " (used by this host)"
 		}
 		t.Row(id.Accessor, host, id.Created, id.Expires)

@@ -111,11 +111,11 @@ func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	return nil
 }
 
-// revokeUnused revokes a SecretID that a failure left unused, and returns failure. If the
+// revokeUnused revokes a SecretID that an error left unused, and returns cause. If the
 // revocation fails too, the error includes the accessor so that the user can revoke it.
-func (r *appRole) revokeUnused(ctx context.Context, failure error, accessor string) error {
+func (r *appRole) revokeUnused(ctx context.Context, cause error, accessor string) error {
 	if err := secretid.Destroy(ctx, r.login.Conn, r.path, accessor); err != nil {
-		return fmt.Errorf("%w; the new SecretID with accessor %s is still valid: %w", failure, accessor, err)
+		return fmt.Errorf("%w; the new SecretID with accessor %s is still valid: %w", cause, accessor, err)
 	}
-	return failure
+	return cause
 }

@@ -99,11 +99,10 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 	return err
 }
 
-// planText returns the summary printed below the table of selected SecretIDs. ids is the
-// number of selected SecretIDs.
-func (o *secretIDRevocation) planText(role string, ids int) string {
+// planText returns the summary printed below the table of the n selected SecretIDs.
+func (o *secretIDRevocation) planText(role string, n int) string {
 	switch {
-	case ids == 0:
+	case n == 0:
 		return "This revokes all Vault tokens of " + role
 	case o.allLogins:
 		return "This revokes these SecretIDs and all Vault tokens of " + role
@@ -112,8 +111,8 @@ func (o *secretIDRevocation) planText(role string, ids int) string {
 	}
 }
 
-// lockedOutHosts returns the hosts that lose their last SecretID when ids are revoked and
-// others remain. It skips SecretIDs without a host name, whose users are unknown.
+// lockedOutHosts returns the hosts that have a SecretID in ids but none in others. It skips
+// SecretIDs without a host name, because it cannot tell who uses them.
 func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	for _, id := range ids {
 		host := id.Host()
@@ -186,7 +185,7 @@ func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secret
 func (o *secretIDRevocation) revokeTokens(cmd *cobra.Command, r *appRole, ids []secretid.Info) (revoked int, err error) {
 	ctx := cmd.Context()
 	progress := cli.Progress{Out: cmd.ErrOrStderr()}
-	logins, err := secretid.Logins(ctx, r.login.Conn, r.path, func(done, all int) { progress.Printf("scanning Vault tokens: %d of %d", done, all) })
+	logins, err := secretid.Logins(ctx, r.login.Conn, r.path, func(done, total int) { progress.Printf("scanning Vault tokens: %d of %d", done, total) })
 	if err != nil {
 		return 0, err
 	}

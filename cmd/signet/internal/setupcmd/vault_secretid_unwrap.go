@@ -92,8 +92,8 @@ func readVaultToken(ctx context.Context, in io.Reader) (string, error) {
 // unwrap returns the SecretID in a wrapping token.
 func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
 	ctx := cmd.Context()
-	login := vaultapi.Token(func() (string, error) { return token, nil })
-	conn, err := connect.Vault(v, cli.Version(cmd), vaultapi.Config{Credentials: login, Timeout: cli.CheckTimeout})
+	creds := vaultapi.Token(func() (string, error) { return token, nil })
+	conn, err := connect.Vault(v, cli.Version(cmd), vaultapi.Config{Credentials: creds, Timeout: cli.CheckTimeout})
 	if err != nil {
 		return "", err
 	}

@@ -14,14 +14,14 @@ import (
 	"signet/internal/tlsutil"
 )
 
-func (o *tokenRequest) validateCertificate() error {
+func (r *tokenRequest) validateCertificate() error {
 	switch {
-	case o.certFile == "" && o.keyFile != "":
+	case r.certFile == "" && r.keyFile != "":
 		return cli.Usagef("--key requires --cert")
-	case o.certFile == "":
-	case o.secretFile != "" || o.assertionGiven:
+	case r.certFile == "":
+	case r.secretFile != "" || r.assertionGiven:
 		return cli.Usagef("--cert cannot be combined with --client-secret-file or --assertion-file")
-	case o.client == "" && o.jwt == "":
+	case r.client == "" && r.jwt == "":
 		return cli.Usagef("--cert requires --client")
 	}
 	return nil
@@ -29,8 +29,8 @@ func (o *tokenRequest) validateCertificate() error {
 
 // presentCertificate makes client, which must come from [tlsutil.NewClient], authenticate
 // with the current contents of --cert and --key.
-func (o *tokenRequest) presentCertificate(client *http.Client) error {
-	pair, err := tlsutil.LoadPair(o.certFile, cmp.Or(o.keyFile, o.certFile))
+func (r *tokenRequest) presentCertificate(client *http.Client) error {
+	pair, err := tlsutil.LoadPair(r.certFile, cmp.Or(r.keyFile, r.certFile))
 	if err != nil {
 		return fmt.Errorf("loading --cert and --key: %w", err)
 	}
@@ -44,8 +44,8 @@ func (o *tokenRequest) presentCertificate(client *http.Client) error {
 
 // mutualTLSBase returns the URL of Signet's mutual TLS listener, which it reads from the
 // metadata (RFC 8705 section 5).
-func (o *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (string, error) {
-	address := strings.TrimRight(o.issuer, "/") + "/.well-known/openid-configuration"
+func (r *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (string, error) {
+	address := strings.TrimRight(r.issuer, "/") + "/.well-known/openid-configuration"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return "", err

@@ -37,7 +37,7 @@ const podVolume = `  containers:
 
 // New returns the `signet token` command.
 func New() *cobra.Command {
-	var o tokenRequest
+	var r tokenRequest
 	var out string
 	cmd := &cobra.Command{
 		Use:   "token --issuer URL",
@@ -70,26 +70,26 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
 
   signet token --issuer https://tokens.example.com --client orders --cert orders.pem --key orders-key.pem`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.assertionGiven = cmd.Flags().Changed("assertion-file")
+			r.assertionGiven = cmd.Flags().Changed("assertion-file")
 			// An empty name would request a Signet access token, which the user would then
 			// send to the third party.
-			if cmd.Flags().Changed("jwt") && o.jwt == "" {
+			if cmd.Flags().Changed("jwt") && r.jwt == "" {
 				return cli.Usagef("--jwt is empty: specify a profile from jwts, such as release-bot")
 			}
-			if cmd.Flags().Changed("cert") && o.certFile == "" {
+			if cmd.Flags().Changed("cert") && r.certFile == "" {
 				return cli.Usagef("--cert is empty: give it a file name or omit it")
 			}
-			o.stdin = cmd.InOrStdin()
-			if err := o.validate(); err != nil {
+			r.stdin = cmd.InOrStdin()
+			if err := r.validate(); err != nil {
 				return err
 			}
 			if out != "" {
-				if err := o.validateOut(out); err != nil {
+				if err := r.validateOut(out); err != nil {
 					return err
 				}
-				return keepFresh(cmd, &o, out)
+				return keepFresh(cmd, &r, out)
 			}
-			token, _, err := o.get(cmd.Context())
+			token, _, err := r.get(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -98,16 +98,16 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.issuer, "issuer", "", "Signet's issuer URL, such as https://tokens.example.com (required)")
-	flags.StringArrayVar(&o.audiences, "audience", nil, "audience to request (repeatable; default: the client's first audience)")
-	flags.StringArrayVar(&o.scopes, "scope", nil, "scope to request (repeatable; default: the client's own scopes)")
-	flags.StringVar(&o.jwt, "jwt", "", "request this JWT profile for a third-party service instead of an access token")
-	flags.StringVar(&o.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the workload's platform JWT, reread for each request; - reads standard input")
-	flags.StringVar(&o.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients")
-	flags.StringVar(&o.secretFile, "client-secret-file", "", "file with the client secret, used instead of an assertion and reread for each request")
-	flags.StringVar(&o.certFile, "cert", "", "PEM file with the client certificate and its intermediates, used instead of an assertion and reread for each request")
-	flags.StringVar(&o.keyFile, "key", "", "PEM file with the certificate's private key (default: the --cert file)")
-	flags.StringVar(&o.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
+	flags.StringVar(&r.issuer, "issuer", "", "Signet's issuer URL, such as https://tokens.example.com (required)")
+	flags.StringArrayVar(&r.audiences, "audience", nil, "audience to request (repeatable; default: the client's first audience)")
+	flags.StringArrayVar(&r.scopes, "scope", nil, "scope to request (repeatable; default: the client's own scopes)")
+	flags.StringVar(&r.jwt, "jwt", "", "request this JWT profile for a third-party service instead of an access token")
+	flags.StringVar(&r.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the workload's platform JWT, reread for each request; - reads standard input")
+	flags.StringVar(&r.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients")
+	flags.StringVar(&r.secretFile, "client-secret-file", "", "file with the client secret, used instead of an assertion and reread for each request")
+	flags.StringVar(&r.certFile, "cert", "", "PEM file with the client certificate and its intermediates, used instead of an assertion and reread for each request")
+	flags.StringVar(&r.keyFile, "key", "", "PEM file with the certificate's private key (default: the --cert file)")
+	flags.StringVar(&r.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
 	flags.StringVar(&out, "out", "", "keep a fresh token in this file")
 	cli.RequireFlags(cmd, "issuer")
 	return cmd
@@ -117,32 +117,32 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
 //
 // Until the first success it retries only outages, because the command line may be wrong. After
 // that it retries every error, because an operator may fix whatever changed.
-func keepFresh(cmd *cobra.Command, o *tokenRequest, out string) error {
+func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 	ctx := cmd.Context()
 	written := false
 	failures := 0 // consecutive
 	for {
-		ttl, err := writeToken(ctx, o, out)
+		ttl, err := writeToken(ctx, r, out)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // a signal is the normal way to stop
 		}
 		if err != nil && !written && !errors.Is(err, errUnavailable) {
 			return err
 		}
-		var pause time.Duration
+		var delay time.Duration
 		if err != nil {
-			pause = retryAfter(failures)
+			delay = retryAfter(failures)
 			failures++
-			cmd.PrintErrf("signet: %v; %s is unchanged, retrying in %v\n", err, out, pause.Round(time.Millisecond))
+			cmd.PrintErrf("signet: %v; %s is unchanged, retrying in %v\n", err, out, delay.Round(time.Millisecond))
 		} else {
-			pause = renewAfter(ttl)
+			delay = renewAfter(ttl)
 			if !written || failures > 0 {
 				cmd.PrintErrf("signet: wrote a fresh token to %s\n", out)
 			}
 			written = true
 			failures = 0
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, delay) {
 			return nil
 		}
 	}
@@ -150,8 +150,8 @@ func keepFresh(cmd *cobra.Command, o *tokenRequest, out string) error {
 
 // writeToken requests a token and writes it to out. It omits the trailing newline, which some
 // programs would treat as part of the token.
-func writeToken(ctx context.Context, o *tokenRequest, out string) (ttl time.Duration, err error) {
-	token, ttl, err := o.get(ctx)
+func writeToken(ctx context.Context, r *tokenRequest, out string) (ttl time.Duration, err error) {
+	token, ttl, err := r.get(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -171,8 +171,8 @@ func renewAfter(ttl time.Duration) time.Duration {
 // from one second up to a minute, and jitter shortens it by up to 50%.
 func retryAfter(failures int) time.Duration {
 	doublings := min(failures, 6) // 2^6 seconds already exceeds the cap
-	longest := min(time.Second<<doublings, time.Minute)
-	return longest - rand.N(longest/2) //nolint:gosec // G404: jitter
+	backoff := min(time.Second<<doublings, time.Minute)
+	return backoff - rand.N(backoff/2) //nolint:gosec // G404: jitter
 }
 
 // A tokenRequest describes the token to request. The workload authenticates with a client
@@ -194,33 +194,33 @@ type tokenRequest struct {
 // errUnavailable marks transient failures.
 var errUnavailable = errors.New("no token received from Signet")
 
-func (o *tokenRequest) validate() error {
-	if !isIssuerURL(o.issuer) {
+func (r *tokenRequest) validate() error {
+	if !isIssuerURL(r.issuer) {
 		return cli.Usagef("--issuer must be Signet's issuer URL, such as https://tokens.example.com")
 	}
-	if o.secretFile != "" && (o.client == "" || o.assertionGiven) {
+	if r.secretFile != "" && (r.client == "" || r.assertionGiven) {
 		return cli.Usagef("--client-secret-file requires --client and cannot be combined with --assertion-file")
 	}
-	if err := o.validateCertificate(); err != nil {
+	if err := r.validateCertificate(); err != nil {
 		return err
 	}
-	if o.jwt == "" {
+	if r.jwt == "" {
 		return nil
 	}
-	audienceOrScope := len(o.audiences)+len(o.scopes) > 0
-	clientWithoutSecret := o.client != "" && o.secretFile == ""
+	audienceOrScope := len(r.audiences)+len(r.scopes) > 0
+	clientWithoutSecret := r.client != "" && r.secretFile == ""
 	if audienceOrScope || clientWithoutSecret {
 		return cli.Usagef("--jwt cannot be combined with --audience or --scope, which the profile sets, and accepts --client only with --client-secret-file")
 	}
 	return nil
 }
 
-func (o *tokenRequest) validateOut(out string) error {
-	if o.assertionFile == stdinName {
+func (r *tokenRequest) validateOut(out string) error {
+	if r.assertionFile == stdinName {
 		return cli.Usagef("--out cannot be combined with --assertion-file -, because each renewal needs a fresh assertion")
 	}
 	isOut := func(path string) bool { return cli.IsSameFile(out, path) }
-	if slices.ContainsFunc([]string{o.secretFile, o.assertionFile, o.certFile, o.keyFile}, isOut) {
+	if slices.ContainsFunc([]string{r.secretFile, r.assertionFile, r.certFile, r.keyFile}, isOut) {
 		return cli.Usagef("--out is the credential file: the token would overwrite it")
 	}
 	return nil
@@ -237,29 +237,29 @@ func isIssuerURL(text string) bool {
 
 // get requests a token and returns it with its remaining lifetime. It rereads the credential
 // on each call, because platforms rotate these files.
-func (o *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration, err error) {
-	credential, err := o.credential(ctx)
+func (r *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration, err error) {
+	credential, err := r.credential(ctx)
 	if err != nil {
 		return "", 0, err
 	}
-	client, err := tlsutil.NewClient(o.caCert)
+	client, err := tlsutil.NewClient(r.caCert)
 	if err != nil {
 		return "", 0, fmt.Errorf("--ca-cert: %w", err)
 	}
 	const timeout = 10 * time.Second // Signet responds within 4s
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	base := strings.TrimRight(o.issuer, "/")
-	if o.certFile != "" {
-		if err := o.presentCertificate(client); err != nil {
+	base := strings.TrimRight(r.issuer, "/")
+	if r.certFile != "" {
+		if err := r.presentCertificate(client); err != nil {
 			return "", 0, err
 		}
-		if base, err = o.mutualTLSBase(ctx, client); err != nil {
+		if base, err = r.mutualTLSBase(ctx, client); err != nil {
 			return "", 0, err
 		}
 	}
-	endpoint := base + o.path()
-	req, err := o.newHTTPRequest(ctx, endpoint, credential)
+	endpoint := base + r.path()
+	req, err := r.newHTTPRequest(ctx, endpoint, credential)
 	if err != nil {
 		return "", 0, err
 	}
@@ -292,41 +292,41 @@ func isTransient(status int) bool {
 }
 
 // credential returns the client secret or the assertion, or "" for a certificate.
-func (o *tokenRequest) credential(ctx context.Context) (string, error) {
-	if o.certFile != "" {
+func (r *tokenRequest) credential(ctx context.Context) (string, error) {
+	if r.certFile != "" {
 		return "", nil
 	}
-	if o.assertionFile == stdinName {
-		return readStdinAssertion(ctx, o.stdin)
+	if r.assertionFile == stdinName {
+		return readStdinAssertion(ctx, r.stdin)
 	}
-	credential, err := o.readCredential()
+	credential, err := r.readCredential()
 	if err != nil {
-		return "", fmt.Errorf("%w; pass another --assertion-file, or use --client with --client-secret-file or --cert; to project /var/run/secrets/signet/token into a pod, add:\n"+podVolume, err, o.issuer)
+		return "", fmt.Errorf("%w; pass another --assertion-file, or use --client with --client-secret-file or --cert; to project /var/run/secrets/signet/token into a pod, add:\n"+podVolume, err, r.issuer)
 	}
 	return credential, nil
 }
 
 // readCredential reads the client secret or the assertion. The default Kubernetes token may be
 // meant for another audience, such as the API server, and must then not be sent to Signet.
-func (o *tokenRequest) readCredential() (string, error) {
-	if o.secretFile != "" {
-		secret, err := config.Secret{File: o.secretFile}.Read()
+func (r *tokenRequest) readCredential() (string, error) {
+	if r.secretFile != "" {
+		secret, err := config.Secret{File: r.secretFile}.Read()
 		return strings.TrimSpace(secret), err // secrets never start with whitespace
 	}
-	credential, err := o.readAssertion()
+	credential, err := r.readAssertion()
 	if err != nil {
 		return "", err
 	}
-	defaultFile := !o.assertionGiven
-	if defaultFile && !hasAudience(credential, o.issuer) {
-		return "", fmt.Errorf("%s is not intended for %s and was not sent", o.assertionFile, o.issuer)
+	defaultFile := !r.assertionGiven
+	if defaultFile && !hasAudience(credential, r.issuer) {
+		return "", fmt.Errorf("%s is not intended for %s and was not sent", r.assertionFile, r.issuer)
 	}
 	return credential, nil
 }
 
 // readAssertion also accepts a platform response that contains the JWT, such as GitHub's.
-func (o *tokenRequest) readAssertion() (string, error) {
-	file := config.Secret{File: o.assertionFile}
+func (r *tokenRequest) readAssertion() (string, error) {
+	file := config.Secret{File: r.assertionFile}
 	text, err := file.ReadLines()
 	if err != nil {
 		return "", err
@@ -339,14 +339,14 @@ func (o *tokenRequest) readAssertion() (string, error) {
 	case 1:
 		return found[0], nil
 	}
-	return "", fmt.Errorf("%s contains %d JWTs, so none was sent: keep only the one that identifies this workload", o.assertionFile, len(found))
+	return "", fmt.Errorf("%s contains %d JWTs, so none was sent: keep only the one that identifies this workload", r.assertionFile, len(found))
 }
 
 const tokenPath = "/oauth2/token" //nolint:gosec // G101: not a credential
 
-func (o *tokenRequest) path() string {
-	if o.jwt != "" {
-		return "/v1/jwts/" + url.PathEscape(o.jwt)
+func (r *tokenRequest) path() string {
+	if r.jwt != "" {
+		return "/v1/jwts/" + url.PathEscape(r.jwt)
 	}
 	return tokenPath
 }
@@ -354,10 +354,10 @@ func (o *tokenRequest) path() string {
 // newHTTPRequest builds the request. A secret always goes in the Authorization header (RFC 6749
 // section 2.3.1). An assertion goes in that header for the JWT endpoint, and in the form for
 // the token endpoint.
-func (o *tokenRequest) newHTTPRequest(ctx context.Context, endpoint, credential string) (*http.Request, error) {
+func (r *tokenRequest) newHTTPRequest(ctx context.Context, endpoint, credential string) (*http.Request, error) {
 	body := "" // the JWT endpoint takes no parameters
-	if o.jwt == "" {
-		body = o.form(credential).Encode()
+	if r.jwt == "" {
+		body = r.form(credential).Encode()
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(body))
 	if err != nil {
@@ -365,9 +365,9 @@ func (o *tokenRequest) newHTTPRequest(ctx context.Context, endpoint, credential 
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	switch {
-	case o.secretFile != "":
-		req.SetBasicAuth(url.QueryEscape(o.client), url.QueryEscape(credential))
-	case o.jwt != "" && o.certFile == "":
+	case r.secretFile != "":
+		req.SetBasicAuth(url.QueryEscape(r.client), url.QueryEscape(credential))
+	case r.jwt != "" && r.certFile == "":
 		req.Header.Set("Authorization", "Bearer "+credential)
 	}
 	return req, nil
@@ -375,16 +375,16 @@ func (o *tokenRequest) newHTTPRequest(ctx context.Context, endpoint, credential 
 
 // form returns the token endpoint's parameters. They include the assertion (RFC 7523 section
 // 2.2) but never a secret.
-func (o *tokenRequest) form(credential string) url.Values {
+func (r *tokenRequest) form(credential string) url.Values {
 	form := url.Values{
 		"grant_type": {"client_credentials"},
-		"audience":   o.audiences,
-		"scope":      {strings.Join(o.scopes, " ")},
+		"audience":   r.audiences,
+		"scope":      {strings.Join(r.scopes, " ")},
 	}
-	if o.secretFile == "" {
-		form.Set("client_id", o.client) // an empty parameter counts as omitted
+	if r.secretFile == "" {
+		form.Set("client_id", r.client) // an empty parameter counts as omitted
 	}
-	if o.secretFile == "" && o.certFile == "" {
+	if r.secretFile == "" && r.certFile == "" {
 		form.Set("client_assertion", credential)
 		form.Set("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer")
 	}
