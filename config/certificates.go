@@ -70,20 +70,20 @@ func NewCertificateMonitor(c *Config, logger *slog.Logger, metrics prometheus.Re
 }
 
 // Run checks the certificates every minute until ctx is done.
-func (w *CertificateMonitor) Run(ctx context.Context) error {
+func (m *CertificateMonitor) Run(ctx context.Context) error {
 	outage := wait.Outage{
 		FailureMessage:  "certificate renewal is overdue",
 		RecoveryMessage: "all certificates are renewed",
 		Severe:          true,
 	}
 	for {
-		err := strictyaml.NewError(w.cfg.path, w.cfg.CertificatesToRenew(time.Now()))
+		err := strictyaml.NewError(m.cfg.path, m.cfg.CertificatesToRenew(time.Now()))
 		due := 0.0
 		if err != nil {
 			due = 1
 		}
-		w.due.Set(due)
-		outage.LogCause(w.logger, err, fmt.Sprint(err)) // logs again on expiry, when the text changes
+		m.due.Set(due)
+		outage.LogCause(m.logger, err, fmt.Sprint(err)) // logs again on expiry, when the text changes
 		if !wait.Sleep(ctx, time.Minute) {
 			return nil
 		}

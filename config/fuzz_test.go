@@ -23,11 +23,11 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c, err := Parse("signet.yaml", data)
 		if err != nil {
-			var all *strictyaml.Error
-			if !errors.As(err, &all) || len(all.Violations) == 0 {
+			var verr *strictyaml.Error
+			if !errors.As(err, &verr) || len(verr.Violations) == 0 {
 				t.Fatalf("error without violations: %v", err)
 			}
-			for _, v := range all.Violations {
+			for _, v := range verr.Violations {
 				if v.Problem == "" || v.Remedy == "" || v.Line < 0 {
 					t.Fatalf("incomplete violation: %+v", v)
 				}

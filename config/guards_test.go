@@ -24,13 +24,13 @@ type durations struct {
 	ttl                                                time.Duration // tokens
 }
 
-// safe reports whether s satisfies docs/configuration.md#guards and ttl is within max_ttl.
-func (s durations) safe() bool {
-	return s.publishDelay >= s.jwksMaxAge+s.staleIfError+s.refreshInterval+2*s.clockSkew &&
-		s.publishDelay >= 4*s.refreshInterval &&
-		s.rotationPeriod > s.publishDelay+s.maxTTL &&
-		s.retireMargin >= 2*s.clockSkew+s.refreshInterval+config.RequestDeadline &&
-		s.ttl <= s.maxTTL
+// safe reports whether d satisfies docs/configuration.md#guards and ttl is within max_ttl.
+func (d durations) safe() bool {
+	return d.publishDelay >= d.jwksMaxAge+d.staleIfError+d.refreshInterval+2*d.clockSkew &&
+		d.publishDelay >= 4*d.refreshInterval &&
+		d.rotationPeriod > d.publishDelay+d.maxTTL &&
+		d.retireMargin >= 2*d.clockSkew+d.refreshInterval+config.RequestDeadline &&
+		d.ttl <= d.maxTTL
 }
 
 // Load must accept random durations if and only if they are safe, and applying its
@@ -126,15 +126,15 @@ var (
 	suggestedPeriod = regexp.MustCompile(`set rotation_period above \S+, such as (\S+)$`)
 )
 
-// applyRemedies updates s with the values that err suggests.
-func (s *durations) applyRemedies(t *rapid.T, err error) {
-	all, ok := errors.AsType[*strictyaml.Error](err)
+// applyRemedies updates d with the values that err suggests.
+func (d *durations) applyRemedies(t *rapid.T, err error) {
+	verr, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
 		t.Fatalf("got error %v, want *strictyaml.Error", err)
 	}
-	for _, v := range all.Violations {
+	for _, v := range verr.Violations {
 		if m := suggestedPeriod.FindStringSubmatch(v.Remedy); m != nil {
-			s.rotationPeriod = parseDuration(t, m[1])
+			d.rotationPeriod = parseDuration(t, m[1])
 			continue
 		}
 		m := suggestedValue.FindStringSubmatch(v.Remedy)
@@ -145,11 +145,11 @@ func (s *durations) applyRemedies(t *rapid.T, err error) {
 		suggested := parseDuration(t, m[2])
 		switch setting {
 		case "publish_delay":
-			s.publishDelay = max(s.publishDelay, suggested) // two guards may each suggest a value
+			d.publishDelay = max(d.publishDelay, suggested) // two guards may each suggest a value
 		case "retire_margin":
-			s.retireMargin = suggested
+			d.retireMargin = suggested
 		case "ttl":
-			s.ttl = suggested
+			d.ttl = suggested
 		}
 	}
 }

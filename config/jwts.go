@@ -16,15 +16,15 @@ import (
 
 // jwts reads the JWT profiles for third-party services such as GitHub. A profile fixes
 // every claim except exp, iat and jti, which Signet sets. Clients cannot add claims.
-func (l *loader) jwts(root *strictyaml.Map) (all []signer.Profile) {
+func (l *loader) jwts(root *strictyaml.Map) (profiles []signer.Profile) {
 	for _, m := range root.Maps("jwts") {
 		profile := l.jwt(m)
-		for _, earlier := range all {
+		for _, earlier := range profiles {
 			checkProfileConflict(m, profile, earlier)
 		}
-		all = append(all, profile)
+		profiles = append(profiles, profile)
 	}
-	return all
+	return profiles
 }
 
 func (l *loader) jwt(m *strictyaml.Map) signer.Profile {

@@ -85,8 +85,8 @@ func TestCheckFilesReportsAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("SIGNET_SECRET_ID", "")
-	var all *strictyaml.Error
-	if err := c.CheckFiles(); !errors.As(err, &all) {
+	var verr *strictyaml.Error
+	if err := c.CheckFiles(); !errors.As(err, &verr) {
 		t.Fatalf("got error %v, want *strictyaml.Error", err)
 	}
 	want := []string{
@@ -94,10 +94,10 @@ func TestCheckFilesReportsAll(t *testing.T) {
 		"keeper.vault.auth.role_id", "keeper.vault.auth.secret_id",
 		"redis.password", "redis.sentinel_password", "redis.tls.ca_cert", "redis.tls.cert",
 	}
-	if len(all.Violations) != len(want) {
-		t.Fatalf("got violations %+v, want %v", all.Violations, want)
+	if len(verr.Violations) != len(want) {
+		t.Fatalf("got violations %+v, want %v", verr.Violations, want)
 	}
-	for i, v := range all.Violations {
+	for i, v := range verr.Violations {
 		if v.Where != want[i] || v.Line == 0 || v.Remedy == "" {
 			t.Errorf("got violation %+v, want %s with a line and a remedy", v, want[i])
 		}

@@ -71,9 +71,9 @@ func TestIssueList(t *testing.T) {
 			if r.Response != nil {
 				t.Errorf("request %d: got response %+v, want none", i, r.Response)
 			}
-			_, alone := h.Issue(t.Context(), h.caller("login"), request)
-			if got := h.wantError(t, r.Err, want); got.Error() != alone.Error() {
-				t.Errorf("request %d: got error %v, want %v as from Issue", i, got, alone)
+			_, singleErr := h.Issue(t.Context(), h.caller("login"), request)
+			if got := h.wantError(t, r.Err, want); got.Error() != singleErr.Error() {
+				t.Errorf("request %d: got error %v, want %v as from Issue", i, got, singleErr)
 			}
 			continue
 		}

@@ -70,7 +70,7 @@ func TestClientCredentials(t *testing.T) {
 
 			claims := h.claims(response.AccessToken)
 			if len(claims.ID) != 22 { // 128 bits in base64url
-				t.Errorf("jti %q, want 22 characters", claims.ID)
+				t.Errorf("got jti %q, want 22 characters", claims.ID)
 			}
 			iat := h.clock().Truncate(time.Second)
 			want := signer.Claims{
@@ -213,14 +213,14 @@ func (h *harness) checkIssue(t *testing.T, clientID string, request issuer.Issue
 	}
 	claims := h.claims(response.AccessToken)
 	if claims.Subject != request.Subject || claims.ClientID != clientID || claims.Scope != want.scope || claims.SessionID != "" {
-		t.Errorf("claims %+v, want subject %s, client %s, scope %q and no session", claims, request.Subject, clientID, want.scope)
+		t.Errorf("got claims %+v, want subject %s, client %s, scope %q and no session", claims, request.Subject, clientID, want.scope)
 	}
 	if ttl := claims.Expiry.Sub(claims.IssuedAt); ttl != want.ttl {
 		t.Errorf("token lifetime = %v, want %v", ttl, want.ttl)
 	}
 	equal := func(a, b json.RawMessage) bool { return string(a) == string(b) }
 	if !maps.EqualFunc(claims.Custom, request.Claims, equal) {
-		t.Errorf("custom claims %s, want %s", claims.Custom, request.Claims)
+		t.Errorf("got custom claims %s, want %s", claims.Custom, request.Claims)
 	}
 	if ring := h.lastSignature().Key.Ring; ring != want.ring {
 		t.Errorf("signed with ring %s, want %s", ring, want.ring)
@@ -355,7 +355,7 @@ func TestIssueWithSession(t *testing.T) {
 	}
 	claims := h.claims(response.AccessToken)
 	if want := h.clock().Truncate(time.Second); !claims.AuthTime.Equal(want) {
-		t.Errorf("auth_time %v, want %v", claims.AuthTime, want)
+		t.Errorf("auth_time = %v, want %v", claims.AuthTime, want)
 	}
 
 	session, err := h.store.Inspect(t.Context(), response.RefreshToken, "login")
@@ -369,10 +369,10 @@ func TestIssueWithSession(t *testing.T) {
 		t.Errorf("got session %+v, want client login, subject user:alice and a single-line label", session)
 	}
 	if session.Scope != "profile" || !slices.Equal(session.Audience, []string{api, billing}) {
-		t.Errorf("session %+v, want the requested scope and audience", session)
+		t.Errorf("got session %+v, want the requested scope and audience", session)
 	}
-	if end := h.clock().Add(absolute).Truncate(time.Millisecond); !session.ExpiresAt.Equal(end) {
-		t.Errorf("session expires at %v, want %v", session.ExpiresAt, end)
+	if wantExpiry := h.clock().Add(absolute).Truncate(time.Millisecond); !session.ExpiresAt.Equal(wantExpiry) {
+		t.Errorf("session expires at %v, want %v", session.ExpiresAt, wantExpiry)
 	}
 	if next := h.openSession("login", issuer.IssueRequest{Subject: "user:alice"}); h.claims(next.AccessToken).SessionID == claims.SessionID {
 		t.Error("two logins share a session")
@@ -492,8 +492,8 @@ func TestClientChangedInFlight(t *testing.T) {
 		c.Signer, c.Sessions = vault, redis
 	})
 	replaceSecret := func() { h.changePolicy("login", func(*clients.Entry) {}) } // every write generates new secrets
-	issue := func(opensSession bool) error {
-		_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:bob", Refresh: opensSession})
+	issue := func(withSession bool) error {
+		_, err := h.Issue(t.Context(), h.caller("login"), issuer.IssueRequest{Subject: "user:bob", Refresh: withSession})
 		return err
 	}
 	refreshToken := h.login().RefreshToken

@@ -46,8 +46,8 @@ func TestListAndRevokeSessions(t *testing.T) {
 			list, next, listErr := h.ListSessions(t.Context(), h.caller(test.client), refresh.ListRequest{Owner: test.owner})
 			if test.wantCode != "" {
 				h.wantCode(t, listErr, test.wantCode)
-				_, _, endErr := h.RevokeSessions(t.Context(), h.caller(test.client), test.owner)
-				h.wantCode(t, endErr, test.wantCode)
+				_, _, revokeErr := h.RevokeSessions(t.Context(), h.caller(test.client), test.owner)
+				h.wantCode(t, revokeErr, test.wantCode)
 				if h.redisDump() != before {
 					t.Error("rejected request modified Redis")
 				}
@@ -61,9 +61,9 @@ func TestListAndRevokeSessions(t *testing.T) {
 			}
 			n, _, err := h.RevokeSessions(t.Context(), h.caller(test.client), test.owner)
 			h.wantRevokedCount(n, err, test.want)
-			left, _, err := h.ListSessions(t.Context(), h.caller("admin"), refresh.ListRequest{Owner: alice})
-			if err != nil || len(left) != 2-test.want {
-				t.Errorf("got %d remaining sessions, %v; want %d", len(left), err, 2-test.want)
+			remaining, _, err := h.ListSessions(t.Context(), h.caller("admin"), refresh.ListRequest{Owner: alice})
+			if err != nil || len(remaining) != 2-test.want {
+				t.Errorf("got %d remaining sessions, %v; want %d", len(remaining), err, 2-test.want)
 			}
 		})
 	}

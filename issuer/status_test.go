@@ -59,7 +59,7 @@ func TestIntrospectAccessTokens(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := h.isActive(test.client, test.token); got != test.wantActive {
-				t.Errorf("active for %s: %t, want %t", test.client, got, test.wantActive)
+				t.Errorf("%s: active = %t, want %t", test.client, got, test.wantActive)
 			}
 		})
 	}
@@ -108,13 +108,13 @@ func TestIntrospectRefreshTokens(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	first := h.login()
-	began := h.clock()
+	start := h.clock()
 	h.advance(time.Minute)
 	second := h.mustRefresh(first.RefreshToken)
 	want := signer.Claims{
 		Subject: "user:alice", ClientID: "login", Scope: "profile mail orders:read", Audience: []string{api, billing},
-		SessionID: h.claims(second.AccessToken).SessionID, AuthTime: began.Truncate(time.Second),
-		IssuedAt: began.Truncate(time.Second), Expiry: h.clock().Add(idle).Truncate(time.Second),
+		SessionID: h.claims(second.AccessToken).SessionID, AuthTime: start.Truncate(time.Second),
+		IssuedAt: start.Truncate(time.Second), Expiry: h.clock().Add(idle).Truncate(time.Second),
 	}
 	for name, test := range map[string]struct {
 		client, token string
@@ -385,7 +385,7 @@ func wantVerified(t *testing.T, h *harness, name string, request issuer.VerifyRe
 		claims, err := h.Verify(t.Context(), request)
 		if want == "" {
 			if err != nil || claims.Subject == "" {
-				t.Errorf("claims %+v, %v; want claims and no error", claims, err)
+				t.Errorf("got claims %+v, %v; want claims and no error", claims, err)
 			}
 			return
 		}

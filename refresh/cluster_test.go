@@ -18,18 +18,18 @@ import (
 func TestUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 3})
-	cluster.Isolate(t) // keeps the other nodes serving while one is halted
+	cluster.Isolate(t) // keeps the other nodes serving while one is suspended
 	client := dialCluster(t, cluster)
 	store := refreshtest.New(refresh.Config{Redis: client, Keys: refreshtest.NewKeys(), Timeout: 10 * time.Second})
 
-	// Halt a node that does not hold the keys of client "login".
+	// Suspend a node that does not hold the keys of client "login".
 	clientNode, _ := cluster.Owner(t, "signet:nc:"+hashTag("login"))
-	silent := (clientNode + 1) % len(cluster.Masters)
-	session := createOffNode(t, cluster, store, silent)
-	cluster.Masters[silent].Suspend(t)
+	suspended := (clientNode + 1) % len(cluster.Masters)
+	session := createOffNode(t, cluster, store, suspended)
+	cluster.Masters[suspended].Suspend(t)
 
 	// The store must avoid keyless commands, which go-redis sends to a random node. Repeat so
-	// that any such command is likely to hit the halted one.
+	// that any such command is likely to hit the suspended one.
 	for range 2 * len(cluster.Masters) {
 		denied, err := store.Denied(t.Context(), refresh.AccessToken{SID: session.SID, Subject: session.Subject, ClientID: session.ClientID})
 		if err != nil || denied {

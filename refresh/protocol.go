@@ -46,11 +46,11 @@ var errMalformedResult = errors.New("unexpected script result from Redis")
 // evaluate runs protocol.lua on a's token. Mode "check" is read-only, "commit" rotates the
 // token, and "end" revokes the session for reuse or rollback. The script documents each
 // mode's extra arguments.
-func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, more ...any) (verdict, error) {
+func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...any) (verdict, error) {
 	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // the zero Time is negative
 	args := append([]any{
 		mode, a.token.generation, a.policy.Grace.Milliseconds(), a.policy.LostAfter.Milliseconds(), rollbackUntil,
-	}, more...)
+	}, extra...)
 	reply, err := s.run(ctx, protocolScript, []string{s.keyspace.session(a.sid)}, args...).StringSlice()
 	if err != nil {
 		return verdict{}, err

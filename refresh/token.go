@@ -22,8 +22,8 @@ const (
 	// base64url.
 	TokenLength = 78
 
-	maxMACVersion = math.MaxUint16
-	firstToken    = 1 // the generation of a session's first token
+	maxMACVersion   = math.MaxUint16
+	firstGeneration = 1 // the generation of a session's first token
 )
 
 // IsToken reports whether text has the refresh token prefix, which distinguishes it from an

@@ -22,13 +22,13 @@ const maxClientErrors = 10
 // first returns up to maxClientErrors errors, with file, line and client in Where.
 func (errs clientConfigErrors) first() (found []finding.Finding) {
 	for _, err := range errs() {
-		file, hasViolations := errors.AsType[*strictyaml.Error](err)
+		verr, hasViolations := errors.AsType[*strictyaml.Error](err)
 		if !hasViolations {
 			found = append(found, unreadable(err))
 			continue
 		}
-		for _, violation := range file.Violations {
-			found = append(found, violation.In(filepath.Base(file.Path)))
+		for _, violation := range verr.Violations {
+			found = append(found, violation.In(filepath.Base(verr.Path)))
 		}
 	}
 	return found[:min(len(found), maxClientErrors)]
@@ -52,7 +52,7 @@ func (errs clientConfigErrors) Collect(ch chan<- prometheus.Metric) {
 	for _, f := range errs.first() {
 		locations[strings.ToValidUTF8(f.Where, "?")] = true
 	}
-	for place := range locations {
-		ch <- prometheus.MustNewConstMetric(clientErrorDesc, prometheus.GaugeValue, 1, place)
+	for location := range locations {
+		ch <- prometheus.MustNewConstMetric(clientErrorDesc, prometheus.GaugeValue, 1, location)
 	}
 }

@@ -117,8 +117,8 @@ func (s *service) recordJWKS(ctx context.Context) error {
 	var recorded jwksStamp
 	for {
 		set := s.keySet()
-		if now := newJWKSStamp(set.ETag, time.Now()); set.Loaded && !set.Outdated && now != recorded {
-			recorded = now
+		if stamp := newJWKSStamp(set.ETag, time.Now()); set.Loaded && !set.Outdated && stamp != recorded {
+			recorded = stamp
 			s.journal.Emit(jwksRecord(set.Keys, s.rings.FormerKeys()))
 		}
 		if !wait.Sleep(ctx, s.cfg.Keys.RefreshInterval) {

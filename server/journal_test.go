@@ -69,7 +69,7 @@ func TestJWKSStamp(t *testing.T) {
 	}{
 		"a moment later":         {etag: "a", at: evening.Add(time.Second)},
 		"later, in another zone": {etag: "a", at: evening.Add(time.Second).In(time.FixedZone("", 3600))},
-		"other keys":             {etag: "b", at: evening, changed: true},
+		"different keys":         {etag: "b", at: evening, changed: true},
 		"the next day":           {etag: "a", at: evening.Add(time.Minute), changed: true},
 	} {
 		if changed := newJWKSStamp(c.etag, c.at) != recorded; changed != c.changed {

@@ -20,7 +20,7 @@ func (s *service) runRings(ctx context.Context) error {
 	readRings := func(ctx context.Context) error {
 		err := s.rings.Load(ctx)
 		// The revoked kids are in Redis, so a failure to read them must not be blamed on Vault.
-		s.awaitsRedis.Store(errors.Is(err, vaultkeys.ErrRevokedUnavailable))
+		s.waitingForRedis.Store(errors.Is(err, vaultkeys.ErrRevokedUnavailable))
 		return err
 	}
 	if err := s.load(ctx, "key rings", readRings); err != nil {
@@ -108,7 +108,7 @@ func (s *service) pendingDependency() string {
 	if s.rings.Ready() && s.macKeys.Ready() {
 		return ""
 	}
-	if s.awaitsRedis.Load() {
+	if s.waitingForRedis.Load() {
 		return "Redis"
 	}
 	return "Vault"

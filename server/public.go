@@ -114,7 +114,7 @@ func (e *evictor) Run(ctx context.Context) error {
 	return nil
 }
 
-// closeLongestIdle closes up to an eighth of the connections. It spares new ones and those
+// closeLongestIdle closes up to an eighth of the connections. It skips new ones and those
 // used in the last second: a request that races with the close fails, and few clients
 // retry a POST.
 func (e *evictor) closeLongestIdle() {

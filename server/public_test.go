@@ -24,7 +24,7 @@ func TestEvictionAtConnectionLimit(t *testing.T) {
 			const limit = 8
 			var log strings.Builder
 			public := &server{}
-			c := newEvictor(public, limit, slog.New(slog.NewTextHandler(&log, nil)), nil)
+			e := newEvictor(public, limit, slog.New(slog.NewTextHandler(&log, nil)), nil)
 			started, release := make(chan struct{}), make(chan struct{})
 			server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/slow" {
@@ -37,7 +37,7 @@ func TestEvictionAtConnectionLimit(t *testing.T) {
 			server.EnableHTTP2 = http2
 			server.StartTLS()
 			defer server.Close()
-			go func() { _ = c.Run(t.Context()) }()
+			go func() { _ = e.Run(t.Context()) }()
 
 			slowDone := make(chan struct{})
 			go func() {
@@ -51,7 +51,7 @@ func TestEvictionAtConnectionLimit(t *testing.T) {
 			close(release)
 			<-slowDone
 
-			if full, closed := testutil.ToFloat64(c.full), testutil.ToFloat64(c.closed); full != 1 || closed < 1 {
+			if full, closed := testutil.ToFloat64(e.full), testutil.ToFloat64(e.closed); full != 1 || closed < 1 {
 				t.Errorf("got full = %v and %v evictions, want 1 and at least 1", full, closed)
 			}
 			if n := strings.Count(log.String(), "connection limit reached"); n != 1 {

@@ -41,8 +41,8 @@ func Serve(ctx context.Context, cfg *config.Config, version string, stdout io.Wr
 		module = fips140.Version()
 	}
 	logger.InfoContext(ctx, "starting", "build", version, "fips140", module, "issuer", cfg.Issuer, "pid", os.Getpid())
-	if note := cfg.PlainHTTPWarning(); note != "" {
-		logger.InfoContext(ctx, note)
+	if warning := cfg.PlainHTTPWarning(); warning != "" {
+		logger.InfoContext(ctx, warning)
 	}
 	for _, w := range cfg.Warnings() {
 		logger.WarnContext(ctx, w.Where+": "+w.Problem, "remedy", w.Remedy)
@@ -169,9 +169,9 @@ const queueCloseTimeout = 5 * time.Second
 // shutdown stops the signing queue, background tasks and Redis client after the last
 // request.
 func (s *service) shutdown(ctx context.Context, stopTasks context.CancelFunc) {
-	closing, cancel := context.WithTimeout(ctx, queueCloseTimeout)
+	closeCtx, cancel := context.WithTimeout(ctx, queueCloseTimeout)
 	defer cancel()
-	if err := s.queue.Close(closing); err != nil {
+	if err := s.queue.Close(closeCtx); err != nil {
 		s.logger.WarnContext(ctx, "timed out waiting for in-flight signatures", "error", err)
 	}
 	stopTasks()

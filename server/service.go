@@ -57,9 +57,9 @@ type service struct {
 	status      *status.Page
 	api         *httpapi.Server
 
-	// awaitsRedis reports whether the last initial load of the rings failed to read the
+	// waitingForRedis reports whether the last initial load of the rings failed to read the
 	// revoked kids from Redis.
-	awaitsRedis atomic.Bool
+	waitingForRedis atomic.Bool
 	// loadErr is the most recent error from the initial key load, if any.
 	loadErr atomic.Pointer[error]
 }

@@ -28,7 +28,7 @@ func TestListenersShareSlots(t *testing.T) {
 		listen := func() (dial func()) {
 			incoming := make(chanListener, 1)
 			limited := slots.limit(incoming)
-			t.Cleanup(func() { _ = limited.Close() }) // must end an Accept that waits for a slot
+			t.Cleanup(func() { _ = limited.Close() }) // must unblock an Accept that is waiting for a slot
 			go func() {
 				for {
 					conn, err := limited.Accept()

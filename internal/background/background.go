@@ -26,40 +26,40 @@ func New() *Group { return &Group{failed: make(chan error, 1)} }
 
 // Spawn runs task in a goroutine. An error returned before ctx is done is fatal to the
 // process and is delivered on Failed.
-func (w *Group) Spawn(ctx context.Context, name string, task func(context.Context) error) {
-	w.mu.Lock()
-	w.running = append(w.running, name)
-	w.mu.Unlock()
-	w.wg.Go(func() {
+func (g *Group) Spawn(ctx context.Context, name string, task func(context.Context) error) {
+	g.mu.Lock()
+	g.running = append(g.running, name)
+	g.mu.Unlock()
+	g.wg.Go(func() {
 		if err := task(ctx); err != nil && ctx.Err() == nil {
 			select {
-			case w.failed <- err:
+			case g.failed <- err:
 			default: // another task failed first
 			}
 		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		i := slices.Index(w.running, name)
-		w.running = slices.Delete(w.running, i, i+1)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		i := slices.Index(g.running, name)
+		g.running = slices.Delete(g.running, i, i+1)
 	})
 }
 
 // Failed returns a channel that receives the first fatal task error.
-func (w *Group) Failed() <-chan error { return w.failed }
+func (g *Group) Failed() <-chan error { return g.failed }
 
 // Wait waits for all tasks to return. A task may hang, for example on a network file
 // system, so after shutdownTimeout Wait logs the remaining tasks and gives up.
-func (w *Group) Wait(ctx context.Context, logger *slog.Logger) {
+func (g *Group) Wait(ctx context.Context, logger *slog.Logger) {
 	done := make(chan struct{})
 	go func() {
-		w.wg.Wait()
+		g.wg.Wait()
 		close(done)
 	}()
 	select {
 	case <-done:
 	case <-time.After(shutdownTimeout):
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		logger.WarnContext(ctx, "timed out waiting for background tasks to stop", "parts", w.running)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		logger.WarnContext(ctx, "timed out waiting for background tasks to stop", "parts", g.running)
 	}
 }

@@ -14,33 +14,33 @@ import (
 func TestGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := New()
+		g := New()
 		errFailed := errors.New("failed")
 		release := make(chan struct{})
 		hang := func(ctx context.Context) error {
 			<-release
 			return ctx.Err()
 		}
-		b.Spawn(t.Context(), "ends", func(context.Context) error { return nil })
-		b.Spawn(t.Context(), "fails", func(context.Context) error { return errFailed })
-		b.Spawn(t.Context(), "hangs", hang)
-		b.Spawn(t.Context(), "spawns", func(ctx context.Context) error {
-			b.Spawn(ctx, "hangs too", hang)
+		g.Spawn(t.Context(), "ends", func(context.Context) error { return nil })
+		g.Spawn(t.Context(), "fails", func(context.Context) error { return errFailed })
+		g.Spawn(t.Context(), "hangs", hang)
+		g.Spawn(t.Context(), "spawns", func(ctx context.Context) error {
+			g.Spawn(ctx, "hangs too", hang)
 			return nil
 		})
-		if err := <-b.Failed(); !errors.Is(err, errFailed) {
+		if err := <-g.Failed(); !errors.Is(err, errFailed) {
 			t.Errorf("got %v, want %v", err, errFailed)
 		}
 		var log strings.Builder
 		logger := slog.New(slog.NewTextHandler(&log, nil))
-		b.Wait(t.Context(), logger)
+		g.Wait(t.Context(), logger)
 		if want := `parts="[hangs hangs too]"`; !strings.Contains(log.String(), want) {
 			t.Errorf("got log %s, want %s", &log, want)
 		}
 
 		log.Reset()
 		close(release)
-		b.Wait(t.Context(), logger)
+		g.Wait(t.Context(), logger)
 		if log.Len() > 0 {
 			t.Errorf("unexpected log output after all tasks returned: %s", &log)
 		}

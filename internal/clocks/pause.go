@@ -34,9 +34,9 @@ const (
 func NewPauseDetector(now func() time.Time) *PauseDetector { return &PauseDetector{now: now} }
 
 // Run watches for pauses until ctx is done. It always returns nil.
-func (s *PauseDetector) Run(ctx context.Context) error {
+func (d *PauseDetector) Run(ctx context.Context) error {
 	for {
-		s.RecentlyResumed()
+		d.RecentlyResumed()
 		if !wait.Sleep(ctx, minPause/4) {
 			return nil
 		}
@@ -45,17 +45,17 @@ func (s *PauseDetector) Run(ctx context.Context) error {
 
 // RecentlyResumed reports whether a pause of at least two seconds ended within the last
 // five. A forward step of the wall clock also counts as a pause.
-func (s *PauseDetector) RecentlyResumed() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := s.now()
+func (d *PauseDetector) RecentlyResumed() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := d.now()
 	// A request may arrive before Run detects the pause.
-	if !s.lastSeen.IsZero() && wait.Elapsed(s.lastSeen, now) >= minPause {
-		s.end = now
-		if s.OnResume != nil {
-			s.OnResume()
+	if !d.lastSeen.IsZero() && wait.Elapsed(d.lastSeen, now) >= minPause {
+		d.end = now
+		if d.OnResume != nil {
+			d.OnResume()
 		}
 	}
-	s.lastSeen = now
-	return wait.Elapsed(s.end, now) < resumeWindow
+	d.lastSeen = now
+	return wait.Elapsed(d.end, now) < resumeWindow
 }

@@ -13,14 +13,14 @@ func TestPauseDetector(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var paused atomic.Int64 // a Duration that Run's timers do not see
-		s := clocks.NewPauseDetector(func() time.Time { return time.Now().Add(time.Duration(paused.Load())) })
+		d := clocks.NewPauseDetector(func() time.Time { return time.Now().Add(time.Duration(paused.Load())) })
 		resumes := 0
-		s.OnResume = func() { resumes++ }
-		go func() { _ = s.Run(t.Context()) }()
+		d.OnResume = func() { resumes++ }
+		go func() { _ = d.Run(t.Context()) }()
 		check := func(when string, want bool) {
 			t.Helper()
 			synctest.Wait()
-			if got := s.RecentlyResumed(); got != want {
+			if got := d.RecentlyResumed(); got != want {
 				t.Errorf("%s: got %v, want %v", when, got, want)
 			}
 		}

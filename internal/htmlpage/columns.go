@@ -109,9 +109,9 @@ func (s *Series) activeRange(c *Columns) string {
 }
 
 // sum adds the series column by column.
-func (c *Columns) sum(name string, all []Series) Series {
+func (c *Columns) sum(name string, series []Series) Series {
 	sum := Series{Name: name, Sums: make([]uint64, len(c.Starts))}
-	for _, s := range all {
+	for _, s := range series {
 		for i, n := range s.Sums {
 			sum.Sums[i] += n
 		}
@@ -121,17 +121,17 @@ func (c *Columns) sum(name string, all []Series) Series {
 
 // Stack draws a stacked bar chart with the first series at the bottom. unit and units are
 // the singular and plural of what is counted.
-func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plot {
+func (c *Columns) Stack(id, title string, series []Series, unit, units string) *Plot {
 	const top, bottom = 14, 214 // vertical extent of the bars
 	p := &Plot{ID: id, Title: title, Height: bottom + datesHeight}
 	var desc []string
-	for _, s := range all {
+	for _, s := range series {
 		desc = append(desc, s.Name+": "+grouped.Plural(s.Total(), unit, units)+s.activeRange(c))
 	}
 	p.Desc = sentence(desc)
-	axisEnd := nextRound(max(1, slices.Max(c.sum("all", all).Sums)))
+	axisEnd := roundUpAxis(max(1, slices.Max(c.sum("all", series).Sums)))
 	drawn := make([]float64, len(c.Starts)) // height of each stack so far
-	for _, s := range all {
+	for _, s := range series {
 		for i, n := range s.Sums {
 			if n == 0 {
 				continue
@@ -152,15 +152,15 @@ func (c *Columns) Stack(id, title string, all []Series, unit, units string) *Plo
 
 // Strips draws each series in its own row with its own scale, so that small series stay
 // readable next to large ones.
-func (c *Columns) Strips(id, title string, all []Series) *Plot {
+func (c *Columns) Strips(id, title string, series []Series) *Plot {
 	const (
 		rowHeight   = 66
 		titleHeight = 22
 		barHeight   = 34
 	)
-	p := &Plot{ID: id, Title: title, Height: rowHeight*len(all) + datesHeight}
+	p := &Plot{ID: id, Title: title, Height: rowHeight*len(series) + datesHeight}
 	var desc []string
-	for row, s := range all {
+	for row, s := range series {
 		top := row * rowHeight
 		bottom := top + titleHeight + barHeight
 		highest, total := max(1, slices.Max(s.Sums)), s.Total()
@@ -191,16 +191,16 @@ func (c *Columns) Strips(id, title string, all []Series) *Plot {
 
 // Table tabulates a plot, with a row per period and a column for each of the last five
 // series. Earlier series are combined as "older". If sum is set, a total column is added.
-func (c *Columns) Table(caption string, all []Series, sum bool) Table {
+func (c *Columns) Table(caption string, series []Series, sum bool) Table {
 	const ownColumns = 5
-	older := max(0, len(all)-ownColumns)
+	older := max(0, len(series)-ownColumns)
 	var shown []Series
 	if older > 0 {
-		shown = append(shown, c.sum("older", all[:older]))
+		shown = append(shown, c.sum("older", series[:older]))
 	}
-	shown = append(shown, all[older:]...)
+	shown = append(shown, series[older:]...)
 	if sum {
-		shown = append(shown, c.sum("all", all))
+		shown = append(shown, c.sum("all", series))
 	}
 	t := Table{Caption: caption, Head: TextColumns("From (UTC)")}
 	for _, s := range shown {

@@ -63,8 +63,8 @@ func pixels(y float64) string { return strconv.FormatFloat(y, 'f', 2, 64) }
 // sentence joins the parts of a plot's description.
 func sentence(parts []string) string { return strings.Join(parts, "; ") + "." }
 
-// nextRound rounds n up to a convenient axis maximum: 21 becomes 25, and 2100 becomes 2500.
-func nextRound(n uint64) uint64 {
+// roundUpAxis rounds n up to a convenient axis maximum: 21 becomes 25, and 2100 becomes 2500.
+func roundUpAxis(n uint64) uint64 {
 	power := uint64(1)
 	for n/power >= 100 {
 		power *= 10

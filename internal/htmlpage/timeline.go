@@ -42,7 +42,7 @@ type Bar struct {
 }
 
 // Plot draws the timeline.
-func (l *Timeline) Plot() *Plot {
+func (t *Timeline) Plot() *Plot {
 	const (
 		dotRadius  = 9
 		top        = 2*dotRadius + 4 // of the first row
@@ -52,9 +52,9 @@ func (l *Timeline) Plot() *Plot {
 		linesTop   = top - 4
 		charWidth  = 8 // character width
 	)
-	p := &Plot{ID: l.ID, Title: l.Title, Desc: l.Desc}
-	scale := l.scale()
-	for i, r := range l.Rows {
+	p := &Plot{ID: t.ID, Title: t.Title, Desc: t.Desc}
+	scale := t.scale()
+	for i, r := range t.Rows {
 		rowTop := top + i*rowHeight
 		barTop := rowTop + nameHeight
 		p.Texts = append(p.Texts, Text{X: percent(margin), Y: barTop - 5, Anchor: "start", Class: "name title", Text: r.Name})
@@ -67,18 +67,18 @@ func (l *Timeline) Plot() *Plot {
 			p.Rects = append(p.Rects, Rect{
 				X: percent(from), W: percent(width), Y: strconv.Itoa(barTop), H: strconv.Itoa(barHeight), Class: "mark " + b.Class, Tip: b.Tip,
 			})
-			widthInPixels := width / 100 * float64(l.Width)
+			widthInPixels := width / 100 * float64(t.Width)
 			if b.Text != "" && widthInPixels > float64(charWidth*len(b.Text)) {
 				p.Texts = append(p.Texts, Text{X: percent((from + to) / 2), Y: barTop + barHeight/2 + 4, Anchor: "middle", Text: b.Text})
 			}
 		}
 	}
-	bottom := top + len(l.Rows)*rowHeight
+	bottom := top + len(t.Rows)*rowHeight
 	p.Height = bottom + 16 // includes the "now" label
-	now := percent(scale.position(l.Now))
+	now := percent(scale.position(t.Now))
 	p.Lines = append(p.Lines, Line{X1: now, X2: now, Y1: linesTop, Y2: bottom, Class: "now"})
 	p.Texts = append(p.Texts, Text{X: now, Y: bottom + 12, Anchor: "middle", Class: "now", Text: "now"})
-	for _, e := range l.Events {
+	for _, e := range t.Events {
 		x := percent(scale.position(e.At))
 		p.Lines = append(p.Lines, Line{X1: x, X2: x, Y1: linesTop, Y2: bottom, Class: "grid"})
 		p.Dots = append(p.Dots, Dot{X: x, Y: linesTop - dotRadius, R: dotRadius, Class: "dot"})
@@ -99,12 +99,12 @@ type scalePoint struct {
 const margin = 3.5
 
 // scale returns positions for the events, for Now, and for the ends of the timeline.
-func (l *Timeline) scale() scale {
-	s := scale{{at: l.From}, {at: l.To}, {at: l.Now}}
-	for _, e := range l.Events {
+func (t *Timeline) scale() scale {
+	s := scale{{at: t.From}, {at: t.To}, {at: t.Now}}
+	for _, e := range t.Events {
 		s = append(s, scalePoint{at: e.At})
 	}
-	s = slices.DeleteFunc(s, func(p scalePoint) bool { return p.at.Before(l.From) || p.at.After(l.To) })
+	s = slices.DeleteFunc(s, func(p scalePoint) bool { return p.at.Before(t.From) || p.at.After(t.To) })
 	slices.SortFunc(s, func(a, b scalePoint) int { return a.at.Compare(b.at) })
 	s = slices.CompactFunc(s, func(a, b scalePoint) bool { return a.at.Equal(b.at) })
 
@@ -133,6 +133,6 @@ func (s scale) position(at time.Time) float64 {
 		return s[i-1].x
 	}
 	before, after := s[i-1], s[i]
-	part := float64(at.Sub(before.at)) / float64(after.at.Sub(before.at))
-	return before.x + (after.x-before.x)*part
+	fraction := float64(at.Sub(before.at)) / float64(after.at.Sub(before.at))
+	return before.x + (after.x-before.x)*fraction
 }

@@ -28,11 +28,11 @@ const maxHeader = 2 << 10
 func Find(text string) (tokens []string) {
 	const jsonPrefix = "eyJ" // {" in base64
 	for {
-		from := strings.Index(text, jsonPrefix)
-		if from < 0 {
+		start := strings.Index(text, jsonPrefix)
+		if start < 0 {
 			return tokens
 		}
-		text = text[from:]
+		text = text[start:]
 		token, length := scanToken(text)
 		if token == "" {
 			text = text[len(jsonPrefix):]
@@ -71,18 +71,18 @@ func scanToken(text string) (token string, length int) {
 // line continues the signature only if the preceding lines are full and the result has a
 // valid length for algorithm.
 func scanSignature(text, algorithm string) (signature string, length int) {
-	found := tokenLine.FindStringSubmatch(text)
-	signature, length = found[1], len(found[1])
-	whole, at := signature, 0
-	for found[2] != "" {
-		before := len(found[1])
-		at += len(found[0])
-		found = tokenLine.FindStringSubmatch(text[at:])
-		whole += found[1]
-		if ValidSignatureLength(whole, algorithm) {
-			signature, length = whole, at+len(found[1])
+	match := tokenLine.FindStringSubmatch(text)
+	signature, length = match[1], len(match[1])
+	joined, offset := signature, 0
+	for match[2] != "" {
+		prevLen := len(match[1])
+		offset += len(match[0])
+		match = tokenLine.FindStringSubmatch(text[offset:])
+		joined += match[1]
+		if ValidSignatureLength(joined, algorithm) {
+			signature, length = joined, offset+len(match[1])
 		}
-		if len(found[1]) < before {
+		if len(match[1]) < prevLen {
 			break
 		}
 	}

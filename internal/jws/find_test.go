@@ -22,12 +22,12 @@ func sampleToken(algorithm, jti string, signatureLen int) string {
 	return encode([]byte(header)) + "." + encode([]byte(claims)) + "." + encode(signature)
 }
 
-func wrapped(text string, width int, between string) string {
+func wrapped(text string, width int, sep string) string {
 	var lines []string
 	for line := range slices.Chunk([]byte(text), width) {
 		lines = append(lines, string(line))
 	}
-	return strings.Join(lines, between)
+	return strings.Join(lines, sep)
 }
 
 func TestFind(t *testing.T) {
@@ -75,7 +75,7 @@ func TestFind(t *testing.T) {
 		}
 		for name, c := range cases {
 			if got := jws.Find(c.text); !slices.Equal(got, c.want) {
-				t.Errorf("%s, %s:\n%q, want\n%q", algorithm, name, got, c.want)
+				t.Errorf("%s, %s: got\n%q, want\n%q", algorithm, name, got, c.want)
 			}
 		}
 	}

@@ -36,11 +36,11 @@ type jwk struct {
 // single-element list.
 type stringList []string
 
-func (t *stringList) UnmarshalJSON(value []byte) error {
+func (l *stringList) UnmarshalJSON(value []byte) error {
 	if bytes.HasPrefix(value, []byte{'"'}) {
 		value = slices.Concat([]byte{'['}, value, []byte{']'})
 	}
-	return json.Unmarshal(value, (*[]string)(t))
+	return json.Unmarshal(value, (*[]string)(l))
 }
 
 // ParseJWK parses a JWK, rejecting private keys and keys that cannot verify signatures. As

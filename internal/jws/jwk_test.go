@@ -165,11 +165,11 @@ func TestPrivateKeyInAnyMember(t *testing.T) {
 		"with escapes":                strings.ReplaceAll(m.with(t, members{"value": privatePEM}), "-----", `\u002d\u002d\u002d\u002d\u002d`),
 	} {
 		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "contains a private key") {
-			t.Errorf("%s: error %v", name, err)
+			t.Errorf("%s: got %v, want a private key error", name, err)
 		}
 		for _, set := range []string{`{"keys":[` + good + `,` + jwk + `]}`, `{"keys":[` + good + `],"other":` + jwk + `}`} {
 			if _, err := jws.ParseKeys([]byte(set)); err == nil || !strings.Contains(err.Error(), "contains a private key") {
-				t.Errorf("%s, in a set: error %v", name, err)
+				t.Errorf("%s, in a set: got %v, want a private key error", name, err)
 			}
 		}
 	}
@@ -199,11 +199,11 @@ func TestUnusableKeys(t *testing.T) {
 		"JSON string":         `"x"`,
 	} {
 		if _, err := jws.ParseJWK([]byte(jwk)); err == nil || !strings.Contains(err.Error(), "cannot verify signatures") {
-			t.Errorf("%s: error %v", name, err)
+			t.Errorf("%s: got %v, want an unusable key error", name, err)
 		}
 		keys, err := jws.ParseKeys([]byte(`{"keys":[` + jwk + `,` + good + `]}`))
 		if err != nil || len(keys) != 1 || !public.Equal(keys[0].Key) {
-			t.Errorf("%s: the set has %d keys, %v", name, len(keys), err)
+			t.Errorf("%s: got %d keys, %v, want only the valid key", name, len(keys), err)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func TestVerifyForeignToken(t *testing.T) {
 			t.Fatalf("%s: %v", algorithm, err)
 		}
 		if token.Algorithm != string(algorithm) || token.KeyID != "k1" || token.Type != "" {
-			t.Errorf("%s: header read as %q, %q, %q", algorithm, token.Algorithm, token.KeyID, token.Type)
+			t.Errorf("%s: got alg %q, kid %q, typ %q", algorithm, token.Algorithm, token.KeyID, token.Type)
 		}
 		key := throughJWKS(t, algorithm, private.Public())
 		if err := token.Verify(key); err != nil {
@@ -140,13 +140,13 @@ func TestParse(t *testing.T) {
 		}
 	}
 	if want := []string{"aud", "exp", "iss", "kubernetes.io", "sub"}; !slices.Equal(names, want) {
-		t.Errorf("claims %q, want %q", names, want)
+		t.Errorf("got claims %q, want %q", names, want)
 	}
 	if want := []string{"exp 2026-03-01T13:00:00.5Z"}; !slices.Equal(dates, want) {
-		t.Errorf("dates %q, want %q", dates, want)
+		t.Errorf("got dates %q, want %q", dates, want)
 	}
 	if string(token.Signature) != "sig" || string(token.SigningInput) != input {
-		t.Errorf("signature %q of %q, want sig of %q", token.Signature, token.SigningInput, input)
+		t.Errorf("got signature %q of %q, want sig of %q", token.Signature, token.SigningInput, input)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestParsePEM(t *testing.T) {
 	good := pemtest.Public(t, &ec.PublicKey)
 	private := strings.ReplaceAll(good, "PUBLIC", "PRIVATE")
 	indented := "  " + strings.ReplaceAll(good, "\n", "\n  ")
-	cutOff := good[:len(good)-30]
+	truncated := good[:len(good)-30]
 	weak := pemtest.Public(t, &rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), 1023), E: 65537}) // 1024 bits
 	for name, test := range map[string]struct {
 		text      string
@@ -44,20 +44,20 @@ func TestParsePEM(t *testing.T) {
 		"private, indented":    {text: strings.ReplaceAll(indented, "PUBLIC", "PRIVATE"), wantError: "contains a private key"},
 		"indented":             {text: indented, wantError: "malformed PEM"},
 		"on one line":          {text: strings.ReplaceAll(good, "\n", " "), wantError: "malformed PEM"},
-		"first key truncated":  {text: cutOff + "\n" + good, wantError: "malformed PEM"},
-		"second key truncated": {text: good + cutOff, wantError: "malformed PEM"},
+		"first key truncated":  {text: truncated + "\n" + good, wantError: "malformed PEM"},
+		"second key truncated": {text: good + truncated, wantError: "malformed PEM"},
 		"with a weak key":      {text: good + weak, wantError: "cannot verify signatures: use RSA of at least 2048 bits"},
 		"X25519 key":           {text: pemtest.Public(t, x25519.PublicKey()), wantError: "cannot verify signatures"},
 	} {
 		keys, err := jws.ParseKeys([]byte(test.text))
 		if test.wantError != "" {
 			if err == nil || !strings.Contains(err.Error(), test.wantError) {
-				t.Errorf("%s: error %v, want %q", name, err, test.wantError)
+				t.Errorf("%s: got error %v, want %q", name, err, test.wantError)
 			}
 			continue
 		}
 		if want := strings.Count(test.text, "BEGIN"); err != nil || len(keys) != want {
-			t.Errorf("%s: %d keys, %v; want %d", name, len(keys), err, want)
+			t.Errorf("%s: got %d keys, %v; want %d", name, len(keys), err, want)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // A Writer buffers lines for another writer. It is safe for concurrent use.
 type Writer struct {
-	to      io.Writer
+	out     io.Writer
 	maxWait time.Duration
 
 	mu    sync.Mutex
@@ -27,9 +27,9 @@ const flushThreshold = 32 << 10
 
 // New returns a Writer that buffers each line for at most maxWait. The data of one Write
 // call is never split.
-func New(to io.Writer, maxWait time.Duration) *Writer {
+func New(out io.Writer, maxWait time.Duration) *Writer {
 	const longLine = 4 << 10 // headroom for the line that crosses flushThreshold
-	w := &Writer{to: to, maxWait: maxWait, lines: make([]byte, 0, flushThreshold+longLine)}
+	w := &Writer{out: out, maxWait: maxWait, lines: make([]byte, 0, flushThreshold+longLine)}
 	w.timer = time.AfterFunc(maxWait, w.Flush)
 	w.timer.Stop() // Write starts it
 	return w
@@ -62,7 +62,7 @@ func (w *Writer) flush() {
 	if len(w.lines) == 0 {
 		return
 	}
-	_, _ = w.to.Write(w.lines) // see Write
+	_, _ = w.out.Write(w.lines) // see Write
 	w.lines = w.lines[:0]
 }
 

@@ -112,15 +112,15 @@ func TestConcurrentWrites(t *testing.T) {
 	const writers, linesEach = 8, 1000
 	var r recorder
 	w := logbuffer.New(&r, time.Microsecond)
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for writer := range writers {
-		all.Go(func() {
+		wg.Go(func() {
 			for n := range linesEach {
 				_, _ = fmt.Fprintf(w, "%d %d\n", writer, n)
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	w.Flush()
 	var next [writers]int
 	for line := range strings.Lines(strings.Join(r.writes(), "")) {

@@ -86,18 +86,18 @@ type tripCounter struct{ trips, commands atomic.Int64 }
 
 func (*tripCounter) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (n *tripCounter) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (c *tripCounter) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		n.trips.Add(1)
-		n.commands.Add(1)
+		c.trips.Add(1)
+		c.commands.Add(1)
 		return next(ctx, cmd)
 	}
 }
 
-func (n *tripCounter) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (c *tripCounter) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		n.trips.Add(1)
-		n.commands.Add(int64(len(cmds)))
+		c.trips.Add(1)
+		c.commands.Add(int64(len(cmds)))
 		return next(ctx, cmds)
 	}
 }
@@ -165,7 +165,7 @@ func TestAuthFailure(t *testing.T) {
 // An unresponsive cluster node must not delay callers whose keys are on other nodes.
 func TestUnresponsiveNode(t *testing.T) {
 	t.Parallel()
-	const silent = 0
+	const suspended = 0
 	cluster := redistest.StartCluster(t, redistest.ClusterConfig{Masters: 3})
 	cluster.Isolate(t) // keeps the other nodes serving while one is down
 	server := redis.NewClusterClient(&redis.ClusterOptions{
@@ -182,21 +182,21 @@ func TestUnresponsiveNode(t *testing.T) {
 		key := fmt.Sprint("key", i)
 		nodeOfKey[key], _ = cluster.Owner(t, key)
 	}
-	cluster.Masters[silent].Suspend(t)
+	cluster.Masters[suspended].Suspend(t)
 
-	// Read all keys concurrently. Calls to the halted node block until ctx is done.
+	// Read all keys concurrently. Calls to the suspended node block until ctx is done.
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	var toSilent, toOthers sync.WaitGroup
+	var toSuspended, toOthers sync.WaitGroup
 	for key, node := range nodeOfKey {
-		if node == silent {
-			toSilent.Go(func() {
+		if node == suspended {
+			toSuspended.Go(func() {
 				cmd := redis.NewStringCmd(ctx, "get", key)
 				if err := c.Process(ctx, cmd); err != nil {
 					return // timed out, as expected
 				}
 				if err := cmd.Err(); err == nil || errors.Is(err, redis.Nil) { // the key does not exist
-					t.Errorf("the halted node responded: %v", err)
+					t.Errorf("the suspended node responded: %v", err)
 				}
 			})
 			continue
@@ -212,10 +212,10 @@ func TestUnresponsiveNode(t *testing.T) {
 	}
 	toOthers.Wait()
 	if ctx.Err() != nil {
-		t.Error("the halted node delayed callers whose keys are on other nodes")
+		t.Error("the suspended node delayed callers whose keys are on other nodes")
 	}
 	cancel()
-	toSilent.Wait()
+	toSuspended.Wait()
 }
 
 // In a DNS-based failover, the hostname moves to a new primary and the old one becomes a

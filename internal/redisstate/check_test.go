@@ -264,22 +264,22 @@ func TestCheckClusterState(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		untilInfoHas := func(text string) {
+		waitForInfo := func(text string) {
 			t.Helper()
 			polltest.Until(t, time.Minute, text, func() bool {
 				return strings.Contains(node.ClusterInfo(t.Context()).Val(), text)
 			})
 		}
 		do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-		untilInfoHas("cluster_state:ok")
+		waitForInfo("cluster_state:ok")
 		cluster := open(t, redisstate.Config{Addresses: []string{addr}, Cluster: true})
 		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.complete...)
 
 		do("CLUSTER", "DELSLOTSRANGE", 0, 100) // leaves 16283 of 16384
 		if coverage == "yes" {
-			untilInfoHas("cluster_state:fail")
+			waitForInfo("cluster_state:fail")
 		}
-		untilInfoHas("cluster_slots_ok:16283")
+		waitForInfo("cluster_slots_ok:16283")
 		requireWarnings(t, redisstate.CheckServer(t.Context(), cluster, defaultCheck), c.incomplete...)
 
 		// With CLUSTER INFO denied, only the setting can be read, through CONFIG.

@@ -184,7 +184,7 @@ func TestReconnectsImmediately(t *testing.T) {
 		callers.Go(func() {
 			for range 25 {
 				if err := client.Ping(t.Context()).Err(); !errors.Is(err, syscall.ECONNREFUSED) {
-					t.Errorf("without a server: %v", err)
+					t.Errorf("without a server: got %v, want ECONNREFUSED", err)
 				}
 			}
 		})

@@ -104,9 +104,9 @@ func (u *ClientUses) Run(ctx context.Context) error {
 		outage.LogChange(ctx, u.logger, err)
 		wait.Sleep(ctx, time.Second)
 	}
-	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
+	flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()
-	outage.LogChange(end, u.logger, u.store(end, map[ClientCredential]bool{}))
+	outage.LogChange(flushCtx, u.logger, u.store(flushCtx, map[ClientCredential]bool{}))
 	return nil
 }
 

@@ -37,7 +37,7 @@ func TestClientUsesInFullRedis(t *testing.T) {
 	}
 }
 
-func TestClientUsesAreKnownOnlyUntilTheyExpire(t *testing.T) {
+func TestClientUsesSinceIsCappedByTTL(t *testing.T) {
 	t.Parallel()
 	client := open(t, redisstate.Config{Addresses: []string{redistest.Start(t)}, Timeout: time.Minute})
 	client.Set(t.Context(), "signet:seen:clients-since", time.Now().AddDate(-5, 0, 0).UnixMilli(), 0)

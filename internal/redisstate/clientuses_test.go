@@ -76,7 +76,7 @@ func TestClientUsesThrottleWrites(t *testing.T) {
 	server.SetError("ERR unavailable")
 	storeUses(t, uses)
 	if _, _, err := uses.Read(t.Context(), all); !errors.Is(err, redisstate.ErrUnavailable) {
-		t.Errorf("during the outage: %v", err)
+		t.Errorf("during the outage: got %v, want ErrUnavailable", err)
 	}
 	server.SetError("")
 

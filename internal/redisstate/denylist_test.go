@@ -87,11 +87,11 @@ func TestDenylist(t *testing.T) {
 // Clock skew must not affect how long an entry lasts.
 func TestDenylistClockSkew(t *testing.T) {
 	t.Parallel()
-	for name, off := range map[string]time.Duration{"ahead": 1000 * time.Hour, "behind": -1000 * time.Hour} {
+	for name, skew := range map[string]time.Duration{"ahead": 1000 * time.Hour, "behind": -1000 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			server := miniredis.RunT(t)
-			server.SetTime(time.Now().Add(off))
+			server.SetTime(time.Now().Add(skew))
 			list := stateOf(open(t, redisstate.Config{Addresses: []string{server.Addr()}})).Denied
 			if err := list.Deny(t.Context(), "x", 5*time.Minute); err != nil {
 				t.Fatal(err)

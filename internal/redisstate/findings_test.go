@@ -77,8 +77,8 @@ func TestLogFindingsInterrupted(t *testing.T) {
 	servers := redisstate.Config{Addresses: []string{miniredis.RunT(t).Addr()}, Timeout: 10 * time.Second}
 	client := open(t, servers)
 	for name, c := range map[string]struct {
-		stoppedBy func(stop func()) redisstate.CheckConfig
-		blame     string
+		newConfig   func(stop func()) redisstate.CheckConfig
+		unwantedLog string
 	}{
 		"Redis": {func(stop func()) redisstate.CheckConfig {
 			return redisstate.CheckConfig{Now: func() time.Time {
@@ -98,12 +98,12 @@ func TestLogFindingsInterrupted(t *testing.T) {
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			var log strings.Builder
-			err := redisstate.LogFindings(ctx, client, c.stoppedBy(stop), slog.New(slog.NewTextHandler(&log, nil)))
+			err := redisstate.LogFindings(ctx, client, c.newConfig(stop), slog.New(slog.NewTextHandler(&log, nil)))
 			if !errors.Is(err, context.Canceled) {
 				t.Errorf("got error %v, want %v", err, context.Canceled)
 			}
-			if strings.Contains(log.String(), c.blame) {
-				t.Errorf("the log blames the server:\n%s", &log)
+			if strings.Contains(log.String(), c.unwantedLog) {
+				t.Errorf("the interruption was logged as a server problem:\n%s", &log)
 			}
 		})
 	}

@@ -26,8 +26,8 @@ type servers struct {
 	newClient func() redis.UniversalClient // returns a client with no connections or cached topology
 	// primary and replica return clients for the servers that hold key.
 	primary, replica func(key string) *redis.Client
-	// halt and resume suspend and continue all replicas.
-	halt, resume func()
+	// suspend and resume apply to all replicas.
+	suspend, resume func()
 }
 
 // The tests in deploy/redis cover the same cases with Sentinel.
@@ -69,12 +69,12 @@ func testConfirmed(t *testing.T, s servers) {
 }
 
 // testUnconfirmed checks that writes fail with ErrNotReplicated while the replicas are
-// halted. This shows that WAIT uses the write's connection, since it would succeed on any
+// suspended. This shows that WAIT uses the write's connection, since it would succeed on any
 // other. Every other write uses a fresh client.
 func testUnconfirmed(t *testing.T, s servers) {
 	const key = "unconfirmed"
 	replace(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key, "before")
-	s.halt()
+	s.suspend()
 	defer s.resume()
 	shared := &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}
 	for range 3 {
@@ -110,10 +110,10 @@ func requireNotReplicated(t *testing.T, w *redisstate.ReplicatedWriter, key stri
 	}
 }
 
-// testWithoutReplicas checks that halted replicas do not matter when Replicas is zero.
+// testWithoutReplicas checks that suspended replicas do not matter when Replicas is zero.
 func testWithoutReplicas(t *testing.T, s servers) {
 	const key = "without-replicas"
-	s.halt()
+	s.suspend()
 	defer s.resume()
 	w := &redisstate.ReplicatedWriter{Redis: s.newClient()}
 	replace(t, w, key, "1")
@@ -193,7 +193,7 @@ func startPair(t *testing.T) servers {
 		newClient: func() redis.UniversalClient { return open(t, redisstate.Config{Addresses: []string{primary}}) },
 		primary:   func(string) *redis.Client { return primaryClient },
 		replica:   func(string) *redis.Client { return replicaClient },
-		halt:      func() { replica.Suspend(t) },
+		suspend:   func() { replica.Suspend(t) },
 		resume:    func() { replica.Resume(t) },
 	}
 }
@@ -222,8 +222,8 @@ func serversOf(t *testing.T, c *redistest.Cluster) servers {
 			client.Do(t.Context(), "READONLY") // avoids a redirect to the primary
 			return client
 		},
-		halt:   func() { forEachReplica(func(n *redistest.Node) { n.Suspend(t) }) },
-		resume: func() { forEachReplica(func(n *redistest.Node) { n.Resume(t) }) },
+		suspend: func() { forEachReplica(func(n *redistest.Node) { n.Suspend(t) }) },
+		resume:  func() { forEachReplica(func(n *redistest.Node) { n.Resume(t) }) },
 	}
 }
 

@@ -218,10 +218,10 @@ func (c *UseCounter) Run(ctx context.Context) error {
 		outage.LogChange(ctx, c.cfg.Logger, c.flush(ctx))
 		c.forget()
 	}
-	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
+	flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()
-	if err := c.flush(end); err != nil {
-		c.cfg.Logger.WarnContext(end, "kid usage counts are incomplete because the final flush failed", "error", err)
+	if err := c.flush(flushCtx); err != nil {
+		c.cfg.Logger.WarnContext(flushCtx, "kid usage counts are incomplete because the final flush failed", "error", err)
 	}
 	return nil
 }

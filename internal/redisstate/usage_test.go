@@ -115,11 +115,11 @@ func newFixture(t *testing.T) *fixture {
 		VerificationKey: f.keys.VerificationKey, Add: f.store.Add, Interval: interval, Logger: slog.New(slog.NewTextHandler(f.log, nil)), Registerer: f.reg,
 	})
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- f.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- f.Run(ctx) }()
 	f.stop = func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Errorf("Run: %v", err)
 		}
 	}
@@ -270,7 +270,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 		f.Issued(hsKey)
 		advance(interval)
 		if series() != esSeries+hsSeries {
-			t.Fatalf("%d series, want %d", series(), esSeries+hsSeries)
+			t.Fatalf("got %d series, want %d", series(), esSeries+hsSeries)
 		}
 
 		// A key that reappears within the hour restarts the timer.
@@ -297,7 +297,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 		f.store.endOutage()
 		advance(2 * interval)
 		if got := f.store.sum(hsKey); series() != esSeries || got.Introspected != 1 {
-			t.Fatalf("%d series, want %d; stored %+v, want 1 introspected", series(), esSeries, got)
+			t.Fatalf("got %d series, want %d; stored %+v, want 1 introspected", series(), esSeries, got)
 		}
 
 		// Restoring a Vault backup brings the key back.
@@ -305,7 +305,7 @@ func TestRemovedKeyMetricsAreDropped(t *testing.T) {
 		f.keys.restore(hsKey)
 		advance(interval)
 		if got := f.store.sum(hsKey); series() != esSeries+hsSeries || got.Issued != 2 {
-			t.Fatalf("%d series, want %d; stored %+v, want 2 issued", series(), esSeries+hsSeries, got)
+			t.Fatalf("got %d series, want %d; stored %+v, want 2 issued", series(), esSeries+hsSeries, got)
 		}
 	})
 }
@@ -339,7 +339,7 @@ func TestNoCountsAreLost(t *testing.T) {
 			f.stop()
 			got := f.store.sum(esKey)
 			if got.Issued != want.Issued || got.Introspected != want.Introspected || got.Fetched != want.Fetched {
-				t.Errorf("stored %+v, counted %+v", got, want)
+				t.Errorf("stored %+v, want %+v", got, want)
 			}
 		})
 	})
@@ -350,15 +350,15 @@ func TestConcurrentFirstCounts(t *testing.T) {
 	const callers, versions = 8, 20
 	reg := prometheus.NewRegistry()
 	c := redisstate.NewUseCounter(redisstate.UseCounterConfig{Registerer: reg})
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range callers {
-		all.Go(func() {
+		wg.Go(func() {
 			for v := range versions {
 				c.Issued(signer.Key{Ring: "hs", Version: v, Algorithm: signer.HS256, KID: fmt.Sprint("kid-", v)})
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	if total := metrictest.Sum(t, reg, "signet_kid_tokens_issued_total"); total != callers*versions {
 		t.Errorf("counted %v uses, want %d", total, callers*versions)
 	}
@@ -415,9 +415,9 @@ func TestKIDUses(t *testing.T) {
 		all, err := counts.Read(t.Context(), kid, kid+"-never")
 		want := redisstate.KIDUse{Issued: 1<<40 + 1, Introspected: 2, Fetched: 3, LastIssued: late, LastIntrospected: early}
 		if err != nil || len(all) != 1 || all[kid] != want {
-			t.Errorf("counted %+v, %v; want %+v", all, err, want)
+			t.Errorf("got %+v, %v; want %+v", all, err, want)
 		}
-		const maxKeyLifetime = 17520 * time.Hour // maximum key lifetime
+		const maxKeyLifetime = 17520 * time.Hour
 		if left := client.PTTL(t.Context(), "signet:kid:"+kid).Val(); left < maxKeyLifetime {
 			t.Errorf("counts expire in %v, less than the maximum key lifetime", left)
 		}

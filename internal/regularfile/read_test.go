@@ -50,7 +50,7 @@ func TestReadRejectsSpecialFiles(t *testing.T) {
 		}
 	}
 	if _, err := regularfile.Read(filepath.Join(dir, "none"), 10); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("no file: %v, want %v", err, fs.ErrNotExist)
+		t.Errorf("missing file: got %v, want %v", err, fs.ErrNotExist)
 	}
 }
 
@@ -77,9 +77,9 @@ func testReplaceMounted(t *testing.T, path string) {
 	t.Helper()
 	err := regularfile.Replace(path, func(*os.File) error { return nil })
 	if want := path + " is a mount point and cannot be replaced: mount its directory"; err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("error %v, want %q", err, want)
+		t.Errorf("got error %v, want %q", err, want)
 	}
-	if left, err := filepath.Glob(filepath.Join(filepath.Dir(path), ".*")); err != nil || len(left) > 0 {
-		t.Errorf("files left behind: %v, %v", left, err)
+	if leftovers, err := filepath.Glob(filepath.Join(filepath.Dir(path), ".*")); err != nil || len(leftovers) > 0 {
+		t.Errorf("files left behind: %v, %v", leftovers, err)
 	}
 }

@@ -25,7 +25,7 @@ func TestRewrite(t *testing.T) {
 		return errInterrupted
 	}
 	if err := regularfile.Rewrite(path, writeHalf); !errors.Is(err, errInterrupted) {
-		t.Errorf("%v, want %v", err, errInterrupted)
+		t.Errorf("got error %v, want %v", err, errInterrupted)
 	}
 	if got := string(filetest.Read(t, path)); got != "old" {
 		t.Errorf("after a failure, got contents %q, want old", got)
@@ -36,9 +36,9 @@ func TestRewrite(t *testing.T) {
 	if got := string(filetest.Read(t, path)); got != "new" {
 		t.Errorf("got contents %q, want new", got)
 	}
-	left, err := os.ReadDir(dir)
-	if err != nil || len(left) != 1 {
-		t.Errorf("got directory entries %v, %v; want only the file", left, err)
+	entries, err := os.ReadDir(dir)
+	if err != nil || len(entries) != 1 {
+		t.Errorf("got directory entries %v, %v; want only the file", entries, err)
 	}
 
 	if err := regularfile.Rewrite(os.DevNull, writeNew); err != nil {

@@ -28,7 +28,7 @@ func TestParseObject(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if members, err := strictjson.ParseObject([]byte("{}"), 1); err != nil || len(members) != 0 {
-		t.Errorf("{}: %v, %v", members, err)
+		t.Errorf("{}: got %v, %v, want no members", members, err)
 	}
 }
 
@@ -142,13 +142,13 @@ func TestDecode(t *testing.T) {
 	} {
 		m := strictjson.Member{Name: "n", Value: json.RawMessage(value)}
 		if got := m.Decode(new(string)); got != (want == aString) {
-			t.Errorf("%s into a string: %t", value, got)
+			t.Errorf("decoding %s into a string returned %t", value, got)
 		}
 		if got := m.Decode(new([]string)); got != (want == aList) {
-			t.Errorf("%s into a list of strings: %t", value, got)
+			t.Errorf("decoding %s into a list of strings returned %t", value, got)
 		}
 		if got := m.Decode(new(float64)); got != (want == aNumber) {
-			t.Errorf("%s into a number: %t", value, got)
+			t.Errorf("decoding %s into a number returned %t", value, got)
 		}
 	}
 }
@@ -169,7 +169,7 @@ func TestWithoutNulls(t *testing.T) {
 			got = append(got, m.Name)
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("%s: %q, want %q", text, got, want)
+			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 		if !slices.EqualFunc(members, before, func(a, b strictjson.Member) bool { return a.Name == b.Name }) {
 			t.Errorf("%s: input was modified: %v", text, members)
@@ -189,7 +189,7 @@ func FuzzParseObject(f *testing.F) {
 		isObject := bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{"))
 		checkErr := strictjson.Check(data, maxDepth)
 		if wantOK := isObject && checkErr == nil; (err == nil) != wantOK {
-			t.Fatalf("ParseObject returns %v, Check %v", err, checkErr)
+			t.Fatalf("ParseObject returned %v, but Check returned %v", err, checkErr)
 		}
 		if err != nil {
 			return
@@ -222,7 +222,7 @@ func FuzzAppendStrings(f *testing.F) {
 		}
 		want := []string{string([]rune(s)), ""} // the conversion turns each invalid byte into U+FFFD
 		if !slices.Equal(got, want) {
-			t.Errorf("%q became %q", want, got)
+			t.Errorf("%q round-tripped as %q", want, got)
 		}
 		if bytes.ContainsAny(array, "\r\n\x00") {
 			t.Errorf("%q is not one line", array)

@@ -11,9 +11,9 @@ const valueOverhead = 5
 //
 // ok is false if aliases expand to more than [MaxSize] bytes, as nested aliases quickly can.
 func followAliases(root ast.Node) (resolved ast.Node, ok bool) {
-	f := aliasResolver{anchors: map[string]anchored{}}
-	resolved, _ = f.follow(root)
-	return resolved, f.copied <= MaxSize
+	r := aliasResolver{anchors: map[string]anchored{}}
+	resolved, _ = r.follow(root)
+	return resolved, r.copied <= MaxSize
 }
 
 type aliasResolver struct {
@@ -27,28 +27,28 @@ type anchored struct {
 	size int // expanded size in bytes
 }
 
-func (f *aliasResolver) follow(n ast.Node) (resolved ast.Node, size int) {
+func (r *aliasResolver) follow(n ast.Node) (resolved ast.Node, size int) {
 	switch node := n.(type) {
 	case *ast.MappingNode:
 		for _, entry := range node.Values {
 			var valueSize int
-			entry.Value, valueSize = f.follow(entry.Value)
+			entry.Value, valueSize = r.follow(entry.Value)
 			size += len(entry.Key.GetToken().Value) + valueSize + valueOverhead
 		}
 	case *ast.SequenceNode:
 		for i, item := range node.Values {
 			var itemSize int
-			node.Values[i], itemSize = f.follow(item)
+			node.Values[i], itemSize = r.follow(item)
 			size += itemSize
 		}
 	case *ast.AnchorNode:
-		return f.followAnchor(node)
+		return r.followAnchor(node)
 	case *ast.AliasNode:
-		target, found := f.anchors[node.Value.GetToken().Value]
-		if !found || f.copied > MaxSize {
+		target, found := r.anchors[node.Value.GetToken().Value]
+		if !found || r.copied > MaxSize {
 			return n, valueOverhead
 		}
-		f.copied += target.size
+		r.copied += target.size
 		return target.node, target.size
 	case *ast.StringNode:
 		size = len(node.Value)
@@ -58,13 +58,13 @@ func (f *aliasResolver) follow(n ast.Node) (resolved ast.Node, size int) {
 	return n, size + valueOverhead
 }
 
-func (f *aliasResolver) followAnchor(n *ast.AnchorNode) (value ast.Node, size int) {
+func (r *aliasResolver) followAnchor(n *ast.AnchorNode) (value ast.Node, size int) {
 	name := n.Name.GetToken().Value
-	delete(f.anchors, name) // prevents recursive aliases
-	value, size = f.follow(n.Value)
+	delete(r.anchors, name) // prevents recursive aliases
+	value, size = r.follow(n.Value)
 	switch value.(type) {
 	case *ast.SequenceNode, *ast.StringNode, *ast.LiteralNode:
-		f.anchors[name] = anchored{node: value, size: size}
+		r.anchors[name] = anchored{node: value, size: size}
 	}
 	return value, size
 }

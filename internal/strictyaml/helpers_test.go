@@ -48,11 +48,11 @@ func violations(t testing.TB, err error) []finding.Finding {
 	if err == nil {
 		return nil
 	}
-	all, ok := errors.AsType[*strictyaml.Error](err)
+	verr, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
 		t.Fatalf("%v is not a *strictyaml.Error", err)
 	}
-	return all.Violations
+	return verr.Violations
 }
 
 // A want is an expected violation. Tables rely on the field order.

@@ -13,8 +13,8 @@ import (
 // many exceeds the limit on keys per mapping, and 6*many the limit on missing values.
 const many = 2000
 
-func fill(begin, s, end string) string {
-	return begin + strings.Repeat(s, (strictyaml.MaxSize-len(begin)-len(end))/len(s)) + end
+func fill(prefix, s, suffix string) string {
+	return prefix + strings.Repeat(s, (strictyaml.MaxSize-len(prefix)-len(suffix))/len(s)) + suffix
 }
 
 const (
@@ -62,9 +62,9 @@ func TestLimits(t *testing.T) {
 		"aliases of a long string":         {"a: &a " + long[:1<<20] + "\nb: [*a, *a, *a, *a, *a]\n", "aliases expand to more than 4 MiB"},
 		"empty lines after a block scalar": {fill("name: |\n  "+long+"\n", "\n", "mode: fast\n"), "too many consecutive empty lines"},
 	} {
-		began := time.Now()
+		start := time.Now()
 		doc := strictyaml.Parse([]byte(c.text))
-		if took := time.Since(began); took > 20*time.Second {
+		if took := time.Since(start); took > 20*time.Second {
 			t.Errorf("%s: took %s", name, took)
 		}
 		if err := fmt.Sprint(doc.Err("x")); doc.Parsed() || !strings.Contains(err, c.problem) {

@@ -87,12 +87,12 @@ func sortedChain(leaf *x509.Certificate, certificates [][]byte) [][]byte {
 	others := slices.DeleteFunc(slices.Clone(certificates), func(der []byte) bool { return bytes.Equal(der, leaf.Raw) })
 	for signed := []*x509.Certificate{leaf}; len(signed) > 0; signed = signed[1:] {
 		others = slices.DeleteFunc(others, func(der []byte) bool {
-			authority, err := x509.ParseCertificate(der)
-			if err != nil || signed[0].CheckSignatureFrom(authority) != nil {
+			issuer, err := x509.ParseCertificate(der)
+			if err != nil || signed[0].CheckSignatureFrom(issuer) != nil {
 				return false
 			}
 			chain = append(chain, der)
-			signed = append(signed, authority)
+			signed = append(signed, issuer)
 			return true
 		})
 	}

@@ -88,9 +88,9 @@ eA==
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 	}
-	withAnother := leaf.keyPEM(t) + legacyKey // the first key is used
+	twoKeys := leaf.keyPEM(t) + legacyKey // the first key is used
 	cert := filetest.New(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
-	if _, err := tlsutil.LoadPair(cert, filetest.New(t, "key.pem", withAnother)); err != nil {
+	if _, err := tlsutil.LoadPair(cert, filetest.New(t, "key.pem", twoKeys)); err != nil {
 		t.Errorf("valid key followed by an encrypted one: %v", err)
 	}
 }
@@ -110,7 +110,7 @@ type issued struct {
 }
 
 // issue creates a certificate signed by authority, or self-signed if authority is nil.
-func issue(t *testing.T, c template, authority *issued) *issued {
+func issue(t *testing.T, c template, parent *issued) *issued {
 	t.Helper()
 	if c.key == nil {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -130,8 +130,8 @@ func issue(t *testing.T, c template, authority *issued) *issued {
 		NotBefore: time.Now().Add(c.notBefore), NotAfter: time.Now().Add(c.notAfter),
 	}
 	signer := &issued{certificate: certificate, key: c.key}
-	if authority != nil {
-		signer = authority
+	if parent != nil {
+		signer = parent
 	}
 	der, err := x509.CreateCertificate(rand.Reader, certificate, signer.certificate, c.key.Public(), signer.key)
 	if err != nil {

@@ -50,8 +50,8 @@ func (c *certificate) load() error {
 	if err != nil {
 		return err
 	}
-	before := c.current.Swap(&pair) // nil at the first load
-	changed := before == nil || !before.Leaf.Equal(pair.Leaf)
+	previous := c.current.Swap(&pair) // nil at the first load
+	changed := previous == nil || !previous.Leaf.Equal(pair.Leaf)
 	if changed {
 		c.logger.Info("certificate loaded", "file", c.certFile, "until", pair.Leaf.NotAfter)
 	}
@@ -63,9 +63,9 @@ func (c *certificate) load() error {
 func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	now := time.Now()
 	due := c.due.Load()
-	left := time.Duration(due - now.UnixNano())
-	clockSetBack := left > reloadInterval
-	if left > 0 && !clockSetBack {
+	remaining := time.Duration(due - now.UnixNano())
+	clockSetBack := remaining > reloadInterval
+	if remaining > 0 && !clockSetBack {
 		return c.current.Load(), nil
 	}
 	next := now.Add(reloadInterval).UnixNano()

@@ -8,14 +8,14 @@ import (
 )
 
 var (
-	keys   = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,126}[A-Za-z0-9_])?$`)
-	mounts = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*(/[A-Za-z0-9_][A-Za-z0-9_.-]*)*$`)
+	keyPattern   = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,126}[A-Za-z0-9_])?$`)
+	mountPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*(/[A-Za-z0-9_][A-Za-z0-9_.-]*)*$`)
 )
 
 // Key reports whether name is a valid transit key name. The rule is Vault's
 // framework.GenericNameRegex without dots and limited to 128 characters.
-func Key(name string) bool { return keys.MatchString(name) }
+func Key(name string) bool { return keyPattern.MatchString(name) }
 
 // Mount reports whether path is a valid mount path for a secrets engine or auth method.
 // Leading and trailing slashes are invalid.
-func Mount(path string) bool { return mounts.MatchString(path) }
+func Mount(path string) bool { return mountPattern.MatchString(path) }

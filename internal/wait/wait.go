@@ -19,13 +19,13 @@ func Sleep(ctx context.Context, d time.Duration) bool { return sleep(ctx, d, tim
 func sleep(ctx context.Context, d time.Duration, now func() time.Time) bool {
 	start := now()
 	for {
-		left := d - Elapsed(start, now())
+		remaining := d - Elapsed(start, now())
 		select {
-		case <-time.After(min(left, time.Second)):
+		case <-time.After(min(remaining, time.Second)):
 		case <-ctx.Done():
 			return false
 		}
-		if left <= time.Second {
+		if remaining <= time.Second {
 			return true
 		}
 	}
@@ -96,18 +96,18 @@ type Future[T any] struct {
 // Start runs do in a goroutine. It keeps running if a caller of Wait gives up, because
 // others may share the result.
 func Start[T any](do func() (T, error)) *Future[T] {
-	w := &Future[T]{done: make(chan struct{})}
+	f := &Future[T]{done: make(chan struct{})}
 	go func() {
-		defer close(w.done)
-		w.result, w.err = do()
+		defer close(f.done)
+		f.result, f.err = do()
 	}()
-	return w
+	return f
 }
 
 // IsDone reports whether the result is available.
-func (w *Future[T]) IsDone() bool {
+func (f *Future[T]) IsDone() bool {
 	select {
-	case <-w.done:
+	case <-f.done:
 		return true
 	default:
 		return false
@@ -115,13 +115,13 @@ func (w *Future[T]) IsDone() bool {
 }
 
 // Wait returns the result, or context.Cause(ctx) if ctx is done first.
-func (w *Future[T]) Wait(ctx context.Context) (result T, err error) {
+func (f *Future[T]) Wait(ctx context.Context) (result T, err error) {
 	select {
-	case <-w.done:
+	case <-f.done:
 	case <-ctx.Done():
 	}
-	if w.IsDone() { // prefer the result if both are ready
-		return w.result, w.err
+	if f.IsDone() { // prefer the result if both are ready
+		return f.result, f.err
 	}
 	return result, context.Cause(ctx)
 }

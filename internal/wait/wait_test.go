@@ -51,11 +51,11 @@ func TestSleepAcrossSuspend(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
 			now := func() time.Time {
-				passed := time.Since(start)
-				if passed == 0 { // suspend only after Sleep has started
+				elapsed := time.Since(start)
+				if elapsed == 0 { // suspend only after Sleep has started
 					return before
 				}
-				return after.Add(passed)
+				return after.Add(elapsed)
 			}
 			if !wait.SleepWithClock(t.Context(), time.Hour, now) {
 				t.Error("Sleep returned false")
@@ -118,25 +118,25 @@ func TestOutage(t *testing.T) {
 // Canceling one waiter does not affect the others, and the result can be read repeatedly.
 func TestFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		failed := errors.New("failed")
-		work := wait.Start(func() (int, error) {
+		errFailed := errors.New("failed")
+		future := wait.Start(func() (int, error) {
 			time.Sleep(time.Second)
-			return 7, failed
+			return 7, errFailed
 		})
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
-		if got, err := work.Wait(canceled); got != 0 || !errors.Is(err, context.Canceled) {
+		if got, err := future.Wait(canceled); got != 0 || !errors.Is(err, context.Canceled) {
 			t.Errorf("canceled: got %d, %v, want 0, %v", got, err, context.Canceled)
 		}
-		if work.IsDone() {
+		if future.IsDone() {
 			t.Error("IsDone = true before the function returned")
 		}
 		for range 2 {
-			if got, err := work.Wait(t.Context()); got != 7 || !errors.Is(err, failed) {
-				t.Errorf("got %d, %v, want 7, %v", got, err, failed)
+			if got, err := future.Wait(t.Context()); got != 7 || !errors.Is(err, errFailed) {
+				t.Errorf("got %d, %v, want 7, %v", got, err, errFailed)
 			}
 		}
-		if !work.IsDone() {
+		if !future.IsDone() {
 			t.Error("IsDone = false after Wait returned the result")
 		}
 	})

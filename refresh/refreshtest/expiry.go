@@ -62,8 +62,8 @@ func refreshExtendsIdleExpiry(f *fixture) {
 	if moved := refreshed.IdleExpiresAt.Sub(session.IdleExpiresAt); moved < f.harness.Grace {
 		f.t.Errorf("idle expiry moved by %v, want at least %v", moved, f.harness.Grace)
 	}
-	left := f.harness.Redis.PTTL(f.ctx(), recordKey(session.SID)).Val()
-	deletedAt := f.serverNow().Add(left)
+	ttl := f.harness.Redis.PTTL(f.ctx(), recordKey(session.SID)).Val()
+	deletedAt := f.serverNow().Add(ttl)
 	tolerance := f.harness.Grace / 2 // a real clock advances between the two commands
 	if early := refreshed.IdleExpiresAt.Sub(deletedAt); early > tolerance {
 		f.t.Errorf("the record's TTL ends %v before the session expires", early)

@@ -151,7 +151,7 @@ func listRejectsCursors(f *fixture) {
 	f.login(alice, 3)
 	_, good, err := f.store.List(f.ctx(), refresh.ListRequest{Owner: refresh.Owner{Subject: alice}, Limit: 1})
 	if err != nil || good == "" {
-		f.t.Fatalf("cursor %q, %v", good, err)
+		f.t.Fatalf("got cursor %q, %v, want a non-empty cursor", good, err)
 	}
 	encode := base64.RawURLEncoding.EncodeToString
 	for _, cursor := range []string{
@@ -176,16 +176,16 @@ func listReturnsAllFields(f *fixture) {
 	f.harness.Advance(20 * time.Millisecond)
 	_, refreshed := f.mustRefresh(tokens[0])
 	got := f.pages(refresh.Owner{Subject: alice}, 0)[0][0]
-	wantSame(f.t, got, refreshed)
+	wantSameSession(f.t, got, refreshed)
 	if !got.LastUsedAt.Equal(refreshed.LastUsedAt) || !got.IdleExpiresAt.Equal(refreshed.IdleExpiresAt) {
 		f.t.Fatalf("listed %+v, want the times of %+v", got, refreshed)
 	}
 	if !got.LastUsedAt.After(got.CreatedAt) {
 		f.t.Fatalf("listed %+v, want LastUsedAt after CreatedAt", got)
 	}
-	set := newSession()
-	if got.Label != set.Label || got.Scope != set.Scope || !slices.Equal(got.Audience, set.Audience) {
-		f.t.Fatalf("listed %+v, want label, scope and audience of %+v", got, set)
+	want := newSession()
+	if got.Label != want.Label || got.Scope != want.Scope || !slices.Equal(got.Audience, want.Audience) {
+		f.t.Fatalf("listed %+v, want label, scope and audience of %+v", got, want)
 	}
 }
 
@@ -215,13 +215,13 @@ func listSkipsForgedScores(f *fixture) {
 		_, others := f.login(alice, 2)
 		f.setScore(alice, forged[0], score)
 		for _, limit := range []int{1, 100} {
-			times := map[string]int{}
+			counts := map[string]int{}
 			for _, sid := range sidsOf(f.pages(refresh.Owner{Subject: alice}, limit)) {
-				times[sid]++
+				counts[sid]++
 			}
 			for _, sid := range others {
-				if times[sid] != 1 {
-					f.t.Fatalf("score %g, limit %d: session listed %d times, want once", score, limit, times[sid])
+				if counts[sid] != 1 {
+					f.t.Fatalf("score %g, limit %d: session listed %d times, want once", score, limit, counts[sid])
 				}
 			}
 		}

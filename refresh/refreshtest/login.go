@@ -26,9 +26,9 @@ func (f *fixture) createFromLogin(signedAt time.Time, names ...string) (token st
 
 func (f *fixture) revokeLogin(name string, until time.Time, want int) {
 	f.t.Helper()
-	ended, err := f.store.RevokeLogin(f.ctx(), name, until)
-	if err != nil || len(ended) != want {
-		f.t.Errorf("revoked %d sessions, want %d: %v", len(ended), want, err)
+	revoked, err := f.store.RevokeLogin(f.ctx(), name, until)
+	if err != nil || len(revoked) != want {
+		f.t.Errorf("revoked %d sessions, want %d; error: %v", len(revoked), want, err)
 	}
 }
 

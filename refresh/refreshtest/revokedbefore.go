@@ -67,7 +67,7 @@ func ownersOf(s refresh.Session) [ownerKinds]refresh.Owner {
 func (f *fixture) revokeAll(o refresh.Owner, want int) {
 	f.t.Helper()
 	if n, _, err := f.store.RevokeAll(f.ctx(), o); err != nil || n != want {
-		f.t.Fatalf("revoked %d, %v; want %d", n, err, want)
+		f.t.Fatalf("revoked %d sessions, %v; want %d", n, err, want)
 	}
 }
 
@@ -212,9 +212,9 @@ func outlivesSessions(f *fixture) {
 	_, long := f.loginAt(owner.Subject, client)
 	f.configure(func(c *refresh.Config) { c.Absolute, c.Idle = time.Hour, time.Hour })
 	f.revokeAll(owner, 1)
-	left := f.harness.Redis.PTTL(f.ctx(), revokedBeforeKey(owner)).Val()
-	if ends := f.serverNow().Add(left); ends.Before(long.ExpiresAt) || ends.After(long.ExpiresAt.Add(time.Minute)) {
-		f.t.Fatalf("the revoked-before key expires at %v, want the session's expiry, %v", ends, long.ExpiresAt)
+	ttl := f.harness.Redis.PTTL(f.ctx(), revokedBeforeKey(owner)).Val()
+	if expiry := f.serverNow().Add(ttl); expiry.Before(long.ExpiresAt) || expiry.After(long.ExpiresAt.Add(time.Minute)) {
+		f.t.Fatalf("the revoked-before key expires at %v, want the session's expiry, %v", expiry, long.ExpiresAt)
 	}
 }
 
@@ -382,8 +382,8 @@ func revokeChecksOwner(f *fixture) {
 	token, session := f.loginAt(f.uniqueName("alice"), f.uniqueName("web"))
 	revoke := func(clientID string, want bool) {
 		f.t.Helper()
-		if ended, err := f.store.Revoke(f.ctx(), session.SID, refresh.Owner{ClientID: clientID}); err != nil || ended != want {
-			f.t.Fatalf("as %s: Revoke = %v, %v; want %v", clientID, ended, err, want)
+		if revoked, err := f.store.Revoke(f.ctx(), session.SID, refresh.Owner{ClientID: clientID}); err != nil || revoked != want {
+			f.t.Fatalf("as %s: Revoke = %v, %v; want %v", clientID, revoked, err, want)
 		}
 	}
 	revoke("other", false)

@@ -47,7 +47,7 @@ func tamperedBytes(f *fixture) {
 			case err == nil && protected:
 				f.t.Fatalf("byte %d changed: the refresh succeeded although the MAC covers the byte", i)
 			case err == nil:
-				wantSame(f.t, got, session)
+				wantSameSession(f.t, got, session)
 			case !errors.Is(err, refresh.ErrInvalid):
 				f.t.Fatalf("byte %d changed: got %v, want ErrInvalid", i, err)
 			case i >= mac:

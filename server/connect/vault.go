@@ -75,21 +75,21 @@ func absolute(path string) string {
 	return abs
 }
 
-// VaultInitConfig returns o with the key, policy and role names and auth methods from cfg.
-func VaultInitConfig(cfg *config.Config, o vaultinit.Config) vaultinit.Config {
-	o.ConfigPath = cfg.Path()
-	o.Address = cfg.Vault.Address
-	o.Mount = cfg.Vault.TransitMount
-	o.Name = cfg.Name
-	o.IssuerURL = cfg.Issuer
-	o.Rings = cfg.Rings
-	o.MACKey = cfg.Refresh.MACKey
-	o.JWTs = vaultinit.KeysOf(cfg.JWTs)
-	SetAuth(&o.Issuer, cfg.Vault.Auth)
+// VaultInitConfig returns c with the key, policy and role names and auth methods from cfg.
+func VaultInitConfig(cfg *config.Config, c vaultinit.Config) vaultinit.Config {
+	c.ConfigPath = cfg.Path()
+	c.Address = cfg.Vault.Address
+	c.Mount = cfg.Vault.TransitMount
+	c.Name = cfg.Name
+	c.IssuerURL = cfg.Issuer
+	c.Rings = cfg.Rings
+	c.MACKey = cfg.Refresh.MACKey
+	c.JWTs = vaultinit.KeysOf(cfg.JWTs)
+	SetAuth(&c.Issuer, cfg.Vault.Auth)
 	if cfg.Keeper != nil {
-		SetAuth(&o.Keeper, cfg.Keeper.Auth)
+		SetAuth(&c.Keeper, cfg.Keeper.Auth)
 	}
-	return o
+	return c
 }
 
 // VaultCheck returns the expected Vault setup. The caller supplies the connections, which

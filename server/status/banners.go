@@ -44,26 +44,26 @@ func findingsTable(findings []finding.Finding) *htmlpage.Table {
 }
 
 func (c *content) signingBanners() (out []banner) {
-	if server := c.PendingDependency(); server != "" {
+	if dependency := c.PendingDependency(); dependency != "" {
 		out = append(out, banner{
 			title:   "Not ready",
-			text:    fmt.Sprintf("The keys are not loaded yet. This replica is waiting for %s%s.", server, causeSuffix(c.LoadError())),
-			runbook: runbooks[server],
+			text:    fmt.Sprintf("The keys are not loaded yet. This replica is waiting for %s%s.", dependency, causeSuffix(c.LoadError())),
+			runbook: runbooks[dependency],
 		})
 	}
-	signing := c.CanaryResults()
+	canaries := c.CanaryResults()
 	for i := range c.rings {
 		r := &c.rings[i]
-		if err := signing[r.Name]; err != nil {
+		if err := canaries[r.Name]; err != nil {
 			out = append(out, banner{
-				title:   "Cannot sign with " + titleOf(r),
+				title:   "Cannot sign with " + displayName(r),
 				text:    fmt.Sprintf("The last test signature failed%s.", causeSuffix(err)),
 				runbook: runbooks["Vault"],
 			})
 		}
 		if _, overdueSince := r.NextRotation(); !overdueSince.IsZero() {
 			out = append(out, banner{
-				title: "Rotation overdue for " + titleOf(r),
+				title: "Rotation overdue for " + displayName(r),
 				text: fmt.Sprintf("A new version was due %s ago. Signing is unaffected. Check that a keeper is running, and check its log.",
 					htmlpage.Age(c.now.Sub(overdueSince))),
 				runbook: "docs/operations.md#signetkeyold-signetkeeperstopped",
@@ -132,11 +132,11 @@ func (c *content) alarmBanners() (out []banner) {
 		if a.Version > 0 {
 			subject += fmt.Sprintf(" version %d", a.Version)
 		}
-		found := a.Finding()
-		problem := strings.ToUpper(found.Problem[:1]) + found.Problem[1:]
+		f := a.Finding()
+		problem := strings.ToUpper(f.Problem[:1]) + f.Problem[1:]
 		out = append(out, banner{
 			title:   subject + ": " + a.Kind,
-			text:    fmt.Sprintf("%s. Since %s. %s", problem, htmlpage.Timestamp(a.Since), found.Remedy),
+			text:    fmt.Sprintf("%s. Since %s. %s", problem, htmlpage.Timestamp(a.Since), f.Remedy),
 			runbook: "docs/operations.md#alarms",
 		})
 	}

@@ -26,7 +26,7 @@ type sample struct {
 }
 
 // A rejection groups rejected requests by request type and OAuth error code.
-type rejection struct{ useCase, code string }
+type rejection struct{ operation, code string }
 
 // readMetrics samples the metrics. It treats unreadable ones as zero, because the page is
 // needed most when something is broken.
@@ -121,9 +121,9 @@ func (h *history) hour(now *sample) hour {
 		unauthenticated: htmlpage.Series{Name: "Authentication failures", Class: "c2", Sums: make([]uint64, minutes)},
 		reasons:         map[rejection]uint64{},
 	}
-	begin := now.at.UTC().Add(-(minutes - 1) * time.Minute).Truncate(time.Minute)
+	start := now.at.UTC().Add(-(minutes - 1) * time.Minute).Truncate(time.Minute)
 	for i := range minutes {
-		out.columns.Starts = append(out.columns.Starts, begin.Add(time.Duration(i)*time.Minute))
+		out.columns.Starts = append(out.columns.Starts, start.Add(time.Duration(i)*time.Minute))
 	}
 	for i := range samples[1:] {
 		out.add(&samples[i], &samples[i+1])
@@ -177,10 +177,10 @@ func (h *hour) reasonTable() htmlpage.Table {
 		Note: "The log gives the client and the reason for each rejection.",
 	}
 	byCount := func(a, b rejection) int {
-		return cmp.Or(cmp.Compare(h.reasons[b], h.reasons[a]), cmp.Compare(a.useCase, b.useCase), cmp.Compare(a.code, b.code))
+		return cmp.Or(cmp.Compare(h.reasons[b], h.reasons[a]), cmp.Compare(a.operation, b.operation), cmp.Compare(a.code, b.code))
 	}
 	for _, r := range slices.SortedFunc(maps.Keys(h.reasons), byCount) {
-		t.Rows = append(t.Rows, []htmlpage.Field{htmlpage.Plain(strings.ReplaceAll(r.useCase, "_", " ")), htmlpage.Plain(r.code), htmlpage.Number(h.reasons[r])})
+		t.Rows = append(t.Rows, []htmlpage.Field{htmlpage.Plain(strings.ReplaceAll(r.operation, "_", " ")), htmlpage.Plain(r.code), htmlpage.Number(h.reasons[r])})
 	}
 	if n := h.unauthenticated.Total(); n > 0 {
 		t.Rows = append(t.Rows, []htmlpage.Field{htmlpage.Plain("client authentication"), htmlpage.Plain("invalid_client"), htmlpage.Number(n)})
