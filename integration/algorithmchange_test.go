@@ -111,7 +111,7 @@ var migrationTimes = integration.KeyTimes{
 type algorithmMigration struct {
 	stack        *integration.Stack
 	balanced     *integration.Signet // the load balancer
-	refreshToken string              // of a session opened before the migration
+	refreshToken string              // from a session created before the migration
 
 	inService [2]sync.RWMutex // read-locked by each request to a replica, locked during its restart
 	next      atomic.Int64

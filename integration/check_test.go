@@ -115,7 +115,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 		}
 	}
 	if after := readKeys(); !reflect.DeepEqual(before, after) {
-		t.Errorf("before\n%v\nafter\n%v", before, after)
+		t.Errorf("the check changed the keys from\n%v\nto\n%v", before, after)
 	}
 }
 
@@ -163,7 +163,7 @@ func policyFaults() []fault {
 			before := c.readPolicy(t, policy)
 			after := regexp.MustCompile(pattern).ReplaceAllString(before, replacement)
 			if after == before {
-				t.Fatalf("%s changes nothing in\n%s", pattern, before)
+				t.Fatalf("pattern %s does not match the policy\n%s", pattern, before)
 			}
 			c.writePolicy(t, policy, after)
 		}
@@ -370,7 +370,7 @@ func (c *checkedSetup) wantFinding(t *testing.T, prefix string) string {
 			return line
 		}
 	}
-	t.Fatalf("no line %q:\n%s", prefix, checked.Stdout)
+	t.Fatalf("no finding starts with %q:\n%s", prefix, checked.Stdout)
 	return ""
 }
 

@@ -102,7 +102,7 @@ func (j ciJob) run(t *testing.T, path string, env ...string) {
 	select {
 	case token := <-tokens:
 		if claims := tokenClaims(t, token); claims["iss"] != j.signet.URL || claims["sub"] != "deploy" || claims["aud"] != audience {
-			t.Errorf("got claims %v, want a token of the client deploy for %s", claims, audience)
+			t.Errorf("got claims %v, want a token for client deploy with audience %s", claims, audience)
 		}
 	default:
 		t.Error("the job did not call the API")

@@ -58,7 +58,7 @@ func TestCompose(t *testing.T) {
 			t.Errorf("replica %d: memory limit is not 80%% of the container's 256 MiB", i+1)
 		}
 		if !replica.Active(t, client, tokens[1-i]) {
-			t.Errorf("a token of replica %d is not active at replica %d", 2-i, i+1)
+			t.Errorf("a token from replica %d is not active at replica %d", 2-i, i+1)
 		}
 	}
 	replicas[0].Post(t, "/oauth2/revoke", client, url.Values{"token": {tokens[0]}}).Want(t, http.StatusOK)

@@ -51,20 +51,20 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	rfc9440 := ":" + base64.StdEncoding.EncodeToString(owner.Chain[0].Raw) + ":"
 	escaped := url.PathEscape(leaf.PEM())
 
-	// The first request fills any cache that the others could then hit.
+	// The first request warms any cache, so that a wrong cache hit would fail the later ones.
 	requests := []struct {
 		name, token string
 		certificate *pemtest.Certificate
 		forged      string // value of the certificate headers
 		want        int
 	}{
-		{"its certificate", bound, owner, "", http.StatusAccepted},
+		{"bound certificate", bound, owner, "", http.StatusAccepted},
 		{"another certificate", bound, other, "", http.StatusUnauthorized},
 		{"no certificate", bound, nil, "", http.StatusUnauthorized},
 		{"forged RFC 9440 header", bound, nil, rfc9440, http.StatusUnauthorized},
 		{"forged PEM header", bound, nil, escaped, http.StatusUnauthorized},
 		{"another certificate and a forged header", bound, other, rfc9440, http.StatusUnauthorized},
-		{"its certificate and a stray header", bound, owner, ":AAAA:", http.StatusAccepted},
+		{"bound certificate and a stray header", bound, owner, ":AAAA:", http.StatusAccepted},
 		{"unbound token", unbound, nil, "", http.StatusAccepted},
 		{"unbound token with a certificate", unbound, other, "", http.StatusAccepted},
 	}
@@ -99,7 +99,7 @@ func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	}
 }
 
-// newTLSGateway also returns the roots that verify the gateway's certificate.
+// newTLSGateway returns a gateway and the roots that verify its certificate.
 func newTLSGateway(t *testing.T, s *mtlsStack, api *recordingAPI) (*tlsGateway, *x509.CertPool) {
 	t.Helper()
 	signet := strings.TrimPrefix(s.Signet(0).URL, "http://")

@@ -116,7 +116,7 @@ func TestRedisOutOfMemory(t *testing.T) {
 	command("sessions", "revoke", "--subject", "user:carol")
 	for name, token := range map[string]string{"the service": serviceToken, "alice": aliceToken, "bob": bobToken, "carol": carolToken} {
 		if s.Active(t, stack.Demo, token) {
-			t.Errorf("token of %s is still active", name)
+			t.Errorf("%s's token is still active", name)
 		}
 	}
 

@@ -72,7 +72,7 @@ func TestInit(t *testing.T) {
 	var resp struct {
 		AccessToken string `json:"access_token"`
 	}
-	integration.Eventually(t, 20*time.Second, "a token", func() bool {
+	integration.Eventually(t, 20*time.Second, "the printed command gets a token", func() bool {
 		text, err := exec.CommandContext(t.Context(), "sh", "-c", command[1]).Output()
 		return err == nil && json.Unmarshal(text, &resp) == nil && resp.AccessToken != ""
 	})

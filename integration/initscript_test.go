@@ -104,7 +104,7 @@ func TestInitWithTicket(t *testing.T) {
 		t.Errorf("something is still missing:\n%s", out)
 	}
 	if n := strings.Count(out, "BEGIN PUBLIC KEY"); n != 2 { // one per jwts profile
-		t.Errorf("%d public keys, want 2:\n%s", n, out)
+		t.Errorf("got %d public keys, want 2:\n%s", n, out)
 	}
 
 	// For the second host, signet init writes an archive of the configuration and

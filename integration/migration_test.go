@@ -190,7 +190,7 @@ func (m *migration) check(t *testing.T, step string, wantFormer bool) {
 	}
 	for _, token := range m.issued {
 		if active := m.post(t, "/introspect", m.login, formType, "token="+token).JSON["active"]; active != true {
-			t.Errorf("%s: a token of %v is not active", step, tokenClaims(t, token)["sub"])
+			t.Errorf("%s: a token for %v is not active", step, tokenClaims(t, token)["sub"])
 		}
 	}
 	m.verify(t, step)
@@ -203,7 +203,7 @@ func (m *migration) verify(t *testing.T, step string) {
 		accepted := 0
 		for _, token := range m.issued {
 			if err := e.try(token); err != nil {
-				t.Errorf("%s: %s rejected a token of %v: %v", step, e.name, tokenClaims(t, token)["sub"], err)
+				t.Errorf("%s: %s rejected a token for %v: %v", step, e.name, tokenClaims(t, token)["sub"], err)
 				continue
 			}
 			accepted++
@@ -309,8 +309,8 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 	return hashes
 }
 
-// checkMirroredTraffic has nginx mirror a token request to Signet. Signet does not know the client and
-// must record its ID.
+// checkMirroredTraffic has nginx mirror a token request to Signet, which does not know the
+// client and must record its ID.
 func (m *migration) checkMirroredTraffic(t *testing.T) {
 	t.Helper()
 	address, dir := integration.FreeAddr(t), t.TempDir()

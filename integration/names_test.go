@@ -131,7 +131,7 @@ func (i *isolationTest) checkOwner(t *testing.T, after string) {
 	t.Helper()
 	for _, token := range []string{i.access, i.accessWithoutSession} {
 		if !i.ownerSignet.Active(t, i.owner.Demo, token) {
-			t.Fatalf("after %s a token of the other deployment is not active", after)
+			t.Fatalf("after %s, the other deployment's token is inactive", after)
 		}
 	}
 	i.refresh = i.ownerSignet.Refresh(t, i.owner.Demo, i.refresh).Want(t, http.StatusOK).String(t, "refresh_token")
@@ -159,7 +159,7 @@ func (i *isolationTest) listClients(t *testing.T) {
 	t.Helper()
 	out := i.neighbor.run(t, "client", "list").Want(t, 0, i.neighbor.Demo.ID).Output()
 	if ownersSecret := clients.SecretName(clients.Hash(i.owner.Demo.Secret)); strings.Contains(out, ownersSecret) {
-		t.Errorf("client list shows a secret of the other deployment:\n%s", out)
+		t.Errorf("client list shows the other deployment's secret:\n%s", out)
 	}
 }
 
@@ -168,7 +168,7 @@ func (i *isolationTest) revokeSessions(t *testing.T) {
 	client := i.neighbor.Demo
 	listed := i.neighborSignet.Request(t, http.MethodGet, "/v1/sessions?subject="+i.subject, client).Want(t, http.StatusOK).Body
 	if strings.Contains(string(listed), i.subject) {
-		t.Errorf("sessions of the other deployment are listed: %s", listed)
+		t.Errorf("the other deployment's sessions are listed: %s", listed)
 	}
 	for _, query := range []string{"subject=" + i.subject, "client=" + i.owner.Demo.ID} {
 		i.neighborSignet.Request(t, http.MethodDelete, "/v1/sessions?"+query, client).Want(t, http.StatusOK)
@@ -185,7 +185,7 @@ func (i *isolationTest) changeKeys(t *testing.T) {
 	t.Helper()
 	i.neighbor.run(t, "keys", "revoke", "--kid", i.kid, "--yes").Want(t, 0)
 	if out := i.neighbor.run(t, "keys", "list").Want(t, 0).Output(); strings.Contains(out, i.owner.ring()) {
-		t.Errorf("keys list shows a ring of the other deployment:\n%s", out)
+		t.Errorf("keys list shows the other deployment's ring:\n%s", out)
 	}
 	for _, verb := range []string{"rotate", "retire", "trim"} {
 		i.neighbor.run(t, "keys", verb, "--ring", i.owner.ring(), "--force", "--yes").Want(t, 2, "unknown ring")
@@ -265,7 +265,7 @@ func (i *isolationTest) readLogs(t *testing.T) {
 	}
 }
 
-// subcommands lists the leaf commands under below, using shell completion.
+// subcommands lists the leaf commands under parent, using shell completion.
 func subcommands(t *testing.T, below ...string) (all []string) {
 	t.Helper()
 	args := slices.Concat([]string{"__completeNoDesc"}, below, []string{""})

@@ -136,7 +136,7 @@ func (h *host) serve(client string) {
 	filetest.Write(h.t, h.path("etc/signet/signet.yaml"), config)
 	command := append([]string{"-i", chroot, "--userspec=" + h.user, h.root}, strings.Fields(execStart[1])...)
 	integration.StartChild(h.t, "signet", "env", command...)
-	integration.Eventually(h.t, 20*time.Second, "a token", func() bool {
+	integration.Eventually(h.t, 20*time.Second, "the service issues a token", func() bool {
 		body, err := exec.CommandContext(h.t.Context(), "curl", "-fsS", "-u", client, "http://"+address+"/oauth2/token", "-d", "grant_type=client_credentials").Output()
 		return err == nil && strings.Contains(string(body), `"access_token"`)
 	})
@@ -271,7 +271,7 @@ func TestPackagedManual(t *testing.T) {
 		return nil
 	})
 	if err != nil || followed == 0 {
-		t.Errorf("%d links followed: %v", followed, err)
+		t.Errorf("followed %d links with error %v, want at least one and no error", followed, err)
 	}
 }
 

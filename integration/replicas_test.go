@@ -32,7 +32,7 @@ func TestTwoReplicas(t *testing.T) {
 	two.Refresh(t, stack.Demo, refreshed.String(t, "refresh_token")).WantError(t, http.StatusBadRequest, "invalid_grant")
 	for _, token := range []string{sessionToken, withoutSession} {
 		if two.Active(t, stack.Demo, token) {
-			t.Error("after a logout a token is active at the other replica")
+			t.Error("a token is still active at the other replica after logout")
 		}
 	}
 	newLogin, _ := one.StartSession(t, stack.Demo, "user:alice")

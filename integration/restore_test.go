@@ -180,7 +180,7 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 				t.Errorf("round %d, replica %d: the revoked kid was published for %v after the command returned", round, i, late)
 			}
 			if replicas[i].Active(t, stack.Demo, token) {
-				t.Errorf("round %d, replica %d: a token of the revoked kid is active", round, i)
+				t.Errorf("round %d, replica %d: the revoked key's token is still active", round, i)
 			}
 		}
 

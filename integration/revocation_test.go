@@ -55,7 +55,7 @@ func TestRevokeWithEachPolicy(t *testing.T) {
 			continue
 		}
 		changes++
-		integration.Eventually(t, 20*time.Second, "the token of the revoked key is inactive", func() bool {
+		integration.Eventually(t, 20*time.Second, "the revoked key's token is inactive", func() bool {
 			return !replica.Active(t, stack.Demo, token)
 		})
 	}
@@ -112,7 +112,7 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	}
 }
 
-// vaultThatSeals returns the URL of a proxy to Vault. On the first request whose path ends
+// newSealingProxy returns the URL of a proxy to Vault. On the first request whose path ends
 // in suffix, the proxy seals Vault and closes sealed.
 func vaultThatSeals(t *testing.T, vault *integration.Vault, suffix string, sealed chan struct{}) string {
 	t.Helper()
@@ -188,7 +188,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		current.Store(r)
 		c.revoke(r.kid)
 		for i, site := range sites {
-			integration.Eventually(t, 20*time.Second, "the token of the revoked key is inactive", func() bool { return !site.Active(t, stack.Demo, token) })
+			integration.Eventually(t, 20*time.Second, "the revoked key's token is inactive", func() bool { return !site.Active(t, stack.Demo, token) })
 			if bodies := r.rejectionsByReplica()[i]; len(bodies) > c.changes {
 				t.Errorf("%s, site %d: %d requests were rejected during %d key changes: %s", c.name, i, len(bodies), c.changes, bodies)
 			}

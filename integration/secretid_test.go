@@ -107,7 +107,7 @@ func TestSecretIDs(t *testing.T) {
 	oldLogin := m.login(t, oldSecretID)
 	created := m.secretID(t, "new").Want(t, 0)
 	if info, err := os.Stat(file); err != nil || info.Mode() != 0o640 {
-		t.Errorf("the file after `new`: %v, %v", info, err)
+		t.Errorf("after `new`: Stat = %v, %v; want mode 0640", info, err)
 	}
 	newLogin := m.login(t, readSecretID())
 	if readSecretID() == oldSecretID || newLogin == "" {

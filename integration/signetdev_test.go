@@ -75,7 +75,7 @@ func TestSignetDevInTestcontainers(t *testing.T) {
 		out := paste(t, shell, strings.ReplaceAll(commands, "http://localhost:8080", issuer))
 		tokens := strings.Count(out, `{"access_token":"ey`) + strings.Count(out, `{"jwt":"ey`)
 		if want := strings.Count(commands, "curl "); tokens != want {
-			t.Errorf("%s: %d tokens for %d commands:\n%s", shell[0], tokens, want, out)
+			t.Errorf("%s: got %d tokens for %d commands:\n%s", shell[0], tokens, want, out)
 		}
 	}
 }

@@ -170,7 +170,7 @@ func TestVaultAuthMethods(t *testing.T) {
 	byKubernetes, byJWT, byCertificate := stack.Signet(0), stack.Signet(1), stack.Signet(2)
 	for login, s := range map[string]*integration.Signet{"kubernetes": byKubernetes, "jwt": byJWT, "cert": byCertificate} {
 		if status := tryToken(t, stack, s).Status; status != http.StatusOK {
-			t.Errorf("replica with auth method %s: status %d", login, status)
+			t.Errorf("replica with auth method %s: got status %d, want 200", login, status)
 		}
 	}
 

@@ -126,7 +126,7 @@ func checkMounts(t *testing.T, all objects, d *apps.Deployment, secrets []string
 	t.Helper()
 	pod := &d.Spec.Template.Spec
 	signet := &pod.Containers[0]
-	want := map[string]string{ // the source of each mount path
+	want := map[string]string{ // mount path to source
 		"/etc/signet/config":                            d.Name,
 		"/var/run/secrets/kubernetes.io/serviceaccount": "token",
 	}

@@ -164,7 +164,7 @@ var alertCases = map[string][]alertCase{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 		}},
-		{when: "two replicas have differed for 2 minutes, and another job has other clients", minute: 8, series: []string{
+		{when: "two replicas have differed for 2 minutes, and another job has different clients", minute: 8, series: []string{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 			`signet_clients_fingerprint{job="test"} 9x30`,
@@ -214,7 +214,7 @@ var alertCases = map[string][]alertCase{
 			`signet_ring_signing_version{job="signet",instance="a",ring="es"} 1x5 2x20`,
 			`signet_ring_signing_version{job="signet",instance="b",ring="es"} 1x6 2x4 1x14`,
 		}},
-		{when: "one of two replicas has just switched versions, and another job has other keys", minute: 6, series: []string{
+		{when: "one of two replicas has just switched versions, and another job has different keys", minute: 6, series: []string{
 			`signet_ring_signing_version{job="signet",instance="a",ring="es"} 1x5 2x20`,
 			`signet_ring_signing_version{job="signet",instance="b",ring="es"} 1x20`,
 			`signet_ring_signing_version{job="test",ring="es"} 9x20`,

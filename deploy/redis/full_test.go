@@ -116,7 +116,7 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 		t.Errorf("recording the successor version: %v", err)
 	}
 	if list, err := state.Revoked.List(ctx); err != nil || list[kid].Ring != ring {
-		t.Errorf("got revoked keys %v, %v", list, err)
+		t.Errorf("got revoked keys %v, %v; want the revoked kid", list, err)
 	}
 }
 

@@ -60,7 +60,7 @@ func TestRestoreUnderSentinel(t *testing.T) {
 			return false
 		}
 		if len(sessions) != 1 || sessions[0].SID != older.SID {
-			t.Fatalf("sessions %+v, want %s from the backup, without the newer %s", sessions, older.SID, newer.SID)
+			t.Fatalf("got sessions %+v, want %s from the backup, without the newer %s", sessions, older.SID, newer.SID)
 		}
 		return true
 	})

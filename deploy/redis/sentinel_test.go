@@ -202,7 +202,7 @@ func testRulesOnSentinels(t *testing.T, s *sentinelSetup) {
 		}
 		client := redistest.Open(t, s.config)
 		// Both calls authenticate to the Sentinels. Only the denials matter, not the results.
-		polltest.Until(t, time.Minute, "without "+rule+" something is denied", func() bool {
+		polltest.Until(t, time.Minute, "removing "+rule+" causes a denial", func() bool {
 			_ = client.Ping(t.Context())
 			redisstate.CheckSentinels(t.Context(), s.config)
 			return slices.ContainsFunc(s.sentinels, func(sentinel *redisServer) bool { return len(denials(t, sentinel.admin, user)) > 0 })

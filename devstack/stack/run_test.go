@@ -25,7 +25,7 @@ func TestReady(t *testing.T) {
 		"SIGNET_RECORDS", "SIGNET_RING", "SIGNET_URL", "SIGNET_VAULT_LOG", "VAULT_ADDR", "VAULT_TOKEN",
 	}
 	if !slices.Equal(names, wantNames) {
-		t.Errorf("variables %v, want %v", names, wantNames)
+		t.Errorf("got variables %v, want %v", names, wantNames)
 	}
 	for name, want := range map[string]string{
 		"SIGNET_RING":      "signet-es256",

@@ -52,7 +52,7 @@ func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, e
 		// Server-side consistent tokens would rule out a root token with a custom ID.
 		DisableSSCTokens: true,
 	}
-	if cfg.Raft { // newRaftCore fails unless cfg.Storage is set
+	if cfg.Raft { // Raft requires cfg.Storage, or newRaftCore fails
 		return newRaftCore(config)
 	}
 	core, err := vault.NewCore(config)

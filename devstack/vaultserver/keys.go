@@ -14,7 +14,7 @@ type keys struct {
 	RootToken string `json:"root_token"`
 }
 
-// keysFile holds the keys, in the storage directory.
+// keysFile is the name of the file in the storage directory that holds the keys.
 const keysFile = "keys.json"
 
 // dataDir creates and returns Vault's data directory within storage.

@@ -111,7 +111,7 @@ func (a *auditor) reconcile(t *testing.T, log string, records []string, moreFlag
 	return c, exitCode
 }
 
-// wantClean asserts that reconciling the current logs yields no findings. The when argument
+// wantClean asserts that reconciling the current logs yields no findings. label
 // identifies the check in failure messages.
 func (a *auditor) wantClean(t *testing.T, when string) {
 	t.Helper()

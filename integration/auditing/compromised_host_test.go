@@ -222,7 +222,7 @@ func waitBeyondMargin(t *testing.T) {
 }
 
 // wantHostMisuse asserts that reconciling yields exactly the expected findings, each attributed
-// to the right role. form identifies the case in failure messages.
+// to the right role. label identifies the case in failure messages.
 func (a *auditor) wantHostMisuse(t *testing.T, form, log string, records []string) {
 	t.Helper()
 	got, exitCode := a.reconcileWithMargin(t, log, records)

@@ -571,7 +571,7 @@ func (i *insider) send(t *testing.T, token, method, path string, body []byte, he
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer response.Body.Close() //nolint:errcheck // it was only read
+	defer response.Body.Close() //nolint:errcheck // the body was only read
 	payload, err = io.ReadAll(response.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -582,7 +582,7 @@ func (i *insider) send(t *testing.T, token, method, path string, body []byte, he
 	return payload
 }
 
-// root writes to a path with Vault's root token.
+// postAsRoot writes to a path with Vault's root token.
 func (i *insider) root(t *testing.T, path string, body map[string]any) vaultResponse {
 	t.Helper()
 	return i.do(t, i.stack.Vault.RootToken, http.MethodPost, path, body)

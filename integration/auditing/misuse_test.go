@@ -235,8 +235,8 @@ func rotate(t *testing.T, dir, path string) []string {
 	return []string{older, newer}
 }
 
-// do sends a Vault request, registers it under the misuse name what, and returns the response's data.
-// A nil body sends a read.
+// do sends a Vault request, attributes it to the named misuse, and returns the response's
+// data. A nil body makes it a GET.
 func (m *misuser) do(t *testing.T, token, what, path string, body map[string]any) map[string]any {
 	t.Helper()
 	method := http.MethodPost
@@ -318,13 +318,13 @@ func (m *misuser) stealSignatures(t *testing.T, l *load) {
 	m.do(t, token, signInReplayedBatch, path, signRequest(version, items...))
 }
 
-// replaceInClaims returns token with old replaced by text in its claims. The signature is kept.
+// replaceInClaims returns token with from replaced by to in its claims. The signature is kept.
 func replaceInClaims(t *testing.T, token, old, text string) string {
 	t.Helper()
 	parts := strings.Split(token, ".")
 	claims, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err != nil || !bytes.Contains(claims, []byte(old)) {
-		t.Fatalf("%v: no %s in %s", err, old, claims)
+		t.Fatalf("decoding claims: %v; want %s in %s", err, old, claims)
 	}
 	parts[1] = base64.RawURLEncoding.EncodeToString(bytes.ReplaceAll(claims, []byte(old), []byte(text)))
 	return strings.Join(parts, ".")

@@ -228,7 +228,7 @@ func (n *night) issue(t *testing.T) (token string) {
 	return n.stack.Signet(0).ClientCredentials(t, n.stack.Demo)
 }
 
-// writeAPILog writes an API access log with one line per text, and passes it as --seen.
+// writeAPILog writes an API access log with one line per entry, and passes it as --seen.
 func (n *night) writeAPILog(t *testing.T, texts ...string) {
 	t.Helper()
 	var log strings.Builder

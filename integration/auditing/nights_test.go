@@ -37,8 +37,8 @@ type nightCase struct {
 
 const exitInconclusive = 1
 
-// TestLongNightlyReconciliation reconciles consecutive nights on one deployment, so each night's log includes
-// all earlier ones. No finding may implicate anyone but the insider.
+// TestLongNightlyReconciliation reconciles consecutive nights on one deployment, so each
+// night's log includes all earlier ones. No finding may implicate anyone but the insider.
 func TestLongNightlyReconciliation(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // in a container, Vault would log a different address
 	for form, initFlags := range logForms {

@@ -30,7 +30,7 @@ func TestAuditTargets(t *testing.T) {
 			t.Errorf("%s: got %d missed targets, want %d, and %q in\n%s", name, n, c.missed, c.prints, out.String())
 		}
 		if errors.Is(err, errMissed) != (c.missed > 0) {
-			t.Errorf("%s: unexpected result %v", name, err)
+			t.Errorf("%s: got error %v, want errMissed only for a missed target", name, err)
 		}
 	}
 }
@@ -40,11 +40,11 @@ func TestMeasure(t *testing.T) {
 	t.Parallel()
 	run := auditRun{args: []string{"true"}}
 	if err := run.measure(t.Context()); err != nil || run.Wall <= 0 || run.Peak <= 0 {
-		t.Errorf("%+v, %v", run, err)
+		t.Errorf("got %+v, %v; want a positive wall time and peak memory", run, err)
 	}
 	run.args = []string{"cat", "/does/not/exist"}
 	if err := run.measure(t.Context()); err == nil || !strings.Contains(err.Error(), "/does/not/exist") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want an error that names the missing file", err)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestGeneratedLogsReconcile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if written.LogBytes < 1<<20 || written.LogBytes > 1<<21 || written.RecordBytes < 1<<19 || jti == "" {
-		t.Errorf("%+v", written)
+		t.Errorf("got %+v, want 1 to 2 MB of log, at least 512 KB of records, and a jti", written)
 	}
 	r, err := reconcile.Run(t.Context(), reconcile.Config{
 		Log: logscan.Source{Paths: []string{filepath.Join(dir, logFile)}}, Records: logscan.Source{Paths: []string{filepath.Join(dir, recordsFile)}}, Keys: []reconcile.Key{{Name: auditRing}},
@@ -66,6 +66,6 @@ func TestGeneratedLogsReconcile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := &r.Summary; s.Total() != 0 || s.Signatures != written.Signatures || s.Declarations != written.Signatures {
-		t.Errorf("%+v, want %d signatures and no finding", s, written.Signatures)
+		t.Errorf("got %+v, want %d signatures and no findings", s, written.Signatures)
 	}
 }

@@ -29,7 +29,7 @@ func TestArguments(t *testing.T) {
 		var out bytes.Buffer
 		err := run(t.Context(), strings.Fields(args), &out, io.Discard)
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: error %v, want %q", args, err, want)
+			t.Errorf("%s: got error %v, want %q", args, err, want)
 		}
 		if out.Len() > 0 {
 			t.Errorf("%s: printed %q", args, out.String())
@@ -81,6 +81,6 @@ func TestFailedRunKeepsResults(t *testing.T) {
 		t.Error("the run did not fail")
 	}
 	if got := filetest.Read(t, path); string(got) != "earlier figures" {
-		t.Errorf("the file has %q, want the earlier figures", got)
+		t.Errorf("got %q, want the file unchanged", got)
 	}
 }

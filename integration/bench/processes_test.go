@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The test process plays the devstack, with a child named signet.
+// The test process stands in for the devstack, with a child named signet.
 func TestProcesses(t *testing.T) {
 	t.Parallel()
 	sleep, err := exec.LookPath("sleep")
@@ -27,11 +27,11 @@ func TestProcesses(t *testing.T) {
 	}
 	p := findProcesses(os.Getpid(), os.Getpid())
 	if p.pids[signetProcess] != cmd.Process.Pid {
-		t.Errorf("%+v, want the PID %d", p, cmd.Process.Pid)
+		t.Errorf("got %+v, want PID %d", p, cmd.Process.Pid)
 	}
 	p.resetPeaks()
 	if usages := p.read(); usages[signetProcess].peak <= 0 || usages[loadProcess].cpu <= 0 {
-		t.Errorf("%+v, want the memory of signet and the CPU time of this process", usages)
+		t.Errorf("got %+v, want signet's peak memory and this process's CPU time", usages)
 	}
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()

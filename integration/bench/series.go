@@ -106,9 +106,9 @@ func tokenGroups(levels []int) []group {
 
 type series struct {
 	addr string      // host:port of the server
-	ops  string      // host:port of its metrics, if it is Signet
+	ops  string      // host:port of the ops listener, if the server is Signet
 	tls  *tls.Config // nil for plain HTTP
-	pid  int         // of the replica, or zero for the devstack's
+	pid  int         // the replica's PID, or zero for the devstack's replica
 	// perResponse is the number of signatures or documents in a response. Rates and CPU
 	// time are reported per signature or document.
 	perResponse int

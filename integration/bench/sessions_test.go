@@ -21,7 +21,7 @@ func TestLongSessions(t *testing.T) {
 	// One figure for total memory, three for a session's size and four for latencies.
 	const wantFigures = 1 + 3 + 4
 	if len(figures) != wantFigures {
-		t.Errorf("%d figures, want %d", len(figures), wantFigures)
+		t.Errorf("got %d figures, want %d", len(figures), wantFigures)
 	}
 	var out bytes.Buffer
 	if err := printFigures(&out, figures); err != nil {
@@ -38,6 +38,6 @@ func TestSessionTarget(t *testing.T) {
 	var out bytes.Buffer
 	err := printFigures(&out, []figure{{Unit: "bytes", Worst: 601, AtMost: 600}})
 	if !errors.Is(err, errMissed) || !strings.Contains(out.String(), "<= 600 bytes MISSED") {
-		t.Errorf("%v\n%s", err, out.String())
+		t.Errorf("got %v, want errMissed and a MISSED row in:\n%s", err, out.String())
 	}
 }

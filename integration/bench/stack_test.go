@@ -12,7 +12,7 @@ func TestStartWithoutDevstack(t *testing.T) {
 	temporary := t.TempDir()
 	t.Setenv("TMPDIR", temporary)
 	if _, err := startStack(t.Context(), io.Discard); err == nil || !strings.Contains(err.Error(), "make bench") {
-		t.Errorf("error %v, want one that names make bench", err)
+		t.Errorf("got error %v, want it to mention make bench", err)
 	}
 	left, err := os.ReadDir(temporary)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 type tokenConfig struct {
 	levels []int         // connection counts
 	rounds int           // per measurement
-	length time.Duration // of a round
+	length time.Duration // duration of a round
 	quick  bool          // the rounds are too short to enforce most targets
 }
 
@@ -27,7 +27,7 @@ type round struct {
 	rate           float64            // signatures or documents per second
 	p50, p99, p999 float64            // latency in ns
 	cpu            map[string]float64 // µs per signature or document, by process
-	peak           int64              // of Signet's memory, in bytes
+	peak           int64              // Signet's peak memory, in bytes
 	batch          float64            // signatures per request from Signet to Vault
 	rejected       float64            // fraction of responses with status 503
 }

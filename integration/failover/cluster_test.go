@@ -104,7 +104,7 @@ func (c *cluster) seenHealthyBy(t *testing.T, n *node) bool {
 	return err == nil && !slices.ContainsFunc(shards, func(s redis.ClusterShard) bool { return !c.matchesLayout(s) })
 }
 
-// matchesLayout reports whether described names the expected primary and replica for its slots.
+// matchesLayout reports whether reported has the expected primary and replica for its slots.
 func (c *cluster) matchesLayout(described redis.ClusterShard) bool {
 	roles := map[string]string{}
 	for _, n := range described.Nodes {

@@ -10,8 +10,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// outageCount returns the number of primaries to kill: ten in a soak test, and otherwise the
-// given number.
+// outageCount returns the number of primaries to kill: ten in a soak test, and otherwise
+// normal.
 func outageCount(normal int) int {
 	if realtest.Soak() {
 		return 10

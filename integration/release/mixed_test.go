@@ -57,7 +57,7 @@ func (i *installation) checkVault(t *testing.T) {
 		// Two changes are expected: the auditor may hash with non-default audit devices, and
 		// there is a new policy for operators who revoke keys.
 		if !strings.Contains(change, " signet-auditor ") && !strings.HasSuffix(change, " signet-key-operator") {
-			t.Errorf("vault init %s", change)
+			t.Errorf("unexpected change: vault init %s", change)
 		}
 	}
 	i.run(t, i.head.binary, "vault", "check") // fails on any finding

@@ -109,7 +109,7 @@ func readWriteDelete(t *testing.T, s *suite) {
 		Value string `json:"value"`
 	}
 	if _, err := c.Read(t.Context(), path, &out); err != nil || out.Value != "y" {
-		t.Fatalf("read %q, %v", out.Value, err)
+		t.Fatalf("Read = %q, %v; want y", out.Value, err)
 	}
 	if _, err := c.Delete(t.Context(), path); err != nil {
 		t.Fatal(err)

@@ -60,7 +60,7 @@ func TestRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := fetch(t, http.MethodGet, addr, "/.well-known/jwks.json"); got != document {
-		t.Errorf("the JWK set is %s, want %s", got, document)
+		t.Errorf("got JWKS %s, want %s", got, document)
 	}
 	checkToken(t, fetch(t, http.MethodPost, addr, "/oauth2/token"))
 
@@ -87,7 +87,7 @@ func checkToken(t *testing.T, body string) {
 	}
 	const shortestSignetToken = 400 // characters
 	if len(got.AccessToken) < shortestSignetToken {
-		t.Errorf("the token has %d characters, want at least %d, as Signet's have", len(got.AccessToken), shortestSignetToken)
+		t.Errorf("got a %d-character token, want at least %d to match Signet's", len(got.AccessToken), shortestSignetToken)
 	}
 	var claims jwt.Claims
 	if err := token.UnsafeClaimsWithoutVerification(&claims); err != nil {
@@ -112,7 +112,7 @@ func TestStart(t *testing.T) {
 		t.Error("the server runs in the test's process")
 	}
 	if got := fetch(t, http.MethodGet, p.Addr, "/.well-known/jwks.json"); got != document {
-		t.Errorf("the JWK set is %s, want %s", got, document)
+		t.Errorf("got JWKS %s, want %s", got, document)
 	}
 	p.Stop()
 	if !p.cmd.ProcessState.Success() {
@@ -126,6 +126,6 @@ func TestStartRejectsMultilineJWKS(t *testing.T) {
 	p, err := Start([]byte("{\n}"))
 	if err == nil {
 		p.Stop()
-		t.Error("Start accepted a document of two lines")
+		t.Error("Start accepted a multiline JWKS")
 	}
 }

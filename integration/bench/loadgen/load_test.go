@@ -69,7 +69,7 @@ func TestRun(t *testing.T) {
 		t.Errorf("counted %d rejections, want %d", r.Rejected, rejected.Load())
 	}
 	if r.P50 <= 0 || r.P99 < r.P50 || r.P999 < r.P99 {
-		t.Errorf("want positive, increasing percentiles: %s, %s, %s", r.P50, r.P99, r.P999)
+		t.Errorf("got percentiles %s, %s, %s; want them positive and increasing", r.P50, r.P99, r.P999)
 	}
 	if edges != 2 {
 		t.Errorf("Edge was called %d times, want 2", edges)
@@ -89,9 +89,9 @@ func TestRunFails(t *testing.T) {
 		change func(*Config)
 		want   string // substring of the error
 	}{
-		"another status than 200": {change: func(*Config) {}, want: "status 429: too busy"},
-		"no server":               {change: func(cfg *Config) { cfg.Addr = "127.0.0.1:1" }, want: "refused"},
-		"a caller's error":        {change: func(cfg *Config) { cfg.NewCaller = failingCaller }, want: errCaller.Error()},
+		"non-200 status": {change: func(*Config) {}, want: "status 429: too busy"},
+		"no server":      {change: func(cfg *Config) { cfg.Addr = "127.0.0.1:1" }, want: "refused"},
+		"caller error":   {change: func(cfg *Config) { cfg.NewCaller = failingCaller }, want: errCaller.Error()},
 	} {
 		cfg := configFor(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "too busy", http.StatusTooManyRequests) })
 		cfg.Length = 10 * time.Millisecond
@@ -123,7 +123,7 @@ func TestPercentile(t *testing.T) {
 		}
 	}
 	if got := percentile(sorted[:1], 500); got != 1 {
-		t.Errorf("median of {1}: got %d", got)
+		t.Errorf("median of {1}: got %d, want 1", got)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestReader(t *testing.T) {
 		body   string
 	}{
 		"Content-Length":              {stream: "HTTP/1.1 200 OK\r\ncontent-length:  2\t\r\nX: y\r\n\r\nab", status: 200, body: "ab"},
-		"a status without a text":     {stream: "HTTP/1.1 404\r\nContent-Length: 1\r\n\r\na", status: 404, body: "a"},
+		"no reason phrase":            {stream: "HTTP/1.1 404\r\nContent-Length: 1\r\n\r\na", status: 404, body: "a"},
 		"chunks":                      {stream: chunked + "2\r\nab\r\nA\r\n0123456789\r\n0\r\n\r\n", status: 200, body: "ab0123456789"},
 		"response after a longer one": {stream: chunked + "3\r\nabc\r\n0\r\n\r\nHTTP/1.1 503 No\r\nContent-Length: 1\r\n\r\nx", status: 503, body: "x"},
 	} {
