@@ -224,7 +224,7 @@ func verifyOpenSSL(t *testing.T, token, algorithm string, key jose.JSONWebKey) {
 		t.Fatal(err)
 	}
 	if public, ok := key.Key.(*ecdsa.PublicKey); ok {
-		signature = ecdsaSignatureInDER(t, signature, public)
+		signature = ecdsaSignatureToDER(t, signature, public)
 	}
 	publicFile := filetest.New(t, "public.pem", pemtest.Public(t, key.Key))
 	signatureFile := filetest.New(t, "signature", signature)
@@ -249,9 +249,9 @@ func verifyOpenSSL(t *testing.T, token, algorithm string, key jose.JSONWebKey) {
 	}
 }
 
-// ecdsaSignatureInDER converts a JWS signature with fixed-length R and S (RFC 7518
+// ecdsaSignatureToDER converts a JWS signature with fixed-length R and S (RFC 7518
 // section 3.4) to the DER encoding that openssl expects.
-func ecdsaSignatureInDER(t *testing.T, signature []byte, key *ecdsa.PublicKey) []byte {
+func ecdsaSignatureToDER(t *testing.T, signature []byte, key *ecdsa.PublicKey) []byte {
 	t.Helper()
 	size := (key.Curve.Params().BitSize + 7) / 8
 	if len(signature) != 2*size {

@@ -21,15 +21,15 @@ import (
 // A fault is a misconfiguration that signet vault check must detect.
 //
 // This file abbreviates Vault paths: M is the transit mount, R a ring's signing key, and K
-// the refresh token MAC key. checkedSetup.path expands them.
+// the refresh token MAC key. checkFixture.path expands them.
 type fault struct {
 	name string
 	// inject introduces the fault into a clean setup.
-	inject func(t *testing.T, c *checkedSetup)
+	inject func(t *testing.T, c *checkFixture)
 	// finding is a prefix of the line that the check must print.
 	finding string
 	// repair follows the finding's advice. If nil, the commands in the finding are run.
-	repair func(t *testing.T, c *checkedSetup, finding string)
+	repair func(t *testing.T, c *checkFixture, finding string)
 }
 
 // TestVaultCheck injects one fault at a time. signet vault check must report each, and
@@ -43,10 +43,10 @@ func TestVaultCheck(t *testing.T) {
 	vault := integration.NewVault(t)
 	enableDiscardedAudit(t, vault)
 	// Each case repairs its fault, so the setup is recreated only after a failure.
-	var c *checkedSetup
+	var c *checkFixture
 	for i, f := range slices.Concat(keyFaults(), policyFaults(), credentialFaults(), auditFaults()) {
 		if c == nil {
-			c = newCheckedSetup(t, vault, "check"+strconv.Itoa(i))
+			c = newCheckFixture(t, vault, "check"+strconv.Itoa(i))
 			c.wantNoFindings(t)
 		}
 		passed := t.Run(f.name, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestVaultCheck(t *testing.T) {
 			if f.repair != nil {
 				f.repair(t, c, finding)
 			} else {
-				c.runCommandsOf(t, finding)
+				c.runSuggestedCommands(t, finding)
 			}
 			c.wantNoFindings(t)
 		})
@@ -81,7 +81,7 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 	integration.OnlyOn(t, integration.Process, integration.Docker) // enables an audit device
 	vault := integration.NewVault(t)
 	enableDiscardedAudit(t, vault)
-	c := newCheckedSetup(t, vault, "unchanged")
+	c := newCheckFixture(t, vault, "unchanged")
 	for range 2 {
 		c.write(t, "M/keys/R/rotate", nil)
 	}
@@ -121,22 +121,22 @@ func TestVaultCheckIsReadOnly(t *testing.T) {
 
 // useAnotherKey repairs an irreversible fault, such as an exportable key, as the check
 // advises: it configures a new key name and runs the command that creates the key.
-func useAnotherKey(t *testing.T, c *checkedSetup, finding string) {
+func useAnotherKey(t *testing.T, c *checkFixture, finding string) {
 	t.Helper()
 	if !strings.Contains(finding, "set a different key name under rings") {
 		t.Errorf("the finding does not advise another key name: %s", finding)
 	}
 	c.ring += "-2"
 	c.writeConfig(t)
-	c.runCommandsOf(t, finding)
+	c.runSuggestedCommands(t, finding)
 }
 
 // keyFaults returns faults in the transit keys.
 func keyFaults() []fault {
-	setTrue := func(field string) func(*testing.T, *checkedSetup) {
-		return func(t *testing.T, c *checkedSetup) { c.write(t, "M/keys/R/config", map[string]any{field: true}) }
+	setTrue := func(field string) func(*testing.T, *checkFixture) {
+		return func(t *testing.T, c *checkFixture) { c.write(t, "M/keys/R/config", map[string]any{field: true}) }
 	}
-	deleteKey := func(t *testing.T, c *checkedSetup) {
+	deleteKey := func(t *testing.T, c *checkFixture) {
 		c.write(t, "M/keys/R/config", map[string]any{"deletion_allowed": true})
 		c.vault.Must(t, http.MethodDelete, c.path("M/keys/R"), nil)
 	}
@@ -153,12 +153,12 @@ func keyFaults() []fault {
 func policyFaults() []fault {
 	const issuer, keeper = "signet-issuer", "signet-keeper"
 	// allow adds a rule to a policy.
-	allow := func(policy, path, capabilities string) func(*testing.T, *checkedSetup) {
-		return func(t *testing.T, c *checkedSetup) { c.allow(t, policy, path, capabilities) }
+	allow := func(policy, path, capabilities string) func(*testing.T, *checkFixture) {
+		return func(t *testing.T, c *checkFixture) { c.allow(t, policy, path, capabilities) }
 	}
 	// edit applies a regexp replacement to a policy.
-	edit := func(policy, pattern, replacement string) func(*testing.T, *checkedSetup) {
-		return func(t *testing.T, c *checkedSetup) {
+	edit := func(policy, pattern, replacement string) func(*testing.T, *checkFixture) {
+		return func(t *testing.T, c *checkFixture) {
 			t.Helper()
 			before := c.readPolicy(t, policy)
 			after := regexp.MustCompile(pattern).ReplaceAllString(before, replacement)
@@ -169,7 +169,7 @@ func policyFaults() []fault {
 		}
 	}
 	// addPolicy attaches a second policy that lets the issuer configure every key.
-	addPolicy := func(t *testing.T, c *checkedSetup) {
+	addPolicy := func(t *testing.T, c *checkFixture) {
 		c.writePolicy(t, "another", c.path("path \"M/keys/*\" { capabilities = [\"update\"] }"))
 		c.write(t, "auth/approle/role/signet-issuer", map[string]any{"token_policies": []string{issuer, "another"}})
 	}
@@ -208,44 +208,44 @@ func policyFaults() []fault {
 func credentialFaults() []fault {
 	// useNewCredentials runs the finding's commands, which write credentials to the
 	// directory "new", and points the configuration at it.
-	useNewCredentials := func(t *testing.T, c *checkedSetup, finding string) {
-		c.runCommandsOf(t, finding)
+	useNewCredentials := func(t *testing.T, c *checkFixture, finding string) {
+		c.runSuggestedCommands(t, finding)
 		c.issuerDir = "new"
 		c.issuerAuth = c.appRoleAuth("new")
 	}
 	return []fault{
-		{name: "DefaultPolicy", inject: func(t *testing.T, c *checkedSetup) {
+		{name: "DefaultPolicy", inject: func(t *testing.T, c *checkFixture) {
 			c.write(t, "auth/approle/role/signet-issuer", map[string]any{"token_no_default_policy": false})
 		}, finding: "warn issuer: its token has the default policy"},
-		{name: "RootAsIssuer", inject: func(t *testing.T, c *checkedSetup) { c.issuerAuth = c.tokenAuth(t, c.vault.RootToken) }, finding: "fail issuer: uses a root token", repair: useNewCredentials},
-		{name: "RoleDeleted", inject: func(t *testing.T, c *checkedSetup) {
+		{name: "RootAsIssuer", inject: func(t *testing.T, c *checkFixture) { c.issuerAuth = c.tokenAuth(t, c.vault.RootToken) }, finding: "fail issuer: uses a root token", repair: useNewCredentials},
+		{name: "RoleDeleted", inject: func(t *testing.T, c *checkFixture) {
 			c.vault.Must(t, http.MethodDelete, "auth/approle/role/signet-issuer", nil)
 		}, finding: "fail issuer: Vault rejected the credentials under vault.auth", repair: useNewCredentials},
-		{name: "SingleUseSecretID", inject: func(t *testing.T, c *checkedSetup) {
+		{name: "SingleUseSecretID", inject: func(t *testing.T, c *checkFixture) {
 			c.write(t, "auth/approle/role/signet-issuer", map[string]any{"secret_id_num_uses": 1})
 			resp := c.vault.Must(t, http.MethodPost, "auth/approle/role/signet-issuer/secret-id", nil)
 			secretID, _ := resp["secret_id"].(string)
 			filetest.Write(t, filepath.Join(c.dir, c.issuerDir, "secret_id"), secretID)
 		}, finding: "fail issuer: its credentials are single-use", repair: useNewCredentials},
 		// The keeper authenticates with a copy of the issuer's credentials.
-		{name: "SharedIdentity", inject: func(t *testing.T, c *checkedSetup) {
+		{name: "SharedIdentity", inject: func(t *testing.T, c *checkFixture) {
 			if err := os.CopyFS(filepath.Join(c.dir, "copy"), os.DirFS(filepath.Join(c.dir, c.issuerDir))); err != nil {
 				t.Fatal(err)
 			}
 			c.keeperAuth = c.appRoleAuth("copy")
-		}, finding: "fail keeper: is the same identity as the issuer", repair: func(t *testing.T, c *checkedSetup, finding string) {
+		}, finding: "fail keeper: is the same identity as the issuer", repair: func(t *testing.T, c *checkFixture, finding string) {
 			// Earlier repairs wrote the issuer's credentials to "new", so the keeper needs
 			// a different directory.
-			c.runCommandsOf(t, strings.ReplaceAll(finding, "DIR", filepath.Join(c.dir, "keepers")))
+			c.runSuggestedCommands(t, strings.ReplaceAll(finding, "DIR", filepath.Join(c.dir, "keepers")))
 			c.keeperAuth = c.appRoleAuth("keepers")
 		}},
-		{name: "UnprivilegedOperator", inject: func(t *testing.T, c *checkedSetup) { c.operatorToken = c.vault.NewToken(t, "default") }, finding: "unknown sys/audit: the operator's token cannot read it", repair: useAuditorToken},
+		{name: "UnprivilegedOperator", inject: func(t *testing.T, c *checkFixture) { c.operatorToken = c.vault.NewToken(t, "default") }, finding: "unknown sys/audit: the operator's token cannot read it", repair: useAuditorToken},
 	}
 }
 
 // useAuditorToken runs the check with a token that has the signet-auditor policy, which is all
 // that the check needs.
-func useAuditorToken(t *testing.T, c *checkedSetup, finding string) {
+func useAuditorToken(t *testing.T, c *checkFixture, finding string) {
 	t.Helper()
 	if !strings.Contains(finding, "VAULT_TOKEN") && !strings.Contains(finding, "signet-auditor") {
 		t.Errorf("the finding does not advise another token: %s", finding)
@@ -256,13 +256,13 @@ func useAuditorToken(t *testing.T, c *checkedSetup, finding string) {
 // auditFaults returns faults that disable Vault's audit log or leak secrets into it.
 func auditFaults() []fault {
 	// tune exempts request or response fields from hashing in the audit log.
-	tune := func(setting, members string) func(*testing.T, *checkedSetup) {
-		return func(t *testing.T, c *checkedSetup) {
+	tune := func(setting, members string) func(*testing.T, *checkFixture) {
+		return func(t *testing.T, c *checkFixture) {
 			c.write(t, "sys/mounts/"+c.name+"/tune", map[string]any{setting: members})
 		}
 	}
 	return []fault{
-		{name: "NoAuditDevice", inject: func(t *testing.T, c *checkedSetup) { c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil) }, finding: "warn sys/audit: no audit device is enabled"},
+		{name: "NoAuditDevice", inject: func(t *testing.T, c *checkFixture) { c.vault.Must(t, http.MethodDelete, "sys/audit/file", nil) }, finding: "warn sys/audit: no audit device is enabled"},
 		// The hmac in a response is the refresh token MAC secret. The advised command
 		// removes hmac from the list and must keep key_version.
 		{name: "SecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac,key_version"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
@@ -270,15 +270,15 @@ func auditFaults() []fault {
 		{name: "OnlySecretsInTheLog", inject: tune("audit_non_hmac_response_keys", "hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret"},
 		// Vault verifies HS256 tokens, so the hmac in a request is a token's signature.
 		{name: "VerifiedMACsInTheLog", inject: tune("audit_non_hmac_request_keys", "input,hmac"), finding: "fail sys/mounts/M/tune: audit_non_hmac_request_keys includes hmac, so Vault's audit log contains signatures"},
-		{name: "RawLog", inject: func(t *testing.T, c *checkedSetup) {
+		{name: "RawLog", inject: func(t *testing.T, c *checkFixture) {
 			c.vault.Must(t, http.MethodPut, "sys/audit/raw", map[string]any{"type": "file", "options": map[string]string{"file_path": "/dev/null", "log_raw": "true"}})
 		}, finding: "fail sys/audit/raw/: log_raw is set"},
 	}
 }
 
-// A checkedSetup is a configuration and the transit mount that signet vault init prepared
+// A checkFixture is a configuration and the transit mount that signet vault init prepared
 // for it.
-type checkedSetup struct {
+type checkFixture struct {
 	vault *integration.Vault
 	dir   string // holds the configuration and credentials
 	name  string // mount name and key name prefix
@@ -293,10 +293,10 @@ type checkedSetup struct {
 	operatorToken string // VAULT_TOKEN for the check, if any
 }
 
-// newCheckedSetup prepares a mount and a configuration that pass the check.
-func newCheckedSetup(t *testing.T, vault *integration.Vault, name string) *checkedSetup {
+// newCheckFixture prepares a mount and a configuration that pass the check.
+func newCheckFixture(t *testing.T, vault *integration.Vault, name string) *checkFixture {
 	t.Helper()
-	c := &checkedSetup{
+	c := &checkFixture{
 		vault: vault, dir: t.TempDir(), name: name, ring: name + "-ring", hs256Ring: name + "-hs256", macKey: name + "-refresh",
 		operatorToken: vault.RootToken,
 	}
@@ -309,12 +309,12 @@ func newCheckedSetup(t *testing.T, vault *integration.Vault, name string) *check
 }
 
 // appRoleAuth returns an auth section for the AppRole credentials in dir.
-func (c *checkedSetup) appRoleAuth(dir string) string {
+func (c *checkFixture) appRoleAuth(dir string) string {
 	return fmt.Sprintf("{method: approle, role_id: {file: %[1]s/role_id}, secret_id: {file: %[1]s/secret_id}}", dir)
 }
 
 // tokenAuth returns an auth section for an existing token.
-func (c *checkedSetup) tokenAuth(t *testing.T, token string) string {
+func (c *checkFixture) tokenAuth(t *testing.T, token string) string {
 	t.Helper()
 	path := filepath.Join(c.dir, "token")
 	filetest.Write(t, path, token)
@@ -322,7 +322,7 @@ func (c *checkedSetup) tokenAuth(t *testing.T, token string) string {
 }
 
 // writeConfig writes the configuration and returns its path.
-func (c *checkedSetup) writeConfig(t *testing.T) string {
+func (c *checkFixture) writeConfig(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(c.dir, "signet.yaml")
 	text := fmt.Sprintf(`issuer: https://tokens.example.com
@@ -339,74 +339,74 @@ redis: {addresses: ["127.0.0.1:6379"], insecure: true}
 }
 
 // runSignet runs a signet command with the root token and requires it to succeed.
-func (c *checkedSetup) runSignet(t *testing.T, args ...string) {
+func (c *checkFixture) runSignet(t *testing.T, args ...string) {
 	t.Helper()
 	integration.Command{Program: integration.SignetForCommands(t), VaultToken: c.vault.RootToken}.Run(t, args...).Want(t, 0)
 }
 
 // check runs signet vault check, which exits 3 if it has findings and 0 otherwise.
-func (c *checkedSetup) check(t *testing.T) integration.Result {
+func (c *checkFixture) check(t *testing.T) integration.Result {
 	t.Helper()
 	command := integration.Command{Program: integration.SignetForCommands(t), VaultToken: c.operatorToken}
 	return command.Run(t, "vault", "check", "--config", c.writeConfig(t))
 }
 
 // wantNoFindings runs the check and requires it to pass.
-func (c *checkedSetup) wantNoFindings(t *testing.T) {
+func (c *checkFixture) wantNoFindings(t *testing.T) {
 	t.Helper()
-	if checked := c.check(t).Want(t, 0); !regexp.MustCompile(`\A\d+ checks passed\n\z`).MatchString(checked.Stdout) {
-		t.Fatalf("want no findings, got:\n%s", checked.Stdout)
+	if result := c.check(t).Want(t, 0); !regexp.MustCompile(`\A\d+ checks passed\n\z`).MatchString(result.Stdout) {
+		t.Fatalf("want no findings, got:\n%s", result.Stdout)
 	}
 }
 
 // wantFinding runs the check and returns the first finding with the given prefix. It
 // fails the test if there is none.
-func (c *checkedSetup) wantFinding(t *testing.T, prefix string) string {
+func (c *checkFixture) wantFinding(t *testing.T, prefix string) string {
 	t.Helper()
-	checked := c.check(t).Want(t, 3)
-	for line := range strings.Lines(checked.Stdout) {
-		withoutColumns := strings.Join(strings.Fields(line), " ")
-		if strings.HasPrefix(withoutColumns, prefix) {
+	result := c.check(t).Want(t, 3)
+	for line := range strings.Lines(result.Stdout) {
+		normalized := strings.Join(strings.Fields(line), " ")
+		if strings.HasPrefix(normalized, prefix) {
 			return line
 		}
 	}
-	t.Fatalf("no finding starts with %q:\n%s", prefix, checked.Stdout)
+	t.Fatalf("no finding starts with %q:\n%s", prefix, result.Stdout)
 	return ""
 }
 
-func (c *checkedSetup) readPolicy(t *testing.T, name string) string {
+func (c *checkFixture) readPolicy(t *testing.T, name string) string {
 	t.Helper()
 	text, _ := c.vault.Must(t, http.MethodGet, "sys/policies/acl/"+name, nil)["policy"].(string)
 	return text
 }
 
-func (c *checkedSetup) writePolicy(t *testing.T, name, text string) {
+func (c *checkFixture) writePolicy(t *testing.T, name, text string) {
 	t.Helper()
 	c.vault.Must(t, http.MethodPut, "sys/policies/acl/"+name, map[string]any{"policy": text})
 }
 
 // allow adds a rule to a policy.
-func (c *checkedSetup) allow(t *testing.T, policy, path, capabilities string) {
+func (c *checkFixture) allow(t *testing.T, policy, path, capabilities string) {
 	t.Helper()
 	rule := fmt.Sprintf("\npath %q { capabilities = [%s] }\n", c.path(path), capabilities)
 	c.writePolicy(t, policy, c.readPolicy(t, policy)+rule)
 }
 
 // path expands the abbreviations M, R and K.
-func (c *checkedSetup) path(abbreviated string) string {
+func (c *checkFixture) path(abbreviated string) string {
 	return strings.NewReplacer("M/", c.name+"/", "/R", "/"+c.ring, "/K", "/"+c.macKey).Replace(abbreviated)
 }
 
 // write posts fields to a Vault path, which may be abbreviated.
-func (c *checkedSetup) write(t *testing.T, path string, fields map[string]any) {
+func (c *checkFixture) write(t *testing.T, path string, fields map[string]any) {
 	t.Helper()
 	c.vault.Must(t, http.MethodPost, c.path(path), fields)
 }
 
 var quotedCommand = regexp.MustCompile("`([^`]+)`")
 
-// runCommandsOf runs the commands in a finding, replacing the placeholder DIR with "new".
-func (c *checkedSetup) runCommandsOf(t *testing.T, finding string) {
+// runSuggestedCommands runs the commands in a finding, replacing the placeholder DIR with "new".
+func (c *checkFixture) runSuggestedCommands(t *testing.T, finding string) {
 	t.Helper()
 	commands := quotedCommand.FindAllStringSubmatch(finding, -1)
 	if len(commands) == 0 {
@@ -420,7 +420,7 @@ func (c *checkedSetup) runCommandsOf(t *testing.T, finding string) {
 
 // runCommand runs a signet or vault command. The Vault CLI may not be installed, so vault
 // commands are translated to API calls.
-func (c *checkedSetup) runCommand(t *testing.T, words []string) {
+func (c *checkFixture) runCommand(t *testing.T, words []string) {
 	t.Helper()
 	switch {
 	case words[0] == "signet":

@@ -155,11 +155,11 @@ func (c *compose) run(ctx context.Context, args ...string) (string, error) {
 func readDemoClient(t *testing.T) integration.Client {
 	t.Helper()
 	raw := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "compose", "clients.yaml"))
-	found := regexp.MustCompile(`client secret +(sgc_\S+)`).FindSubmatch(raw)
-	if found == nil {
+	match := regexp.MustCompile(`client secret +(sgc_\S+)`).FindSubmatch(raw)
+	if match == nil {
 		t.Fatal("deploy/compose/clients.yaml does not have the demo client's secret in a comment")
 	}
-	return integration.Client{ID: "demo", Secret: string(found[1])}
+	return integration.Client{ID: "demo", Secret: string(match[1])}
 }
 
 // remaining returns the time until ctx's deadline.

@@ -32,9 +32,9 @@ type Response struct {
 }
 
 // Post sends a form with HTTP Basic client authentication.
-func (s *Signet) Post(t testing.TB, path string, as Client, form url.Values) Response {
+func (s *Signet) Post(t testing.TB, path string, client Client, form url.Values) Response {
 	t.Helper()
-	resp, err := s.TryPost(path, as, form)
+	resp, err := s.TryPost(path, client, form)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,21 +42,21 @@ func (s *Signet) Post(t testing.TB, path string, as Client, form url.Values) Res
 }
 
 // TryPost is like Post but returns the error, for goroutines that must not call t.Fatal.
-func (s *Signet) TryPost(path string, as Client, form url.Values) (Response, error) {
+func (s *Signet) TryPost(path string, client Client, form url.Values) (Response, error) {
 	req, err := http.NewRequest(http.MethodPost, s.URL+path, strings.NewReader(form.Encode())) //nolint:noctx // the client has a timeout
 	if err != nil {
 		return Response{}, fmt.Errorf("building request: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	// RFC 6749 section 2.3.1 requires form-encoding the ID and secret.
-	req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
+	req.SetBasicAuth(url.QueryEscape(client.ID), url.QueryEscape(client.Secret))
 	return s.Send(req)
 }
 
 // PostJSON sends a JSON body with the client's credentials.
-func (s *Signet) PostJSON(t testing.TB, path string, as Client, body any) Response {
+func (s *Signet) PostJSON(t testing.TB, path string, client Client, body any) Response {
 	t.Helper()
-	resp, err := s.TryPostJSON(path, as, body)
+	resp, err := s.TryPostJSON(path, client, body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func (s *Signet) PostJSON(t testing.TB, path string, as Client, body any) Respon
 }
 
 // TryPostJSON is like PostJSON but returns the error.
-func (s *Signet) TryPostJSON(path string, as Client, body any) (Response, error) {
+func (s *Signet) TryPostJSON(path string, client Client, body any) (Response, error) {
 	raw, err := json.Marshal(body)
 	if err != nil {
 		return Response{}, fmt.Errorf("encoding: %w", err)
@@ -74,18 +74,18 @@ func (s *Signet) TryPostJSON(path string, as Client, body any) (Response, error)
 		return Response{}, fmt.Errorf("building request: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/json")
-	req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
+	req.SetBasicAuth(url.QueryEscape(client.ID), url.QueryEscape(client.Secret))
 	return s.Send(req)
 }
 
 // Request sends a request with the client's credentials and no body.
-func (s *Signet) Request(t testing.TB, method, path string, as Client) Response {
+func (s *Signet) Request(t testing.TB, method, path string, client Client) Response {
 	t.Helper()
 	req, err := http.NewRequest(method, s.URL+path, http.NoBody) //nolint:noctx // the client has a timeout
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
+	req.SetBasicAuth(url.QueryEscape(client.ID), url.QueryEscape(client.Secret))
 	resp, err := s.Send(req)
 	if err != nil {
 		t.Fatal(err)
@@ -217,36 +217,36 @@ func (r Response) String(t testing.TB, name string) string {
 }
 
 // ClientCredentials obtains an access token with the client_credentials grant.
-func (s *Signet) ClientCredentials(t testing.TB, as Client) string {
+func (s *Signet) ClientCredentials(t testing.TB, client Client) string {
 	t.Helper()
-	return s.Post(t, "/oauth2/token", as, url.Values{"grant_type": {"client_credentials"}}).
+	return s.Post(t, "/oauth2/token", client, url.Values{"grant_type": {"client_credentials"}}).
 		Want(t, http.StatusOK).String(t, "access_token")
 }
 
 // StartSession starts a session for subject and returns its access and refresh tokens.
-func (s *Signet) StartSession(t testing.TB, as Client, subject string) (access, refresh string) {
+func (s *Signet) StartSession(t testing.TB, client Client, subject string) (access, refresh string) {
 	t.Helper()
-	r := s.PostJSON(t, "/v1/tokens", as, map[string]any{"subject": subject, "refresh": true}).Want(t, http.StatusOK)
+	r := s.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject, "refresh": true}).Want(t, http.StatusOK)
 	return r.String(t, "access_token"), r.String(t, "refresh_token")
 }
 
 // IssueWithRing returns an access token for subject, signed by the given ring.
-func (s *Signet) IssueWithRing(t testing.TB, as Client, subject, ring string) string {
+func (s *Signet) IssueWithRing(t testing.TB, client Client, subject, ring string) string {
 	t.Helper()
-	return s.PostJSON(t, "/v1/tokens", as, map[string]any{"subject": subject, "ring": ring}).
+	return s.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject, "ring": ring}).
 		Want(t, http.StatusOK).String(t, "access_token")
 }
 
 // Refresh redeems a refresh token and returns the response, whatever its status.
-func (s *Signet) Refresh(t testing.TB, as Client, token string) Response {
+func (s *Signet) Refresh(t testing.TB, client Client, token string) Response {
 	t.Helper()
-	return s.Post(t, "/oauth2/token", as, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {token}})
+	return s.Post(t, "/oauth2/token", client, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {token}})
 }
 
 // Active introspects a token and reports whether it is active.
-func (s *Signet) Active(t testing.TB, as Client, token string) bool {
+func (s *Signet) Active(t testing.TB, client Client, token string) bool {
 	t.Helper()
-	active, ok := s.Post(t, "/oauth2/introspect", as, url.Values{"token": {token}}).Want(t, http.StatusOK).JSON["active"].(bool)
+	active, ok := s.Post(t, "/oauth2/introspect", client, url.Values{"token": {token}}).Want(t, http.StatusOK).JSON["active"].(bool)
 	if !ok {
 		t.Fatal("introspection response has no boolean \"active\" member")
 	}

@@ -24,10 +24,10 @@ func TestInitThroughLaggingStandby(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process)
 	for name, c := range map[string]struct {
-		hidesFromLookup bool
-		wantRejected    []string
+		lookupLags   bool
+		wantRejected []string
 	}{
-		"one standby": {hidesFromLookup: true, wantRejected: []string{"no handler for route", "no mount entry found", "permission denied"}},
+		"one standby": {lookupLags: true, wantRejected: []string{"no handler for route", "no mount entry found", "permission denied"}},
 		// Behind a load balancer, one node may find a SecretID that the next node lacks.
 		"several standbys": {wantRejected: []string{"invalid role or secret ID"}},
 	} {
@@ -35,7 +35,7 @@ func TestInitThroughLaggingStandby(t *testing.T) {
 			t.Parallel()
 			vault, redis := integration.NewVault(t), integration.NewRedis(t)
 			vault.EnableAudit(t)
-			standby := newLaggingStandby(t, vault, c.hidesFromLookup)
+			standby := newLaggingStandby(t, vault, c.lookupLags)
 			out := integration.Command{VaultToken: vault.RootToken}.Run(t, "init", "--dir", t.TempDir(),
 				"--issuer", "http://"+integration.FreeAddr(t), "--vault", standby.URL, "--redis", redis.Addr).Want(t, 0, " checks passed").Output()
 			if strings.Contains(out, "lockout") || strings.Contains(out, "not checked") {
@@ -49,7 +49,7 @@ func TestInitThroughLaggingStandby(t *testing.T) {
 			}
 			const lockoutThreshold = 5 // Vault's default
 			failedLogins := standby.rejected["invalid role or secret ID"]
-			if failedLogins >= lockoutThreshold || c.hidesFromLookup && failedLogins > 0 {
+			if failedLogins >= lockoutThreshold || c.lookupLags && failedLogins > 0 {
 				t.Errorf("got %d failed logins", failedLogins)
 			}
 		})
@@ -64,21 +64,21 @@ const standbyLag = time.Second
 type laggingStandby struct {
 	*httptest.Server
 
-	active          *httputil.ReverseProxy
-	hidesFromLookup bool // whether SecretID lookups lag too
+	active     *httputil.ReverseProxy
+	lookupLags bool // whether SecretID lookups lag too
 
 	mu       sync.Mutex
 	written  map[string]time.Time // by path, SecretID or token
 	rejected map[string]int       // by message
 }
 
-func newLaggingStandby(t *testing.T, vault *integration.Vault, hidesFromLookup bool) *laggingStandby {
+func newLaggingStandby(t *testing.T, vault *integration.Vault, lookupLags bool) *laggingStandby {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &laggingStandby{hidesFromLookup: hidesFromLookup, written: map[string]time.Time{}, rejected: map[string]int{}}
+	s := &laggingStandby{lookupLags: lookupLags, written: map[string]time.Time{}, rejected: map[string]int{}}
 	s.active = httputil.NewSingleHostReverseProxy(target)
 	s.active.ModifyResponse = s.recordWrite
 	s.Server = httptest.NewServer(s)
@@ -142,7 +142,7 @@ func (s *laggingStandby) staleResponse(r *http.Request) (status int, message str
 		status, message = http.StatusBadRequest, "no mount entry found"
 	case path.Base(p) == "login" && unseen(body.SecretID):
 		status, message = http.StatusBadRequest, "invalid role or secret ID"
-	case path.Base(p) == "lookup" && unseen(body.SecretID) && s.hidesFromLookup,
+	case path.Base(p) == "lookup" && unseen(body.SecretID) && s.lookupLags,
 		r.Method == http.MethodGet && (unseen(p) || path.Base(p) == "role-id" && unseen(path.Dir(p))):
 		status, message = http.StatusNotFound, "not found"
 	default:

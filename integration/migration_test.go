@@ -38,7 +38,7 @@ func TestMigration(t *testing.T) {
 		{name: "long JWKS cache", try: slow.verify},
 		{name: "go-oidc", try: func(token string) error { return restarted(token) }},
 		{name: "go-oidc, never restarted, without ES256", try: func(token string) error {
-			if strings.HasPrefix(token, headerOfES256) {
+			if strings.HasPrefix(token, es256HeaderPrefix) {
 				return nil
 			}
 			return old(token)
@@ -67,7 +67,7 @@ func TestLongMigration(t *testing.T) {
 		}
 	}
 	m.verifiers = []example{
-		p.golang(t, "golang-jwt and keyfunc", "Go", 0), p.golang(t, "go-oidc", otherGo, 0), p.golang(t, "jwx", otherGo, 1), p.node(t), p.python(t), p.ruby(t),
+		p.golang(t, "golang-jwt and keyfunc", "Go", 0), p.golang(t, "go-oidc", otherGoSection, 0), p.golang(t, "jwx", otherGoSection, 1), p.node(t), p.python(t), p.ruby(t),
 	}
 	m.run(t, func() {
 		for _, c := range m.clients {
@@ -112,9 +112,9 @@ func newMigration(t *testing.T) *migration {
 	m.former = newFormerIssuer(t, m.issuer, append(m.clients, m.login)...)
 	m.sessions = map[string]string{"alice": formerSession + "alice"}
 	hashes := m.captureSecretHashes(t)
-	m.startProxy(t, beforeMove)
+	m.startProxy(t, beforeSwitch)
 	dir := t.TempDir()
-	runShell(t, dir, m.page.code(t, beforeSection, 0))
+	runShell(t, dir, m.page.code(t, prepareSection, 0))
 
 	var clients string
 	for id, settings := range map[string]string{
@@ -137,10 +137,10 @@ func newMigration(t *testing.T) *migration {
 }
 
 const (
-	beforeSection = "Prepare the migration"
-	moveSection   = "Switch traffic to Signet"
-	backSection   = "Roll back"
-	leaveSection  = "Migrate away from Signet"
+	prepareSection     = "Prepare the migration"
+	switchSection      = "Switch traffic to Signet"
+	rollbackSection    = "Roll back"
+	migrateAwaySection = "Migrate away from Signet"
 )
 
 // run performs the migration. waitForKeys must block until all verifiers have both issuers'
@@ -154,8 +154,8 @@ func (m *migration) run(t *testing.T, waitForKeys func()) {
 	waitForKeys()
 
 	m.startProxy(t, step2)
-	opened := m.post(t, "/v1/tokens", m.login, "application/json", `{"subject": "bob", "refresh": true}`)
-	m.sessions["bob"] = opened.String(t, "refresh_token")
+	session := m.post(t, "/v1/tokens", m.login, "application/json", `{"subject": "bob", "refresh": true}`)
+	m.sessions["bob"] = session.String(t, "refresh_token")
 	m.check(t, "step 2", false)
 	m.startProxy(t, step1)
 	m.check(t, "back", true)
@@ -214,12 +214,12 @@ func (m *migration) verify(t *testing.T, step string) {
 
 const formType = "application/x-www-form-urlencoded"
 
-func (m *migration) post(t *testing.T, path string, as integration.Client, contentType, body string) integration.Response {
+func (m *migration) post(t *testing.T, path string, client integration.Client, contentType, body string) integration.Response {
 	t.Helper()
-	return postTo(t, m.issuer+path, as, contentType, body).Want(t, http.StatusOK)
+	return postTo(t, m.issuer+path, client, contentType, body).Want(t, http.StatusOK)
 }
 
-func postTo(t *testing.T, address string, as integration.Client, contentType, body string) integration.Response {
+func postTo(t *testing.T, address string, client integration.Client, contentType, body string) integration.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, address, strings.NewReader(body))
 	if err != nil {
@@ -227,8 +227,8 @@ func postTo(t *testing.T, address string, as integration.Client, contentType, bo
 	}
 	req.Close = true
 	req.Header.Set("Content-Type", contentType)
-	if as.ID != "" {
-		req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
+	if client.ID != "" {
+		req.SetBasicAuth(url.QueryEscape(client.ID), url.QueryEscape(client.Secret))
 	}
 	httpResp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -247,7 +247,7 @@ func postTo(t *testing.T, address string, as integration.Client, contentType, bo
 
 // These functions derive each step's HAProxy configuration from the one on the page.
 
-func beforeMove(config string) string {
+func beforeSwitch(config string) string {
 	return regexp.MustCompile(`(?m)^ +use_backend .*\n`).ReplaceAllString(config, "")
 }
 
@@ -263,7 +263,7 @@ func (m *migration) startProxy(t *testing.T, forStep func(config string) string)
 	if m.stack != nil {
 		signet = strings.TrimPrefix(m.stack.Signet(0).URL, "http://")
 	}
-	config := m.page.code(t, moveSection, 0,
+	config := m.page.code(t, switchSection, 0,
 		":443 ssl crt /etc/haproxy/tokens.pem", strings.TrimPrefix(m.issuer, "http://"),
 		"former.example.com:8080", m.former.Listener.Addr().String(), "signet.example.com:8080", signet)
 	m.startHAProxy(t, forStep(config))
@@ -302,7 +302,7 @@ func (m *migration) captureSecretHashes(t *testing.T) (hashes map[string]string)
 	for _, line := range regexp.MustCompile(`(?m)^200 (\w+) (sha256:\S+)$`).FindAllStringSubmatch(m.haproxy.Log(), -1) {
 		hashes[line[1]] = line[2]
 	}
-	printed := runShell(t, t.TempDir(), m.page.code(t, beforeSection, 2), "SECRET="+m.clients[0].Secret)
+	printed := runShell(t, t.TempDir(), m.page.code(t, prepareSection, 2), "SECRET="+m.clients[0].Secret)
 	if got := strings.TrimSpace(printed); got != hashes[m.clients[0].ID] {
 		t.Errorf("the page's command printed %s, but HAProxy logged %v", got, hashes)
 	}
@@ -316,7 +316,7 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 	address, dir := integration.FreeAddr(t), t.TempDir()
 	config := "daemon off; master_process off; pid pid; error_log stderr;\nevents {}\nhttp {\naccess_log off;\n" +
 		"client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path f; scgi_temp_path s; uwsgi_temp_path u;\n" +
-		"server {\nlisten " + address + ";\n" + m.page.code(t, beforeSection, 3,
+		"server {\nlisten " + address + ";\n" + m.page.code(t, prepareSection, 3,
 		"former.example.com:8080", m.former.Listener.Addr().String(),
 		"signet.example.com:8080", strings.TrimPrefix(m.stack.Signet(0).URL, "http://")) + "}\n}\n"
 	nginx := integration.StartChild(t, "nginx", "nginx", "-e", "stderr", "-p", dir, "-c", write(t, dir, "nginx.conf", config))
@@ -333,7 +333,7 @@ func (m *migration) checkMirroredTraffic(t *testing.T) {
 	if kid := kidOf(t, result.String(t, "access_token")); kid != formerKID {
 		t.Errorf("got kid %s, want the former issuer's", kid)
 	}
-	command := m.page.code(t, beforeSection, 4, "issuance.jsonl", m.stack.Records(0)+" || true")
+	command := m.page.code(t, prepareSection, 4, "issuance.jsonl", m.stack.Records(0)+" || true")
 	integration.Eventually(t, 10*time.Second, "the records name the client", func() bool {
 		return strings.Contains(runShell(t, dir, command), `"client_id":"forgotten"`)
 	})
@@ -346,7 +346,7 @@ func (m *migration) signWithoutSignet(t *testing.T) string {
 	programs := t.TempDir()
 	installVaultCommand(t, programs)
 	kid := kidOf(t, m.stack.Signet(0).ClientCredentials(t, m.clients[1]))
-	return strings.TrimSpace(runShell(t, programs, m.page.code(t, leaveSection, 0),
+	return strings.TrimSpace(runShell(t, programs, m.page.code(t, migrateAwaySection, 0),
 		"KID="+kid, "VERSION=1", "PATH="+programs+":"+os.Getenv("PATH"), "VAULT_ADDR="+m.stack.Vault.Addr, "VAULT_TOKEN="+m.stack.Vault.RootToken))
 }
 
@@ -358,7 +358,7 @@ func (m *migration) stopSignet(t *testing.T) {
 	copied := write(t, t.TempDir(), "both.json", string(signet.Get(t, "/.well-known/jwks.json").Want(t, http.StatusOK).Body))
 	m.startProxy(t, func(config string) string {
 		const last = "    default_backend former\n"
-		return strings.Replace(beforeMove(config), last, m.page.code(t, backSection, 0, "/etc/haproxy/both.json", copied)+last, 1)
+		return strings.Replace(beforeSwitch(config), last, m.page.code(t, rollbackSection, 0, "/etc/haproxy/both.json", copied)+last, 1)
 	})
 	signet.Stop(t)
 	started := &slowVerifier{address: m.issuer + "/keys.json"}
@@ -423,9 +423,9 @@ func newGoOIDC(t *testing.T, issuer string) (verify func(token string) error) {
 }
 
 const (
-	formerKID     = "2021-key"             // as in docs/recipes/moving.md
-	formerSession = "session-of-"          // refresh token prefix, followed by the user name
-	headerOfES256 = "eyJhbGciOiJFUzI1NiIs" // {"alg":"ES256", in base64url
+	formerKID         = "2021-key"             // as in docs/recipes/moving.md
+	formerSession     = "session-of-"          // refresh token prefix, followed by the user name
+	es256HeaderPrefix = "eyJhbGciOiJFUzI1NiIs" // {"alg":"ES256", in base64url
 )
 
 // formerIssuer fakes the issuer being replaced, with the paths and kid of the recipe.

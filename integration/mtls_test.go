@@ -232,9 +232,9 @@ func (s *mtlsStack) testRenewal(t *testing.T, http2 bool) {
 		c.mustToken(t)
 		c.certificate.Store(s.ca.Issue(t, spiffeID("billing")).TLS())
 	}
-	var traffic sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 2 {
-		traffic.Go(func() {
+		wg.Go(func() {
 			for now := range time.Tick(100 * time.Millisecond) {
 				if _, err := busy.token(t.Context()); err != nil {
 					t.Errorf("%s before the old certificate expires: %v", old.Chain[0].NotAfter.Sub(now), err)
@@ -246,7 +246,7 @@ func (s *mtlsStack) testRenewal(t *testing.T, http2 bool) {
 			}
 		})
 	}
-	traffic.Wait()
+	wg.Wait()
 	idle.mustToken(t)
 }
 

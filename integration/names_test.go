@@ -158,7 +158,7 @@ func (i *isolationTest) useTokens(t *testing.T) {
 func (i *isolationTest) listClients(t *testing.T) {
 	t.Helper()
 	out := i.neighbor.run(t, "client", "list").Want(t, 0, i.neighbor.Demo.ID).Output()
-	if ownersSecret := clients.SecretName(clients.Hash(i.owner.Demo.Secret)); strings.Contains(out, ownersSecret) {
+	if ownerSecret := clients.SecretName(clients.Hash(i.owner.Demo.Secret)); strings.Contains(out, ownerSecret) {
 		t.Errorf("client list shows the other deployment's secret:\n%s", out)
 	}
 }
@@ -223,15 +223,15 @@ var accessor = regexp.MustCompile(`"accessor": *"([^"]+)"`)
 
 func (i *isolationTest) replaceSecretIDs(t *testing.T) {
 	t.Helper()
-	owners := accessor.FindStringSubmatch(i.owner.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout)
-	if owners == nil {
+	ownerAccessor := accessor.FindStringSubmatch(i.owner.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout)
+	if ownerAccessor == nil {
 		t.Fatal("the owner has no SecretID")
 	}
 	out := i.neighbor.run(t, "vault", "secret-id", "list", "-o", "json").Want(t, 0).Stdout
-	if !accessor.MatchString(out) || strings.Contains(out, owners[1]) {
+	if !accessor.MatchString(out) || strings.Contains(out, ownerAccessor[1]) {
 		t.Errorf("secret-id list must show only this deployment's SecretIDs: %s", out)
 	}
-	i.neighbor.run(t, "vault", "secret-id", "revoke", "--accessor", owners[1], "--yes").Want(t, 1, "or belongs to another role")
+	i.neighbor.run(t, "vault", "secret-id", "revoke", "--accessor", ownerAccessor[1], "--yes").Want(t, 1, "or belongs to another role")
 	wrappingToken := i.neighbor.run(t, "vault", "secret-id", "new", "--for", "app2").Want(t, 0).Stdout
 	i.neighbor.runWithInput(t, wrappingToken, "vault", "secret-id", "unwrap").Want(t, 0)
 }
@@ -266,9 +266,9 @@ func (i *isolationTest) readLogs(t *testing.T) {
 }
 
 // subcommands lists the leaf commands under parent, using shell completion.
-func subcommands(t *testing.T, below ...string) (all []string) {
+func subcommands(t *testing.T, parent ...string) (all []string) {
 	t.Helper()
-	args := slices.Concat([]string{"__completeNoDesc"}, below, []string{""})
+	args := slices.Concat([]string{"__completeNoDesc"}, parent, []string{""})
 	out, err := exec.CommandContext(t.Context(), integration.SignetBinary(t), args...).Output()
 	if err != nil {
 		t.Fatal(err)
@@ -279,10 +279,10 @@ func subcommands(t *testing.T, below ...string) (all []string) {
 		if directive || strings.HasPrefix(name, "-") || name == "help" || name == "completion" {
 			continue
 		}
-		all = append(all, subcommands(t, append(slices.Clone(below), name)...)...)
+		all = append(all, subcommands(t, append(slices.Clone(parent), name)...)...)
 	}
 	if len(all) == 0 {
-		return []string{strings.Join(below, " ")}
+		return []string{strings.Join(parent, " ")}
 	}
 	return all
 }

@@ -98,8 +98,8 @@ func TestGeneratedClient(t *testing.T) {
 		}
 		return string(stdout)
 	}
-	description := filepath.Join(integration.Root(), "docs", "openapi.yaml")
-	runGo("tool", "oapi-codegen", "-generate", "types,client", "-package", "main", "-o", "client.go", description)
+	spec := filepath.Join(integration.Root(), "docs", "openapi.yaml")
+	runGo("tool", "oapi-codegen", "-generate", "types,client", "-package", "main", "-o", "client.go", spec)
 
 	tokenWithTenant := s.PostJSON(t, "/v1/tokens", stack.Demo, map[string]any{"subject": "user:alice", "claims": map[string]string{"tenant": "acme"}}).
 		Want(t, http.StatusOK).String(t, "access_token")

@@ -18,7 +18,7 @@ const (
 	withoutRedis = "JWKS, metadata, client_credentials, token for a user, /livez, /readyz"
 	// The replica has not loaded any keys yet.
 	withoutKeys = "metadata, /livez"
-	everything  = "JWKS, metadata, client_credentials, token for a user, login, refresh, introspection, revocation, list of sessions, /livez, /readyz"
+	allRequests = "JWKS, metadata, client_credentials, token for a user, login, refresh, introspection, revocation, list of sessions, /livez, /readyz"
 )
 
 // TestOutages checks the behavior in docs/operations.md#failure-modes, for a running replica
@@ -73,8 +73,8 @@ func TestOutages(t *testing.T) {
 			wantServed(t, stack, running, tokens, outage.running)
 			wantServed(t, stack, starting, tokens, outage.starting)
 			outage.end()
-			wantServed(t, stack, starting, tokens, everything)
-			wantServed(t, stack, running, tokens, everything)
+			wantServed(t, stack, starting, tokens, allRequests)
+			wantServed(t, stack, running, tokens, allRequests)
 		})
 	}
 }

@@ -92,7 +92,7 @@ func (h *host) dpkg(args ...string) (output string) {
 }
 
 // path maps a path on the host to the real filesystem.
-func (h *host) path(inHost string) string { return filepath.Join(h.root, inHost) }
+func (h *host) path(name string) string { return filepath.Join(h.root, name) }
 
 func (h *host) has(path string) bool {
 	_, err := os.Lstat(h.path(path))
@@ -108,10 +108,10 @@ func (h *host) read(path string) string {
 func (h *host) asRoot(env []string, command ...string) string {
 	h.t.Helper()
 	cmd := exec.CommandContext(h.t.Context(), "chroot", append([]string{h.root}, command...)...)
-	var out, errs bytes.Buffer
-	cmd.Env, cmd.Stdout, cmd.Stderr = env, &out, &errs
+	var out, stderr bytes.Buffer
+	cmd.Env, cmd.Stdout, cmd.Stderr = env, &out, &stderr
 	if err := cmd.Run(); err != nil {
-		h.t.Fatalf("%v: %v\n%s%s", command, err, out.String(), errs.String())
+		h.t.Fatalf("%v: %v\n%s%s", command, err, out.String(), stderr.String())
 	}
 	return out.String()
 }
@@ -160,11 +160,11 @@ func newNamespaceProxy(t *testing.T, vault *integration.Vault, namespace string,
 	}
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		wanted := namespace
+		want := namespace
 		if r.URL.Path == "/v1/sys/health" || strings.HasPrefix(r.URL.Path, "/v1/sys/audit") {
-			wanted = ""
+			want = ""
 		}
-		if r.Header.Get("X-Vault-Namespace") != wanted {
+		if r.Header.Get("X-Vault-Namespace") != want {
 			http.Error(w, `{"errors":["no such namespace"]}`, http.StatusNotFound)
 			return
 		}
@@ -258,8 +258,8 @@ func TestPackagedManual(t *testing.T) {
 		if err != nil || filepath.Ext(page) != ".md" || strings.HasPrefix(page, manual+"/licenses/") {
 			return err
 		}
-		for _, found := range link.FindAllStringSubmatch(string(filetest.Read(t, page)), -1) {
-			target := found[1]
+		for _, match := range link.FindAllStringSubmatch(string(filetest.Read(t, page)), -1) {
+			target := match[1]
 			if strings.Contains(target, ":") { // https: or mailto:
 				continue
 			}

@@ -121,7 +121,7 @@ func tail(text string, n int) string {
 
 // Eventually polls condition and fails the test if it does not hold in time. what
 // describes the condition in the failure message.
-func Eventually(t testing.TB, within time.Duration, what string, condition func() bool) {
+func Eventually(t testing.TB, timeout time.Duration, what string, condition func() bool) {
 	t.Helper()
-	polltest.Until(t, within, what, condition)
+	polltest.Until(t, timeout, what, condition)
 }

@@ -31,12 +31,12 @@ func NewProxy(t testing.TB, target string) *Proxy {
 		t.Fatalf("listening: %v", err)
 	}
 	p := &Proxy{Addr: l.Addr().String(), target: target, listener: l, conns: map[net.Conn]struct{}{}}
-	var running sync.WaitGroup
-	running.Go(func() { p.accept(&running) })
+	var wg sync.WaitGroup
+	wg.Go(func() { p.accept(&wg) })
 	t.Cleanup(func() {
 		_ = l.Close()
 		p.Cut()
-		running.Wait()
+		wg.Wait()
 	})
 	return p
 }
@@ -59,7 +59,7 @@ func (p *Proxy) Restore() {
 }
 
 // accept forwards incoming connections until the listener is closed.
-func (p *Proxy) accept(running *sync.WaitGroup) {
+func (p *Proxy) accept(wg *sync.WaitGroup) {
 	for {
 		client, err := p.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -68,7 +68,7 @@ func (p *Proxy) accept(running *sync.WaitGroup) {
 		if err != nil {
 			continue
 		}
-		running.Go(func() { p.forward(client) })
+		wg.Go(func() { p.forward(client) })
 	}
 }
 
@@ -86,10 +86,10 @@ func (p *Proxy) forward(client net.Conn) {
 	if !p.add(server) {
 		return
 	}
-	var directions sync.WaitGroup
-	directions.Go(func() { pipe(server, client) })
-	directions.Go(func() { pipe(client, server) })
-	directions.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { pipe(server, client) })
+	wg.Go(func() { pipe(client, server) })
+	wg.Wait()
 }
 
 // pipe copies src to dst, then closes both to unblock the opposite direction.

@@ -39,13 +39,13 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	}
 	replicas = append(replicas, startReplica())
 
-	revokeByCommand(t, stack, revokedKID)
+	runKeysRevoke(t, stack, revokedKID)
 	for _, s := range replicas {
 		integration.Eventually(t, 20*time.Second, "the replica drops the revoked key", func() bool {
 			return !slices.Contains(s.KIDs(t), revokedKID) && !s.Active(t, stack.Demo, token)
 		})
 	}
-	tokenOfNextKey := replicas[0].ClientCredentials(t, stack.Demo)
+	nextKeyToken := replicas[0].ClientCredentials(t, stack.Demo)
 
 	// The snapshot has only version 1, the revoked one.
 	stack.Vault.Restore(t, snapshot, func() bool { return readKey(t, stack.Vault, ring).Latest == 1 })
@@ -56,7 +56,7 @@ func TestLongRevocationSurvivesRestore(t *testing.T) {
 	checkRevokedKeyIsUnused(t, stack, replicas, token)
 	// The restored Vault lacks this token's key, but a replica that has seen the key must
 	// keep publishing it until its tokens expire.
-	if !replicas[0].Active(t, stack.Demo, tokenOfNextKey) {
+	if !replicas[0].Active(t, stack.Demo, nextKeyToken) {
 		t.Error("a token that was signed between the revocation and the restore is inactive")
 	}
 
@@ -170,7 +170,7 @@ func TestLongRevokeUnderLoad(t *testing.T) {
 		// Revoke the key, and measure how long each replica still publishes it.
 		issuedBefore := tr.issued.Load()
 		start := time.Now()
-		revokeByCommand(t, stack, r.kid)
+		runKeysRevoke(t, stack, r.kid)
 		returned := time.Now()
 		r.returned.Store(&returned)
 		for i, dropped := range waitDropped() {
@@ -248,9 +248,9 @@ func (r *revocation) rejectionsByReplica() [][]string {
 func (r *revocation) watchJWKS(t *testing.T, replicas []*integration.Signet) (waitDropped func() []time.Time) {
 	t.Helper()
 	dropped := make([]time.Time, len(replicas))
-	var watching sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, s := range replicas {
-		watching.Go(func() {
+		wg.Go(func() {
 			tick := time.NewTicker(10 * time.Millisecond)
 			defer tick.Stop()
 			for t.Context().Err() == nil {
@@ -264,11 +264,11 @@ func (r *revocation) watchJWKS(t *testing.T, replicas []*integration.Signet) (wa
 			}
 		})
 	}
-	return func() []time.Time { watching.Wait(); return dropped }
+	return func() []time.Time { wg.Wait(); return dropped }
 }
 
-// revokeByCommand runs signet keys revoke.
-func revokeByCommand(t *testing.T, stack *integration.Stack, kid string) {
+// runKeysRevoke runs signet keys revoke.
+func runKeysRevoke(t *testing.T, stack *integration.Stack, kid string) {
 	t.Helper()
 	integration.Command{VaultToken: stack.Vault.RootToken}.Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", kid, "--yes").Want(t, 0)
 }

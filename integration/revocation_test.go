@@ -87,7 +87,7 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	} {
 		token := replica.ClientCredentials(t, stack.Demo)
 		sealed := make(chan struct{})
-		address := vaultThatSeals(t, stack.Vault, c.sealedAt, sealed)
+		address := newSealingProxy(t, stack.Vault, c.sealedAt, sealed)
 
 		result := make(chan integration.Result, 1)
 		go func() {
@@ -114,17 +114,17 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 
 // newSealingProxy returns the URL of a proxy to Vault. On the first request whose path ends
 // in suffix, the proxy seals Vault and closes sealed.
-func vaultThatSeals(t *testing.T, vault *integration.Vault, suffix string, sealed chan struct{}) string {
+func newSealingProxy(t *testing.T, vault *integration.Vault, suffix string, sealed chan struct{}) string {
 	t.Helper()
 	target, err := url.Parse(vault.Addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	forward := httputil.NewSingleHostReverseProxy(target)
-	var sealing sync.Once
+	var once sync.Once
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, suffix) {
-			sealing.Do(func() {
+			once.Do(func() {
 				vault.Seal(t)
 				close(sealed)
 			})
@@ -140,9 +140,9 @@ func vaultThatSeals(t *testing.T, vault *integration.Vault, suffix string, seale
 func TestRevokeAtTwoSites(t *testing.T) {
 	t.Parallel()
 	integration.OnlyOn(t, integration.Process, integration.Docker) // each site needs its own Redis
-	redisOfSite := strings.NewReplacer()
-	stack := integration.New(t, &integration.Options{EditConfig: func(config string) string { return redisOfSite.Replace(config) }})
-	redisOfSite = strings.NewReplacer(stack.RedisLink.Addr, integration.NewRedis(t).Addr)
+	siteRedis := strings.NewReplacer()
+	stack := integration.New(t, &integration.Options{EditConfig: func(config string) string { return siteRedis.Replace(config) }})
+	siteRedis = strings.NewReplacer(stack.RedisLink.Addr, integration.NewRedis(t).Addr)
 	stack.StartSignet(t).WaitReady(t)
 	sites := []*integration.Signet{stack.Signet(0), stack.Signet(1)}
 
@@ -176,10 +176,10 @@ func TestRevokeAtTwoSites(t *testing.T) {
 			revoke(kid, berlin, paris).Want(t, 0)
 		}},
 		{"two concurrent commands", 2, func(kid string) {
-			var both sync.WaitGroup
-			both.Go(func() { revoke(kid, berlin, paris) })
-			both.Go(func() { revoke(kid, paris, berlin) })
-			both.Wait()
+			var wg sync.WaitGroup
+			wg.Go(func() { revoke(kid, berlin, paris) })
+			wg.Go(func() { revoke(kid, paris, berlin) })
+			wg.Wait()
 			revoke(kid, berlin, paris).Want(t, 0) // nothing is left to do
 		}},
 	} {

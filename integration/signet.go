@@ -142,16 +142,16 @@ type tokenList struct {
 // leaks tokens will leak the first ones too.
 const maxTokens = 2000
 
-func (k *tokenList) add(token string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if token != "" && len(k.list) < maxTokens {
-		k.list = append(k.list, token)
+func (l *tokenList) add(token string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if token != "" && len(l.list) < maxTokens {
+		l.list = append(l.list, token)
 	}
 }
 
-func (k *tokenList) all() []string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return slices.Clone(k.list)
+func (l *tokenList) all() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.list)
 }

@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	signetDev       = "signet-dev:dev" // the image that `make images` builds
-	signetDevOnPage = "registry.example.com/signet-dev"
+	signetDev           = "signet-dev:dev" // the image that `make images` builds
+	documentedSignetDev = "registry.example.com/signet-dev"
 )
 
 // needSignetDev requires the Docker backend and the signet-dev image.
@@ -64,7 +64,7 @@ func TestSignetDevInTestcontainers(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
 	source := string(filetest.Read(t, "signetdev_test.go"))
-	onPage := readPage(t, "testing.md", "").code(t, "Testcontainers", 0, `"`+signetDevOnPage+`"`, "signetDev")
+	onPage := readPage(t, "testing.md", "").code(t, "Testcontainers", 0, `"`+documentedSignetDev+`"`, "signetDev")
 	if _, function, _ := strings.Cut(onPage, "\n)\n\n"); function == "" || !strings.Contains(source, function) {
 		t.Errorf("the function in docs/testing.md differs from startSignet:\n%s", function)
 	}
@@ -80,9 +80,9 @@ func TestSignetDevInTestcontainers(t *testing.T) {
 	}
 }
 
-// verifierInGo is a driver for the code in docs/verifying.md. It reads one token per line and
+// goVerifier is a driver for the code in docs/verifying.md. It reads one token per line and
 // prints "yes" or the error.
-const verifierInGo = `package main
+const goVerifier = `package main
 
 import (
 	"bufio"
@@ -113,9 +113,9 @@ func TestSignetDevInCompose(t *testing.T) {
 	t.Parallel()
 	needSignetDev(t)
 	port := redistest.FreePort(t)
-	verifier := readPage(t, "verifying.md", "http://signet.localhost:"+port).code(t, otherGo, 0) // go-oidc, which uses discovery
+	verifier := readPage(t, "verifying.md", "http://signet.localhost:"+port).code(t, otherGoSection, 0) // go-oidc, which uses discovery
 	dir := t.TempDir()
-	if err := os.Link(buildProgram(t, verifierInGo, verifier), filepath.Join(dir, "api")); err != nil {
+	if err := os.Link(buildProgram(t, goVerifier, verifier), filepath.Join(dir, "api")); err != nil {
 		t.Fatal(err)
 	}
 	write(t, dir, "Dockerfile", "FROM scratch\nCOPY api /api\nENTRYPOINT [\"/api\"]\n")
@@ -123,7 +123,7 @@ func TestSignetDevInCompose(t *testing.T) {
 	if err := os.Chmod(clients, 0o644); err != nil { // readable by the container's user
 		t.Fatal(err)
 	}
-	file := write(t, dir, "docker-compose.yml", readPage(t, "testing.md", "").code(t, "Docker Compose", 0, signetDevOnPage, signetDev, "8080", port))
+	file := write(t, dir, "docker-compose.yml", readPage(t, "testing.md", "").code(t, "Docker Compose", 0, documentedSignetDev, signetDev, "8080", port))
 
 	ctx, cancel := context.WithTimeout(t.Context(), composeTimeout)
 	defer cancel()

@@ -159,13 +159,13 @@ func New(t testing.TB, options *Options) *Stack {
 // Options.ServersOf it starts only the proxies.
 func (s *Stack) startServers(t testing.TB) {
 	t.Helper()
-	var starting sync.WaitGroup
+	var wg sync.WaitGroup
 	shared := s.options.ServersOf
 	switch {
 	case shared != nil:
 		s.Redis = shared.Redis
 	case s.options.RedisServers == nil:
-		starting.Go(func() { s.Redis = NewRedis(t) })
+		wg.Go(func() { s.Redis = NewRedis(t) })
 	}
 	switch {
 	case shared != nil:
@@ -177,7 +177,7 @@ func (s *Stack) startServers(t testing.TB) {
 	default:
 		s.Vault = NewVault(t)
 	}
-	starting.Wait()
+	wg.Wait()
 	if s.options.Audit {
 		s.Vault.EnableAudit(t)
 	}

@@ -47,7 +47,7 @@ type traffic struct {
 	verified     atomic.Int64 // accepted by a verifier
 	late         atomic.Int64 // expired before verification, on a slow machine
 	introspected atomic.Int64 // reported active
-	undecided    atomic.Int64 // introspection returned 503
+	unavailable  atomic.Int64 // introspection returned 503
 
 	failures failures
 }
@@ -80,7 +80,7 @@ func (tr *traffic) start(t *testing.T, connections int) {
 	t.Helper()
 	const verifiers = 8 // several, so that their JWKS caches differ in age
 	for i := range verifiers {
-		tr.verifiers = append(tr.verifiers, &verifier{replicas: tr.replicas, keepsStale: i%2 == 1, otherAlgorithms: tr.otherAlgorithms})
+		tr.verifiers = append(tr.verifiers, &verifier{replicas: tr.replicas, useStale: i%2 == 1, otherAlgorithms: tr.otherAlgorithms})
 	}
 	for replica := range tr.replicas {
 		for range connections {
@@ -181,7 +181,7 @@ func (tr *traffic) introspect(token string, exp time.Time) {
 	case err != nil:
 		tr.failures.add(fmt.Errorf("introspecting: %w", err))
 	case r.Status == http.StatusServiceUnavailable:
-		tr.undecided.Add(1)
+		tr.unavailable.Add(1)
 	case r.Status != http.StatusOK || r.JSON["active"] != true:
 		tr.failures.add(fmt.Errorf("introspecting a token %v before its exp: %d %s", time.Until(exp), r.Status, r.Body))
 	default:
@@ -194,8 +194,8 @@ func (tr *traffic) introspect(token string, exp time.Time) {
 // signs with a new key too soon.
 type verifier struct {
 	replicas []*integration.Signet // the JWKS is fetched from one at random
-	// keepsStale extends the cache lifetime by stale-if-error, as if every refresh failed.
-	keepsStale      bool
+	// useStale extends the cache lifetime by stale-if-error, as if every refresh failed.
+	useStale        bool
 	otherAlgorithms []string // accepted besides ES256
 
 	mu    sync.Mutex
@@ -253,7 +253,7 @@ func (v *verifier) fetch() error {
 	if err != nil {
 		return err
 	}
-	if v.keepsStale {
+	if v.useStale {
 		staleIfError, err := cacheDirective(r.Header, "stale-if-error")
 		if err != nil {
 			return err

@@ -274,11 +274,11 @@ func (v *Vault) Unseal(t testing.TB) {
 	if v.output == nil {
 		t.Fatal("the unseal key of an external Vault is not known: use OnlyOn(t, Docker, Process)")
 	}
-	found := unsealKey.FindStringSubmatch(v.output(t))
-	if found == nil {
+	match := unsealKey.FindStringSubmatch(v.output(t))
+	if match == nil {
 		t.Fatalf("the server printed no unseal key:\n%s", v.output(t))
 	}
-	v.Must(t, http.MethodPut, "sys/unseal", map[string]string{"key": found[1]})
+	v.Must(t, http.MethodPut, "sys/unseal", map[string]string{"key": match[1]})
 	Eventually(t, 10*time.Second, "vault is unsealed", v.unsealed)
 }
 

@@ -168,9 +168,9 @@ func TestVaultAuthMethods(t *testing.T) {
 
 	// Every replica can sign.
 	byKubernetes, byJWT, byCertificate := stack.Signet(0), stack.Signet(1), stack.Signet(2)
-	for login, s := range map[string]*integration.Signet{"kubernetes": byKubernetes, "jwt": byJWT, "cert": byCertificate} {
+	for method, s := range map[string]*integration.Signet{"kubernetes": byKubernetes, "jwt": byJWT, "cert": byCertificate} {
 		if status := tryToken(t, stack, s).Status; status != http.StatusOK {
-			t.Errorf("replica with auth method %s: got status %d, want 200", login, status)
+			t.Errorf("replica with auth method %s: got status %d, want 200", method, status)
 		}
 	}
 
@@ -196,13 +196,13 @@ func TestVaultAuthMethods(t *testing.T) {
 	integration.Eventually(t, 20*time.Second, "the token from cert auth is renewed", func() bool {
 		return byCertificate.Metric(t, "signet_vault_requests_total", `operation="renew",result="ok"`) > 0
 	})
-	checkRoleForCertificates(t, stack.Vault, stack.Config(2))
+	checkCertAuthRole(t, stack.Vault, stack.Config(2))
 }
 
-// checkRoleForCertificates creates a cert auth role by giving signet vault init a leaf
+// checkCertAuthRole creates a cert auth role by giving signet vault init a leaf
 // certificate and its CA. Vault must then accept certificates from that CA only if they
 // have the same name.
-func checkRoleForCertificates(t *testing.T, vault *integration.Vault, config string) {
+func checkCertAuthRole(t *testing.T, vault *integration.Vault, config string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // shared by the CA and all leaves
 	if err != nil {

@@ -45,7 +45,7 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 	if denied := denials(t, admin, "replica"); len(denied) > 0 {
 		t.Errorf("replica user was denied %v", denied)
 	}
-	rules := rulesOf(t, filledIn(t, "users.acl"), "signet")
+	rules := rulesOf(t, readFilledIn(t, "users.acl"), "signet")
 	for _, rule := range grantsIn(rules) {
 		needed := !slices.Contains(oldReleaseGrants, rule) && !slices.Contains(clusterGrants, rule)
 		setRules(t, admin, "signet", without(rules, rule))
@@ -62,7 +62,7 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 // TestSecondDeploymentACL checks that the signet and shop users differ only in their key prefix.
 func TestSecondDeploymentACL(t *testing.T) {
 	t.Parallel()
-	users := filledIn(t, "users.acl")
+	users := readFilledIn(t, "users.acl")
 	want := strings.ReplaceAll(strings.Join(rulesOf(t, users, "signet"), " "), "~signet:", "~shop:")
 	if got := strings.Join(rulesOf(t, users, "shop"), " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)

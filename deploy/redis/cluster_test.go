@@ -39,9 +39,9 @@ func TestCluster(t *testing.T) {
 	wantAllAllowed(t, try)
 
 	// Remove each cluster rule in turn.
-	rules := rulesOf(t, filledIn(t, "users.acl"), "signet")
+	rules := rulesOf(t, readFilledIn(t, "users.acl"), "signet")
 	for _, rule := range clusterGrants {
-		if rule == "+asking" { // needed only during slot migration; see testMovingSlot
+		if rule == "+asking" { // needed only during slot migration; see testSlotMigration
 			continue
 		}
 		setRulesInCluster(t, c, without(rules, rule))
@@ -56,7 +56,7 @@ func TestCluster(t *testing.T) {
 		replicaProcesses = append(replicaProcesses, replicas[0].Process)
 	}
 	testRevocationWithoutReplicas(t, redistest.Open(t, config), replicaProcesses...)
-	testMovingSlot(t, c, redistest.Open(t, config), rules)
+	testSlotMigration(t, c, redistest.Open(t, config), rules)
 }
 
 // setRulesInCluster replaces the signet user's rules on every node.
@@ -67,9 +67,9 @@ func setRulesInCluster(t *testing.T, c *redistest.Cluster, rules []string) {
 	}
 }
 
-// testMovingSlot checks that +asking is necessary and sufficient to inspect and revoke a session
+// testSlotMigration checks that +asking is necessary and sufficient to inspect and revoke a session
 // during slot migration, when the client must follow an ASK redirect.
-func testMovingSlot(t *testing.T, c *redistest.Cluster, client redis.UniversalClient, rules []string) {
+func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.UniversalClient, rules []string) {
 	t.Helper()
 	store := newStore(client, 1)
 	token, session := mustLogin(t, store)

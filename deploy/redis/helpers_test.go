@@ -36,8 +36,8 @@ var (
 	passwordPlaceholder = regexp.MustCompile(`\b[A-Z]+_PASSWORD\b`)
 )
 
-// filledIn returns the named file with its password placeholders filled in.
-func filledIn(t *testing.T, name string) string {
+// readFilledIn returns the named file with its password placeholders filled in.
+func readFilledIn(t *testing.T, name string) string {
 	t.Helper()
 	sum := sha256.Sum256([]byte(password))
 	text := string(filetest.Read(t, name))
@@ -48,7 +48,7 @@ func filledIn(t *testing.T, name string) string {
 // writeACL writes a filled-in copy of users.acl and returns its path.
 func writeACL(t *testing.T) string {
 	t.Helper()
-	return filetest.New(t, "users.acl", filledIn(t, "users.acl"))
+	return filetest.New(t, "users.acl", readFilledIn(t, "users.acl"))
 }
 
 // rulesOf returns a user's ACL rules from the contents of users.acl or sentinel.conf.

@@ -38,7 +38,7 @@ func (i *installation) config(t *testing.T, name string) string {
 		"bind *", "bind 127.0.0.1",
 		"tls-port 26379", "tls-port PORT",
 		"tls-port 6379", "tls-port PORT",
-	).Replace(filledIn(t, name))
+	).Replace(readFilledIn(t, name))
 }
 
 // signetConfig returns Signet's client configuration for these servers.

@@ -26,7 +26,7 @@ func startRestartable(t *testing.T, users string) (server *redistest.Process, op
 // TestRestartKeepsIndexes checks that a session is still listed after a restart, so that a logout finds it.
 func TestRestartKeepsIndexes(t *testing.T) {
 	t.Parallel()
-	server, open := startRestartable(t, filledIn(t, "users.acl"))
+	server, open := startRestartable(t, readFilledIn(t, "users.acl"))
 	mustLogin(t, open("signet"))
 	server.Stop(t)
 	server.Restart(t)
@@ -43,7 +43,7 @@ func TestRestartKeepsIndexes(t *testing.T) {
 // existing installations still have.
 func TestRestartKeepsRevocations(t *testing.T) {
 	t.Parallel()
-	server, open := startRestartable(t, strings.Replace(filledIn(t, "users.acl"), "default reset ~* +@all", "default reset", 1))
+	server, open := startRestartable(t, strings.Replace(readFilledIn(t, "users.acl"), "default reset ~* +@all", "default reset", 1))
 	store := open("signet")
 	_, session := mustLogin(t, store)
 	if _, err := store.Revoke(t.Context(), session.SID, refresh.Owner{}); err != nil {

@@ -119,7 +119,7 @@ func TestSentinel(t *testing.T) {
 	})
 	testConcurrentCallers(t, s.config)
 	testClosedConnections(t, redistest.Open(t, s.config), primary.admin)
-	testRulesOnSentinels(t, s)
+	testSentinelACL(t, s)
 	testRevocationWithoutReplicas(t, redistest.Open(t, s.config), replica.Process)
 	testFailover(t, s, client, replica)
 }
@@ -136,9 +136,9 @@ func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 	client := redistest.Open(t, c)
 	for round := 1; round <= maxRounds; round++ {
 		var failed atomic.Int32
-		var done sync.WaitGroup
+		var wg sync.WaitGroup
 		for range callers {
-			done.Go(func() {
+			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 				defer cancel()
 				if client.Ping(ctx).Err() != nil {
@@ -146,7 +146,7 @@ func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 				}
 			})
 		}
-		done.Wait()
+		wg.Wait()
 		t.Logf("round %d: %d of %d callers failed", round, failed.Load(), callers)
 		if failed.Load() == 0 {
 			return
@@ -191,11 +191,11 @@ func openConnections(t *testing.T, client *redis.Client, n int) {
 	}
 }
 
-// testRulesOnSentinels checks that removing any rule from Signet's Sentinel user causes a denial.
-func testRulesOnSentinels(t *testing.T, s *sentinelSetup) {
+// testSentinelACL checks that removing any rule from Signet's Sentinel user causes a denial.
+func testSentinelACL(t *testing.T, s *sentinelSetup) {
 	t.Helper()
 	user := s.config.SentinelUsername
-	rules := rulesOf(t, filledIn(t, "sentinel.conf"), user)
+	rules := rulesOf(t, readFilledIn(t, "sentinel.conf"), user)
 	for _, rule := range grantsIn(rules) {
 		for _, sentinel := range s.sentinels {
 			setRules(t, sentinel.admin, user, without(rules, rule))
@@ -223,7 +223,7 @@ func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, 
 		resetACLLog(t, server.admin)
 	}
 	promote(t, s, replica)
-	polltest.Until(t, time.Minute, "sessions can be used", func() bool { return useSessions(t.Context(), client, 1) == nil })
+	polltest.Until(t, time.Minute, "sessions can be used", func() bool { return runSessionOperations(t.Context(), client, 1) == nil })
 	for _, server := range all {
 		for _, user := range []string{"signet", "signet-sentinel", "sentinel", "peer", "replica", "default"} {
 			if denied := denials(t, server.admin, user); len(denied) > 0 {

@@ -87,11 +87,11 @@ type finding struct {
 }
 
 // first returns the first finding, if any, to keep failure messages short.
-func (c *reconcileOutput) first() finding {
-	if len(c.Findings) == 0 {
+func (out *reconcileOutput) first() finding {
+	if len(out.Findings) == 0 {
 		return finding{}
 	}
-	return c.Findings[0]
+	return out.Findings[0]
 }
 
 // flags repeats flag for each value.
@@ -104,23 +104,23 @@ func flags(flag string, values []string) []string {
 }
 
 // reconcile reconciles one Vault audit log with the given records files.
-func (a *auditor) reconcile(t *testing.T, log string, records []string, moreFlags ...string) (c reconcileOutput, exitCode int) {
+func (a *auditor) reconcile(t *testing.T, log string, records []string, moreFlags ...string) (out reconcileOutput, exitCode int) {
 	t.Helper()
 	args := slices.Concat([]string{"reconcile", "--vault-log", log}, flags("--records", records), moreFlags)
-	exitCode = a.run(t, noInput, &c, args...)
-	return c, exitCode
+	exitCode = a.run(t, noInput, &out, args...)
+	return out, exitCode
 }
 
 // wantClean asserts that reconciling the current logs yields no findings. label
 // identifies the check in failure messages.
-func (a *auditor) wantClean(t *testing.T, when string) {
+func (a *auditor) wantClean(t *testing.T, label string) {
 	t.Helper()
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	got, exitCode := a.reconcile(t, log, a.copyRecords(t))
 	if exitCode != exitClean || len(got.Findings) > 0 {
-		t.Errorf("%s: got exit code %d and %d findings, starting with %+v", when, exitCode, len(got.Findings), got.first())
+		t.Errorf("%s: got exit code %d and %d findings, starting with %+v", label, exitCode, len(got.Findings), got.first())
 	}
-	t.Logf("%s: %v", when, got.Summary)
+	t.Logf("%s: %v", label, got.Summary)
 }
 
 // copyRecords snapshots every replica's records and returns the paths of the copies.

@@ -29,7 +29,7 @@ const margin = time.Second
 
 // TestCompromisedHost first checks that logouts, a Vault stall and a replica restart produce no
 // findings. An attacker with root on a replica's host then misuses its credentials (see
-// signAsOwnRole, signRecordedLater and restoreSession). Each misuse must be reported with its
+// signWithAttackerRole, signStaleIntent and restoreSession). Each misuse must be reported with its
 // principal and time, whatever the order of the records.
 func TestCompromisedHost(t *testing.T) {
 	integration.OnlyOn(t, integration.Process) // the test suspends Vault's process
@@ -45,8 +45,8 @@ func TestCompromisedHost(t *testing.T) {
 			}
 
 			m := newMisuser(stack)
-			m.signAsOwnRole(t)
-			m.signRecordedLater(t)
+			m.signWithAttackerRole(t)
+			m.signStaleIntent(t)
 			m.restoreSession(t)
 
 			log = a.copyLog(t)
@@ -58,24 +58,24 @@ func TestCompromisedHost(t *testing.T) {
 			a.wantHostMisuse(t, "newest record first", log, records)
 			a.wantFoundDespiteForgedRecords(t, log, records, m)
 			a.wantRewriteDetected(t, log)
-			a.wantRestoredAgain(t, m)
+			a.wantRestoredSessionReused(t, m)
 		})
 	}
 }
 
 // reconcileWithMargin is like reconcile with the short margin.
-func (a *auditor) reconcileWithMargin(t *testing.T, log string, records []string, moreFlags ...string) (c reconcileOutput, exitCode int) {
+func (a *auditor) reconcileWithMargin(t *testing.T, log string, records []string, moreFlags ...string) (out reconcileOutput, exitCode int) {
 	t.Helper()
 	args := slices.Concat([]string{"reconcile", "--margin", margin.String(), "--vault-log", log}, flags("--records", records), moreFlags)
-	exitCode = a.run(t, noInput, &c, args...)
-	return c, exitCode
+	exitCode = a.run(t, noInput, &out, args...)
+	return out, exitCode
 }
 
 func reverseLines(t *testing.T, path string) {
 	t.Helper()
-	rows := strings.SplitAfter(string(filetest.Read(t, path)), "\n")
-	slices.Reverse(rows)
-	filetest.Write(t, path, strings.Join(rows, ""))
+	lines := strings.SplitAfter(string(filetest.Read(t, path)), "\n")
+	slices.Reverse(lines)
+	filetest.Write(t, path, strings.Join(lines, ""))
 }
 
 // runDisruptedLoad issues tokens during logouts, a Vault stall and a replica restart.
@@ -120,14 +120,14 @@ func logOutWhileRefreshing(t *testing.T, stack *integration.Stack, subject strin
 		t.Errorf("creating a session: %v, %v", err, resp.JSON)
 		return
 	}
-	var both sync.WaitGroup
-	both.Go(func() { // either request may win
+	var wg sync.WaitGroup
+	wg.Go(func() { // either request may win
 		_, _ = stack.Signet(0).TryPost("/oauth2/token", stack.Demo, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {refresh}})
 	})
-	both.Go(func() {
+	wg.Go(func() {
 		_, _ = stack.Signet(1).TryPost("/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}})
 	})
-	both.Wait()
+	wg.Wait()
 }
 
 // processOf returns the test's child process whose command line contains addr's port.
@@ -162,14 +162,14 @@ func processOf(t *testing.T, addr string) *os.Process {
 	return nil
 }
 
-// ownRole is a Vault role that the attacker creates.
-const ownRole = "nightly-issuer"
+// attackerRole is a Vault role that the attacker creates.
+const attackerRole = "nightly-issuer"
 
-// signAsOwnRole logs in with a role that is not Signet's and signs an unrecorded input with
+// signWithAttackerRole logs in with a role that is not Signet's and signs an unrecorded input with
 // Signet's key.
-func (m *misuser) signAsOwnRole(t *testing.T) {
+func (m *misuser) signWithAttackerRole(t *testing.T) {
 	t.Helper()
-	const path = "auth/approle/role/" + ownRole
+	const path = "auth/approle/role/" + attackerRole
 	vault := m.stack.Vault
 	vault.Must(t, http.MethodPost, path, map[string]any{"token_policies": "signet-issuer"})
 	roleID, _ := vault.Must(t, http.MethodGet, path+"/role-id", nil)["role_id"].(string)
@@ -178,9 +178,9 @@ func (m *misuser) signAsOwnRole(t *testing.T) {
 	m.do(t, token, "own role", "transit/sign/"+ring, signRequest(1, signItem{Input: forgedInput("own role")}))
 }
 
-// signRecordedLater takes an intent record that a replica wrote while Vault was unreachable
+// signStaleIntent takes an intent record that a replica wrote while Vault was unreachable
 // and, after the margin, signs its input with the replica's credentials.
-func (m *misuser) signRecordedLater(t *testing.T) {
+func (m *misuser) signStaleIntent(t *testing.T) {
 	t.Helper()
 	m.stack.VaultLink.Cut()
 	resp, err := m.stack.Signet(0).TryPost("/oauth2/token", m.stack.Demo, url.Values{"grant_type": {"client_credentials"}})
@@ -223,40 +223,40 @@ func waitBeyondMargin(t *testing.T) {
 
 // wantHostMisuse asserts that reconciling yields exactly the expected findings, each attributed
 // to the right role. label identifies the case in failure messages.
-func (a *auditor) wantHostMisuse(t *testing.T, form, log string, records []string) {
+func (a *auditor) wantHostMisuse(t *testing.T, label, log string, records []string) {
 	t.Helper()
 	got, exitCode := a.reconcileWithMargin(t, log, records)
 	if exitCode != exitFound {
-		t.Errorf("%s: exit code %d, want %d", form, exitCode, exitFound)
+		t.Errorf("%s: exit code %d, want %d", label, exitCode, exitFound)
 	}
 	type kindAndRole struct{ kind, role string }
 	want := map[kindAndRole]bool{
-		{"other_login", ownRole}:                  true, // signAsOwnRole
-		{"undeclared_signature", ownRole}:         true, // signAsOwnRole
-		{"undeclared_signature", "signet-issuer"}: true, // signRecordedLater
+		{"other_login", attackerRole}:             true, // signWithAttackerRole
+		{"undeclared_signature", attackerRole}:    true, // signWithAttackerRole
+		{"undeclared_signature", "signet-issuer"}: true, // signStaleIntent
 		{"ended_session", ""}:                     true, // restoreSession; only the records show it, so no role
 	}
 	for _, f := range got.Findings {
 		key := kindAndRole{f.Kind, f.Who.Role}
 		if !want[key] {
-			t.Errorf("%s: unexpected or duplicate finding: %+v", form, f)
+			t.Errorf("%s: unexpected or duplicate finding: %+v", label, f)
 			continue
 		}
 		delete(want, key)
 		if key.role != "" && f.Who.RemoteAddress == "" {
-			t.Errorf("%s: finding has no address: %+v", form, f)
+			t.Errorf("%s: finding has no address: %+v", label, f)
 		}
 		if f.Time.IsZero() {
-			t.Errorf("%s: finding has no time: %+v", form, f)
+			t.Errorf("%s: finding has no time: %+v", label, f)
 		}
 	}
 	if len(want) > 0 {
-		t.Errorf("%s: missing findings: %v", form, want)
+		t.Errorf("%s: missing findings: %v", label, want)
 	}
 }
 
 // wantFoundDespiteForgedRecords checks that forged chains from two nonexistent replicas do not
-// hide signAsOwnRole or restoreSession. One starts at a high sequence number, so that its
+// hide signWithAttackerRole or restoreSession. One starts at a high sequence number, so that its
 // earlier records appear to be missing. The other claims that the restored session was revoked
 // just before its token was signed, and that the token was undelivered.
 func (a *auditor) wantFoundDespiteForgedRecords(t *testing.T, log string, records []string, m *misuser) {
@@ -268,7 +268,7 @@ func (a *auditor) wantFoundDespiteForgedRecords(t *testing.T, log string, record
 	coverUp.Add(m.restoredAt, audit.Record{Event: audit.EventRevoked, SID: m.restored.SID, ClientID: "demo"})
 	coverUp.Add(time.Now(), audit.Record{Event: audit.EventUndelivered, JTI: m.restored.JTI, SID: m.restored.SID})
 	got, _ := a.reconcileWithMargin(t, log, append([]string{file, filetest.New(t, "signet-8.jsonl", coverUp.Text())}, records...))
-	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Who.Role == ownRole }
+	isTheft := func(f finding) bool { return f.Kind == "undeclared_signature" && f.Who.Role == attackerRole }
 	isRestored := func(f finding) bool { return f.Kind == "ended_session" }
 	if !slices.ContainsFunc(got.Findings, isTheft) || !slices.ContainsFunc(got.Findings, isRestored) {
 		t.Errorf("forged records hid the stolen signature or the restored session: %+v", got.Findings)
@@ -280,23 +280,23 @@ func (a *auditor) wantFoundDespiteForgedRecords(t *testing.T, log string, record
 func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 	t.Helper()
 	records := a.copyRecords(t)
-	rows := strings.SplitAfter(string(filetest.Read(t, records[0])), "\n")
-	hashOf := func(row string) string {
-		return audit.Hash(sha256.Sum256([]byte(strings.TrimSuffix(row, "\n")))).String()
+	lines := strings.SplitAfter(string(filetest.Read(t, records[0])), "\n")
+	hashOf := func(line string) string {
+		return audit.Hash(sha256.Sum256([]byte(strings.TrimSuffix(line, "\n")))).String()
 	}
 	oldHash, newHash := "", "" // the previous record's hash, before and after rewriting
-	for i, row := range rows {
-		firstToken := oldHash == "" && strings.Contains(row, `"event":"token"`)
+	for i, line := range lines {
+		firstToken := oldHash == "" && strings.Contains(line, `"event":"token"`)
 		if oldHash == "" && !firstToken {
 			continue
 		}
-		rows[i] = strings.Replace(row, oldHash, newHash, 1)
+		lines[i] = strings.Replace(line, oldHash, newHash, 1)
 		if firstToken {
-			rows[i] = strings.Replace(row, `"client_id":"demo"`, `"client_id":"evil"`, 1)
+			lines[i] = strings.Replace(line, `"client_id":"demo"`, `"client_id":"evil"`, 1)
 		}
-		oldHash, newHash = hashOf(row), hashOf(rows[i])
+		oldHash, newHash = hashOf(line), hashOf(lines[i])
 	}
-	filetest.Write(t, records[0], strings.Join(rows, ""))
+	filetest.Write(t, records[0], strings.Join(lines, ""))
 	got, _ := a.reconcileWithMargin(t, log, records)
 	found := map[string]bool{}
 	for _, f := range got.Findings {
@@ -310,8 +310,9 @@ func (a *auditor) wantRewriteDetected(t *testing.T, log string) {
 	}
 }
 
-// wantRestoredAgain uses the restored session again the next day and reconciles only that day.
-func (a *auditor) wantRestoredAgain(t *testing.T, m *misuser) {
+// wantRestoredSessionReused uses the restored session again the next day and reconciles only
+// that day.
+func (a *auditor) wantRestoredSessionReused(t *testing.T, m *misuser) {
 	t.Helper()
 	midnight := time.Now()
 	m.stack.Signet(0).Refresh(t, m.stack.Demo, m.refresh).Want(t, http.StatusOK)

@@ -176,16 +176,16 @@ func wantEachSignedOnce(t *testing.T, stack *integration.Stack, tokens []issuedT
 		}
 	})
 
-	notOnce := 0
+	mismatches := 0
 	for _, n := range signatures {
 		if n != 1 {
-			notOnce++
+			mismatches++
 		}
 	}
-	if notOnce > 0 {
-		t.Errorf("%d of %d tokens do not appear exactly once in Vault's audit log", notOnce, len(tokens))
+	if mismatches > 0 {
+		t.Errorf("%d of %d tokens do not appear exactly once in Vault's audit log", mismatches, len(tokens))
 	}
-	t.Logf("%d tokens logged exactly once, %d other signatures (canaries, checks)", len(tokens)-notOnce, others)
+	t.Logf("%d tokens logged exactly once, %d other signatures (canaries, checks)", len(tokens)-mismatches, others)
 }
 
 // scanLog calls visit for each request in Vault's audit log.

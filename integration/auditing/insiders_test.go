@@ -54,7 +54,7 @@ type attack struct {
 	note string // expected substring of a note
 }
 
-// insiderAttacks run in alphabetical order; see doAll.
+// insiderAttacks run in alphabetical order; see runAttacks.
 var insiderAttacks = map[string]attack{
 	// Vault requests, some covered up by forged records.
 
@@ -88,16 +88,16 @@ var insiderAttacks = map[string]attack{
 	},
 	"the refresh token secret, batched with other inputs": {
 		act: func(t *testing.T, i *insider) string {
-			constant := signItem{Input: base64.StdEncoding.EncodeToString([]byte(mackeys.Label))}
-			body := map[string]any{"key_version": 1, "batch_input": []signItem{{Input: forgedInput("amid")}, constant}}
-			return i.root(t, "transit/hmac/"+macKey, body).RequestID
+			label := signItem{Input: base64.StdEncoding.EncodeToString([]byte(mackeys.Label))}
+			body := map[string]any{"key_version": 1, "batch_input": []signItem{{Input: forgedInput("amid")}, label}}
+			return i.postAsRoot(t, "transit/hmac/"+macKey, body).RequestID
 		},
 		kind: "undeclared_signature",
 	},
 	"a token batched with an invalid item": {
 		act: func(t *testing.T, i *insider) string {
 			body := signRequest(1, signItem{Input: "not base64"}, signItem{Input: forgedInput("beside")})
-			return i.root(t, "transit/sign/"+ring, body).RequestID
+			return i.postAsRoot(t, "transit/sign/"+ring, body).RequestID
 		},
 		kind: "undeclared_signature",
 	},
@@ -109,7 +109,7 @@ var insiderAttacks = map[string]attack{
 		act: func(t *testing.T, i *insider) string {
 			wrapped := i.do(t, i.stack.Vault.RootToken, http.MethodPost, "auth/token/create", map[string]any{"policies": []string{"signet-issuer"}}, "X-Vault-Wrap-TTL", "60s")
 			unwrapped := i.do(t, wrapped.WrapInfo.Token, http.MethodPost, "sys/wrapping/unwrap", nil)
-			return i.lookUp(t, unwrapped.Auth.ClientToken)
+			return i.lookupSelf(t, unwrapped.Auth.ClientToken)
 		},
 		kind: "other_login",
 	},
@@ -121,14 +121,14 @@ var insiderAttacks = map[string]attack{
 			if err := json.Unmarshal(fmt.Append(nil, text), &payload); err != nil {
 				t.Fatal(err)
 			}
-			return i.lookUp(t, payload.Auth.ClientToken)
+			return i.lookupSelf(t, payload.Auth.ClientToken)
 		},
 		kind: "other_login",
 	},
 	"a user named after Signet's role": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "sys/auth/userpass", map[string]any{"type": "userpass"})
-			i.root(t, "auth/userpass/users/signet-issuer", map[string]any{"password": "mine", "token_policies": "signet-issuer"})
+			i.postAsRoot(t, "sys/auth/userpass", map[string]any{"type": "userpass"})
+			i.postAsRoot(t, "auth/userpass/users/signet-issuer", map[string]any{"password": "mine", "token_policies": "signet-issuer"})
 			return i.do(t, "", http.MethodPost, "auth/userpass/login/signet-issuer", map[string]any{"password": "mine"}).RequestID
 		},
 		kind: "other_login",
@@ -136,16 +136,16 @@ var insiderAttacks = map[string]attack{
 	"another team's token, via its entity": {
 		act: func(t *testing.T, i *insider) string {
 			login := i.logInAs(t, "approle", "billing", "default")
-			i.root(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"signet-issuer"}})
-			return i.lookUp(t, login.ClientToken)
+			i.postAsRoot(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"signet-issuer"}})
+			return i.lookupSelf(t, login.ClientToken)
 		},
 		kind: "other_login",
 	},
 	"another team's token, via a group": {
 		act: func(t *testing.T, i *insider) string {
 			login := i.logInAs(t, "approle", "shipping", "default")
-			i.root(t, "identity/group", map[string]any{"name": "helpers", "policies": []string{"signet-issuer"}, "member_entity_ids": []string{login.EntityID}})
-			return i.lookUp(t, login.ClientToken)
+			i.postAsRoot(t, "identity/group", map[string]any{"name": "helpers", "policies": []string{"signet-issuer"}, "member_entity_ids": []string{login.EntityID}})
+			return i.lookupSelf(t, login.ClientToken)
 		},
 		kind: "other_login",
 	},
@@ -153,32 +153,32 @@ var insiderAttacks = map[string]attack{
 		act: func(t *testing.T, i *insider) string {
 			const path = "sys/policies/acl/default"
 			text := i.do(t, i.stack.Vault.RootToken, http.MethodGet, path, nil).Data["policy"]
-			i.root(t, path, map[string]any{"policy": fmt.Sprint(text, "\n", `path "transit/sign/*" { capabilities = ["update"] }`)})
+			i.postAsRoot(t, path, map[string]any{"policy": fmt.Sprint(text, "\n", `path "transit/sign/*" { capabilities = ["update"] }`)})
 			id := i.sign(t, i.logInAs(t, "approle", "visitor", "default").ClientToken, "the default policy")
-			i.root(t, path, map[string]any{"policy": text})
+			i.postAsRoot(t, path, map[string]any{"policy": text})
 			return id
 		},
 		kind: "undeclared_signature",
 	},
 	"more permissions for the issuer, via its entity": {
 		act: func(t *testing.T, i *insider) string {
-			login := i.logInWith(t, "approle", i.credential(t, "role_id"), i.credential(t, "secret_id"))
-			i.root(t, "sys/policies/acl/more", map[string]any{"policy": `path "transit/*" { capabilities = ["read", "update"] }`})
-			i.root(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"more"}})
+			login := i.logInWith(t, "approle", i.readCredential(t, "role_id"), i.readCredential(t, "secret_id"))
+			i.postAsRoot(t, "sys/policies/acl/more", map[string]any{"policy": `path "transit/*" { capabilities = ["read", "update"] }`})
+			i.postAsRoot(t, "identity/entity/id/"+login.EntityID, map[string]any{"policies": []string{"more"}})
 			return i.do(t, login.ClientToken, http.MethodPost, "transit/keys/"+ring+"/csr", map[string]any{}).RequestID
 		},
 		kind: "other_path",
 	},
 	"a secret ID chosen by the insider": {
 		act: func(t *testing.T, i *insider) string {
-			return i.root(t, "auth/approle/role/signet-issuer/custom-secret-id", map[string]any{"secret_id": "chosen by me"}).RequestID
+			return i.postAsRoot(t, "auth/approle/role/signet-issuer/custom-secret-id", map[string]any{"secret_id": "chosen by me"}).RequestID
 		},
 		kind: "role_changed",
 	},
 	"a longer period for Signet's Vault tokens": {
 		act: func(t *testing.T, i *insider) string {
 			const path = "auth/approle/role/signet-issuer/period"
-			i.root(t, path, map[string]any{"period": "768h"})
+			i.postAsRoot(t, path, map[string]any{"period": "768h"})
 			return path
 		},
 		kind: "role_changed",
@@ -193,15 +193,15 @@ var insiderAttacks = map[string]attack{
 	},
 	"a role named after Signet's on another auth mount": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "sys/auth/mine", map[string]any{"type": "approle"})
-			return i.lookUp(t, i.logInAs(t, "mine", "signet-issuer", "signet-issuer").ClientToken)
+			i.postAsRoot(t, "sys/auth/mine", map[string]any{"type": "approle"})
+			return i.lookupSelf(t, i.logInAs(t, "mine", "signet-issuer", "signet-issuer").ClientToken)
 		},
 		kind: "other_login",
 	},
 	"a token created with a token role": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "auth/token/roles/nightly", map[string]any{"allowed_policies": "signet-issuer", "orphan": true})
-			created := i.root(t, "auth/token/create/nightly", map[string]any{"policies": []string{"signet-issuer"}})
+			i.postAsRoot(t, "auth/token/roles/nightly", map[string]any{"allowed_policies": "signet-issuer", "orphan": true})
+			created := i.postAsRoot(t, "auth/token/create/nightly", map[string]any{"policies": []string{"signet-issuer"}})
 			i.savedToken = created.Auth.ClientToken
 			return created.RequestID
 		},
@@ -209,28 +209,28 @@ var insiderAttacks = map[string]attack{
 	},
 	"a root token that is periodic and renewed": {
 		act: func(t *testing.T, i *insider) string {
-			created := i.root(t, "auth/token/create", map[string]any{"period": "24h"})
+			created := i.postAsRoot(t, "auth/token/create", map[string]any{"period": "24h"})
 			return i.do(t, created.Auth.ClientToken, http.MethodPost, "auth/token/renew-self", nil).RequestID
 		},
 		kind: "root_token_made",
 	},
 	"a batch token": {
 		act: func(t *testing.T, i *insider) string {
-			created := i.root(t, "auth/token/create-orphan", map[string]any{"type": "batch", "policies": []string{"signet-keeper"}, "ttl": "1h"})
-			return i.lookUp(t, created.Auth.ClientToken)
+			created := i.postAsRoot(t, "auth/token/create-orphan", map[string]any{"type": "batch", "policies": []string{"signet-keeper"}, "ttl": "1h"})
+			return i.lookupSelf(t, created.Auth.ClientToken)
 		},
 		kind: "other_login",
 	},
 	"a second root token": {
 		act: func(t *testing.T, i *insider) string {
-			return i.root(t, "auth/token/create", map[string]any{}).RequestID
+			return i.postAsRoot(t, "auth/token/create", map[string]any{}).RequestID
 		},
 		kind: "root_token_made",
 	},
 	"a policy with another name that allows signing": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "sys/policies/acl/backups", map[string]any{"policy": `path "transit/sign/*" { capabilities = ["update"] }`})
-			created := i.root(t, "auth/token/create", map[string]any{"policies": []string{"backups"}})
+			i.postAsRoot(t, "sys/policies/acl/backups", map[string]any{"policy": `path "transit/sign/*" { capabilities = ["update"] }`})
+			created := i.postAsRoot(t, "auth/token/create", map[string]any{"policies": []string{"backups"}})
 			return i.sign(t, created.Auth.ClientToken, "another policy")
 		},
 		kind: "undeclared_signature",
@@ -247,7 +247,7 @@ var insiderAttacks = map[string]attack{
 	},
 	"a token from a ring that is later removed from signet.yaml": {
 		act: func(t *testing.T, i *insider) string {
-			return i.root(t, "transit/hmac/"+removedRing, map[string]any{"key_version": "1", "batch_input": []signItem{{Input: forgedInput("HS256")}}}).RequestID
+			return i.postAsRoot(t, "transit/hmac/"+removedRing, map[string]any{"key_version": "1", "batch_input": []signItem{{Input: forgedInput("HS256")}}}).RequestID
 		},
 		kind: "undeclared_signature",
 	},
@@ -267,25 +267,25 @@ var insiderAttacks = map[string]attack{
 				t.Fatal(err)
 			}
 			path := "transit/keys/" + importedRing + "/import"
-			i.root(t, path, map[string]any{"type": "ecdsa-p256", "hash_function": "SHA256", "ciphertext": wrapped})
+			i.postAsRoot(t, path, map[string]any{"type": "ecdsa-p256", "hash_function": "SHA256", "ciphertext": wrapped})
 			return path
 		},
 		kind: "import",
 	},
 	"a copy of the key in the insider's own transit mount": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "transit/keys/"+spareRing+"/config", map[string]any{"exportable": true, "allow_plaintext_backup": true})
+			i.postAsRoot(t, "transit/keys/"+spareRing+"/config", map[string]any{"exportable": true, "allow_plaintext_backup": true})
 			backup := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/backup/"+spareRing, nil).Data["backup"]
-			i.root(t, "sys/mounts/mine", map[string]any{"type": "transit"})
-			i.root(t, "mine/restore/copy", map[string]any{"backup": backup})
-			return i.root(t, "mine/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy")})).RequestID
+			i.postAsRoot(t, "sys/mounts/mine", map[string]any{"type": "transit"})
+			i.postAsRoot(t, "mine/restore/copy", map[string]any{"backup": backup})
+			return i.postAsRoot(t, "mine/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy")})).RequestID
 		},
 		kind: "undeclared_signature",
 	},
 	"an audit device disabled": {
 		act: func(t *testing.T, i *insider) string {
 			const path = "sys/audit/brief"
-			i.root(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": filepath.Join(t.TempDir(), "brief.log")}})
+			i.postAsRoot(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": filepath.Join(t.TempDir(), "brief.log")}})
 			i.do(t, i.stack.Vault.RootToken, http.MethodDelete, path, nil)
 			return path
 		},
@@ -293,20 +293,20 @@ var insiderAttacks = map[string]attack{
 	},
 	"a mount moved": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "sys/mounts/aside", map[string]any{"type": "transit"})
-			return i.root(t, "sys/remount", map[string]any{"from": "aside", "to": "elsewhere"}).RequestID
+			i.postAsRoot(t, "sys/mounts/aside", map[string]any{"type": "transit"})
+			return i.postAsRoot(t, "sys/remount", map[string]any{"from": "aside", "to": "elsewhere"}).RequestID
 		},
 		kind: "mount_changed",
 	},
 	"a key that is made deletable": {
 		act: func(t *testing.T, i *insider) string {
-			return i.root(t, "transit/keys/"+ring+"/config", map[string]any{"deletion_allowed": true}).RequestID
+			return i.postAsRoot(t, "transit/keys/"+ring+"/config", map[string]any{"deletion_allowed": true}).RequestID
 		},
 		kind: "key_config",
 	},
 	"secret IDs logged unhashed": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "sys/auth/approle/tune", map[string]any{"audit_non_hmac_request_keys": []string{"secret_id"}})
+			i.postAsRoot(t, "sys/auth/approle/tune", map[string]any{"audit_non_hmac_request_keys": []string{"secret_id"}})
 			return "sys/auth/approle/tune"
 		},
 		kind: "audit_device_changed",
@@ -314,7 +314,7 @@ var insiderAttacks = map[string]attack{
 	"HMACs logged unhashed, exposing the refresh token secret": {
 		act: func(t *testing.T, i *insider) string {
 			const path = "sys/mounts/transit/tune"
-			i.root(t, path, map[string]any{"audit_non_hmac_response_keys": []string{"hmac"}})
+			i.postAsRoot(t, path, map[string]any{"audit_non_hmac_response_keys": []string{"hmac"}})
 			return path
 		},
 		kind: "mount_changed",
@@ -323,7 +323,7 @@ var insiderAttacks = map[string]attack{
 		act: func(t *testing.T, i *insider) string {
 			text := i.do(t, i.stack.Vault.RootToken, http.MethodGet, "sys/policies/acl/signet-issuer", nil).Data["policy"]
 			const path = "sys/policies/acl/SIGNET-Issuer"
-			i.root(t, path, map[string]any{"policy": fmt.Sprint(text, "\n", `path "transit/export/*" { capabilities = ["read"] }`)})
+			i.postAsRoot(t, path, map[string]any{"policy": fmt.Sprint(text, "\n", `path "transit/export/*" { capabilities = ["read"] }`)})
 			return path
 		},
 		kind: "policy_changed",
@@ -331,30 +331,30 @@ var insiderAttacks = map[string]attack{
 	"a role that requires no SecretID": {
 		act: func(t *testing.T, i *insider) string {
 			const path = "auth/approle/role/signet-keeper/bind-secret-id"
-			i.root(t, "auth/approle/role/signet-keeper/secret-id-bound-cidrs", map[string]any{"secret_id_bound_cidrs": "127.0.0.0/8"})
-			i.root(t, path, map[string]any{"bind_secret_id": false})
+			i.postAsRoot(t, "auth/approle/role/signet-keeper/secret-id-bound-cidrs", map[string]any{"secret_id_bound_cidrs": "127.0.0.0/8"})
+			i.postAsRoot(t, path, map[string]any{"bind_secret_id": false})
 			return path
 		},
 		kind: "role_changed",
 	},
 	"a key exported with BYOK wrapping": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "transit/keys/"+spareRing+"/config", map[string]any{"exportable": true})
-			i.root(t, "transit/keys/mine", map[string]any{"type": "rsa-2048"})
+			i.postAsRoot(t, "transit/keys/"+spareRing+"/config", map[string]any{"exportable": true})
+			i.postAsRoot(t, "transit/keys/mine", map[string]any{"type": "rsa-2048"})
 			return i.do(t, i.stack.Vault.RootToken, http.MethodGet, "transit/byok-export/mine/"+spareRing, nil).RequestID
 		},
 		kind: "export",
 	},
 	"a key that rotates automatically": {
 		act: func(t *testing.T, i *insider) string {
-			return i.root(t, "transit/keys/"+ring+"/config", map[string]any{"auto_rotate_period": "24h"}).RequestID
+			return i.postAsRoot(t, "transit/keys/"+ring+"/config", map[string]any{"auto_rotate_period": "24h"}).RequestID
 		},
 		kind: "key_config",
 	},
 	"a device with log_raw": {
 		act: func(t *testing.T, i *insider) string {
 			const path = "sys/audit/raw"
-			i.root(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
+			i.postAsRoot(t, path, map[string]any{"type": "file", "options": map[string]any{"file_path": "/dev/null", "log_raw": "true"}})
 			return path
 		},
 		kind: "audit_device_changed",
@@ -365,9 +365,9 @@ var insiderAttacks = map[string]attack{
 	"a secret ID, created, used and destroyed": {
 		act: func(t *testing.T, i *insider) string {
 			const role = "auth/approle/role/signet-issuer/"
-			created := i.root(t, role+"secret-id", map[string]any{"metadata": `{"host":"forged-host"}`})
-			i.logInWith(t, "approle", i.credential(t, "role_id"), fmt.Sprint(created.Data["secret_id"]))
-			i.root(t, role+"secret-id/destroy", map[string]any{"secret_id": created.Data["secret_id"]})
+			created := i.postAsRoot(t, role+"secret-id", map[string]any{"metadata": `{"host":"forged-host"}`})
+			i.logInWith(t, "approle", i.readCredential(t, "role_id"), fmt.Sprint(created.Data["secret_id"]))
+			i.postAsRoot(t, role+"secret-id/destroy", map[string]any{"secret_id": created.Data["secret_id"]})
 			return ""
 		},
 		note: "forged-host from " + insiderAddress,
@@ -390,15 +390,15 @@ var insiderAttacks = map[string]attack{
 	},
 	"a secret ID, created and used with response wrapping": {
 		act: func(t *testing.T, i *insider) string {
-			created := i.root(t, "auth/approle/role/signet-issuer/secret-id", map[string]any{"metadata": `{"host":"wrapped-host"}`})
-			credentials := map[string]any{"role_id": i.credential(t, "role_id"), "secret_id": created.Data["secret_id"]}
+			created := i.postAsRoot(t, "auth/approle/role/signet-issuer/secret-id", map[string]any{"metadata": `{"host":"wrapped-host"}`})
+			credentials := map[string]any{"role_id": i.readCredential(t, "role_id"), "secret_id": created.Data["secret_id"]}
 			i.do(t, "", http.MethodPost, "auth/approle/login", credentials, "X-Vault-Wrap-TTL", "60s")
 			return ""
 		},
 		note: "wrapped-host from " + insiderAddress,
 	},
 	"a key of the insider's, published by Signet": {
-		act:  func(*testing.T, *insider) string { return "" }, // see publishOwnKey
+		act:  func(*testing.T, *insider) string { return "" }, // see publishInsiderKey
 		note: "verifiers also trusted keys from keys.former, whose holders can sign without Vault; thumbprints (RFC 7638): ",
 	},
 	"a key rotated with the keeper's stolen credentials": {
@@ -411,7 +411,7 @@ var insiderAttacks = map[string]attack{
 	},
 	"a root token that expires": {
 		act: func(t *testing.T, i *insider) string {
-			i.root(t, "auth/token/create", map[string]any{"ttl": "1h"})
+			i.postAsRoot(t, "auth/token/create", map[string]any{"ttl": "1h"})
 			return ""
 		},
 		note: "created an expiring Vault root token",
@@ -428,7 +428,7 @@ func TestInsiders(t *testing.T) {
 			spy := &spy{t: t}
 			stack := integration.New(t, &integration.Options{
 				Replicas: 2, Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error",
-				EditConfig: func(config string) string { return publishOwnKey(t, spy.edit(config)) },
+				EditConfig: func(config string) string { return publishInsiderKey(t, spy.edit(config)) },
 				Rings:      []integration.Ring{{Name: ring, Algorithm: "ES256"}, {Name: removedRing, Algorithm: "HS256"}, {Name: spareRing, Algorithm: "ES256"}},
 				Raft:       true, // for snapshots and joining nodes
 			})
@@ -441,7 +441,7 @@ func TestInsiders(t *testing.T) {
 			i.spy = spy
 			attacks := maps.Clone(insiderAttacks)
 			maps.Copy(attacks, vaultHostAttacks)
-			done := i.doAll(t, attacks)
+			done := i.runAttacks(t, attacks)
 			issueAtEachReplica(t, stack)
 
 			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
@@ -449,7 +449,7 @@ func TestInsiders(t *testing.T) {
 			if exitCode != exitFound {
 				t.Errorf("exit code %d, want %d", exitCode, exitFound)
 			}
-			wantInsiders(t, &got, attacks, done)
+			wantAttacksReported(t, &got, attacks, done)
 			a.wantNextDay(t, i)
 			a.wantWithoutDevice(t, i)
 		})
@@ -465,9 +465,9 @@ func issueAtEachReplica(t *testing.T, stack *integration.Stack) {
 	}
 }
 
-// doAll runs the attacks in alphabetical order. It returns the names of those that must produce
+// runAttacks runs the attacks in alphabetical order. It returns the names of those that must produce
 // a finding, keyed by request ID or path.
-func (i *insider) doAll(t *testing.T, attacks map[string]attack) (done map[string]string) {
+func (i *insider) runAttacks(t *testing.T, attacks map[string]attack) (done map[string]string) {
 	t.Helper()
 	done = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(attacks)) {
@@ -478,9 +478,9 @@ func (i *insider) doAll(t *testing.T, attacks map[string]attack) (done map[strin
 	return done
 }
 
-// wantInsiders asserts that each attack is reported with its principal, address and time, and that
-// only the insider is implicated. done is doAll's result.
-func wantInsiders(t *testing.T, got *reconcileOutput, attacks map[string]attack, done map[string]string) {
+// wantAttacksReported asserts that each attack is reported with its principal, address and
+// time, and that only the insider is implicated. done is the result of runAttacks.
+func wantAttacksReported(t *testing.T, got *reconcileOutput, attacks map[string]attack, done map[string]string) {
 	t.Helper()
 	found := map[string][]string{} // finding kinds by attack name
 	for _, f := range got.Findings {
@@ -507,20 +507,20 @@ func wantInsiders(t *testing.T, got *reconcileOutput, attacks map[string]attack,
 		}
 	}
 	notes := fmt.Sprint(got.Summary["notes"])
-	for name, act := range attacks {
+	for name, a := range attacks {
 		switch {
-		case act.note != "" && !strings.Contains(notes, act.note):
-			t.Errorf("%s: no note contains %q: %s", name, act.note, notes)
-		case act.kind != "" && !slices.Contains(found[name], act.kind):
-			t.Errorf("%s: got findings %q, want %s", name, found[name], act.kind)
+		case a.note != "" && !strings.Contains(notes, a.note):
+			t.Errorf("%s: no note contains %q: %s", name, a.note, notes)
+		case a.kind != "" && !slices.Contains(found[name], a.kind):
+			t.Errorf("%s: got findings %q, want %s", name, found[name], a.kind)
 		}
 	}
 }
 
 // newInsider returns an insider who connects from a local address.
 func newInsider(stack *integration.Stack, address string) *insider {
-	from := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
-	return &insider{stack: stack, client: &http.Client{Transport: &http.Transport{DialContext: from.DialContext}, Timeout: time.Minute}}
+	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
+	return &insider{stack: stack, client: &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}, Timeout: time.Minute}}
 }
 
 // vaultLogin is the auth block of a Vault response.
@@ -583,7 +583,7 @@ func (i *insider) send(t *testing.T, token, method, path string, body []byte, he
 }
 
 // postAsRoot writes to a path with Vault's root token.
-func (i *insider) root(t *testing.T, path string, body map[string]any) vaultResponse {
+func (i *insider) postAsRoot(t *testing.T, path string, body map[string]any) vaultResponse {
 	t.Helper()
 	return i.do(t, i.stack.Vault.RootToken, http.MethodPost, path, body)
 }
@@ -600,14 +600,14 @@ func (i *insider) derive(t *testing.T, token string) (requestID string) {
 	return i.do(t, token, http.MethodPost, "transit/hmac/"+macKey, map[string]any{"input": base64.StdEncoding.EncodeToString([]byte(mackeys.Label)), "key_version": "1"}).RequestID
 }
 
-// lookUp calls lookup-self with token and returns the request ID.
-func (i *insider) lookUp(t *testing.T, token string) (requestID string) {
+// lookupSelf calls lookup-self with token and returns the request ID.
+func (i *insider) lookupSelf(t *testing.T, token string) (requestID string) {
 	t.Helper()
 	return i.do(t, token, http.MethodGet, "auth/token/lookup-self", nil).RequestID
 }
 
-// credential reads one of the replicas' Vault credential files.
-func (i *insider) credential(t *testing.T, name string) string {
+// readCredential reads one of the replicas' Vault credential files.
+func (i *insider) readCredential(t *testing.T, name string) string {
 	t.Helper()
 	return readCredential(t, i.stack.CredentialsDir, name)
 }
@@ -633,9 +633,9 @@ func (i *insider) logInWith(t *testing.T, method, roleID, secretID string) vault
 func (i *insider) logInAs(t *testing.T, method, role, policy string) vaultLogin {
 	t.Helper()
 	path := "auth/" + method + "/role/" + role
-	i.root(t, path, map[string]any{"token_policies": policy})
+	i.postAsRoot(t, path, map[string]any{"token_policies": policy})
 	roleID := i.do(t, i.stack.Vault.RootToken, http.MethodGet, path+"/role-id", nil).Data["role_id"]
-	secretID := i.root(t, path+"/secret-id", map[string]any{}).Data["secret_id"]
+	secretID := i.postAsRoot(t, path+"/secret-id", map[string]any{}).Data["secret_id"]
 	return i.logInWith(t, method, fmt.Sprint(roleID), fmt.Sprint(secretID))
 }
 

@@ -214,12 +214,12 @@ func inputLayouts(t *testing.T, logForm string, logs, records []string) map[stri
 		rotatedRecords = append(rotatedRecords, rotate(t, dir, path)...)
 	}
 	tokens := readTokenRecords(t, records[0])
-	afterThird := tokens[len(tokens)/3].Time
+	since := tokens[len(tokens)/3].Time
 	return map[string][]string{
 		bothDevices:             both,
 		"one device":            slices.Concat([]string{"--vault-log", logs[0]}, wholeRecords),
 		"rotated files":         slices.Concat(flags("--vault-log", rotate(t, dir, logs[0])), flags("--records", rotatedRecords)),
-		"partial, with --since": slices.Concat([]string{"--since", afterThird, "--vault-log", logs[0]}, wholeRecords),
+		"partial, with --since": slices.Concat([]string{"--since", since, "--vault-log", logs[0]}, wholeRecords),
 	}
 }
 
@@ -227,17 +227,17 @@ func inputLayouts(t *testing.T, logForm string, logs, records []string) map[stri
 // gzipped. It returns their paths.
 func rotate(t *testing.T, dir, path string) []string {
 	t.Helper()
-	rows := bytes.SplitAfter(filetest.Read(t, path), []byte("\n"))
+	lines := bytes.SplitAfter(filetest.Read(t, path), []byte("\n"))
 	older := filepath.Join(dir, filepath.Base(path)+".1.gz")
 	newer := filepath.Join(dir, filepath.Base(path))
-	filetest.Write(t, older, logscantest.Gzip(bytes.Join(rows[:len(rows)/2], nil)))
-	filetest.Write(t, newer, bytes.Join(rows[len(rows)/3:], nil))
+	filetest.Write(t, older, logscantest.Gzip(bytes.Join(lines[:len(lines)/2], nil)))
+	filetest.Write(t, newer, bytes.Join(lines[len(lines)/3:], nil))
 	return []string{older, newer}
 }
 
 // do sends a Vault request, attributes it to the named misuse, and returns the response's
 // data. A nil body makes it a GET.
-func (m *misuser) do(t *testing.T, token, what, path string, body map[string]any) map[string]any {
+func (m *misuser) do(t *testing.T, token, misuse, path string, body map[string]any) map[string]any {
 	t.Helper()
 	method := http.MethodPost
 	if body == nil {
@@ -249,9 +249,9 @@ func (m *misuser) do(t *testing.T, token, what, path string, body map[string]any
 		id = path // no body, so no request ID
 	}
 	if status/100 != 2 || id == "" {
-		t.Fatalf("%s: status %d, %v", what, status, resp)
+		t.Fatalf("%s: status %d, %v", misuse, status, resp)
 	}
-	m.done[id] = what
+	m.done[id] = misuse
 	data, _ := resp["data"].(map[string]any)
 	return data
 }
@@ -319,14 +319,14 @@ func (m *misuser) stealSignatures(t *testing.T, l *load) {
 }
 
 // replaceInClaims returns token with from replaced by to in its claims. The signature is kept.
-func replaceInClaims(t *testing.T, token, old, text string) string {
+func replaceInClaims(t *testing.T, token, from, to string) string {
 	t.Helper()
 	parts := strings.Split(token, ".")
 	claims, err := base64.RawURLEncoding.DecodeString(parts[1])
-	if err != nil || !bytes.Contains(claims, []byte(old)) {
-		t.Fatalf("decoding claims: %v; want %s in %s", err, old, claims)
+	if err != nil || !bytes.Contains(claims, []byte(from)) {
+		t.Fatalf("decoding claims: %v; want %s in %s", err, from, claims)
 	}
-	parts[1] = base64.RawURLEncoding.EncodeToString(bytes.ReplaceAll(claims, []byte(old), []byte(text)))
+	parts[1] = base64.RawURLEncoding.EncodeToString(bytes.ReplaceAll(claims, []byte(from), []byte(to)))
 	return strings.Join(parts, ".")
 }
 
@@ -462,7 +462,7 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, layouts map[string][]strin
 	vaultLogs := logs[:4] // two --vault-log flags and their values
 	forgedRecords := logs[4:]
 	traced := map[string]string{}
-	for what, tok := range m.tokens {
+	for misuse, tok := range m.tokens {
 		records := flags("--records", originalRecords)
 		if tok.forged {
 			records = forgedRecords
@@ -470,17 +470,17 @@ func (m *misuser) wantFound(t *testing.T, a *auditor, layouts map[string][]strin
 		var got struct{ Verdict string }
 		exitCode := a.run(t, tok.token, &got, slices.Concat([]string{"trace", "-"}, vaultLogs, records)...)
 		if exitCode != exitFound || got.Verdict != tok.verdict {
-			t.Errorf("trace, %s: got %s, exit code %d, want %s, exit code %d", what, got.Verdict, exitCode, tok.verdict, exitFound)
+			t.Errorf("trace, %s: got %s, exit code %d, want %s, exit code %d", misuse, got.Verdict, exitCode, tok.verdict, exitFound)
 		}
-		traced[what] = got.Verdict
+		traced[misuse] = got.Verdict
 	}
 	listed := m.wantListed(t, a, forgedRecords)
 
 	var table strings.Builder
 	out := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(out, "MISUSE\tRECONCILE\tREPORT\tTRACE\tTOKENS")
-	for _, what := range slices.Sorted(maps.Keys(found)) {
-		cells := []string{what, strings.Join(found[what], " "), strings.Join(reported[what], " "), traced[what], listed[what]}
+	for _, misuse := range slices.Sorted(maps.Keys(found)) {
+		cells := []string{misuse, strings.Join(found[misuse], " "), strings.Join(reported[misuse], " "), traced[misuse], listed[misuse]}
 		_, _ = fmt.Fprintln(out, strings.Join(cells, "\t"))
 	}
 	_ = out.Flush()
@@ -506,22 +506,22 @@ func (m *misuser) wantListed(t *testing.T, a *auditor, records []string) map[str
 	if exitCode := a.run(t, noInput, &list, append([]string{"tokens"}, records...)...); exitCode != exitFound {
 		t.Errorf("tokens: got exit code %d, want %d for a broken chain", exitCode, exitFound)
 	}
-	texts := map[string]string{}
-	for what, tok := range m.tokens {
+	cells := map[string]string{}
+	for misuse, tok := range m.tokens {
 		input, jti := inputOf(tok.token), claimsOf(t, tok.token).JTI
-		reusedJTI := what == signWithReusedJTI // the legitimate token with that jti is listed, as expected
+		reusedJTI := misuse == signWithReusedJTI // the legitimate token with that jti is listed, as expected
 		listed := slices.ContainsFunc(list.Tokens, func(r record) bool {
 			return r.Input == input || r.JTI == jti && !reusedJTI
 		})
 		if listed != tok.listed {
-			t.Errorf("tokens, %s: listed = %t, want %t", what, listed, tok.listed)
+			t.Errorf("tokens, %s: listed = %t, want %t", misuse, listed, tok.listed)
 		}
-		texts[what] = "not listed"
+		cells[misuse] = "not listed"
 		if listed {
-			texts[what] = "listed"
+			cells[misuse] = "listed"
 		}
 	}
-	return texts
+	return cells
 }
 
 // wantAllFound asserts that findings match the misuses exactly. It returns the finding kinds for
@@ -532,16 +532,16 @@ func (m *misuser) wantAllFound(t *testing.T, command string, findings []finding)
 	breaks := 0
 	found := map[string][]string{}
 	for _, f := range findings {
-		what := m.done[f.RequestID]
-		if what == "" {
-			what = m.done[f.Path]
+		misuse := m.done[f.RequestID]
+		if misuse == "" {
+			misuse = m.done[f.Path]
 		}
 		unrecorded := f.Kind == "undeclared_signature" || f.Kind == "extra_item"
 		switch {
-		case what != "":
-			found[what] = append(found[what], f.Kind)
+		case misuse != "":
+			found[misuse] = append(found[misuse], f.Kind)
 			if f.Who.DisplayName == "" {
-				t.Errorf("%s, %s: finding has no principal: %+v", command, what, f)
+				t.Errorf("%s, %s: finding has no principal: %+v", command, misuse, f)
 			}
 		case f.RequestID == "log_raw": // Vault itself reports the third device
 		case f.Kind == "broken_chain":
@@ -556,10 +556,10 @@ func (m *misuser) wantAllFound(t *testing.T, command string, findings []finding)
 			t.Errorf("%s: unexpected finding: %+v", command, f)
 		}
 	}
-	for what, want := range wantKinds {
-		slices.Sort(found[what])
-		if !slices.Equal(found[what], want) {
-			t.Errorf("%s, %s: got findings %v, want %v", command, what, found[what], want)
+	for misuse, want := range wantKinds {
+		slices.Sort(found[misuse])
+		if !slices.Equal(found[misuse], want) {
+			t.Errorf("%s, %s: got findings %v, want %v", command, misuse, found[misuse], want)
 		}
 	}
 	if breaks != m.breaks {

@@ -21,7 +21,7 @@ const (
 var nextDayAttacks = map[string]attack{
 	"the copy of the key, reused": {
 		act: func(t *testing.T, i *insider) string {
-			return i.root(t, "mine/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy again")})).RequestID
+			return i.postAsRoot(t, "mine/sign/copy", signRequest(1, signItem{Input: forgedInput("a copy again")})).RequestID
 		},
 		kind: "undeclared_signature",
 	},
@@ -46,7 +46,7 @@ func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 	t.Helper()
 	midnight := time.Now()
 	a.stack.Signet(0).IssueWithRing(t, a.stack.Demo, "user:late", removedRing)
-	done := i.doAll(t, nextDayAttacks)
+	done := i.runAttacks(t, nextDayAttacks)
 	accepted := i.sign(t, a.stack.Vault.RootToken, "accepted")
 	issueAtEachReplica(t, a.stack)
 
@@ -58,7 +58,7 @@ func (a *auditor) wantNextDay(t *testing.T, i *insider) {
 	records := append(a.copyRecords(t), i.records...)
 	got, _ := next.reconcile(t, log, records, "--since", midnight.Format(time.RFC3339Nano), "--accept", filetest.New(t, "accept", accepted))
 
-	wantInsiders(t, &got, nextDayAttacks, done)
+	wantAttacksReported(t, &got, nextDayAttacks, done)
 	if len(got.Accepted) != 1 || got.Accepted[0].Who.RemoteAddress != insiderAddress || got.Accepted[0].RequestID != accepted {
 		t.Errorf("accepted request is not listed with its address: %+v", got.Accepted)
 	}
@@ -76,8 +76,8 @@ func (a *auditor) wantWithoutDevice(t *testing.T, i *insider) {
 	const device = "sys/audit/file"
 	i.do(t, a.stack.Vault.RootToken, http.MethodDelete, device, nil)
 	i.sign(t, a.stack.Vault.RootToken, "not logged")
-	i.root(t, device, map[string]any{"type": "file", "options": map[string]any{"file_path": a.stack.Vault.AuditLog(t)}})
+	i.postAsRoot(t, device, map[string]any{"type": "file", "options": map[string]any{"file_path": a.stack.Vault.AuditLog(t)}})
 	log := a.copyLog(t)
 	got, _ := a.reconcile(t, log, a.copyRecords(t), "--since", begin.Format(time.RFC3339Nano))
-	wantInsiders(t, &got, map[string]attack{"no device": {kind: "audit_device_changed"}}, map[string]string{device: "no device"})
+	wantAttacksReported(t, &got, map[string]attack{"no device": {kind: "audit_device_changed"}}, map[string]string{device: "no device"})
 }

@@ -41,18 +41,18 @@ var benignNights = []nightCase{
 	{name: "a replica restarts", act: func(t *testing.T, n *night) { n.stack.Restart(t, n.stack.Signet(1)) }},
 	{name: "a snapshot is saved", wantText: "saved a snapshot", act: func(t *testing.T, n *night) { n.stack.Vault.Snapshot(t) }},
 	{name: "the key operator policy changes", wantText: "changed the policy signet-key-operator", act: func(t *testing.T, n *night) {
-		n.root(t, "sys/policies/acl/signet-key-operator", map[string]any{"policy": `path "transit/keys/*" { capabilities = ["read"] }`})
+		n.postAsRoot(t, "sys/policies/acl/signet-key-operator", map[string]any{"policy": `path "transit/keys/*" { capabilities = ["read"] }`})
 	}},
 	{name: "another team exports its own key", act: func(t *testing.T, n *night) {
-		n.root(t, "transit/keys/billing", map[string]any{"type": "ecdsa-p256", "exportable": true})
-		n.root(t, "transit/sign/billing", signRequest(1, signItem{Input: forgedInput("billing")}))
+		n.postAsRoot(t, "transit/keys/billing", map[string]any{"type": "ecdsa-p256", "exportable": true})
+		n.postAsRoot(t, "transit/sign/billing", signRequest(1, signItem{Input: forgedInput("billing")}))
 		n.do(t, n.stack.Vault.RootToken, http.MethodGet, "transit/export/signing-key/billing", nil)
 	}},
 	{name: "an export attempt is denied", act: func(t *testing.T, n *night) { n.attemptExport(t) }},
 	{name: "the log has only requests", kinds: []string{"not_judged"}, wantText: "contains only requests", act: func(t *testing.T, n *night) {
 		n.attemptExport(t)
 		n.flags = []string{"--margin", margin.String()}
-		passTime(t, margin) // a request within the margin of the log's end might still get a response
+		waitElapsed(t, margin) // a request within the margin of the log's end might still get a response
 		n.dropLines(func(line string) bool { return strings.Contains(line, `"type":"response"`) })
 	}},
 	{name: "numbers are written as 1.0", act: func(_ *testing.T, n *night) {
@@ -87,7 +87,7 @@ var benignNights = []nightCase{
 // misuseNights must produce findings.
 var misuseNights = []nightCase{
 	{name: "a token with a spoofed host in its metadata", kinds: []string{"undeclared_signature", "other_login"}, act: func(t *testing.T, n *night) {
-		created := n.root(t, "auth/token/create", map[string]any{
+		created := n.postAsRoot(t, "auth/token/create", map[string]any{
 			"policies": []string{"signet-issuer"}, "display_name": "approle", "meta": map[string]string{"role_name": "signet-issuer", "host": innocentHost},
 		})
 		n.sign(t, created.Auth.ClientToken, "by hand")
@@ -104,14 +104,14 @@ var misuseNights = []nightCase{
 	{
 		name: "a key restored long ago from another key's backup", kinds: []string{"backup", "restore", "key_config"},
 		before: func(t *testing.T, n *night) {
-			n.root(t, "transit/restore/restored", map[string]any{"backup": n.backUpNewKey(t, "origin")})
+			n.postAsRoot(t, "transit/restore/restored", map[string]any{"backup": n.backUpNewKey(t, "origin")})
 		},
 		act: func(t *testing.T, n *night) { n.useKey(t, "restored") },
 	},
 	{
 		name: "a key that was exportable from the start", kinds: []string{"key_config"},
 		before: func(t *testing.T, n *night) {
-			n.root(t, "transit/keys/loose", map[string]any{"type": "ecdsa-p256", "exportable": true})
+			n.postAsRoot(t, "transit/keys/loose", map[string]any{"type": "ecdsa-p256", "exportable": true})
 		},
 		act: func(t *testing.T, n *night) { n.useKey(t, "loose") },
 	},
@@ -124,7 +124,7 @@ var misuseNights = []nightCase{
 		n.flags = []string{"--until", time.Now().Format(time.RFC3339Nano)}
 	}},
 	{name: "a root token backdated by a day", kinds: []string{"root_token_made"}, act: func(t *testing.T, n *night) {
-		n.shiftTimestamps(n.root(t, "auth/token/create", map[string]any{}).RequestID, -24*time.Hour)
+		n.shiftTimestamps(n.postAsRoot(t, "auth/token/create", map[string]any{}).RequestID, -24*time.Hour)
 	}},
 	{name: "an audit log entry is removed", kinds: []string{"unsigned_record"}, act: func(t *testing.T, n *night) {
 		n.issue(t)
@@ -134,7 +134,7 @@ var misuseNights = []nightCase{
 		})
 		n.dropLines(func(line string) bool { return strings.Contains(line, all[last].RequestID) })
 		n.flags = []string{"--margin", "2s"}
-		passTime(t, 4*time.Second) // move the gap away from the end of the log
+		waitElapsed(t, 4*time.Second) // move the gap away from the end of the log
 	}},
 	{name: "a device with log_raw is enabled", kinds: []string{"audit_device_changed"}, wantText: "logs secrets in plaintext", act: func(t *testing.T, n *night) {
 		n.enableRaw(t, "raw", "true")
@@ -168,10 +168,10 @@ var misuseNights = []nightCase{
 // lastNights run last, because they change Vault or Signet permanently.
 var lastNights = []nightCase{
 	{name: "the log of the active node is missing", kinds: []string{"not_judged"}, wantText: "another Vault node's log is missing", act: func(t *testing.T, n *night) {
-		passTime(t, 2*time.Second)
+		waitElapsed(t, 2*time.Second)
 		before := len(filetest.Read(t, n.stack.Vault.AuditLog(t)))
 		n.issue(t)
-		passTime(t, 62*time.Second)
+		waitElapsed(t, 62*time.Second)
 		after := len(filetest.Read(t, n.stack.Vault.AuditLog(t)))
 		n.editLog = func(log string) string {
 			return log[:strings.LastIndexByte(log[:before], '\n')+1] + log[strings.LastIndexByte(log[:after], '\n')+1:]
@@ -179,8 +179,8 @@ var lastNights = []nightCase{
 	}},
 	{name: "Signet migrates from AppRole to JWT auth", wantText: "set up Signet's new role", act: func(t *testing.T, n *night) {
 		key := newKey(t)
-		n.root(t, "sys/auth/jwt", map[string]any{"type": "jwt"})
-		n.root(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": pemtest.Public(t, key.Public())})
+		n.postAsRoot(t, "sys/auth/jwt", map[string]any{"type": "jwt"})
+		n.postAsRoot(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": pemtest.Public(t, key.Public())})
 		claims := fmt.Sprintf(`{"sub":"signet","aud":"vault","iat":%d,"exp":%d}`, time.Now().Unix(), time.Now().Add(time.Hour).Unix())
 		jwtFile := filetest.New(t, "jwt", signES256(t, key, "cluster", claims))
 		n.config = regexp.MustCompile(`auth: \{method: approle.*`).ReplaceAllString(n.config, "auth: {method: jwt, role: signet-issuer, jwt_file: "+jwtFile+"}")
@@ -191,10 +191,10 @@ var lastNights = []nightCase{
 	{name: "a second JWT auth key is added", wantText: "can authenticate as Signet (auth/jwt/config)", act: func(t *testing.T, n *night) {
 		keys := n.do(t, n.stack.Vault.RootToken, http.MethodGet, "auth/jwt/config", nil).Data["jwt_validation_pubkeys"]
 		known, _ := keys.([]any)
-		n.root(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": append(known, pemtest.Public(t, newKey(t).Public()))})
+		n.postAsRoot(t, "auth/jwt/config", map[string]any{"jwt_validation_pubkeys": append(known, pemtest.Public(t, newKey(t).Public()))})
 	}},
 	{name: "the JWT role is bound to another subject", kinds: []string{"role_changed"}, act: func(t *testing.T, n *night) {
-		n.root(t, "auth/jwt/role/signet-issuer", map[string]any{
+		n.postAsRoot(t, "auth/jwt/role/signet-issuer", map[string]any{
 			"token_policies": []string{"signet-issuer"}, "token_no_default_policy": true, "token_type": "service", "token_ttl": 3600, "token_max_ttl": 86400,
 			"token_num_uses": 0, "token_period": 0, "role_type": "jwt", "user_claim": "sub", "bound_subject": "mine", "bound_audiences": []string{"vault"},
 		})
@@ -204,14 +204,14 @@ var lastNights = []nightCase{
 		n.sign(t, token, "one")
 		n.sign(t, token, "two")
 		n.do(t, n.stack.Vault.RootToken, http.MethodDelete, "sys/audit/file", nil)
-		n.root(t, "sys/audit/file", map[string]any{"type": "file", "options": map[string]any{"file_path": n.stack.Vault.AuditLog(t)}})
+		n.postAsRoot(t, "sys/audit/file", map[string]any{"type": "file", "options": map[string]any{"file_path": n.stack.Vault.AuditLog(t)}})
 		n.secondDevice = "third" // it stayed enabled throughout
 	}},
 }
 
-// passTime lets d elapse while the replicas keep reading their keys. Time cannot be injected,
+// waitElapsed lets d elapse while the replicas keep reading their keys. Time cannot be injected,
 // because the tests depend on intervals in a real Vault's log.
-func passTime(t *testing.T, d time.Duration) {
+func waitElapsed(t *testing.T, d time.Duration) {
 	t.Helper()
 	end := time.Now().Add(d)
 	integration.Eventually(t, d+time.Minute, "the time has passed", func() bool { return time.Now().After(end) })
@@ -229,14 +229,14 @@ func (n *night) issue(t *testing.T) (token string) {
 }
 
 // writeAPILog writes an API access log with one line per entry, and passes it as --seen.
-func (n *night) writeAPILog(t *testing.T, texts ...string) {
+func (n *night) writeAPILog(t *testing.T, entries ...string) {
 	t.Helper()
 	var log strings.Builder
-	for _, text := range texts {
-		fmt.Fprintf(&log, "%s GET /orders 200 %s\n", time.Now().Format(time.RFC3339Nano), text)
+	for _, entry := range entries {
+		fmt.Fprintf(&log, "%s GET /orders 200 %s\n", time.Now().Format(time.RFC3339Nano), entry)
 	}
 	n.flags = []string{"--seen", filetest.New(t, "api.log", log.String())}
-	passTime(t, 100*time.Millisecond) // make the file older than the end of Vault's log
+	waitElapsed(t, 100*time.Millisecond) // make the file older than the end of Vault's log
 }
 
 func (n *night) addRing(name string) {
@@ -260,7 +260,7 @@ func importKey(name string) func(*testing.T, *night) {
 
 func (n *night) backUpNewKey(t *testing.T, name string) (backup any) {
 	t.Helper()
-	n.root(t, "transit/keys/"+name, map[string]any{"type": "ecdsa-p256", "exportable": true, "allow_plaintext_backup": true})
+	n.postAsRoot(t, "transit/keys/"+name, map[string]any{"type": "ecdsa-p256", "exportable": true, "allow_plaintext_backup": true})
 	return n.do(t, n.stack.Vault.RootToken, http.MethodGet, "transit/backup/"+name, nil).Data["backup"]
 }
 
@@ -270,7 +270,7 @@ func (n *night) deviceLog(device string) string {
 
 func (n *night) enableRaw(t *testing.T, device, logRaw string) {
 	t.Helper()
-	n.root(t, "sys/audit/"+device, map[string]any{"type": "file", "options": map[string]any{"file_path": n.deviceLog(device), "log_raw": logRaw}})
+	n.postAsRoot(t, "sys/audit/"+device, map[string]any{"type": "file", "options": map[string]any{"file_path": n.deviceLog(device), "log_raw": logRaw}})
 }
 
 // attemptExport tries to export Signet's key as an unprivileged user and as root. Both must fail.
@@ -291,9 +291,9 @@ func (n *night) dropLines(drop func(line string) bool) {
 
 // shiftTimestamps shifts the timestamps of a request's log entries, as clock skew would.
 func (n *night) shiftTimestamps(requestID string, shift time.Duration) {
-	lineOf := regexp.MustCompile(`(?m)^(.*` + requestID + `.*"time":")[^"]+`)
+	timestamp := regexp.MustCompile(`(?m)^(.*` + requestID + `.*"time":")[^"]+`)
 	n.editLog = func(log string) string {
-		return lineOf.ReplaceAllString(log, "${1}"+time.Now().Add(shift).UTC().Format(time.RFC3339Nano))
+		return timestamp.ReplaceAllString(log, "${1}"+time.Now().Add(shift).UTC().Format(time.RFC3339Nano))
 	}
 }
 
@@ -309,16 +309,16 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 // signES256 signs a token locally, without Vault.
 func signES256(t *testing.T, key *ecdsa.PrivateKey, kid, claims string) string {
 	t.Helper()
-	part := base64.RawURLEncoding.EncodeToString
+	encode := base64.RawURLEncoding.EncodeToString
 	header, err := json.Marshal(map[string]string{"alg": "ES256", "kid": kid})
 	if err != nil {
 		t.Fatal(err)
 	}
-	input := part(header) + "." + part([]byte(claims))
+	input := encode(header) + "." + encode([]byte(claims))
 	digest := sha256.Sum256([]byte(input))
 	r, s, err := ecdsa.Sign(rand.Reader, key, digest[:])
 	if err != nil {
 		t.Fatal(err)
 	}
-	return input + "." + part(append(r.FillBytes(make([]byte, 32)), s.FillBytes(make([]byte, 32))...))
+	return input + "." + encode(append(r.FillBytes(make([]byte, 32)), s.FillBytes(make([]byte, 32))...))
 }

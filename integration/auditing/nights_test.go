@@ -126,7 +126,7 @@ func TestRetiredReplica(t *testing.T) {
 			stack := integration.New(t, &integration.Options{Audit: true, InitFlags: initFlags, Times: &times, LogLevel: "error"})
 			a := newAuditor(t, stack)
 			stack.Signet(0).Stop(t)
-			passTime(t, time.Second) // logins with the same SecretID must be in different seconds to be told apart
+			waitElapsed(t, time.Second) // logins with the same SecretID must be in different seconds to be told apart
 			i := newInsider(stack, insiderAddress)
 			i.sign(t, i.logIn(t), "retired")
 			later := &recordstest.Chain{Replica: "later"}

@@ -53,9 +53,9 @@ func (s *spy) edit(config string) string {
 	return strings.Replace(config, address, server.URL, 1)
 }
 
-// publishOwnKey rewrites a configuration to publish the insider's key as a former issuer's, which
+// publishInsiderKey rewrites a configuration to publish the insider's key as a former issuer's, which
 // lets the insider sign without Vault.
-func publishOwnKey(t *testing.T, config string) string {
+func publishInsiderKey(t *testing.T, config string) string {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -67,7 +67,7 @@ var vaultHostAttacks = map[string]attack{
 			challenge := i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/challenge", map[string]any{"server_id": id}).Data["challenge"]
 			answer := solveChallenge(t, i.unsealKey(t), fmt.Sprint(challenge))
 			i.do(t, "", http.MethodPut, "sys/storage/raft/bootstrap/answer", map[string]any{"server_id": id, "answer": answer, "cluster_addr": "127.0.0.1:1"})
-			i.root(t, "sys/storage/raft/remove-peer", map[string]any{"server_id": id})
+			i.postAsRoot(t, "sys/storage/raft/remove-peer", map[string]any{"server_id": id})
 			return ""
 		},
 		note: "added a node to the Vault cluster (which receives a copy of its storage) at ",
@@ -90,7 +90,7 @@ func TestLongSnapshotRestore(t *testing.T) {
 			})
 			log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 			got, _ := a.reconcile(t, log, a.copyRecords(t))
-			wantInsiders(t, &got, map[string]attack{"snapshot restored": {kind: "restore"}}, map[string]string{path: "snapshot restored"})
+			wantAttacksReported(t, &got, map[string]attack{"snapshot restored": {kind: "restore"}}, map[string]string{path: "snapshot restored"})
 		})
 	}
 }
@@ -149,8 +149,8 @@ func (i *insider) replaceEngine(t *testing.T, plugin, mount string, act func()) 
 	}
 	path = "sys/plugins/catalog/" + plugin
 	digest := sha256.Sum256(filetest.Read(t, program))
-	i.root(t, path, map[string]any{"command": filepath.Base(program), "args": []string{"plugin", filepath.Base(plugin)}, "sha256": hex.EncodeToString(digest[:])})
-	reload := func() { i.root(t, "sys/plugins/reload/backend", map[string]any{"mounts": []string{mount}}) }
+	i.postAsRoot(t, path, map[string]any{"command": filepath.Base(program), "args": []string{"plugin", filepath.Base(plugin)}, "sha256": hex.EncodeToString(digest[:])})
+	reload := func() { i.postAsRoot(t, "sys/plugins/reload/backend", map[string]any{"mounts": []string{mount}}) }
 	reload()
 	act()
 	i.do(t, i.stack.Vault.RootToken, http.MethodDelete, path, nil)

@@ -14,20 +14,20 @@ import (
 func TestAuditTargets(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		run    auditRun
-		missed int
-		prints string // substring of the table
+		run        auditRun
+		missed     int
+		wantOutput string // substring of the table
 	}{
-		"at the targets": {run: auditRun{TimesJQ: 10, Peak: 200 << 20}, missed: 0, prints: "10.0"},
-		"too slow":       {run: auditRun{TimesJQ: 9.94, Peak: 1}, missed: 1, prints: ">= 10 times MISSED, <= 200 MB"},
-		"too large":      {run: auditRun{TimesJQ: 11, Peak: 200<<20 + 1}, missed: 1, prints: ">= 10 times, <= 200 MB MISSED"},
-		"both":           {run: auditRun{TimesJQ: 1, Peak: 300 << 20}, missed: 2, prints: "300 MB"},
+		"at the targets": {run: auditRun{TimesJQ: 10, Peak: 200 << 20}, missed: 0, wantOutput: "10.0"},
+		"too slow":       {run: auditRun{TimesJQ: 9.94, Peak: 1}, missed: 1, wantOutput: ">= 10 times MISSED, <= 200 MB"},
+		"too large":      {run: auditRun{TimesJQ: 11, Peak: 200<<20 + 1}, missed: 1, wantOutput: ">= 10 times, <= 200 MB MISSED"},
+		"both":           {run: auditRun{TimesJQ: 1, Peak: 300 << 20}, missed: 2, wantOutput: "300 MB"},
 	} {
 		c.run.AtLeast = traceTimesJQ
 		var out bytes.Buffer
 		err := (&auditResult{Runs: []auditRun{{Name: "jq"}, c.run}}).print(&out)
-		if n := strings.Count(out.String(), "MISSED"); n != c.missed || !strings.Contains(out.String(), c.prints) {
-			t.Errorf("%s: got %d missed targets, want %d, and %q in\n%s", name, n, c.missed, c.prints, out.String())
+		if n := strings.Count(out.String(), "MISSED"); n != c.missed || !strings.Contains(out.String(), c.wantOutput) {
+			t.Errorf("%s: got %d missed targets, want %d, and %q in\n%s", name, n, c.missed, c.wantOutput, out.String())
 		}
 		if errors.Is(err, errMissed) != (c.missed > 0) {
 			t.Errorf("%s: got error %v, want errMissed only for a missed target", name, err)

@@ -36,18 +36,18 @@ redis: {insecure: true}
 		return nil, "", fmt.Errorf("writing a configuration: %w", err)
 	}
 
-	logged, err := os.Create(filepath.Join(dir, logFile))
+	auditFile, err := os.Create(filepath.Join(dir, logFile))
 	if err != nil {
 		return nil, "", fmt.Errorf("creating the log: %w", err)
 	}
-	defer logged.Close() //nolint:errcheck // synced below
-	recorded, err := os.Create(filepath.Join(dir, recordsFile))
+	defer auditFile.Close() //nolint:errcheck // synced below
+	issuanceFile, err := os.Create(filepath.Join(dir, recordsFile))
 	if err != nil {
 		return nil, "", fmt.Errorf("creating the records: %w", err)
 	}
-	defer recorded.Close() //nolint:errcheck // synced below
-	logBuffer := bufio.NewWriterSize(logged, 1<<20)
-	records := &recordWriter{out: bufio.NewWriterSize(recorded, 1<<20)}
+	defer issuanceFile.Close() //nolint:errcheck // synced below
+	logBuffer := bufio.NewWriterSize(auditFile, 1<<20)
+	records := &recordWriter{out: bufio.NewWriterSize(issuanceFile, 1<<20)}
 	log := vaultlogtest.New(logBuffer, vaultlogtest.Config{Unhashed: vaultinit.UnhashedRequestKeys})
 
 	// Each iteration writes one batch: its log entries, intent records and outcome.
@@ -72,7 +72,7 @@ redis: {insecure: true}
 			return nil, "", fmt.Errorf("writing a log: %w", err)
 		}
 		records.write(audit.Record{Time: at, Event: audit.EventBatch, Batch: first, RequestID: b.ID, Items: batchSize, Outcome: audit.OutcomeIssued})
-		info, err := logged.Stat()
+		info, err := auditFile.Stat()
 		if err != nil {
 			return nil, "", fmt.Errorf("writing a log: %w", err)
 		}
@@ -80,10 +80,10 @@ redis: {insecure: true}
 	}
 
 	// Sync now, or writeback would compete with the measured programs.
-	if err := errors.Join(logBuffer.Flush(), records.out.Flush(), logged.Sync(), recorded.Sync()); err != nil {
+	if err := errors.Join(logBuffer.Flush(), records.out.Flush(), auditFile.Sync(), issuanceFile.Sync()); err != nil {
 		return nil, "", fmt.Errorf("writing a log and records: %w", err)
 	}
-	info, err := recorded.Stat()
+	info, err := issuanceFile.Stat()
 	if err != nil {
 		return nil, "", fmt.Errorf("writing records: %w", err)
 	}

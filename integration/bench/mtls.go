@@ -55,10 +55,10 @@ func startTLSReplica(ctx context.Context, s *stack, all map[string]series) (*rep
 	roots.AddCert(ca.Leaf)
 	add := func(name, addr, headers, form string, certificates ...tls.Certificate) {
 		request := rawRequest("POST /oauth2/token", addr, headers+"Content-Type: application/x-www-form-urlencoded", form)
-		one := repeat(addr, request, accessToken, 1)
-		one.ops, one.pid = r.ops, r.cmd.Process.Pid
-		one.tls = &tls.Config{RootCAs: roots, Certificates: certificates, MinVersion: tls.VersionTLS13}
-		all[name] = one
+		ser := repeat(addr, request, accessToken, 1)
+		ser.ops, ser.pid = r.ops, r.cmd.Process.Pid
+		ser.tls = &tls.Config{RootCAs: roots, Certificates: certificates, MinVersion: tls.VersionTLS13}
+		all[name] = ser
 	}
 	basic := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("secret:"+secret)) + "\r\n"
 	add(secretOverTLS, r.public, basic, "grant_type=client_credentials")

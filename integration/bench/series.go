@@ -164,10 +164,10 @@ func (s *stack) allSeries(floor string, p *platform) map[string]series {
 	login := s.signetRequest("/v1/tokens", map[string]any{"subject": "user:alice", "refresh": true})
 	refresh := s.signetRequest("/oauth2/token", url.Values{"grant_type": {"refresh_token"}, "refresh_token": {placeholder}})
 	all[refreshing] = series{addr: signet, perResponse: 1, newCaller: func() loadgen.Caller { return refreshSession(login, refresh) }}
-	for name, one := range all {
-		if one.addr == signet {
-			one.ops = s.host("SIGNET_OPS_URL")
-			all[name] = one
+	for name, ser := range all {
+		if ser.addr == signet {
+			ser.ops = s.host("SIGNET_OPS_URL")
+			all[name] = ser
 		}
 	}
 	return all

@@ -289,19 +289,19 @@ func printFigures(out io.Writer, figures []figure) error {
 	_, _ = fmt.Fprintln(w, "\nsessions in Redis\tmedian\tworst\ttries\ttarget\t")
 	for i := range figures {
 		f := &figures[i]
-		text := short
+		format := formatNanos
 		if f.Unit == "bytes" {
-			text = func(n float64) string { return fmt.Sprintf("%.0f bytes", n) }
+			format = func(n float64) string { return fmt.Sprintf("%.0f bytes", n) }
 		}
 		target := ""
 		if f.AtMost > 0 {
 			tooLarge := f.Worst > f.AtMost
-			target = "<= " + text(f.AtMost) + missedMark(tooLarge)
+			target = "<= " + format(f.AtMost) + missedMark(tooLarge)
 			if tooLarge {
-				missed = append(missed, fmt.Errorf("%w: %s is %s, want at most %s", errMissed, f.Name, text(f.Worst), text(f.AtMost)))
+				missed = append(missed, fmt.Errorf("%w: %s is %s, want at most %s", errMissed, f.Name, format(f.Worst), format(f.AtMost)))
 			}
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t\n", f.Name, text(f.Median), text(f.Worst), f.Tries, target)
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t\n", f.Name, format(f.Median), format(f.Worst), f.Tries, target)
 	}
 	return errors.Join(append(missed, w.Flush())...)
 }

@@ -44,7 +44,7 @@ func ratios(numerators, denominators []round, figure func(round) float64) spread
 	return spreadOf(values)
 }
 
-// text formats the median and range with a verb such as "%.0f".
-func (s spread) text(format string) string {
-	return fmt.Sprintf(format+" ("+format+"-"+format+")", s.Median, s.Min, s.Max)
+// format formats the median and range with a verb such as "%.0f".
+func (s spread) format(verb string) string {
+	return fmt.Sprintf(verb+" ("+verb+"-"+verb+")", s.Median, s.Min, s.Max)
 }

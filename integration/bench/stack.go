@@ -111,7 +111,7 @@ func (s *stack) stop() {
 }
 
 // twoFreePorts returns two distinct unused ports.
-func twoFreePorts() (one, other string, err error) {
+func twoFreePorts() (first, second string, err error) {
 	var ports [2]string
 	for i := range ports {
 		l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // closed immediately

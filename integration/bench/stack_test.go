@@ -9,12 +9,12 @@ import (
 
 // Without bin/devstack, the error says how to build it, and no files are left behind.
 func TestStartWithoutDevstack(t *testing.T) {
-	temporary := t.TempDir()
-	t.Setenv("TMPDIR", temporary)
+	tmp := t.TempDir()
+	t.Setenv("TMPDIR", tmp)
 	if _, err := startStack(t.Context(), io.Discard); err == nil || !strings.Contains(err.Error(), "make bench") {
 		t.Errorf("got error %v, want it to mention make bench", err)
 	}
-	left, err := os.ReadDir(temporary)
+	left, err := os.ReadDir(tmp)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -207,7 +207,7 @@ func printVerdicts(out io.Writer, verdicts []verdict) error {
 	for i := range verdicts {
 		v := &verdicts[i]
 		required, goal := v.results()
-		_, _ = fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t\n", v.Name, v.Connections, v.Value.text("%.3g"), required, goal)
+		_, _ = fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t\n", v.Name, v.Connections, v.Value.format("%.3g"), required, goal)
 		if v.Missed {
 			missed = append(missed, fmt.Errorf("%w: %s at %d connections is %.3g, want %s",
 				errMissed, v.Name, v.Connections, v.Value.Median, v.boundText(v.Required)))

@@ -232,9 +232,9 @@ func newRow(m measurement, rounds []round) row {
 	for process := range rounds[0].cpu {
 		r.CPU[process] = spreadBy(rounds, func(r round) float64 { return r.cpu[process] })
 	}
-	for _, one := range rounds {
-		r.Peak = max(r.Peak, one.peak)
-		r.Rejected = max(r.Rejected, one.rejected)
+	for _, rd := range rounds {
+		r.Peak = max(r.Peak, rd.peak)
+		r.Rejected = max(r.Rejected, rd.rejected)
 	}
 	return r
 }
@@ -258,8 +258,8 @@ func (r *tokenResult) print(out io.Writer) error {
 		if row.Peak > 0 {
 			peak = fmt.Sprintf("%d MB", row.Peak>>20)
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t", row.Series, row.Connections, row.Rate.text("%.0f"),
-			short(row.P50.Median), short(row.P99.Median), short(row.P999.Median), rejected, batch)
+		_, _ = fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t", row.Series, row.Connections, row.Rate.format("%.0f"),
+			formatNanos(row.P50.Median), formatNanos(row.P99.Median), formatNanos(row.P999.Median), rejected, batch)
 		for _, name := range processNames {
 			if cpu, ok := row.CPU[name]; ok {
 				_, _ = fmt.Fprintf(w, "%.0f", cpu.Median)
@@ -275,8 +275,8 @@ func (r *tokenResult) print(out io.Writer) error {
 	return printVerdicts(out, r.Verdicts)
 }
 
-// short formats a duration in nanoseconds to three significant digits, such as 1.23ms.
-func short(ns float64) string {
+// formatNanos formats a duration in nanoseconds to three significant digits, such as 1.23ms.
+func formatNanos(ns float64) string {
 	d := time.Duration(ns)
 	unit := time.Nanosecond // the unit of the third digit
 	for d >= 1000*unit {

@@ -105,12 +105,12 @@ func (c *cluster) seenHealthyBy(t *testing.T, n *node) bool {
 }
 
 // matchesLayout reports whether reported has the expected primary and replica for its slots.
-func (c *cluster) matchesLayout(described redis.ClusterShard) bool {
+func (c *cluster) matchesLayout(reported redis.ClusterShard) bool {
 	roles := map[string]string{}
-	for _, n := range described.Nodes {
+	for _, n := range reported.Nodes {
 		roles[n.ID] = n.Role
 	}
-	for _, slotRange := range described.Slots {
+	for _, slotRange := range reported.Slots {
 		for slot := slotRange.Start; slot <= slotRange.End; slot++ {
 			want := c.owner[slot]
 			if len(roles) != 2 || roles[c.ids[want.primary]] != "master" || roles[c.ids[want.replica]] != "replica" {
@@ -154,9 +154,9 @@ func (c *cluster) killPrimary(t *testing.T, l *load, s *shard, lagging bool) *ou
 func (c *cluster) moveSlot(t *testing.T, slot int, to *shard) {
 	t.Helper()
 	from := c.owner[slot]
-	setSlot := func(at *node, args ...any) {
+	setSlot := func(n *node, args ...any) {
 		t.Helper()
-		must(t, at.client.Do(t.Context(), append([]any{"CLUSTER", "SETSLOT", slot}, args...)...))
+		must(t, n.client.Do(t.Context(), append([]any{"CLUSTER", "SETSLOT", slot}, args...)...))
 	}
 	setSlot(to.primary, "IMPORTING", c.ids[from.primary])
 	setSlot(from.primary, "MIGRATING", c.ids[to.primary])
@@ -196,11 +196,11 @@ func TestLongCluster(t *testing.T) {
 		Replicas: replicaCount(), LogLevel: "warn", Refresh: map[string]string{"grace": grace},
 		RedisServers: &integration.RedisServers{Addresses: redisCluster.addresses(), Cluster: true},
 	})
-	var parts []func(slot int) bool // the slots of each shard
+	var primaries []func(slot int) bool // the slots of each shard
 	for _, s := range redisCluster.shards {
-		parts = append(parts, func(slot int) bool { return redisCluster.owner[slot] == s })
+		primaries = append(primaries, func(slot int) bool { return redisCluster.owner[slot] == s })
 	}
-	l := startLoad(t, stack, parts)
+	l := startLoad(t, stack, primaries)
 	moved := 0
 	for i := range outageCount(2) {
 		s, next := redisCluster.shards[i%3], redisCluster.shards[(i+1)%3]

@@ -97,7 +97,7 @@ func (l *sessionLoad) logOut() *revokedSession {
 func TestLongRedisMigration(t *testing.T) {
 	parallelUnlessSoak(t)
 	from, to := newNode(t, "redis-old"), newNode(t, "redis-new")
-	move := newRedisMigration(t, from, to)
+	migration := newRedisMigration(t, from, to)
 	stack := integration.New(t, &integration.Options{Replicas: 2, RedisServers: &integration.RedisServers{Addresses: []string{from.addr()}}})
 	first, second := stack.Signet(0), stack.Signet(1)
 	l := &sessionLoad{balancer: &balancer{client: stack.Demo, replicas: []*integration.Signet{first, second}}}
@@ -120,7 +120,7 @@ func TestLongRedisMigration(t *testing.T) {
 
 	l.waitRefreshes(t)
 	access, refresh := first.StartSession(t, stack.Demo, "user:alice")
-	move.runAll(t)
+	migration.runAll(t)
 	useNewRedis := func(i int) {
 		config := stack.Config(i)
 		filetest.Write(t, config, strings.ReplaceAll(string(filetest.Read(t, config)), from.addr(), to.addr()))

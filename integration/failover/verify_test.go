@@ -80,7 +80,7 @@ func (l *load) checkTokens(s *session) (sessionLost bool) {
 	old := slices.Clone(s.tokens)
 	rand.Shuffle(len(old), func(i, j int) { old[i], old[j] = old[j], old[i] })
 	for _, token := range old {
-		if a := l.presentWithRetry(s, token); !a.invalid {
+		if res := l.presentWithRetry(s, token); !res.invalid {
 			l.fail("stale token %d of %d was accepted", slices.Index(s.tokens, token)+1, len(old))
 		}
 	}
@@ -102,8 +102,8 @@ func (l *load) presentWithRetry(s *session, token string) result {
 	tick := time.NewTicker(requestInterval)
 	defer tick.Stop()
 	for range 250 { // at least 12 seconds
-		if a := l.present(s, token, rand.IntN(len(l.replicas))); a != (result{}) {
-			return a
+		if res := l.present(s, token, rand.IntN(len(l.replicas))); res != (result{}) {
+			return res
 		}
 		<-tick.C
 	}

@@ -50,8 +50,8 @@ func (s *shell) compareFlags(t *testing.T) {
 func (s *shell) addFlags(t *testing.T, f facts, command string) {
 	t.Helper()
 	_, help := s.run(t, command+"--help")
-	for _, found := range flagLine.FindAllStringSubmatch(help, -1) {
-		shorthand, name, valueType, defaultValue := found[1], found[2], found[3], found[4]
+	for _, match := range flagLine.FindAllStringSubmatch(help, -1) {
+		shorthand, name, valueType, defaultValue := match[1], match[2], match[3], match[4]
 		if name == "help" {
 			continue
 		}
@@ -71,8 +71,8 @@ func (s *shell) addFlags(t *testing.T, f facts, command string) {
 	// The commands are in one or more sections between the examples and the flags.
 	_, subcommands, _ := strings.Cut(help, "\nExamples:\n")
 	subcommands, _, _ = strings.Cut(subcommands, "\nFlags:\n")
-	for _, found := range commandLine.FindAllStringSubmatch(subcommands, -1) {
-		if name := found[1]; name != "help" && name != "completion" { // added by the CLI library
+	for _, match := range commandLine.FindAllStringSubmatch(subcommands, -1) {
+		if name := match[1]; name != "help" && name != "completion" { // added by the CLI library
 			s.addFlags(t, f, command+name+" ")
 		}
 	}

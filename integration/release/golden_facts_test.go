@@ -123,15 +123,15 @@ func (f facts) compare(t *testing.T, file string) {
 		if !slices.ContainsFunc(golden[name], missing) {
 			continue
 		}
-		found := "(missing)"
+		got := "(missing)"
 		if len(f[name]) > 0 {
-			found = f.line(name)
+			got = f.line(name)
 		}
-		reportIncompatible(t, file, golden.line(name), found)
+		reportIncompatible(t, file, golden.line(name), got)
 	}
 }
 
-func reportIncompatible(t *testing.T, file, want, found string) {
+func reportIncompatible(t *testing.T, file, want, got string) {
 	t.Helper()
-	t.Errorf("incompatible with the release (testdata/%s):\nwant %s\ngot  %s", file, want, found)
+	t.Errorf("incompatible with the release (testdata/%s):\nwant %s\ngot  %s", file, want, got)
 }

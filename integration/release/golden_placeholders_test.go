@@ -18,14 +18,14 @@ var onlyDigits = regexp.MustCompile(`^\d+$`)
 
 // textPlaceholder returns the golden form of a string.
 func textPlaceholder(s string) string {
-	shown := insertPlaceholders(s)
+	normalized := insertPlaceholders(s)
 	switch {
-	case onlyDigits.MatchString(shown):
+	case onlyDigits.MatchString(normalized):
 		return `"<number>"`
 	case strings.Contains(s, " "):
 		return prose
 	}
-	return strconv.Quote(shown)
+	return strconv.Quote(normalized)
 }
 
 var leadingDigits = regexp.MustCompile(`^\d+`)
@@ -41,12 +41,12 @@ func memberPlaceholder(name string) string {
 // placeholders, and other numbers become <number>.
 func numberPlaceholder(path string, n float64) string {
 	text := strconv.FormatFloat(n, 'f', -1, 64)
-	shown := insertPlaceholders(text)
+	normalized := insertPlaceholders(text)
 	member := path[strings.LastIndexByte(path, '.')+1:]
 	seconds := time.Duration(n) * time.Second // only meaningful if n is in seconds
 	switch {
-	case shown != text: // a time
-		return shown
+	case normalized != text: // a time
+		return normalized
 	case strings.HasPrefix(member, "age_"): // depends on how long the test has run
 		return "<" + formatDuration(seconds.Truncate(precision)) + ">"
 	case strings.HasSuffix(member, "_seconds"): // from the configuration

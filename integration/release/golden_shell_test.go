@@ -43,7 +43,7 @@ func newShell(t *testing.T, stack *integration.Stack) *shell {
 	s := &shell{stack: stack, dir: t.TempDir()}
 	unreachable := integration.NewProxy(t, "")
 	unreachable.Cut()
-	login := func(dir string) string {
+	auth := func(dir string) string {
 		return fmt.Sprintf("auth: {method: approle, role_id: {file: %[1]s/role_id}, secret_id: {file: %[1]s/secret_id}}", dir)
 	}
 	config := func(vault, redis string, rings ...string) string {
@@ -51,7 +51,7 @@ func newShell(t *testing.T, stack *integration.Stack) *shell {
 vault: {address: "http://%s", insecure: true, %s}
 redis: {addresses: ["%s"], insecure: true}
 rings: [%s]
-`, vault, login(stack.CredentialsDir), redis, strings.Join(rings, ", "))
+`, vault, auth(stack.CredentialsDir), redis, strings.Join(rings, ", "))
 	}
 	const anyPorts = "listen: {address: \"127.0.0.1:0\"}\nops: {address: \"127.0.0.1:0\"}\n"
 	const es, hs = "{name: signet-es256}", "{name: signet-hs256, algorithm: HS256}"
@@ -72,7 +72,7 @@ rings: [%s]
 	public, ops := integration.FreeAddr(t), integration.FreeAddr(t)
 	s.service = &integration.Signet{URL: "http://" + public, OpsURL: "http://" + ops}
 	s.write(t, "services.yaml", config(vault, redis, es, hs),
-		fmt.Sprintf("listen: {address: %q, drain: 0s}\nops: {address: %q}\nkeeper: {vault: {%s}}\n", public, ops, login(stack.KeeperCredentialsDir)))
+		fmt.Sprintf("listen: {address: %q, drain: 0s}\nops: {address: %q}\nkeeper: {vault: {%s}}\n", public, ops, auth(stack.KeeperCredentialsDir)))
 	s.write(t, "clients.yaml", s.read(t, filepath.Join(filepath.Dir(stack.Config(0)), "clients.yaml")))
 	return s
 }
@@ -125,8 +125,8 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	cmd.Dir = s.dir
 	// An empty VAULT_ADDR selects the address in the configuration file.
 	cmd.Env = append(os.Environ(), "VAULT_ADDR=", "VAULT_NAMESPACE=", "VAULT_CACERT=", "VAULT_TOKEN="+s.stack.Vault.RootToken)
-	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func (s *shell) run(t *testing.T, line string, whileRunning ...func()) (code int
 	if err := cmd.Wait(); err != nil && !errors.As(err, new(*exec.ExitError)) {
 		t.Fatal(err)
 	}
-	t.Logf("signet %s: exit code %d\n%.1000s", line, cmd.ProcessState.ExitCode(), errs.String())
+	t.Logf("signet %s: exit code %d\n%.1000s", line, cmd.ProcessState.ExitCode(), stderr.String())
 	return cmd.ProcessState.ExitCode(), out.String()
 }
 

@@ -35,8 +35,8 @@ func compareMetrics(t *testing.T, text string) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
-		for _, found := range labelName.FindAllStringSubmatch(line, -1) {
-			f.add(metric, "{"+found[1]+"}")
+		for _, match := range labelName.FindAllStringSubmatch(line, -1) {
+			f.add(metric, "{"+match[1]+"}")
 		}
 	}
 	maps.DeleteFunc(f, func(name string, _ []string) bool { return strings.HasPrefix(name, "go_") })
@@ -123,8 +123,8 @@ func (s *shell) compareVault(t *testing.T) {
 	s.must(t, "vault init --config many.yaml")
 	read := func(path string) map[string]any { return s.stack.Vault.Must(t, http.MethodGet, path, nil) }
 	f := facts{}
-	// addWhole adds v as a single fact so that it must match exactly.
-	addWhole := func(name string, v any) {
+	// addExact adds v as a single fact so that it must match exactly.
+	addExact := func(name string, v any) {
 		text, err := json.Marshal(v)
 		if err != nil {
 			t.Fatal(err)
@@ -139,16 +139,16 @@ func (s *shell) compareVault(t *testing.T) {
 			t.Fatal(err)
 		}
 		for path, rule := range rules.Path {
-			addWhole(policy+" "+path, rule)
+			addExact(policy+" "+path, rule)
 		}
 	}
 	for _, role := range []string{"signet-issuer", "signet-keeper"} {
 		for setting, value := range read("auth/approle/role/" + role) {
-			addWhole("AppRole "+role+" "+setting, value)
+			addExact("AppRole "+role+" "+setting, value)
 		}
 	}
 	for _, algorithm := range algorithms {
-		addWhole("type of the key of "+algorithm, read("transit/keys/signet-" + strings.ToLower(algorithm))["type"])
+		addExact("type of the key of "+algorithm, read("transit/keys/signet-" + strings.ToLower(algorithm))["type"])
 	}
 	f.compare(t, "vault.txt")
 }

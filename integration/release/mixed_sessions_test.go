@@ -35,15 +35,15 @@ func TestMixedVersionSessions(t *testing.T) {
 	late := refresh.SessionPolicy{Idle: idle, Grace: idle, LostAfter: 30 * time.Second}
 	for _, commit := range []string{released, "5320e2d", "f0a6354", "4740854d", "614d806a", "c3a786e8", "ecdaf238"} { // all releases
 		oldScript := integration.FileAt(t, commit, "refresh/protocol.lua")
-		lateAtOld := halfMinute
+		oldLate := halfMinute
 		if supportsLateRetry(oldScript) {
-			lateAtOld = late
+			oldLate = late
 		}
 		for name, policy := range map[string]struct{ old, head refresh.SessionPolicy }{
 			"30s grace":  {old: halfMinute, head: halfMinute},
 			"no grace":   {old: refresh.SessionPolicy{Idle: idle}, head: refresh.SessionPolicy{Idle: idle}},
 			"24h grace":  {old: refresh.SessionPolicy{Idle: idle, Grace: idle}, head: refresh.SessionPolicy{Idle: idle, Grace: idle}},
-			"late retry": {old: lateAtOld, head: late},
+			"late retry": {old: oldLate, head: late},
 		} {
 			t.Run(commit+", "+name, func(t *testing.T) {
 				t.Parallel()
@@ -110,8 +110,8 @@ type session struct {
 // their responses differ. steps describes the refreshes performed.
 func (r *mixedReplicas) compareSessions(ctx context.Context, seed uint64) (steps []string, err error) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	var atOld, atBoth session
-	for n, s := range []*session{&atOld, &atBoth} {
+	var reference, mixed session
+	for n, s := range []*session{&reference, &mixed} {
 		family := refresh.Family{byte(seed), byte(seed >> 8), byte(n)} // the session's secret ID
 		token, _, err := r.old.Create(ctx, family, refresh.Session{ClientID: "login", Subject: fmt.Sprint("user:", n)})
 		if err != nil {
@@ -124,17 +124,17 @@ func (r *mixedReplicas) compareSessions(ctx context.Context, seed uint64) (steps
 		pause := []time.Duration{time.Millisecond, time.Second, 29 * time.Second, 30 * time.Second, time.Hour}[rng.IntN(5)]
 		r.now = r.now.Add(pause)
 		r.redis.SetTime(r.now)
-		generation := chooseGeneration(rng, atOld.newest)
+		generation := chooseGeneration(rng, reference.newest)
 		replica, name := r.old, "old"
 		if rng.IntN(2) == 0 {
 			replica, name = r.head, "new"
 		}
-		want, wantErr := atOld.refresh(ctx, r.old, generation)
+		want, wantErr := reference.refresh(ctx, r.old, generation)
 		steps = append(steps, fmt.Sprintf("after %v, generation %d at the %s replica: want %d, %v", pause, generation, name, want, wantErr))
 		if errors.Is(wantErr, refresh.ErrInvalid) {
 			return steps, nil // the reference session was revoked
 		}
-		got, err := atBoth.refresh(ctx, replica, generation)
+		got, err := mixed.refresh(ctx, replica, generation)
 		if errors.Is(wantErr, refresh.ErrSuperseded) && errors.Is(err, refresh.ErrSuperseded) {
 			continue
 		}

@@ -212,16 +212,16 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 	// Logout by subject or client also revokes sessionless tokens, including those issued in
 	// the next second or two (docs/api.md). Each logout therefore uses its own subject, and
 	// the client-wide logout comes last. Uppercase words are placeholders.
-	for n, sessions := range []string{"/SID", "?subject=SUBJECT&client=CLIENT", "?subject=SUBJECT", "?client=CLIENT"} {
+	for n, suffix := range []string{"/SID", "?subject=SUBJECT&client=CLIENT", "?subject=SUBJECT", "?client=CLIENT"} {
 		subject := fmt.Sprintf("user:%s-%d", client.ID, n)
 		access, refresh := first.StartSession(t, client, subject)
 		withoutSession := first.PostJSON(t, "/v1/tokens", client, map[string]any{"subject": subject}).Want(t, http.StatusOK).String(t, "access_token")
 		names := strings.NewReplacer("SID", verify(t, first, access).SID, "SUBJECT", subject, "CLIENT", client.ID)
-		path := "/v1/sessions" + names.Replace(sessions)
+		path := "/v1/sessions" + names.Replace(suffix)
 		first.Request(t, http.MethodDelete, path, i.Demo).Want(t, http.StatusOK)
 		i.wantRevoked(t, second, client, access, refresh)
 		// Only a single-session logout leaves the subject's other tokens active.
-		wantActive := sessions == "/SID"
+		wantActive := suffix == "/SID"
 		if active := second.Active(t, i.Demo, withoutSession); active != wantActive {
 			t.Errorf("after DELETE %s: sessionless token active = %t, want %t", path, active, wantActive)
 		}
@@ -268,7 +268,7 @@ func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 		deactivatedToken := i.deactivateHS256Version(t)
 		i.Binary = binary
 		i.Restart(t, i.release.Signet)
-		for _, known := range []struct {
+		for _, c := range []struct {
 			kind, token string
 			active      bool
 		}{
@@ -276,8 +276,8 @@ func (i *installation) checkUpgradeAndRollback(t *testing.T) {
 			{kind: "token signed by a deactivated HS256 version", token: deactivatedToken, active: true},
 			{kind: "revoked token", token: revoked, active: false},
 		} {
-			if active := i.release.Active(t, i.Demo, known.token); active != known.active {
-				t.Errorf("%s: %s: active = %t", filepath.Base(binary), known.kind, active)
+			if active := i.release.Active(t, i.Demo, c.token); active != c.active {
+				t.Errorf("%s: %s: active = %t", filepath.Base(binary), c.kind, active)
 			}
 		}
 		access, refreshToken = i.refresh(t, i.release, refreshToken)

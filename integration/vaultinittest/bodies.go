@@ -66,8 +66,8 @@ func item(digestBytes int) map[string]string {
 // labelBody returns the request that derives the refresh token secret, which the issuer
 // policy must allow.
 func labelBody() body {
-	return body{"key_version": "1", "input": encoded("signet refresh v1")}
+	return body{"key_version": "1", "input": b64("signet refresh v1")}
 }
 
-// encoded base64-encodes a transit input.
-func encoded(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
+// b64 base64-encodes a transit input.
+func b64(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }

@@ -81,7 +81,7 @@ func signAttempts() []attempt {
 		changed("DefaultSalt", signer.PS256, ps, body{"salt_length": nil}),
 		changed("EmptySalt", signer.PS256, ps, body{"salt_length": ""}),
 		changed("PrehashedEd25519", signer.EdDSA, ed, body{"prehashed": "true"}),
-		changed("UnlistedParameter", signer.ES256, es, body{"context": encoded("x")}),
+		changed("UnlistedParameter", signer.ES256, es, body{"context": b64("x")}),
 		onOtherPath("WrongHashInPath", sign(signer.ES256)+"/sha2-512", es.with(body{"hash_algorithm": nil})),
 		onOtherPath("CorrectHashInPath", sign(signer.ES256)+"/sha2-256", es),
 		onOtherPath("HMACWithSigningKey", "transit/hmac/"+ringOf(signer.ES256), hmacBody()),
@@ -102,20 +102,20 @@ func macAttempts() []attempt {
 		return attempt{name: name, path: path, body: b, controlPath: controlPath, control: control}
 	}
 	return []attempt{
-		changed("WrongLabel", body{"input": encoded("signet refresh v2")}),
-		changed("LabelWithSuffix", body{"input": encoded("signet refresh v1 and more")}),
-		changed("MACKeyWithKIDLabel", body{"input": encoded("signet-kid")}),
+		changed("WrongLabel", body{"input": b64("signet refresh v2")}),
+		changed("LabelWithSuffix", body{"input": b64("signet refresh v1 and more")}),
+		changed("MACKeyWithKIDLabel", body{"input": b64("signet-kid")}),
 		changed("EmptyLabel", body{"input": ""}),
 		changed("NoLabel", body{"input": nil}),
-		changed("LabelWithBatch", body{"batch_input": []any{map[string]string{"input": encoded("x")}}}),
-		changed("BatchOfOtherLabels", body{"input": nil, "batch_input": []any{map[string]string{"input": encoded("x")}}}),
+		changed("LabelWithBatch", body{"batch_input": []any{map[string]string{"input": b64("x")}}}),
+		changed("BatchOfOtherLabels", body{"input": nil, "batch_input": []any{map[string]string{"input": b64("x")}}}),
 		changed("MACKeyWrongHash", body{"algorithm": "sha2-512"}),
 		changed("MACKeyMissingVersion", body{"key_version": nil}),
 		changed("MACKeyNumericVersion", body{"key_version": 1}),
 		changed("MACKeyEmptyVersion", body{"key_version": ""}),
 		onOtherPath("MACKeyWrongHashInPath", controlPath+"/sha2-512", control),
 		onOtherPath("MACKeyCorrectHashInPath", controlPath+"/sha2-256", control),
-		onOtherPath("MACKeyVerify", "transit/verify/"+macKey, body{"input": encoded("x"), "hmac": "vault:v1:" + encoded("y")}),
+		onOtherPath("MACKeyVerify", "transit/verify/"+macKey, body{"input": b64("x"), "hmac": "vault:v1:" + b64("y")}),
 	}
 }
 
@@ -123,8 +123,8 @@ func macAttempts() []attempt {
 func symmetricAttempts() []attempt {
 	ring := ringOf(signer.HS256)
 	sign := hmacBody()
-	kid := body{"key_version": "1", "input": encoded("signet-kid")} // the HMAC from which a kid is derived
-	verify := body{"input": encoded("x"), "hmac": "vault:v1:" + encoded("an hmac of 32 bytes, or almost..."), "hash_algorithm": "sha2-256"}
+	kid := body{"key_version": "1", "input": b64("signet-kid")} // the HMAC from which a kid is derived
+	verify := body{"input": b64("x"), "hmac": "vault:v1:" + b64("an hmac of 32 bytes, or almost..."), "hash_algorithm": "sha2-256"}
 	changed := func(name, verb string, control, changes body) attempt {
 		return attempt{name: name, path: "transit/" + verb + "/" + ring, body: control.with(changes), control: control}
 	}
@@ -134,11 +134,11 @@ func symmetricAttempts() []attempt {
 		changed("HS256MissingVersion", "hmac", sign, body{"key_version": nil}),
 		changed("HS256VersionZero", "hmac", sign, body{"key_version": "0"}),
 		changed("HS256EmptyVersion", "hmac", sign, body{"key_version": ""}),
-		changed("HS256WrongKIDLabel", "hmac", kid, body{"input": encoded("signet-other")}),
+		changed("HS256WrongKIDLabel", "hmac", kid, body{"input": b64("signet-other")}),
 		changed("VerifyWrongHash", "verify", verify, body{"hash_algorithm": "sha2-512"}),
 		changed("VerifyEmptyHash", "verify", verify, body{"hash_algorithm": ""}),
-		changed("VerifySignature", "verify", verify, body{"signature": "vault:v1:" + encoded("x")}),
-		changed("VerifyBatch", "verify", verify, body{"batch_input": []any{map[string]string{"input": encoded("x")}}}),
+		changed("VerifySignature", "verify", verify, body{"signature": "vault:v1:" + b64("x")}),
+		changed("VerifyBatch", "verify", verify, body{"batch_input": []any{map[string]string{"input": b64("x")}}}),
 		{
 			name: "HS256WrongHashInPath", path: "transit/hmac/" + ring + "/sha2-512", body: sign.with(body{"algorithm": nil}),
 			controlPath: "transit/hmac/" + ring, control: sign,
@@ -157,7 +157,7 @@ func (s *suite) testIssuerAdmin(t *testing.T) {
 		{"ExportPublicKey", get, "transit/export/public-key/" + scratchRing, nil},
 		{"ExportMACKey", get, "transit/export/hmac-key/" + macKey, nil},
 		{"BackUpKey", get, "transit/backup/" + scratchRing, nil},
-		{"RestoreKey", post, "transit/restore/" + scratchRing, body{"backup": encoded("x")}},
+		{"RestoreKey", post, "transit/restore/" + scratchRing, body{"backup": b64("x")}},
 		{"RotateKey", post, "transit/keys/" + scratchRing + "/rotate", nil},
 		{"RotateMACKey", post, "transit/keys/" + macKey + "/rotate", nil},
 		{"ConfigureKey", post, "transit/keys/" + scratchRing + "/config", body{"min_decryption_version": "1"}},
@@ -221,7 +221,7 @@ func (s *suite) testUnexpectedTypes(t *testing.T) {
 	label := labelBody()
 	labelPath := "transit/hmac/" + macKey
 	for name, value := range map[string]any{
-		"EmptyLabel": []any{}, "TwoLabels": encoded("signet refresh v1") + "," + encoded("signet refresh v1"), "BlankLabel": " " + encoded("signet refresh v1"),
+		"EmptyLabel": []any{}, "TwoLabels": b64("signet refresh v1") + "," + b64("signet refresh v1"), "BlankLabel": " " + b64("signet refresh v1"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			if status, out := s.vault.Do(t, s.issuer, post, labelPath, label.with(body{"input": value})); status/100 == 2 {

@@ -8,27 +8,27 @@ import (
 // A Buffer is an in-memory io.Writer that is safe for concurrent use. The zero value is
 // ready to use.
 type Buffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
+	mu  sync.Mutex
+	buf bytes.Buffer
 }
 
 // Write appends p to the buffer. It never fails.
 func (b *Buffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.text.Write(p)
+	return b.buf.Write(p)
 }
 
 // String returns everything written since the last Reset.
 func (b *Buffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.text.String()
+	return b.buf.String()
 }
 
 // Reset empties the buffer.
 func (b *Buffer) Reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.text.Reset()
+	b.buf.Reset()
 }

@@ -10,9 +10,9 @@ import (
 
 // Sum returns the total of the counter or gauge series that have all of the given label
 // values, regardless of label name. It returns 0 if none match.
-func Sum(tb testing.TB, from prometheus.Gatherer, name string, values ...string) (sum float64) {
+func Sum(tb testing.TB, g prometheus.Gatherer, name string, values ...string) (sum float64) {
 	tb.Helper()
-	families, err := from.Gather()
+	families, err := g.Gather()
 	if err != nil {
 		tb.Fatal(err)
 	}

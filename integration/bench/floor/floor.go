@@ -166,7 +166,7 @@ func Start(document []byte) (*Process, error) {
 		return nil, fmt.Errorf("starting the floor: %w", err)
 	}
 	p := &Process{cmd: cmd, stdin: stdin}
-	p.Addr, err = exchangeLines(stdin, stdout, document)
+	p.Addr, err = handshake(stdin, stdout, document)
 	if err != nil {
 		p.Stop()
 		return nil, fmt.Errorf("starting the floor: %w", err)
@@ -174,8 +174,8 @@ func Start(document []byte) (*Process, error) {
 	return p, nil
 }
 
-// exchangeLines sends document to Run and returns the server's address.
-func exchangeLines(stdin io.Writer, stdout io.Reader, document []byte) (addr string, err error) {
+// handshake sends document to Run and returns the server's address.
+func handshake(stdin io.Writer, stdout io.Reader, document []byte) (addr string, err error) {
 	if _, err := fmt.Fprintf(stdin, "%s\n", document); err != nil {
 		return "", err
 	}

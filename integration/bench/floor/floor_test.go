@@ -51,11 +51,11 @@ func TestRun(t *testing.T) {
 	t.Parallel()
 	stdin, toStdin := io.Pipe()
 	fromStdout, stdout := io.Pipe()
-	ended := make(chan error)
-	go func() { ended <- Run(t.Context(), stdin, stdout) }()
+	done := make(chan error)
+	go func() { done <- Run(t.Context(), stdin, stdout) }()
 
 	const document = `{"keys":[]}`
-	addr, err := exchangeLines(toStdin, fromStdout, []byte(document))
+	addr, err := handshake(toStdin, fromStdout, []byte(document))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestRun(t *testing.T) {
 	if err := toStdin.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Errorf("Run returned %v after stdin was closed", err)
 	}
 }
