@@ -100,7 +100,7 @@ func (e *evictor) Run(ctx context.Context) error {
 		case e.server.open.Load() >= int64(e.limit):
 			if lastFull.IsZero() {
 				e.full.Set(1)
-				e.logger.WarnContext(ctx, "connection limit reached; closing idle connections, and new ones wait until one is idle",
+				e.logger.WarnContext(ctx, "connection limit reached; closing idle connections and delaying new ones",
 					"connections", e.limit, "remedy", "add replicas, or shorten listen.idle_timeout")
 			}
 			lastFull = time.Now()
