@@ -38,14 +38,14 @@ func TestVerifyCachedToken(t *testing.T) {
 		t.Errorf("got %.0f allocations, want at most 2 for a cache hit", n)
 	}
 
-	wantInvalid := func(what string, opts signer.VerifyOptions) {
+	wantInvalid := func(name string, opts signer.VerifyOptions) {
 		t.Helper()
 		got, err := verify(opts)
 		if !errors.Is(err, signer.ErrInvalidToken) {
-			t.Errorf("%s: %v, want ErrInvalidToken", what, err)
+			t.Errorf("%s: got %v, want ErrInvalidToken", name, err)
 		}
 		if got.Claims.Subject != "" {
-			t.Errorf("%s: got claims along with the error: %+v", what, got)
+			t.Errorf("%s: got claims along with the error: %+v", name, got)
 		}
 	}
 	now = testTime.Add(testTTL)

@@ -118,11 +118,11 @@ func NewCanary(cfg CanaryConfig) *Canary {
 // Run probes the rings until ctx is done. Each ring has its own goroutine, so one that
 // hangs does not delay the others.
 func (c *Canary) Run(ctx context.Context) error {
-	var group sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, ring := range c.cfg.Rings {
-		group.Go(func() { c.watch(ctx, ring) })
+		wg.Go(func() { c.watch(ctx, ring) })
 	}
-	group.Wait()
+	wg.Wait()
 	return ctx.Err()
 }
 

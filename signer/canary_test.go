@@ -112,10 +112,10 @@ func TestCanaryRejectsOnlyFailingRing(t *testing.T) {
 		c.Suspect("a")
 		synctest.Wait()
 		if err := c.Err("a"); !errors.Is(err, signer.ErrUnavailable) {
-			t.Fatalf("a: %v, want ErrUnavailable", err)
+			t.Fatalf("Err(a) = %v, want ErrUnavailable", err)
 		}
 		if err := c.Err("b"); err != nil {
-			t.Fatalf("b: %v", err)
+			t.Fatalf("Err(b) = %v, want nil", err)
 		}
 
 		// Ring a is probed every 0.8-1s, or 10 to 13 times in 10s. Ring b is probed at
@@ -188,7 +188,7 @@ func TestCanarySchedule(t *testing.T) {
 			}
 		}
 		if n := fake.SignCalls() - before; n < 2*80 || n > 2*100 { // one per ring every 36-45s
-			t.Errorf("%d canaries in an hour, want 160 to 200", n)
+			t.Errorf("got %d canaries in an hour, want 160 to 200", n)
 		}
 
 		// Add a record every 10s.
@@ -284,7 +284,7 @@ func TestCanaryWithManyRings(t *testing.T) {
 		synctest.Wait()
 		before := fake.SignCalls()
 		if before != 200 {
-			t.Errorf("%d canaries at the start, want one for each of 200 rings", before)
+			t.Errorf("got %d canaries at startup, want one for each of the 200 rings", before)
 		}
 		if canaries.max > 16 {
 			t.Errorf("got %d concurrent canaries, want at most 16", canaries.max)
@@ -295,7 +295,7 @@ func TestCanaryWithManyRings(t *testing.T) {
 		records.Add(1)
 		time.Sleep(20 * time.Second)
 		if n := fake.SignCalls() - before; n < 1 || n > 20 {
-			t.Errorf("%d canaries after one record, want 1 to 20", n)
+			t.Errorf("got %d canaries after one record, want 1 to 20", n)
 		}
 	})
 }
@@ -367,13 +367,13 @@ func hang(ctx context.Context, _ *signer.Request) error {
 	return fmt.Errorf("%w: %w", signer.ErrUnavailable, ctx.Err())
 }
 
-// wrongSignatures is a backend that alters the input before signing it.
-type wrongSignatures struct{ *signertest.Fake }
+// corruptingBackend is a backend that alters the input before signing it.
+type corruptingBackend struct{ *signertest.Fake }
 
-func (w wrongSignatures) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
+func (b corruptingBackend) Sign(ctx context.Context, req *signer.Request) ([]byte, error) {
 	other := *req
 	other.Input = append([]byte("x"), req.Input...)
-	return w.Fake.Sign(ctx, &other)
+	return b.Fake.Sign(ctx, &other)
 }
 
 // Invalid signatures open the breaker, whether verified locally (ec) or by Vault (mac).
@@ -382,7 +382,7 @@ func TestCanaryVerifiesSignature(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rings := []string{"ec", "mac"}
 		c := signer.NewCanary(signer.CanaryConfig{
-			Keys: fake, Backend: wrongSignatures{fake}, RecordCount: canaryRecords(fake), Rings: rings, Logger: slog.New(slog.DiscardHandler),
+			Keys: fake, Backend: corruptingBackend{fake}, RecordCount: canaryRecords(fake), Rings: rings, Logger: slog.New(slog.DiscardHandler),
 		})
 		runCanary(t, c)
 		time.Sleep(time.Second)

@@ -282,10 +282,10 @@ func (f *forger) verifyWithKey(key signer.Key, sign signFunc) error {
 // algorithm or is not a signature key.
 func TestVerifyRejectsInvalidKeys(t *testing.T) {
 	f := newForger(t)
-	wantRejected := func(what string, key signer.Key, sign signFunc) {
+	wantRejected := func(name string, key signer.Key, sign signFunc) {
 		t.Helper()
 		if err := f.verifyWithKey(key, sign); !errors.Is(err, signer.ErrInvalidToken) {
-			t.Errorf("%s, %s: %v, want ErrInvalidToken", key.Algorithm, what, err)
+			t.Errorf("%s, %s: got %v, want ErrInvalidToken", key.Algorithm, name, err)
 		}
 	}
 	var weakKeys []*rsa.PrivateKey

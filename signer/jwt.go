@@ -41,7 +41,7 @@ const iatBackdate = time.Minute
 // SignProfile returns a JWT for p, issued at now with record.JTI as its jti. It returns the
 // same errors as [Signer.Sign].
 func (s *Signer) SignProfile(ctx context.Context, p Profile, now time.Time, record audit.Record) (string, error) {
-	describeProfile(&record, p, now)
+	fillProfileRecord(&record, p, now)
 	// Splice three claims in before the closing brace of p.Claims.
 	payload := fmt.Appendf(nil, `%s,"iat":%d,"exp":%d,"jti":%q}`, p.Claims[:len(p.Claims)-1], record.IssuedAt, record.Expiry, record.JTI)
 	// Splice alg in after the opening brace of p.Header.
@@ -63,8 +63,8 @@ func (s *Signer) SignProfile(ctx context.Context, p Profile, now time.Time, reco
 	return compact, err
 }
 
-// describeProfile copies the JWT's claims into record.
-func describeProfile(record *audit.Record, p Profile, now time.Time) {
+// fillProfileRecord copies the JWT's claims into record.
+func fillProfileRecord(record *audit.Record, p Profile, now time.Time) {
 	var claims struct {
 		Subject  string       `json:"sub"`
 		Audience jwt.Audience `json:"aud"`

@@ -32,11 +32,11 @@ func TestSignProfile(t *testing.T) {
 	}
 	const wantHeader = `{"alg":"RS256","kid":"b1","typ":"JWT"}`
 	if header := string(decodePart(t, compact, headerPart)); header != wantHeader {
-		t.Errorf("header %s, want %s", header, wantHeader)
+		t.Errorf("header = %s, want %s", header, wantHeader)
 	}
 	wantClaims := fmt.Sprintf(`{"iss":12345,"sub":"app","aud":["a","b"],"iat":%d,"exp":%d,"jti":"id"}`, iat, exp)
 	if claims := string(decodePart(t, compact, payloadPart)); claims != wantClaims {
-		t.Errorf("claims %s, want %s", claims, wantClaims)
+		t.Errorf("claims = %s, want %s", claims, wantClaims)
 	}
 	token, err := jws.Parse(compact)
 	if err != nil {

@@ -16,13 +16,13 @@ import (
 func TestSignWaitsForReplacementVersion(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "r"})
 	s := newSigner(fake)
-	const readsUntilNext = 3
-	next := fake.Revoke("r", readsUntilNext)
+	const reloadsNeeded = 3
+	next := fake.Revoke("r", reloadsNeeded)
 	if token := mustSign(t, s, "r", testClaims()); token.Key.KID != next.KID {
 		t.Errorf("got kid %s, want %s", token.Key.KID, next.KID)
 	}
-	if fake.Refreshes() != readsUntilNext || fake.SignCalls() != 1 {
-		t.Errorf("got %d reloads and %d signatures, want %d and 1", fake.Refreshes(), fake.SignCalls(), readsUntilNext)
+	if fake.Refreshes() != reloadsNeeded || fake.SignCalls() != 1 {
+		t.Errorf("got %d reloads and %d signatures, want %d and 1", fake.Refreshes(), fake.SignCalls(), reloadsNeeded)
 	}
 }
 
@@ -80,15 +80,15 @@ func TestCanaryWaitsForReplacementVersion(t *testing.T) {
 	fake := signertest.New(signertest.Ring{Name: "a"})
 	synctest.Test(t, func(t *testing.T) {
 		c := startCanary(t, fake, new(bytes.Buffer), nil, "a")
-		const readsUntilNext = 3
-		fake.Revoke("a", readsUntilNext)
+		const reloadsNeeded = 3
+		fake.Revoke("a", reloadsNeeded)
 		c.Suspect("a")
 		synctest.Wait()
 		if err := c.Err("a"); err != nil {
 			t.Errorf("the canary failed: %v", err)
 		}
-		if n := fake.Refreshes(); n != readsUntilNext {
-			t.Errorf("got %d reloads, want %d", n, readsUntilNext)
+		if n := fake.Refreshes(); n != reloadsNeeded {
+			t.Errorf("got %d reloads, want %d", n, reloadsNeeded)
 		}
 	})
 }

@@ -229,7 +229,7 @@ func TestSignRebuildsHeaderAfterVersionRejected(t *testing.T) {
 		t.Errorf("got kid %s, want %s", token.Key.KID, newer.KID)
 	}
 	if header := string(decodePart(t, token.Compact, headerPart)); !strings.Contains(header, newer.KID) {
-		t.Errorf("header %s, want the kid %s", header, newer.KID)
+		t.Errorf("header = %s, want it to contain kid %s", header, newer.KID)
 	}
 	if _, err := s.Verify(t.Context(), token.Compact, signer.VerifyOptions{}); err != nil {
 		t.Errorf("Verify: %v", err)
@@ -253,7 +253,7 @@ func TestSignFollowsSeveralVersions(t *testing.T) {
 	})
 	token := mustSign(t, s, "r", testClaims())
 	if token.Key.KID != newest.KID || token.Key.Version != 3 {
-		t.Errorf("version %d signed, want 3", token.Key.Version)
+		t.Errorf("signing version = %d, want 3", token.Key.Version)
 	}
 }
 

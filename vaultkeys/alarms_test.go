@@ -15,7 +15,7 @@ import (
 func (f *fixture) wantAlarms(t *testing.T, kinds string) {
 	t.Helper()
 	if got := f.alarmKinds(); got != kinds {
-		t.Fatalf("alarms %q, want %q\n%s", got, kinds, f.log)
+		t.Fatalf("alarms = %q, want %q\n%s", got, kinds, f.log)
 	}
 }
 
@@ -34,7 +34,7 @@ func TestConditionAlarms(t *testing.T) {
 		f.wantAlarms(t, "clock_skew deletion_allowed clock_skew") // the last belongs to ring "other"
 		for _, a := range f.rings.Alarms() {
 			if want := (vaultkeys.Alarm{Ring: a.Ring, Kind: a.Kind, Since: since}); a != want {
-				t.Errorf("alarm %+v, want %+v", a, want)
+				t.Errorf("alarm = %+v, want %+v", a, want)
 			}
 		}
 		f.vault.SetFlags("es", vaulttest.KeyFlags{})
@@ -135,13 +135,13 @@ func TestEveryAlarmHasFinding(t *testing.T) {
 	t.Parallel()
 	kindOf := map[string]string{}
 	for _, kind := range vaultkeys.AlarmKinds() {
-		found := vaultkeys.Alarm{Kind: kind}.Finding()
-		if found.Problem == "" || found.Remedy == "" {
-			t.Errorf("%s: problem = %q, remedy = %q; want both set", kind, found.Problem, found.Remedy)
+		f := vaultkeys.Alarm{Kind: kind}.Finding()
+		if f.Problem == "" || f.Remedy == "" {
+			t.Errorf("%s: problem = %q, remedy = %q; want both set", kind, f.Problem, f.Remedy)
 		}
-		if other, taken := kindOf[found.Problem]; taken {
+		if other, taken := kindOf[f.Problem]; taken {
 			t.Errorf("%s and %s have the same problem text", kind, other)
 		}
-		kindOf[found.Problem] = kind
+		kindOf[f.Problem] = kind
 	}
 }

@@ -194,7 +194,7 @@ func TestKIDRecoveryIsRetried(t *testing.T) {
 	}
 	late.wantUnknown(t, deactivatedKID)
 	if late.alarmKinds() != "kid_unknown" || late.alarmCount(t, "hs", "kid_unknown") != 3 {
-		t.Fatalf("alarms %q, counted %v times", late.alarmKinds(), late.alarmCount(t, "hs", "kid_unknown"))
+		t.Fatalf("got alarms %q with count %v, want kid_unknown with count 3", late.alarmKinds(), late.alarmCount(t, "hs", "kid_unknown"))
 	}
 	log := late.log.String()
 	if strings.Count(log, "failed to load kids") != 1 || strings.Count(log, "alarm=kid_unknown") != 1 {
@@ -274,10 +274,10 @@ func TestRevokedVersionCannotBeAliased(t *testing.T) {
 				}
 			}
 			if n := strings.Count(late.log.String(), "ignoring invalid kid proof"); n != c.warnings {
-				t.Errorf("%d warnings, want %d:\n%s", n, c.warnings, late.log)
+				t.Errorf("got %d warnings, want %d:\n%s", n, c.warnings, late.log)
 			}
 			if got := late.alarmKinds(); got != c.alarm {
-				t.Errorf("alarms %q, want %q", got, c.alarm)
+				t.Errorf("alarms = %q, want %q", got, c.alarm)
 			}
 			// Each proof is verified at most once, however often the ring is read.
 			if n := f.vault.Calls("write", "transit/verify/hs") - requestsBefore; n > 1 {
@@ -304,7 +304,7 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 			late := newRevokingReplica(f, store, revokedKID)
 			late.load(t)
 			if got := late.alarmKinds(); got != "kid_unknown" {
-				t.Errorf("before the correction: alarms %q, want %q", got, "kid_unknown")
+				t.Errorf("before the repair: alarms = %q, want %q", got, "kid_unknown")
 			}
 
 			f.recordKIDs(t)
@@ -313,7 +313,7 @@ func TestInvalidProofIsRepaired(t *testing.T) {
 			}
 			late.load(t)
 			if got := late.alarmKinds(); got != "revoked_listed" {
-				t.Errorf("after the correction: alarms %q, want %q", got, "revoked_listed")
+				t.Errorf("after the repair: alarms = %q, want %q", got, "revoked_listed")
 			}
 			late.wantUnknown(t, revokedKID)
 		})
@@ -335,8 +335,8 @@ func kidOfProof(proof string) string {
 // proofOf returns the base64 HMAC of label under a version of ring "hs".
 func proofOf(t *testing.T, f *fixture, version int, label string) string {
 	t.Helper()
-	constants := transit.Deriver{Vault: f.vault}
-	mac, err := constants.Derive(t.Context(), "hs", version, label)
+	deriver := transit.Deriver{Vault: f.vault}
+	mac, err := deriver.Derive(t.Context(), "hs", version, label)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -358,7 +358,7 @@ func TestKIDStoreFailureIsPerRing(t *testing.T) {
 		t.Errorf("proof of ring hs was not recorded: %v", store.proofs)
 	}
 	if n := strings.Count(f.log.String(), "failed to record kids"); n != 1 {
-		t.Errorf("%d log lines about ring hs, want 1:\n%s", n, f.log)
+		t.Errorf("got %d log lines about ring hs, want 1:\n%s", n, f.log)
 	}
 }
 
@@ -395,7 +395,7 @@ func TestKIDsAreRecorded(t *testing.T) {
 		t.Fatalf("unexpected recorded kids: %v", store.kids)
 	}
 	if !strings.Contains(f.log.String(), "recording kids for other replicas again") || f.alarmKinds() != "" {
-		t.Fatalf("log:\n%s", f.log)
+		t.Fatalf("want a recovery message and no alarms; log:\n%s", f.log)
 	}
 
 	// After Redis is flushed, all three kids are recorded again.
@@ -442,11 +442,11 @@ func TestKeyReplacedBeforeStartup(t *testing.T) {
 				recordKIDs(t.Context())
 			}
 			if n := second.alarmCount(t, "k", "key_changed"); n != 1 {
-				t.Fatalf("%v alarms, want 1: %s", n, second.log)
+				t.Fatalf("got %v alarms, want 1: %s", n, second.log)
 			}
 			want := vaultkeys.Alarm{Ring: "k", Kind: "key_changed", Version: 1, KID: oldKID, Since: f.Now()}
 			if got := second.rings.Alarms(); len(got) != 1 || got[0] != want {
-				t.Fatalf("alarms %+v, want %+v", got, want)
+				t.Fatalf("alarms = %+v, want %+v", got, want)
 			}
 
 			f.vault.Rotate("k")
@@ -479,7 +479,7 @@ func TestKeyReplacedAtRuntime(t *testing.T) {
 	f.load(t)
 	recordKIDs(t.Context())
 	if n := f.alarmCount(t, "es", "key_changed"); n != 1 {
-		t.Errorf("%v alarms, want 1:\n%s", n, f.log)
+		t.Errorf("got %v alarms, want 1:\n%s", n, f.log)
 	}
 	if got, want := store.kids["es"][1], esKID(t, f, 1); got != want {
 		t.Errorf("recorded kid = %s, want %s", got, want)

@@ -68,17 +68,17 @@ func (mon *mirrorMonitor) poll(ctx context.Context) {
 		m.outage.LogChange(ctx, mon.rings.cfg.Logger.With("copy", m.url), m.readErr)
 	}
 	for _, reader := range mon.rings.readers {
-		var found []fault
+		var faults []fault
 		for _, m := range mon.mirrors {
 			logArgs := []any{"copy", m.url}
 			if m.readErr != nil {
 				logArgs = append(logArgs, "error", m.readErr)
 			}
 			for _, alarm := range mon.evaluate(m, reader) {
-				found = append(found, fault{RingEvent: alarm, logArgs: logArgs})
+				faults = append(faults, fault{RingEvent: alarm, logArgs: logArgs})
 			}
 		}
-		reader.mirrorFaults.Store(&found)
+		reader.mirrorFaults.Store(&faults)
 	}
 }
 

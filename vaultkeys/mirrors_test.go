@@ -98,7 +98,7 @@ func TestMirrorLagging(t *testing.T) {
 	} {
 		step.do()
 		if got := check(); got != step.alarms {
-			t.Errorf("%s: alarms %q, want %q", step.name, got, step.alarms)
+			t.Errorf("%s: alarms = %q, want %q", step.name, got, step.alarms)
 		}
 	}
 	// The alarm for es is counted in each of four steps. Alarms are logged only when new:
@@ -124,18 +124,18 @@ func TestMirrorUnreadable(t *testing.T) {
 	} {
 		t.Run("publish_delay "+tc.delay.String(), func(t *testing.T) {
 			t.Parallel()
-			const unread = "es copy_unread 0, ed copy_unread 0"
+			const unreadable = "es copy_unread 0, ed copy_unread 0"
 			f, m, check := newMirrorFixture(t, tc.delay, "")
 			wantAlarms := func(when, want string) {
 				t.Helper()
 				if got := check(); got != want {
-					t.Errorf("%s: alarms %q, want %q\n%s", when, got, want, f.log)
+					t.Errorf("%s: alarms = %q, want %q\n%s", when, got, want, f.log)
 				}
 			}
 			f.Advance(tc.limit - time.Second)
 			wantAlarms("never read, before the limit", "")
 			f.Advance(time.Second)
-			wantAlarms("never read", unread)
+			wantAlarms("never read", unreadable)
 			m.publish(f)
 			wantAlarms("published", "")
 
@@ -143,8 +143,8 @@ func TestMirrorUnreadable(t *testing.T) {
 			f.Advance(tc.limit - time.Second)
 			wantAlarms("unreadable, before the limit", "")
 			f.Advance(time.Second)
-			wantAlarms("unreadable", unread)
-			wantAlarms("still unreadable", unread)
+			wantAlarms("unreadable", unreadable)
+			wantAlarms("still unreadable", unreadable)
 			m.publish(f)
 			wantAlarms("published again", "")
 

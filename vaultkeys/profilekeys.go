@@ -127,12 +127,12 @@ func (p *ProfileKeys) find(ctx context.Context, profile *signer.Profile) (signer
 }
 
 // Alarms returns an alarm for each profile whose last key read failed.
-func (p *ProfileKeys) Alarms() (all []Alarm) {
+func (p *ProfileKeys) Alarms() (alarms []Alarm) {
 	for _, r := range p.readers {
 		last := r.last.Load()
 		if !last.failingSince.IsZero() {
-			all = append(all, Alarm{Ring: r.Key, Kind: alarmProfileKey, Version: r.Version, Since: last.failingSince})
+			alarms = append(alarms, Alarm{Ring: r.Key, Kind: alarmProfileKey, Version: r.Version, Since: last.failingSince})
 		}
 	}
-	return all
+	return alarms
 }

@@ -23,18 +23,18 @@ func TestProfileKeys(t *testing.T) {
 	rings := vaultkeys.NewRings(vaultkeys.RingsConfig{Vault: vault, Logger: slog.New(slog.NewTextHandler(&log, nil)), Registerer: metrics})
 	keys := vaultkeys.NewProfileKeys(rings, []signer.Profile{{Name: "bot", Key: "app", Version: 2, Algorithm: signer.ES256}})
 	if alarms := keys.Alarms(); len(alarms) != 0 {
-		t.Errorf("before the first read: %+v", alarms)
+		t.Errorf("alarms before the first read = %+v, want none", alarms)
 	}
 	wantUnusable := func(wantText string) {
 		t.Helper()
 		if err := keys.Refresh(t.Context(), "bot"); !errors.Is(err, signer.ErrUnavailable) {
-			t.Errorf("Refresh: %v", err)
+			t.Errorf("Refresh: got %v, want ErrUnavailable", err)
 		}
 		if _, err := keys.SigningKey("bot"); !errors.Is(err, signer.ErrUnavailable) || !strings.Contains(err.Error(), wantText) {
-			t.Errorf("SigningKey: %v, want %s", err, wantText)
+			t.Errorf("SigningKey: got %v, want ErrUnavailable containing %s", err, wantText)
 		}
 		if alarms := keys.Alarms(); len(alarms) != 1 || alarms[0].Ring != "app" || alarms[0].Finding().Problem == "" || alarms[0].Since.IsZero() {
-			t.Errorf("alarms %+v", alarms)
+			t.Errorf("alarms = %+v, want one for key app", alarms)
 		}
 	}
 	wantUnusable("does not exist")

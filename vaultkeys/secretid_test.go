@@ -34,7 +34,7 @@ func TestSecretIDExpiryAlarm(t *testing.T) {
 		f.Advance(start.Add(step.after).Sub(f.Now()))
 		f.load(t)
 		if got := f.alarmKinds(); got != step.alarm {
-			t.Errorf("%s: alarms %q, want %q", step.name, got, step.alarm)
+			t.Errorf("%s: alarms = %q, want %q", step.name, got, step.alarm)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestThumbprintIsRFC7638(t *testing.T) {
 	}
 	got, err := vaultkeys.Thumbprint(&rsa.PublicKey{N: new(big.Int).SetBytes(raw), E: 65537})
 	if err != nil || got != "NzbLsXh8uDCcd-6MNwXF4W_7noWXFZAfHkxZsRGC9Xs" {
-		t.Fatalf("Thumbprint = %q, %v", got, err)
+		t.Fatalf("Thumbprint = %q, %v; want the RFC's value", got, err)
 	}
 }
 
@@ -94,11 +94,11 @@ func TestJWKSMembers(t *testing.T) {
 			Keys []map[string]string `json:"keys"`
 		}
 		if err := json.Unmarshal(f.rings.JWKS().Body, &set); err != nil || len(set.Keys) != 1 {
-			t.Fatalf("%s: %v %v", alg, set, err)
+			t.Fatalf("%s: got %v, %v; want one key", alg, set, err)
 		}
 		want := []string{"alg", "crv", "kid", "kty", "use", "x", "y"}
 		if got := slices.Sorted(maps.Keys(set.Keys[0])); !slices.Equal(got, want) {
-			t.Errorf("%s: members %v, want %v", alg, got, want)
+			t.Errorf("%s: members = %v, want %v", alg, got, want)
 		}
 		for name, value := range set.Keys[0] {
 			if value == "" {
@@ -193,7 +193,7 @@ func TestClockOffset(t *testing.T) {
 		"slow and certainly behind": {sent: -9 * time.Second, received: -2 * time.Second, want: -2 * time.Second},
 	} {
 		if got := vaultkeys.ClockOffset(date.Add(tc.sent), date.Add(tc.received), date); got != tc.want {
-			t.Errorf("%s: %v, want %v", name, got, tc.want)
+			t.Errorf("%s: got %v, want %v", name, got, tc.want)
 		}
 	}
 }
@@ -221,7 +221,7 @@ func FuzzParsePublic(f *testing.F) {
 		}
 		// Thumbprint may still reject the key, for example a low-order Ed25519 point.
 		if kid, err := vaultkeys.Thumbprint(pub); err == nil && len(kid) != 43 {
-			t.Fatalf("kid %q", kid)
+			t.Fatalf("got kid %q, want 43 characters", kid)
 		}
 	})
 }

@@ -247,19 +247,19 @@ func readTail(f *os.File) (tail, error) {
 	if _, err := f.ReadAt(b, from); err != nil && !errors.Is(err, io.EOF) {
 		return tail{}, fmt.Errorf("reading the end of the file: %w", err)
 	}
-	lastNewline := bytes.LastIndexByte(b, '\n') + 1
-	whole, rest := b[:lastNewline], b[lastNewline:]
+	lastLineStart := bytes.LastIndexByte(b, '\n') + 1
+	lines, rest := b[:lastLineStart], b[lastLineStart:]
 	if t, err := tailOf(rest); err == nil { // complete except for its newline
 		t.unterminated = true
 		return t, nil
 	}
-	if len(whole) == 0 { // a single line, or a last line longer than any record
+	if len(lines) == 0 { // a single line, or a last line longer than any record
 		tooLong := from > 0
 		if tooLong || !isPartial(rest) {
 			return tail{}, ErrNotJournal
 		}
 	}
-	t, err := lastRecord(whole)
+	t, err := lastRecord(lines)
 	t.torn = len(rest)
 	t.unterminated = len(rest) > 0
 	return t, err

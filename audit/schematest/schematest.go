@@ -47,29 +47,29 @@ func Check(t testing.TB, lines []byte) {
 
 // A Recorder is an in-memory fake for a journal.
 type Recorder struct {
-	mu  sync.Mutex
-	all []audit.Record
+	mu      sync.Mutex
+	records []audit.Record
 }
 
 // Emit stores r.
-func (n *Recorder) Emit(r audit.Record) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.all = append(n.all, r)
+func (rec *Recorder) Emit(r audit.Record) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	rec.records = append(rec.records, r)
 }
 
 // Take returns the records emitted since the last call. It validates each against the
 // schema, after adding the fields that a journal would.
-func (n *Recorder) Take(t testing.TB) []audit.Record {
+func (rec *Recorder) Take(t testing.TB) []audit.Record {
 	t.Helper()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for i := range n.all {
-		r := n.all[i]
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	for i := range rec.records {
+		r := rec.records[i]
 		r.V, r.Seq, r.Time, r.Replica = audit.Version, uint64(i)+1, time.Unix(0, 0), "test"
 		Check(t, append(r.Append(nil), '\n'))
 	}
-	taken := n.all
-	n.all = nil
+	taken := rec.records
+	rec.records = nil
 	return taken
 }

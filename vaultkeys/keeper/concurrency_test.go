@@ -32,7 +32,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			want:    state{Latest: 2, MinDec: 1},
 		},
 		"min_encryption_version raised concurrently": {
-			ring: unrotated("r", signer.ES256),
+			ring: nonRotatingRing("r", signer.ES256),
 			prepare: func(f *fixture) {
 				f.vault.Rotate("r")
 				f.vault.Rotate("r")
@@ -41,7 +41,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			want:   state{Latest: 3, MinDec: 1, MinEnc: 3},
 		},
 		"min_encryption_version lowered concurrently: restored, nothing retired": {
-			ring: unrotated("r", signer.ES256),
+			ring: nonRotatingRing("r", signer.ES256),
 			prepare: func(f *fixture) {
 				f.vault.Rotate("r")
 				f.setMinimums("r", minimums{MinDec: 1, MinEnc: 2})
@@ -73,7 +73,7 @@ func TestRereadsBeforeWrite(t *testing.T) {
 			f.wantState("r", tc.want)
 			writes := f.vault.Calls("write", "transit/keys/r/config") + f.vault.Calls("write", "transit/keys/r/rotate")
 			if writes != tc.writes {
-				t.Errorf("%d writes, want %d\n%s", writes, tc.writes, f.log)
+				t.Errorf("got %d writes, want %d\n%s", writes, tc.writes, f.log)
 			}
 		})
 	}
@@ -89,7 +89,7 @@ func TestLaggingStandby(t *testing.T) {
 	for round := range 8 {
 		f.round(k)
 		if n := f.vault.Calls("write", "transit/keys/es/rotate"); n != 1 && round < 6 {
-			t.Fatalf("%d rotations after round %d, want one", n, round)
+			t.Fatalf("got %d rotations after round %d, want one", n, round)
 		}
 		f.Advance(interval)
 	}
@@ -129,7 +129,7 @@ func TestLongConcurrentKeepers(t *testing.T) {
 		nested := 0
 		f.vault.Hook(func(ctx context.Context, _, _ string) {
 			last := nested == len(keepers)-1
-			if last || !rapid.Bool().Draw(rt, "meanwhile") {
+			if last || !rapid.Bool().Draw(rt, "interleave") {
 				return
 			}
 			nested++

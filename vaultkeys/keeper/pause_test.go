@@ -12,21 +12,21 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// A pausable runs a keeper in a synctest bubble and simulates process pauses. Its ring es
+// A pauseFixture runs a keeper in a synctest bubble and simulates process pauses. Its ring es
 // has two versions and a min_encryption_version of 2.
-type pausable struct {
+type pauseFixture struct {
 	*fixture
 	pausedFor atomic.Int64 // total time spent paused
 }
 
-func (p *pausable) now() time.Time { return time.Now().Add(time.Duration(p.pausedFor.Load())) }
+func (p *pauseFixture) now() time.Time { return time.Now().Add(time.Duration(p.pausedFor.Load())) }
 
 // pause advances all clocks without letting any goroutine run.
-func (p *pausable) pause(d time.Duration) { p.pausedFor.Add(int64(d)) }
+func (p *pauseFixture) pause(d time.Duration) { p.pausedFor.Add(int64(d)) }
 
-func newPausable(t *testing.T, minDecryption int) *pausable {
+func newPauseFixture(t *testing.T, minDecryption int) *pauseFixture {
 	t.Helper()
-	p := &pausable{fixture: newFixture(t, unrotated("es", signer.ES256))}
+	p := &pauseFixture{fixture: newFixture(t, nonRotatingRing("es", signer.ES256))}
 	p.vault = vaulttest.New(p.now)
 	p.vault.CreateKey("es", "ecdsa-p256")
 	p.vault.Rotate("es")
@@ -34,7 +34,7 @@ func newPausable(t *testing.T, minDecryption int) *pausable {
 	return p
 }
 
-func (p *pausable) run(l keeper.Lease) {
+func (p *pauseFixture) run(l keeper.Lease) {
 	p.edit = func(c *keeper.Config) { c.Now, c.Lease, c.TrimAfter = p.now, l, time.Minute }
 	k := p.keeper(p.vault)
 	go func() { _ = k.Run(p.t.Context()) }()
@@ -50,8 +50,8 @@ func TestLongPauseResetsWait(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				p := newPausable(t, c.before.MinDec)
-				p.run(&lease{held: true})
+				p := newPauseFixture(t, c.before.MinDec)
+				p.run(&fakeLease{held: true})
 				time.Sleep(time.Minute)
 				p.pause(2 * retireDue)
 				time.Sleep(retireDue)
@@ -67,8 +67,8 @@ func TestLongPauseResetsWait(t *testing.T) {
 func TestShortPausesDoNotDelayRetirement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := newPausable(t, 1)
-		p.run(&lease{held: true})
+		p := newPauseFixture(t, 1)
+		p.run(&fakeLease{held: true})
 		for start := p.now(); p.now().Sub(start) < retireDue+3*interval; {
 			p.pause(5 * time.Second)
 			time.Sleep(time.Minute)
@@ -90,7 +90,7 @@ func (l pausingLease) Hold(context.Context) (bool, error) {
 func TestNoWriteFromReadBeforePause(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := newPausable(t, 1)
+		p := newPauseFixture(t, 1)
 		readsAtLastRenewal, paused := 0, false
 		p.run(pausingLease{pause: func() {
 			reads := p.vault.Calls("read", "transit/keys/es")

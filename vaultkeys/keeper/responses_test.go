@@ -86,7 +86,7 @@ func TestHMACWithoutVersions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256))
 	k := f.keeper(&editedVault{ReadWriter: f.vault, edit: func(data map[string]any) { delete(data, "latest_version") }})
-	f.roundFails(k, vaultapi.ErrMalformed)
+	f.wantRoundError(k, vaultapi.ErrMalformed)
 }
 
 // Older Vault versions return imported RSA keys as PKCS #1. The test revokes the expected
@@ -112,7 +112,7 @@ func TestPKCS1PublicKey(t *testing.T) {
 // may have been lowered right afterward.
 func TestSlowResponses(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, unrotated("es", signer.ES256))
+	f := newFixture(t, nonRotatingRing("es", signer.ES256))
 	f.vault.Rotate("es")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1
 	k := f.keeper(f.vault)
@@ -153,7 +153,7 @@ func TestSlowResponses(t *testing.T) {
 // have switched versions, and the keeper's own clock skew limit.
 func TestUsesRingPolicy(t *testing.T) {
 	t.Parallel()
-	r := unrotated("es", signer.ES256)
+	r := nonRotatingRing("es", signer.ES256)
 	r.Policy.RefreshInterval = 3 * interval
 	r.Policy.ClockSkew = 4 * skew
 	f := newFixture(t, r)
@@ -166,7 +166,7 @@ func TestUsesRingPolicy(t *testing.T) {
 	k := f.keeper(f.vault)
 	f.round(k)
 	untilDeactivation := ahead + delay + r.Policy.RefreshInterval + r.Policy.ClockSkew
-	wantAfter(t, "deactivated", f.untilChange(k, "es", period), untilDeactivation)
+	wantAfter(t, "deactivated", f.runUntilChange(k, "es", period), untilDeactivation)
 
 	f.vault.Skew(-ahead)
 	f.round(f.keeper(f.vault)) // a new keeper reads the ring in its first round
@@ -175,13 +175,13 @@ func TestUsesRingPolicy(t *testing.T) {
 // The limit is 5s, but a 6s offset may go undetected because Date has whole seconds.
 func TestClockSkew(t *testing.T) {
 	t.Parallel()
-	for _, by := range []time.Duration{7 * time.Second, -7 * time.Second, 10000 * time.Hour, -10000 * time.Hour} {
+	for _, offset := range []time.Duration{7 * time.Second, -7 * time.Second, 10000 * time.Hour, -10000 * time.Hour} {
 		f := newFixture(t)
 		f.Advance(period)
-		f.vault.Skew(by)
+		f.vault.Skew(offset)
 		err := f.keeper(f.vault).Round(t.Context())
 		if reason := failureReason(t, f); err == nil || reason != "clock_skew" {
-			t.Errorf("offset %v: error %v with reason %q, want clock_skew", by, err, reason)
+			t.Errorf("offset %v: got error %v with reason %q, want clock_skew", offset, err, reason)
 		}
 		f.wantState("es", state{Latest: 1, MinDec: 1})
 	}

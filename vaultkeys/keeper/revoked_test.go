@@ -15,7 +15,7 @@ import (
 func TestReplacesRevokedVersions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	list := &revocations{}
+	list := &fakeRevokedList{}
 	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(list, nil) }
 	keepers := []*keeper.Keeper{f.keeper(f.vault), f.keeper(f.vault)}
 	f.Advance(20 * time.Minute)
@@ -57,7 +57,7 @@ func TestReplacesRevokedVersions(t *testing.T) {
 // version even though no rotation is scheduled.
 func TestReplacesRevokedSigningVersion(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, unrotated("es", signer.ES256))
+	f := newFixture(t, nonRotatingRing("es", signer.ES256))
 	f.vault.Rotate("es")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "es", 2)}) }
@@ -74,7 +74,7 @@ func TestNoReplacementAfterWrongKeyType(t *testing.T) {
 	f.edit = func(c *keeper.Config) { c.Revoked = vaultkeys.NewRevokedKIDs(nil, []string{kidOf(t, f, "es", 1)}) }
 	f.Advance(time.Hour)
 	if err := f.keeper(f.vault).Round(t.Context()); err == nil || !strings.Contains(err.Error(), "the newest version has the wrong type") {
-		t.Errorf("error %v, want one that names the type", err)
+		t.Errorf("got %v, want an error about the key type", err)
 	}
 	f.wantState("es", state{Latest: 2, MinDec: 1})
 }

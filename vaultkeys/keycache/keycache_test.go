@@ -113,10 +113,10 @@ func TestCache(t *testing.T) {
 			t.Errorf("%s: published %q, want %q (loaded: %v)", name, got.Body, c.want, got.Loaded)
 		}
 		if got.Outdated != c.wantOutdated {
-			t.Errorf("%s: outdated: %v, want %v", name, got.Outdated, c.wantOutdated)
+			t.Errorf("%s: Outdated = %v, want %v", name, got.Outdated, c.wantOutdated)
 		}
 		if got.Loaded && (got.MaxAge != maxAge || len(got.ETag) < 10) {
-			t.Errorf("%s: max-age %s, want %s; etag %s", name, got.MaxAge, maxAge, got.ETag)
+			t.Errorf("%s: got MaxAge %s, want %s; ETag = %s", name, got.MaxAge, maxAge, got.ETag)
 		}
 		if corrupt := strings.Contains(log.String(), "is unusable"); corrupt != c.wantCorrupt {
 			t.Errorf("%s: logged as unusable = %v, want %v: %s", name, corrupt, c.wantCorrupt, log.String())

@@ -139,22 +139,22 @@ func TestBatchSizeTracksLatency(t *testing.T) {
 
 // simulateSizer simulates a minute with a permanent backlog. It returns the mean batch size
 // and the maximum latency in the last 20 seconds.
-func simulateSizer(alg signer.Algorithm, first, then vaultSpeed, random *rand.Rand) (mean float64, longest time.Duration) {
-	p := signqueue.NewBatchSizer(alg, 128)
+func simulateSizer(alg signer.Algorithm, first, then vaultSpeed, rng *rand.Rand) (mean float64, longest time.Duration) {
+	sizer := signqueue.NewBatchSizer(alg, 128)
 	var items, requests int
 	for now := time.Duration(0); now < 60*second; {
 		speed := first
 		if now > 30*second {
 			speed = then
 		}
-		size := p.Size()
+		size := sizer.Size()
 		took := speed.fixed + time.Duration(size)*speed.perItem
-		took = took*9/10 + time.Duration(random.Int64N(int64(took/5)))
-		if random.IntN(20) == 0 {
+		took = took*9/10 + time.Duration(rng.Int64N(int64(took/5)))
+		if rng.IntN(20) == 0 {
 			took += speed.pause
 		}
 		took = min(took, timeout)
-		p.Observe(size, took, timeout)
+		sizer.Observe(size, took, timeout)
 		now += took
 		if now > 40*second {
 			items += size

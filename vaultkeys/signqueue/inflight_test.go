@@ -11,13 +11,13 @@ func TestInFlightLimiter(t *testing.T) {
 		const configured = 8
 		adaptive, fixed := newInFlightLimiter(0), newInFlightLimiter(configured)
 		respond := func(responses, items int, d time.Duration) func(*inFlightLimiter) {
-			return func(f *inFlightLimiter) {
+			return func(l *inFlightLimiter) {
 				for range responses {
-					f.observe(items, d, items > 1)
+					l.observe(items, d, items > 1)
 				}
 			}
 		}
-		prompt := respond(300, 4, 2*time.Millisecond)
+		respondQuickly := respond(300, 4, 2*time.Millisecond)
 		for _, step := range []struct {
 			name  string
 			after time.Duration
@@ -25,14 +25,14 @@ func TestInFlightLimiter(t *testing.T) {
 			want  int
 		}{
 			{name: "single caller", do: respond(300, 1, time.Millisecond), want: minInFlight},
-			{name: "idle cores", do: prompt, want: maxInFlight},
+			{name: "idle cores", do: respondQuickly, want: maxInFlight},
 			{name: "requests wait for a core", do: respond(250, 4, 8*time.Millisecond), want: minInFlight},
 			{name: "round trip grows permanently", do: respond(600, 4, 30*time.Millisecond), want: maxInFlight},
 			{name: "timeout", do: (*inFlightLimiter).observeTimeout, want: minInFlight},
-			{name: "recovery", do: prompt, want: maxInFlight},
+			{name: "recovery", do: respondQuickly, want: maxInFlight},
 			{name: "rate limit", do: (*inFlightLimiter).observeRateLimit, want: minInFlight},
-			{name: "during the pause", after: rateLimitPause - time.Second, do: prompt, want: minInFlight},
-			{name: "after the pause", after: time.Second, do: prompt, want: maxInFlight},
+			{name: "during the pause", after: rateLimitPause - time.Second, do: respondQuickly, want: minInFlight},
+			{name: "after the pause", after: time.Second, do: respondQuickly, want: maxInFlight},
 		} {
 			time.Sleep(step.after)
 			step.do(adaptive)

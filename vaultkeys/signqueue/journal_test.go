@@ -29,19 +29,19 @@ import (
 // A disk collects a journal's output. Writes fail while it is full.
 type disk struct {
 	mu   sync.Mutex
-	text bytes.Buffer
+	buf  bytes.Buffer
 	full bool
 }
 
 var errDiskFull = errors.New("no space left")
 
-func (d *disk) Write(text []byte) (int, error) {
+func (d *disk) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.full {
 		return 0, errDiskFull
 	}
-	return d.text.Write(text)
+	return d.buf.Write(p)
 }
 
 func (d *disk) setFull(full bool) {
@@ -55,9 +55,9 @@ func (d *disk) records(t *testing.T, event audit.Event) []audit.Record {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	schematest.Check(t, d.text.Bytes())
+	schematest.Check(t, d.buf.Bytes())
 	var all []audit.Record
-	for line := range bytes.Lines(d.text.Bytes()) {
+	for line := range bytes.Lines(d.buf.Bytes()) {
 		var r audit.Record
 		if err := json.Unmarshal(line, &r); err != nil {
 			t.Fatal(err)
@@ -109,7 +109,7 @@ func TestJournalFailurePreventsSigning(t *testing.T) {
 	_, err := q.Sign(t.Context(), tokenRequest(key, "a"))
 	wantErr(t, err, signer.ErrUnavailable, journal.ErrNotWritten, errDiskFull)
 	if n := len(s.requests()); n != 0 {
-		t.Fatalf("%d requests to Vault, want none", n)
+		t.Fatalf("got %d requests to Vault, want none", n)
 	}
 
 	d.setFull(false)
@@ -189,7 +189,7 @@ func TestIntentMatchesVaultRequest(t *testing.T) {
 		}
 		outcomes := d.records(t, audit.EventBatch)
 		if len(outcomes) != 1 {
-			t.Fatalf("%s: %d outcomes, want 1", alg, len(outcomes))
+			t.Fatalf("%s: got %d outcomes, want 1", alg, len(outcomes))
 		}
 		if o := outcomes[0]; o.Batch != intent.Batch || o.Outcome != audit.OutcomeIssued || o.RequestID == "" {
 			t.Errorf("%s: got outcome %+v, want batch %d issued, with Vault's request ID", alg, o, intent.Batch)
@@ -254,7 +254,7 @@ func TestIssuedOutcomesMatchDeliveries(t *testing.T) {
 
 			outcomes := d.records(t, audit.EventBatch)
 			if len(outcomes) != 1 {
-				t.Fatalf("%d outcomes, want 1", len(outcomes))
+				t.Fatalf("got %d outcomes, want 1", len(outcomes))
 			}
 			issued := outcomes[0].Outcome == audit.OutcomeIssued
 			gotSignature := err == nil
@@ -321,7 +321,7 @@ func TestEveryAttemptIsJournaled(t *testing.T) {
 			_, _ = q.Sign(t.Context(), tokenRequest(key, "a"))
 			closeQueue(t, q)
 			if n := len(s.requests()); n != len(test.want) {
-				t.Fatalf("%d requests to Vault, want %d", n, len(test.want))
+				t.Fatalf("got %d requests to Vault, want %d", n, len(test.want))
 			}
 			intents := d.records(t, audit.EventToken)
 			if len(intents) != len(test.want) {
@@ -397,7 +397,7 @@ func TestCanceledSignatureIsDiscarded(t *testing.T) {
 		}
 		want := map[string]audit.Outcome{"kept": audit.OutcomeIssued, "canceled": audit.OutcomeDiscarded}
 		if !maps.Equal(got, want) {
-			t.Errorf("outcomes %v, want %v", got, want)
+			t.Errorf("outcomes = %v, want %v", got, want)
 		}
 	})
 }

@@ -70,7 +70,7 @@ type simulatedVault struct {
 	busyCores chan struct{}
 
 	mu       sync.Mutex
-	random   *rand.Rand
+	rng      *rand.Rand
 	cpu      time.Duration
 	signed   int
 	second   int64 // the quota's current interval
@@ -80,7 +80,7 @@ type simulatedVault struct {
 }
 
 func (s scenario) newVault() *simulatedVault {
-	return &simulatedVault{scenario: s, busyCores: make(chan struct{}, s.cores), random: rand.New(rand.NewPCG(1, 2))}
+	return &simulatedVault{scenario: s, busyCores: make(chan struct{}, s.cores), rng: rand.New(rand.NewPCG(1, 2))}
 }
 
 // signedMarker is an item error that the simulated Vault returns in place of a signature,
@@ -121,7 +121,7 @@ func (v *simulatedVault) sign(ctx context.Context, items int) error {
 func (v *simulatedVault) jitter(limit time.Duration) time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return time.Duration(v.random.Int64N(int64(limit)))
+	return time.Duration(v.rng.Int64N(int64(limit)))
 }
 
 func (v *simulatedVault) admit(items int, work time.Duration) bool {

@@ -31,9 +31,9 @@ var faults = map[string]func(resp map[string]any){
 	"no results":         func(resp map[string]any) { delete(resp, "batch_results") },
 	"swapped references": func(resp map[string]any) { swap(resp, "reference") },
 	"missing reference":  func(resp map[string]any) { delete(resultOf(resp, 1), "reference") },
-	"other key_version":  func(resp map[string]any) { resultOf(resp, 1)["key_version"] = 2 },
+	"wrong key_version":  func(resp map[string]any) { resultOf(resp, 1)["key_version"] = 2 },
 	"key_version 0":      func(resp map[string]any) { resultOf(resp, 1)["key_version"] = 0 },
-	"other prefix":       func(resp map[string]any) { replacePrefix(resp, "vault:v2:") },
+	"wrong prefix":       func(resp map[string]any) { replacePrefix(resp, "vault:v2:") },
 	"no prefix":          func(resp map[string]any) { replacePrefix(resp, "") },
 	"prefix v01":         func(resp map[string]any) { replacePrefix(resp, "vault:v01:") },
 	"line break":         func(resp map[string]any) { replacePrefix(resp, "vault:v1:\n") },
@@ -220,7 +220,7 @@ func (v *faultyVault) wantOneRetry(t *testing.T) {
 		t.Errorf("got %d reloads, want 1", n)
 	}
 	if n := len(v.requests()); n != retryRequest {
-		t.Errorf("%d requests to Vault, want %d", n, retryRequest)
+		t.Errorf("got %d requests to Vault, want %d", n, retryRequest)
 	}
 }
 
@@ -302,8 +302,8 @@ func TestItemsFailIndependently(t *testing.T) {
 		"below the minimum": {text: "requested version for signing is less than the minimum encryption key version", want: signer.ErrVersionRejected},
 		"above the latest":  {text: "requested version for signing is higher than the latest key version", want: signer.ErrVersionRejected},
 		"archived":          {text: "no such key version", want: signer.ErrVersionRejected},
-		"HMAC below":        {text: "cannot generate HMAC: version is too old (disallowed by policy)", want: signer.ErrVersionRejected},
-		"HMAC above":        {text: "cannot generate HMAC: key version does not exist; latest key version is 1", want: signer.ErrVersionRejected},
+		"HMAC too old":      {text: "cannot generate HMAC: version is too old (disallowed by policy)", want: signer.ErrVersionRejected},
+		"HMAC too new":      {text: "cannot generate HMAC: key version does not exist; latest key version is 1", want: signer.ErrVersionRejected},
 		"bad input":         {text: "unable to decode input: illegal base64 data", want: signer.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -36,7 +36,7 @@ func (w *world) checkChange(c change) {
 	w.report.count("retirements")
 	after := w.listedKeys(c.to)
 	for k := range w.listedKeys(c.from) {
-		if _, stays := after[k]; stays {
+		if _, stillListed := after[k]; stillListed {
 			continue
 		}
 		switch {
@@ -123,11 +123,11 @@ func (w *world) compareReplicas() {
 		return
 	}
 	var first *replica
-	var chosen []choice
+	var choices []choice
 	for _, r := range w.replicas {
 		r.catchUp()
-		hadTime := max(r.reconnectedAt, r.started)+refreshInterval < w.now
-		if !r.up || !r.canRead() || !hadTime {
+		pollElapsed := max(r.reconnectedAt, r.started)+refreshInterval < w.now
+		if !r.up || !r.canRead() || !pollElapsed {
 			continue
 		}
 		if !r.rings.Ready() && w.now < w.redis.recoveredAt+refreshInterval {
@@ -147,7 +147,7 @@ func (w *world) compareReplicas() {
 			w.report.violation(w.now, replicasAgree, "replicas %d and %d serve different sets, %v after the last change: %x %x",
 				r.id, first.id, w.now-w.lastChange, set.keySet, firstSet.keySet)
 		}
-		chosen = w.compareChoice(chosen, r)
+		choices = w.compareChoice(choices, r)
 	}
 }
 
@@ -168,26 +168,26 @@ type choice struct {
 	kid        string
 }
 
-// compareChoice checks that r signs with the same key as its group. chosen holds each group's
+// compareChoice checks that r signs with the same key as its group. choices holds each group's
 // first choice, and r's is appended if it starts a new group.
-func (w *world) compareChoice(chosen []choice, r *replica) []choice {
+func (w *world) compareChoice(choices []choice, r *replica) []choice {
 	if w.activatesNow(r.policy) {
-		return chosen // clock skew lets replicas disagree briefly
+		return choices // clock skew lets replicas disagree briefly
 	}
 	k, err := r.rings.SigningKey(ring)
 	if err != nil {
-		return chosen
+		return choices
 	}
 	own := choice{delay: r.policy.PublishDelay, sawRestore: r.started < w.lastRestore, replica: r.id, kid: k.KID}
-	i := slices.IndexFunc(chosen, func(c choice) bool { return c.delay == own.delay && c.sawRestore == own.sawRestore })
+	i := slices.IndexFunc(choices, func(c choice) bool { return c.delay == own.delay && c.sawRestore == own.sawRestore })
 	if i < 0 {
-		return append(chosen, own)
+		return append(choices, own)
 	}
-	if other := chosen[i]; other.kid != own.kid {
+	if other := choices[i]; other.kid != own.kid {
 		w.report.violation(w.now, replicasAgree, "replicas %d and %d sign with %s and %s, %v after the last change",
 			own.replica, other.replica, own.kid, other.kid, w.now-w.lastChange)
 	}
-	return chosen
+	return choices
 }
 
 // activatesNow reports whether a version activates under policy p at about the current time.
@@ -248,8 +248,8 @@ func (w *world) checkRejection(t token, v *verifier) {
 	}
 }
 
-func (w *world) reportRejection(what guarantee, t token, v *verifier) {
-	w.report.violation(w.now, what, "verifier %d (%s, clock offset %v) has a JWKS fetched %v ago without %s, listed for %v; token signed by replica %d %v ago with TTL %v",
+func (w *world) reportRejection(g guarantee, t token, v *verifier) {
+	w.report.violation(w.now, g, "verifier %d (%s, clock offset %v) has a JWKS fetched %v ago without %s, listed for %v; token signed by replica %d %v ago with TTL %v",
 		v.id, v.caching, v.clock, w.now-v.set.at, t.key.kid, w.now-t.key.listedSince, t.replica, w.now-t.signed, t.exp.Sub(t.iat))
 }
 
@@ -349,14 +349,14 @@ func newReport(seed uint64) *report {
 	return &report{seed: seed, violated: map[guarantee]int{}, counts: map[string]int{}}
 }
 
-func (r *report) count(what string) { r.counts[what]++ }
+func (r *report) count(name string) { r.counts[name]++ }
 
 // violation records that a guarantee was violated.
-func (r *report) violation(at instant, what guarantee, format string, args ...any) {
-	r.violated[what]++
-	if r.violated[what] <= 5 {
+func (r *report) violation(at instant, g guarantee, format string, args ...any) {
+	r.violated[g]++
+	if r.violated[g] <= 5 {
 		r.violations = append(r.violations, fmt.Sprintf("seed %d, %s (%v): violated: %s: %s",
-			r.seed, epoch.Add(at).Format(time.RFC3339Nano), at, what, fmt.Sprintf(format, args...)))
+			r.seed, epoch.Add(at).Format(time.RFC3339Nano), at, g, fmt.Sprintf(format, args...)))
 	}
 }
 
@@ -371,13 +371,13 @@ func (r *report) full() bool {
 
 func (r *report) String() string {
 	var b strings.Builder
-	for _, what := range slices.Sorted(maps.Keys(r.counts)) {
-		fmt.Fprintf(&b, "  %-60s %d\n", what, r.counts[what])
+	for _, name := range slices.Sorted(maps.Keys(r.counts)) {
+		fmt.Fprintf(&b, "  %-60s %d\n", name, r.counts[name])
 	}
 	return b.String()
 }
 
 // recordMax tracks the maximum of n.
-func (r *report) recordMax(what string, n int) {
-	r.counts["max "+what] = max(r.counts["max "+what], n)
+func (r *report) recordMax(name string, n int) {
+	r.counts["max "+name] = max(r.counts["max "+name], n)
 }

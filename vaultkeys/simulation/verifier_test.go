@@ -145,20 +145,20 @@ func (v *verifier) reset() {
 // fetch tries up to three random replicas and reports whether one served a JWKS.
 func (v *verifier) fetch(at instant) bool {
 	for range 3 {
-		s := v.w.replicas[v.rng.IntN(len(v.w.replicas))].serve(at)
-		if !s.ok {
+		resp := v.w.replicas[v.rng.IntN(len(v.w.replicas))].serve(at)
+		if !resp.ok {
 			continue
 		}
 		v.hasSet = true
-		v.set = s
+		v.set = resp
 		v.set.at = at
-		ttl := v.ttl(s.maxAge)
+		ttl := v.ttl(resp.maxAge)
 		v.nextFetch = at + ttl
-		v.usableUntil = at + ttl + s.staleIfError
+		v.usableUntil = at + ttl + resp.staleIfError
 		// These verifiers ignore max-age, but the guarantee covers them, so they must not use a
 		// set for longer than those that honor it.
 		if v.caching == fixed5m || v.caching == fixed15m {
-			v.usableUntil = at + v.w.cfg.jwksMaxAge + s.staleIfError
+			v.usableUntil = at + v.w.cfg.jwksMaxAge + resp.staleIfError
 		}
 		return true
 	}

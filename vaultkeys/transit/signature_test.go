@@ -54,7 +54,7 @@ func TestParseSignatureRoundTrip(t *testing.T) {
 		text := "vault:v" + strconv.Itoa(version) + ":" + encoding.EncodeToString(want)
 		gotVersion, got, err := transit.ParseSignature(text, encoding)
 		if err != nil || gotVersion != version || !bytes.Equal(got, want) {
-			t.Errorf("%s: version %d, %x, %v", text, gotVersion, got, err)
+			t.Errorf("ParseSignature(%s) = %d, %x, %v; want the original version and signature", text, gotVersion, got, err)
 		}
 	})
 }

@@ -74,10 +74,10 @@ var (
 )
 
 // delay returns the wait after a failed login, given the number of earlier failures.
-func (r *retryPolicy) delay(failures int) time.Duration {
+func (p *retryPolicy) delay(failures int) time.Duration {
 	const maxDoublings = 16 // enough to reach the limit, without overflowing the shift
-	doubled := r.initial << min(failures, maxDoublings)
-	return wait.Jitter(min(doubled, r.limit))
+	doubled := p.initial << min(failures, maxDoublings)
+	return wait.Jitter(min(doubled, p.limit))
 }
 
 func retryPolicyFor(err error) *retryPolicy {

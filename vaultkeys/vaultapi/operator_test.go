@@ -41,14 +41,14 @@ func TestSecretIDExpiry(t *testing.T) {
 				})
 				conn := connect(t, vault, appRole(), nil)
 				if expiry := conn.SecretIDExpiry(); !expiry.IsZero() {
-					t.Errorf("before the login: %s", expiry)
+					t.Errorf("before login: got expiry %s, want zero", expiry)
 				}
 				conn.mustRead(t)
 				if expiry := conn.SecretIDExpiry(); !expiry.Equal(want) {
 					t.Errorf("got expiry %s, want %s", expiry, want)
 				}
 				if alarm := strings.Contains(conn.log.String(), "alarm=secret_id_ends"); alarm != c.wantAlarm {
-					t.Errorf("alarm %t, want %t:\n%s", alarm, c.wantAlarm, conn.log)
+					t.Errorf("alarm = %t, want %t:\n%s", alarm, c.wantAlarm, conn.log)
 				}
 
 				vault.revoke()
@@ -77,11 +77,11 @@ func TestList(t *testing.T) {
 		return okResponse(`{"data":{"keys":["a","b"]}}`)
 	})
 	if names, err := conn.List(t.Context(), "some/names"); err != nil || !slices.Equal(names, []string{"a", "b"}) {
-		t.Errorf("%v, %v", names, err)
+		t.Errorf("List() = %v, %v; want [a b]", names, err)
 	}
 	vault.intercept("/names", func(*http.Request) *http.Response { return newResponse(http.StatusNotFound, `{"errors":[]}`) })
 	if names, err := conn.List(t.Context(), "some/names"); !errors.Is(err, vaultapi.ErrNotFound) || names != nil {
-		t.Errorf("without names: %v, %v", names, err)
+		t.Errorf("List() of an empty path = %v, %v; want ErrNotFound", names, err)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestWrap(t *testing.T) {
 	})
 	secrets := map[string]string{"secret_id": secretID}
 	if token, err := conn.Wrap(t.Context(), secrets, time.Hour); err != nil || token != "wrapped for 1h0m0s" {
-		t.Errorf("%q, %v", token, err)
+		t.Errorf("Wrap() = %q, %v; want a token wrapped for 1h", token, err)
 	}
 	for status, body := range map[int]string{
 		http.StatusBadRequest: `{"errors":["bad ` + secretID + `"]}`,
@@ -104,7 +104,7 @@ func TestWrap(t *testing.T) {
 		vault.intercept("sys/wrapping/wrap", func(*http.Request) *http.Response { return newResponse(status, body) })
 		token, err := conn.Wrap(t.Context(), secrets, time.Hour)
 		if err == nil || token != "" {
-			t.Fatalf("status %d: %q, %v", status, token, err)
+			t.Fatalf("status %d: Wrap() = %q, %v; want an error", status, token, err)
 		}
 		wantNoSecret(t, "the error", err.Error())
 	}
@@ -114,6 +114,6 @@ func TestWrap(t *testing.T) {
 	}
 	vault.grant("hvs.wrapping", 0, 0)
 	if err := conn.Unwrap(t.Context(), "hvs.wrapping", &wrapped); err != nil || wrapped.Value != "x" {
-		t.Errorf("unwrapped %+v, %v, want x", wrapped, err)
+		t.Errorf("Unwrap() = %+v, %v; want value x", wrapped, err)
 	}
 }

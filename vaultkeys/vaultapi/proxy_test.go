@@ -60,7 +60,7 @@ func TestProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	vault := httptest.NewUnstartedServer(withRootToken(good))
+	vault := httptest.NewUnstartedServer(withRootToken(serveOK))
 	vault.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	vault.StartTLS()
 	defer vault.Close()
@@ -74,7 +74,7 @@ func TestProxy(t *testing.T) {
 		port         string
 		useProxy     bool
 		noProxy      string // NO_PROXY
-		proxyIsDown  bool
+		proxyDown    bool
 		wantConnects int32    // requests to the proxy
 		wantError    []string // substrings of the error; nil for success
 	}{
@@ -82,12 +82,12 @@ func TestProxy(t *testing.T) {
 		"through the proxy": {port: closed, useProxy: true, wantConnects: 1},
 		"host in NO_PROXY":  {port: closed, useProxy: true, noProxy: proxiedLocalHost, wantError: []string{"connection refused"}},
 		"proxy not allowed": {port: closed, wantError: []string{"connection refused", "connect directly and ignore " + proxyName}},
-		"proxy is down":     {port: closed, useProxy: true, proxyIsDown: true, wantError: []string{"directly: dial tcp", "via " + proxyName}},
+		"proxy is down":     {port: closed, useProxy: true, proxyDown: true, wantError: []string{"directly: dial tcp", "via " + proxyName}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var connects atomic.Int32
 			proxy := newProxy(t, vault.Listener.Addr().String(), &connects)
-			if c.proxyIsDown {
+			if c.proxyDown {
 				proxy.Close()
 			}
 			t.Setenv("HTTPS_PROXY", strings.Replace(proxy.URL, "://", "://user:word@", 1))
@@ -98,7 +98,7 @@ func TestProxy(t *testing.T) {
 			})
 			_, err := conn.Write(t.Context(), goodPath, map[string]string{"a": "b"}, nil)
 			if n := connects.Load(); n != c.wantConnects {
-				t.Errorf("%d connections through the proxy, want %d", n, c.wantConnects)
+				t.Errorf("got %d connections through the proxy, want %d", n, c.wantConnects)
 			}
 			if c.wantError == nil {
 				if err != nil {
@@ -107,11 +107,11 @@ func TestProxy(t *testing.T) {
 				return
 			}
 			if err == nil {
-				t.Fatalf("no error, want %q", c.wantError)
+				t.Fatalf("got no error, want %q", c.wantError)
 			}
 			for _, want := range c.wantError {
 				if !strings.Contains(err.Error(), want) {
-					t.Errorf("%v; want %q", err, want)
+					t.Errorf("got %v, want it to contain %q", err, want)
 				}
 			}
 			if strings.Contains(err.Error(), "word") {

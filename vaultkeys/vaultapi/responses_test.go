@@ -40,7 +40,7 @@ func wantKinds(t testing.TB, err error, want ...string) {
 	t.Helper()
 	slices.Sort(want)
 	if got := kinds(err); !slices.Equal(got, want) {
-		t.Errorf("%v is %q, want %q", err, got, want)
+		t.Errorf("error %v matches kinds %q, want %q", err, got, want)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestErrorResponses(t *testing.T) {
 	}{
 		// Outages.
 		"sealed":                    {status: 503, body: errorBody("Vault is sealed"), want: []string{"sealed", "unavailable"}, wantResult: "sealed"},
-		"sealed, by health":         {path: "sys/health", status: 503, body: `{"sealed":true}`, want: []string{"sealed", "unavailable"}, wantResult: "sealed"},
+		"sealed health check":       {path: "sys/health", status: 503, body: `{"sealed":true}`, want: []string{"sealed", "unavailable"}, wantResult: "sealed"},
 		"overloaded":                {status: 503, body: errorBody("overloaded, try again later"), want: []string{"unavailable"}, wantResult: "unavailable"},
 		"DR secondary":              {status: 472, want: []string{"unavailable"}, wantResult: "unavailable"},
 		"unhealthy cluster":         {status: 474, want: []string{"unavailable"}, wantResult: "unavailable"},
@@ -134,7 +134,7 @@ func TestErrorResponses(t *testing.T) {
 				t.Errorf("sent %d times, want once", n)
 			}
 			if n := metrictest.Sum(t, conn.reg, "signet_vault_requests_total", "other", c.wantResult); n != 1 {
-				t.Errorf("result %q is counted %v times, want once", c.wantResult, n)
+				t.Errorf("result %q was counted %v times, want once", c.wantResult, n)
 			}
 		})
 	}
@@ -150,7 +150,7 @@ func TestStandbyIsHealthy(t *testing.T) {
 		})
 		meta, err := connect(t, vault, appRole(), nil).Read(t.Context(), "sys/health", nil)
 		if err != nil || meta.Version != "1.21.2" || meta.Cluster != "c" {
-			t.Errorf("%d: %+v, %v", status, meta, err)
+			t.Errorf("status %d: got %+v, %v; want the version and cluster ID", status, meta, err)
 		}
 	}
 }
@@ -297,12 +297,12 @@ func TestRequests(t *testing.T) {
 	got := vault.requests(goodPath)
 	for i, w := range want {
 		if got[i].method != w.method || got[i].body != w.body || got[i].header.Get("X-Vault-Token") != "hvs.token-1" {
-			t.Errorf("request %d: %s %q", i, got[i].method, got[i].body)
+			t.Errorf("request %d: unexpected %s with body %q", i, got[i].method, got[i].body)
 		}
 	}
 	for _, r := range vault.requests("") {
 		if r.header.Get("X-Vault-Namespace") != "team/a" || r.header.Get("X-Vault-Request") != "true" || r.header.Get("User-Agent") != "signet/1.2.3" {
-			t.Errorf("%s %s: headers %v", r.method, r.path, r.header)
+			t.Errorf("%s %s: unexpected headers %v", r.method, r.path, r.header)
 		}
 	}
 	// These paths exist only in the root namespace.
@@ -311,7 +311,7 @@ func TestRequests(t *testing.T) {
 			t.Errorf("%s: %v", path, err)
 		}
 		if header := vault.requests(path)[0].header; header.Values("X-Vault-Namespace") != nil {
-			t.Errorf("%s: headers %v", path, header)
+			t.Errorf("%s: got headers %v, want no namespace", path, header)
 		}
 	}
 	if login := vault.requests(loginPath)[0]; login.header.Get("X-Vault-Token") != "" {
@@ -342,7 +342,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 		}
 		c := connect(t, vault, appRole(), nil)
 		if err := c.read(t); !strings.Contains(err.Error(), "[redacted]") {
-			t.Errorf("the rest of the message is lost: %v", err)
+			t.Errorf("got %v, want the message with its secrets redacted", err)
 		}
 	})
 	t.Run("request", func(t *testing.T) {
@@ -363,7 +363,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 		c := connect(t, vault, appRole(), nil)
 		c.mustRead(t)
 		if !strings.Contains(c.log.String(), "do not use") {
-			t.Error("the warning is lost")
+			t.Error("the warning was not logged")
 		}
 	})
 	t.Run("long, with control characters", func(t *testing.T) {
@@ -373,7 +373,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 		})
 		c := connect(t, vault, appRole(), nil)
 		if text := c.read(t).Error(); len(text) > 1024 || strings.ContainsAny(text, "\r\n\x1b") {
-			t.Errorf("%d bytes: %q", len(text), text)
+			t.Errorf("got %d bytes, want at most 1024 and no control characters: %q", len(text), text)
 		}
 	})
 }
@@ -415,8 +415,8 @@ func FuzzResponse(f *testing.F) {
 			return
 		}
 		wantNoSecret(t, "an error", err.Error())
-		isSpecial := func(kind string) bool { return !slices.Contains(general, kind) }
-		if got := slices.DeleteFunc(kinds(err), isSpecial); len(got) != 1 {
+		specific := func(kind string) bool { return !slices.Contains(general, kind) }
+		if got := slices.DeleteFunc(kinds(err), specific); len(got) != 1 {
 			t.Errorf("%v matches kinds %q, want exactly one", err, got)
 		}
 	})

@@ -44,8 +44,8 @@ func newTLSConfig(c TLSConfig) (*tls.Config, error) {
 		// With Config.Certificates, crypto/tls would send the certificate only if the server
 		// lists its issuer as an acceptable CA.
 		GetClientCertificate: func(r *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			if login, ok := r.Context().Value(clientCertificate{}).(*tls.Certificate); ok {
-				return login, nil
+			if loginCert, ok := r.Context().Value(clientCertificate{}).(*tls.Certificate); ok {
+				return loginCert, nil
 			}
 			_ = reload() // keeps the last valid pair on failure
 			return current.Load(), nil

@@ -40,7 +40,7 @@ func newMutualTLSVault(t *testing.T) *mutualTLSVault {
 			_, _ = io.WriteString(w, `{"auth": {"client_token": "hvs.root", "lease_duration": 3600}}`)
 			return
 		}
-		withRootToken(good).ServeHTTP(w, r)
+		withRootToken(serveOK).ServeHTTP(w, r)
 	}))
 	v.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert, MinVersion: tls.VersionTLS13}
 	v.StartTLS()

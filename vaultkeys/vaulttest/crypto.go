@@ -74,7 +74,7 @@ func parseSign(params map[string]any) (signParams, *rejection) {
 func (f *Fake) sign(name string, params map[string]any) (any, *rejection) {
 	k := f.keys[name]
 	if k == nil {
-		return nil, missing("signing key")
+		return nil, notFound("signing key")
 	}
 	if k.typ == "hmac" {
 		return nil, badRequest("key type %s does not support signing", k.typ)
@@ -169,7 +169,7 @@ func (p signParams) digest(input []byte) []byte {
 func (f *Fake) hmac(name string, params map[string]any) (any, *rejection) {
 	k := f.keys[name]
 	if k == nil {
-		return nil, missing("encryption key")
+		return nil, notFound("encryption key")
 	}
 	number := intParam(params, "key_version", 0)
 	switch {
@@ -220,7 +220,7 @@ func newHash(params map[string]any) func() hash.Hash {
 func (f *Fake) verify(name string, params map[string]any) (any, *rejection) {
 	k := f.keys[name]
 	if k == nil {
-		return nil, missing("signature verification key")
+		return nil, notFound("signature verification key")
 	}
 	p, rej := parseSign(params)
 	if rej != nil {

@@ -181,9 +181,9 @@ func badRequest(format string, args ...any) *rejection {
 	return &rejection{vaultapi.ErrBadRequest, 400, fmt.Sprintf(format, args...)}
 }
 
-// missing is the error for using a nonexistent key. Transit returns 400 for that, and 404
+// notFound is the error for using a nonexistent key. Transit returns 400 for that, and 404
 // only for reading the key.
-func missing(what string) *rejection {
+func notFound(what string) *rejection {
 	return &rejection{vaultapi.ErrNotFound, 400, what + " not found"}
 }
 

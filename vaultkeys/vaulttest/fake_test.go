@@ -36,7 +36,7 @@ func TestStrictFakeEnforcesIssuerPolicy(t *testing.T) {
 		"negative version": {"input": "eA==", "key_version": "-1", "marshaling_algorithm": "jws"},
 	} {
 		if _, err := f.Write(t.Context(), "transit/sign/k", bad, nil); !errors.Is(err, vaultapi.ErrPermissionDenied) {
-			t.Errorf("%s: error %v, want %v", name, err, vaultapi.ErrPermissionDenied)
+			t.Errorf("%s: got %v, want %v", name, err, vaultapi.ErrPermissionDenied)
 		}
 	}
 

@@ -112,7 +112,7 @@ func (f *Fake) Deactivate(name string, minEnc int) {
 	f.withKey(name, func(k *key) { k.mustConfigure(k.minDec, minEnc) })
 }
 
-// Retire sets both minimums to a version: older ones neither sign nor verify.
+// Retire sets both minimums to the same version, so older versions can neither sign nor verify.
 func (f *Fake) Retire(name string, minimum int) {
 	f.SetMinimums(name, Minimums{MinDec: minimum, MinEnc: minimum})
 }
@@ -356,7 +356,7 @@ func (f *Fake) admin(name, action string, params map[string]any) *rejection {
 	case k == nil && action == "config":
 		return badRequest("no existing key named %s could be found", name)
 	case k == nil:
-		return missing("key")
+		return notFound("key")
 	}
 	switch action {
 	case "rotate":

@@ -27,7 +27,7 @@ func readListsVersions(t *testing.T, s *suite) {
 	s.wantVersions(t, name, 3, 4)
 	k := s.read(t, name)
 	if k.Type != "ecdsa-p256" || k.Latest != 4 || k.MinDec != 3 || k.MinEnc != 0 {
-		t.Fatalf("key read: %+v", k)
+		t.Fatalf("unexpected key read: %+v", k)
 	}
 	for n, v := range k.Keys {
 		if age := time.Since(v.CreationTime); age < -time.Hour || age > time.Hour {
@@ -75,10 +75,10 @@ func minimumsOrder(t *testing.T, s *suite) {
 func missingKeys(t *testing.T, s *suite) {
 	var out keyRead
 	if _, err := s.backend.Read(t.Context(), "transit/keys/no-such-key", &out); !errors.Is(err, vaultapi.ErrNotFound) {
-		t.Fatalf("reading a missing key: %v", err)
+		t.Fatalf("reading a missing key: got %v, want ErrNotFound", err)
 	}
 	if _, err := s.backend.Read(t.Context(), "no-such-mount/keys/k", &out); !errors.Is(err, vaultapi.ErrNotFound) {
-		t.Fatalf("reading an unmounted path: %v", err)
+		t.Fatalf("reading an unmounted path: got %v, want ErrNotFound", err)
 	}
 	s.wantRejected(t, "sign/no-such-key", signRequest(1, "x"), vaultapi.ErrNotFound)
 	s.wantRejected(t, "verify/no-such-key", params{"input": b64("x"), "hmac": "vault:v1:" + b64("x")}, vaultapi.ErrNotFound)
@@ -92,8 +92,8 @@ func signRequest(version int, input string) params {
 	return params{"input": b64(input), "key_version": strconv.Itoa(version), "marshaling_algorithm": "jws", "hash_algorithm": "sha2-256"}
 }
 
-// batchOf returns a batch request for ES256 signatures.
-func batchOf(version int, items ...map[string]string) params {
+// batchRequest returns a batch request for ES256 signatures.
+func batchRequest(version int, items ...map[string]string) params {
 	if items == nil {
 		items = []map[string]string{} // nil encodes as null, which Vault does not treat as a batch
 	}
@@ -105,7 +105,7 @@ func signsWithRequestedVersion(t *testing.T, s *suite) {
 	for version := 1; version <= 3; version++ {
 		r := s.call(t, "sign/"+name, signRequest(version, "input"))
 		if r.KeyVersion != version || !strings.HasPrefix(r.Signature, prefix(version)) {
-			t.Fatalf("version %d: %+v", version, r)
+			t.Fatalf("version %d: got %+v, want a signature by that version", version, r)
 		}
 		digest := sha256.Sum256([]byte("input"))
 		if !checkES(t, s, name, version, digest[:], r.Signature) {
@@ -129,7 +129,7 @@ func signRejects(t *testing.T, s *suite) {
 	bad := signRequest(1, "input")
 	bad["input"] = "not base64!"
 	s.wantRejected(t, "sign/"+name, bad, vaultapi.ErrBadRequest)
-	s.wantRejected(t, "sign/"+name, batchOf(1), vaultapi.ErrBadRequest)                // an empty batch
+	s.wantRejected(t, "sign/"+name, batchRequest(1), vaultapi.ErrBadRequest)           // an empty batch
 	s.call(t, "sign/"+name, params{"key_version": "1", "marshaling_algorithm": "jws"}) // a missing input counts as empty
 }
 
@@ -137,7 +137,7 @@ func signRejects(t *testing.T, s *suite) {
 // failed item does not fail the request.
 func batchResultsPerItem(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
-	r := s.call(t, "sign/"+name, batchOf(1,
+	r := s.call(t, "sign/"+name, batchRequest(1,
 		map[string]string{"input": b64("a"), "reference": "ref-a"},
 		map[string]string{"input": "not base64!", "reference": "ref-bad"},
 		map[string]string{"input": b64("c"), "reference": "ref-c"}))
@@ -150,24 +150,24 @@ func batchResultsPerItem(t *testing.T, s *suite) {
 		}
 	}
 	if bad := r.Batch[1]; bad.Error == "" || bad.Signature != "" || bad.KeyVersion != 0 {
-		t.Errorf("bad item: %+v", bad)
+		t.Errorf("invalid item: got %+v, want only an error", bad)
 	}
 	for i, input := range map[int]string{0: "a", 2: "c"} {
 		digest := sha256.Sum256([]byte(input))
 		if got := r.Batch[i]; got.Error != "" || got.KeyVersion != 1 || !checkES(t, s, name, 1, digest[:], got.Signature) {
-			t.Errorf("item %d: %+v", i, got)
+			t.Errorf("item %d: got %+v, want a valid signature by version 1", i, got)
 		}
 	}
 
 	// A rejected version fails every item.
 	s.configure(t, name, minimums{MinDec: 1, MinEnc: 2})
-	r = s.call(t, "sign/"+name, batchOf(1, map[string]string{"input": b64("a")}, map[string]string{"input": b64("b")}))
+	r = s.call(t, "sign/"+name, batchRequest(1, map[string]string{"input": b64("a")}, map[string]string{"input": b64("b")}))
 	for i, got := range r.Batch {
 		if !strings.Contains(got.Error, "less than the minimum encryption key version") || got.KeyVersion != 0 || got.Signature != "" {
 			t.Errorf("item %d = %+v, want a version error", i, got)
 		}
 	}
-	r = s.call(t, "sign/"+name, batchOf(3, map[string]string{"input": b64("a")}))
+	r = s.call(t, "sign/"+name, batchRequest(3, map[string]string{"input": b64("a")}))
 	if len(r.Batch) != 1 || !strings.Contains(r.Batch[0].Error, "higher than the latest key version") {
 		t.Errorf("got %+v, want one item with a version error", r)
 	}
@@ -176,7 +176,7 @@ func batchResultsPerItem(t *testing.T, s *suite) {
 // batchIgnoresItemVersions checks that the batch's key version overrides an item's.
 func batchIgnoresItemVersions(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
-	r := s.call(t, "sign/"+name, batchOf(2, map[string]string{"input": b64("a"), "key_version": "77"}))
+	r := s.call(t, "sign/"+name, batchRequest(2, map[string]string{"input": b64("a"), "key_version": "77"}))
 	if len(r.Batch) != 1 || r.Batch[0].KeyVersion != 2 || r.Batch[0].Error != "" {
 		t.Fatalf("got %+v, want one signature by version 2", r.Batch)
 	}
@@ -299,7 +299,7 @@ func hmacVerify(t *testing.T, s *suite) {
 		{"input": b64("input"), "hmac": mac, "reference": "a"}, {"input": b64("other"), "hmac": mac, "reference": "b"},
 	}})
 	if len(r.Batch) != 2 || !r.Batch[0].Valid || r.Batch[1].Valid || r.Batch[1].Reference != "b" {
-		t.Fatalf("batch: %+v", r.Batch)
+		t.Fatalf("unexpected batch results: %+v", r.Batch)
 	}
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 2})
 	s.wantRejected(t, "verify/"+name, params{"input": b64("input"), "hmac": mac}, vaultapi.ErrVersionRejected)
@@ -314,7 +314,7 @@ func hmacListsNoVersions(t *testing.T, s *suite) {
 	name := s.create(t, "hmac", 3)
 	s.configure(t, name, minimums{MinDec: 2, MinEnc: 2})
 	if k := s.read(t, name); len(k.Keys) != 0 || k.Latest != 3 || k.MinDec != 2 || k.MinEnc != 2 || k.Type != "hmac" {
-		t.Fatalf("key read: %+v", k)
+		t.Fatalf("unexpected key read: %+v", k)
 	}
 	s.wantRejected(t, "sign/"+name, signRequest(3, "input"), vaultapi.ErrBadRequest)
 }
@@ -325,7 +325,7 @@ func newKeyRestartsAtVersion1(t *testing.T, s *suite) {
 	name := s.create(t, "ecdsa-p256", 2)
 	old := s.read(t, name).Keys["1"].PublicKey
 	if _, err := s.backend.Delete(t.Context(), "transit/keys/"+name); !errors.Is(err, vaultapi.ErrBadRequest) {
-		t.Fatalf("deleting without deletion_allowed: %v", err)
+		t.Fatalf("deleting without deletion_allowed: got %v, want ErrBadRequest", err)
 	}
 	s.write(t, "keys/"+name+"/config", params{"deletion_allowed": "true"}, nil)
 	if _, err := s.backend.Delete(t.Context(), "transit/keys/"+name); err != nil {
@@ -354,8 +354,8 @@ func prefix(version int) string { return "vault:v" + strconv.Itoa(version) + ":"
 
 func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-// publicOf reads a version's public key from the backend.
-func publicOf(t *testing.T, s *suite, name string, version int) crypto.PublicKey {
+// publicKey reads a version's public key from the backend.
+func publicKey(t *testing.T, s *suite, name string, version int) crypto.PublicKey {
 	t.Helper()
 	text := s.read(t, name).Keys[strconv.Itoa(version)].PublicKey
 	block, _ := pem.Decode([]byte(text))
@@ -384,7 +384,7 @@ func checkES(t *testing.T, s *suite, name string, version int, digest []byte, si
 // for Ed25519.
 func checkRaw(t *testing.T, s *suite, name string, version int, h crypto.Hash, padding string, message, raw []byte) bool {
 	t.Helper()
-	switch pub := publicOf(t, s, name, version).(type) {
+	switch pub := publicKey(t, s, name, version).(type) {
 	case *ecdsa.PublicKey:
 		half := len(raw) / 2
 		return ecdsa.Verify(pub, message, new(big.Int).SetBytes(raw[:half]), new(big.Int).SetBytes(raw[half:]))

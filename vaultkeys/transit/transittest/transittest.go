@@ -30,16 +30,16 @@ func Run(t *testing.T, backend Backend) {
 	for name, check := range map[string]func(*testing.T, *suite){
 		"ReadListsVersionsFromTheMinimum":  readListsVersions,
 		"MinimumsAreReversibleUntilTrim":   minimumsAndTrim,
-		"MinimumsKeepTheirOrder":           minimumsOrder,
+		"InconsistentMinimumsAreRejected":  minimumsOrder,
 		"MissingKeys":                      missingKeys,
 		"SignPinsTheVersion":               signsWithRequestedVersion,
 		"SignRejectsVersions":              signRejects,
 		"BatchReturnsResultsPerItem":       batchResultsPerItem,
 		"BatchIgnoresVersionsInItems":      batchIgnoresItemVersions,
 		"SignaturesMatchJWSAlgorithms":     signaturesVerifyLocally,
-		"HMACNamesItsVersionInThePrefix":   hmacPrefix,
+		"HMACPrefixHasVersion":             hmacPrefix,
 		"HMACVerifiesDownToTheMinimum":     hmacVerify,
-		"NumbersAreReusedAfterADelete":     newKeyRestartsAtVersion1,
+		"RecreatedKeyRestartsAtVersion1":   newKeyRestartsAtVersion1,
 		"ResponsesIncludeDateAndRequestID": responsesIncludeDate,
 		"HMACKeysListNoVersions":           hmacListsNoVersions,
 		"SignaturesVerifyDownToTheMinimum": signatureVerify,
@@ -132,7 +132,7 @@ func (s *suite) wantRejected(t *testing.T, path string, in params, kind error) {
 	t.Helper()
 	var out result
 	if _, err := s.backend.Write(t.Context(), "transit/"+path, in, &out); !errors.Is(err, kind) {
-		t.Fatalf("writing %s: %v (%+v), want %v", path, err, out, kind)
+		t.Fatalf("writing %s: got %v (%+v), want %v", path, err, out, kind)
 	}
 }
 
