@@ -174,5 +174,9 @@ func (r *Registry) AuthenticateCertificate(id string, c *Certificate, now time.T
 		return CertificateMatch{}, fmt.Errorf("%w: %w", ErrAuthentication, v.failure)
 	}
 	const maxLogged = 4
-	return CertificateMatch{}, fmt.Errorf("%w: no rule of the client has one of the certificate's SANs: %.200q", ErrAuthentication, c.sans[:min(len(c.sans), maxLogged)])
+	var names []string
+	for _, san := range c.sans[:min(len(c.sans), maxLogged)] {
+		names = append(names, san.Value)
+	}
+	return CertificateMatch{}, fmt.Errorf("%w: no rule of the client has one of the certificate's SANs: %.200q", ErrAuthentication, names)
 }
