@@ -58,30 +58,30 @@ func TestAuthenticateCertificate(t *testing.T) {
 		certificate *pemtest.Certificate
 		want        string
 	}{
-		"URI":                        {"orders", ca.Issue(t, ordersURI), "orders"},
-		"DNS name":                   {"orders", ca.Issue(t, "orders.example.com"), "orders"},
-		"intermediate":               {"orders", ca.Intermediate(t).Issue(t, ordersURI), "orders"},
-		"no extended key usage":      {"orders", ca.Issue(t, ordersURI, usage()), "orders"},
-		"no ID":                      {"", ca.Issue(t, ordersURI), "orders"},
-		"no ID, two rules":           {"", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.DNSNames = []string{"orders.example.com"} }), "orders"},
-		"no ID, two clients":         {"", ca.Issue(t, "twin"), "ambiguous"},
-		"ID selects one of two":      {"twin2", ca.Issue(t, "twin"), "twin2"},
-		"another client's ID":        {"partner", ca.Issue(t, ordersURI), "401"},
-		"unknown ID":                 {"nobody", ca.Issue(t, ordersURI), "401"},
-		"another client's CA":        {"orders", other.Issue(t, ordersURI), "401"},
-		"root sent in the chain":     {"orders", withOwnRoot, "401"},
-		"leaf in the CA file":        {"orders", selfSigned, "401"},
-		"signed by a leaf":           {"orders", ca.Issue(t, "twin").Issue(t, ordersURI), "401"},
-		"missing intermediate":       {"orders", withoutIntermediate, "401"},
-		"expired":                    {"orders", ca.Issue(t, ordersURI, pemtest.ExpiresIn(-time.Minute)), "401"},
-		"server certificate":         {"orders", ca.Issue(t, ordersURI, usage(x509.ExtKeyUsageServerAuth)), "401"},
-		"server-only intermediate":   {"orders", ca.Intermediate(t, usage(x509.ExtKeyUsageServerAuth)).Issue(t, ordersURI), "401"},
-		"key not for signatures":     {"orders", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageKeyAgreement }), "401"},
-		"longer URI":                 {"orders", ca.Issue(t, ordersURI+"/v2"), "401"},
-		"URI equal once normalized":  {"orders", ca.Issue(t, ordersURI+"#"), "401"},
-		"wildcard":                   {"orders", ca.Issue(t, "*.example.com"), "401"},
-		"name only in the subject":   {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.Subject.CommonName = "orders.example.com" }), "401"},
-		"URI in a SAN of other type": {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.DNSNames = []string{ordersURI} }), "401"},
+		"URI":                       {"orders", ca.Issue(t, ordersURI), "orders"},
+		"DNS name":                  {"orders", ca.Issue(t, "orders.example.com"), "orders"},
+		"intermediate":              {"orders", ca.Intermediate(t).Issue(t, ordersURI), "orders"},
+		"no extended key usage":     {"orders", ca.Issue(t, ordersURI, usage()), "orders"},
+		"no ID":                     {"", ca.Issue(t, ordersURI), "orders"},
+		"no ID, two rules":          {"", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.DNSNames = []string{"orders.example.com"} }), "orders"},
+		"no ID, two clients":        {"", ca.Issue(t, "twin"), "ambiguous"},
+		"ID selects one of two":     {"twin2", ca.Issue(t, "twin"), "twin2"},
+		"another client's ID":       {"partner", ca.Issue(t, ordersURI), "401"},
+		"unknown ID":                {"nobody", ca.Issue(t, ordersURI), "401"},
+		"another client's CA":       {"orders", other.Issue(t, ordersURI), "401"},
+		"root sent in the chain":    {"orders", withOwnRoot, "401"},
+		"leaf in the CA file":       {"orders", selfSigned, "401"},
+		"signed by a leaf":          {"orders", ca.Issue(t, "twin").Issue(t, ordersURI), "401"},
+		"missing intermediate":      {"orders", withoutIntermediate, "401"},
+		"expired":                   {"orders", ca.Issue(t, ordersURI, pemtest.ExpiresIn(-time.Minute)), "401"},
+		"server certificate":        {"orders", ca.Issue(t, ordersURI, usage(x509.ExtKeyUsageServerAuth)), "401"},
+		"server-only intermediate":  {"orders", ca.Intermediate(t, usage(x509.ExtKeyUsageServerAuth)).Issue(t, ordersURI), "401"},
+		"key not for signatures":    {"orders", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageKeyAgreement }), "401"},
+		"longer URI":                {"orders", ca.Issue(t, ordersURI+"/v2"), "401"},
+		"URI equal once normalized": {"orders", ca.Issue(t, ordersURI+"#"), "401"},
+		"wildcard":                  {"orders", ca.Issue(t, "*.example.com"), "401"},
+		"name only in the subject":  {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.Subject.CommonName = "orders.example.com" }), "401"},
+		"URI in a DNS SAN":          {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.DNSNames = []string{ordersURI} }), "401"},
 	} {
 		if got := certificateResult(r, c.id, clients.NewCertificate(c.certificate.Chain), time.Now()); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -239,7 +239,7 @@ func TestCertificateFingerprintAndCredentials(t *testing.T) {
 	text := `clients: [{id: a, certificates: [{ca_cert: "` + caFile + `", dns: one}]}]`
 	first := fingerprint(t, text)
 	if fingerprint(t, text) != first || fingerprint(t, strings.Replace(text, "dns: one", "dns: two", 1)) == first {
-		t.Error("the fingerprint does not follow the rules")
+		t.Error("want equal fingerprints for equal rules, and different ones otherwise")
 	}
 	client, _ := mustOpen(t, text).Lookup("a")
 	if got, want := client.Credentials(), []clients.Credential{{Name: "certificate one"}}; !slices.Equal(got, want) {

@@ -141,15 +141,15 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 			t.Parallel()
 			valid := ciIssuer + "\nclients:\n  - id: a\n    assertions:\n      - issuer: ci\n        claims: " + c.claims + "\n"
 			for _, invalid := range []string{"    ttl: 1\n", "\tx\n"} { // rejects the entry, or the file
-				w := prepare(t, filetest.New(t, "clients.yaml", valid))
-				if !authenticates(t, w.Registry, token) {
+				f := prepare(t, filetest.New(t, "clients.yaml", valid))
+				if !authenticates(t, f.Registry, token) {
 					t.Fatal("the valid rule does not match")
 				}
-				filetest.Write(t, w.path, strings.Replace(valid, c.from, c.to, 1)+invalid)
-				if err := w.Reload(); err == nil {
+				filetest.Write(t, f.path, strings.Replace(valid, c.from, c.to, 1)+invalid)
+				if err := f.Reload(); err == nil {
 					t.Fatal("file was accepted")
 				}
-				if got := authenticates(t, w.Registry, token); got != c.kept {
+				if got := authenticates(t, f.Registry, token); got != c.kept {
 					t.Errorf("with %q: old rule kept = %t, want %t", invalid, got, c.kept)
 				}
 			}
@@ -165,12 +165,12 @@ func TestKeyEditedAfterHashSign(t *testing.T) {
 			return "clients:\n  - id: a\n    keys: " + strings.Replace(keys, "X", jwkX(seed), 1) + "\n"
 		}
 		for seed, want := range map[byte]string{1: "oldkey", 2: ""} {
-			w := prepare(t, filetest.New(t, "clients.yaml", file(1)))
-			filetest.Write(t, w.path, file(seed)+"\tx\n")
-			if err := w.Reload(); err == nil {
+			f := prepare(t, filetest.New(t, "clients.yaml", file(1)))
+			filetest.Write(t, f.path, file(seed)+"\tx\n")
+			if err := f.Reload(); err == nil {
 				t.Fatal("file was accepted")
 			}
-			if got := credentialsOfA(w.Registry, 200); got != want {
+			if got := credentialsOfA(f.Registry, 200); got != want {
 				t.Errorf("got credentials %q, want %q, after\n%s", got, want, file(seed))
 			}
 		}
@@ -179,11 +179,11 @@ func TestKeyEditedAfterHashSign(t *testing.T) {
 
 func TestOverlapWarningWithNestedClaims(t *testing.T) {
 	t.Parallel()
-	w := prepare(t, filetest.New(t, "clients.yaml", ciIssuer+`
+	f := prepare(t, filetest.New(t, "clients.yaml", ciIssuer+`
 clients:
   - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: ci, claims: {realm_access: {roles: clerk}}}]}
   - {id: job, assertions: [{issuer: ci, claims: {realm_access: {roles: robot}}}]}`))
-	if got := w.Warnings(); len(got) != 1 || !strings.Contains(got[0], "a user's token could authenticate as job") {
+	if got := f.Warnings(); len(got) != 1 || !strings.Contains(got[0], "a user's token could authenticate as job") {
 		t.Errorf("got warnings %q, want one about the overlap", got)
 	}
 }

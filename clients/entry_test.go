@@ -80,7 +80,7 @@ func TestEntryRoundTrips(t *testing.T) {
 		requireEqual(rt, c, e)
 		for _, s := range secrets {
 			if _, err := r.Authenticate(e.ID, s); err != nil {
-				rt.Fatalf("a secret of the entry is not accepted: %v\n%s", err, item)
+				rt.Fatalf("one of the entry's secrets was rejected: %v\n%s", err, item)
 			}
 		}
 	})
@@ -322,7 +322,7 @@ func TestPrintedSecret(t *testing.T) {
 	}{
 		"the whole output":           {before: "clients:\n  - id: a\nClient secret (shown only once):\n\n  ", after: "\n\n  - id: b\n", line: 5},
 		"the whole output, Windows":  {before: "clients:\r\n  - id: a\r\nClient secret (shown only once):\r\n\r\n  ", after: "\r\n\r\n  - id: b\r\n", line: 5},
-		"in the first line":          {after: "\nclients: []\n", line: 1},
+		"on the first line":          {after: "\nclients: []\n", line: 1},
 		"before several empty lines": {before: "clients:\n  - id: a\n", after: "\n\n\n\n  - id: b\n", line: 3},
 		"after several empty lines":  {before: "clients:\n  - id: a\n\n\n\n", after: "\n  - id: b\n", line: 6},
 		"at the end of the file":     {before: "clients: []\n", after: "", line: 2},

@@ -37,90 +37,90 @@ type fixture struct {
 	log     *logtest.Buffer
 }
 
-// prepare opens a registry at path, after applying change to its Config. It does not call Run.
-func prepare(t *testing.T, path string, change ...func(*clients.Config)) *fixture {
+// prepare opens a registry at path, after applying edits to its Config. It does not call Run.
+func prepare(t *testing.T, path string, edits ...func(*clients.Config)) *fixture {
 	t.Helper()
-	w := &fixture{t: t, path: path, metrics: prometheus.NewRegistry(), log: &logtest.Buffer{}}
+	f := &fixture{t: t, path: path, metrics: prometheus.NewRegistry(), log: &logtest.Buffer{}}
 	c := clients.Config{
-		Path: path, Logger: slog.New(slog.NewTextHandler(w.log, nil)), Registerer: w.metrics,
+		Path: path, Logger: slog.New(slog.NewTextHandler(f.log, nil)), Registerer: f.metrics,
 	}
-	for _, f := range change {
-		f(&c)
+	for _, apply := range edits {
+		apply(&c)
 	}
 	var err error
-	if w.Registry, err = clients.Open(c); err != nil {
+	if f.Registry, err = clients.Open(c); err != nil {
 		t.Fatal(err)
 	}
-	return w
+	return f
 }
 
 // run starts Run until the test ends or stop is called. Run polls once a second, so tests
 // that wait for it should use synctest.
-func (w *fixture) run() (stop func()) {
-	ctx, cancel := context.WithCancel(w.t.Context())
+func (f *fixture) run() (stop func()) {
+	ctx, cancel := context.WithCancel(f.t.Context())
 	done := make(chan error, 1)
-	go func() { done <- w.Run(ctx) }()
+	go func() { done <- f.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		select {
 		case err := <-done:
 			if err != nil {
-				w.t.Errorf("Run: %v", err)
+				f.t.Errorf("Run: %v", err)
 			}
 		case <-time.After(20 * time.Second):
-			w.t.Error("Run did not return after cancellation")
+			f.t.Error("Run did not return after cancellation")
 		}
 	})
-	w.t.Cleanup(stop)
+	f.t.Cleanup(stop)
 	return stop
 }
 
 // watch opens a registry like prepare, and calls Run in the background until the test ends.
 func watch(t *testing.T, path string) *fixture {
 	t.Helper()
-	w := prepare(t, path)
-	w.run()
-	return w
+	f := prepare(t, path)
+	f.run()
+	return f
 }
 
 // until waits for condition, and fails the test after 20 seconds.
-func (w *fixture) until(what string, condition func() bool) {
-	w.t.Helper()
-	polltest.Until(w.t, 20*time.Second, what, condition, w.log)
+func (f *fixture) until(what string, condition func() bool) {
+	f.t.Helper()
+	polltest.Until(f.t, 20*time.Second, what, condition, f.log)
 }
 
 // has returns a condition that holds if the client is active.
-func (w *fixture) has(id string) func() bool {
-	return func() bool { return slices.Contains(w.IDs(), id) }
+func (f *fixture) has(id string) func() bool {
+	return func() bool { return slices.Contains(f.IDs(), id) }
 }
 
 // counts returns a condition that holds if exactly n reloads had the given result.
-func (w *fixture) counts(result string, n float64) func() bool {
-	return func() bool { return metrictest.Sum(w.t, w.metrics, "signet_clients_reloads_total", result) == n }
+func (f *fixture) counts(result string, n float64) func() bool {
+	return func() bool { return metrictest.Sum(f.t, f.metrics, "signet_clients_reloads_total", result) == n }
 }
 
 // isStale reports whether signet_clients_stale is 1.
-func (w *fixture) isStale() bool {
-	return metrictest.Sum(w.t, w.metrics, "signet_clients_stale") == 1
+func (f *fixture) isStale() bool {
+	return metrictest.Sum(f.t, f.metrics, "signet_clients_stale") == 1
 }
 
 // untilRejected waits for n failed reloads and a logged error containing text, then checks
 // that client a from the last valid file is still active.
-func (w *fixture) untilRejected(n float64, text string) {
-	w.t.Helper()
-	w.until("the invalid file is counted", w.counts("error", n))
-	w.until("the invalid file is logged", func() bool {
-		log := w.log.String()
+func (f *fixture) untilRejected(n float64, text string) {
+	f.t.Helper()
+	f.until("the invalid file is counted", f.counts("error", n))
+	f.until("the invalid file is logged", func() bool {
+		log := f.log.String()
 		return strings.Contains(log, "level=ERROR") && strings.Contains(log, text)
 	})
-	if !w.isStale() {
-		w.t.Error("signet_clients_stale is not 1")
+	if !f.isStale() {
+		f.t.Error("signet_clients_stale is not 1")
 	}
-	if !w.has("a")() {
-		w.t.Error("client a from the last valid file is not active")
+	if !f.has("a")() {
+		f.t.Error("client a from the last valid file is not active")
 	}
-	if w.has("c:d")() {
-		w.t.Error("the invalid file's client is active")
+	if f.has("c:d")() {
+		f.t.Error("the invalid file's client is active")
 	}
 }
 

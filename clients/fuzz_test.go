@@ -43,11 +43,11 @@ func FuzzOpen(f *testing.F) {
 			t.Errorf("unknown ring %q", c.Ring)
 		}
 		if c.AllowsClaim("exp") || c.AllowsSubject("") || c.AllowsSubject("*") {
-			t.Errorf("a registered claim or an impossible subject is allowed: %+v", c)
+			t.Errorf("client allows a registered claim or an invalid subject: %+v", c)
 		}
 		needsAudience := c.Allows(clients.GrantIssue) || c.Allows(clients.GrantClientCredentials)
 		if needsAudience && len(c.Audiences) == 0 {
-			t.Error("the client has a grant that needs an audience, and has no audience")
+			t.Error("client has no audience, but one of its grants requires one")
 		}
 		if _, err := r.Authenticate("x", ""); err == nil {
 			t.Error("the empty secret authenticates")

@@ -84,7 +84,7 @@ func TestGlobsMatchTheReference(t *testing.T) {
 	})
 	const enough = 20 // out of thousands
 	if results[true] < enough || results[false] < enough {
-		t.Errorf("too few values match, or too few do not: %v", results)
+		t.Errorf("too few matching or non-matching values: %v", results)
 	}
 }
 

@@ -75,9 +75,9 @@ func newClient(t testing.TB, e clients.Entry) *clients.Client {
 
 func violations(t testing.TB, err error) []finding.Finding {
 	t.Helper()
-	all, ok := errors.AsType[*clients.Error](err)
+	invalid, ok := errors.AsType[*clients.Error](err)
 	if !ok {
 		t.Fatalf("%v is not a *clients.Error", err)
 	}
-	return all.Violations
+	return invalid.Violations
 }

@@ -81,13 +81,13 @@ func TestEachKeyIsItsOwnCredential(t *testing.T) {
 						return "issuers:\n  - name: ci\n    issuer: https://ci\n    jwks: " + render(seeds) + "\n" + typo +
 							"clients:\n  - id: a\n    keys: " + render(seeds) + "\n" + typo
 					}
-					w := prepare(t, filetest.New(t, "clients.yaml", text(c.before, "")))
-					filetest.Write(t, w.path, text(c.after, typo))
-					if w.Reload() == nil {
+					f := prepare(t, filetest.New(t, "clients.yaml", text(c.before, "")))
+					filetest.Write(t, f.path, text(c.after, typo))
+					if f.Reload() == nil {
 						t.Fatalf("%s, typo %q: file was accepted", layout, typo)
 					}
-					client, _ := w.Lookup("a")
-					for owner, source := range map[string]clients.KeySource{"client": client.Keys, "issuer": w.Issuers("https://ci")[0].Keys} {
+					client, _ := f.Lookup("a")
+					for owner, source := range map[string]clients.KeySource{"client": client.Keys, "issuer": f.Issuers("https://ci")[0].Keys} {
 						if got := seedsOf(t, source); !slices.Equal(got, c.want) {
 							t.Errorf("%s, typo %q: got %s keys %v, want %v", layout, typo, owner, got, c.want)
 						}

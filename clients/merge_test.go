@@ -132,7 +132,7 @@ func TestDirectoryMerge(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := newDir(t, files{"a.yaml": goodA, "b.YAML": goodB})
-			w := prepare(t, dir)
+			f := prepare(t, dir)
 			for _, s := range steps {
 				for file, text := range s.write {
 					if text == removed {
@@ -141,11 +141,11 @@ func TestDirectoryMerge(t *testing.T) {
 						filetest.Write(t, filepath.Join(dir, file), text)
 					}
 				}
-				_ = w.Reload() // checked by checkRejected
-				if got := strings.Join(w.IDs(), " "); got != s.clients {
+				_ = f.Reload() // checked by checkRejected
+				if got := strings.Join(f.IDs(), " "); got != s.clients {
 					t.Errorf("%s: got clients %q, want %q", s.name, got, s.clients)
 				}
-				w.checkRejected(s.name, s.rejected)
+				f.checkRejected(s.name, s.rejected)
 			}
 		})
 	}
@@ -153,22 +153,22 @@ func TestDirectoryMerge(t *testing.T) {
 
 // checkRejected checks that the registry's errors and metrics name exactly the files in want,
 // which is space-separated.
-func (w *fixture) checkRejected(step, want string) {
-	w.t.Helper()
+func (f *fixture) checkRejected(step, want string) {
+	f.t.Helper()
 	var rejected []string
-	for _, err := range w.Errors() {
+	for _, err := range f.Errors() {
 		path, _, _ := strings.Cut(err.Error(), ":")
 		name := filepath.Base(path)
 		rejected = append(rejected, name)
-		if metrictest.Sum(w.t, w.metrics, "signet_clients_refused", name) != 1 {
-			w.t.Errorf("%s: signet_clients_refused is not 1 for %s", step, name)
+		if metrictest.Sum(f.t, f.metrics, "signet_clients_refused", name) != 1 {
+			f.t.Errorf("%s: signet_clients_refused is not 1 for %s", step, name)
 		}
 	}
 	if got := strings.Join(rejected, " "); got != want {
-		w.t.Errorf("%s: got rejected files %q, want %q: %v", step, got, want, w.Errors())
+		f.t.Errorf("%s: got rejected files %q, want %q: %v", step, got, want, f.Errors())
 	}
-	if wantStale := want != ""; w.isStale() != wantStale {
-		w.t.Errorf("%s: got stale %t, want %t", step, w.isStale(), wantStale)
+	if wantStale := want != ""; f.isStale() != wantStale {
+		f.t.Errorf("%s: got stale %t, want %t", step, f.isStale(), wantStale)
 	}
 }
 
@@ -183,19 +183,19 @@ func remove(t *testing.T, path string) {
 // conflicting entries, and the invalid file's client are inactive.
 func TestOpenDirectory(t *testing.T) {
 	t.Parallel()
-	w := prepare(t, newDir(t, files{
+	f := prepare(t, newDir(t, files{
 		"a.yaml": goodA,
 		"b.yaml": bad,
 		"c.yaml": goodA, // an identical entry is not a conflict
 		"d.yaml": "clients: [{id: d}]",
 		"e.yaml": "clients: [{id: d, introspect: true}, {id: e}]",
 	}))
-	if ids := w.IDs(); !slices.Equal(ids, []string{"a", "e"}) {
+	if ids := f.IDs(); !slices.Equal(ids, []string{"a", "e"}) {
 		t.Errorf("got clients %q, want a and e", ids)
 	}
-	w.checkRejected("at startup", "b.yaml d.yaml e.yaml")
+	f.checkRejected("at startup", "b.yaml d.yaml e.yaml")
 	// d must be known, so that no other client can use it as a subject.
-	c, known := w.Lookup("d")
+	c, known := f.Lookup("d")
 	if !known {
 		t.Fatal("rejected client d is unknown")
 	}
@@ -203,7 +203,7 @@ func TestOpenDirectory(t *testing.T) {
 		t.Errorf("rejected client d has permissions: %+v", c)
 	}
 	for _, want := range []string{"is not a valid client ID", "already used by a client in d.yaml", "already used by a client in e.yaml"} {
-		if log := w.log.String(); !strings.Contains(log, want) {
+		if log := f.log.String(); !strings.Contains(log, want) {
 			t.Errorf("log does not contain %q:\n%s", want, log)
 		}
 	}
@@ -248,25 +248,25 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 		if c.copyAtStart {
 			makeCopy()
 		}
-		w := prepare(t, dir)
+		f := prepare(t, dir)
 		if !c.copyAtStart {
 			makeCopy()
 		}
-		if err := w.Reload(); err != nil {
+		if err := f.Reload(); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 
 		// The edited file wins, and the other is rejected.
 		filetest.Write(t, filepath.Join(dir, c.changed), withSecret(freshHash))
-		message := fmt.Sprint(w.Reload())
+		message := fmt.Sprint(f.Reload())
 		if !strings.HasPrefix(message, c.unchanged+":2: ") || !strings.Contains(message, "in "+c.changed) {
 			t.Errorf("%s: got %s, want an error that line 2 of %q conflicts with %q", name, message, c.unchanged, c.changed)
 		}
-		accepts := func(w *fixture, secret string) bool {
-			client, err := w.Authenticate("orders", secret)
+		accepts := func(f *fixture, secret string) bool {
+			client, err := f.Authenticate("orders", secret)
 			return err == nil && !client.Rejected
 		}
-		if accepts(w, leaked) || !accepts(w, fresh) {
+		if accepts(f, leaked) || !accepts(f, fresh) {
 			t.Errorf("%s: leaked secret was accepted, or new secret was rejected", name)
 		}
 
@@ -300,19 +300,19 @@ func TestSecretReplacedInRejectedEntry(t *testing.T) {
 		"no valid secret":                entry("sha256:x", ""),
 		"one valid and one invalid hash": entry(freshHash+`", "sha256:x`, ""),
 	} {
-		w := prepare(t, startFile(t))
-		filetest.Write(t, w.path, entry(leakedHash, ""))
-		if err := w.Reload(); err != nil {
+		f := prepare(t, startFile(t))
+		filetest.Write(t, f.path, entry(leakedHash, ""))
+		if err := f.Reload(); err != nil {
 			t.Fatal(err)
 		}
-		filetest.Write(t, w.path, text)
-		if err := w.Reload(); err == nil {
+		filetest.Write(t, f.path, text)
+		if err := f.Reload(); err == nil {
 			t.Errorf("%s: entry was accepted", name)
 		}
-		if status := authStatus(w.Registry, "a", leaked); status != 401 {
+		if status := authStatus(f.Registry, "a", leaked); status != 401 {
 			t.Errorf("%s: leaked secret: got %d, want 401", name, status)
 		}
-		if status := authStatus(w.Registry, "a", fresh); status != 503 && strings.Contains(text, freshHash) {
+		if status := authStatus(f.Registry, "a", fresh); status != 503 && strings.Contains(text, freshHash) {
 			t.Errorf("%s: new secret: got %d, want 503", name, status)
 		}
 	}
@@ -323,11 +323,11 @@ func TestRunWatchesDirectory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		dir := newDir(t, files{"a.yaml": goodA})
-		w := watch(t, dir)
+		f := watch(t, dir)
 		replace(t, filepath.Join(dir, "b.yaml"), goodB)
-		w.until("b is active", w.has("b"))
+		f.until("b is active", f.has("b"))
 		remove(t, filepath.Join(dir, "a.yaml"))
-		w.until("a is removed", func() bool { return !w.has("a")() })
+		f.until("a is removed", func() bool { return !f.has("a")() })
 	})
 }
 

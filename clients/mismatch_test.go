@@ -16,16 +16,16 @@ clients:
   - {id: plain}`)
 	const closest = "closest rule is of client "
 	for name, c := range map[string]struct{ token, clientID, want string }{
-		"most claims match":   {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", closest + `deploy: claim "env" is "staging", want "production"`},
-		"most similar value":  {`{"sub": "shop:order"}`, "", closest + `orders: claim "sub" is "shop:order", want "shop:orders"`},
-		"tie":                 {`{"sub": "x"}`, "", closest + `billing: claim "sub" is "x", want "shop:billing"`},
-		"missing claim":       {`{"repo": 7}`, "", closest + `deploy: claim "env" is missing, want "production"`},
-		"nested claim":        {`{"k8s.io": {"ns": "bat"}}`, "", closest + `jobs: claim "k8s.io > ns" is "bat", want "batch"`},
-		"not a string":        {`{"repo": "7", "env": [1]}`, "", closest + `deploy: claim "env" is "[1]", want "production"`},
-		"client_id":           {`{"sub": "shop:orders"}`, "jobs", closest + `jobs: claim "k8s.io > ns" is missing, want "batch"`},
-		"client without rule": {`{"sub": "shop:orders"}`, "plain", "client_id names no client with an assertion rule for this issuer"},
-		"secret and controls": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", closest + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
-		"long value":          {`{"sub": "` + strings.Repeat("x", 999) + `"}`, "orders", closest + `orders: claim "sub" is "` + strings.Repeat("x", 255) + `", want "shop:orders"`},
+		"most claims match":             {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", closest + `deploy: claim "env" is "staging", want "production"`},
+		"most similar value":            {`{"sub": "shop:order"}`, "", closest + `orders: claim "sub" is "shop:order", want "shop:orders"`},
+		"tie":                           {`{"sub": "x"}`, "", closest + `billing: claim "sub" is "x", want "shop:billing"`},
+		"missing claim":                 {`{"repo": 7}`, "", closest + `deploy: claim "env" is missing, want "production"`},
+		"nested claim":                  {`{"k8s.io": {"ns": "bat"}}`, "", closest + `jobs: claim "k8s.io > ns" is "bat", want "batch"`},
+		"not a string":                  {`{"repo": "7", "env": [1]}`, "", closest + `deploy: claim "env" is "[1]", want "production"`},
+		"client_id":                     {`{"sub": "shop:orders"}`, "jobs", closest + `jobs: claim "k8s.io > ns" is missing, want "batch"`},
+		"client without rule":           {`{"sub": "shop:orders"}`, "plain", "client_id names no client with an assertion rule for this issuer"},
+		"secret and control characters": {`{"sub": "\nsgr_abc\u202e\u009b"}`, "orders", closest + `orders: claim "sub" is "\nsgr_...\u202e\u009b", want "shop:orders"`},
+		"long value":                    {`{"sub": "` + strings.Repeat("x", 999) + `"}`, "orders", closest + `orders: claim "sub" is "` + strings.Repeat("x", 255) + `", want "shop:orders"`},
 	} {
 		if got := r.ExplainMismatch(r.Issuers("https://ci"), parseClaims(t, c.token), c.clientID); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)

@@ -29,22 +29,22 @@ func TestOverlapWarning(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := prepare(t, newDir(t, files{
+			f := prepare(t, newDir(t, files{
 				"issuers.yaml": issuers,
 				"portal.yaml":  "clients: [{id: portal, grants: [token_exchange], audiences: [api], users: [" + c.users + "]}]",
 				"deploy.yaml":  "clients: [{id: deploy, assertions: [" + c.assertions + "]}]",
 			}), func(c *clients.Config) { c.Issuer = "https://signet" })
-			if err := w.Reload(); err != nil {
+			if err := f.Reload(); err != nil {
 				t.Fatal(err)
 			}
-			got := w.Warnings()
+			got := f.Warnings()
 			const problem = "users rule of client portal, so a user's token could authenticate as deploy"
 			warned := len(got) == 1 && strings.HasPrefix(got[0], "deploy.yaml:1: clients[deploy].assertions: ") && strings.Contains(got[0], problem)
 			if warned != c.want || !c.want && len(got) > 0 {
 				t.Errorf("got warnings %q, want an overlap warning: %t", got, c.want)
 			}
-			if logged := strings.Contains(w.log.String(), problem); logged != c.want {
-				t.Errorf("logged = %t, want %t:\n%s", logged, c.want, w.log)
+			if logged := strings.Contains(f.log.String(), problem); logged != c.want {
+				t.Errorf("logged = %t, want %t:\n%s", logged, c.want, f.log)
 			}
 		})
 	}

@@ -14,14 +14,14 @@ import (
 
 // newPausable opens a registry with a secret and an assertion rule. pause removes both and
 // advances the registry's clock as a paused process would see it.
-func newPausable(t *testing.T) (w *fixture, pause func()) {
+func newPausable(t *testing.T) (f *fixture, pause func()) {
 	t.Helper()
 	var paused atomic.Int64
 	path := filetest.New(t, "clients.yaml", expand(ciIssuer+"\nclients: [{id: a, secrets: [OLD], assertions: [OLDJOB]}]"))
-	w = prepare(t, path, func(c *clients.Config) {
+	f = prepare(t, path, func(c *clients.Config) {
 		c.Now = func() time.Time { return time.Now().Add(time.Duration(paused.Load())) }
 	})
-	return w, func() {
+	return f, func() {
 		filetest.Write(t, path, expand(ciIssuer+"\nclients: [{id: a, secrets: [NEW]}]"))
 		paused.Add(int64(time.Minute))
 	}
@@ -30,22 +30,22 @@ func newPausable(t *testing.T) (w *fixture, pause func()) {
 func TestReloadAfterPause(t *testing.T) {
 	t.Parallel()
 	for name, accepts := range map[string]func(*fixture, *clients.Client) bool{
-		"secret":            func(w *fixture, _ *clients.Client) bool { return authStatus(w.Registry, "a", "old") == 200 },
-		"assertion":         func(w *fixture, _ *clients.Client) bool { return clientForSubject(w.Registry, "old") != nil },
-		"request in flight": func(w *fixture, c *clients.Client) bool { return w.IsUnchanged(c) },
+		"secret":            func(f *fixture, _ *clients.Client) bool { return authStatus(f.Registry, "a", "old") == 200 },
+		"assertion":         func(f *fixture, _ *clients.Client) bool { return clientForSubject(f.Registry, "old") != nil },
+		"request in flight": func(f *fixture, c *clients.Client) bool { return f.IsUnchanged(c) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w, pause := newPausable(t)
-				w.run()
+				f, pause := newPausable(t)
+				f.run()
 				synctest.Wait()
-				client, _ := w.Lookup("a")
-				if !accepts(w, client) {
+				client, _ := f.Lookup("a")
+				if !accepts(f, client) {
 					t.Fatal("rejected before the pause")
 				}
 				pause()
-				if accepts(w, client) {
+				if accepts(f, client) {
 					t.Error("accepted after the pause")
 				}
 			})
@@ -57,16 +57,16 @@ func TestReloadAfterPause(t *testing.T) {
 // wait on a sync.Once.
 func TestConcurrentLookupsWaitForReloadAfterPause(t *testing.T) {
 	t.Parallel()
-	w, pause := newPausable(t)
-	w.run()
-	text := string(filetest.Read(t, w.path))
-	filetest.Write(t, w.path, text+"\n# Run is active once it has loaded this comment.")
-	polltest.Until(t, 20*time.Second, "the first reload", w.counts("ok", 1), w.log)
+	f, pause := newPausable(t)
+	f.run()
+	text := string(filetest.Read(t, f.path))
+	filetest.Write(t, f.path, text+"\n# Run is active once it has loaded this comment.")
+	polltest.Until(t, 20*time.Second, "the first reload", f.counts("ok", 1), f.log)
 	pause()
 	var callers sync.WaitGroup
 	for range 8 {
 		callers.Go(func() {
-			if got := authStatus(w.Registry, "a", "old"); got != 401 {
+			if got := authStatus(f.Registry, "a", "old"); got != 401 {
 				t.Errorf("removed secret: got %d, want 401", got)
 			}
 		})

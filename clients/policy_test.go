@@ -106,10 +106,10 @@ func TestAllowsClaim(t *testing.T) {
 func TestRegisteredClaims(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "scope", "client_id", "typ", "alg", "kid", "active", "token_type"} {
-		for _, canonical := range []string{name, strings.ToUpper(name), strings.ToUpper(name[:1]) + name[1:]} {
-			_, err := clients.Entry{ID: "x", Claims: []string{canonical}}.YAML()
+		for _, spelling := range []string{name, strings.ToUpper(name), strings.ToUpper(name[:1]) + name[1:]} {
+			_, err := clients.Entry{ID: "x", Claims: []string{spelling}}.YAML()
 			if err == nil || !strings.Contains(err.Error(), "is a registered claim") {
-				t.Errorf("%s: got %v, want a registered claim error", canonical, err)
+				t.Errorf("%s: got %v, want a registered claim error", spelling, err)
 			}
 		}
 	}

@@ -13,13 +13,13 @@ import (
 
 // checkReloads runs three rounds, because a registry that watched the wrong file would still
 // notice the first change.
-func (w *fixture) checkReloads(write func(text string)) {
-	w.t.Helper()
+func (f *fixture) checkReloads(write func(text string)) {
+	f.t.Helper()
 	for range 3 {
 		write(goodB)
-		w.until("b has replaced a", func() bool { return w.has("b")() && !w.has("a")() })
+		f.until("b has replaced a", func() bool { return f.has("b")() && !f.has("a")() })
 		write(goodA)
-		w.until("a has replaced b", func() bool { return w.has("a")() && !w.has("b")() })
+		f.until("a has replaced b", func() bool { return f.has("a")() && !f.has("b")() })
 	}
 }
 
@@ -38,8 +38,8 @@ func TestReloadWriteMethods(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := watch(t, startFile(t))
-				w.checkReloads(func(text string) { write(t, w.path, text) })
+				f := watch(t, startFile(t))
+				f.checkReloads(func(text string) { write(t, f.path, text) })
 			})
 		})
 	}
@@ -86,49 +86,49 @@ func TestReloadConfigMap(t *testing.T) {
 		if err := os.Symlink(filepath.Join("..data", "clients.yaml"), path); err != nil {
 			t.Fatal(err)
 		}
-		w := watch(t, path)
-		w.checkReloads(m.write)
+		f := watch(t, path)
+		f.checkReloads(m.write)
 		m.write(bad)
-		w.untilRejected(1, "is not a valid client ID")
+		f.untilRejected(1, "is not a valid client ID")
 		m.write(goodB)
-		w.until("b is active", w.has("b"))
+		f.until("b is active", f.has("b"))
 	})
 }
 
 func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 	t.Parallel()
 	const withNewClient = goodA + "  - id: new\n"
-	replaceBy := func(text string) func(*testing.T, string) {
+	replaceWith := func(text string) func(*testing.T, string) {
 		return func(t *testing.T, path string) { replace(t, path, text) }
 	}
 	for name, c := range map[string]struct {
 		corrupt func(t *testing.T, path string)
 		want    string // a substring of the error
 	}{
-		"violation":    {replaceBy(bad), "is not a valid client ID"},
-		"invalid YAML": {replaceBy("clients: ["), "invalid YAML"},
-		"empty":        {replaceBy(""), "the file is empty"},
-		"truncated":    {replaceBy("clients:"), "expected a list, got no value"},
+		"violation":    {replaceWith(bad), "is not a valid client ID"},
+		"invalid YAML": {replaceWith("clients: ["), "invalid YAML"},
+		"empty":        {replaceWith(""), "the file is empty"},
+		"truncated":    {replaceWith("clients:"), "expected a list, got no value"},
 		"removed":      {remove, "no such file"},
 	} {
 		for next, good := range map[string]string{"the old one again": goodA, "a new one": withNewClient} {
 			t.Run(name+", then "+next, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					w := watch(t, startFile(t))
-					if w.isStale() || !w.counts("error", 0)() || !w.counts("ok", 0)() {
+					f := watch(t, startFile(t))
+					if f.isStale() || !f.counts("error", 0)() || !f.counts("ok", 0)() {
 						t.Error("initial metrics are not zero")
 					}
 
-					c.corrupt(t, w.path)
-					w.untilRejected(1, c.want)
+					c.corrupt(t, f.path)
+					f.untilRejected(1, c.want)
 
-					replace(t, w.path, good)
-					w.until("the valid file is counted", w.counts("ok", 1))
-					w.until("the registry is no longer stale", func() bool { return !w.isStale() })
+					replace(t, f.path, good)
+					f.until("the valid file is counted", f.counts("ok", 1))
+					f.until("the registry is no longer stale", func() bool { return !f.isStale() })
 					wantNew := good == withNewClient
-					if !w.has("a")() || w.has("new")() != wantNew {
-						t.Errorf("got clients %q, want a, and new = %t", w.IDs(), wantNew)
+					if !f.has("a")() || f.has("new")() != wantNew {
+						t.Errorf("got clients %q, want a, and new = %t", f.IDs(), wantNew)
 					}
 				})
 			})
@@ -139,24 +139,24 @@ func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 func TestReloadWithKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := watch(t, startFile(t))
-		keys := filepath.Join(filepath.Dir(w.path), "keys.json")
+		f := watch(t, startFile(t))
+		keys := filepath.Join(filepath.Dir(f.path), "keys.json")
 
-		replace(t, w.path, "clients: [{id: a}, {id: k, keys: {file: keys.json}}]")
-		w.untilRejected(1, "no such file")
+		replace(t, f.path, "clients: [{id: a}, {id: k, keys: {file: keys.json}}]")
+		f.untilRejected(1, "no such file")
 		replace(t, keys, `{"kty": "OKP", `)
-		w.untilRejected(2, "neither a JWKS")
+		f.untilRejected(2, "neither a JWKS")
 		replace(t, keys, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
-		w.until("k is active", w.has("k"))
+		f.until("k is active", f.has("k"))
 
 		remove(t, keys)
-		w.untilRejected(3, "no such file")
-		if !w.has("k")() {
+		f.untilRejected(3, "no such file")
+		if !f.has("k")() {
 			t.Error("client k was dropped when its key file was removed")
 		}
 
 		// A restart forgets the last valid entries.
-		restarted := prepare(t, w.path)
+		restarted := prepare(t, f.path)
 		if restarted.has("k")() || !restarted.has("a")() || !restarted.isStale() {
 			t.Errorf("after a restart: clients %q, stale: %t", restarted.IDs(), restarted.isStale())
 		}

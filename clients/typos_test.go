@@ -127,7 +127,7 @@ func typo(random *rand.Rand, text string) string {
 	return strings.Join(lines, "")
 }
 
-// An access is one permission that a credential has as a client.
+// An access is one permission that a credential grants when used as a given client.
 type access struct{ credential, id, permission string }
 
 // accessOf tries every credential with every client.
@@ -235,7 +235,7 @@ func TestTyposGrantNothing(t *testing.T) {
 			})
 			if len(gained) > 0 {
 				if failed++; failed <= 3 {
-					t.Errorf("seed %d: gained %v by\n%s", seed, slices.Collect(maps.Keys(gained)), text)
+					t.Errorf("seed %d: gained %v after loading\n%s", seed, slices.Collect(maps.Keys(gained)), text)
 				}
 			}
 		}
@@ -316,15 +316,15 @@ func TestTyposCauseNoLockout(t *testing.T) {
 			continue
 		}
 		rejected++
-		now, started := accessOf(running.Registry), startReplica(t, dir, text)
+		after, started := accessOf(running.Registry), startReplica(t, dir, text)
 		maps.DeleteFunc(lost, func(a access, _ bool) bool {
 			validIssuer := a.id == "" && len(started.Issuers("https://ci")) > 0
 			damaged := !isIntact(a.credential, text)
-			return now[a] || damaged || validIssuer || slices.Contains(started.IDs(), a.id)
+			return after[a] || damaged || validIssuer || slices.Contains(started.IDs(), a.id)
 		})
 		if len(lost) > 0 {
 			if failed++; failed <= 3 {
-				t.Errorf("seed %d: lost %v by\n%s", seed, slices.Collect(maps.Keys(lost)), text)
+				t.Errorf("seed %d: lost %v after loading\n%s", seed, slices.Collect(maps.Keys(lost)), text)
 			}
 		}
 	}

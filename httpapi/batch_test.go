@@ -302,7 +302,7 @@ func TestBatchItemPanic(t *testing.T) {
 		t.Errorf("the response leaks the panic message: %s", w.Body)
 	}
 	if n := s.metric("signet_http_panics_total"); n != 1 {
-		t.Errorf("got %v panics counted, want 1", n)
+		t.Errorf("counted %v panics, want 1", n)
 	}
 	if record := s.accessLog()[0]; record["level"] != "ERROR" || record["error"] != "panic: the secret is 42" {
 		t.Errorf("got log record %v, want the panic at level ERROR", record)

@@ -129,9 +129,9 @@ func TestEvictedRequestGets503(t *testing.T) {
 
 			statuses := make(chan string, 2)
 			for range cap(statuses) {
-				neverEnds, sender := io.Pipe()
-				defer sender.Close() //nolint:errcheck // always nil
-				body := io.MultiReader(bytes.NewReader(make([]byte, 60<<10)), neverEnds)
+				pr, pw := io.Pipe()
+				defer pw.Close() //nolint:errcheck // always nil
+				body := io.MultiReader(bytes.NewReader(make([]byte, 60<<10)), pr)
 				r, err := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+"/oauth2/token", body)
 				if err != nil {
 					t.Fatal(err)

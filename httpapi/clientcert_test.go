@@ -13,8 +13,8 @@ import (
 func FuzzParseClientCert(f *testing.F) {
 	f.Add([]byte("certificate"), ":YQ==:")
 	f.Add([]byte{0xfb, 0xff}, "-----BEGIN%20CERTIFICATE-----%0AYQ==%0A-----END%20CERTIFICATE-----%0A")
-	f.Fuzz(func(t *testing.T, der []byte, callers string) {
-		parseClientCert(callers) // must not panic
+	f.Fuzz(func(t *testing.T, der []byte, callerValue string) {
+		parseClientCert(callerValue) // must not panic
 		for _, value := range []string{
 			":" + base64.StdEncoding.EncodeToString(der) + ":",
 			url.PathEscape(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))),
@@ -22,8 +22,8 @@ func FuzzParseClientCert(f *testing.F) {
 			if got := parseClientCert(value); !bytes.Equal(got, der) {
 				t.Errorf("%q: got %x, want %x", value, got, der)
 			}
-			if got := parseClientCert(callers + ", " + value); len(got) > 0 {
-				t.Errorf("%q joined with %q: got %x, want nothing", callers, value, got)
+			if got := parseClientCert(callerValue + ", " + value); len(got) > 0 {
+				t.Errorf("%q joined with %q: got %x, want nothing", callerValue, value, got)
 			}
 		}
 	})

@@ -43,24 +43,24 @@ type identityProvider struct {
 
 func newIdentityProvider(t *testing.T, iss string) *identityProvider {
 	t.Helper()
-	l := &identityProvider{t: t, url: iss}
-	l.rotateKey()
-	l.keys = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if l.down.Load() {
+	p := &identityProvider{t: t, url: iss}
+	p.rotateKey()
+	p.keys = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if p.down.Load() {
 			w.WriteHeader(http.StatusBadGateway)
 			return
 		}
-		_, _ = io.WriteString(w, *l.jwks.Load())
+		_, _ = io.WriteString(w, *p.jwks.Load())
 	}))
-	t.Cleanup(l.keys.Close)
-	return l
+	t.Cleanup(p.keys.Close)
+	return p
 }
 
 // rotateKey publishes a new key and signs with it from then on.
-func (l *identityProvider) rotateKey() {
-	key, set := newSigningKey(l.t)
-	l.signer = key
-	l.jwks.Store(&set)
+func (p *identityProvider) rotateKey() {
+	key, set := newSigningKey(p.t)
+	p.signer = key
+	p.jwks.Store(&set)
 }
 
 func newSigningKey(t testing.TB) (key jose.Signer, set string) {
@@ -81,31 +81,31 @@ func newSigningKey(t testing.TB) (key jose.Signer, set string) {
 	return key, string(text)
 }
 
-func (l *identityProvider) sign(claims map[string]any) string {
-	l.t.Helper()
-	token, err := jwt.Signed(l.signer).Claims(claims).Serialize()
+func (p *identityProvider) sign(claims map[string]any) string {
+	p.t.Helper()
+	token, err := jwt.Signed(p.signer).Claims(claims).Serialize()
 	if err != nil {
-		l.t.Fatal(err)
+		p.t.Fatal(err)
 	}
 	return token
 }
 
-func (l *identityProvider) idToken(user string, ago time.Duration, changes map[string]any) string {
-	l.t.Helper()
+func (p *identityProvider) idToken(user string, ago time.Duration, changes map[string]any) string {
+	p.t.Helper()
 	at := time.Now().Add(-ago)
 	claims := map[string]any{
-		"iss": l.url, "sub": user, "aud": "portal", "iat": at.Unix(), "exp": at.Add(8 * time.Hour).Unix(), "sid": rand.Text(), "groups": []string{"admin"},
+		"iss": p.url, "sub": user, "aud": "portal", "iat": at.Unix(), "exp": at.Add(8 * time.Hour).Unix(), "sid": rand.Text(), "groups": []string{"admin"},
 	}
 	maps.Copy(claims, changes)
-	return l.sign(claims)
+	return p.sign(claims)
 }
 
 // logoutToken returns a logout token for all of alice's logins, with its iat backdated by ago.
-func (l *identityProvider) logoutToken(ago time.Duration) string {
-	l.t.Helper()
+func (p *identityProvider) logoutToken(ago time.Duration) string {
+	p.t.Helper()
 	at := time.Now().Add(-ago)
-	return l.sign(map[string]any{
-		"iss": l.url, "sub": "alice", "aud": "portal", "iat": at.Unix(), "exp": at.Add(time.Hour).Unix(), "jti": rand.Text(),
+	return p.sign(map[string]any{
+		"iss": p.url, "sub": "alice", "aud": "portal", "iat": at.Unix(), "exp": at.Add(time.Hour).Unix(), "jti": rand.Text(),
 		"events": map[string]any{"http://schemas.openid.net/event/backchannel-logout": struct{}{}},
 	})
 }
@@ -160,10 +160,10 @@ clients:
 	return s
 }
 
-func (s *userServer) exchange(client, token string, isLogin bool) *httptest.ResponseRecorder {
+func (s *userServer) exchange(client, token string, startSession bool) *httptest.ResponseRecorder {
 	s.t.Helper()
 	form := []string{"grant_type", exchangeGrant, "subject_token", token, "subject_token_type", typePrefix + "id_token"}
-	if isLogin {
+	if startSession {
 		form = append(form, "requested_token_type", typePrefix+"refresh_token")
 	}
 	return s.post(client, "/oauth2/token", form...)
@@ -305,11 +305,11 @@ func TestFederationScenarios(t *testing.T) {
 		},
 		"replayed logout": func(s *userServer) {
 			first, _ := s.logIn("portal", s.okta.idToken("alice", 2*time.Minute, nil))
-			message := s.okta.logoutToken(time.Minute)
-			s.logout(message)
+			logoutToken := s.okta.logoutToken(time.Minute)
+			s.logout(logoutToken)
 			s.wantError(s.refresh("portal", first), 400, "invalid_grant")
 			second, _ := s.logIn("portal", s.okta.idToken("alice", 0, nil))
-			s.logout(message)
+			s.logout(logoutToken)
 			s.tokens(s.refresh("portal", second))
 		},
 		"issuer down": func(s *userServer) {
@@ -323,9 +323,9 @@ func TestFederationScenarios(t *testing.T) {
 		},
 		"shutdown while Redis is down": func(s *userServer) {
 			s.redis.SetError("LOADING")
-			message := s.okta.logoutToken(0)
+			logoutToken := s.okta.logoutToken(0)
 			for range 3 {
-				s.wantError(s.logout(message), 503, "temporarily_unavailable")
+				s.wantError(s.logout(logoutToken), 503, "temporarily_unavailable")
 			}
 			s.partner.url = s.okta.url
 			s.logout(s.partner.logoutToken(time.Minute)) // forged

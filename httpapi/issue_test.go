@@ -46,7 +46,7 @@ func TestSerializerQuirks(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	_, refreshToken := s.login()
-	for writer, body := range map[string]string{
+	for name, body := range map[string]string{
 		"Jackson nulls in a token request": `{"subject":"user:alice","scope":null,"refresh_token":null,"tokens":null,"nonce":null}`,
 		"Jackson nulls in a refresh":       `{"subject":null,"audience":null,"ttl":null,"refresh":null,"refresh_token":"` + refreshToken + `"}`,
 		"Jackson nulls in a batch":         `{"subject":null,"refresh_token":null,"tokens":[{"subject":"user:alice","claims":null,"tokens":null}]}`,
@@ -61,7 +61,7 @@ func TestSerializerQuirks(t *testing.T) {
 			resp, _ = list[0].(map[string]any)
 		}
 		if w.Code != http.StatusOK || s.subjectOf(resp) != "user:alice" || resp["scope"] != "profile mail" {
-			t.Errorf("%s: unexpected status %d: %s", writer, w.Code, w.Body)
+			t.Errorf("%s: unexpected status %d: %s", name, w.Code, w.Body)
 		}
 	}
 	w := httptest.NewRecorder()

@@ -74,7 +74,7 @@ func TestMalformed(t *testing.T) {
 
 	sent := len(all) + 1 // plus the login
 	if got := s.metric("signet_http_requests_total"); int(got) != sent {
-		t.Errorf("got %v requests counted, want %d", got, sent)
+		t.Errorf("counted %v requests, want %d", got, sent)
 	}
 	if w := s.post("login", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", refreshToken); w.Code != http.StatusOK {
 		t.Errorf("the session did not survive: %s", w.Body)

@@ -148,10 +148,10 @@ func TestPanic(t *testing.T) {
 		}
 	}
 	if n := s.metric("signet_http_panics_total"); n != 2 {
-		t.Errorf("got %v panics counted, want 2", n)
+		t.Errorf("counted %v panics, want 2", n)
 	}
 	if n := s.metric("signet_http_requests_total", "500"); n != 2 {
-		t.Errorf("got %v requests counted, want 2", n)
+		t.Errorf("counted %v requests, want 2", n)
 	}
 	record := s.accessLog()[0]
 	logged, _ := record["error"].(string)

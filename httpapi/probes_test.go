@@ -100,7 +100,7 @@ func TestBalancerProbe(t *testing.T) {
 	s.Drain()
 	wantStatus(http.StatusServiceUnavailable)
 	if got := s.metric("signet_http_requests_total", "/readyz", "503"); got != 6 {
-		t.Errorf("got %v requests counted as /readyz with status 503, want 6", got)
+		t.Errorf("counted %v requests as /readyz with status 503, want 6", got)
 	}
 }
 

@@ -67,8 +67,8 @@ func TestSessions(t *testing.T) {
 	s.wantError(s.post("login", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", refreshToken), http.StatusBadRequest, "invalid_grant")
 
 	wantRevoked("admin", "/v1/sessions?subject=user:alice&client=login", 2)
-	if left := jsonBody(t, s.sendEmpty("login", http.MethodGet, "/v1/sessions?subject=user:alice")); len(left["sessions"].([]any)) != 0 { //nolint:forcetypeassert // a panic fails the test
-		t.Errorf("got %v, want no sessions", left)
+	if remaining := jsonBody(t, s.sendEmpty("login", http.MethodGet, "/v1/sessions?subject=user:alice")); len(remaining["sessions"].([]any)) != 0 { //nolint:forcetypeassert // a panic fails the test
+		t.Errorf("got %v, want no sessions", remaining)
 	}
 }
 

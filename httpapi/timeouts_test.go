@@ -66,8 +66,8 @@ func TestSlowBodyHTTP2(t *testing.T) {
 	server.Config.Protocols = protocols
 	server.Start()
 	defer server.Close()
-	body, sender := io.Pipe() // never written
-	defer sender.Close()      //nolint:errcheck // always nil
+	body, pw := io.Pipe() // never written
+	defer pw.Close()      //nolint:errcheck // always nil
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL+"/oauth2/token", body)
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func TestVerify(t *testing.T) {
 	s := newTestServer(t, func(c *httpapi.Config) { c.Emit = recorder.Emit })
 	token, refreshToken := s.login()
 	recorder.Take(t) // discard the login's records
-	const ours = "?audience=https%3A%2F%2Fapi.example.com"
+	const audienceQuery = "?audience=https%3A%2F%2Fapi.example.com"
 	const bearer = `Bearer realm="signet"`
 	const invalid = bearer + `, error="invalid_token", error_description="`
 	for name, c := range map[string]struct {
@@ -38,35 +38,35 @@ func TestVerify(t *testing.T) {
 		challenge string // prefix of WWW-Authenticate; empty if absent
 	}{
 		// Gateways reuse the original method.
-		"GET":     {request: verifyRequest("GET", ours, token), status: 204},
-		"HEAD":    {request: verifyRequest("HEAD", ours, token), status: 204},
-		"POST":    {request: verifyRequest("POST", ours, token), status: 204},
-		"OPTIONS": {request: verifyRequest("OPTIONS", ours, token), status: 204},
-		"QUERY":   {request: verifyRequest("QUERY", ours, token), status: 204},
+		"GET":     {request: verifyRequest("GET", audienceQuery, token), status: 204},
+		"HEAD":    {request: verifyRequest("HEAD", audienceQuery, token), status: 204},
+		"POST":    {request: verifyRequest("POST", audienceQuery, token), status: 204},
+		"OPTIONS": {request: verifyRequest("OPTIONS", audienceQuery, token), status: 204},
+		"QUERY":   {request: verifyRequest("QUERY", audienceQuery, token), status: 204},
 
-		"scope":             {request: verifyRequest("GET", ours+"&scope=mail+profile", token), status: 204},
+		"scope":             {request: verifyRequest("GET", audienceQuery+"&scope=mail+profile", token), status: 204},
 		"query not escaped": {request: verifyRequest("GET", "?audience="+api+"&scope=mail%20profile", token), status: 204},
-		"scope missing":     {request: verifyRequest("GET", ours+"&scope=mail+admin", token), status: 403, challenge: bearer + `, error="insufficient_scope", scope="mail admin"`},
+		"scope missing":     {request: verifyRequest("GET", audienceQuery+"&scope=mail+admin", token), status: 403, challenge: bearer + `, error="insufficient_scope", scope="mail admin"`},
 		"another audience":  {request: verifyRequest("GET", "?audience=billing", token), status: 401, challenge: invalid},
-		"garbage":           {request: verifyRequest("GET", ours, "garbage"), status: 401, challenge: invalid},
-		"refresh token":     {request: verifyRequest("GET", ours, refreshToken), status: 401, challenge: invalid},
-		"no token":          {request: verifyRequest("GET", ours, ""), status: 401, challenge: bearer},
-		"client secret":     {request: s.as("login", verifyRequest("GET", ours, "")), status: 401, challenge: bearer},
+		"garbage":           {request: verifyRequest("GET", audienceQuery, "garbage"), status: 401, challenge: invalid},
+		"refresh token":     {request: verifyRequest("GET", audienceQuery, refreshToken), status: 401, challenge: invalid},
+		"no token":          {request: verifyRequest("GET", audienceQuery, ""), status: 401, challenge: bearer},
+		"client secret":     {request: s.as("login", verifyRequest("GET", audienceQuery, "")), status: 401, challenge: bearer},
 
 		// Gateway misconfigurations.
 		"no audience":              {request: verifyRequest("GET", "", token), status: 400},
 		"no audience and no token": {request: verifyRequest("GET", "", ""), status: 400},
 		"empty audience":           {request: verifyRequest("GET", "?audience=", token), status: 400},
-		"two audiences":            {request: verifyRequest("GET", ours+"&audience=billing", token), status: 400},
-		"misspelled parameter":     {request: verifyRequest("GET", ours+"&scopes=admin", token), status: 400},
-		"invalid scope":            {request: verifyRequest("GET", ours+"&scope=%22", token), status: 400},
-		"token in the URL":         {request: verifyRequest("GET", ours+"&access_token="+token, ""), status: 400},
+		"two audiences":            {request: verifyRequest("GET", audienceQuery+"&audience=billing", token), status: 400},
+		"misspelled parameter":     {request: verifyRequest("GET", audienceQuery+"&scopes=admin", token), status: 400},
+		"invalid scope":            {request: verifyRequest("GET", audienceQuery+"&scope=%22", token), status: 400},
+		"token in the URL":         {request: verifyRequest("GET", audienceQuery+"&access_token="+token, ""), status: 400},
 
 		// Envoy appends the original path and query. Without &path=, they become part of the
 		// audience, which then does not match.
-		"Envoy":                      {request: verifyRequest("DELETE", ours+"&path=/orders/7", token), status: 200},
-		"Envoy, caller adds a scope": {request: verifyRequest("GET", ours+"&scope=admin&path=/?x&audience=billing&scope=mail", token), status: 403, challenge: bearer},
-		"Envoy without &path=":       {request: verifyRequest("GET", ours+"/orders/7", token), status: 401, challenge: bearer},
+		"Envoy":                      {request: verifyRequest("DELETE", audienceQuery+"&path=/orders/7", token), status: 200},
+		"Envoy, caller adds a scope": {request: verifyRequest("GET", audienceQuery+"&scope=admin&path=/?x&audience=billing&scope=mail", token), status: 403, challenge: bearer},
+		"Envoy without &path=":       {request: verifyRequest("GET", audienceQuery+"/orders/7", token), status: 401, challenge: bearer},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := s.withT(t).send(c.request)
@@ -101,12 +101,12 @@ func TestVerify(t *testing.T) {
 	}
 	const want204 = 7 // the first seven cases
 	if n := s.metric("signet_http_requests_total", "/v1/verify", "204"); n != want204 {
-		t.Errorf("got %v responses counted with status 204, want %d", n, want204)
+		t.Errorf("counted %v responses with status 204, want %d", n, want204)
 	}
 
 	// Without Redis, revocation cannot be checked.
 	s.redis.SetError("LOADING")
-	s.wantError(s.send(verifyRequest("GET", ours, token)), 503, "temporarily_unavailable")
+	s.wantError(s.send(verifyRequest("GET", audienceQuery, token)), 503, "temporarily_unavailable")
 }
 
 // Whatever characters the subject has, its header must be a single value that path and form
@@ -148,10 +148,10 @@ func TestVerifyDoesNotWaitForBody(t *testing.T) {
 	s := newTestServer(t)
 	token, _ := s.login()
 	head := "GET /v1/verify?audience=" + api + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + token + "\r\nContent-Type: text/plain\r\n"
-	for _, announcement := range []string{"Content-Length: 5\r\n", "Content-Length: 5000000\r\n", "Transfer-Encoding: chunked\r\n"} {
+	for _, framing := range []string{"Content-Length: 5\r\n", "Content-Length: 5000000\r\n", "Transfer-Encoding: chunked\r\n"} {
 		want := rawResponse{status: http.StatusNoContent, closes: true}
-		if got := s.sendRaw(head + announcement + "\r\n"); got != want {
-			t.Errorf("%s: got %+v, want %+v", announcement, got, want)
+		if got := s.sendRaw(head + framing + "\r\n"); got != want {
+			t.Errorf("%s: got %+v, want %+v", framing, got, want)
 		}
 	}
 	want := rawResponse{status: http.StatusNoContent}

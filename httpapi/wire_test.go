@@ -140,7 +140,7 @@ func TestOptions(t *testing.T) {
 		}
 		for _, name := range []string{"Access-Control-Allow-Origin", "Access-Control-Allow-Headers"} {
 			if got := w.Header().Get(name); got != want.cors {
-				t.Errorf("%s: %s %q, want %q", path, name, got, want.cors)
+				t.Errorf("%s: got %s %q, want %q", path, name, got, want.cors)
 			}
 		}
 	}

@@ -39,11 +39,11 @@ func (s *userServer) setClients(entries map[string]string) {
 	}
 }
 
-func (l *identityProvider) workloadToken(changes map[string]any) string {
-	l.t.Helper()
-	claims := map[string]any{"iss": l.url, "sub": ordersSPIFFEID, "aud": issuerURL, "exp": time.Now().Add(time.Minute).Unix()}
+func (p *identityProvider) workloadToken(changes map[string]any) string {
+	p.t.Helper()
+	claims := map[string]any{"iss": p.url, "sub": ordersSPIFFEID, "aud": issuerURL, "exp": time.Now().Add(time.Minute).Unix()}
 	maps.Copy(claims, changes)
-	return l.sign(claims)
+	return p.sign(claims)
 }
 
 func (s *userServer) postAssertion(assertionType, token, clientID string) *httptest.ResponseRecorder {

@@ -44,7 +44,7 @@ func logIn(ctx context.Context, idToken string) (oauth2.TokenSource, error) {
 	return portal.TokenSource(context.WithoutCancel(ctx), token), nil
 }
 
-func usersPage(t *testing.T, language string) string {
+func usersPageBlock(t *testing.T, language string) string {
 	t.Helper()
 	page := string(filetest.Read(t, "../../docs/users.md"))
 	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(page)
@@ -57,7 +57,7 @@ func usersPage(t *testing.T, language string) string {
 // startPortal uses a TTL so short that the portal refreshes before every request.
 func startPortal(t *testing.T) *instance {
 	t.Helper()
-	clients := usersPage(t, "yaml")
+	clients := usersPageBlock(t, "yaml")
 	return start(t, map[string]string{"SIGNET_DEV_CLIENTS": filetest.New(t, "clients.yaml", clients+"    ttl: 5s\n")})
 }
 
@@ -83,8 +83,8 @@ func (r redirect) RoundTrip(req *http.Request) (*http.Response, error) {
 func TestPortal(t *testing.T) {
 	i := startPortal(t)
 	code := string(filetest.Read(t, "users_test.go"))
-	onPage := usersPage(t, "go")
-	if _, function, _ := strings.Cut(onPage, "\n)\n\n"); function == "" || !strings.Contains(code, function) {
+	documented := usersPageBlock(t, "go")
+	if _, function, _ := strings.Cut(documented, "\n)\n\n"); function == "" || !strings.Contains(code, function) {
 		t.Errorf("the function in docs/users.md differs from this test's:\n%s", function)
 	}
 
@@ -131,12 +131,12 @@ func TestDocumentedUserCommands(t *testing.T) {
 	t.Parallel()
 	integration.NeedProgram(t, "curl", "curl")
 	i := startPortal(t)
-	commands := usersPage(t, "sh")
+	commands := usersPageBlock(t, "sh")
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", strings.ReplaceAll(commands, "http://localhost:8080", i.issuer))
-	var errs bytes.Buffer
-	cmd.Stderr = &errs
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil || !strings.Contains(string(out), `"refresh_token":"sgr_`) {
-		t.Errorf("%v: %s%s", err, out, &errs)
+		t.Errorf("%v: %s%s", err, out, &stderr)
 	}
 }

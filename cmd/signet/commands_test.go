@@ -41,7 +41,7 @@ func TestHelpGroupsCommands(t *testing.T) {
 	clitest.WantContains(t, stdout, "Set up:\n  init ", "Operate and audit:\n  audit ")
 	for _, cmd := range newRootCommand().Commands() {
 		if cmd.GroupID == "" && cmd.Name() != "version" {
-			t.Errorf("%s is in no section of the help", cmd.Name())
+			t.Errorf("%s is not in any help section", cmd.Name())
 		}
 	}
 }

@@ -71,7 +71,7 @@ func TestClientsPage(t *testing.T) {
 		"clients.yaml": "clients: []\n",
 		"token":        "any",
 	}))
-	var hashes []string // in clients.yaml after each command
+	var hashes []string // number of hashes in clients.yaml after each command
 	for _, match := range regexp.MustCompile(`(?m)^[ $]*signet (.*)$`).FindAllStringSubmatch(page, -1) {
 		signet.Run(t, clitest.ExitOK, strings.Fields(match[1])...)
 		hashes = append(hashes, fmt.Sprint(strings.Count(string(filetest.Read(t, "clients.yaml")), "sha256:")))

@@ -22,9 +22,9 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 		t.Fatal(err)
 	}
 	shown := map[string]bool{}
-	for _, x := range examples {
+	for _, ex := range examples {
 		// The name of an error example ends in its code.
-		shown[x.Name[strings.LastIndex(x.Name, " ")+1:]] = true
+		shown[ex.Name[strings.LastIndex(ex.Name, " ")+1:]] = true
 	}
 	_, table, _ := strings.Cut(string(page), "\n## Errors\n")
 	table, _, _ = strings.Cut(table, "\n## ")

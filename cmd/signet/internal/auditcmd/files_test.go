@@ -41,7 +41,7 @@ func TestReportOutProtectsConfigurationAndRecords(t *testing.T) {
 	} {
 		clitest.WantContains(t, report(clitest.ExitUsage, "--out", out), want)
 	}
-	for _, format := range []string{formatHTML, formatJSON, formatCSV, formatHTML} { // each replaces the one before
+	for _, format := range []string{formatHTML, formatJSON, formatCSV, formatHTML} { // each report overwrites the previous one
 		report(clitest.ExitOK, "--format", format, "--out", "report")
 	}
 }

@@ -30,11 +30,11 @@ import (
 // auditFixture is a working directory with a configuration, one replica's issuance records
 // and Vault's audit log. The logs start with five tokens, signed ten seconds apart.
 type auditFixture struct {
-	t       *testing.T
-	dir     string
-	now     time.Time // time of the next record or request
-	records recordstest.Chain
-	by      vaultlogtest.Identity // identity for the next request
+	t        *testing.T
+	dir      string
+	now      time.Time // time of the next record or request
+	records  recordstest.Chain
+	identity vaultlogtest.Identity // identity for the next request
 
 	vaultLog bytes.Buffer
 	log      *vaultlogtest.Log // writes to vaultLog
@@ -100,7 +100,7 @@ func (f *auditFixture) addRecord(r audit.Record) { f.records.Add(f.now, r) }
 func (f *auditFixture) sign(input, reference string) {
 	f.t.Helper()
 	err := f.log.Write(vaultlogtest.Batch{
-		Time: f.now, Key: "es", Version: 1, Items: []vaultlogtest.Item{{Input: input, Reference: reference}}, By: f.by,
+		Time: f.now, Key: "es", Version: 1, Items: []vaultlogtest.Item{{Input: input, Reference: reference}}, By: f.identity,
 	})
 	f.requests++
 	if err != nil {
@@ -111,9 +111,9 @@ func (f *auditFixture) sign(input, reference string) {
 // signUnrecorded adds a signature by an attacker, with no issuance record.
 func (f *auditFixture) signUnrecorded(reference string) {
 	f.t.Helper()
-	f.by = vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66"}
+	f.identity = vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66"}
 	f.sign("Zm9yZ2Vk", reference) // "forged" in base64
-	f.by = vaultlogtest.Identity{}
+	f.identity = vaultlogtest.Identity{}
 }
 
 func (f *auditFixture) hashOf(name string) string {
@@ -227,7 +227,7 @@ func TestReplicasFlag(t *testing.T) {
 func TestRevocationAdvice(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	for _, host := range []string{"app1", "a'; reboot #"} {
-		f.by = vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66", Host: host}
+		f.identity = vaultlogtest.Identity{Accessor: "attacker", Address: "10.0.0.66", Host: host}
 		f.sign("Zm9yZ2Vk", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)
@@ -324,7 +324,7 @@ func TestTimeline(t *testing.T) {
 		f.signUnrecorded("x")
 	}
 	for i := range 103 {
-		f.by = vaultlogtest.Identity{Accessor: "attacker", Address: fmt.Sprint("10.0.1.", i)}
+		f.identity = vaultlogtest.Identity{Accessor: "attacker", Address: fmt.Sprint("10.0.1.", i)}
 		f.sign("Zm9yZ2Vk", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)
@@ -569,9 +569,9 @@ func TestTruncatedFindings(t *testing.T) {
 		Summary:  reconcile.Summary{Findings: map[reconcile.Kind]int{reconcile.Export: 5}},
 	}
 	var out strings.Builder
-	printed := cli.NewTable(&out)
-	writeComparison(printed, &result, 100, true)
-	_ = printed.Flush()
+	table := cli.NewTable(&out)
+	writeComparison(table, &result, 100, true)
+	_ = table.Flush()
 	clitest.WantContains(t, out.String(), "and 3 more export findings, counted but not listed")
 }
 

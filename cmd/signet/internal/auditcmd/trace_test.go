@@ -80,8 +80,8 @@ func (f *traceFixture) trace(wantCode int, stdin string, args ...string) (stdout
 	f.setStdin(stdin)
 	stdout, stderr = signet.Run(f.t, wantCode, append([]string{"audit", "trace"}, args...)...)
 	withoutSignature := f.token[:strings.LastIndexByte(f.token, '.')]
-	inBase64 := base64.StdEncoding.EncodeToString([]byte(f.token))[:40] // as it appears in both logs
-	for _, secret := range []string{f.token, withoutSignature, inBase64} {
+	encoded := base64.StdEncoding.EncodeToString([]byte(f.token))[:40] // as it appears in both logs
+	for _, secret := range []string{f.token, withoutSignature, encoded} {
 		if strings.Contains(stdout+stderr, secret) {
 			f.t.Errorf("%q: the token was printed", args)
 		}
@@ -298,9 +298,9 @@ func TestTraceSignedForOtherIdentity(t *testing.T) {
 		},
 	}
 	var out strings.Builder
-	printed := cli.NewTable(&out)
-	writeTrace(printed, &report)
-	_ = printed.Flush()
+	table := cli.NewTable(&out)
+	writeTrace(table, &report)
+	_ = table.Flush()
 	clitest.WantContains(t, out.String(),
 		"SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of the token\n",
 		"Vault signed it for root from 10.0.0.9, not for Signet: its token has none of Signet's policies\n",

@@ -33,11 +33,11 @@ func TestConfirm(t *testing.T) {
 
 // After Ctrl-C, Confirm must fail immediately, even if the right word is waiting to be read.
 func TestConfirmCanceled(t *testing.T) {
-	silent, keyboard := io.Pipe()
-	defer func() { _ = keyboard.Close() }()
+	pr, pw := io.Pipe()
+	defer func() { _ = pw.Close() }()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	for _, in := range []io.Reader{silent, strings.NewReader("yes\n")} {
+	for _, in := range []io.Reader{pr, strings.NewReader("yes\n")} {
 		if err := new(PlanOptions).Confirm(ctx, in, io.Discard, "Do this?", "yes"); !errors.Is(err, errNotConfirmed) {
 			t.Error(err)
 		}

@@ -27,7 +27,8 @@ func newKeysFixture(t *testing.T) *keysFixture {
 	return &keysFixture{clitest.NewDeployment(t)}
 }
 
-// keys runs a `signet keys` subcommand and checks its exit code and that it prints texts.
+// keys runs a `signet keys` subcommand, and checks its exit code and that its output contains
+// each of texts.
 func (f *keysFixture) keys(t *testing.T, wantCode int, args []string, texts ...string) (stdout, stderr string) {
 	t.Helper()
 	args = append([]string{"keys"}, args...)
@@ -295,13 +296,13 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
-	spaced := filepath.Join(t.TempDir(), "with space.yaml")
-	filetest.Write(t, spaced, string(filetest.Read(t, f.Config)))
-	f.Config = spaced
+	pathWithSpace := filepath.Join(t.TempDir(), "with space.yaml")
+	filetest.Write(t, pathWithSpace, string(filetest.Read(t, f.Config)))
+	f.Config = pathWithSpace
 	f.deny("transit/keys/es/rotate")
 
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--version", "1"}, "your token cannot write to transit/keys/es/rotate", "signet-key-operator")
-	force := "signet keys revoke --config '" + spaced + "' --ring es --version 1 --force\n"
+	force := "signet keys revoke --config '" + pathWithSpace + "' --ring es --version 1 --force\n"
 	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--version", "1"},
 		`ring "es" was left unchanged, and its key still signs`, "signet-key-operator", "unable to issue tokens until it has a new version", force)
 	f.wantRevoked(t, kid, false)
@@ -428,8 +429,8 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 
 	f.Redis.SetError("LOADING Redis is loading the dataset in memory")
 	var printed []string
-	for _, which := range [][]string{{"--all"}, {"--ring", "es", "--all", "--version", "1"}, {"--kid", kid}} {
-		args := append([]string{"revoke", "--yes", "--config", first}, which...)
+	for _, selector := range [][]string{{"--all"}, {"--ring", "es", "--all", "--version", "1"}, {"--kid", kid}} {
+		args := append([]string{"revoke", "--yes", "--config", first}, selector...)
 		_, stderr := f.keys(t, clitest.ExitFailed, args)
 		printed = append(printed, stderr)
 	}
@@ -488,14 +489,14 @@ func TestKeysDenied(t *testing.T) {
 
 func TestFormatAge(t *testing.T) {
 	const day = 24 * time.Hour
-	for over, want := range map[lifecycle.AgeLimit]string{
+	for limit, want := range map[lifecycle.AgeLimit]string{
 		lifecycle.NoLimit:             "2d of 1d",
 		lifecycle.RotationPeriodLimit: "2d of 1d !",
 		lifecycle.CryptoperiodLimit:   "2d of 1d !!",
 	} {
-		v := keyadmin.VersionListing{Age: new(keyadmin.Seconds(2 * day)), ExceededLimit: over}
+		v := keyadmin.VersionListing{Age: new(keyadmin.Seconds(2 * day)), ExceededLimit: limit}
 		if got := formatAge(&v, keyadmin.Seconds(day)); got != want {
-			t.Errorf("%q: got %s, want %s", over, got, want)
+			t.Errorf("%q: got %s, want %s", limit, got, want)
 		}
 	}
 }

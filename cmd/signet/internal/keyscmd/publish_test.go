@@ -57,7 +57,8 @@ func newPublisher(t *testing.T, keys ...jose.JSONWebKey) *publisher {
 	return p
 }
 
-// publish runs `signet keys publish` and checks its exit code and that it prints texts.
+// publish runs `signet keys publish`, and checks its exit code and that its output contains
+// each of texts.
 func (p *publisher) publish(t *testing.T, wantCode int, flags []string, texts ...string) (stdout string) {
 	t.Helper()
 	args := []string{"keys", "publish", "--from", p.url + "/eu/", "--out", p.out}

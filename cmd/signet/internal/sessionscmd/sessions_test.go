@@ -84,8 +84,8 @@ func (f *sessionsFixture) sessions(wantCode int, args ...string) (stdout, stderr
 	return signet.Run(f.t, wantCode, append(args, "--config", f.config)...)
 }
 
-// Unlike `signet serve`, the session commands must outlast the configured Redis timeout.
-// Both read sessions with ZRANGE.
+// Unlike `signet serve`, the session commands must tolerate a response slower than the
+// configured Redis timeout. Both commands read sessions with ZRANGE.
 func TestSessionsToleratesSlowRedis(t *testing.T) {
 	f := newSessionsFixture(t)
 	f.login("user:alice", "login", "")
@@ -209,10 +209,10 @@ func TestSessionsRevoke(t *testing.T) {
 	aliceAtLogin, sid := f.login("user:alice", "login", "")
 	aliceAtOther, _ := f.login("user:alice", "other", "")
 	bobAtLogin, _ := f.login("user:bob", "login", "")
-	wantActive := func(token string, want bool, which string) {
+	wantActive := func(token string, want bool, desc string) {
 		t.Helper()
 		if got := f.isActive(token); got != want {
-			t.Errorf("%s: got active = %v, want %v", which, got, want)
+			t.Errorf("%s: got active = %v, want %v", desc, got, want)
 		}
 	}
 

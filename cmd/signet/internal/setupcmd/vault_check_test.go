@@ -26,8 +26,8 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	unreachable := "http://" + clitest.ClosedAddr(t)
 	clitest.ClearVaultToken(t)
 	vault, _ := clitest.FakeVault(t, 0) // rejects the token "x"
-	rejecting, deadConfig := configWithVault(vault), configWithVault(unreachable)
-	shortDelay := strings.Replace(deadConfig, "algorithm: ES256}", "algorithm: ES256, publish_delay: 10m}", 1)
+	rejectingConfig, unreachableConfig := configWithVault(vault), configWithVault(unreachable)
+	shortDelay := strings.Replace(unreachableConfig, "algorithm: ES256}", "algorithm: ES256, publish_delay: 10m}", 1)
 
 	for name, c := range map[string]struct {
 		files        map[string]string
@@ -36,8 +36,8 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 		"publish_delay too short": {
 			files: map[string]string{"signet.yaml": shortDelay, "token": "x"},
 			wantFindings: []string{
-				// 1h5m20s is jwks_max_age 5m + stale_if_error 1h + refresh_interval 10s + 2
-				// * clock_skew 5s.
+				// 1h5m20s = jwks_max_age (5m) + stale_if_error (1h) + refresh_interval (10s)
+				// + twice clock_skew (5s).
 				"signet.yaml:4: rings[0].publish_delay: 10m is shorter than a verifier may cache the JWKS", "set publish_delay to 1h5m20s or more",
 				"unknown  vault: not checked, because the configuration is invalid", "0 checks passed, ",
 			},
@@ -47,11 +47,11 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 			wantFindings: []string{"fail     "},
 		},
 		"missing secret": {
-			files:        map[string]string{"signet.yaml": deadConfig},
+			files:        map[string]string{"signet.yaml": unreachableConfig},
 			wantFindings: []string{"vault.auth.token", "unknown  vault: not checked, because required files are unusable"},
 		},
 		"rejected token": {
-			files:        map[string]string{"signet.yaml": rejecting, "token": "x"},
+			files:        map[string]string{"signet.yaml": rejectingConfig, "token": "x"},
 			wantFindings: []string{"fail     issuer: Vault rejected the credentials under vault.auth"},
 		},
 	} {
@@ -66,7 +66,7 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 		wantError string
 	}{
 		"unreachable Vault": {
-			files:     map[string]string{"signet.yaml": deadConfig, "token": "x"},
+			files:     map[string]string{"signet.yaml": unreachableConfig, "token": "x"},
 			wantError: "cannot query Vault (vault.address is " + unreachable,
 		},
 		"no configuration": {files: nil, wantError: "signet.yaml"},

@@ -18,7 +18,7 @@ import (
 
 // A key that several JWT profiles share must appear once, with the distinct kids of each
 // version.
-func TestProfilesThatShareAKey(t *testing.T) {
+func TestProfilesSharingKey(t *testing.T) {
 	t.Parallel()
 	cfg := &config.Config{JWTs: []signer.Profile{
 		{Name: "a", Key: "shared", Version: 1, KID: "kid-a"},
@@ -39,10 +39,10 @@ func TestProfilesThatShareAKey(t *testing.T) {
 // Printed paths must be resolved relative to signet.yaml, not to the working directory.
 func TestVaultInitResolvesRelativePaths(t *testing.T) {
 	const (
-		tokenLogin   = "auth: {method: token, token: {file: token}}"
-		appRoleLogin = "auth: {method: approle, role_id: {file: credentials/role_id}, secret_id: {file: credentials/secret_id}}"
+		tokenAuth   = "auth: {method: token, token: {file: token}}"
+		appRoleAuth = "auth: {method: approle, role_id: {file: credentials/role_id}, secret_id: {file: credentials/secret_id}}"
 	)
-	config := strings.Replace(clitest.ValidConfig, tokenLogin, appRoleLogin, 1)
+	config := strings.Replace(clitest.ValidConfig, tokenAuth, appRoleAuth, 1)
 	configDir := clitest.NewDir(t, map[string]string{"signet.yaml": config})
 	clitest.ClearVaultToken(t) // so that the command prints a script
 	t.Chdir(filepath.Dir(configDir))
@@ -53,7 +53,7 @@ func TestVaultInitResolvesRelativePaths(t *testing.T) {
 	}
 }
 
-// alwaysSealed is more requests than any test sends to a FakeVault.
+// alwaysSealed keeps a FakeVault sealed for more requests than any test sends.
 const alwaysSealed = 1 << 30
 
 // vaultInitEnv is the environment of `signet vault init`. Empty fields are unset.
@@ -210,12 +210,12 @@ func TestVaultInitWaits(t *testing.T) {
 func TestCertificateBindings(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"issuer.pem": "issuer cert", "keeper.pem": "keeper cert"})
-	byCert := config.Auth{Method: config.AuthCert}
+	certAuth := config.Auth{Method: config.AuthCert}
 	for name, keeper := range map[string]*config.Keeper{
-		"keeper section":    {Auth: byCert},
+		"keeper section":    {Auth: certAuth},
 		"no keeper section": nil,
 	} {
-		cfg := &config.Config{Vault: config.Vault{Auth: byCert}, Keeper: keeper}
+		cfg := &config.Config{Vault: config.Vault{Auth: certAuth}, Keeper: keeper}
 		var o vaultinit.Config
 		flags := workloadFlags{issuer: filepath.Join(dir, "issuer.pem"), keeper: filepath.Join(dir, "keeper.pem")}
 		if err := flags.apply(&o, cfg); err != nil {

@@ -133,8 +133,8 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 func TestTokenErrors(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "no JWT"})
-	bySecret := "--client orders --client-secret-file " + dir + "/secret"
-	byAssertion := "--assertion-file " + dir + "/jwt"
+	secretFlags := "--client orders --client-secret-file " + dir + "/secret"
+	assertionFlags := "--assertion-file " + dir + "/jwt"
 	closed := "http://" + clitest.ClosedAddr(t)
 	untrusted := httptest.NewTLSServer(clitest.Respond(200, "{}"))
 	t.Cleanup(untrusted.Close)
@@ -148,35 +148,35 @@ func TestTokenErrors(t *testing.T) {
 		code          int
 		wantError     string
 	}{
-		"no issuer":             {"", bySecret, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
-		"issuer with a query":   {closed + "/?a=b", bySecret, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"no issuer":             {"", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"issuer with a query":   {closed + "/?a=b", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
 		"secret without client": {closed, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
-		"secret and assertion":  {closed, bySecret + " " + byAssertion, clitest.ExitUsage, "cannot be combined with --assertion-file"},
-		"--out is the secret":   {closed, bySecret + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
-		"empty profile":         {closed, bySecret + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
+		"secret and assertion":  {closed, secretFlags + " " + assertionFlags, clitest.ExitUsage, "cannot be combined with --assertion-file"},
+		"--out is the secret":   {closed, secretFlags + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
+		"empty profile":         {closed, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
 
 		"no assertion":    {closed, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory; pass another --assertion-file"},
 		"empty secret":    {closed, "--client orders --client-secret-file " + dir + "/empty", clitest.ExitFailed, "/empty is empty"},
-		"invalid CA file": {untrusted.URL, bySecret + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
+		"invalid CA file": {untrusted.URL, secretFlags + " --ca-cert " + dir + "/text", clitest.ExitFailed, "no certificate in "},
 
-		"no server":             {closed, bySecret, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
-		"untrusted certificate": {untrusted.URL, bySecret, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; pass the PEM file of its CA with --ca-cert"},
-		"not Signet":            {serving(404, "<html>"), bySecret, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL"},
-		"wrong path":            {serving(404, `{"error":"not_found","detail":"there is nothing at this path"}`), bySecret, clitest.ExitFailed, "--issuer must be Signet's own URL"},
+		"no server":             {closed, secretFlags, clitest.ExitFailed, "connection refused; check that --issuer is correct"},
+		"untrusted certificate": {untrusted.URL, secretFlags, clitest.ExitFailed, "not trusted: x509: certificate signed by unknown authority; pass the PEM file of its CA with --ca-cert"},
+		"not Signet":            {serving(404, "<html>"), secretFlags, clitest.ExitFailed, "returned 404 without a valid token response: --issuer must be Signet's own URL"},
+		"wrong path":            {serving(404, `{"error":"not_found","detail":"there is nothing at this path"}`), secretFlags, clitest.ExitFailed, "--issuer must be Signet's own URL"},
 		"redirect": {newTokenEndpoint(t, func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, untrusted.URL, http.StatusTemporaryRedirect)
-		}), bySecret, clitest.ExitFailed, "returned 307"},
+		}), secretFlags, clitest.ExitFailed, "returned 307"},
 
-		"wrong secret":     {serving(401, rejection), bySecret, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"; check the client's entry`},
-		"unknown workload": {serving(401, rejection), byAssertion, clitest.ExitFailed, "that it matches this workload"},
+		"wrong secret":     {serving(401, rejection), secretFlags, clitest.ExitFailed, `rejected the request with "invalid_client": "client authentication failed"; check the client's entry`},
+		"unknown workload": {serving(401, rejection), assertionFlags, clitest.ExitFailed, "that it matches this workload"},
 		"control characters in the error": {
 			serving(400, `{"error":"invalid_scope","error_description":"not \u001b[31mallowed"}`),
-			bySecret, clitest.ExitFailed, `"invalid_scope": "not \x1b[31mallowed"; check the client's entry`,
+			secretFlags, clitest.ExitFailed, `"invalid_scope": "not \x1b[31mallowed"; check the client's entry`,
 		},
 
-		"outage":             {serving(503, `{"error":"temporarily_unavailable","error_description":"try later"}`), bySecret, clitest.ExitFailed, `returned 503: "try later"`},
-		"proxy outage":       {serving(502, "<html>"), bySecret, clitest.ExitFailed, `returned 502: "Bad Gateway"`},
-		"missing expires_in": {serving(200, `{"access_token":"x"}`), bySecret, clitest.ExitFailed, "returned 200 without a valid"},
+		"outage":             {serving(503, `{"error":"temporarily_unavailable","error_description":"try later"}`), secretFlags, clitest.ExitFailed, `returned 503: "try later"`},
+		"proxy outage":       {serving(502, "<html>"), secretFlags, clitest.ExitFailed, `returned 502: "Bad Gateway"`},
+		"missing expires_in": {serving(200, `{"access_token":"x"}`), secretFlags, clitest.ExitFailed, "returned 200 without a valid"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -330,11 +330,11 @@ func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 func TestTokenFileInitialFailure(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
-	rejects := newTokenEndpoint(t, clitest.Respond(401, `{"error":"invalid_client","error_description":"no"}`))
-	grants := newTokenEndpoint(t, clitest.Respond(200, `{"access_token":"abc","expires_in":1}`))
+	rejecting := newTokenEndpoint(t, clitest.Respond(401, `{"error":"invalid_client","error_description":"no"}`))
+	granting := newTokenEndpoint(t, clitest.Respond(200, `{"access_token":"abc","expires_in":1}`))
 	for _, c := range []struct{ issuer, file, wantError string }{
-		{issuer: rejects, file: dir + "/token", wantError: "invalid_client"},
-		{issuer: grants, file: "/nowhere/token", wantError: "/nowhere"},
+		{issuer: rejecting, file: dir + "/token", wantError: "invalid_client"},
+		{issuer: granting, file: "/nowhere/token", wantError: "/nowhere"},
 	} {
 		_, stderr := signet.Run(t, clitest.ExitFailed, "token", "--issuer", c.issuer, "--assertion-file", dir+"/jwt", "--out", c.file)
 		clitest.WantContains(t, stderr, c.wantError)
@@ -348,15 +348,15 @@ func TestRenewalAndRetryDelays(t *testing.T) {
 		if d := renewAfter(ttl); d < ttl/2 || d > ttl*2/3+time.Second {
 			t.Fatalf("renewAfter(%v) = %v, want one half to two thirds of that", ttl, d)
 		}
-		for failures, longest := range map[int]time.Duration{
+		for failures, backoff := range map[int]time.Duration{
 			0:    time.Second,
 			1:    2 * time.Second,
 			5:    32 * time.Second,
 			6:    time.Minute,
 			1000: time.Minute,
 		} {
-			if d := retryAfter(failures); d <= longest/2 || d > longest {
-				t.Fatalf("retryAfter(%d) = %v, want %v to %v", failures, d, longest/2, longest)
+			if d := retryAfter(failures); d <= backoff/2 || d > backoff {
+				t.Fatalf("retryAfter(%d) = %v, want %v to %v", failures, d, backoff/2, backoff)
 			}
 		}
 	}
