@@ -135,7 +135,7 @@ func (r *redis) Read(_ context.Context, kids ...string) (map[string]redisstate.K
 type fixture struct {
 	t       *testing.T
 	now     time.Time
-	clock   sync.Mutex // guards now against Vault's background reads
+	mu      sync.Mutex // guards now against Vault's background reads
 	vault   *vaulttest.Fake
 	redis   *redis
 	retired vaulttest.Retirements
@@ -164,8 +164,8 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 		},
 	}
 	f.vault = vaulttest.New(func() time.Time {
-		f.clock.Lock()
-		defer f.clock.Unlock()
+		f.mu.Lock()
+		defer f.mu.Unlock()
 		return f.now
 	})
 	f.vault.Strict = true
@@ -188,8 +188,8 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 }
 
 func (f *fixture) advance(d time.Duration) {
-	f.clock.Lock()
-	defer f.clock.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.now = f.now.Add(d)
 }
 

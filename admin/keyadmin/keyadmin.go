@@ -75,9 +75,9 @@ var (
 
 // An Operator runs key ring commands. It is not safe for concurrent use.
 type Operator struct {
-	cfg       Config
-	paths     transit.Paths
-	constants transit.Deriver
+	cfg     Config
+	paths   transit.Paths
+	deriver transit.Deriver
 }
 
 // New returns an Operator without sending any requests.
@@ -94,7 +94,7 @@ func New(cfg Config) *Operator {
 		cfg.Shared.FirstSeen = otherVault{}
 	}
 	paths := transit.Paths{Mount: cfg.Mount}
-	return &Operator{cfg: cfg, paths: paths, constants: transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Emit}}
+	return &Operator{cfg: cfg, paths: paths, deriver: transit.Deriver{Vault: cfg.Vault, Paths: paths, Emit: cfg.Emit}}
 }
 
 const pollInterval = 500 * time.Millisecond

@@ -154,13 +154,13 @@ func TestListAges(t *testing.T) {
 	const rotationLimit = period + interval + 10*time.Minute
 	const twoYears = 17520 * time.Hour
 	for _, c := range []struct {
-		age  time.Duration
-		over lifecycle.AgeLimit
+		age   time.Duration
+		limit lifecycle.AgeLimit
 	}{
-		{age: rotationLimit, over: lifecycle.NoLimit},
-		{age: rotationLimit + time.Second, over: lifecycle.RotationPeriodLimit},
-		{age: twoYears, over: lifecycle.RotationPeriodLimit},
-		{age: twoYears + time.Second, over: lifecycle.CryptoperiodLimit},
+		{age: rotationLimit, limit: lifecycle.NoLimit},
+		{age: rotationLimit + time.Second, limit: lifecycle.RotationPeriodLimit},
+		{age: twoYears, limit: lifecycle.RotationPeriodLimit},
+		{age: twoYears + time.Second, limit: lifecycle.CryptoperiodLimit},
 	} {
 		f := newFixture(t)
 		f.vault.SetCreationTime("es", 1, f.now.Add(-c.age))
@@ -168,8 +168,8 @@ func TestListAges(t *testing.T) {
 		if *v.Age != keyadmin.Seconds(c.age) {
 			t.Errorf("got age %v, want %v", time.Duration(*v.Age), c.age)
 		}
-		if v.ExceededLimit != c.over {
-			t.Errorf("at age %v: got limit %q, want %q", c.age, v.ExceededLimit, c.over)
+		if v.ExceededLimit != c.limit {
+			t.Errorf("at age %v: got limit %q, want %q", c.age, v.ExceededLimit, c.limit)
 		}
 		f.vault.Rotate("es")
 		f.advance(delay)

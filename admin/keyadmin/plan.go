@@ -184,26 +184,26 @@ type RetireOptions struct {
 // Without force, this takes two runs. The first raises min_encryption_version, so that the
 // older versions stop signing. The second raises min_decryption_version once the maximum
 // token lifetime plus a margin has passed, at [Plan.RetryAt].
-func (o *Operator) PlanRetire(ctx context.Context, r RetireOptions) (*Plan, error) {
-	return o.plan(ctx, r.Ring, func(state *ringState, p *Plan) error {
+func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, error) {
+	return o.plan(ctx, opts.Ring, func(state *ringState, p *Plan) error {
 		signing := state.SigningVersion()
 		switch {
 		case signing == 0:
 			return fmt.Errorf("%w: ring %q has no signing version, because all versions are revoked; run `signet keys revoke` to add one", ErrRejected, p.Ring)
-		case r.To < 0 || r.To > state.Key.Latest:
-			return fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, p.Ring, r.To, state.Key.Latest)
-		case r.To > signing:
+		case opts.To < 0 || opts.To > state.Key.Latest:
+			return fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, p.Ring, opts.To, state.Key.Latest)
+		case opts.To > signing:
 			return fmt.Errorf("%w: ring %q signs with version %d, and verifiers may not know version %d yet; in an emergency, use `signet keys revoke`",
-				ErrRejected, p.Ring, signing, r.To)
-		case r.To == 0:
-			r.To = signing // persists in r, so replanning keeps the target even if the signing version changes
+				ErrRejected, p.Ring, signing, opts.To)
+		case opts.To == 0:
+			opts.To = signing // persists in opts, so replanning keeps the target even if the signing version changes
 		}
-		if r.To > state.Key.MinLive() {
-			o.retire(state, p, &r)
+		if opts.To > state.Key.MinLive() {
+			o.retire(state, p, &opts)
 			return nil
 		}
-		state.notes.add("ring %s: all versions below %d are already retired", p.Ring, r.To)
-		if next := state.NextVersion(r.To); next != 0 {
+		state.notes.add("ring %s: all versions below %d are already retired", p.Ring, opts.To)
+		if next := state.NextVersion(opts.To); next != 0 {
 			if from := state.SignsFrom(next); !from.At.IsZero() {
 				state.notes.add("ring %s: version %d signs from %s; older versions can be retired after that", p.Ring, next, formatTime(from.At))
 			}
@@ -212,13 +212,13 @@ func (o *Operator) PlanRetire(ctx context.Context, r RetireOptions) (*Plan, erro
 	})
 }
 
-func (o *Operator) retire(state *ringState, p *Plan, r *RetireOptions) {
+func (o *Operator) retire(state *ringState, p *Plan, opts *RetireOptions) {
 	wait := state.ExpiryWait()
-	older := versionRange(state.Key.MinLive(), r.To-1)
-	if state.Key.MinEncryption < r.To { // Vault may still sign with the older versions
-		effect := fmt.Sprintf("versions below %d stop signing; no tokens are invalidated", r.To)
-		p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: r.To}, effect)
-		if !r.Force { // the first of two runs
+	older := versionRange(state.Key.MinLive(), opts.To-1)
+	if state.Key.MinEncryption < opts.To { // Vault may still sign with the older versions
+		effect := fmt.Sprintf("versions below %d stop signing; no tokens are invalidated", opts.To)
+		p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: opts.To}, effect)
+		if !opts.Force { // the first of two runs
 			if !state.deactivationRecorded {
 				p.block("the deactivation time cannot be recorded without Redis, so it will be unknown when %s can be retired", older)
 			}
@@ -227,7 +227,7 @@ func (o *Operator) retire(state *ringState, p *Plan, r *RetireOptions) {
 		}
 		p.block("live tokens of %s would be invalidated: a token signed just now is valid for up to %v", older, wait)
 	} else { // the older versions are already deactivated
-		due := state.RetiresAt(r.To - 1)
+		due := state.RetiresAt(opts.To - 1)
 		if due.At.IsZero() {
 			p.block("live tokens of %s may be invalidated: %s", older, due.Reason)
 		} else if due.At.After(state.Now) {
@@ -235,9 +235,9 @@ func (o *Operator) retire(state *ringState, p *Plan, r *RetireOptions) {
 			p.RetryAt = due.At
 		}
 	}
-	p.Removed = state.below(r.To)
+	p.Removed = state.below(opts.To)
 	effect := fmt.Sprintf("%s: removed from the JWKS, and introspection reports the tokens as inactive; lowering min_decryption_version reverses this", older)
-	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: r.To}, effect)
+	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: opts.To}, effect)
 }
 
 // PlanTrim plans permanently deleting all versions below min_decryption_version. The plan is

@@ -33,9 +33,9 @@ func (f *fixture) planRotate() *keyadmin.Plan {
 	return p
 }
 
-func (f *fixture) planRetire(r keyadmin.RetireOptions) *keyadmin.Plan {
+func (f *fixture) planRetire(opts keyadmin.RetireOptions) *keyadmin.Plan {
 	f.t.Helper()
-	p, err := f.operator().PlanRetire(f.t.Context(), r)
+	p, err := f.operator().PlanRetire(f.t.Context(), opts)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -484,12 +484,12 @@ func TestRetireResumesAfterAnyFailure(t *testing.T) {
 func retireWithFailure(t *testing.T, n int, responseLost bool, failure error) bool {
 	t.Helper()
 	f := twoVersions(t)
-	connection := f.failRequest(n, responseLost, failure)
-	f.cfg.Vault = connection
+	conn := f.failRequest(n, responseLost, failure)
+	f.cfg.Vault = conn
 	if err := f.forceRetire(); err != nil && !errors.Is(err, failure) {
 		t.Fatalf("request %d: %v", n, err)
 	}
-	failed := connection.Count >= n
+	failed := conn.Count >= n
 	if failed {
 		f.cfg.Vault = f.vault
 		if err := f.forceRetire(); err != nil {
@@ -560,7 +560,7 @@ func TestLaggingStandby(t *testing.T) {
 
 // The standby hides the latest version until the revocation has added another. The added version
 // must sign, not the hidden one.
-func TestRevokeBehindALaggingStandby(t *testing.T) {
+func TestRevokeWithLaggingStandby(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	lagging := &laggingVault{ReadWriter: f.vault, staleReads: 2} // for the plan and the first step

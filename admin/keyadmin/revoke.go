@@ -40,16 +40,16 @@ type Outcome struct {
 // A failed step does not stop the others, and all errors are joined.
 func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, error) {
 	out := &Outcome{SigningVersions: map[string]int{}, Removed: map[string][]vaultkeys.KeyVersion{}}
-	all := make([]*ringRevoker, 0, len(p.Rings))
+	revokers := make([]*ringRevoker, 0, len(p.Rings))
 	for i := range p.Rings {
-		all = append(all, &ringRevoker{o: o, plan: p.Rings[i], revokedKIDs: p.AllKIDs, lastSeen: "the ring could not be read"})
+		revokers = append(revokers, &ringRevoker{o: o, plan: p.Rings[i], revokedKIDs: p.AllKIDs, lastSeen: "the ring could not be read"})
 	}
 	o.awaitOtherPlans(ctx, p)
-	rejections := o.ensureSuccessors(ctx, all)
+	rejections := o.ensureSuccessors(ctx, revokers)
 	var errs []error
 	var skippedKIDs []string
 	var rings []*ringRevoker // not skipped
-	for i, r := range all {
+	for i, r := range revokers {
 		rejection := rejections[i]
 		if rejection != nil && !p.requested.Force && p.listsKIDOf(&r.plan) {
 			errs = append(errs, fmt.Errorf("ring %q was left unchanged, and its key still signs: %w", r.plan.Ring, rejection))
@@ -121,9 +121,9 @@ func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []RevokeOpti
 				runs = append(runs, ring.suspects(v.Version, false))
 				continue
 			}
-			if at := slices.Index(missing, v.KID); at >= 0 {
+			if idx := slices.Index(missing, v.KID); idx >= 0 {
 				kids = append(kids, v.KID)
-				missing = slices.Delete(missing, at, at+1)
+				missing = slices.Delete(missing, idx, idx+1)
 			}
 		}
 		if len(kids) > 0 {

@@ -178,7 +178,7 @@ func threeVersions(t *testing.T) *fixture {
 	return f
 }
 
-func TestRevokeNeverPromotesARevokedVersion(t *testing.T) {
+func TestRevokeNeverPromotesRevokedVersion(t *testing.T) {
 	t.Parallel()
 	for name, revokeKID := range map[string]func(f *fixture, kid string){
 		"in Redis":             func(f *fixture, kid string) { f.redis.revoked[kid] = redisstate.Revocation{} },
@@ -214,7 +214,7 @@ func TestRevokeInterrupted(t *testing.T) {
 				}
 				// A revocation makes at least two writes, with a read before each and one at the end.
 				if interrupted := n - 1; interrupted < 5 {
-					t.Errorf("only %d requests were interrupted", interrupted)
+					t.Errorf("interrupted %d requests, want at least 5", interrupted)
 				}
 			})
 		}
@@ -244,15 +244,15 @@ func revokeInterrupted(t *testing.T, s keyadmin.RevokeOptions, n int, responseLo
 	}
 
 	f.cfg.Vault = f.vault
-	again := s
+	rerun := s
 	if s.Rotate {
-		again.Above = 3 // keeps the rerun from adding another version
+		rerun.Above = 3 // keeps the rerun from adding another version
 	}
 	if n%2 == 0 && !s.All {
 		// Alternate with rerunning by kid, which Vault may have stopped listing.
-		again = keyadmin.RevokeOptions{KIDs: []string{kid}, Rotate: s.Rotate, Above: again.Above}
+		rerun = keyadmin.RevokeOptions{KIDs: []string{kid}, Rotate: s.Rotate, Above: rerun.Above}
 	}
-	if _, _, err := f.revoke(again); err != nil {
+	if _, _, err := f.revoke(rerun); err != nil {
 		t.Fatal(err)
 	}
 	f.wantState("es", want)
@@ -375,7 +375,7 @@ func TestRevokeTimesOut(t *testing.T) {
 
 // After a rotation to the wrong key type, another rotation would be unusable too, so the ring must
 // be left unchanged.
-func TestRevokeAddsNoUnusableVersion(t *testing.T) {
+func TestRevokeDoesNotAddUnusableVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.vault.RotateTo("es", "rsa-2048")
@@ -433,7 +433,7 @@ func TestRevokeWithoutRedis(t *testing.T) {
 }
 
 // Version 3 was on the revocation list at planning time, so it must not sign.
-func TestRevokeWhenRedisFailsAfterThePlan(t *testing.T) {
+func TestRevokeWhenRedisFailsAfterPlanning(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	f.redis.revoked[f.kid("es", 3)] = redisstate.Revocation{}
@@ -451,7 +451,7 @@ func TestRevokeWhenRedisFailsAfterThePlan(t *testing.T) {
 }
 
 // No new version is needed if the suspect is already retired, or if Above accepts version 3.
-func TestRevokeWithoutRedisAddsNoVersion(t *testing.T) {
+func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		retired  bool
@@ -503,7 +503,7 @@ func TestRevokeRetriesRevokedList(t *testing.T) {
 	f.wantRevokedKIDs(kid)
 }
 
-func TestRevokeARestoredBackup(t *testing.T) {
+func TestRevokeRestoredBackup(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	backup := f.vault.Backup("es")

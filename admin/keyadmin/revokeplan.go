@@ -61,14 +61,14 @@ type AffectedVersion struct {
 }
 
 // PlanRevoke plans a revocation. After an interrupted run, it plans only the remaining steps.
-func (o *Operator) PlanRevoke(ctx context.Context, s RevokeOptions) (*RevocationPlan, error) {
-	found, err := o.findSuspects(ctx, s)
+func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*RevocationPlan, error) {
+	found, err := o.findSuspects(ctx, opts)
 	// Revoke whichever rings are readable. A kid can be revoked even if none is.
-	canRevokeSome := len(found) > 0 || len(s.KIDs) > 0
+	canRevokeSome := len(found) > 0 || len(opts.KIDs) > 0
 	if err != nil && (errors.Is(err, ErrInvalidArgument) || !canRevokeSome) {
 		return nil, err
 	}
-	p := &RevocationPlan{Rings: found, Incomplete: err, requested: s}
+	p := &RevocationPlan{Rings: found, Incomplete: err, requested: opts}
 	if err != nil {
 		p.Notes.add("rings that could not be read are left unchanged: %v", err)
 	}
@@ -76,11 +76,11 @@ func (o *Operator) PlanRevoke(ctx context.Context, s RevokeOptions) (*Revocation
 	for i := range p.Rings {
 		o.planRing(p, &p.Rings[i], &r)
 	}
-	for _, kid := range s.KIDs {
+	for _, kid := range opts.KIDs {
 		if slices.Contains(p.suspectKIDs, kid) {
 			continue
 		}
-		if isDenied(err) && !s.Force {
+		if isDenied(err) && !opts.Force {
 			p.SkippedKIDs = append(p.SkippedKIDs, kid)
 			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("kid %s was not revoked, because it may be its ring's only signing key: "+
 				"--force revokes it anyway, and the ring then cannot issue tokens until it has a new version", kid))

@@ -174,7 +174,7 @@ func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 // min_decryption_version rises, before they are deleted.
 func (r *ringRevoker) addRemoved(versions []vaultkeys.KeyVersion) {
 	seen := func(v vaultkeys.KeyVersion) bool {
-		return slices.ContainsFunc(r.removed, func(d vaultkeys.KeyVersion) bool { return d.Version == v.Version && d.KID == v.KID })
+		return slices.ContainsFunc(r.removed, func(other vaultkeys.KeyVersion) bool { return other.Version == v.Version && other.KID == v.KID })
 	}
 	added := slices.DeleteFunc(slices.Clone(versions), seen)
 	r.o.logPublicKeys(r.plan.Ring, added)

@@ -102,11 +102,11 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 		state.notes.add("%v; Signet does not use it", read.Unusable[number])
 	}
 	state.revoked = o.readRevoked(ctx, &state.notes)
-	failed := state.SyncShared(ctx, &o.cfg.Shared, now)
-	state.deactivationRecorded = failed.Deactivation == nil
-	state.notes.addUnknown("the time when min_encryption_version was raised cannot be recorded", failed.Deactivation)
-	state.notes.addUnknown(timesUnknown, failed.FirstSeen)
-	state.notes.addUnknown(kidsUnknown, failed.KIDs)
+	errs := state.SyncShared(ctx, &o.cfg.Shared, now)
+	state.deactivationRecorded = errs.Deactivation == nil
+	state.notes.addUnknown("the time when min_encryption_version was raised cannot be recorded", errs.Deactivation)
+	state.notes.addUnknown(timesUnknown, errs.FirstSeen)
+	state.notes.addUnknown(kidsUnknown, errs.KIDs)
 	if ring.Algorithm.Symmetric() {
 		if err := o.computeKIDs(ctx, state, now); err != nil {
 			return nil, fmt.Errorf("reading ring %q: %w", ring.Name, err)
@@ -221,7 +221,7 @@ func (o *Operator) computeKID(ctx context.Context, state *ringState, version int
 	if version < state.Key.MinEncryption {
 		return "", nil
 	}
-	kid, err := vaultkeys.SymmetricKID(ctx, &o.constants, state.Config.Name, version)
+	kid, err := vaultkeys.SymmetricKID(ctx, &o.deriver, state.Config.Name, version)
 	if errors.Is(err, vaultapi.ErrPermissionDenied) || errors.Is(err, vaultapi.ErrVersionRejected) {
 		return "", nil
 	}

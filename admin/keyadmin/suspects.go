@@ -30,24 +30,24 @@ type RevokeOptions struct {
 	Force bool
 }
 
-// allVersions reports whether s selects all versions, without an upper bound.
-func (s RevokeOptions) allVersions() bool { return s.All && s.Version == 0 }
+// allVersions reports whether opts selects all versions, without an upper bound.
+func (opts RevokeOptions) allVersions() bool { return opts.All && opts.Version == 0 }
 
-func (s RevokeOptions) validate() error {
-	aboveWithoutRotate := s.Above != 0 && !s.Rotate
+func (opts RevokeOptions) validate() error {
+	aboveWithoutRotate := opts.Above != 0 && !opts.Rotate
 	switch {
-	case s.Version < 0:
-		return fmt.Errorf("%w: version %d", ErrInvalidArgument, s.Version)
-	case s.Above < 0 || aboveWithoutRotate:
+	case opts.Version < 0:
+		return fmt.Errorf("%w: version %d", ErrInvalidArgument, opts.Version)
+	case opts.Above < 0 || aboveWithoutRotate:
 		return fmt.Errorf("%w: --above requires --rotate and a positive version", ErrInvalidArgument)
-	case s.Above > 0 && s.All && s.Ring == "":
+	case opts.Above > 0 && opts.All && opts.Ring == "":
 		return fmt.Errorf("%w: --above requires --ring", ErrInvalidArgument)
-	case len(s.KIDs) > 0 && (s.All || s.Ring != "" || s.Version != 0):
+	case len(opts.KIDs) > 0 && (opts.All || opts.Ring != "" || opts.Version != 0):
 		return fmt.Errorf("%w: --kid cannot be combined with --ring, --version or --all", ErrInvalidArgument)
-	case len(s.KIDs) == 0 && !s.All && s.Version == 0:
+	case len(opts.KIDs) == 0 && !opts.All && opts.Version == 0:
 		return fmt.Errorf("%w: specify --kid KID, --ring RING --version N, or --all", ErrInvalidArgument)
 	}
-	for _, kid := range s.KIDs {
+	for _, kid := range opts.KIDs {
 		if !signer.IsKID(kid) { // revocation is permanent, so keep typos off the list
 			return fmt.Errorf("%w: %q is not a Signet kid (43 base64url characters, ending in one of AEIMQUYcgkosw048); to revoke a key in keys.former, remove it from that file and restart the replicas", ErrInvalidArgument, kid)
 		}
@@ -60,15 +60,15 @@ func (s RevokeOptions) validate() error {
 //
 // Revocation is urgent, so if some rings are unreadable it returns the others along with the
 // joined errors.
-func (o *Operator) findSuspects(ctx context.Context, s RevokeOptions) ([]RingRevocation, error) {
-	if err := s.validate(); err != nil {
+func (o *Operator) findSuspects(ctx context.Context, opts RevokeOptions) ([]RingRevocation, error) {
+	if err := opts.validate(); err != nil {
 		return nil, err
 	}
 	states := map[string]*ringState{} // by name; nil for an unreadable ring
 	var readErr error
-	singleRing := len(s.KIDs) == 0 && (s.Ring != "" || s.Version != 0) // a kid may be in any ring
+	singleRing := len(opts.KIDs) == 0 && (opts.Ring != "" || opts.Version != 0) // a kid may be in any ring
 	if singleRing {
-		ring, err := o.ring(s.Ring)
+		ring, err := o.ring(opts.Ring)
 		if err != nil {
 			return nil, err
 		}
@@ -82,15 +82,15 @@ func (o *Operator) findSuspects(ctx context.Context, s RevokeOptions) ([]RingRev
 		if state == nil {
 			continue
 		}
-		ring, err := o.findInRing(ctx, state, s)
+		ring, err := o.findInRing(ctx, state, opts)
 		if err != nil {
 			return nil, err
 		}
 		found = append(found, ring)
 	}
 	for i := range found {
-		readErr = errors.Join(readErr, o.dropUnverifiedKIDs(ctx, &found[i], states, s))
-		if len(s.KIDs) > 0 {
+		readErr = errors.Join(readErr, o.dropUnverifiedKIDs(ctx, &found[i], states, opts))
+		if len(opts.KIDs) > 0 {
 			found[i].UpTo = highest(found[i].SuspectVersions)
 		}
 	}
@@ -98,26 +98,26 @@ func (o *Operator) findSuspects(ctx context.Context, s RevokeOptions) ([]RingRev
 	return slices.DeleteFunc(found, hasNoSuspect), readErr
 }
 
-// findInRing returns the suspect versions of one ring. If s lists kids, UpTo stays 0, because it
+// findInRing returns the suspect versions of one ring. If opts lists kids, UpTo stays 0, because it
 // depends on which of them are verified.
-func (o *Operator) findInRing(ctx context.Context, state *ringState, s RevokeOptions) (RingRevocation, error) {
-	ring := RingRevocation{Ring: state.Config.Name, UpTo: s.Version, state: state}
+func (o *Operator) findInRing(ctx context.Context, state *ringState, opts RevokeOptions) (RingRevocation, error) {
+	ring := RingRevocation{Ring: state.Config.Name, UpTo: opts.Version, state: state}
 	switch {
-	case len(s.KIDs) > 0:
-		for _, kid := range s.KIDs {
+	case len(opts.KIDs) > 0:
+		for _, kid := range opts.KIDs {
 			ring.SuspectVersions = append(ring.SuspectVersions, state.byKID(kid)...)
 		}
-	case s.Version > state.Key.Latest:
-		return ring, fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, ring.Ring, s.Version, state.Key.Latest)
-	case s.Above > state.Key.Latest:
-		return ring, fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, ring.Ring, s.Above, state.Key.Latest)
-	case s.All:
-		if s.allVersions() {
+	case opts.Version > state.Key.Latest:
+		return ring, fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, ring.Ring, opts.Version, state.Key.Latest)
+	case opts.Above > state.Key.Latest:
+		return ring, fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, ring.Ring, opts.Above, state.Key.Latest)
+	case opts.All:
+		if opts.allVersions() {
 			ring.UpTo = o.newestSuspect(ctx, state)
 		}
 		ring.SuspectVersions = state.below(ring.UpTo + 1)
 	default:
-		ring.SuspectVersions = state.byNumber(s.Version)
+		ring.SuspectVersions = state.byNumber(opts.Version)
 	}
 	return ring, nil
 }
@@ -178,7 +178,7 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 // Redis could otherwise get an uncompromised key permanently revoked.
 //
 // The version stays suspect without its kid, unless it was selected only by that kid.
-func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, s RevokeOptions) error {
+func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, opts RevokeOptions) error {
 	var errs []error
 	var kept []vaultkeys.KeyVersion
 	for _, v := range ring.SuspectVersions {
@@ -187,8 +187,8 @@ func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation,
 			errs = append(errs, err)
 		}
 		fromRedis := v.KIDFrom != vaultkeys.FromVault && v.KID != ""
-		if fromRedis && !ring.state.verifyKID(&v, states, s) {
-			if len(s.KIDs) > 0 {
+		if fromRedis && !ring.state.verifyKID(&v, states, opts) {
+			if len(opts.KIDs) > 0 {
 				continue // selected only by this kid
 			}
 			v.KID = ""
@@ -220,10 +220,10 @@ func (o *Operator) readRemaining(ctx context.Context, states map[string]*ringSta
 	return errors.Join(errs...)
 }
 
-func (s *RevokeOptions) covers(ring string, version int) bool {
-	isRing := s.Ring == "" || s.Ring == ring
-	inRange := s.Version == 0 || version <= s.Version
-	return s.All && isRing && inRange
+func (opts *RevokeOptions) covers(ring string, version int) bool {
+	isRing := opts.Ring == "" || opts.Ring == ring
+	inRange := opts.Version == 0 || version <= opts.Version
+	return opts.All && isRing && inRange
 }
 
 // verifyKID reports whether a kid known only from Redis is safe to revoke, because no other key
@@ -233,13 +233,13 @@ func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states map[string]*ri
 	if v.KIDFrom == vaultkeys.FromRevocation {
 		states = nil // already revoked, so there is nothing to protect
 	}
-	for name, compared := range states {
-		if compared == nil {
+	for name, otherRing := range states {
+		if otherRing == nil {
 			state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault, and could belong to the unreadable ring %s, so it is not revoked",
 				ring, v.KID, v.Version, v.KIDFrom, name)
 			return false
 		}
-		for _, other := range compared.ListedVersions {
+		for _, other := range otherRing.ListedVersions {
 			if other.KID != v.KID {
 				continue
 			}

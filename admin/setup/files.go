@@ -23,17 +23,17 @@ func (f Files) Write(dir string) error {
 		if name == configurationFile {
 			continue
 		}
-		if err := f.writeOne(dir, name); err != nil {
+		if err := f.writeFile(dir, name); err != nil {
 			return err
 		}
 	}
 	if _, ok := f[configurationFile]; !ok {
 		return nil
 	}
-	return f.writeOne(dir, configurationFile)
+	return f.writeFile(dir, configurationFile)
 }
 
-func (f Files) writeOne(dir, name string) error {
+func (f Files) writeFile(dir, name string) error {
 	path := filepath.Join(dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err

@@ -91,9 +91,9 @@ func (c *collector) addPath(path string) error {
 		return err
 	}
 	if !filepath.IsLocal(name) { // outside the directory: /pki/ca.pem becomes pki-ca.pem
-		nameInside := strings.ReplaceAll(strings.Trim(path, "/"), "/", "-")
-		c.text = strings.NewReplacer(path, nameInside, name, nameInside).Replace(c.text)
-		name = nameInside
+		localName := strings.ReplaceAll(strings.Trim(path, "/"), "/", "-")
+		c.text = strings.NewReplacer(path, localName, name, localName).Replace(c.text)
+		name = localName
 	}
 	return filepath.WalkDir(path, func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {

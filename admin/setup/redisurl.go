@@ -19,7 +19,7 @@ type redisServer struct {
 
 // redisServer parses o.Redis. Its errors never quote the URL, which may contain a password.
 func (o *Options) redisServer() (redisServer, error) {
-	malformed := badOption("--redis: want [USER@]HOST[:PORT], optionally prefixed with rediss:// or redis://; pass the password in REDIS_PASSWORD")
+	malformed := optionErrorf("--redis: want [USER@]HOST[:PORT], optionally prefixed with rediss:// or redis://; pass the password in REDIS_PASSWORD")
 	text := o.Redis
 	if !strings.Contains(text, "://") {
 		text = "//" + text
@@ -33,20 +33,20 @@ func (o *Options) redisServer() (redisServer, error) {
 	number, err := strconv.ParseUint(cmp.Or(database, "0"), 10, 32)
 	switch {
 	case password != "":
-		return redisServer{}, badOption("--redis: remove the password from the URL and pass it in REDIS_PASSWORD, because other users can read command lines")
+		return redisServer{}, optionErrorf("--redis: remove the password from the URL and pass it in REDIS_PASSWORD, because other users can read command lines")
 	case err != nil, u.Fragment != "", strings.Contains(u.Hostname(), ":") && !strings.HasPrefix(u.Host, "["):
 		return redisServer{}, malformed
 	case strings.Trim(u.Hostname(), "0123456789") == "", strings.Contains(u.Hostname(), ","): // a bare port, or a list of hosts
 		return redisServer{}, malformed
 	case number != 0:
-		return redisServer{}, badOption("--redis: Signet always uses database 0, and separates its keys from others with a prefix (set by --name): remove /%d", number)
+		return redisServer{}, optionErrorf("--redis: Signet always uses database 0, and separates its keys from others with a prefix (set by --name): remove /%d", number)
 	case u.RawQuery != "":
-		return redisServer{}, badOption("--redis: URL parameters are not supported: remove them, and use rediss:// for TLS and --redis-ca for a private CA")
+		return redisServer{}, optionErrorf("--redis: URL parameters are not supported: remove them, and use rediss:// for TLS and --redis-ca for a private CA")
 	}
 	user := u.User.Username()
 	if user != "" && o.RedisPassword == "" {
 		// Keep the user out of the error: redis-cli reads SECRET@HOST as a password, so it may be one.
-		return redisServer{}, badOption("--redis: the user needs a password, but REDIS_PASSWORD is not set (`sudo -E` preserves it)")
+		return redisServer{}, optionErrorf("--redis: the user needs a password, but REDIS_PASSWORD is not set (`sudo -E` preserves it)")
 	}
 	return redisServer{scheme: u.Scheme, user: user, address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultRedisPort))}, nil
 }

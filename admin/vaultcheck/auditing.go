@@ -49,21 +49,21 @@ func (c *checker) checkMount(ctx context.Context) error {
 	// "batch_results", or in "signature" for a single request.
 	c.checkUnhashedFields(where, "audit_non_hmac_response_keys", m.Config.ResponseKeys,
 		leak{
-			fields: []string{"hmac"}, what: "the refresh token secret",
+			fields: []string{"hmac"}, description: "the refresh token secret",
 			cleanup: "log out all users, because the log has exposed that secret (docs/vault.md)",
 		},
-		leak{fields: []string{"batch_results", "signature"}, what: signatures, cleanup: expire})
+		leak{fields: []string{"batch_results", "signature"}, description: signatures, cleanup: expire})
 	// In a request, "hmac" is the signature of an HS256 token being verified.
 	c.checkUnhashedFields(where, "audit_non_hmac_request_keys", m.Config.RequestKeys,
-		leak{fields: []string{"hmac"}, what: signatures, cleanup: expire})
+		leak{fields: []string{"hmac"}, description: signatures, cleanup: expire})
 	return nil
 }
 
 // A leak is a secret that reaches the audit log if one of fields is unhashed.
 type leak struct {
-	fields  []string
-	what    string // describes the secret
-	cleanup string // what to do about the existing log
+	fields      []string
+	description string // describes the secret
+	cleanup     string // what to do about the existing log
 }
 
 // The signing input is not secret, and for Ed25519 and HMAC it may be logged as "input". Anyone
@@ -84,7 +84,7 @@ func (c *checker) checkUnhashedFields(where, setting string, fields []string, le
 	for _, leak := range leaks {
 		found := slices.DeleteFunc(slices.Clone(fields), func(field string) bool { return !leak.has(field) })
 		c.expect(len(found) == 0, finding.Fail, where,
-			fmt.Sprintf("%s includes %s, so Vault's audit log contains %s", setting, join(found), leak.what),
+			fmt.Sprintf("%s includes %s, so Vault's audit log contains %s", setting, join(found), leak.description),
 			fmt.Sprintf("`vault write %s %s=%s`; then %s", where, setting, strings.Join(harmless, ","), leak.cleanup))
 	}
 }

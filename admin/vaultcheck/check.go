@@ -57,7 +57,7 @@ type Config struct {
 	Now func() time.Time
 }
 
-func (c *Config) defaults() {
+func (c *Config) setDefaults() {
 	if c.Setup.Keeper.Method == "" {
 		c.Setup.Keeper = c.Setup.Issuer
 	}
@@ -73,7 +73,7 @@ func (c *Config) vaultInit(flags string) string {
 // Run performs all checks. If Vault is unavailable, it returns an error along with the
 // findings so far.
 func Run(ctx context.Context, cfg Config) (Report, error) {
-	cfg.defaults()
+	cfg.setDefaults()
 	c := &checker{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, typeOK: map[string]bool{}}
 	for _, part := range []func(context.Context) error{c.checkIssuer, c.checkKeeper, c.checkMount, c.checkAuditDevices} {
 		if err := part(ctx); err != nil {
@@ -147,7 +147,7 @@ func (d tokenData) policies() []string {
 	return append(slices.Clone(d.Policies), d.IdentityPolicies...)
 }
 
-func (id *identity) root() bool { return slices.Contains(id.self.Policies, "root") }
+func (id *identity) isRoot() bool { return slices.Contains(id.self.Policies, "root") }
 
 // login checks an identity's token and, if connect is set, that its credentials work a
 // second time. It returns nil if Vault rejects the login.
@@ -190,9 +190,9 @@ func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transi
 }
 
 func (c *checker) checkToken(id *identity) {
-	c.expect(!id.root(), finding.Fail, id.Name, "uses a root token, which has every permission, so its restrictions were not checked",
+	c.expect(!id.isRoot(), finding.Fail, id.Name, "uses a root token, which has every permission, so its restrictions were not checked",
 		fmt.Sprintf("run %s to create an AppRole with only the policy %s, and set its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Policy, id.Setting))
-	if id.root() {
+	if id.isRoot() {
 		return // further findings would only repeat this one
 	}
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil

@@ -17,24 +17,24 @@ import (
 )
 
 func TestCorrectSetup(t *testing.T) {
-	s := newFixture(t)
-	s.vault.Rotate("es")
-	s.vault.Rotate("es")
-	s.vault.Retire("es", 2) // versions 2 and 3 remain live
-	before := s.readKeys(t)
-	s.wantFindings(t)
-	if after := s.readKeys(t); !reflect.DeepEqual(before, after) {
+	f := newFixture(t)
+	f.vault.Rotate("es")
+	f.vault.Rotate("es")
+	f.vault.Retire("es", 2) // versions 2 and 3 remain live
+	before := f.readKeys(t)
+	f.wantFindings(t)
+	if after := f.readKeys(t); !reflect.DeepEqual(before, after) {
 		t.Errorf("the check changed keys: from\n%v\nto\n%v", before, after)
 	}
-	const manyChecks = 40 // fewer would mean that checks were skipped
-	if _, passed := s.run(t); passed < manyChecks {
-		t.Errorf("got %d passed checks, want at least %d", passed, manyChecks)
+	const minChecks = 40 // fewer would mean that checks were skipped
+	if _, passed := f.run(t); passed < minChecks {
+		t.Errorf("got %d passed checks, want at least %d", passed, minChecks)
 	}
-	for _, l := range []*fakeConn{s.issuer, s.keeper, s.operator} {
-		if len(l.derived) > 0 {
-			t.Errorf("Vault derived the refresh token secret or a kid at %q", l.derived)
+	for _, conn := range []*fakeConn{f.issuer, f.keeper, f.operator} {
+		if len(conn.derived) > 0 {
+			t.Errorf("Vault derived the refresh token secret or a kid at %q", conn.derived)
 		}
-		for _, path := range l.wrote {
+		for _, path := range conn.wrote {
 			for _, dangerous := range []string{"rotate", "export", "backup", "restore", "import", "policies"} {
 				if strings.Contains(path, dangerous) {
 					t.Errorf("the check tried %s", path)
@@ -46,19 +46,19 @@ func TestCorrectSetup(t *testing.T) {
 
 // A missing permission must be detected even when nothing is signed.
 func TestWithoutSignatures(t *testing.T) {
-	s := newFixture(t)
-	s.wantFindings(t)
-	if len(s.issuer.signed) != 3 {
-		t.Errorf("got signatures at %q, want one per ring", s.issuer.signed)
+	f := newFixture(t)
+	f.wantFindings(t)
+	if len(f.issuer.signed) != 3 {
+		t.Errorf("got signatures at %q, want one per ring", f.issuer.signed)
 	}
-	s.cfg.WithoutSignatures = true
-	s.issuer.signed = nil
-	s.wantFindings(t)
-	if len(s.issuer.signed) > 0 {
-		t.Errorf("got signatures at %q, want none", s.issuer.signed)
+	f.cfg.WithoutSignatures = true
+	f.issuer.signed = nil
+	f.wantFindings(t)
+	if len(f.issuer.signed) > 0 {
+		t.Errorf("got signatures at %q, want none", f.issuer.signed)
 	}
-	s.issuer.fail["transit/sign/es"] = vaultapi.ErrPermissionDenied
-	s.wantFindings(t, "fail transit/sign/es: Vault rejected a request that the issuer needs")
+	f.issuer.fail["transit/sign/es"] = vaultapi.ErrPermissionDenied
+	f.wantFindings(t, "fail transit/sign/es: Vault rejected a request that the issuer needs")
 }
 
 func TestFindings(t *testing.T) {
@@ -69,15 +69,15 @@ func TestFindings(t *testing.T) {
 		want   []string // finding prefixes
 	}{
 		"exportable and deletable key": {
-			mutate: func(s *fixture) { s.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, DeletionAllowed: true}) },
+			mutate: func(f *fixture) { f.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, DeletionAllowed: true}) },
 			want: []string{
 				"fail transit/keys/es: is exportable, so its private key can leave Vault; this cannot be undone: set a different key name under rings in signet.yaml, then run `signet vault init --config signet.yaml --narrow-policies`",
 				"warn transit/keys/es: can be deleted",
 			},
 		},
 		"MAC key allows export and backup": {
-			mutate: func(s *fixture) {
-				s.vault.SetFlags(macKey, vaulttest.KeyFlags{Exportable: true, PlaintextBackup: true})
+			mutate: func(f *fixture) {
+				f.vault.SetFlags(macKey, vaulttest.KeyFlags{Exportable: true, PlaintextBackup: true})
 			},
 			want: []string{
 				"fail transit/keys/signet-refresh: is exportable",
@@ -85,20 +85,20 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"wrong key type": {
-			mutate: func(s *fixture) { s.cfg.Setup.Rings[0].Algorithm = signer.ES512 },
+			mutate: func(f *fixture) { f.cfg.Setup.Rings[0].Algorithm = signer.ES512 },
 			want:   []string{`fail transit/keys/es: has type "ecdsa-p256", but the configuration requires "ecdsa-p521"`},
 		},
 		"missing key": {
-			mutate: func(s *fixture) { s.vault.DeleteKey("es") },
+			mutate: func(f *fixture) { f.vault.DeleteKey("es") },
 			want:   []string{"fail transit/keys/es: the key does not exist"},
 		},
 		"derived key": {
-			mutate: func(s *fixture) { s.issuer.extra["transit/keys/ed"] = map[string]any{"derived": true} },
+			mutate: func(f *fixture) { f.issuer.extra["transit/keys/ed"] = map[string]any{"derived": true} },
 			want:   []string{"fail transit/keys/ed: uses key derivation"},
 		},
 		"imported key without rotation": {
-			mutate: func(s *fixture) {
-				s.issuer.extra["transit/keys/ed"] = map[string]any{"imported_key": true, "imported_key_allow_rotation": false}
+			mutate: func(f *fixture) {
+				f.issuer.extra["transit/keys/ed"] = map[string]any{"imported_key": true, "imported_key_allow_rotation": false}
 			},
 			want: []string{
 				"warn transit/keys/ed: was imported, so its private key has been outside Vault",
@@ -106,62 +106,62 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"imported key with rotation": {
-			mutate: func(s *fixture) {
-				s.issuer.extra["transit/keys/ed"] = map[string]any{"imported_key": true, "imported_key_allow_rotation": true}
+			mutate: func(f *fixture) {
+				f.issuer.extra["transit/keys/ed"] = map[string]any{"imported_key": true, "imported_key_allow_rotation": true}
 			},
 			want: []string{"warn transit/keys/ed: was imported"},
 		},
 		"version older than two years": {
-			mutate: func(s *fixture) { s.vault.SetCreationTime("es", 1, s.now.Add(-twoYears-time.Hour)) },
+			mutate: func(f *fixture) { f.vault.SetCreationTime("es", 1, f.now.Add(-twoYears-time.Hour)) },
 			want:   []string{"warn transit/keys/es: its latest version 1 is 730 days old"},
 		},
 		"version exactly two years old": {
-			mutate: func(s *fixture) { s.vault.SetCreationTime("es", 1, s.now.Add(-twoYears)) },
+			mutate: func(f *fixture) { f.vault.SetCreationTime("es", 1, f.now.Add(-twoYears)) },
 		},
 		"rotated ring with version 1 retired": {
-			mutate: func(s *fixture) { s.vault.Rotate("es"); s.vault.Retire("es", 2) },
+			mutate: func(f *fixture) { f.vault.Rotate("es"); f.vault.Retire("es", 2) },
 		},
 		"rotated HS256 ring with version 1 retired": {
-			mutate: func(s *fixture) { s.vault.Rotate("hs"); s.vault.Retire("hs", 2) },
+			mutate: func(f *fixture) { f.vault.Rotate("hs"); f.vault.Retire("hs", 2) },
 		},
 		// The Date header has whole seconds, so the check uses the smallest possible offset.
 		"Vault's clock is 10 s behind": {
-			mutate: func(s *fixture) { s.vault.Skew(-10 * time.Second) },
+			mutate: func(f *fixture) { f.vault.Skew(-10 * time.Second) },
 			want:   []string{"fail clock: this host is 9s ahead of Vault, but clock_skew is 5s"},
 		},
 		"Vault's clock is 6 s ahead": {
-			mutate: func(s *fixture) { s.vault.Skew(6 * time.Second) },
+			mutate: func(f *fixture) { f.vault.Skew(6 * time.Second) },
 			want:   []string{"fail clock: this host is 6s behind Vault"},
 		},
 		"Vault's clock is ahead by the limit": {
-			mutate: func(s *fixture) { s.vault.Skew(5 * time.Second) },
+			mutate: func(f *fixture) { f.vault.Skew(5 * time.Second) },
 		},
 		"no Date header": {
-			mutate: func(s *fixture) { s.vault.OmitDate(true) },
+			mutate: func(f *fixture) { f.vault.OmitDate(true) },
 			want:   []string{"unknown clock: Vault's response has no Date header"},
 		},
 
 		// Strict makes the fake enforce the issuer's policy on signing requests.
 		"issuer can omit key_version": {
-			mutate: func(s *fixture) { s.vault.Strict = false },
+			mutate: func(f *fixture) { f.vault.Strict = false },
 			want: []string{
 				`fail transit/sign/es: the issuer can sign without pinning a key version, so the kid could be wrong: its policy allows requests with no key_version, key_version "0", key_version "" (its policies: signet-issuer)`,
 				"fail transit/sign/ed: the issuer can sign", "fail transit/hmac/hs: the issuer can sign", "fail transit/hmac/signet-refresh: the issuer can derive",
 			},
 		},
 		"issuer can derive from any label": {
-			mutate: func(s *fixture) { s.issuer.deny = nil },
+			mutate: func(f *fixture) { f.issuer.deny = nil },
 			want: []string{
 				"fail transit/hmac/signet-refresh: the issuer can derive values other than the refresh token secret: its policy allows requests with a different label",
 			},
 		},
 		"issuer cannot sign": {
-			mutate: func(s *fixture) { s.issuer.fail["transit/sign/es"] = denied },
+			mutate: func(f *fixture) { f.issuer.fail["transit/sign/es"] = denied },
 			want:   []string{"fail transit/sign/es: Vault rejected a request that the issuer needs"},
 		},
 		"issuer cannot derive": {
-			mutate: func(s *fixture) {
-				s.issuer.deny = func(path string, in map[string]any) bool {
+			mutate: func(f *fixture) {
+				f.issuer.deny = func(path string, in map[string]any) bool {
 					return strings.HasPrefix(path, "transit/hmac/") && in["input"] != nil
 				}
 			},
@@ -171,62 +171,62 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"issuer cannot verify HS256": {
-			mutate: func(s *fixture) { s.issuer.fail["transit/verify/hs"] = denied },
+			mutate: func(f *fixture) { f.issuer.fail["transit/verify/hs"] = denied },
 			want:   []string{"fail transit/verify/hs: Vault rejected a request that the issuer needs"},
 		},
 		// A policy denial is a 403, so a 400 counts as allowed, even without a key version.
 		"signing requests get a 400": {
-			mutate: func(s *fixture) { s.issuer.fail["transit/sign/es"] = vaultapi.ErrBadRequest },
+			mutate: func(f *fixture) { f.issuer.fail["transit/sign/es"] = vaultapi.ErrBadRequest },
 			want: []string{
 				"fail transit/sign/es: Vault rejected a request that the issuer needs (" + vaultapi.ErrBadRequest.Error() + "); compare the key with the configuration: `vault read transit/keys/es`",
 				"fail transit/sign/es: the issuer can sign without pinning",
 			},
 		},
 		"issuer cannot read a key": {
-			mutate: func(s *fixture) { s.issuer.fail["transit/keys/es"] = denied },
+			mutate: func(f *fixture) { f.issuer.fail["transit/keys/es"] = denied },
 			want:   []string{"fail transit/keys/es: the issuer cannot read it"},
 		},
 		"issuer cannot look up its token": {
-			mutate: func(s *fixture) { delete(s.issuer.stored, "auth/token/lookup-self") },
+			mutate: func(f *fixture) { delete(f.issuer.stored, "auth/token/lookup-self") },
 			want:   []string{"unknown issuer: its token cannot look itself up"},
 		},
 		"issuer cannot query its capabilities": {
-			mutate: func(s *fixture) { s.issuer.fail["sys/capabilities-self"] = denied },
+			mutate: func(f *fixture) { f.issuer.fail["sys/capabilities-self"] = denied },
 			want:   []string{"unknown issuer: its token cannot query sys/capabilities-self"},
 		},
 		"issuer has the default policy": {
-			mutate: func(s *fixture) { s.issuer.stored["auth/token/lookup-self"]["identity_policies"] = []string{"default"} },
+			mutate: func(f *fixture) { f.issuer.stored["auth/token/lookup-self"]["identity_policies"] = []string{"default"} },
 			want:   []string{"warn issuer: its token has the default policy"},
 		},
 		"issuer has a root token": {
-			mutate: func(s *fixture) {
-				s.issuer.stored["auth/token/lookup-self"] = tokenWith("root")
-				s.vault.Strict = false
+			mutate: func(f *fixture) {
+				f.issuer.stored["auth/token/lookup-self"] = tokenWith("root")
+				f.vault.Strict = false
 			},
 			want: []string{"fail issuer: uses a root token"},
 		},
 		"issuer's token never expires": {
-			mutate: func(s *fixture) {
-				s.issuer.stored["auth/token/lookup-self"] = map[string]any{"policies": []string{"signet-issuer"}}
+			mutate: func(f *fixture) {
+				f.issuer.stored["auth/token/lookup-self"] = map[string]any{"policies": []string{"signet-issuer"}}
 			},
 			want: []string{"fail issuer: its token never expires"},
 		},
 		// The last two capabilities are harmless: the issuer may read its policy and its keys.
 		"issuer has excess permissions": {
-			mutate: func(s *fixture) {
-				s.issuer.capabilities["transit/keys/es/rotate"] = []string{"update"}
-				s.issuer.capabilities["transit/keys/signet-refresh/rotate"] = []string{"create", "update"}
-				s.issuer.capabilities["sys/policies/acl/signet-issuer"] = []string{"read"}
-				s.issuer.capabilities["transit/keys/ed"] = []string{"list", "read"}
+			mutate: func(f *fixture) {
+				f.issuer.capabilities["transit/keys/es/rotate"] = []string{"update"}
+				f.issuer.capabilities["transit/keys/signet-refresh/rotate"] = []string{"create", "update"}
+				f.issuer.capabilities["sys/policies/acl/signet-issuer"] = []string{"read"}
+				f.issuer.capabilities["transit/keys/ed"] = []string{"list", "read"}
 			},
 			want: []string{
 				"fail issuer: can rotate a key: transit/keys/es/rotate (update), transit/keys/signet-refresh/rotate (create, update) (its policies: signet-issuer); `signet vault init --config signet.yaml --narrow-policies` rewrites the policy signet-issuer",
 			},
 		},
 		"issuer can select a hash by path": {
-			mutate: func(s *fixture) {
+			mutate: func(f *fixture) {
 				for _, path := range []string{"sign/es/sha3-224", "sign/es/sha3-256", "hmac/es/sha3-384", "sign/ed/sha3-512"} {
-					s.issuer.capabilities["transit/"+path] = []string{"update"}
+					f.issuer.capabilities["transit/"+path] = []string{"update"}
 				}
 			},
 			want: []string{
@@ -234,23 +234,23 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"keeper can sign without a hash": {
-			mutate: func(s *fixture) { s.keeper.capabilities["transit/sign/es/none"] = []string{"update"} },
+			mutate: func(f *fixture) { f.keeper.capabilities["transit/sign/es/none"] = []string{"update"} },
 			want:   []string{"fail keeper: can sign: transit/sign/es/none (update)"},
 		},
 		"issuer can read a backup": {
-			mutate: func(s *fixture) { s.issuer.capabilities["transit/backup/es"] = []string{"read"} },
+			mutate: func(f *fixture) { f.issuer.capabilities["transit/backup/es"] = []string{"read"} },
 			want:   []string{"fail issuer: can back up a key: transit/backup/es (read)"},
 		},
 		"issuer has an unknown capability": {
-			mutate: func(s *fixture) { s.issuer.capabilities["sys/seal"] = []string{"new"} },
+			mutate: func(f *fixture) { f.issuer.capabilities["sys/seal"] = []string{"new"} },
 			want:   []string{"fail issuer: can seal Vault or read its storage: sys/seal (new)"},
 		},
 
 		"no keeper": {
-			mutate: func(s *fixture) { s.cfg.Keeper = nil },
+			mutate: func(f *fixture) { f.cfg.Keeper = nil },
 		},
 		"keeper's policy allows every write": {
-			mutate: func(s *fixture) { s.keeper.deny = nil },
+			mutate: func(f *fixture) { f.keeper.deny = nil },
 			want: []string{
 				"fail transit/sign/es: the keeper can sign",
 				"fail transit/sign/ed: the keeper can sign",
@@ -261,26 +261,26 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"keeper can use the MAC key": {
-			mutate: func(s *fixture) { s.keeper.capabilities["transit/hmac/"+macKey] = []string{"update"} },
+			mutate: func(f *fixture) { f.keeper.capabilities["transit/hmac/"+macKey] = []string{"update"} },
 			want:   []string{"fail keeper: can sign: transit/hmac/signet-refresh (update)"},
 		},
 		"keeper can configure the MAC key": {
-			mutate: func(s *fixture) { s.keeper.capabilities["transit/keys/"+macKey+"/config"] = []string{"update"} },
+			mutate: func(f *fixture) { f.keeper.capabilities["transit/keys/"+macKey+"/config"] = []string{"update"} },
 			want:   []string{"fail keeper: can change the refresh token MAC key"},
 		},
 		"keeper cannot rotate": {
-			mutate: func(s *fixture) { delete(s.keeper.capabilities, "transit/keys/es/rotate") },
+			mutate: func(f *fixture) { delete(f.keeper.capabilities, "transit/keys/es/rotate") },
 			want:   []string{"fail transit/keys/es/rotate: the keeper cannot write to it"},
 		},
 		"keeper cannot deactivate": {
-			mutate: func(s *fixture) { s.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version") },
+			mutate: func(f *fixture) { f.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version") },
 			want: []string{
 				"fail transit/keys/es/config: the keeper cannot raise min_encryption_version, so it cannot deactivate a version (its policies: signet-keeper); `signet vault init --config signet.yaml` writes the policy signet-keeper, which allows it",
 			},
 		},
 		"keeper cannot deactivate or retire": {
-			mutate: func(s *fixture) {
-				s.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version", "min_decryption_version")
+			mutate: func(f *fixture) {
+				f.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version", "min_decryption_version")
 			},
 			want: []string{
 				"fail transit/keys/es/config: the keeper cannot raise min_encryption_version, so it cannot deactivate a version",
@@ -288,61 +288,61 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"keeper cannot trim": {
-			mutate: func(s *fixture) { s.keeper.deny = keeperDeniesAlso("hs/trim", "min_available_version") },
+			mutate: func(f *fixture) { f.keeper.deny = keeperDeniesAlso("hs/trim", "min_available_version") },
 			want:   []string{"fail transit/keys/hs/trim: the keeper cannot raise min_available_version, so it cannot trim retired versions"},
 		},
 		"keeper cannot read a key": {
-			mutate: func(s *fixture) { s.keeper.fail["transit/keys/es"] = denied },
+			mutate: func(f *fixture) { f.keeper.fail["transit/keys/es"] = denied },
 			want:   []string{"fail transit/keys/es: the keeper cannot read it"},
 		},
 		"issuer and keeper have the same token": {
-			mutate: func(s *fixture) { s.keeper.stored["auth/token/lookup-self"]["accessor"] = "accessor-of-signet-issuer" },
+			mutate: func(f *fixture) { f.keeper.stored["auth/token/lookup-self"]["accessor"] = "accessor-of-signet-issuer" },
 			want:   []string{"fail keeper: is the same identity"},
 		},
 		// A role's tokens share one entity.
 		"issuer and keeper have the same role": {
-			mutate: func(s *fixture) { s.keeper.stored["auth/token/lookup-self"]["entity_id"] = "entity-of-signet-issuer" },
+			mutate: func(f *fixture) { f.keeper.stored["auth/token/lookup-self"]["entity_id"] = "entity-of-signet-issuer" },
 			want:   []string{"fail keeper: is the same identity"},
 		},
 		"keeper has a root token": {
-			mutate: func(s *fixture) { s.keeper.stored["auth/token/lookup-self"] = tokenWith("root"); s.keeper.deny = nil },
+			mutate: func(f *fixture) { f.keeper.stored["auth/token/lookup-self"] = tokenWith("root"); f.keeper.deny = nil },
 			want:   []string{"fail keeper: uses a root token"},
 		},
 
 		"no operator token": {
-			mutate: func(s *fixture) { s.cfg.Operator = nil },
+			mutate: func(f *fixture) { f.cfg.Operator = nil },
 			want:   []string{"unknown sys/audit: no operator token is available"},
 		},
 		"no audit device": {
-			mutate: func(s *fixture) { s.operator.stored["sys/audit"] = map[string]any{} },
+			mutate: func(f *fixture) { f.operator.stored["sys/audit"] = map[string]any{} },
 			want:   []string{"warn sys/audit: no audit device is enabled"},
 		},
 		"two audit devices log secrets": {
-			mutate: func(s *fixture) {
-				s.operator.stored["sys/audit"]["b/"] = map[string]any{"options": map[string]any{"log_raw": "TRUE"}}
-				s.operator.stored["sys/audit"]["a/"] = map[string]any{"options": map[string]any{"log_raw": "1"}}
+			mutate: func(f *fixture) {
+				f.operator.stored["sys/audit"]["b/"] = map[string]any{"options": map[string]any{"log_raw": "TRUE"}}
+				f.operator.stored["sys/audit"]["a/"] = map[string]any{"options": map[string]any{"log_raw": "1"}}
 			},
 			want: []string{"fail sys/audit/a/: log_raw is set", "fail sys/audit/b/: log_raw is set"},
 		},
 		"log exposes the refresh token secret": {
-			mutate: func(s *fixture) {
-				s.logUnhashed(nil, []string{"hmac", "key_version"})
+			mutate: func(f *fixture) {
+				f.logUnhashed(nil, []string{"hmac", "key_version"})
 			},
 			want: []string{
 				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`",
 			},
 		},
 		"log exposes signatures": {
-			mutate: func(s *fixture) {
-				s.logUnhashed(nil, []string{"batch_results", "a", "signature", "b"})
+			mutate: func(f *fixture) {
+				f.logUnhashed(nil, []string{"batch_results", "a", "signature", "b"})
 			},
 			want: []string{
 				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes batch_results, signature, so Vault's audit log contains signatures, from which tokens can be reassembled; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=a,b`; then protect that log like the tokens",
 			},
 		},
 		"log exposes both, and request HMACs": {
-			mutate: func(s *fixture) {
-				s.logUnhashed([]string{"input", "hmac"}, []string{"signature", "hmac", "key_version"})
+			mutate: func(f *fixture) {
+				f.logUnhashed([]string{"input", "hmac"}, []string{"signature", "hmac", "key_version"})
 			},
 			want: []string{
 				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`; then log out all users",
@@ -351,26 +351,26 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		"log exposes only inputs and key versions": {
-			mutate: func(s *fixture) {
-				s.logUnhashed([]string{"input", "reference"}, []string{"key_version"})
+			mutate: func(f *fixture) {
+				f.logUnhashed([]string{"input", "reference"}, []string{"key_version"})
 			},
 		},
 		"issuer cannot read the mount settings": {
-			mutate: func(s *fixture) { delete(s.issuer.stored, "sys/internal/ui/mounts/transit") },
+			mutate: func(f *fixture) { delete(f.issuer.stored, "sys/internal/ui/mounts/transit") },
 			want:   []string{"unknown sys/mounts/transit/tune: cannot be read"},
 		},
 		"only the operator can read the mount settings": {
-			mutate: func(s *fixture) {
+			mutate: func(f *fixture) {
 				const path = "sys/internal/ui/mounts/transit"
-				s.operator.stored[path] = s.issuer.stored[path]
-				delete(s.issuer.stored, path)
+				f.operator.stored[path] = f.issuer.stored[path]
+				delete(f.issuer.stored, path)
 			},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newFixture(t)
-			c.mutate(s)
-			s.wantFindings(t, c.want...)
+			f := newFixture(t)
+			c.mutate(f)
+			f.wantFindings(t, c.want...)
 		})
 	}
 }
@@ -386,60 +386,60 @@ func TestVersionCapacity(t *testing.T) {
 		{latest: 850, minAvailable: 2},
 		{latest: 1851, minAvailable: 2, want: []string{"transit/keys/es: Vault stores 1850 versions"}},
 	} {
-		s := newFixture(t)
-		s.issuer.extra["transit/keys/es"] = map[string]any{
+		f := newFixture(t)
+		f.issuer.extra["transit/keys/es"] = map[string]any{
 			"latest_version": c.latest, "min_decryption_version": c.latest - 1, "min_available_version": c.minAvailable,
 		}
-		report, err := vaultcheck.Run(t.Context(), s.cfg)
+		report, err := vaultcheck.Run(t.Context(), f.cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if !slices.EqualFunc(report.Notes, c.want, strings.HasPrefix) {
-			t.Errorf("%+v: got notes %q", c, report.Notes)
+			t.Errorf("%+v: unexpected notes %q", c, report.Notes)
 		}
 	}
 }
 
 // An outage says nothing about the setup, so it must not be a finding.
 func TestVaultUnavailable(t *testing.T) {
-	s := newFixture(t)
-	s.vault.Fail(func(_, path string) error {
+	f := newFixture(t)
+	f.vault.Fail(func(_, path string) error {
 		if path == "transit/sign/ed" {
 			return vaultapi.ErrSealed
 		}
 		return nil
 	})
-	report, err := vaultcheck.Run(t.Context(), s.cfg)
+	report, err := vaultcheck.Run(t.Context(), f.cfg)
 	if !errors.Is(err, vaultapi.ErrSealed) || len(report.Findings) != 0 || report.Passed == 0 {
 		t.Errorf("got error %v, %d passed checks and findings %v; want %v, some passed checks and no findings",
 			err, report.Passed, report.Findings, vaultapi.ErrSealed)
 	}
 
-	s = newFixture(t)
+	f = newFixture(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := vaultcheck.Run(ctx, s.cfg); err == nil {
+	if _, err := vaultcheck.Run(ctx, f.cfg); err == nil {
 		t.Error("got no error for a canceled context")
 	}
 }
 
 func TestLoginsRejected(t *testing.T) {
-	s := newFixture(t)
+	f := newFixture(t)
 	rejected := fmt.Errorf("%w: %w", vaultapi.ErrLoginRejected, &vaultapi.Error{
 		Op: "login", Path: "auth/approle/login", Status: 400, Messages: []string{"invalid role or secret ID"},
 	})
-	for path := range s.issuer.stored {
-		s.issuer.fail[path] = rejected
+	for path := range f.issuer.stored {
+		f.issuer.fail[path] = rejected
 	}
-	s.wantFindings(t, "fail issuer: Vault rejected the credentials under vault.auth", "unknown sys/mounts/transit/tune: cannot be read")
+	f.wantFindings(t, "fail issuer: Vault rejected the credentials under vault.auth", "unknown sys/mounts/transit/tune: cannot be read")
 
-	s.keeper.fail["auth/token/lookup-self"] = rejected
-	s.operator.fail["sys/audit"] = rejected
-	s.wantFindings(t, "fail issuer: Vault rejected the credentials", "fail keeper: Vault rejected the credentials under keeper.vault.auth",
+	f.keeper.fail["auth/token/lookup-self"] = rejected
+	f.operator.fail["sys/audit"] = rejected
+	f.wantFindings(t, "fail issuer: Vault rejected the credentials", "fail keeper: Vault rejected the credentials under keeper.vault.auth",
 		"unknown sys/mounts/transit/tune: cannot be read", "unknown sys/audit: Vault rejected the operator's token")
 
-	s.issuer.fail["auth/token/lookup-self"] = vaultapi.ErrLogin // an outage, not a rejection
-	if _, err := vaultcheck.Run(t.Context(), s.cfg); !errors.Is(err, vaultapi.ErrLogin) {
+	f.issuer.fail["auth/token/lookup-self"] = vaultapi.ErrLogin // an outage, not a rejection
+	if _, err := vaultcheck.Run(t.Context(), f.cfg); !errors.Is(err, vaultapi.ErrLogin) {
 		t.Errorf("outage at login: got %v, want ErrLogin", err)
 	}
 }
@@ -448,12 +448,12 @@ func TestLoginsRejected(t *testing.T) {
 func TestFindingsOrderIsStable(t *testing.T) {
 	var first []string
 	for range 10 {
-		s := newFixture(t)
-		s.vault.Strict = false
-		s.issuer.deny = nil
-		s.keeper.deny = nil
-		s.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, PlaintextBackup: true, DeletionAllowed: true})
-		got, _ := s.run(t)
+		f := newFixture(t)
+		f.vault.Strict = false
+		f.issuer.deny = nil
+		f.keeper.deny = nil
+		f.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, PlaintextBackup: true, DeletionAllowed: true})
+		got, _ := f.run(t)
 		if first == nil {
 			first = got
 		}

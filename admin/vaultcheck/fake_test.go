@@ -133,46 +133,46 @@ const macKey = "signet-refresh"
 // refresh token MAC key, and identities with exactly the permissions that they need.
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	s := &fixture{now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)}
-	s.vault = vaulttest.New(func() time.Time { return s.now })
-	s.vault.Strict = true // enforce the issuer's policy on signing requests
-	s.vault.CreateKey("es", "ecdsa-p256")
-	s.vault.CreateKey("ed", "ed25519")
-	s.vault.CreateKey("hs", "hmac")
-	s.vault.CreateKey(macKey, "hmac")
-	s.issuer = &fakeConn{vault: s.vault, deny: issuerDenies, stored: map[string]map[string]any{
+	f := &fixture{now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)}
+	f.vault = vaulttest.New(func() time.Time { return f.now })
+	f.vault.Strict = true // enforce the issuer's policy on signing requests
+	f.vault.CreateKey("es", "ecdsa-p256")
+	f.vault.CreateKey("ed", "ed25519")
+	f.vault.CreateKey("hs", "hmac")
+	f.vault.CreateKey(macKey, "hmac")
+	f.issuer = &fakeConn{vault: f.vault, deny: issuerDenies, stored: map[string]map[string]any{
 		"auth/token/lookup-self":         tokenWith("signet-issuer"),
 		"sys/internal/ui/mounts/transit": {"type": "transit", "config": map[string]any{}},
 	}}
-	s.keeper = &fakeConn{vault: s.vault, deny: keeperDenies, stored: map[string]map[string]any{
+	f.keeper = &fakeConn{vault: f.vault, deny: keeperDenies, stored: map[string]map[string]any{
 		"auth/token/lookup-self": tokenWith("signet-keeper"),
 	}}
-	s.operator = &fakeConn{vault: s.vault, stored: map[string]map[string]any{
+	f.operator = &fakeConn{vault: f.vault, stored: map[string]map[string]any{
 		"sys/audit": {"file/": map[string]any{"type": "file", "options": map[string]any{}}},
 	}}
-	for _, c := range []*fakeConn{s.issuer, s.keeper, s.operator} {
+	for _, c := range []*fakeConn{f.issuer, f.keeper, f.operator} {
 		c.fail = map[string]error{}
 		c.extra = map[string]map[string]any{}
 		c.capabilities = map[string][]string{}
 	}
 	for _, ring := range []string{"es", "ed", "hs"} {
 		for _, verb := range []string{"rotate", "config", "trim"} {
-			s.keeper.capabilities["transit/keys/"+ring+"/"+verb] = []string{"update"}
+			f.keeper.capabilities["transit/keys/"+ring+"/"+verb] = []string{"update"}
 		}
 	}
-	s.cfg = vaultcheck.Config{
-		Issuer: s.issuer, Keeper: s.keeper, Operator: s.operator, ClockSkew: 5 * time.Second,
+	f.cfg = vaultcheck.Config{
+		Issuer: f.issuer, Keeper: f.keeper, Operator: f.operator, ClockSkew: 5 * time.Second,
 		Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml", Rings: []vaultkeys.RingConfig{
 			{Name: "es", Algorithm: signer.ES256}, {Name: "ed", Algorithm: signer.EdDSA}, {Name: "hs", Algorithm: signer.HS256},
 		}},
-		Now: func() time.Time { return s.now },
+		Now: func() time.Time { return f.now },
 	}
-	return s
+	return f
 }
 
 // logUnhashed has Vault log these request and response fields unhashed.
-func (s *fixture) logUnhashed(request, response []string) {
-	s.issuer.stored["sys/internal/ui/mounts/transit"]["config"] = map[string]any{
+func (f *fixture) logUnhashed(request, response []string) {
+	f.issuer.stored["sys/internal/ui/mounts/transit"]["config"] = map[string]any{
 		"audit_non_hmac_request_keys": request, "audit_non_hmac_response_keys": response,
 	}
 }
@@ -217,12 +217,12 @@ func keeperDeniesAlso(path string, parameters ...string) func(string, map[string
 }
 
 // readKeys returns the current state of every key.
-func (s *fixture) readKeys(t *testing.T) map[string]map[string]any {
+func (f *fixture) readKeys(t *testing.T) map[string]map[string]any {
 	t.Helper()
 	all := map[string]map[string]any{}
 	for _, name := range []string{"es", "ed", "hs", macKey} {
 		data := map[string]any{}
-		if _, err := s.vault.Read(t.Context(), "transit/keys/"+name, &data); err != nil {
+		if _, err := f.vault.Read(t.Context(), "transit/keys/"+name, &data); err != nil {
 			t.Fatal(err)
 		}
 		all[name] = data
@@ -231,25 +231,25 @@ func (s *fixture) readKeys(t *testing.T) map[string]map[string]any {
 }
 
 // run returns the check's findings as text, and the number of passed checks.
-func (s *fixture) run(t *testing.T) (all []string, passed int) {
+func (f *fixture) run(t *testing.T) (all []string, passed int) {
 	t.Helper()
-	report, err := vaultcheck.Run(t.Context(), s.cfg)
+	report, err := vaultcheck.Run(t.Context(), f.cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, f := range report.Findings {
-		if f.Problem == "" || f.Remedy == "" || strings.ContainsAny(f.String(), "\n") {
-			t.Errorf("got %q, want a one-line finding with a problem and a remedy", f)
+	for _, found := range report.Findings {
+		if found.Problem == "" || found.Remedy == "" || strings.ContainsAny(found.String(), "\n") {
+			t.Errorf("got %q, want a one-line finding with a problem and a remedy", found)
 		}
-		all = append(all, f.String())
+		all = append(all, found.String())
 	}
 	return all, report.Passed
 }
 
 // wantFindings runs the check and expects one finding for each prefix in want, in order.
-func (s *fixture) wantFindings(t *testing.T, want ...string) {
+func (f *fixture) wantFindings(t *testing.T, want ...string) {
 	t.Helper()
-	got, _ := s.run(t)
+	got, _ := f.run(t)
 	hasPrefix := func(got, want string) bool {
 		return strings.HasPrefix(strings.Join(strings.Fields(got), " "), want) // ignoring column padding
 	}

@@ -140,13 +140,13 @@ func (c *checker) checkClock(sent, received, date time.Time) {
 			"configure the proxy in front of Vault to forward the Date header")
 		return
 	}
-	off := vaultkeys.ClockOffset(sent, received, date)
-	side := "ahead of"
-	if off < 0 {
-		side = "behind"
+	offset := vaultkeys.ClockOffset(sent, received, date)
+	direction := "ahead of"
+	if offset < 0 {
+		direction = "behind"
 	}
-	c.expect(off.Abs() <= c.cfg.ClockSkew, finding.Fail, where,
-		fmt.Sprintf("this host is %s %s Vault, but clock_skew is %s, so it would not sign", off.Abs().Round(time.Millisecond), side, c.cfg.ClockSkew),
+	c.expect(offset.Abs() <= c.cfg.ClockSkew, finding.Fail, where,
+		fmt.Sprintf("this host is %s %s Vault, but clock_skew is %s, so it would not sign", offset.Abs().Round(time.Millisecond), direction, c.cfg.ClockSkew),
 		"run NTP on this host and on Vault's hosts, and check again once the clocks are synchronized")
 }
 
@@ -214,7 +214,7 @@ func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
 	if err := c.expectAllowed(ctx, id, path, request); err != nil {
 		return err
 	}
-	attempts := append(unpinned(request), attempt{what: "a different label", body: derivation(ProbeText)})
+	attempts := append(unpinned(request), attempt{description: "a different label", body: derivation(ProbeText)})
 	return c.expectDenied(ctx, id, path, "derive values other than the refresh token secret", attempts)
 }
 
@@ -251,7 +251,7 @@ func (c *checker) expectAllowed(ctx context.Context, id *identity, path string, 
 // rejects for another reason counts as allowed. misuse describes what such requests would
 // permit. Root tokens are skipped, because they are already reported.
 func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse string, attempts []attempt) error {
-	if id.root() {
+	if id.isRoot() {
 		return nil
 	}
 	var allowed []string
@@ -261,7 +261,7 @@ func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse s
 			return err
 		}
 		if !isDenied(err) {
-			allowed = append(allowed, a.what)
+			allowed = append(allowed, a.description)
 		}
 	}
 	c.expect(len(allowed) == 0, finding.Fail, path,
@@ -364,13 +364,13 @@ func probe(r *vaultkeys.RingConfig, version int) body {
 // unpinned returns the variants of request that make Vault use the latest version.
 func unpinned(request body) []attempt {
 	return []attempt{
-		{what: "no key_version", body: request.without("key_version")},
-		{what: `key_version "0"`, body: request.with("key_version", "0")},
-		{what: `key_version ""`, body: request.with("key_version", "")},
+		{description: "no key_version", body: request.without("key_version")},
+		{description: `key_version "0"`, body: request.with("key_version", "0")},
+		{description: `key_version ""`, body: request.with("key_version", "")},
 	}
 }
 
 type attempt struct {
-	what string // describes the request in a finding
-	body body
+	description string // describes the request in a finding
+	body        body
 }

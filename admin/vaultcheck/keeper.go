@@ -32,7 +32,7 @@ func (c *checker) checkKeeper(ctx context.Context) error {
 			fmt.Sprintf("run %s to create a separate identity, and set it under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
 	}
 	parts := []func(context.Context, *identity) error{c.checkKeeperReads}
-	if !id.root() { // a root token is already reported
+	if !id.isRoot() { // a root token is already reported
 		parts = append(parts, c.checkKeeperRotates, c.checkKeeperRaisesMinimums, c.checkKeeperCannotSign, c.checkKeeperCannotWeakenKeys, c.checkKeeperPermissions)
 	}
 	for _, part := range parts {
@@ -102,7 +102,7 @@ func (c *checker) checkKeeperCannotSign(ctx context.Context, id *identity) error
 		if !c.typeOK[r.Name] {
 			continue
 		}
-		if err := c.expectDenied(ctx, id, c.signPath(&r), "sign", []attempt{{what: "a pinned key_version", body: probe(&r, c.keys[r.Name].Latest)}}); err != nil {
+		if err := c.expectDenied(ctx, id, c.signPath(&r), "sign", []attempt{{description: "a pinned key_version", body: probe(&r, c.keys[r.Name].Latest)}}); err != nil {
 			return err
 		}
 	}
@@ -127,7 +127,7 @@ func (c *checker) checkKeeperCannotWeakenKeys(ctx context.Context, id *identity)
 			{"exportable", d.Exportable},
 		} {
 			if !flag.isSet {
-				attempts = append(attempts, attempt{what: flag.name, body: body{flag.name: "false"}})
+				attempts = append(attempts, attempt{description: flag.name, body: body{flag.name: "false"}})
 			}
 		}
 		if err := c.expectDenied(ctx, id, c.paths.KeyConfig(r.Name), "make the key exportable or deletable", attempts); err != nil {
@@ -143,7 +143,7 @@ func (c *checker) checkKeeperPermissions(ctx context.Context, id *identity) erro
 	const sign, hmac = "<mount>/sign/<key>", "<mount>/hmac/<key>"
 	macKey := c.cfg.Setup.MACKey
 	return c.expectNoPermissions(ctx, id, append([]permission{
-		{what: "sign", paths: slices.Concat([]string{sign, hmac}, withHashes(sign), withHashes(hmac))},
-		{what: "change the refresh token MAC key", paths: []string{c.paths.Rotate(macKey), c.paths.KeyConfig(macKey), c.paths.Trim(macKey)}},
+		{action: "sign", paths: slices.Concat([]string{sign, hmac}, withHashes(sign), withHashes(hmac))},
+		{action: "change the refresh token MAC key", paths: []string{c.paths.Rotate(macKey), c.paths.KeyConfig(macKey), c.paths.Trim(macKey)}},
 	}, c.forbiddenPermissions(id)...))
 }

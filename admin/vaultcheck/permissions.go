@@ -13,7 +13,7 @@ import (
 // A permission is something that an identity must be unable to do. In paths, <mount> expands
 // to the transit mount and <key> to each key name.
 type permission struct {
-	what         string
+	action       string
 	paths        []string
 	includesRead bool // read access counts too, not just write access
 }
@@ -60,10 +60,10 @@ func withHashes(path string) []string {
 
 func (c *checker) checkIssuerPermissions(ctx context.Context, id *identity) error {
 	return c.expectNoPermissions(ctx, id, append([]permission{
-		{what: "rotate a key", paths: []string{"<mount>/keys/<key>/rotate"}},
-		{what: "configure a key", paths: []string{"<mount>/keys/<key>/config", "<mount>/config/keys"}},
-		{what: "trim a key", paths: []string{"<mount>/keys/<key>/trim"}},
-		{what: "bypass its policy's signing restrictions", paths: c.unpinnedPaths()},
+		{action: "rotate a key", paths: []string{"<mount>/keys/<key>/rotate"}},
+		{action: "configure a key", paths: []string{"<mount>/keys/<key>/config", "<mount>/config/keys"}},
+		{action: "trim a key", paths: []string{"<mount>/keys/<key>/trim"}},
+		{action: "bypass its policy's signing restrictions", paths: c.unpinnedPaths()},
 	}, c.forbiddenPermissions(id)...))
 }
 
@@ -94,20 +94,20 @@ func (c *checker) forbiddenPermissions(id *identity) []permission {
 		policies = append(policies, "sys/policies/acl/"+name, "sys/policy/"+name)
 	}
 	return []permission{
-		{what: "create, overwrite or delete a key", paths: []string{"<mount>/keys/<key>"}},
-		{what: "import a key", paths: []string{"<mount>/keys/<key>/import", "<mount>/keys/<key>/import_version"}},
-		{what: "export a key", includesRead: true, paths: []string{
+		{action: "create, overwrite or delete a key", paths: []string{"<mount>/keys/<key>"}},
+		{action: "import a key", paths: []string{"<mount>/keys/<key>/import", "<mount>/keys/<key>/import_version"}},
+		{action: "export a key", includesRead: true, paths: []string{
 			"<mount>/export/signing-key/<key>", "<mount>/export/signing-key/<key>/latest",
 			"<mount>/export/hmac-key/<key>", "<mount>/export/hmac-key/<key>/latest",
 			"<mount>/export/encryption-key/<key>", "<mount>/export/public-key/<key>", "<mount>/byok-export/<key>/<key>",
 		}},
-		{what: "back up a key", includesRead: true, paths: []string{"<mount>/backup/<key>"}},
-		{what: "restore a key", paths: []string{"<mount>/restore", "<mount>/restore/<key>"}},
-		{what: "change policies", paths: policies},
-		{what: "change Vault identities", paths: []string{"identity/entity", "identity/group", "identity/entity-alias"}},
-		{what: "create tokens or credentials", paths: logins},
-		{what: "change mounts or auditing", paths: []string{"sys/mounts/<mount>", "sys/mounts/<mount>/tune", "sys/remount", "sys/audit/file"}},
-		{what: "seal Vault or read its storage", includesRead: true, paths: []string{"sys/seal", "sys/raw", "sys/storage/raft/snapshot"}},
+		{action: "back up a key", includesRead: true, paths: []string{"<mount>/backup/<key>"}},
+		{action: "restore a key", paths: []string{"<mount>/restore", "<mount>/restore/<key>"}},
+		{action: "change policies", paths: policies},
+		{action: "change Vault identities", paths: []string{"identity/entity", "identity/group", "identity/entity-alias"}},
+		{action: "create tokens or credentials", paths: logins},
+		{action: "change mounts or auditing", paths: []string{"sys/mounts/<mount>", "sys/mounts/<mount>/tune", "sys/remount", "sys/audit/file"}},
+		{action: "seal Vault or read its storage", includesRead: true, paths: []string{"sys/seal", "sys/raw", "sys/storage/raft/snapshot"}},
 	}
 }
 
@@ -115,7 +115,7 @@ func (c *checker) forbiddenPermissions(id *identity) []permission {
 const maxListedPaths = 4
 
 func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms []permission) error {
-	if id.root() {
+	if id.isRoot() {
 		return nil // already reported
 	}
 	var paths []string
@@ -127,29 +127,29 @@ func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms [
 	if err != nil || capabilities == nil {
 		return err
 	}
-	for _, r := range perms {
+	for _, p := range perms {
 		var allowed []string
-		for _, path := range r.paths {
-			harmful := slices.DeleteFunc(slices.Clone(capabilities[path]), r.harmless)
+		for _, path := range p.paths {
+			harmful := slices.DeleteFunc(slices.Clone(capabilities[path]), p.harmless)
 			if len(harmful) > 0 {
 				allowed = append(allowed, fmt.Sprintf("%s (%s)", path, join(harmful)))
 			}
 		}
-		named := join(allowed)
+		listed := join(allowed)
 		if more := len(allowed) - maxListedPaths; more > 0 {
-			named = fmt.Sprintf("%s and %d more", join(allowed[:maxListedPaths]), more)
+			listed = fmt.Sprintf("%s and %d more", join(allowed[:maxListedPaths]), more)
 		}
-		c.expect(len(allowed) == 0, finding.Fail, id.Name, fmt.Sprintf("can %s: %s (%s)", r.what, named, id.policyNote()), c.excessPermissionRemedy(id))
+		c.expect(len(allowed) == 0, finding.Fail, id.Name, fmt.Sprintf("can %s: %s (%s)", p.action, listed, id.policyNote()), c.excessPermissionRemedy(id))
 	}
 	return nil
 }
 
-func (r permission) harmless(capability string) bool {
+func (p permission) harmless(capability string) bool {
 	switch capability {
 	case "deny", "list", "subscribe", "recover":
 		return true
 	case "read":
-		return !r.includesRead
+		return !p.includesRead
 	}
 	return false // create, update, patch, delete, sudo, root and any future capability
 }

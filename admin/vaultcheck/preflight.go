@@ -49,18 +49,18 @@ var errNoLogin = errors.New("not logged in to Vault yet")
 // Run retries the check with exponential backoff until it completes. It returns an error only
 // if ctx is done first.
 func (p *Preflight) Run(ctx context.Context) error {
-	pause := time.Second
+	backoff := time.Second
 	for {
 		report, err := p.try(ctx)
 		if err == nil {
 			p.report(ctx, report)
 			return nil
 		}
-		p.logger.DebugContext(ctx, "vault check: attempt failed; retrying", "check", "vault", "error", err, "in", pause.String())
-		if !wait.Sleep(ctx, pause) {
+		p.logger.DebugContext(ctx, "vault check: attempt failed; retrying", "check", "vault", "error", err, "in", backoff.String())
+		if !wait.Sleep(ctx, backoff) {
 			return ctx.Err()
 		}
-		pause = min(2*pause, time.Minute)
+		backoff = min(2*backoff, time.Minute)
 	}
 }
 

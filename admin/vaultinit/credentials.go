@@ -74,7 +74,7 @@ func (c *Config) credentials(ctx context.Context, r *report) error {
 		if id.dir == "" {
 			continue
 		}
-		if r.dry {
+		if r.dryRun {
 			r.item("would write", "credential", filepath.Join(id.dir, "role_id"))
 			r.item("would write", "credential", filepath.Join(id.dir, "secret_id"))
 			continue

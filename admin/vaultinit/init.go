@@ -94,17 +94,17 @@ type Config struct {
 	vault transit.ReadWriter // set by Run: Conn with read retries, or a command recorder
 }
 
-func (c *Config) defaults() {
+func (c *Config) setDefaults() {
 	c.Name = cmp.Or(c.Name, deployment.Default)
 	c.Mount = cmp.Or(strings.Trim(c.Mount, "/"), DefaultMount)
 	c.MACKey = cmp.Or(strings.Trim(c.MACKey, "/"), c.Name.MACKey())
-	c.Issuer.defaults()
+	c.Issuer.setDefaults()
 	if c.Keeper.Method == "" && (c.Issuer.Method == AppRole || c.Keeper.Bound != "") {
 		c.Keeper.Method = c.Issuer.Method
 		c.Keeper.Mount = cmp.Or(c.Keeper.Mount, c.Issuer.Mount)
 	}
 	if c.Keeper.Method != "" {
-		c.Keeper.defaults()
+		c.Keeper.setDefaults()
 	}
 }
 
@@ -158,7 +158,7 @@ func (c *Config) validate() error {
 // exportable key, it returns them all in one error and writes nothing. After a failed
 // write, calling Run again performs the remaining steps.
 func Run(ctx context.Context, cfg Config) error {
-	cfg.defaults()
+	cfg.setDefaults()
 	policies, err := Policies(cfg)
 	if err != nil {
 		return err
@@ -169,18 +169,18 @@ func Run(ctx context.Context, cfg Config) error {
 	// A standby may not yet have what Run has just created.
 	cfg.vault = &ReadAfterWriteClient{ReadWriter: cfg.Conn, created: map[string]time.Time{}}
 
-	s := planner{cfg: &cfg, paths: transit.Paths{Mount: cfg.Mount}, policies: policies}
-	steps, err := s.plan(ctx)
+	p := planner{cfg: &cfg, paths: transit.Paths{Mount: cfg.Mount}, policies: policies}
+	steps, err := p.plan(ctx)
 	if err != nil {
 		return fmt.Errorf("preparing Vault: %w", err)
 	}
 	if cfg.Confirm != nil && !cfg.DryRun {
-		if err := cfg.confirm(ctx, &s, steps); err != nil {
+		if err := cfg.confirm(ctx, &p, steps); err != nil {
 			return err
 		}
 	}
 
-	r := &report{out: cfg.Out, dry: cfg.DryRun}
+	r := &report{out: cfg.Out, dryRun: cfg.DryRun}
 	if err := r.apply(ctx, steps); err != nil {
 		return err
 	}
@@ -194,8 +194,8 @@ func Run(ctx context.Context, cfg Config) error {
 	if advice := cfg.Issuer.LockoutAdvice(ctx, cfg.vault); advice != "" {
 		r.line("\nNote: %s", advice)
 	}
-	if s.sharingWarning != "" {
-		r.line("\n%s", s.sharingWarning)
+	if p.sharingWarning != "" {
+		r.line("\n%s", p.sharingWarning)
 	}
 	if !cfg.Brief && !cfg.Issuer.hasCredentials() {
 		r.advice(&cfg)
@@ -212,8 +212,8 @@ func Run(ctx context.Context, cfg Config) error {
 // ErrIncomplete is returned by a dry run with [Config.FailIfIncomplete] if changes are pending.
 var ErrIncomplete = errors.New("changes to Vault are pending")
 
-func (c *Config) confirm(ctx context.Context, s *planner, steps []step) error {
-	r := &report{out: c.Out, dry: true}
+func (c *Config) confirm(ctx context.Context, p *planner, steps []step) error {
+	r := &report{out: c.Out, dryRun: true}
 	for _, step := range steps {
 		if step.apply != nil {
 			r.step(step)
@@ -222,22 +222,22 @@ func (c *Config) confirm(ctx context.Context, s *planner, steps []step) error {
 	if err := c.credentials(ctx, r); err != nil {
 		return err
 	}
-	if s.sharingWarning != "" {
-		r.line("\n%s", s.sharingWarning)
+	if p.sharingWarning != "" {
+		r.line("\n%s", p.sharingWarning)
 	}
 	return c.Confirm()
 }
 
 type report struct {
 	out        io.Writer
-	dry        bool
+	dryRun     bool
 	incomplete bool // some required step is not "present"
 	err        error
 }
 
 func (r *report) apply(ctx context.Context, steps []step) error {
 	for _, step := range steps {
-		if step.apply != nil && !r.dry {
+		if step.apply != nil && !r.dryRun {
 			err := step.apply(ctx)
 			step.denied = step.optional && errors.Is(err, vaultapi.ErrPermissionDenied)
 			if err != nil && !step.denied {
@@ -246,7 +246,7 @@ func (r *report) apply(ctx context.Context, steps []step) error {
 		}
 		r.step(step)
 	}
-	if r.dry {
+	if r.dryRun {
 		r.printPolicies(steps)
 	}
 	return nil
@@ -260,7 +260,7 @@ func (r *report) line(format string, args ...any) {
 }
 
 func (r *report) step(s step) {
-	result := s.result(r.dry)
+	result := s.result(r.dryRun)
 	if result != "present" && !s.optional {
 		r.incomplete = true
 	}

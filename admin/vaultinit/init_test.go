@@ -692,7 +692,7 @@ func TestCustomNames(t *testing.T) {
 	}
 }
 
-func TestAdviceFollowsTheConfiguration(t *testing.T) {
+func TestAdviceFollowsConfiguration(t *testing.T) {
 	out := mustRun(t, newFake(), func(c *vaultinit.Config) {
 		c.Address = "http://127.0.0.1:8200"
 		c.Issuer.RoleIDFile, c.Issuer.SecretIDFile = "run/role", "run/secret"

@@ -57,7 +57,7 @@ func TestKeyOperatorPolicyDenied(t *testing.T) {
 			t.Errorf("%s: the report lacks %q:\n%s", denied, want, out)
 		}
 		if len(f.writes) < len(allResources)-1 {
-			t.Errorf("%s: got only the writes %q", denied, f.writes)
+			t.Errorf("%s: too few writes: %q", denied, f.writes)
 		}
 		mustRun(t, f, strictDryRun)
 	}

@@ -43,7 +43,7 @@ type Login struct {
 	RoleIDFile, SecretIDFile string
 }
 
-func (l *Login) defaults() {
+func (l *Login) setDefaults() {
 	l.Method = cmp.Or(l.Method, AppRole)
 	l.Mount = cmp.Or(strings.Trim(l.Mount, "/"), l.Method)
 }
@@ -71,7 +71,7 @@ func (l Login) Role(name string) string {
 
 // Path returns the API path of the auth method.
 func (l Login) Path() string {
-	l.defaults()
+	l.setDefaults()
 	return "auth/" + l.Mount
 }
 
@@ -256,7 +256,7 @@ type Role struct {
 // Roles returns the issuer's and the keeper's roles. `signet audit` compares them with the
 // writes in Vault's audit log.
 func Roles(cfg Config) []Role {
-	cfg.defaults()
+	cfg.setDefaults()
 	var all []Role
 	for _, id := range cfg.Identities() {
 		role := Role{Name: id.Policy}
@@ -277,7 +277,7 @@ func Roles(cfg Config) []Role {
 // OtherRoles returns the roles that [Run] would create, at their default paths, for every
 // auth method except the issuer's.
 func OtherRoles(cfg Config) (all []Role) {
-	cfg.defaults()
+	cfg.setDefaults()
 	for _, method := range []string{AppRole, Kubernetes, JWT, Cert} {
 		if method != cfg.Issuer.Method {
 			login := Login{Method: method}

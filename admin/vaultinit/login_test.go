@@ -215,34 +215,34 @@ func TestRenewedCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		client    x509.Certificate
-		authority string // the CA certificate in the file, if any
-		caFirst   bool
-		inferred  bool              // sets BoundInferred, with an existing role whose certificate is "old"
-		want      map[string]string // role fields; nil expects the pinned client certificate
+		client   x509.Certificate
+		caPEM    string // the CA certificate in the file, if any
+		caFirst  bool
+		inferred bool              // sets BoundInferred, with an existing role whose certificate is "old"
+		want     map[string]string // role fields; nil expects the pinned client certificate
 	}{
 		"several names": {
 			client: x509.Certificate{
 				Subject: pkix.Name{CommonName: "signet"}, DNSNames: []string{"*.example.com", "signet.example.com", "localhost"},
 			},
-			authority: ca.text,
+			caPEM: ca.text,
 			want: map[string]string{
 				"certificate": ca.text, "allowed_common_names": "[signet]", "allowed_dns_sans": "[signet.example.com]", "allowed_uri_sans": "[]",
 			},
 		},
 		"CA first": {
-			client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, authority: ca.text, caFirst: true,
+			client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, caPEM: ca.text, caFirst: true,
 			want: map[string]string{"certificate": ca.text, "allowed_common_names": "[signet]"},
 		},
 		"SPIFFE ID": {
-			client: x509.Certificate{URIs: []*url.URL{uri}}, authority: ca.text,
+			client: x509.Certificate{URIs: []*url.URL{uri}}, caPEM: ca.text,
 			want: map[string]string{"certificate": ca.text, "allowed_common_names": "[]", "allowed_uri_sans": "[spiffe://example.com/signet]"},
 		},
-		"only a wildcard name": {client: x509.Certificate{Subject: pkix.Name{CommonName: "*"}}, authority: ca.text},
-		"unrelated CA":         {client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, authority: newCA(t).text},
+		"only a wildcard name": {client: x509.Certificate{Subject: pkix.Name{CommonName: "*"}}, caPEM: ca.text},
+		"unrelated CA":         {client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, caPEM: newCA(t).text},
 		"no CA":                {client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}},
 		"existing role keeps its certificate": {
-			client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, authority: ca.text,
+			client: x509.Certificate{Subject: pkix.Name{CommonName: "signet"}}, caPEM: ca.text,
 			inferred: true, want: map[string]string{"certificate": "old"},
 		},
 	} {
@@ -256,9 +256,9 @@ func TestRenewedCertificates(t *testing.T) {
 			if c.want == nil {
 				c.want = map[string]string{"certificate": client.text, "allowed_common_names": "[]"}
 			}
-			file := client.text + c.authority
+			file := client.text + c.caPEM
 			if c.caFirst {
-				file = c.authority + client.text
+				file = c.caPEM + client.text
 			}
 			mustRun(t, f, func(cfg *vaultinit.Config) {
 				cfg.Issuer = vaultinit.Login{Method: vaultinit.Cert, Bound: file, BoundInferred: c.inferred}

@@ -53,44 +53,44 @@ type planner struct {
 }
 
 // plan returns all steps in execution order.
-func (s *planner) plan(ctx context.Context) ([]step, error) {
+func (p *planner) plan(ctx context.Context) ([]step, error) {
 	var all []step
-	for _, part := range []func(context.Context) ([]step, error){s.engineSteps, s.keySteps, s.policySteps, s.keyOperatorStep, s.loginSteps} {
+	for _, part := range []func(context.Context) ([]step, error){p.engineSteps, p.keySteps, p.policySteps, p.keyOperatorStep, p.authSteps} {
 		steps, err := part(ctx)
 		if err != nil {
-			return nil, errors.Join(append(s.problems, err)...)
+			return nil, errors.Join(append(p.problems, err)...)
 		}
 		all = append(all, steps...)
 	}
-	if err := s.checkSharing(ctx); err != nil {
-		s.problems = append(s.problems, err)
+	if err := p.checkSharing(ctx); err != nil {
+		p.problems = append(p.problems, err)
 	}
-	return all, errors.Join(s.problems...)
+	return all, errors.Join(p.problems...)
 }
 
-func (s *planner) addProblem(format string, args ...any) {
-	s.problems = append(s.problems, fmt.Errorf(format, args...))
+func (p *planner) addProblem(format string, args ...any) {
+	p.problems = append(p.problems, fmt.Errorf(format, args...))
 }
 
 // read reads a path that every Vault has. If it is not found, the namespace does not exist
 // and planning cannot continue.
-func (s *planner) read(ctx context.Context, path string, out any) error {
-	if _, err := s.cfg.vault.Read(ctx, path, out); err != nil {
+func (p *planner) read(ctx context.Context, path string, out any) error {
+	if _, err := p.cfg.vault.Read(ctx, path, out); err != nil {
 		return fmt.Errorf("reading %s: %w", path, err)
 	}
 	return nil
 }
 
-func (s *planner) find(ctx context.Context, path string, out any) (bool, error) {
-	err := s.read(ctx, path, out)
+func (p *planner) find(ctx context.Context, path string, out any) (bool, error) {
+	err := p.read(ctx, path, out)
 	if errors.Is(err, vaultapi.ErrNotFound) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-func (s *planner) write(ctx context.Context, path string, in any) error {
-	_, err := s.cfg.vault.Write(ctx, path, in, nil)
+func (p *planner) write(ctx context.Context, path string, in any) error {
+	_, err := p.cfg.vault.Write(ctx, path, in, nil)
 	return err
 }
 
@@ -107,44 +107,44 @@ type mount struct {
 
 // isMounted reports whether table (sys/mounts or sys/auth) has a mount at path, and adds a
 // problem if its type is not vaultType. setting is the configuration key that holds path.
-func (s *planner) isMounted(ctx context.Context, table, path, vaultType, setting string) (bool, error) {
+func (p *planner) isMounted(ctx context.Context, table, path, vaultType, setting string) (bool, error) {
 	var mounts map[string]mount
-	if err := s.read(ctx, table, &mounts); err != nil {
+	if err := p.read(ctx, table, &mounts); err != nil {
 		return false, err
 	}
 	existing, exists := mounts[path+"/"]
 	if exists && existing.Type != vaultType {
-		s.addProblem("the mount %s/ has type %q, not %q: set %s to a different path", path, existing.Type, vaultType, setting)
+		p.addProblem("the mount %s/ has type %q, not %q: set %s to a different path", path, existing.Type, vaultType, setting)
 	}
 	return exists, nil
 }
 
-func (s *planner) engineSteps(ctx context.Context) ([]step, error) {
-	engine, err := s.transitEngine(ctx)
+func (p *planner) engineSteps(ctx context.Context) ([]step, error) {
+	engine, err := p.transitEngine(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if !s.cfg.DedicatedMount {
+	if !p.cfg.DedicatedMount {
 		return []step{engine}, nil
 	}
-	log, err := s.auditTuning(ctx)
-	return []step{engine, log}, err
+	tuning, err := p.auditTuning(ctx)
+	return []step{engine, tuning}, err
 }
 
 // transitEngine returns the step that mounts the engine. A new engine at a non-default path
 // is dedicated to Signet, so its requests are logged unhashed from the start.
-func (s *planner) transitEngine(ctx context.Context) (step, error) {
-	out := step{kind: "transit engine", name: s.cfg.Mount + "/"}
-	exists, err := s.isMounted(ctx, "sys/mounts", s.cfg.Mount, "transit", "vault.transit_mount")
+func (p *planner) transitEngine(ctx context.Context) (step, error) {
+	out := step{kind: "transit engine", name: p.cfg.Mount + "/"}
+	exists, err := p.isMounted(ctx, "sys/mounts", p.cfg.Mount, "transit", "vault.transit_mount")
 	if err != nil || exists {
 		return out, err
 	}
 	engine := map[string]any{"type": "transit", "description": "Signet"}
-	if s.cfg.Mount != DefaultMount {
+	if p.cfg.Mount != DefaultMount {
 		out.note = "unhashed in Vault's audit log: " + strings.Join(UnhashedRequestKeys, ", ")
 		engine["config"] = map[string]any{"audit_non_hmac_request_keys": UnhashedRequestKeys}
 	}
-	out.apply = func(ctx context.Context) error { return s.write(ctx, "sys/mounts/"+s.cfg.Mount, engine) }
+	out.apply = func(ctx context.Context) error { return p.write(ctx, "sys/mounts/"+p.cfg.Mount, engine) }
 	return out, nil
 }
 
@@ -156,14 +156,14 @@ var UnhashedRequestKeys = []string{"input", "reference", "key_version"}
 
 // auditTuning returns the step that has Vault log [UnhashedRequestKeys] unhashed. It affects
 // every key of the engine, including other teams', so it requires [Config.DedicatedMount].
-func (s *planner) auditTuning(ctx context.Context) (step, error) {
-	path := "sys/mounts/" + s.cfg.Mount + "/tune"
+func (p *planner) auditTuning(ctx context.Context) (step, error) {
+	path := "sys/mounts/" + p.cfg.Mount + "/tune"
 	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(UnhashedRequestKeys, ", ")}
 	var mounts map[string]mount
-	if err := s.read(ctx, "sys/mounts", &mounts); err != nil {
+	if err := p.read(ctx, "sys/mounts", &mounts); err != nil {
 		return out, err
 	}
-	unhashed := mounts[s.cfg.Mount+"/"].Config.RequestKeys
+	unhashed := mounts[p.cfg.Mount+"/"].Config.RequestKeys
 	wanted := slices.Clone(unhashed)
 	for _, key := range UnhashedRequestKeys {
 		if !slices.Contains(unhashed, key) {
@@ -173,7 +173,7 @@ func (s *planner) auditTuning(ctx context.Context) (step, error) {
 	if len(wanted) > len(unhashed) {
 		out.differs = true
 		out.apply = func(ctx context.Context) error {
-			return s.write(ctx, path, map[string][]string{"audit_non_hmac_request_keys": wanted})
+			return p.write(ctx, path, map[string][]string{"audit_non_hmac_request_keys": wanted})
 		}
 	}
 	return out, nil

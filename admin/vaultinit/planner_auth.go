@@ -11,23 +11,23 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// loginSteps returns one step for each distinct auth method, followed by the role steps.
-func (s *planner) loginSteps(ctx context.Context) ([]step, error) {
+// authSteps returns one step for each distinct auth method, followed by the role steps.
+func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 	var methods, roles []step
 	planned := map[string]bool{} // by auth method mount
-	for _, id := range s.cfg.Identities() {
+	for _, id := range p.cfg.Identities() {
 		if id.Login.Method == "" {
 			continue // the keeper gets no role
 		}
 		if !planned[id.Login.Mount] {
 			planned[id.Login.Mount] = true
-			method, err := s.authMethod(ctx, id.Login)
+			method, err := p.authMethod(ctx, id.Login)
 			if err != nil {
 				return nil, err
 			}
 			methods = append(methods, method)
 		}
-		role, err := s.role(ctx, id)
+		role, err := p.role(ctx, id)
 		if err != nil {
 			return nil, err
 		}
@@ -46,23 +46,23 @@ var exampleSettings = map[string]string{
 // authMethod returns the step that enables an auth method. Run enables only AppRole, which
 // needs no settings. For other methods an operator must decide which identities Vault
 // trusts, so a missing or unconfigured method is a problem.
-func (s *planner) authMethod(ctx context.Context, l Login) (step, error) {
+func (p *planner) authMethod(ctx context.Context, l Login) (step, error) {
 	out := step{kind: "auth method", name: l.Mount + "/"}
-	enabled, err := s.isMounted(ctx, "sys/auth", l.Mount, l.Method, "vault.auth.mount")
+	enabled, err := p.isMounted(ctx, "sys/auth", l.Mount, l.Method, "vault.auth.mount")
 	switch {
 	case err != nil:
 		return out, err
 	case !enabled && l.Method == AppRole:
-		out.apply = func(ctx context.Context) error { return s.enableAppRole(ctx, l) }
+		out.apply = func(ctx context.Context) error { return p.enableAppRole(ctx, l) }
 	case !enabled:
-		s.addProblem("the auth method %s is not enabled at %s/: run %s, then run this again", l.Method, l.Mount, l.enableCommands())
+		p.addProblem("the auth method %s is not enabled at %s/: run %s, then run this again", l.Method, l.Mount, l.enableCommands())
 	case exampleSettings[l.Method] != "":
-		configured, err := s.find(ctx, l.Path()+"/config", nil)
+		configured, err := p.find(ctx, l.Path()+"/config", nil)
 		if err != nil {
 			return out, err
 		}
 		if !configured {
-			s.addProblem("the auth method %s/ is not configured, so every login would fail: run %s, then run this again", l.Mount, l.configureCommand())
+			p.addProblem("the auth method %s/ is not configured, so every login would fail: run %s, then run this again", l.Mount, l.configureCommand())
 		}
 	}
 	return out, nil
@@ -87,12 +87,12 @@ func (l Login) configureCommand() string {
 //
 // Earlier releases' operator policy denies the second request. The lockout then stays
 // enabled, and [Login.LockoutAdvice] explains how to disable it.
-func (s *planner) enableAppRole(ctx context.Context, l Login) error {
-	if err := s.write(ctx, "sys/"+l.Path(), map[string]string{"type": AppRole, "description": "Signet"}); err != nil {
+func (p *planner) enableAppRole(ctx context.Context, l Login) error {
+	if err := p.write(ctx, "sys/"+l.Path(), map[string]string{"type": AppRole, "description": "Signet"}); err != nil {
 		return err
 	}
 	// Vault ignores this setting in the request that enables the method.
-	err := s.write(ctx, "sys/"+l.Path()+"/tune", map[string]any{"user_lockout_config": map[string]bool{"lockout_disable": true}})
+	err := p.write(ctx, "sys/"+l.Path()+"/tune", map[string]any{"user_lockout_config": map[string]bool{"lockout_disable": true}})
 	if errors.Is(err, vaultapi.ErrPermissionDenied) {
 		return nil
 	}
@@ -102,7 +102,7 @@ func (s *planner) enableAppRole(ctx context.Context, l Login) error {
 // LockoutAdvice explains how to disable the user lockout of an AppRole auth method. It
 // returns "" if the lockout is disabled or the setting cannot be read.
 func (l Login) LockoutAdvice(ctx context.Context, conn transit.ReadWriter) string {
-	l.defaults()
+	l.setDefaults()
 	if l.Method != AppRole {
 		return ""
 	}
@@ -120,14 +120,14 @@ func (l Login) LockoutAdvice(ctx context.Context, conn transit.ReadWriter) strin
 
 // role returns the step that creates id's role, or tightens it if it allows more than
 // docs/vault.md guarantees.
-func (s *planner) role(ctx context.Context, id Identity) (step, error) {
+func (p *planner) role(ctx context.Context, id Identity) (step, error) {
 	out := step{kind: id.Login.Kind(), name: id.Login.Role(id.Policy)}
 	if configured := id.Login.RoleName; configured != "" && configured != id.Policy {
-		s.addProblem("the configuration uses the role %s, but the policy %s is attached to the role of the same name: set `role: %s`",
+		p.addProblem("the configuration uses the role %s, but the policy %s is attached to the role of the same name: set `role: %s`",
 			configured, id.Policy, id.Policy)
 	}
 	stored := map[string]any{}
-	exists, err := s.find(ctx, out.name, &stored)
+	exists, err := p.find(ctx, out.name, &stored)
 	if err != nil {
 		return out, err
 	}
@@ -144,9 +144,9 @@ func (s *planner) role(ctx context.Context, id Identity) (step, error) {
 		out.differs = true
 		out.note = "policies, token type, limits or workload differed"
 	case needsWorkload:
-		s.addProblem("%s does not exist yet and must be bound to a workload: pass %s", out.name, id.Flag())
+		p.addProblem("%s does not exist yet and must be bound to a workload: pass %s", out.name, id.Flag())
 	}
-	out.apply = func(ctx context.Context) error { return s.write(ctx, out.name, role) }
+	out.apply = func(ctx context.Context) error { return p.write(ctx, out.name, role) }
 	return out, nil
 }
 

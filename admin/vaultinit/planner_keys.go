@@ -71,10 +71,10 @@ func (k Key) validate(path string, d *transit.KeyData) error {
 	return errors.Join(problems...)
 }
 
-func (s *planner) keySteps(ctx context.Context) ([]step, error) {
+func (p *planner) keySteps(ctx context.Context) ([]step, error) {
 	var steps []step
-	for _, k := range s.cfg.Keys() {
-		next, err := s.key(ctx, k)
+	for _, k := range p.cfg.Keys() {
+		next, err := p.key(ctx, k)
 		if err != nil {
 			return nil, err
 		}
@@ -85,11 +85,11 @@ func (s *planner) keySteps(ctx context.Context) ([]step, error) {
 
 // key returns the step that creates k, or that disables its deletion. It adds a problem if
 // the existing key is unusable or belongs to another deployment.
-func (s *planner) key(ctx context.Context, k Key) (step, error) {
-	path := s.paths.Key(k.Name)
+func (p *planner) key(ctx context.Context, k Key) (step, error) {
+	path := p.paths.Key(k.Name)
 	out := step{kind: "key", name: path, note: fmt.Sprintf("%s, %s", k.Params.KeyType, k.Use)}
 	var d transit.KeyData
-	exists, err := s.find(ctx, path, &d)
+	exists, err := p.find(ctx, path, &d)
 	switch {
 	case err != nil:
 		return out, err
@@ -97,30 +97,30 @@ func (s *planner) key(ctx context.Context, k Key) (step, error) {
 		out.missing = true
 		return out, nil
 	case !exists:
-		out.apply = func(ctx context.Context) error { return s.createKey(ctx, k) }
+		out.apply = func(ctx context.Context) error { return p.createKey(ctx, k) }
 		return out, nil
 	}
 
 	if d.Type == "" {
-		s.addProblem("%s is not a transit key", path)
+		p.addProblem("%s is not a transit key", path)
 		return out, nil
 	}
 	if err := k.validate(path, &d); err != nil {
-		s.addProblem("%w", err)
+		p.addProblem("%w", err)
 	}
 
-	policy, err := s.otherOwner(ctx, path)
+	policy, err := p.otherOwner(ctx, path)
 	if err != nil {
 		return out, err
 	}
 	if policy != "" {
 		// An issuer policy is named DEPLOYMENT-issuer.
 		other := strings.TrimSuffix(policy, deployment.Name("").Issuer())
-		s.addProblem("%s belongs to the deployment %s, whose policy %s covers it, and deployments cannot share keys: set a different key name under %s in the configuration or, if this is that deployment, set `name: %s`",
+		p.addProblem("%s belongs to the deployment %s, whose policy %s covers it, and deployments cannot share keys: set a different key name under %s in the configuration or, if this is that deployment, set `name: %s`",
 			path, other, policy, k.Setting, other)
 	}
 
-	s.sharesKeys = true
+	p.sharesKeys = true
 	if d.Imported {
 		out.note += "; imported, so its private key has been outside Vault"
 	}
@@ -128,7 +128,7 @@ func (s *planner) key(ctx context.Context, k Key) (step, error) {
 		out.differs = true
 		out.note += "; resets deletion_allowed to false"
 		out.apply = func(ctx context.Context) error {
-			return s.write(ctx, s.paths.KeyConfig(k.Name), map[string]bool{"deletion_allowed": false})
+			return p.write(ctx, p.paths.KeyConfig(k.Name), map[string]bool{"deletion_allowed": false})
 		}
 	}
 	return out, nil
@@ -145,13 +145,13 @@ type createKeyRequest struct {
 
 // createKey creates k and validates the result. If someone else has just created a key of
 // that name, Vault keeps that key and still reports success.
-func (s *planner) createKey(ctx context.Context, k Key) error {
-	path := s.paths.Key(k.Name)
-	if err := s.write(ctx, path, createKeyRequest{Type: k.Params.KeyType, KeySize: k.Params.KeySize}); err != nil {
+func (p *planner) createKey(ctx context.Context, k Key) error {
+	path := p.paths.Key(k.Name)
+	if err := p.write(ctx, path, createKeyRequest{Type: k.Params.KeyType, KeySize: k.Params.KeySize}); err != nil {
 		return err
 	}
 	var d transit.KeyData
-	if _, err := s.cfg.vault.Read(ctx, path, &d); err != nil {
+	if _, err := p.cfg.vault.Read(ctx, path, &d); err != nil {
 		return fmt.Errorf("reading it back: %w", err)
 	}
 	return k.validate(path, &d)
@@ -161,28 +161,28 @@ func (s *planner) createKey(ctx context.Context, k Key) error {
 //
 // If this deployment's own policy covers the key, no others are read, so rerunning
 // `signet vault init` on a complete installation needs no permission to list policies.
-func (s *planner) otherOwner(ctx context.Context, key string) (string, error) {
-	own, err := s.coveredPaths(ctx, s.cfg.Name.Issuer())
+func (p *planner) otherOwner(ctx context.Context, key string) (string, error) {
+	own, err := p.coveredPaths(ctx, p.cfg.Name.Issuer())
 	if err != nil || slices.Contains(own, key) {
 		return "", err
 	}
-	if s.keyOwners == nil {
-		if err := s.readKeyOwners(ctx); err != nil {
+	if p.keyOwners == nil {
+		if err := p.readKeyOwners(ctx); err != nil {
 			return "", err
 		}
 	}
-	return s.keyOwners[key], nil
+	return p.keyOwners[key], nil
 }
 
-// readKeyOwners fills s.keyOwners from the issuer policies of all other deployments
+// readKeyOwners fills p.keyOwners from the issuer policies of all other deployments
 // (https://developer.hashicorp.com/vault/api-docs/system/policy#list-policies).
-func (s *planner) readKeyOwners(ctx context.Context) error {
-	s.keyOwners = map[string]string{}
+func (p *planner) readKeyOwners(ctx context.Context) error {
+	p.keyOwners = map[string]string{}
 	var all struct {
 		Policies []string `json:"policies"`
 	}
-	err := s.read(ctx, "sys/policy", &all)
-	if errors.Is(err, vaultapi.ErrPermissionDenied) && s.cfg.Name == deployment.Default {
+	err := p.read(ctx, "sys/policy", &all)
+	if errors.Is(err, vaultapi.ErrPermissionDenied) && p.cfg.Name == deployment.Default {
 		// The first releases' operator policy denies this request. Those releases supported
 		// only one deployment per Vault, with the default name, so there are no others.
 		return nil
@@ -192,15 +192,15 @@ func (s *planner) readKeyOwners(ctx context.Context) error {
 	}
 	for _, policy := range all.Policies {
 		issuerPolicy := strings.HasSuffix(policy, deployment.Name("").Issuer())
-		if !issuerPolicy || policy == s.cfg.Name.Issuer() {
+		if !issuerPolicy || policy == p.cfg.Name.Issuer() {
 			continue
 		}
-		keys, err := s.coveredPaths(ctx, policy)
+		keys, err := p.coveredPaths(ctx, policy)
 		if err != nil {
 			return err
 		}
 		for _, key := range keys {
-			s.keyOwners[key] = policy
+			p.keyOwners[key] = policy
 		}
 	}
 	return nil
@@ -208,8 +208,8 @@ func (s *planner) readKeyOwners(ctx context.Context) error {
 
 // coveredPaths returns the paths in the named policy, or nil if `signet vault init` did not
 // write it.
-func (s *planner) coveredPaths(ctx context.Context, policy string) ([]string, error) {
-	text, err := s.storedPolicy(ctx, policy)
+func (p *planner) coveredPaths(ctx context.Context, policy string) ([]string, error) {
+	text, err := p.storedPolicy(ctx, policy)
 	if err != nil {
 		return nil, err
 	}

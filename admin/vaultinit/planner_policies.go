@@ -11,37 +11,37 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-func (s *planner) policySteps(ctx context.Context) ([]step, error) {
-	mountChanged, err := s.checkMountChange(ctx)
+func (p *planner) policySteps(ctx context.Context) ([]step, error) {
+	mountChanged, err := p.checkMountChange(ctx)
 	if err != nil || mountChanged { // the mount change explains any lost paths
 		return nil, err
 	}
-	equivalent, err := render(*s.cfg, equivalentTemplates...)
+	equivalent, err := render(*p.cfg, equivalentTemplates...)
 	if err != nil {
 		return nil, err
 	}
 	var steps []step
-	for _, p := range s.policies {
-		stored, err := s.storedPolicy(ctx, p.Name)
+	for _, policy := range p.policies {
+		stored, err := p.storedPolicy(ctx, policy.Name)
 		if err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(equivalent, func(e Policy) bool { return e.Name == p.Name && e.matches(stored) }) {
-			p.Text = stored
+		if slices.ContainsFunc(equivalent, func(e Policy) bool { return e.Name == policy.Name && e.matches(stored) }) {
+			policy.Text = stored
 		}
-		steps = append(steps, s.policy(p, stored))
-		lost := s.lostPaths(stored, p.Text)
-		if len(lost) == 0 || s.cfg.NarrowPolicies {
+		steps = append(steps, p.policy(policy, stored))
+		lost := p.lostPaths(stored, policy.Text)
+		if len(lost) == 0 || p.cfg.NarrowPolicies {
 			continue
 		}
-		if s.cfg.Fresh {
-			s.addProblem("a deployment named %s already exists in Vault with different rings: to set up a separate service, run this again with --name NAME; to add a host to that deployment, run `signet init --for replica` on one of its hosts",
-				s.cfg.Name)
+		if p.cfg.Fresh {
+			p.addProblem("a deployment named %s already exists in Vault with different rings: to set up a separate service, run this again with --name NAME; to add a host to that deployment, run `signet init --for replica` on one of its hosts",
+				p.cfg.Name)
 			return nil, nil // report it once, not per policy
 		}
-		s.addProblem("policy %s would lose %s, which another configuration or a running replica may need: "+
+		p.addProblem("policy %s would lose %s, which another configuration or a running replica may need: "+
 			"add the missing rings or `jwts` to this configuration, give a separate deployment its own name (`signet init --name`, or `name` in signet.yaml), or, if the paths are unused, run `signet vault init --narrow-policies`",
-			p.Name, strings.Join(lost, ", "))
+			policy.Name, strings.Join(lost, ", "))
 	}
 	return steps, nil
 }
@@ -50,74 +50,74 @@ func (s *planner) policySteps(ctx context.Context) ([]step, error) {
 // in a transit engine other than the configured one, and adds a problem if so.
 //
 // [Config.NewKeys] skips the check. So does [Config.Fresh], which policySteps handles.
-func (s *planner) checkMountChange(ctx context.Context) (mountChanged bool, err error) {
-	if s.cfg.NewKeys || s.cfg.Fresh {
+func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err error) {
+	if p.cfg.NewKeys || p.cfg.Fresh {
 		return false, nil
 	}
 	var mounts map[string]mount
-	if err := s.read(ctx, "sys/mounts", &mounts); err != nil {
+	if err := p.read(ctx, "sys/mounts", &mounts); err != nil {
 		return false, err
 	}
-	text, err := s.storedPolicy(ctx, s.cfg.Name.Issuer())
+	text, err := p.storedPolicy(ctx, p.cfg.Name.Issuer())
 	if err != nil {
 		return false, err
 	}
 	for _, path := range pathsOf(text) {
 		previous, _, isKey := strings.Cut(path, "/keys/")
 		_, isMounted := mounts[previous+"/"] // false once the engine has been moved
-		if !isKey || !isMounted || previous == s.cfg.Mount {
+		if !isKey || !isMounted || previous == p.cfg.Mount {
 			continue
 		}
 		hint := ""
-		if _, taken := mounts[s.cfg.Mount+"/"]; taken {
-			hint = fmt.Sprintf(" (first move or disable the existing mount at %s/)", s.cfg.Mount)
+		if _, taken := mounts[p.cfg.Mount+"/"]; taken {
+			hint = fmt.Sprintf(" (first move or disable the existing mount at %s/)", p.cfg.Mount)
 		}
-		s.addProblem("this deployment's keys are at %[1]s/, but vault.transit_mount is %[2]s. Creating keys there would invalidate all sessions, and verifiers would reject the new tokens. "+
+		p.addProblem("this deployment's keys are at %[1]s/, but vault.transit_mount is %[2]s. Creating keys there would invalidate all sessions, and verifiers would reject the new tokens. "+
 			"To move the whole engine, including other teams' keys, run `vault secrets move %[1]s/ %[2]s/`%[3]s, then `signet vault init --narrow-policies`, "+
 			"then restart each replica and keeper with this configuration; signing is unavailable until then. "+
-			"To start over with new keys, or if other teams need the engine at %[1]s/, run `signet vault init --new-keys`", previous, s.cfg.Mount, hint)
+			"To start over with new keys, or if other teams need the engine at %[1]s/, run `signet vault init --new-keys`", previous, p.cfg.Mount, hint)
 		return true, nil
 	}
 	return false, nil
 }
 
-// policy returns the step for p, given its text in Vault, which is empty if it is missing.
-func (s *planner) policy(p Policy, stored string) step {
-	out := step{kind: "policy", name: p.Name}
-	if p.matches(stored) {
+// policy returns the step for a policy, given its text in Vault, which is empty if it is missing.
+func (p *planner) policy(policy Policy, stored string) step {
+	out := step{kind: "policy", name: policy.Name}
+	if policy.matches(stored) {
 		return out
 	}
 	out.apply = func(ctx context.Context) error {
-		return s.write(ctx, "sys/policies/acl/"+p.Name, map[string]string{"policy": p.Text})
+		return p.write(ctx, "sys/policies/acl/"+policy.Name, map[string]string{"policy": policy.Text})
 	}
-	out.text = p.Text
+	out.text = policy.Text
 	if stored != "" {
 		out.differs = true
 		out.note = "the stored text differed"
-		out.text = diffPolicy(stored, p.Text)
+		out.text = diffPolicy(stored, policy.Text)
 	}
 	return out
 }
 
 // keyOperatorStep returns the step that creates the key operator policy. Operators own an
 // existing policy, so the step only notes which rings it does not cover.
-func (s *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
-	p, err := KeyOperator(*s.cfg)
+func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
+	policy, err := KeyOperator(*p.cfg)
 	if err != nil {
 		return nil, err
 	}
-	out := step{kind: "policy", name: p.Name}
-	stored, err := s.storedPolicy(ctx, p.Name)
+	out := step{kind: "policy", name: policy.Name}
+	stored, err := p.storedPolicy(ctx, policy.Name)
 	switch {
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
 		out.denied = true
-		out.text = p.Text
+		out.text = policy.Text
 	case err != nil:
 		return nil, err
 	case stored == "":
-		out = s.policy(p, stored)
+		out = p.policy(policy, stored)
 	default:
-		if uncovered := s.uncoveredRings(stored); len(uncovered) > 0 {
+		if uncovered := p.uncoveredRings(stored); len(uncovered) > 0 {
 			out.note = "not overwritten, but lacks rules for " + strings.Join(uncovered, ", ") + ": add them as in deploy/vault/key-operator.hcl"
 		}
 	}
@@ -127,7 +127,7 @@ func (s *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
 
 // uncoveredRings returns the rings that policy does not fully cover. It returns nil for a
 // policy that is not HCL, whose paths are unknown.
-func (s *planner) uncoveredRings(policy string) (uncovered []string) {
+func (p *planner) uncoveredRings(policy string) (uncovered []string) {
 	var granted []*regexp.Regexp
 	for _, pattern := range pathsOf(policy) {
 		granted = append(granted, pathRegexp(pattern))
@@ -138,9 +138,9 @@ func (s *planner) uncoveredRings(policy string) (uncovered []string) {
 	uncoveredPath := func(path string) bool {
 		return !slices.ContainsFunc(granted, func(paths *regexp.Regexp) bool { return paths.MatchString(path) })
 	}
-	for _, ring := range s.cfg.Rings {
-		needed := []string{s.paths.Key(ring.Name), s.paths.Rotate(ring.Name)}
-		for _, r := range (policyData{Paths: s.paths}).KeyOperatorRules(ring) {
+	for _, ring := range p.cfg.Rings {
+		needed := []string{p.paths.Key(ring.Name), p.paths.Rotate(ring.Name)}
+		for _, r := range (policyData{Paths: p.paths}).KeyOperatorRules(ring) {
 			needed = append(needed, r.Path)
 		}
 		if slices.ContainsFunc(needed, uncoveredPath) {
@@ -166,20 +166,20 @@ func pathRegexp(pattern string) *regexp.Regexp {
 //
 //   - wildcard paths, which Signet never writes
 //   - with [Config.NewKeys], paths of the previous transit engine
-func (s *planner) lostPaths(before, after string) []string {
+func (p *planner) lostPaths(before, after string) []string {
 	kept := pathsOf(after)
 	return slices.DeleteFunc(pathsOf(before), func(path string) bool {
 		wildcard := strings.ContainsAny(path, "*+")
-		previousEngine := s.cfg.NewKeys && !strings.HasPrefix(path, s.cfg.Mount+"/")
+		previousEngine := p.cfg.NewKeys && !strings.HasPrefix(path, p.cfg.Mount+"/")
 		return slices.Contains(kept, path) || wildcard || previousEngine
 	})
 }
 
-func (s *planner) storedPolicy(ctx context.Context, name string) (string, error) {
+func (p *planner) storedPolicy(ctx context.Context, name string) (string, error) {
 	var stored struct {
 		Policy string `json:"policy"`
 	}
-	_, err := s.find(ctx, "sys/policies/acl/"+name, &stored)
+	_, err := p.find(ctx, "sys/policies/acl/"+name, &stored)
 	return stored.Policy, err
 }
 

@@ -25,7 +25,7 @@ func (p Policy) matches(text string) bool {
 //go:embed templates/*.tmpl templates/released/*.tmpl
 var templates embed.FS
 
-var parsed = template.Must(template.ParseFS(templates, "templates/*.tmpl", "templates/released/*.tmpl"))
+var policyTemplates = template.Must(template.ParseFS(templates, "templates/*.tmpl", "templates/released/*.tmpl"))
 
 var (
 	currentTemplates = []string{"issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl"}
@@ -95,7 +95,7 @@ func earlierLists[T any](list []T) (all [][]T) {
 
 // render executes the named templates. Each name begins with the policy's role, e.g. "issuer".
 func render(cfg Config, files ...string) ([]Policy, error) {
-	cfg.defaults()
+	cfg.setDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("preparing Vault: %w", err)
 	}
@@ -104,7 +104,7 @@ func render(cfg Config, files ...string) ([]Policy, error) {
 		role, _, _ := strings.Cut(file, ".")
 		data := policyData{Name: string(cfg.Name) + "-" + role, Config: &cfg, Paths: transit.Paths{Mount: cfg.Mount}}
 		var b strings.Builder
-		if err := parsed.ExecuteTemplate(&b, file, data); err != nil {
+		if err := policyTemplates.ExecuteTemplate(&b, file, data); err != nil {
 			return nil, fmt.Errorf("rendering policy %s: %w", data.Name, err)
 		}
 		all = append(all, Policy{Name: data.Name, Text: b.String()})

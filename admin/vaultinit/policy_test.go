@@ -72,9 +72,9 @@ func TestIssuerWritesOnlyToItsRings(t *testing.T) {
 		if want := slices.Contains(writable, path); got != want {
 			t.Errorf("%s: got writable %v, want %v", path, got, want)
 		}
-		for _, never := range []string{"create", "delete", "sudo", "list", "patch"} {
-			if strings.Contains(block, `"`+never+`"`) {
-				t.Errorf("%s allows %s", path, never)
+		for _, capability := range []string{"create", "delete", "sudo", "list", "patch"} {
+			if strings.Contains(block, `"`+capability+`"`) {
+				t.Errorf("%s allows %s", path, capability)
 			}
 		}
 	}

@@ -72,13 +72,13 @@ func hereDocument(command, text string) string {
 // breakAt returns where to break a long line: after a space if possible, and never inside a
 // UTF-8 sequence or a backslash escape.
 func breakAt(line string) int {
-	const longest = scriptWidth - len(`\`) // hereDocument adds the backslash
-	afterSpace := strings.LastIndexByte(line[:longest], ' ') + 1
+	const maxLen = scriptWidth - len(`\`) // hereDocument adds the backslash
+	afterSpace := strings.LastIndexByte(line[:maxLen], ' ') + 1
 	onlyIndent := strings.TrimSpace(line[:afterSpace]) == ""
 	if !onlyIndent {
 		return afterSpace
 	}
-	end := longest
+	end := maxLen
 	for !utf8.RuneStart(line[end]) {
 		end--
 	}

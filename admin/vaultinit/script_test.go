@@ -49,7 +49,7 @@ func TestScriptSurvivesEmail(t *testing.T) {
 	})
 	for line := range strings.Lines(script) {
 		if len(line) > 72+len("\n") { // 72 is scriptWidth
-			t.Errorf("line of %d characters: %s", len(line), line)
+			t.Errorf("line too long (%d characters): %s", len(line), line)
 		}
 	}
 	dir, out, code := runScript(t, script)
@@ -85,11 +85,11 @@ func TestScriptSurvivesEmail(t *testing.T) {
 		t.Errorf("with existing policies: want all but the key operator policy rewritten, got\n%s", outWithPolicies)
 	}
 
-	broken, err := exec.CommandContext(t.Context(), "fold", "-s", "-w", "76", filepath.Join(dir, "ticket.sh")).Output()
+	wrapped, err := exec.CommandContext(t.Context(), "fold", "-s", "-w", "76", filepath.Join(dir, "ticket.sh")).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, again, code := runScript(t, string(broken)); again != out || code != 0 {
+	if _, again, code := runScript(t, string(wrapped)); again != out || code != 0 {
 		t.Errorf("after line wrapping: got exit code %d and\n%s\nwant\n%s", code, again, out)
 	}
 	if _, out, code := runScript(t, strings.ReplaceAll(script, "\n", "\r\n")); code != 1 || out != "Save with Unix line endings.\n" {

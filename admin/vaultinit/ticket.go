@@ -48,8 +48,8 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 	}
 
 	c.vault = vault
-	s := planner{cfg: c, paths: transit.Paths{Mount: c.Mount}, policies: policies}
-	steps, err := s.plan(ctx)
+	p := planner{cfg: c, paths: transit.Paths{Mount: c.Mount}, policies: policies}
+	steps, err := p.plan(ctx)
 	if err != nil {
 		return fmt.Errorf("planning: %w", err)
 	}
@@ -67,9 +67,9 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 	for i := range c.JWTs {
 		k := &c.JWTs[i]
 		if k.Imported {
-			r.script("\n" + k.importCommands(s.paths))
+			r.script("\n" + k.importCommands(p.paths))
 		} else {
-			r.script("\n# The public key, for the service that verifies its JWTs:\nvault read " + s.paths.Key(k.Name))
+			r.script("\n# The public key, for the service that verifies its JWTs:\nvault read " + p.paths.Key(k.Name))
 		}
 	}
 	for _, id := range c.Identities() {

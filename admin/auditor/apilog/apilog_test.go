@@ -77,7 +77,7 @@ func TestFormats(t *testing.T) {
 		"apostrophes":             {"the user's token 'x jti=a", "1 a"},
 		"other spellings":         {"X-Jwt-Jti: a\ntokenJti=b tokenKid=k\nJTI='c'\n{:jti=>\"d\"}\nMap(jti -> e)\n[jti] => f", "1 a; 2 b k; 3 c; 4 d; 5 e; 6 f"},
 		"not a field name":        {"id=8jti=d jti is missing\n", ""},
-		"beside a DPoP jti":       {"dpop_jti=p jti=a.", "1 a"},
+		"with a DPoP jti":         {"dpop_jti=p jti=a.", "1 a"},
 		"kid without a jti":       {`{"jti":null,"kid":"k"}`, "1 - k"},
 		"list of IDs":             {jti + "\nhello\n" + uuid, "1 " + jti + "; 3 " + uuid},
 		"complete tokens":         {"Bearer " + compactToken("ES256", "a") + ".c2ln jti=a\nx=" + compactToken("EdDSA", "b") + ".***\n", "1 a k; 2 b k"},
@@ -117,13 +117,13 @@ func TestWrappers(t *testing.T) {
 
 func TestOwnKIDIsRecognizedByValue(t *testing.T) {
 	logCases{
-		"unknown wrapper":      {"jti=a kid=Just OWN", "1 a OWN"},
-		"other name":           {`{"jti":"a","key":"OWN","iss":"i"}`, "1 a OWN i"},
-		"beside a foreign kid": {"kid=k jti=a signed by OWN.", "1 a OWN"},
-		"in another element":   {`[{"jti":"a","kid":"k"},{"jti":"b","key":"OWN"}]`, "1 a k; 1 b OWN"},
-		"in another column":    {"jti,key\na,OWN", "2 a OWN"},
-		"part of a word":       {"jti=a kid=k xOWN", "1 a k"},
-		"without a jti":        {"loaded the key kid=OWN", ""},
+		"unknown wrapper":    {"jti=a kid=Just OWN", "1 a OWN"},
+		"other name":         {`{"jti":"a","key":"OWN","iss":"i"}`, "1 a OWN i"},
+		"with a foreign kid": {"kid=k jti=a signed by OWN.", "1 a OWN"},
+		"in another element": {`[{"jti":"a","kid":"k"},{"jti":"b","key":"OWN"}]`, "1 a k; 1 b OWN"},
+		"in another column":  {"jti,key\na,OWN", "2 a OWN"},
+		"part of a word":     {"jti=a kid=k xOWN", "1 a k"},
+		"without a jti":      {"loaded the key kid=OWN", ""},
 	}.run(t)
 }
 

@@ -209,14 +209,14 @@ func (s *scanner) scanName(c *cursor, text []byte, quoted bool) bool {
 	if n == 0 {
 		return false
 	}
-	named := classify(text)
-	switch named.kind { //nolint:exhaustive // classify returns no kind that lacks a name
+	classified := classify(text)
+	switch classified.kind { //nolint:exhaustive // classify never returns ownKID or compactToken
 	case otherField:
 		return false
 	case callerField:
 		c.dropValue(n, quoted)
 	default:
-		s.fields = append(s.fields, field{name: named, value: valueAt(rest[n:]), separator: rest[0], node: c.node, layer: c.layer})
+		s.fields = append(s.fields, field{name: classified, value: valueAt(rest[n:]), separator: rest[0], node: c.node, layer: c.layer})
 	}
 	return true
 }

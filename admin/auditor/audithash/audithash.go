@@ -42,11 +42,11 @@ func (h *Hasher) All(ctx context.Context, values []string) ([]string, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	hashes := make([]string, len(values))
-	var running sync.WaitGroup
+	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxInFlight) // semaphore
 	for i := 0; i < len(values) && ctx.Err() == nil; i++ {
 		slots <- struct{}{}
-		running.Go(func() {
+		wg.Go(func() {
 			hash, err := h.hash(ctx, values[i])
 			if err != nil {
 				cancel(err)
@@ -55,7 +55,7 @@ func (h *Hasher) All(ctx context.Context, values []string) ([]string, error) {
 			<-slots
 		})
 	}
-	running.Wait()
+	wg.Wait()
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -85,11 +85,11 @@ func (h *Hasher) hash(ctx context.Context, value string) (string, error) {
 // explain adds a remedy to a Vault error. For a nonexistent device, Vault returns 400 with
 // "unknown audit backend" (vault/logical_system.go in Vault 1.21).
 func explain(device string, err error) error {
-	detail, ok := errors.AsType[*vaultapi.Error](err)
+	vaultErr, ok := errors.AsType[*vaultapi.Error](err)
 	switch {
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
 		return fmt.Errorf("hashing with audit device %q: the token lacks the update capability on sys/audit-hash/%s; attach the policy signet-auditor, or NAME-auditor if signet.yaml sets `name` (`signet vault init` writes the policy; rerun it for devices other than \"file\"); if vault.namespace is set, use a token from the root namespace, because only that namespace has audit devices: %w", device, device, err)
-	case ok && strings.Contains(strings.Join(detail.Messages, " "), "unknown audit backend"):
+	case ok && strings.Contains(strings.Join(vaultErr.Messages, " "), "unknown audit backend"):
 		return fmt.Errorf("vault has no audit device %q; specify the device that wrote this log (see `vault audit list`): %w", device, err)
 	}
 	return fmt.Errorf("hashing with audit device %q: %w", device, err)

@@ -184,7 +184,7 @@ func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05
 
 // Missing returns a message for each log that starts after period starts, or ends before it
 // ends, by more than slack. Logs that were not provided are skipped.
-func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (all []string) {
+func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (messages []string) {
 	for _, log := range []struct {
 		name    string
 		covered logscan.Span
@@ -195,15 +195,15 @@ func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (all []stri
 		if log.covered.From.IsZero() {
 			continue
 		}
-		for _, end := range []time.Time{period.From, period.To} {
+		for _, bound := range []time.Time{period.From, period.To} {
 			switch {
-			case end.IsZero():
-			case end.Before(log.covered.From.Add(-slack)):
-				all = append(all, fmt.Sprintf("%s starts at %s, after %s; include the older files", log.name, FormatTime(log.covered.From), FormatTime(end)))
-			case end.After(log.covered.To.Add(slack)):
-				all = append(all, fmt.Sprintf("%s ends at %s, before %s; include the newer files", log.name, FormatTime(log.covered.To), FormatTime(end)))
+			case bound.IsZero():
+			case bound.Before(log.covered.From.Add(-slack)):
+				messages = append(messages, fmt.Sprintf("%s starts at %s, after %s; include the older files", log.name, FormatTime(log.covered.From), FormatTime(bound)))
+			case bound.After(log.covered.To.Add(slack)):
+				messages = append(messages, fmt.Sprintf("%s ends at %s, before %s; include the newer files", log.name, FormatTime(log.covered.To), FormatTime(bound)))
 			}
 		}
 	}
-	return all
+	return messages
 }

@@ -19,11 +19,11 @@ type document struct {
 	in       io.Reader
 	isRecord func(object []byte) bool
 
-	buf    []byte // backing array of rest
-	rest   []byte // unconsumed input
-	err    error  // from in
-	number int    // line number at the start of rest
-	line   []byte // pending output
+	buf        []byte // backing array of rest
+	rest       []byte // unconsumed input
+	err        error  // from in
+	lineNumber int    // line number at the start of rest
+	line       []byte // pending output
 }
 
 // maxValue is the longest value that is kept whole. It leaves room for the line number.
@@ -97,7 +97,7 @@ func (d *document) next() bool {
 			d.take(end)
 			return true
 		case len(d.rest) > maxValue:
-			d.open(&s)
+			d.descend(&s)
 			return true
 		case !d.fill():
 			d.take(len(d.rest)) // EOF inside the value
@@ -119,15 +119,15 @@ func (d *document) take(length int) {
 }
 
 func (d *document) setLine(value []byte) {
-	d.line = append(strconv.AppendInt(d.line[:0], int64(d.number), 10), ' ')
+	d.line = append(strconv.AppendInt(d.line[:0], int64(d.lineNumber), 10), ' ')
 	d.line = append(d.line, value...)
 	d.line = append(onOneLine(d.line), '\n')
 }
 
-// open descends into a value longer than maxValue by consuming its opening bracket. Records
-// and strings cannot contain records, so open consumes them whole and emits an oversized
+// descend steps into a value longer than maxValue by consuming its opening bracket. Records
+// and strings cannot contain records, so descend consumes them whole and emits an oversized
 // line.
-func (d *document) open(s *scanner) {
+func (d *document) descend(s *scanner) {
 	newlineAt := bytes.IndexByte(d.rest, '\n')
 	switch {
 	case newlineAt >= 0 && !beginsValue(d.rest):
@@ -150,7 +150,7 @@ func (d *document) open(s *scanner) {
 }
 
 func (d *document) consume(length int) {
-	d.number += bytes.Count(d.rest[:length], newline)
+	d.lineNumber += bytes.Count(d.rest[:length], newline)
 	d.rest = d.rest[length:]
 }
 

@@ -58,7 +58,7 @@ type Format struct {
 // Files holds the open files of a log. Data appended after opening is ignored.
 type Files struct {
 	format   Format
-	all      []*file // ordered by first record
+	files    []*file // ordered by first record
 	progress func(done, total int64)
 }
 
@@ -84,35 +84,35 @@ func Open(source Source, format Format) (*Files, error) {
 	if len(source.Paths) == 0 {
 		return nil, fmt.Errorf("no files specified for %s", format.Log)
 	}
-	var problems []error
+	var errs []error
 	for i, path := range source.Paths {
 		if slices.Index(source.Paths, path) < i {
 			continue // duplicate path
 		}
 		parts, err := openFile(path, &source, &format)
-		fs.all = append(fs.all, parts...)
+		fs.files = append(fs.files, parts...)
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s: %w", path, err))
+			errs = append(errs, fmt.Errorf("%s: %w", path, err))
 		}
 	}
-	if err := errors.Join(problems...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		fs.Close()
 		return nil, fmt.Errorf("opening %s: %w", format.Log, err)
 	}
-	slices.SortStableFunc(fs.all, func(a, b *file) int { return a.first.Compare(b.first) })
+	slices.SortStableFunc(fs.files, func(a, b *file) int { return a.first.Compare(b.first) })
 	return fs, nil
 }
 
 // Close closes the files.
 func (fs *Files) Close() {
-	for _, f := range fs.all {
+	for _, f := range fs.files {
 		f.close()
 	}
 }
 
 // Size returns the total size of the files in bytes, or zero if any size is unknown.
 func (fs *Files) Size() (n int64) {
-	for _, f := range fs.all {
+	for _, f := range fs.files {
 		if f.size < 0 {
 			return 0
 		}
@@ -268,9 +268,9 @@ func (f *file) checkFormat(head []byte) error {
 	if bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff")) {
 		return errors.New("file is UTF-16, as written by PowerShell; save it as UTF-8")
 	}
-	for _, p := range unsupportedFormats {
-		if len(head) > p.offset && bytes.HasPrefix(head[p.offset:], []byte(p.magic)) {
-			return fmt.Errorf("unsupported %s file; extract it first with %s %s", p.name, p.command, f.name)
+	for _, format := range unsupportedFormats {
+		if len(head) > format.offset && bytes.HasPrefix(head[format.offset:], []byte(format.magic)) {
+			return fmt.Errorf("unsupported %s file; extract it first with %s %s", format.name, format.command, f.name)
 		}
 	}
 	return nil
@@ -278,12 +278,12 @@ func (f *file) checkFormat(head []byte) error {
 
 // reader returns a reader of the whole file that decompresses gzip and converts a
 // [document] to lines. It adds the number of raw bytes read to done.
-func (f *file) reader(buffer int, done *atomic.Int64, format *Format) (*bufio.Reader, error) {
+func (f *file) reader(bufferSize int, done *atomic.Int64, format *Format) (*bufio.Reader, error) {
 	raw := &countingReader{r: f.pipe, n: done}
 	if f.pipe == nil {
 		raw.r = io.NewSectionReader(f.handle, 0, f.size)
 	}
-	in := bufio.NewReaderSize(raw, buffer)
+	in := bufio.NewReaderSize(raw, bufferSize)
 	magic, err := in.Peek(2)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -293,10 +293,10 @@ func (f *file) reader(buffer int, done *atomic.Int64, format *Format) (*bufio.Re
 		if err != nil {
 			return nil, fmt.Errorf("decompressing: %w", err)
 		}
-		in = bufio.NewReaderSize(decompressed, buffer)
+		in = bufio.NewReaderSize(decompressed, bufferSize)
 	}
 	if f.isDocument {
-		in = bufio.NewReaderSize(&document{in: in, isRecord: format.IsRecord, number: 1}, buffer)
+		in = bufio.NewReaderSize(&document{in: in, isRecord: format.IsRecord, lineNumber: 1}, bufferSize)
 	}
 	return in, nil
 }

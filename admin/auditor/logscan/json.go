@@ -116,8 +116,8 @@ var options = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.Allo
 // It reports whether record is JSON; a type mismatch does not count as a failure.
 func Decode(record []byte, into any) (isJSON bool) {
 	err := json.Unmarshal(record, into, options)
-	_, otherType := errors.AsType[*json.SemanticError](err)
-	return err == nil || otherType
+	_, typeMismatch := errors.AsType[*json.SemanticError](err)
+	return err == nil || typeMismatch
 }
 
 // Raw is an undecoded JSON value.
@@ -186,9 +186,9 @@ func (t Text) Integer() (n int64, ok bool) {
 	if err == nil {
 		return n, true
 	}
-	const largest = 1 << 53 // float64 represents integers exactly up to here
+	const maxExact = 1 << 53 // float64 represents integers exactly up to here
 	number, err := strconv.ParseFloat(string(t), 64)
-	if err != nil || math.Abs(number) > largest || number != math.Trunc(number) {
+	if err != nil || math.Abs(number) > maxExact || number != math.Trunc(number) {
 		return 0, false
 	}
 	return int64(number), true

@@ -55,7 +55,7 @@ const (
 	GapAtEnd
 )
 
-// nextLine reads a line into one.line and returns its record. It returns false for a blank
+// nextLine reads a line into it.line and returns its record. It returns false for a blank
 // line, a non-final fragment, or EOF.
 func (s *stream[T]) nextLine(it *item[T]) (Line, bool) {
 	if len(s.more) > 0 {
@@ -69,8 +69,8 @@ func (s *stream[T]) nextLine(it *item[T]) (Line, bool) {
 	if len(text) == 0 && !tooLong {
 		return Line{}, false // EOF
 	}
-	s.number++
-	l := Line{Location: Location{File: s.file.name, Line: s.number}}
+	s.lineNumber++
+	l := Line{Location: Location{File: s.file.name, Line: s.lineNumber}}
 	if s.file.numbered {
 		l.Line, text = s.file.cutNumber(text)
 	}
@@ -86,7 +86,7 @@ func (s *stream[T]) nextLine(it *item[T]) (Line, bool) {
 	return l, true
 }
 
-// readLine reads a line, including its newline, into one.line. It truncates oversized lines.
+// readLine reads a line, including its newline, into it.line. It truncates oversized lines.
 func (s *stream[T]) readLine(it *item[T]) (tooLong bool) {
 	it.line = it.line[:0]
 	if cap(it.line) > 4*bufferLen {
@@ -128,7 +128,7 @@ func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 	case !hasNewline:
 		l.State = Unterminated
 	}
-	return !found.isPart && len(bytes.TrimSpace(line)) > 0
+	return !found.isFragment && len(bytes.TrimSpace(line)) > 0
 }
 
 func (s *stream[T]) gap(line []byte) Gap {
@@ -136,7 +136,7 @@ func (s *stream[T]) gap(line []byte) Gap {
 	if first < 0 {
 		return NoGap
 	}
-	if first == 0 && s.number == 1 {
+	if first == 0 && s.lineNumber == 1 {
 		return GapAtStart
 	}
 	// Check whether any text follows the NUL bytes.

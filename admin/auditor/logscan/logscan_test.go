@@ -260,17 +260,17 @@ func TestMergedByTime(t *testing.T) {
 
 // After a TruncatedError, the Reader can continue with the other files.
 func TestContinuesAfterTruncatedFile(t *testing.T) {
-	whole := file(t, logOf(1, 5))
+	intact := file(t, logOf(1, 5))
 	gzipped := logscantest.Gzip(logOf(2, 4))
-	cut := file(t, gzipped[:len(gzipped)-8]) // drop the checksum and length
-	files, err := logscan.Open(logscan.Source{Paths: []string{whole, cut}}, format)
+	damaged := file(t, gzipped[:len(gzipped)-8]) // drop the checksum and length
+	files, err := logscan.Open(logscan.Source{Paths: []string{intact, damaged}}, format)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer files.Close()
 	r := logscan.Read(t.Context(), files, func(l *logscan.Line, to *item) (time.Time, bool) {
 		at, _ := parse(l, to)
-		return at, l.File == whole // ignore whatever the damaged file yields
+		return at, l.File == intact // ignore whatever the damaged file yields
 	})
 	defer r.Close()
 	var got []item
@@ -495,10 +495,10 @@ func TestOpenErrors(t *testing.T) {
 
 // PowerShell redirects program output as UTF-16.
 func TestUTF16(t *testing.T) {
-	for _, mark := range []string{"\xff\xfe", "\xfe\xff"} {
-		path := file(t, []byte(mark+"{\x00}\x00"))
+	for _, bom := range []string{"\xff\xfe", "\xfe\xff"} {
+		path := file(t, []byte(bom+"{\x00}\x00"))
 		if _, err := logscan.Open(logscan.Source{Paths: []string{path}}, format); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
-			t.Errorf("%q: %v", mark, err)
+			t.Errorf("BOM %q: got %v, want an error suggesting UTF-8", bom, err)
 		}
 	}
 }

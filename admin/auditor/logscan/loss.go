@@ -64,13 +64,13 @@ func (s *search) inspectMember(name string, member []byte) {
 
 // parseSyslogTag takes the origin from a prefix such as "Dec 18 15:21:04 host vault[12]: ".
 func (s *search) parseSyslogTag(line []byte) {
-	const longest = 256
-	before, _, _ := bytes.Cut(line[:min(len(line), longest)], []byte{'{'})
+	const maxPrefixLen = 256
+	before, _, _ := bytes.Cut(line[:min(len(line), maxPrefixLen)], []byte{'{'})
 	before, _, hasEnd := bytes.Cut(before, []byte("]: "))
-	process := bytes.LastIndexByte(before, '[')
-	if !hasEnd || process < 0 {
+	pidStart := bytes.LastIndexByte(before, '[')
+	if !hasEnd || pidStart < 0 {
 		return
 	}
-	program := before[bytes.LastIndexByte(before[:process], ' ')+1 : process]
+	program := before[bytes.LastIndexByte(before[:pidStart], ' ')+1 : pidStart]
 	s.setOrigin(programRank, string(program))
 }

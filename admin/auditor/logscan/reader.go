@@ -27,11 +27,11 @@ type Parser[T any] func(l *Line, value *T) (at time.Time, keep bool)
 // A Reader merges the parsed lines of several sorted files in chronological order. One
 // goroutine per open file reads and parses ahead. A Reader is not safe for concurrent use.
 type Reader[T any] struct {
-	ctx     context.Context //nolint:containedctx // a Reader lives as long as one search
-	cancel  context.CancelFunc
-	running sync.WaitGroup // all goroutines except those reading pipes
-	files   *Files
-	parse   Parser[T]
+	ctx    context.Context //nolint:containedctx // a Reader lives as long as one search
+	cancel context.CancelFunc
+	wg     sync.WaitGroup // all goroutines except those reading pipes
+	files  *Files
+	parse  Parser[T]
 
 	queued []*file      // not yet started, ordered by first record
 	open   []*stream[T] // being read
@@ -50,15 +50,15 @@ type Reader[T any] struct {
 // send per item would cost more than reading the item.
 type stream[T any] struct {
 	// Owned by the goroutine until it has sent the last item.
-	file      *file
-	in        *bufio.Reader
-	number    int // of the last line read
-	unwrapper unwrapper
-	line      Line            // last line read
-	more      [][]byte        // remaining records of line
-	err       error           // non-nil if the file ends after line
-	origins   map[string]bool // of the file's records; see [Line.Origin]
-	busy      []Span          // periods with at most MaxSilence between lines
+	file       *file
+	in         *bufio.Reader
+	lineNumber int // of the last line read
+	unwrapper  unwrapper
+	line       Line            // last line read
+	more       [][]byte        // remaining records of line
+	err        error           // non-nil if the file ends after line
+	origins    map[string]bool // of the file's records; see [Line.Origin]
+	busy       []Span          // periods with at most MaxSilence between lines
 
 	ready chan []item[T] // filled chunks
 	free  chan []item[T] // consumed chunks, for reuse
@@ -88,7 +88,7 @@ const (
 
 // Read returns a Reader positioned at the start of the files.
 func Read[T any](ctx context.Context, fs *Files, parse Parser[T]) *Reader[T] {
-	r := &Reader[T]{files: fs, parse: parse, queued: fs.all, origins: map[string]bool{}}
+	r := &Reader[T]{files: fs, parse: parse, queued: fs.files, origins: map[string]bool{}}
 	r.ctx, r.cancel = context.WithCancel(ctx) //nolint:gosec // G118: Close calls it
 	return r
 }
@@ -97,7 +97,7 @@ func Read[T any](ctx context.Context, fs *Files, parse Parser[T]) *Reader[T] {
 // which may block indefinitely.
 func (r *Reader[T]) Close() {
 	r.cancel()
-	r.running.Wait()
+	r.wg.Wait()
 }
 
 func (r *Reader[T]) openNext() {
@@ -116,7 +116,7 @@ func (r *Reader[T]) openNext() {
 	if f.pipe != nil {
 		go s.run(r.ctx, r.parse) // Close does not wait for a pipe
 	} else {
-		r.running.Go(func() { s.run(r.ctx, r.parse) })
+		r.wg.Go(func() { s.run(r.ctx, r.parse) })
 	}
 	if r.advance(s) {
 		r.open = append(r.open, s)
@@ -269,7 +269,7 @@ func (r *Reader[T]) reportProgress() {
 }
 
 func (r *Reader[T]) finish(s *stream[T]) {
-	r.lines += s.number
+	r.lines += s.lineNumber
 	maps.Copy(r.origins, s.origins)
 	maps.Copy(r.origins, s.file.origins)
 	r.busy = append(r.busy, s.busy...)
@@ -278,9 +278,9 @@ func (r *Reader[T]) finish(s *stream[T]) {
 	switch {
 	case errors.Is(err, io.EOF):
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, gzip.ErrHeader), errors.Is(err, gzip.ErrChecksum), errors.As(err, &corrupt):
-		r.err = &TruncatedError{Location: Location{File: s.file.name, Line: s.number}, Err: err}
+		r.err = &TruncatedError{Location: Location{File: s.file.name, Line: s.lineNumber}, Err: err}
 	default:
-		r.err = fmt.Errorf("%s: after line %d: %w", s.file.name, s.number, err)
+		r.err = fmt.Errorf("%s: after line %d: %w", s.file.name, s.lineNumber, err)
 	}
 }
 

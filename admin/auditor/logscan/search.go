@@ -132,7 +132,7 @@ func (s *search) object(object []byte, depth int) {
 		}
 	}
 	if holders > 1 {
-		s.removeParts(before)
+		s.dedupe(before)
 	}
 	if len(s.found) == before {
 		s.inspectEntry(object)
@@ -187,9 +187,9 @@ func openTelemetryValue(object []byte) []byte {
 	return []byte("null")
 }
 
-// removeParts deduplicates s.found[before:]. Besides the full line, a log store may keep a
+// dedupe deduplicates s.found[before:]. Besides the full line, a log store may keep a
 // copy of it, a truncated summary, or a value extracted from it, such as a header.
-func (s *search) removeParts(before int) {
+func (s *search) dedupe(before int) {
 	inside := search{isRecord: s.isRecord}
 	for _, record := range s.found[before:] {
 		for member := range values(record) {
@@ -261,6 +261,6 @@ func (s *search) row(row []byte, depth int) {
 		row = row[min(to+1, len(row)):]
 	}
 	if holders > 1 {
-		s.removeParts(before)
+		s.dedupe(before)
 	}
 }

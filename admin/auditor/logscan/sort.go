@@ -38,8 +38,8 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bo
 			}
 			// Log stores shuffle records with equal timestamps. A lower number at a later time starts
 			// a new sequence.
-			before := lastOf[p.Writer]
-			older := p.Number < before.Number && !p.At.After(before.At)
+			prev := lastOf[p.Writer]
+			older := p.Number < prev.Number && !p.At.After(prev.At)
 			if older || p.At.Before(last.Add(-maxReorder)) {
 				return first, false
 			}
@@ -92,12 +92,12 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 				f.origins[found.origin] = true
 			}
 			texts := found.records
-			if hasGap := bytes.IndexByte(text, 0) >= 0; len(texts) == 0 && !found.isPart || hasGap {
+			if hasGap := bytes.IndexByte(text, 0) >= 0; len(texts) == 0 && !found.isFragment || hasGap {
 				texts = [][]byte{text}
 			}
 			for _, text := range texts {
-				if at := format.PositionOf(text); !at.At.IsZero() {
-					last = at
+				if pos := format.PositionOf(text); !pos.At.IsZero() {
+					last = pos
 				}
 				// Any other line stays with the preceding record.
 				lines = append(lines, numberedLine{Position: last, text: onOneLine(text), number: cmp.Or(numberInFile, number)})

@@ -12,8 +12,8 @@ import (
 // byte for byte, because the next record contains its hash.
 type unwrapper struct {
 	isRecord func(object []byte) bool
-	// parts holds incomplete lines by output stream.
-	parts map[string][]byte
+	// fragments holds incomplete lines by output stream.
+	fragments map[string][]byte
 }
 
 // content is the result of unwrapping a line.
@@ -21,10 +21,10 @@ type content struct {
 	records [][]byte // the last may be truncated
 	// rest is the JSON, if any, in a line without a record.
 	rest []byte
-	// isPart is set if the line is a non-final fragment.
-	isPart bool
-	loss   string
-	origin string
+	// isFragment is set if the line is a non-final fragment.
+	isFragment bool
+	loss       string
+	origin     string
 }
 
 // read unwraps line. The records may alias it.
@@ -33,10 +33,10 @@ func (u *unwrapper) read(line []byte) content {
 	if u.isPlain(line) {
 		return content{records: [][]byte{trimObject(line)}}
 	}
-	if stream, text, isPart, ok := u.cutLine(line); ok {
-		line = u.join(stream, text, isPart)
-		if isPart {
-			return content{isPart: true}
+	if stream, text, isFragment, ok := u.cutLine(line); ok {
+		line = u.join(stream, text, isFragment)
+		if isFragment {
+			return content{isFragment: true}
 		}
 		if u.isPlain(line) {
 			return content{records: [][]byte{trimObject(line)}}
@@ -71,43 +71,43 @@ func trimObject(text []byte) []byte {
 }
 
 // join appends part to the stream's earlier fragments, and buffers the result if more follow.
-func (u *unwrapper) join(stream string, part []byte, isPart bool) []byte {
-	before := u.parts[stream]
-	if before == nil && !isPart {
-		return part // not fragmented
+func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) []byte {
+	before := u.fragments[stream]
+	if before == nil && !isFragment {
+		return fragment // not fragmented
 	}
-	if len(before)+len(part) > MaxLine {
+	if len(before)+len(fragment) > MaxLine {
 		before = nil // treat the record as truncated
 	}
-	text := append(before, part...) // copy, because part's buffer is reused
-	if !isPart {
-		delete(u.parts, stream)
+	text := append(before, fragment...) // copy, because the fragment's buffer is reused
+	if !isFragment {
+		delete(u.fragments, stream)
 		return text
 	}
-	if u.parts == nil {
-		u.parts = map[string][]byte{}
+	if u.fragments == nil {
+		u.fragments = map[string][]byte{}
 	}
-	u.parts[stream] = text
+	u.fragments[stream] = text
 	return text
 }
 
 // cutLine returns the output stream and payload of a line in a format that supports
 // fragments. ok is false for other lines.
-func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isPart, ok bool) {
+func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isFragment, ok bool) {
 	switch {
 	case len(line) == 0:
 	case line[0] == '{':
-		maybeFragment := len(u.parts) > 0 || slices.ContainsFunc(fragmentMarkers, func(mark []byte) bool { return bytes.Contains(line, mark) })
+		maybeFragment := len(u.fragments) > 0 || slices.ContainsFunc(fragmentMarkers, func(mark []byte) bool { return bytes.Contains(line, mark) })
 		if !maybeFragment {
 			break
 		}
-		var w wrapped
+		var w envelope
 		Decode(line, &w)
 		stream, text = w.stream(), w.text()
-		isPart = w.isPart(text)
+		isFragment = w.isFragment(text)
 		isDocker := bytes.HasPrefix(line, fragmentMarkers[0])
-		ok = stream != "" && text != nil && (isDocker || isPart || u.parts[stream] != nil)
-		return stream, text, isPart, ok
+		ok = stream != "" && text != nil && (isDocker || isFragment || u.fragments[stream] != nil)
+		return stream, text, isFragment, ok
 	case line[0] >= '0' && line[0] <= '9':
 		// containerd and CRI-O write a timestamp, the stream, and F (full) or P (partial):
 		// 2026-11-27T12:00:00.000000000Z stdout F ...
@@ -127,8 +127,8 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isPart, ok
 // Every JSON-wrapped fragment contains at least one of fragmentMarkers.
 var fragmentMarkers = [][]byte{[]byte(`{"log":"`), []byte(`"line-max"`), []byte(`artial_`), []byte(`_PARTIAL_`), []byte(`"P"`)}
 
-// wrapped is the JSON envelope of a line or fragment.
-type wrapped struct {
+// envelope is the JSON envelope of a line or fragment.
+type envelope struct {
 	Log     Text `json:"log"`     // Docker, Fluent Bit
 	Message Text `json:"message"` // Fluent Bit, Vector
 	Journal Text `json:"MESSAGE"` // journald
@@ -153,7 +153,7 @@ type wrapped struct {
 	JournalLast Text `json:"CONTAINER_PARTIAL_LAST"`
 }
 
-func (w *wrapped) text() []byte {
+func (w *envelope) text() []byte {
 	for _, text := range []Text{w.Log, w.Message, w.Journal} {
 		if text != nil {
 			return slices.Clip(text)
@@ -163,7 +163,7 @@ func (w *wrapped) text() []byte {
 }
 
 // stream identifies the fragment's output stream. It returns "" if the envelope names none.
-func (w *wrapped) stream() string {
+func (w *envelope) stream() string {
 	for _, id := range []Text{w.FluentdID, w.JournalID, w.JournalStream, w.Stream} {
 		if id != nil {
 			return string(id) + string(w.Container) + string(w.Kubernetes)
@@ -172,7 +172,7 @@ func (w *wrapped) stream() string {
 	return ""
 }
 
-func (w *wrapped) isPart(text []byte) bool {
+func (w *envelope) isFragment(text []byte) bool {
 	if string(w.FluentdLast) == "false" || string(w.JournalLast) == "false" || string(w.Break) == "line-max" || string(w.Tag) == "P" || string(w.AltTag) == "P" {
 		return true
 	}

@@ -42,7 +42,7 @@ func FuzzParseAccepted(f *testing.F) {
 		for id := range reconcile.ParseAccepted(text) {
 			// An empty ID would accept every finding that has none.
 			if strings.TrimSpace(id) == "" || strings.HasPrefix(id, "#") {
-				t.Errorf("got the ID %q", id)
+				t.Errorf("got invalid ID %q", id)
 			}
 		}
 	})

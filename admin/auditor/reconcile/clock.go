@@ -49,13 +49,13 @@ func (c *clock) pairsNear(key int64) int {
 }
 
 // maxSkew returns the largest skew that several pairs agree on.
-func (c *clock) maxSkew(margin time.Duration) (most time.Duration) {
+func (c *clock) maxSkew(margin time.Duration) (skew time.Duration) {
 	for key := range c.offsets {
 		if c.pairsNear(key) > 1 {
-			most = max(most, (time.Duration(key)*margin).Abs()+margin)
+			skew = max(skew, (time.Duration(key)*margin).Abs()+margin)
 		}
 	}
-	return most
+	return skew
 }
 
 // finish reports the late records whose offset no other pair shares.

@@ -62,7 +62,7 @@ func (w *world) issueWithClock(ahead time.Duration) {
 // r2's last records have not arrived. Signatures made with its credentials in the following hour
 // are not evaluated. Later signatures, and those made with other credentials, are findings.
 func TestLateRecords(t *testing.T) {
-	login := func(replica string) vaultlogtest.Identity {
+	identityOf := func(replica string) vaultlogtest.Identity {
 		return vaultlogtest.Identity{Accessor: replica, SecretID: replica}
 	}
 	for name, c := range map[string]struct {
@@ -70,18 +70,18 @@ func TestLateRecords(t *testing.T) {
 		by    vaultlogtest.Identity
 		want  kinds
 	}{
-		"with its credentials":        {after: 30 * time.Second, by: login("r2"), want: kinds{reconcile.NotEvaluated}},
+		"with its credentials":        {after: 30 * time.Second, by: identityOf("r2"), want: kinds{reconcile.NotEvaluated}},
 		"immediately after a restart": {after: 5 * time.Second, by: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"after a restart":             {after: 2 * time.Minute, by: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
-		"an hour later":               {after: 61 * time.Minute, by: login("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"an hour later":               {after: 61 * time.Minute, by: identityOf("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"with other credentials":      {after: 30 * time.Second, by: attacker, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
-		"with r1's credentials":       {after: 30 * time.Second, by: login("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
+		"with r1's credentials":       {after: 30 * time.Second, by: identityOf("r1"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
 			w := newWorld(form)
 			issue := func(replica string) {
 				b := w.recordIntents(replica, w.newToken(ring))
-				w.sign(b).sender = login(replica)
+				w.sign(b).sender = identityOf(replica)
 				w.outcome(b, audit.OutcomeIssued)
 				w.advance(time.Second)
 			}

@@ -38,13 +38,13 @@ func TestExposedKey(t *testing.T) {
 	}
 }
 
-func TestExposureWithItsCause(t *testing.T) {
+func TestExposureWithLoggedCause(t *testing.T) {
 	w := worldWith(unhashedLog, func(w *world) {
 		w.request("update", "transit/keys/"+hmacRing+"/import").sender = admin
 		w.readState(hmacRing, `"imported_key":true`)
 	})
 	got := w.compare(t)
-	got.wantKinds(t, "an import, and its state", reconcile.Import)
+	got.wantKinds(t, "import followed by a read", reconcile.Import)
 	cfg := w.config()
 	cfg.Accepted = map[string]reconcile.Acceptance{got.findings[0].RequestID: {}}
 	compare(t, cfg, t.TempDir()).wantKinds(t, "the request was accepted")

@@ -47,11 +47,11 @@ func (fs *findings) add(f *Finding) {
 
 // recheckOutOfPeriod reevaluates the deferred findings against the complete log.
 func (fs *findings) recheckOutOfPeriod() {
-	waiting := fs.outOfPeriod
+	deferred := fs.outOfPeriod
 	fs.outOfPeriod = nil
-	for i := range waiting {
-		if fs.profile.hasResponses && !fs.cfg.isAccepted(waiting[i].RequestID) {
-			fs.add(&waiting[i])
+	for i := range deferred {
+		if fs.profile.hasResponses && !fs.cfg.isAccepted(deferred[i].RequestID) {
+			fs.add(&deferred[i])
 		}
 	}
 	fs.noteOutOfPeriod()
@@ -64,7 +64,7 @@ func (fs *findings) noteOutOfPeriod() {
 		fs.replicas.dropSpoofedHost(&fs.outOfPeriod[i].Principal)
 	}
 	rows := Timeline(fs.outOfPeriod)
-	for i := range rows[:min(len(rows), maxNamed)] {
+	for i := range rows[:min(len(rows), maxListed)] {
 		r := &rows[i]
 		by := ""
 		if r.Address != "" {
@@ -72,7 +72,7 @@ func (fs *findings) noteOutOfPeriod() {
 		}
 		fs.notes.add(fmt.Sprintf("outside the audit period, first at %s: %d %s%s: %s", logmerge.FormatTime(r.First), r.Count, r.Kind, by, r.Description))
 	}
-	fs.notes.addCount("%s outside the audit period; omit --since and --until to see all events", len(rows)-maxNamed, "more event is", "more events are")
+	fs.notes.addCount("%s outside the audit period; omit --since and --until to see all events", len(rows)-maxListed, "more event is", "more events are")
 }
 
 // keep counts a finding unless it is accepted. A finding based only on a record cannot be
@@ -164,14 +164,14 @@ func (fs *findings) addSignatures(r *signRequest, n int, kind Kind, description 
 // addUnsigned adds a finding for each of the last n issued tokens of a batch.
 func (fs *findings) addUnsigned(b *batch, n int) {
 	for i := len(b.intents) - 1; i >= 0 && n > 0; i-- {
-		d := &b.intents[i]
-		if !d.issued {
+		in := &b.intents[i]
+		if !in.issued {
 			continue
 		}
 		n--
 		fs.add(&Finding{
 			Kind: UnsignedRecord, Time: b.at, Key: b.key, KeyVersion: b.version, RequestID: b.requestID,
-			Record: d.location.String(), Replica: b.replica.name, Seq: d.seq, JTI: d.jti, ClientID: d.clientID,
+			Record: in.location.String(), Replica: b.replica.name, Seq: in.seq, JTI: in.jti, ClientID: in.clientID,
 			Description: "token recorded as issued has no signature in Vault's audit log",
 		})
 	}

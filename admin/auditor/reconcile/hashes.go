@@ -83,11 +83,11 @@ func (h *hashCache) saltOf(e *vaultlog.Entry) salt {
 }
 
 // canResolve reports whether Vault can compute hashes with the given salt.
-func (h *hashCache) canResolve(ctx context.Context, of salt) bool {
+func (h *hashCache) canResolve(ctx context.Context, s salt) bool {
 	if h.vaultErr != nil {
 		return false
 	}
-	hash := cmp.Or(of.marshaling, h.first[of.file])
+	hash := cmp.Or(s.marshaling, h.first[s.file])
 	return hash != "" && slices.ContainsFunc(marshalingAlgorithms, func(value string) bool { return h.hashOf(ctx, value) == hash })
 }
 

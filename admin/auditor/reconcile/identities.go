@@ -57,10 +57,10 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 // finish notes authentications as Signet's issuer from addresses where no replica signed.
 func (ids *identities) finish() {
 	var elsewhere []string
-	for from, login := range ids.issuers {
+	for from, identity := range ids.issuers {
 		if !slices.ContainsFunc(ids.replicas.sorted(), func(rep *replica) bool { return rep.isAt(from.address) }) {
-			ids.replicas.dropSpoofedHost(&login.Principal)
-			elsewhere = append(elsewhere, login.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(login.Time))
+			ids.replicas.dropSpoofedHost(&identity.Principal)
+			elsewhere = append(elsewhere, identity.Principal.Name()+" from "+cmp.Or(from.address, "an unknown address")+" at "+logmerge.FormatTime(identity.Time))
 		}
 	}
 	slices.Sort(elsewhere)

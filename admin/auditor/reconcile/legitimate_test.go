@@ -108,7 +108,7 @@ var legitimate = map[string]func(w *world){
 		w.issueForSession("issue", "s1", "user:bob")
 		w.refresh("s1", "user:bob")
 	},
-	"a user's sessions revoked, then a new login at another issuer": func(w *world) {
+	"a user's sessions revoked, then a new login at an external IdP": func(w *world) {
 		w.write("r1", audit.Record{Event: audit.EventRevoked, Subject: "okta:bob"})
 		w.advance(time.Minute)
 		first := w.newToken(ring)
@@ -130,7 +130,7 @@ var legitimate = map[string]func(w *world){
 		w.request("update", "transit/keys/"+ring+"/config").err = "cannot set min decryption version of 999999999"
 		w.request("delete", "transit/keys/"+ring).err = "permission denied"
 	},
-	"signet vault init, a second time": func(w *world) {
+	"signet vault init rerun": func(w *world) {
 		for _, p := range policies() {
 			w.requestWith("update", "sys/policies/acl/"+p.Name, map[string]any{"policy": p.Text})
 		}
@@ -167,7 +167,7 @@ var legitimate = map[string]func(w *world){
 			w.outcome(b, audit.OutcomeIssued)
 		}
 	},
-	"the steps of a rotation": func(w *world) {
+	"key rotation": func(w *world) {
 		w.request("update", "transit/keys/"+ring+"/rotate").showState(keyState{minDecryption: 1, minEncryption: 1})
 		w.configure(map[string]any{"min_encryption_version": "2"}, keyState{minDecryption: 1, minEncryption: 2})
 		w.configure(map[string]any{"min_decryption_version": "2"}, keyState{minDecryption: 2, minEncryption: 2})
@@ -186,12 +186,12 @@ var legitimate = map[string]func(w *world){
 	"root token generation started and canceled": func(w *world) {
 		w.request("read", "sys/generate-root/attempt")
 		w.requestWith("update", "sys/generate-root/attempt", map[string]any{})
-		w.giveKeyShare(map[string]any{"started": true, "complete": false})
+		w.submitKeyShare(map[string]any{"started": true, "complete": false})
 		w.request("delete", "sys/generate-root/attempt")
 	},
 	"key share rejected": func(w *world) { // the endpoint is unauthenticated
-		w.giveKeyShare(map[string]any{"errors": []string{"no root generation in progress"}})
-		w.giveKeyShare(map[string]any{"errors": []string{}})
+		w.submitKeyShare(map[string]any{"errors": []string{"no root generation in progress"}})
+		w.submitKeyShare(map[string]any{"errors": []string{}})
 	},
 
 	"reads and lists": func(w *world) {

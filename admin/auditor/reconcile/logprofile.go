@@ -73,8 +73,8 @@ func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
 	if !file.inWriteOrder() || location.Line < file.first {
 		return false
 	}
-	cameLate := at.Before(p.cfg.Since) && (file.end == 0 || location.Line < file.end)
-	return location.Line < file.last || cameLate
+	arrivedLate := at.Before(p.cfg.Since) && (file.end == 0 || location.Line < file.end)
+	return location.Line < file.last || arrivedLate
 }
 
 // A logFile describes one audit log file.
@@ -120,7 +120,7 @@ func (f *logFile) addLater(line int) {
 // inWriteOrder reports whether the lines are in the order Vault wrote them. Otherwise their
 // position is meaningless.
 func (f *logFile) inWriteOrder() bool {
-	const mostly = 3                                                              // allows for concurrent requests
+	const minRatio = 3                                                            // allows for concurrent requests
 	endsWithOldest := f.lastLater > 0 && f.lastEarlier > max(f.last, f.lastLater) // as produced by cat audit.log*
-	return f.forwards > mostly*f.backwards && !endsWithOldest
+	return f.forwards > minRatio*f.backwards && !endsWithOldest
 }

@@ -81,26 +81,26 @@ func TestOtherVault(t *testing.T) {
 	other.signUndeclaredBatch(ring, 2)
 	other.request("read", "transit/keys/"+ring).response = []byte(`{"latest_version":9,"min_decryption_version":1,"exportable":true}`)
 	transitRequests := len(other.entries)
-	other.use("sys/policies/acl/signet-issuer", admin)
+	other.sendAs("sys/policies/acl/signet-issuer", admin)
 	otherLog := func(to int) string {
 		return strings.NewReplacer("transit_0353c636", "transit_12345678", "-4000-", "-5000-").Replace(string(other.logPart(otherSalt, 0, to)))
 	}
 	for name, c := range map[string]struct {
-		event     func(w *world)
-		isOneFile bool
-		want      kinds
+		event    func(w *world)
+		sameFile bool
+		want     kinds
 	}{
 		"in a separate file": {event: nothing},
-		"in the same file":   {event: nothing, isOneFile: true},
+		"in the same file":   {event: nothing, sameFile: true},
 		"Signet's mount was moved to make room": {
-			event: oneRequest("update", "sys/remount", nil), isOneFile: true,
+			event: oneRequest("update", "sys/remount", nil), sameFile: true,
 			want: kinds{reconcile.MountChanged, reconcile.UndeclaredSignature, reconcile.UndeclaredSignature, reconcile.KeyConfig, reconcile.Restore},
 		},
 	} {
 		w := worldWith(unhashedLog, c.event)
 		cfg := w.config()
 		cfg.Log.Paths = []string{filetest.New(t, "ours.log", string(w.log())), filetest.New(t, "test.log", otherLog(len(other.entries)))}
-		if c.isOneFile {
+		if c.sameFile {
 			cfg.Log.Paths = []string{filetest.New(t, "both.log", string(w.log())+otherLog(transitRequests))}
 		}
 		got := compare(t, cfg, t.TempDir())
@@ -115,19 +115,19 @@ func TestOtherVault(t *testing.T) {
 	piped.Log.Stdin = strings.NewReader(string(w.log()) + otherLog(transitRequests))
 	result, err := reconcile.Run(t.Context(), piped)
 	if err != nil || !strings.Contains(strings.Join(result.Summary.Notes, "\n"), "a pipe cannot be read twice") {
-		t.Errorf("from a pipe: %+v, %v", result, err)
+		t.Errorf("from a pipe: got %+v, %v; want a note about the pipe", result, err)
 	}
 }
 
 // For two minutes, the audit log has none of Signet's signatures.
 func TestSilence(t *testing.T) {
 	for name, c := range map[string]struct {
-		issues, othersWork bool
-		want               kinds
+		issues, otherTraffic bool
+		want                 kinds
 	}{
 		"another node was active":    {issues: true, want: kinds{reconcile.NotEvaluated}},
 		"Vault was down":             {},
-		"other requests were logged": {issues: true, othersWork: true, want: slices.Repeat(kinds{reconcile.UnsignedRecord}, 12)},
+		"other requests were logged": {issues: true, otherTraffic: true, want: slices.Repeat(kinds{reconcile.UnsignedRecord}, 12)},
 	} {
 		w := worldWith(unhashedLog, func(w *world) {
 			for range 12 {
@@ -137,7 +137,7 @@ func TestSilence(t *testing.T) {
 					outcome = audit.OutcomeIssued
 				}
 				w.outcome(w.recordIntents("r1", w.newToken(ring)), outcome)
-				if c.othersWork {
+				if c.otherTraffic {
 					w.request("read", "sys/leader")
 				}
 			}
@@ -192,8 +192,8 @@ func TestAuthMethodMigration(t *testing.T) {
 	compareNow().wantKinds(t, "another workload, and a third method", reconcile.RoleChanged, reconcile.OtherLogin)
 }
 
-// workAs has a replica issue a token with its own SecretID.
-func (w *world) workAs(replica string) {
+// issueWithOwnSecretID has a replica issue a token with its own SecretID.
+func (w *world) issueWithOwnSecretID(replica string) {
 	b := w.recordIntents(replica, w.newToken(ring))
 	w.sign(b).sender = vaultlogtest.Identity{Accessor: replica, SecretID: replica, Host: replica}
 	w.outcome(b, audit.OutcomeIssued)
@@ -205,15 +205,15 @@ func TestRetiredReplica(t *testing.T) {
 	w := newWorld(unhashedLog)
 	w.start("r1")
 	w.start("r2")
-	w.workAs("r1")
-	w.workAs("r2")
+	w.issueWithOwnSecretID("r1")
+	w.issueWithOwnSecretID("r2")
 	w.write("r2", audit.Record{Event: audit.EventStop})
 	w.advance(time.Minute)
 	w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "stolen", SecretID: "r2", Host: "r2", Address: insiderAddress}
-	w.workAs("r1")
+	w.issueWithOwnSecretID("r1")
 	w.compare(t).wantKinds(t, "immediately", reconcile.NotEvaluated)
 	w.advance(61 * time.Minute)
-	w.workAs("r1")
+	w.issueWithOwnSecretID("r1")
 	w.compare(t).wantKinds(t, "later", reconcile.UndeclaredSignature)
 }
 
@@ -223,19 +223,19 @@ func TestSpoofedHost(t *testing.T) {
 	for secretID, want := range map[string]string{"r1": "r1", "insider's": ""} {
 		w := newWorld(unhashedLog)
 		w.start("r1")
-		w.workAs("r1")
+		w.issueWithOwnSecretID("r1")
 		w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "stolen", SecretID: secretID, Host: "r1", Address: insiderAddress}
-		w.workAs("r1")
+		w.issueWithOwnSecretID("r1")
 		got := w.compare(t)
 		got.wantKinds(t, secretID, reconcile.UndeclaredSignature)
 		if f := got.findings[0]; f.Principal.Host != want || (f.Command == "") != (want == "") {
-			t.Errorf("SecretID %q: got %+v", secretID, f)
+			t.Errorf("SecretID %q: finding has the wrong host or command: %+v", secretID, f)
 		}
 
 		later := w.config()
 		later.Since = got.findings[0].Time.Add(time.Second)
-		login := got.findings[0].Principal.Name()
-		compare(t, later, t.TempDir()).wantNote(t, secretID, "undeclared_signature by "+login+" from")
+		identity := got.findings[0].Principal.Name()
+		compare(t, later, t.TempDir()).wantNote(t, secretID, "undeclared_signature by "+identity+" from")
 	}
 }
 

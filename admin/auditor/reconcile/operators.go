@@ -20,7 +20,7 @@ type operatorActions struct {
 }
 
 type operatorAction struct {
-	who         vaultlog.Principal
+	principal   vaultlog.Principal
 	description string
 	count       int
 
@@ -32,7 +32,7 @@ type operatorAction struct {
 
 // add adds a request. description is a verb phrase, such as "rotated the key es".
 func (o *operatorActions) add(e *vaultlog.Entry, description string) {
-	action := operatorAction{who: e.Principal, description: description, requestID: e.ID, at: e.Time, location: e.Location}
+	action := operatorAction{principal: e.Principal, description: description, requestID: e.ID, at: e.Time, location: e.Location}
 	switch {
 	case e.Duplicate:
 	case o.cfg.inPeriod(e.Time):
@@ -44,7 +44,7 @@ func (o *operatorActions) add(e *vaultlog.Entry, description string) {
 
 func (o *operatorActions) count(action *operatorAction) {
 	i := slices.IndexFunc(o.all, func(other operatorAction) bool {
-		return other.who.Name() == action.who.Name() && other.who.RemoteAddress == action.who.RemoteAddress && other.description == action.description
+		return other.principal.Name() == action.principal.Name() && other.principal.RemoteAddress == action.principal.RemoteAddress && other.description == action.description
 	})
 	if i < 0 {
 		i = len(o.all)
@@ -61,12 +61,12 @@ func (o *operatorActions) finish() {
 	}
 	for i := range o.all {
 		action := &o.all[i]
-		o.replicas.dropSpoofedHost(&action.who)
-		login, address := cmp.Or(action.who.Name(), "an unknown identity"), cmp.Or(action.who.RemoteAddress, "an unknown address")
+		o.replicas.dropSpoofedHost(&action.principal)
+		identity, address := cmp.Or(action.principal.Name(), "an unknown identity"), cmp.Or(action.principal.RemoteAddress, "an unknown address")
 		times := ""
 		if action.count > 1 {
 			times = fmt.Sprintf(" %d times, first", action.count)
 		}
-		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", login, action.description, times, logmerge.FormatTime(action.at), address, action.requestID))
+		o.notes.add(fmt.Sprintf("%s %s%s at %s from %s (request %s)", identity, action.description, times, logmerge.FormatTime(action.at), address, action.requestID))
 	}
 }

@@ -59,9 +59,9 @@ func methodOf(role vaultinit.Role) string {
 
 // otherRolesOf returns the [Config.OtherRoles] for the principal's auth method, or nil if the
 // principal used none of them.
-func (c *Config) otherRolesOf(who *vaultlog.Principal) []vaultinit.Role {
-	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultinit.Role) bool { return !who.MatchesAuthMethod(methodOf(role)) })
-	if !slices.ContainsFunc(roles, func(role vaultinit.Role) bool { return strings.EqualFold(role.Name, who.Role) }) {
+func (c *Config) otherRolesOf(principal *vaultlog.Principal) []vaultinit.Role {
+	roles := slices.DeleteFunc(slices.Clone(c.OtherRoles), func(role vaultinit.Role) bool { return !principal.MatchesAuthMethod(methodOf(role)) })
+	if !slices.ContainsFunc(roles, func(role vaultinit.Role) bool { return strings.EqualFold(role.Name, principal.Role) }) {
 		return nil
 	}
 	return roles
@@ -69,13 +69,13 @@ func (c *Config) otherRolesOf(who *vaultlog.Principal) []vaultinit.Role {
 
 // isOwn reports whether the principal may be one of Signet's identities. The name is not enough,
 // because a user or a role of another auth method can share it.
-func (c *Config) isOwn(who *vaultlog.Principal) bool {
+func (c *Config) isOwn(principal *vaultlog.Principal) bool {
 	inNamespace := strings.Trim(c.Filter.Namespace, "/") + "/auth/"
 	matchesRole := func(own OwnRole) bool {
-		matchesMethod := own.Method == "" || who.MatchesAuthMethod(own.Method) || who.MatchesAuthMethod(inNamespace+own.Method)
-		return matchesMethod && own.Name == strings.ToLower(who.Role)
+		matchesMethod := own.Method == "" || principal.MatchesAuthMethod(own.Method) || principal.MatchesAuthMethod(inNamespace+own.Method)
+		return matchesMethod && own.Name == strings.ToLower(principal.Role)
 	}
-	return c.OwnRoles == nil || who.Role != "" && slices.ContainsFunc(c.OwnRoles, matchesRole)
+	return c.OwnRoles == nil || principal.Role != "" && slices.ContainsFunc(c.OwnRoles, matchesRole)
 }
 
 func (c *Config) hasOwnName(role string) bool {

@@ -19,7 +19,7 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 		act    func(w *world) // on the first day, and optionally the second
 		want   reconcile.Kind
 	}{
-		"a logout undone": {
+		"revoked session restored": {
 			before: func(w *world) {
 				w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1", ClientID: "login"})
 				w.advance(time.Minute)

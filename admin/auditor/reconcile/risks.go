@@ -81,11 +81,11 @@ func LogBypass(e *vaultlog.Entry) (description string, ok bool) {
 	if e.Error != "" {
 		return "", false
 	}
-	d := systemRuleOf(e, strings.Trim(e.NonTransitPath, "/")).risk
+	r := systemRuleOf(e, strings.Trim(e.NonTransitPath, "/")).risk
 	if change, keyChange := keychange.FromEntry(e); keyChange && e.Verb != "" {
-		d = keyRisks[change.Action]
+		r = keyRisks[change.Action]
 	}
-	return d.description, d.bypassesLog
+	return r.description, r.bypassesLog
 }
 
 // bypassPaths holds a substring of every path for which [LogBypass] can return true.

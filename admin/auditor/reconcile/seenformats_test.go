@@ -33,11 +33,11 @@ func reconcileSeen(t *testing.T, logs ...string) *comparison {
 // try to implicate another token, exempt the caller's own token, and backdate the line.
 func TestGatewayLogFormats(t *testing.T) {
 	const (
-		hostileURL   = "/orders/2020-01-01T00:00:00Z?jti=framed&kid=other"
-		excusingUA   = "curl iss=https://other.example.com kid=other"
-		accusingUA   = excusingUA + ` \" jti=framed`
-		forgedJTI    = "bm90LWluLWFueS1yZWNvcg"
-		forgedInLine = ":3"
+		hostileURL  = "/orders/2020-01-01T00:00:00Z?jti=framed&kid=other"
+		exemptingUA = "curl iss=https://other.example.com kid=other"
+		framingUA   = exemptingUA + ` \" jti=framed`
+		forgedJTI   = "bm90LWluLWFueS1yZWNvcg"
+		forgedLine  = ":3"
 	)
 	for name, format := range map[string]string{
 		"Caddy with log_append": `{"level":"info","ts":1795780850.52,"logger":"http.log.access","msg":"handled request",` +
@@ -49,7 +49,7 @@ func TestGatewayLogFormats(t *testing.T) {
 		"Apache combined with a claims header": `192.0.2.7 - - [27/Nov/2026:13:00:50 +0100] "GET $URL HTTP/1.1" 200 512 "-" "$UA" ` +
 			`"{\"iss\":\"https:\\/\\/signet.example.com\",\"jti\":\"$JTI\"}"`,
 		// Envoy's default format has the User-Agent in an unnamed position.
-		"Envoy default with metadata": `[2026-11-27T12:00:50.310Z] "GET $URL HTTP/2" 200 - 0 512 12 11 "192.0.2.7" "` + excusingUA + `" ` +
+		"Envoy default with metadata": `[2026-11-27T12:00:50.310Z] "GET $URL HTTP/2" 200 - 0 512 12 11 "192.0.2.7" "` + exemptingUA + `" ` +
 			`"cc21d9b0-cf5c-432b-8c7e-98aeb7988cd2" "api.example.com" "10.0.2.1:80" {"iss":"https://signet.example.com","jti":"$JTI"}`,
 		"HAProxy HTTP with variables": `<134>1 2026-11-27T14:00:50.817934+02:00 - haproxy 2669 - - 192.0.2.7:50516 [27/Nov/2026:14:00:50.766] ` +
 			`api api/s1 0/0/1/9/10 200 512 - - ---- 1/1/0/0/0 0/0 "GET $URL HTTP/1.1" ua:"$UA" jti:"$JTI" kid:"$KID"`,
@@ -62,7 +62,7 @@ func TestGatewayLogFormats(t *testing.T) {
 			log := func(jtis ...string) string {
 				var lines strings.Builder
 				for _, jti := range jtis {
-					lines.WriteString(strings.NewReplacer("$URL", hostileURL, "$UA", accusingUA, "$JTI", jti, "$KID", seenKID).Replace(format) + "\n")
+					lines.WriteString(strings.NewReplacer("$URL", hostileURL, "$UA", framingUA, "$JTI", jti, "$KID", seenKID).Replace(format) + "\n")
 				}
 				return lines.String()
 			}
@@ -75,7 +75,7 @@ func TestGatewayLogFormats(t *testing.T) {
 			got = reconcileSeen(t, log("jti-1", "jti-20", forgedJTI, "jti-30"))
 			got.wantKinds(t, "forged token", reconcile.UnknownToken)
 			for _, f := range got.findings {
-				if f.JTI != forgedJTI || !strings.HasSuffix(f.Log, forgedInLine) || f.Time.Year() != 2026 {
+				if f.JTI != forgedJTI || !strings.HasSuffix(f.Log, forgedLine) || f.Time.Year() != 2026 {
 					t.Errorf("got %+v, want %s on line 3 with the logger's time", f, forgedJTI)
 				}
 			}
@@ -109,6 +109,6 @@ func TestSecondSeenFile(t *testing.T) {
 		}
 	}
 	if got := reconcileSeen(t, at+"jti=x", "unreadable").summary.Verdict; got != reconcile.Found {
-		t.Errorf("finding beside an unreadable file: got verdict %q, want %q", got, reconcile.Found)
+		t.Errorf("finding plus an unreadable file: got verdict %q, want %q", got, reconcile.Found)
 	}
 }

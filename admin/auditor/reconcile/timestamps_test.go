@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	absurdTimes = []string{
+	implausibleTimes = []string{
 		"9999-06-01T00:00:00Z", "9999-12-31T23:59:59-12:00", "2300-01-01T00:00:00Z", "2100-01-01T00:00:00Z", "1970-01-01T00:00:00Z",
 		"0001-01-01T00:00:00Z", "0000-01-01T00:00:00+12:00", "10000-01-01T00:00:00Z", "",
 	}
@@ -30,7 +30,7 @@ func redate(log, marker, at string) string {
 	return strings.Join(lines, "")
 }
 
-func TestAbsurdTimestampHidesNoSignature(t *testing.T) {
+func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 	var undeclared []string
 	w := worldWith(unhashedLog, func(w *world) {
 		for range 3 {
@@ -41,7 +41,7 @@ func TestAbsurdTimestampHidesNoSignature(t *testing.T) {
 	})
 	// Logs are sorted only if their first megabyte is out of order.
 	padding := strings.Repeat(strings.Repeat("#", 1023)+"\n", 1025)
-	for _, at := range absurdTimes {
+	for _, at := range implausibleTimes {
 		for name, logs := range map[string][2]string{
 			"undeclared request": {redate(string(w.log()), undeclared[0], at), w.records()},
 			"recorded request":   {redate(string(w.log()), w.entries[0].requestID, at), w.records()},
@@ -66,14 +66,14 @@ func TestAbsurdTimestampHidesNoSignature(t *testing.T) {
 
 // A request near the end of the log may still be in flight, but one dated in the far future
 // cannot be.
-func TestAbsurdTimestampWithoutResponse(t *testing.T) {
+func TestImplausibleTimestampWithoutResponse(t *testing.T) {
 	var id string
 	w := worldWith(unhashedLog, func(w *world) {
 		e := w.request("read", "transit/export/signing-key/"+ring)
 		e.responded, e.sender, id = false, admin, e.requestID
 	})
 	cfg := w.config()
-	cfg.Log.Stdin = strings.NewReader(redate(string(w.log()), id, absurdTimes[0]))
+	cfg.Log.Stdin = strings.NewReader(redate(string(w.log()), id, implausibleTimes[0]))
 	got := compare(t, cfg, t.TempDir())
 	got.wantKinds(t, "export", reconcile.Export)
 	if year := got.summary.LogTo.Year(); year != 2026 {

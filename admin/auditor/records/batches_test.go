@@ -32,7 +32,7 @@ func TestBatchesSettle(t *testing.T) {
 	}
 	for _, want := range []bool{true, false} { // a batch settles only once
 		if state, ok := bs.Settle(1, 2); ok != want || ok && state != 2 {
-			t.Errorf("Settle(batch 2): ok = %t, state = %d", ok, state)
+			t.Errorf("Settle(batch 2): unexpected ok = %t, state = %d", ok, state)
 		}
 	}
 	if state, isNew := bs.AddIntent(1, 4, begin); !isNew || *state != 0 {
@@ -41,7 +41,7 @@ func TestBatchesSettle(t *testing.T) {
 }
 
 func TestBatchesExpire(t *testing.T) {
-	const bound = 8192 // maximum pending batches
+	const maxOpen = 8192 // maximum pending batches
 	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
 		batches int
@@ -52,7 +52,7 @@ func TestBatchesExpire(t *testing.T) {
 		"none expired":                    {batches: 3, now: begin.Add(5 * time.Minute), want: 0},
 		"two are older than five minutes": {batches: 3, now: begin.Add(6*time.Minute + time.Second), want: 2},
 		"after the last record":           {batches: 3, now: records.Forever, want: 3},
-		"too many":                        {batches: bound + 1, now: begin, want: 2}, // makes room for the next batch
+		"too many":                        {batches: maxOpen + 1, now: begin, want: 2}, // makes room for the next batch
 	} {
 		t.Run(name, func(t *testing.T) {
 			var want []uint64

@@ -25,14 +25,14 @@ func decode(text []byte) (audit.Record, error) {
 	fields := reflect.ValueOf(&full).Elem()
 	for i := range fields.NumField() {
 		name, _, _ := strings.Cut(fields.Type().Field(i).Tag.Get("json"), ",")
-		if member := members[name]; member != nil && !set(fields.Field(i), member) {
+		if member := members[name]; member != nil && !setField(fields.Field(i), member) {
 			return audit.Record{}, fmt.Errorf("reading a record: %w", err)
 		}
 	}
 	return full, nil
 }
 
-func set(field reflect.Value, member logscan.Text) bool {
+func setField(field reflect.Value, member logscan.Text) bool {
 	switch field.Kind() { //nolint:exhaustive // Record has no other kinds
 	case reflect.String:
 		field.SetString(string(member))

@@ -243,7 +243,7 @@ func TestIntactRecords(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := readTexts(t, c.files()...)
 			if len(got.problems) > 0 {
-				t.Errorf("problems: %q", got.problems)
+				t.Errorf("unexpected problems: %q", got.problems)
 			}
 			if got.summary.Records != c.records || got.records != c.records {
 				t.Errorf("got %d records and %d in the summary, want %d", got.records, got.summary.Records, c.records)
@@ -256,7 +256,7 @@ func TestIntactRecords(t *testing.T) {
 			}
 			for _, r := range got.summary.Replicas {
 				if !r.Intact || r.Records == 0 || r.To.Before(r.From) {
-					t.Errorf("replica %+v", r)
+					t.Errorf("replica %+v: want an intact chain with records", r)
 				}
 			}
 		})
@@ -268,9 +268,9 @@ func TestIntactRecords(t *testing.T) {
 func TestProblems(t *testing.T) {
 	lines := func() []string { return fiveTokens().Lines }
 	join := func(parts ...[]string) string { return text(slices.Concat(parts...)...) }
-	replaceIn4 := func(old, by string) string {
+	replaceIn4 := func(old, replacement string) string {
 		l := lines()
-		l[3] = strings.Replace(l[3], old, by, 1)
+		l[3] = strings.Replace(l[3], old, replacement, 1)
 		return text(l...)
 	}
 	for name, c := range map[string]struct {
@@ -313,7 +313,7 @@ func TestSeqMustBeConsecutive(t *testing.T) {
 	c.Seq += 5
 	got := readTexts(t, text(c.tokens(1).Lines...))
 	if len(got.problems) != 1 || !strings.Contains(got.problems[0], "record 9 is chained to record 3, but their sequence numbers are not consecutive") {
-		t.Errorf("%q", got.problems)
+		t.Errorf("got problems %q, want one about non-consecutive sequence numbers", got.problems)
 	}
 	if got.summary.Replicas[0].Intact {
 		t.Error("chain is reported as intact")

@@ -100,13 +100,13 @@ func TestReencodedRecords(t *testing.T) {
 			some = append(some, line)
 			forged = append(forged, write(strings.Replace(asWritten[i], `"jti-4"`, `"jti-5"`, 1)))
 		}
-		for what, files := range map[string][]string{
+		for variant, files := range map[string][]string{
 			"all": {text(all...)}, "some": {text(some...)}, "both": {text(asWritten...), text(all...)}, "both, re-encoded first": {text(all...), text(asWritten...)},
 			"newest first": {text(reversed(all)...)},
 		} {
 			got := readTexts(t, files...)
 			if len(got.problems) > 0 || got.records != fiveTokenRecords {
-				t.Errorf("%s, %s: got %d records, want %d (problems: %q)", name, what, got.records, fiveTokenRecords, got.problems)
+				t.Errorf("%s, %s: got %d records, want %d (problems: %q)", name, variant, got.records, fiveTokenRecords, got.problems)
 			}
 		}
 		got := readTexts(t, text(forged...)).problems
@@ -121,8 +121,8 @@ func TestUnknownMembers(t *testing.T) {
 	var later []string
 	prev := "null"
 	for _, line := range fiveTokens().Lines {
-		begin, _, _ := strings.Cut(line, `"prev":`)
-		line = begin + `"later":{"a":1},"prev":` + prev + "}"
+		prefix, _, _ := strings.Cut(line, `"prev":`)
+		line = prefix + `"later":{"a":1},"prev":` + prev + "}"
 		prev = `"` + audit.Hash(sha256.Sum256([]byte(line))).String() + `"`
 		later = append(later, line)
 	}

@@ -84,10 +84,10 @@ func New(cfg Config) *Collector {
 func (c *Collector) Reset() { *c = *New(c.cfg) }
 
 // Observe adds an issuance record or a Vault request that changes a key in Signet's mount.
-func (c *Collector) Observe(f *logmerge.Reader) {
-	r := f.Record()
+func (c *Collector) Observe(in *logmerge.Reader) {
+	r := in.Record()
 	if r == nil {
-		request := f.Request()
+		request := in.Request()
 		// Skip copies from a second audit device. Mount is empty for Signet's own mount.
 		change, isKeyChange := keychange.FromEntry(request)
 		if isKeyChange && !request.Duplicate && request.Mount == "" {
@@ -104,8 +104,8 @@ func (c *Collector) Observe(f *logmerge.Reader) {
 }
 
 // Finish adds the totals that are available once both logs have been read.
-func (c *Collector) Finish(log *vaultlog.Stats, read *records.Summary) {
-	c.notes = append(c.notes, read.Notes...)
+func (c *Collector) Finish(log *vaultlog.Stats, summary *records.Summary) {
+	c.notes = append(c.notes, summary.Notes...)
 	c.vaultLog = logscan.Span{From: log.From.UTC(), To: log.To.UTC()}
 	if log.Problems > 0 {
 		c.Note("%s of Vault's audit log could not be read, so key changes may be missing from this report; see %s", grouped.Plural(log.Problems, "line", "lines"), log.FirstProblems[0])
@@ -117,7 +117,7 @@ func (c *Collector) Note(format string, args ...any) {
 	c.notes = append(c.notes, fmt.Sprintf(format, args...))
 }
 
-func (c *Collector) isCounted(t time.Time) bool {
+func (c *Collector) inPeriod(t time.Time) bool {
 	return !t.Before(c.cfg.Since) && (c.cfg.Until.IsZero() || t.Before(c.cfg.Until))
 }
 
@@ -134,7 +134,7 @@ func (c *Collector) count(name, value string, at time.Time, n uint64) {
 		d = &dimension{distinct: c.cfg.Distinct, values: map[string]series{}, untracked: series{}}
 		c.dimensions[name] = d
 	}
-	d.add(bounded(cmp.Or(value, none)), c.unit.Floor(at).Unix(), n)
+	d.add(truncate(cmp.Or(value, none)), c.unit.Floor(at).Unix(), n)
 }
 
 // adjustUnit switches to a longer unit once the span outgrows the current one. No precision
@@ -246,9 +246,9 @@ func (d *dimension) fold(to Unit) {
 
 const maxValueLen = 200
 
-// bounded truncates a long value, such as an attacker-supplied client ID. A hash keeps
+// truncate truncates a long value, such as an attacker-supplied client ID. A hash keeps
 // values with a common prefix distinct.
-func bounded(value string) string {
+func truncate(value string) string {
 	if len(value) <= maxValueLen {
 		return value
 	}

@@ -53,9 +53,9 @@ func (c *Coverage) overlaps(from, to time.Time) bool {
 
 // CoveredBy reports whether part, a span of Vault's audit log, covers the reporting period. It
 // allows a minute at each end, because the two logs are not copied at the same moment.
-func (r *Report) CoveredBy(part logscan.Span) bool {
+func (r *Report) CoveredBy(span logscan.Span) bool {
 	const margin = time.Minute
-	return !part.From.After(r.From.Add(margin)) && !part.To.Before(r.To.Add(-margin))
+	return !span.From.After(r.From.Add(margin)) && !span.To.Before(r.To.Add(-margin))
 }
 
 // Breaks lists the breaks in the hash chains.
@@ -77,7 +77,7 @@ const maxBreaks = 100
 func (c *Collector) Problem(p records.Problem) {
 	c.breaks.Count++
 	if len(c.breaks.Listed) < maxBreaks {
-		c.breaks.Listed = append(c.breaks.Listed, Break{Replica: bounded(p.Replica), Location: p.Location, Problem: p.Description})
+		c.breaks.Listed = append(c.breaks.Listed, Break{Replica: truncate(p.Replica), Location: p.Location, Problem: p.Description})
 	}
 	if p.Replica != "" {
 		c.replica(p.Replica).Breaks++
@@ -85,7 +85,7 @@ func (c *Collector) Problem(p records.Problem) {
 }
 
 func (c *Collector) replica(name string) *Replica {
-	name = bounded(name)
+	name = truncate(name)
 	r := c.replicas[name]
 	if r == nil {
 		r = &Replica{Name: name}

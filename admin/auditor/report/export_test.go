@@ -1,4 +1,4 @@
 package report
 
 // DimensionNames lists all dimensions in report order.
-var DimensionNames = order
+var DimensionNames = dimensionOrder

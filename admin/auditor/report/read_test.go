@@ -98,7 +98,7 @@ func TestRecords(t *testing.T) {
 			r := reportOfRecords(t, paths...)
 			want := report.Summary{Tokens: 3, IntentRecords: 4, Replicas: 1, Chain: report.ChainIntact, Reuse: 1, Rejected: 1, Keys: report.UnknownAge}
 			if r.Summary != want {
-				t.Errorf("summary %+v\nwant    %+v", r.Summary, want)
+				t.Errorf("got  %+v\nwant %+v", r.Summary, want)
 			}
 			wantTotals(t, r, report.TokensByClient, map[string]uint64{"orders": 2, "billing": 1})
 			wantTotals(t, r, report.TokensByAudience, map[string]uint64{"https://a.example": 3, "b": 3})
@@ -122,10 +122,10 @@ func TestBrokenRecords(t *testing.T) {
 			path := filetest.New(t, "records.jsonl", c.content)
 			r := reportOfRecords(t, path)
 			if r.Summary.Chain != report.ChainBroken || r.Coverage.Breaks.Count != 1 {
-				t.Fatalf("%s: %+v", r.Summary.Chain, r.Coverage.Breaks)
+				t.Fatalf("got chain %s with breaks %+v, want one break", r.Summary.Chain, r.Coverage.Breaks)
 			}
 			if b := r.Coverage.Breaks.Listed[0]; b.Line != c.line || b.File != path || b.Problem == "" {
-				t.Errorf("%+v, want line %d of %s", b, c.line, path)
+				t.Errorf("got break %+v, want line %d of %s", b, c.line, path)
 			}
 		})
 	}
@@ -136,11 +136,11 @@ func TestMissingRecords(t *testing.T) {
 	rows := bytes.SplitAfter(chained(someRecords()...), []byte{'\n'})
 	r := reportOfRecords(t, filetest.New(t, "without the first", bytes.Join(rows[1:], nil)))
 	if r.Summary.Chain != report.ChainIntact || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "before number 2") {
-		t.Errorf("%s, %q", r.Summary.Chain, r.Notes)
+		t.Errorf("got chain %s and notes %q, want an intact chain and a note about older records", r.Summary.Chain, r.Notes)
 	}
 	r = reportOfRecords(t, filetest.New(t, "rotated within a batch", bytes.Join(rows[4:], nil)))
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.HasPrefix(n, "The tokens of 1 batch were not counted") }) {
-		t.Errorf("%q", r.Notes)
+		t.Errorf("got notes %q, want one about the uncounted batch", r.Notes)
 	}
 }
 
@@ -181,13 +181,13 @@ func TestVaultLog(t *testing.T) {
 	}
 	// both_minimums_raised is the emergency; minimums_lowered through deleted are the alarms.
 	if s := r.Summary; s.Rotations != 3 || s.Emergencies != 1 || s.Alarms != 6 {
-		t.Errorf("%+v, want 3 rotations, 1 emergency, 6 alarms", s)
+		t.Errorf("got %+v, want 3 rotations, 1 emergency and 6 alarms", s)
 	}
 	if v := r.Keys.Versions; len(v) != 2 || v[0].AgeSeconds == nil || v[0].Source != report.FromLog || v[0].Verdict != report.WithinLimits {
-		t.Errorf("%+v", v)
+		t.Errorf("got versions %+v, want two from the log, the newest within limits", v)
 	}
 	if log := r.Coverage.VaultLog; log == nil || log.From.IsZero() || !log.From.Before(log.To) {
-		t.Errorf("%+v", log)
+		t.Errorf("got audit log span %+v, want a non-empty one", log)
 	}
 }
 
@@ -218,7 +218,7 @@ func TestReadDuringChange(t *testing.T) {
 	c := report.New(report.Config{Now: november})
 	readVaultLog(t, c, filetest.New(t, "audit.log", log.Bytes()), vaultlog.Filter{})
 	if all := c.Report().Keys.Changes.Listed; len(all) != 1 || all[0].Kind != keychange.BothMinimumsRaised || !all[0].Emergency {
-		t.Errorf("%+v", all)
+		t.Errorf("got changes %+v, want one emergency that raises both minimums", all)
 	}
 }
 
@@ -228,7 +228,7 @@ func TestVaultLogWithProblems(t *testing.T) {
 	readVaultLog(t, c, path, vaultlog.Filter{})
 	notes := c.Report().Notes
 	if len(notes) != 1 || !strings.Contains(notes[0], "1 line of Vault's audit log could not be read") || !strings.Contains(notes[0], path+":1") {
-		t.Errorf("%q", notes)
+		t.Errorf("got notes %q, want one about the unreadable line 1", notes)
 	}
 }
 
@@ -240,6 +240,6 @@ func TestCreationTimes(t *testing.T) {
 	readVaultLog(t, c, filetest.New(t, "audit.log", wholeLines), vaultlog.Filter{})
 	v := c.Report().Keys.Versions
 	if len(v) != 1 || v[0].Version != 2 || v[0].State != lifecycle.Active || v[0].CreatedAt.Format(time.RFC3339Nano) != "2026-11-27T22:39:55.65895Z" {
-		t.Errorf("%+v", v)
+		t.Errorf("got versions %+v, want only version 2, active, with its logged creation time", v)
 	}
 }

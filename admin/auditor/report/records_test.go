@@ -27,7 +27,7 @@ func TestOnlyIssuedTokensCount(t *testing.T) {
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"a": 2, "b": 1, "c": 1, "e": 1})
 	wantTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 5, "discarded": 1, "unknown": 1, report.NoOutcome: 1})
 	if s := r.Summary; s.Tokens != 5 || s.IntentRecords != 8 || s.NoOutcome != 1 {
-		t.Errorf("summary %+v", s)
+		t.Errorf("got %+v, want 5 tokens and 8 intent records, 1 without an outcome", s)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestOtherEvents(t *testing.T) {
 		AuthenticationFailed: 40 + 1, Canaries: 3, CanariesFailed: failedCanaries, Keys: report.UnknownAge,
 	}
 	if s != want {
-		t.Errorf("summary %+v\nwant    %+v", s, want)
+		t.Errorf("got  %+v\nwant %+v", s, want)
 	}
 	if want := s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + alarms; s.Events() != want {
 		t.Errorf("got %d events needing review, want %d", s.Events(), want)
@@ -157,10 +157,10 @@ func TestSinceAndUntil(t *testing.T) {
 	wantTotals(t, r, report.RejectedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
 	const perHour = 3 // intent, outcome and rejection
 	if c := r.Coverage.Replicas[0]; c.Records != 5*perHour || !c.From.Equal(begin) || !c.To.Equal(begin.Add(4*hour)) {
-		t.Errorf("coverage %+v", c)
+		t.Errorf("got coverage %+v, want all records", c)
 	}
 	if !r.From.Equal(begin.Add(hour)) || !r.To.Equal(begin.Add(3*hour)) {
-		t.Errorf("from %v to %v", r.From, r.To)
+		t.Errorf("got period %v to %v, want Since to Until", r.From, r.To)
 	}
 }
 
@@ -175,7 +175,7 @@ func TestOthers(t *testing.T) {
 	}
 	d := j.Report().Dimension(report.TokensByClient)
 	if len(d.Values) != 2 || d.Values[0].Total != 5 || d.Values[1].Total != 4 || d.Total != 17 {
-		t.Errorf("values %+v, total %d", d.Values, d.Total)
+		t.Errorf("got values %+v with total %d, want 5 and 4 with total 17", d.Values, d.Total)
 	}
 	const (
 		hidden    = 3 + 2     // third and fourth clients
@@ -183,10 +183,10 @@ func TestOthers(t *testing.T) {
 	)
 	o := d.Others
 	if o == nil || o.Values != 2 || o.Untracked != untracked || o.Total != hidden+untracked {
-		t.Fatalf("others %+v", o)
+		t.Fatalf("got others %+v, want 2 values, 3 untracked tokens and a total of 8", o)
 	}
 	if len(o.Periods) != 1 || o.Periods[0].Count != hidden+untracked {
-		t.Errorf("periods %+v", o.Periods)
+		t.Errorf("got periods %+v, want one with a count of 8", o.Periods)
 	}
 }
 
@@ -197,10 +197,10 @@ func TestLongValuesAreTruncated(t *testing.T) {
 	j.issue(begin, token(long+"1"), token(long+"2"))
 	values := j.Report().Dimension(report.TokensByClient).Values
 	if len(values) != 2 {
-		t.Fatalf("%+v", values)
+		t.Fatalf("got values %+v, want 2", values)
 	}
 	if v := values[0].Value; len(v) > 260 || !strings.HasPrefix(v, "ééé") || !strings.Contains(v, "(10001 bytes") {
-		t.Errorf("%q", v)
+		t.Errorf("got %q, want a truncated value with its original length", v)
 	}
 }
 
@@ -212,7 +212,7 @@ func TestManyValues(t *testing.T) {
 		j.addIntents(begin, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
 	}
 	if s := j.Report().Summary; s.IntentRecords != many || s.NoOutcome != many {
-		t.Errorf("summary %+v", s)
+		t.Errorf("got %+v, want every intent record counted without an outcome", s)
 	}
 
 	j = newJournal(report.Config{Distinct: distinct})
@@ -222,7 +222,7 @@ func TestManyValues(t *testing.T) {
 	}
 	r := j.Report()
 	if d := r.Dimension(report.AuthenticationFailedByClient); d.Total != many || d.Others.Untracked != many-distinct {
-		t.Errorf("total %d, others %+v", d.Total, d.Others)
+		t.Errorf("got total %d and others %+v, want untracked values included", d.Total, d.Others)
 	}
 	if e := r.Events; len(e.Listed)+e.Omitted != many || len(e.Listed) > 1000 {
 		t.Errorf("got %d listed and %d omitted events", len(e.Listed), e.Omitted)
@@ -303,9 +303,9 @@ func TestUnitBySpan(t *testing.T) {
 		if r := j.Report(); r.Period != c.want {
 			t.Errorf("span %v: period = %s, want %s", c.span, r.Period, c.want)
 		}
-		given := newJournal(report.Config{Since: begin, Until: begin.Add(c.span)}).Report()
-		if given.Period != c.want {
-			t.Errorf("--since and --until %v apart: period = %s, want %s", c.span, given.Period, c.want)
+		explicit := newJournal(report.Config{Since: begin, Until: begin.Add(c.span)}).Report()
+		if explicit.Period != c.want {
+			t.Errorf("--since and --until %v apart: period = %s, want %s", c.span, explicit.Period, c.want)
 		}
 	}
 }

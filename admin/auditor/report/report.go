@@ -220,16 +220,16 @@ var logouts = []string{revokedToken, revokedSession, revokedSubject}
 
 // Logout reports whether a client revoked a token, a session, or all of a user's sessions.
 func (e *Event) Logout() bool {
-	target, isRevocation := strings.CutPrefix(e.Kind, "revoked ")
-	return e.Reason == "" && isRevocation && slices.Contains(logouts, target)
+	target, ok := strings.CutPrefix(e.Kind, "revoked ")
+	return e.Reason == "" && ok && slices.Contains(logouts, target)
 }
 
 const maxEvents = 200
 
 func (c *Collector) addEvent(r *audit.Record, kind string) {
 	e := Event{
-		Time: r.Time.UTC(), Kind: bounded(kind), Replica: bounded(r.Replica), Seq: r.Seq, ClientID: bounded(r.ClientID), User: bounded(r.User), Subject: bounded(r.Subject),
-		Owner: bounded(r.Owner), SID: bounded(r.SID), JTI: bounded(r.JTI), Reason: bounded(r.Reason), Count: r.Count,
+		Time: r.Time.UTC(), Kind: truncate(kind), Replica: truncate(r.Replica), Seq: r.Seq, ClientID: truncate(r.ClientID), User: truncate(r.User), Subject: truncate(r.Subject),
+		Owner: truncate(r.Owner), SID: truncate(r.SID), JTI: truncate(r.JTI), Reason: truncate(r.Reason), Count: r.Count,
 	}
 	if e.Logout() {
 		c.logouts.add(e, maxEvents)
@@ -273,7 +273,7 @@ func (c *Collector) Report() *Report {
 		V: Version, Created: c.cfg.Now.UTC(), From: cmp.Or(c.cfg.Since, c.span.From).UTC(), To: cmp.Or(c.cfg.Until, c.span.To).UTC(), Period: c.unit,
 		Notes: append([]string{}, c.notes...), Coverage: c.coverage(), Dimensions: []Dimension{}, Keys: c.keyAges(), Events: c.allEvents(),
 	}
-	for _, name := range order {
+	for _, name := range dimensionOrder {
 		if d := c.dimensions[name]; d != nil {
 			out.Dimensions = append(out.Dimensions, d.report(name, c.cfg.Shown))
 		}

@@ -74,11 +74,11 @@ func (rs *revocations) keys() (out []RevokedKey) {
 			continue
 		}
 		key, command := all[v], &rs.commands[i]
-		key.Time, key.User = cmp.Or(key.Time, command.Time.UTC()), bounded(command.User)
+		key.Time, key.User = cmp.Or(key.Time, command.Time.UTC()), truncate(command.User)
 		all[v] = key
 	}
 	for v, key := range all {
-		key.Ring, key.Version, key.KID = bounded(v.ring), v.number, bounded(rs.versions[v].kid)
+		key.Ring, key.Version, key.KID = truncate(v.ring), v.number, truncate(rs.versions[v].kid)
 		out = append(out, key)
 	}
 	slices.SortFunc(out, func(a, b RevokedKey) int {

@@ -43,11 +43,11 @@ func mayBeBypass(line []byte) bool {
 
 // keepBypass records e if it is a Bypass.
 func (s *logSearch) keepBypass(e *vaultlog.Entry) {
-	what, isBypass := reconcile.LogBypass(e)
-	if !isBypass || e.Duplicate || len(s.bypasses) >= maxBypasses {
+	description, ok := reconcile.LogBypass(e)
+	if !ok || e.Duplicate || len(s.bypasses) >= maxBypasses {
 		return
 	}
-	b := Bypass{Time: e.Time, Description: what, RequestID: e.ID, Principal: e.Principal, Location: e.Location}
+	b := Bypass{Time: e.Time, Description: description, RequestID: e.ID, Principal: e.Principal, Location: e.Location}
 	if e.Key != "" {
 		b.Key = e.Mount + e.Key
 	}

@@ -39,16 +39,16 @@ func TestBypasses(t *testing.T) {
 		"hash of a value read": {"update", "sys/audit-hash/file", beforeToken, ""},
 	} {
 		// Other signatures before and after noon make the log cover it.
-		w := newFixture(t, true)
-		w.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
+		f := newFixture(t, true)
+		f.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
 		admin := vaultlogtest.Identity{Role: "admin", Address: "10.0.0.5"}
-		if err := w.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, By: admin}); err != nil {
+		if err := f.log.Request(vaultlogtest.Request{Time: c.at, Operation: c.operation, Path: c.path, By: admin}); err != nil {
 			t.Fatal(err)
 		}
-		w.sign(noon.Add(2*time.Hour), batchWith("b3RoZXI=", "jti-3"))
-		r := w.mustRun(token("ES256", "jti-1", ""))
+		f.sign(noon.Add(2*time.Hour), batchWith("b3RoZXI=", "jti-3"))
+		r := f.mustRun(token("ES256", "jti-1", ""))
 		if r.Verdict != trace.NotFound {
-			t.Errorf("%s: %s", name, r.Verdict)
+			t.Errorf("%s: got verdict %s, want not_found", name, r.Verdict)
 		}
 		if c.want == "" {
 			if len(r.Bypasses) != 0 {
@@ -91,9 +91,9 @@ func TestSignatureCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A trace needs a log.
-	w := newFixture(t, true)
-	w.sign(noon, batchWith("b3RoZXI=", "jti-2"))
-	log := logscan.Source{Paths: []string{filetest.New(t, "audit.log", w.logText.Bytes())}}
+	f := newFixture(t, true)
+	f.sign(noon, batchWith("b3RoZXI=", "jti-2"))
+	log := logscan.Source{Paths: []string{filetest.New(t, "audit.log", f.logText.Bytes())}}
 	for name, c := range map[string]struct {
 		keys []jose.JSONWebKey // nil for no key source
 		want trace.CheckResult

@@ -111,12 +111,12 @@ func (r *Report) addKeyRevocations(revocations []*Record) {
 
 // eachRecord calls found for each record that contains one of texts. It also tracks unreadable
 // records and chain breaks.
-func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][]byte, found func(*Record)) error {
-	r.unread = 0 // the files may have been read before
+func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][]byte, fn func(*Record)) error {
+	r.unreadable = 0 // the files may have been read before
 	in := records.NewReader(ctx, files, func(p records.Problem) {
 		r.broken = true
 		if p.Kind == records.BadRecord {
-			r.unread++
+			r.unreadable++
 		}
 	})
 	defer in.Close()
@@ -127,7 +127,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 				break
 			}
 			r.broken = true // corrupt gzip file; continue with the others
-			r.unread++
+			r.unreadable++
 			continue
 		}
 		record := in.Record()
@@ -137,17 +137,17 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 		full, err := record.Full()
 		if err != nil { // a member has an unexpected type
 			r.broken = true
-			r.unread++
+			r.unreadable++
 			continue
 		}
-		found(&Record{Record: full, Location: record.Location, chain: record.Chain})
+		fn(&Record{Record: full, Location: record.Location, chain: record.Chain})
 	}
-	read := in.Finish()
+	summary := in.Finish()
 	// CLI commands issue no tokens, so their records cannot hold a missing intent record.
-	r.replicas = slices.DeleteFunc(read.Replicas, func(one records.Replica) bool {
-		return strings.HasSuffix(one.Name, audit.CommandsSuffix)
+	r.replicas = slices.DeleteFunc(summary.Replicas, func(replica records.Replica) bool {
+		return strings.HasSuffix(replica.Name, audit.CommandsSuffix)
 	})
-	r.unread += read.Torn
+	r.unreadable += summary.Torn
 	return in.Err()
 }
 

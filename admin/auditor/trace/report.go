@@ -40,10 +40,10 @@ type Report struct {
 
 	Covered logmerge.Coverage `json:"-"`
 
-	replicas  []records.Replica // replicas whose records were provided, excluding CLI commands
-	broken    bool              // a chain is broken or records are unreadable
-	unread    int               // unreadable record lines
-	truncated bool              // the session has more than maxRecords tokens
+	replicas   []records.Replica // replicas whose records were provided, excluding CLI commands
+	broken     bool              // a chain is broken or records are unreadable
+	unreadable int               // unreadable record lines
+	truncated  bool              // the session has more than maxRecords tokens
 }
 
 // A Verdict states whether Vault signed the subject.
@@ -176,8 +176,8 @@ func audienceText(aud any) string {
 	if aud == nil {
 		return ""
 	}
-	list, isList := aud.([]any)
-	if !isList {
+	list, ok := aud.([]any)
+	if !ok {
 		return fmt.Sprint(aud)
 	}
 	texts := make([]string, len(list))

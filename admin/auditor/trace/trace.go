@@ -51,13 +51,13 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	r.Log = LogSummary{First: stats.From, Last: stats.To, Lines: stats.Lines, Hashed: search.hashed, Problems: stats.Problems, FirstProblems: stats.FirstProblems}
 	r.Covered = logmerge.NewCoverage(stats.Span, r.replicas)
 	r.addSignatures(search)
-	r.Verdict = r.verdictOfLog()
+	r.Verdict = r.logVerdict()
 	r.Found = r.Verdict == Signed || r.Verdict == PossiblySigned
 	if search.hashErr != nil && !r.Found {
 		return nil, search.hashErr // a hashed line may have the signature, so "not found" would be a guess
 	}
 	if r.Verdict == Signed && r.hasRecords() {
-		r.Verdict = r.verdictOfRecords()
+		r.Verdict = r.recordsVerdict()
 	}
 	if !r.Found {
 		r.Bypasses = search.bypassesOf(s.Iat)
@@ -149,8 +149,8 @@ func (r *Report) OwnSignatures(result Result) []Signature {
 	})
 }
 
-// verdictOfLog returns the verdict from the audit log alone, based on the strongest evidence.
-func (r *Report) verdictOfLog() Verdict {
+// logVerdict returns the verdict from the audit log alone, based on the strongest evidence.
+func (r *Report) logVerdict() Verdict {
 	mayBeSigned := func(sig Signature) bool { return sig.Result != ResultRejected }
 	switch {
 	case len(r.OwnSignatures(ResultSigned)) > 0:
@@ -175,9 +175,9 @@ func (r *Report) mayBeFromSignet(sig Signature) bool {
 	return sig.Result == ResultSigned && sig.Outside == "" && !r.isOtherToken(sig)
 }
 
-// verdictOfRecords refines a Signed verdict to ClaimsMismatch if the record has different
+// recordsVerdict refines a Signed verdict to ClaimsMismatch if the record has different
 // claims, or to Unrecorded if no record explains the signature. It sets Claims and Caveat.
-func (r *Report) verdictOfRecords() Verdict {
+func (r *Report) recordsVerdict() Verdict {
 	own := r.ownRecords()
 	if len(own) > 0 {
 		r.Claims = r.Subject.compareClaims(own[0])
@@ -206,17 +206,17 @@ func (r *Report) recordsCaveat(signedAt time.Time) string {
 	if r.broken {
 		return "the hash chain of the records is broken; run signet audit reconcile for details"
 	}
-	var given []string
+	var provided []string
 	for _, replica := range r.replicas {
 		if signedAt.Before(replica.From) && replica.Older != "" {
 			return replica.Older
 		}
 		if !signedAt.Before(replica.From) && !signedAt.After(replica.To) {
-			given = append(given, replica.Name)
+			provided = append(provided, replica.Name)
 		}
 	}
 	// The records do not list all replicas, so another may have issued the token.
-	return "records for that time were provided from " + cmp.Or(strings.Join(given, ", "), "no replica") + "; provide those of all other replicas before drawing conclusions"
+	return "records for that time were provided from " + cmp.Or(strings.Join(provided, ", "), "no replica") + "; provide those of all other replicas before drawing conclusions"
 }
 
 // lastCoveredSignature returns the time of the subject's last signature that the records
@@ -231,8 +231,8 @@ func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 }
 
 // missingAt describes each log that starts more than tolerance after moment.
-func (r *Report) missingAt(moment time.Time, tolerance time.Duration) []string {
-	return r.Covered.Missing(logscan.Span{From: moment}, tolerance) // with no end, only the start is checked
+func (r *Report) missingAt(at time.Time, tolerance time.Duration) []string {
+	return r.Covered.Missing(logscan.Span{From: at}, tolerance) // with no end, only the start is checked
 }
 
 // slack allows for clock skew and reordered lines when comparing times across the two logs.
@@ -251,8 +251,8 @@ func (r *Report) addNotes(search *logSearch) {
 	if r.Log.Problems > 0 {
 		r.note("%s of Vault's audit log could not be read, starting at %v", grouped.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
 	}
-	if r.unread > 0 {
-		r.note("%s of the issuance records could not be read; run signet audit reconcile for details", grouped.Plural(r.unread, "line", "lines"))
+	if r.unreadable > 0 {
+		r.note("%s of the issuance records could not be read; run signet audit reconcile for details", grouped.Plural(r.unreadable, "line", "lines"))
 	}
 	if r.truncated {
 		r.note("the session has more than %d records; the rest are not shown", maxRecords)

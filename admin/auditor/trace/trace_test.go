@@ -73,92 +73,92 @@ type fixture struct {
 
 // newFixture returns empty logs. Unless readable is set, inputs and references are hashed.
 func newFixture(t *testing.T, readable bool) *fixture {
-	w := &fixture{t: t}
+	f := &fixture{t: t}
 	if readable {
-		w.cfg.Unhashed = unhashedKeys
+		f.cfg.Unhashed = unhashedKeys
 	}
-	w.log = vaultlogtest.New(&w.logText, w.cfg)
-	return w
+	f.log = vaultlogtest.New(&f.logText, f.cfg)
+	return f
 }
 
 // sign logs a signing request. The key defaults to signet-es256 version 3.
-func (w *fixture) sign(at time.Time, b vaultlogtest.Batch) {
-	w.t.Helper()
+func (f *fixture) sign(at time.Time, b vaultlogtest.Batch) {
+	f.t.Helper()
 	b.Time = at
 	if b.Key == "" {
 		b.Key, b.Version = "signet-es256", 3
 	}
-	if err := w.log.Write(b); err != nil {
-		w.t.Fatal(err)
+	if err := f.log.Write(b); err != nil {
+		f.t.Fatal(err)
 	}
 }
 
 // addBatch adds a batch's intent records and outcome.
-func (w *fixture) addBatch(at time.Time, outcome audit.Outcome, tokens ...audit.Record) {
-	batch := w.seq + 1 // Seq of the batch's first record
+func (f *fixture) addBatch(at time.Time, outcome audit.Outcome, tokens ...audit.Record) {
+	batch := f.seq + 1 // Seq of the batch's first record
 	for _, r := range tokens {
 		r.Event, r.Batch, r.Ring, r.KeyVersion = audit.EventToken, batch, "signet-es256", 3
-		w.record(at, r)
+		f.record(at, r)
 	}
-	w.record(at.Add(time.Millisecond), audit.Record{Event: audit.EventBatch, Batch: batch, Items: len(tokens), Outcome: outcome, RequestID: "vault-request"})
+	f.record(at.Add(time.Millisecond), audit.Record{Event: audit.EventBatch, Batch: batch, Items: len(tokens), Outcome: outcome, RequestID: "vault-request"})
 }
 
-func (w *fixture) record(at time.Time, r audit.Record) {
-	w.seq++
-	r.V, r.Seq, r.Time, r.Replica = audit.Version, w.seq, at, "signet-1"
-	w.records = append(w.records, r)
+func (f *fixture) record(at time.Time, r audit.Record) {
+	f.seq++
+	r.V, r.Seq, r.Time, r.Replica = audit.Version, f.seq, at, "signet-1"
+	f.records = append(f.records, r)
 }
 
 // All implements [vaultlog.Hasher].
-func (w *fixture) All(_ context.Context, values []string) ([]string, error) {
+func (f *fixture) All(_ context.Context, values []string) ([]string, error) {
 	var all []string
 	for _, v := range values {
-		all = append(all, w.log.Hash(v))
+		all = append(all, f.log.Hash(v))
 	}
 	return all, nil
 }
 
 // run traces text against rotated record files, the older one gzipped. A nil hasher always fails.
-func (w *fixture) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) {
-	w.t.Helper()
+func (f *fixture) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) {
+	f.t.Helper()
 	subject, err := trace.Parse(text)
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
-	for i := 1; i < len(w.records); i++ {
-		if w.records[i].Seq > 1 { // not the first of a chain
-			w.records[i].Prev = audit.Hash(sha256.Sum256(w.records[i-1].Append(nil))).String()
+	for i := 1; i < len(f.records); i++ {
+		if f.records[i].Seq > 1 { // not the first of a chain
+			f.records[i].Prev = audit.Hash(sha256.Sum256(f.records[i-1].Append(nil))).String()
 		}
 	}
 	if hasher == nil {
 		hasher = failingHasher{errors.New("no Vault configured")}
 	}
-	cfg := trace.Config{Log: logscan.Source{Paths: []string{filetest.New(w.t, "audit.log", w.logText.Bytes())}}, Hasher: hasher}
-	cfg.Filter.Name = w.deployment
-	if half := len(w.records) / 2; len(w.records) > 0 {
+	cfg := trace.Config{Log: logscan.Source{Paths: []string{filetest.New(f.t, "audit.log", f.logText.Bytes())}}, Hasher: hasher}
+	cfg.Filter.Name = f.deployment
+	if half := len(f.records) / 2; len(f.records) > 0 {
 		cfg.Records.Paths = []string{
-			filetest.New(w.t, "records.1.gz", logscantest.Gzip(textOf(w.records[:half]))),
-			filetest.New(w.t, "records", textOf(w.records[half:])),
+			filetest.New(f.t, "records.1.gz", logscantest.Gzip(encodeRecords(f.records[:half]))),
+			filetest.New(f.t, "records", encodeRecords(f.records[half:])),
 		}
 	}
-	if w.hasOtherReplica {
+	if f.hasOtherReplica {
 		const seq = 3131 // above 1, so older records exist
 		r := audit.Record{V: audit.Version, Seq: seq, Time: noon.Add(time.Minute), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
-		cfg.Records.Paths = append(cfg.Records.Paths, filetest.New(w.t, "other-replica", textOf([]audit.Record{r})))
+		cfg.Records.Paths = append(cfg.Records.Paths, filetest.New(f.t, "other-replica", encodeRecords([]audit.Record{r})))
 	}
-	return trace.Run(w.t.Context(), cfg, subject)
+	return trace.Run(f.t.Context(), cfg, subject)
 }
 
-func (w *fixture) mustRun(text string) *trace.Report {
-	w.t.Helper()
-	r, err := w.run(text, w)
+func (f *fixture) mustRun(text string) *trace.Report {
+	f.t.Helper()
+	r, err := f.run(text, f)
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	return r
 }
 
-func textOf(records []audit.Record) (b []byte) {
+func encodeRecords(records []audit.Record) (b []byte) {
 	for i := range records {
 		b = append(records[i].Append(b), '\n')
 	}
@@ -205,15 +205,15 @@ func TestByToken(t *testing.T) {
 	} {
 		for _, readable := range []bool{true, false} {
 			t.Run(fmt.Sprint(c.alg, " readable ", readable), func(t *testing.T) {
-				w := newFixture(t, readable)
+				f := newFixture(t, readable)
 				text := token(c.alg, "jti-1", "")
 				b := batchWith(input(t, text, c.hash), "jti-1")
 				b.Verb, b.ID = c.verb, "request-1"
-				w.sign(noon.Add(-time.Hour), otherBatch())
-				w.sign(noon, b)
-				r := w.mustRun(text)
+				f.sign(noon.Add(-time.Hour), otherBatch())
+				f.sign(noon, b)
+				r := f.mustRun(text)
 				if !r.Found || len(r.Signatures) != 1 {
-					t.Fatalf("want one signature: %+v", r)
+					t.Fatalf("got %+v, want one signature", r)
 				}
 				got := r.Signatures[0]
 				if got.EntityID == "" {
@@ -223,7 +223,7 @@ func TestByToken(t *testing.T) {
 				want := trace.Signature{
 					Time: noon.Add(time.Millisecond), RequestID: "request-1", Path: "transit/" + c.verb + "/signet-es256", Key: "signet-es256", KeyVersion: 3,
 					Result: trace.ResultSigned, Item: 2, Items: 3, By: trace.ByBoth,
-					Role: "the issuer (signet-issuer)", Accessor: w.log.Hash("accessor"), EntityID: got.EntityID, DisplayName: "approle",
+					Role: "the issuer (signet-issuer)", Accessor: f.log.Hash("accessor"), EntityID: got.EntityID, DisplayName: "approle",
 					Policies: []string{"signet-issuer"}, RemoteAddr: "127.0.0.1", RemotePort: got.RemotePort,
 					Location: logscan.Location{File: got.File, Line: 4}, // response to the second request
 				}
@@ -248,11 +248,11 @@ var root = vaultlogtest.Identity{Role: vaultlogtest.NoRole, DisplayName: "root",
 func TestRawInputSigned(t *testing.T) {
 	for _, alg := range []string{"ES256", "ES384", "ES512", "RS256", "PS512"} {
 		for _, readable := range []bool{true, false} {
-			w := newFixture(t, readable)
+			f := newFixture(t, readable)
 			text := token(alg, "jti-1", "")
-			w.sign(noon.Add(-time.Hour), otherBatch())
-			w.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: input(t, text, 0)}}, By: root})
-			r := w.mustRun(text)
+			f.sign(noon.Add(-time.Hour), otherBatch())
+			f.sign(noon, vaultlogtest.Batch{ID: "by-hand", Single: true, Items: []vaultlogtest.Item{{Input: input(t, text, 0)}}, By: root})
+			r := f.mustRun(text)
 			if r.Verdict != trace.Signed || len(r.Signatures) != 1 || r.Signatures[0].RequestID != "by-hand" || r.Signatures[0].By != trace.ByInput {
 				t.Errorf("%s, readable %v: got %s, %+v; want the raw input's signature", alg, readable, r.Verdict, r.Signatures)
 			}
@@ -263,23 +263,23 @@ func TestRawInputSigned(t *testing.T) {
 // A jti is found by its reference and, if it has a record, also by the recorded input.
 func TestByJTI(t *testing.T) {
 	for _, readable := range []bool{true, false} {
-		w := newFixture(t, readable)
-		w.sign(noon, batchWith("aW4=", "jti-1"))
-		r := w.mustRun("jti-1")
+		f := newFixture(t, readable)
+		f.sign(noon, batchWith("aW4=", "jti-1"))
+		r := f.mustRun("jti-1")
 		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
-			t.Errorf("readable %v, without records: %+v, want one signature, found by reference", readable, r)
+			t.Errorf("readable %v, without records: got %+v, want one signature found by reference", readable, r)
 		}
 
-		w.addBatch(noon, audit.OutcomeIssued,
+		f.addBatch(noon, audit.OutcomeIssued,
 			audit.Record{JTI: "other", Input: "YQ=="},
 			audit.Record{JTI: "jti-1", Input: "aW4=", ClientID: "shop", Subject: "alice", Grant: "client_credentials"})
-		r = w.mustRun("jti-1")
+		r = f.mustRun("jti-1")
 		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByBoth || len(r.Records) != 1 {
-			t.Fatalf("readable %v, with records: %+v, want one record, and one signature found by both", readable, r)
+			t.Fatalf("readable %v, with records: got %+v, want one record and one signature found by both", readable, r)
 		}
 		record := r.Records[0]
 		if record.ClientID != "shop" || record.BatchOutcome != audit.OutcomeIssued || record.BatchRequestID != "vault-request" || record.Line == 0 {
-			t.Errorf("%+v", record)
+			t.Errorf("got record %+v, want shop's issued token with its request ID and location", record)
 		}
 		if record.Input != "" { // it may be the token without its signature
 			t.Errorf("report leaks the input %s", record.Input)
@@ -290,18 +290,18 @@ func TestByJTI(t *testing.T) {
 // The first response was lost, so there are two intent records. The audit log has three
 // requests, the first without a response, and the report must explain all three.
 func TestRetries(t *testing.T) {
-	w := newFixture(t, true)
+	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	in := input(t, text, crypto.SHA256)
 	lost := batchWith(in, "jti-1")
 	lost.Lost, lost.ID = true, "lost"
-	w.sign(noon, lost)
+	f.sign(noon, lost)
 	for range 2 {
-		w.sign(noon.Add(time.Second), batchWith(in, "jti-1"))
+		f.sign(noon.Add(time.Second), batchWith(in, "jti-1"))
 	}
-	w.addBatch(noon, audit.OutcomeUnknown, audit.Record{JTI: "jti-1", Input: in})
-	w.addBatch(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
-	r := w.mustRun(text)
+	f.addBatch(noon, audit.OutcomeUnknown, audit.Record{JTI: "jti-1", Input: in})
+	f.addBatch(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	r := f.mustRun(text)
 	if !r.Found || len(r.Signatures) != 3 || len(r.Records) != 2 || r.Signatures[0].Result != trace.ResultNoResponse {
 		t.Fatalf("got %+v, want three signatures, the first without a response, and two records", r)
 	}
@@ -315,15 +315,15 @@ func TestRetries(t *testing.T) {
 // Two successive processes on standard output both have a batch 2. The first crashes before
 // writing its outcome and must not be credited with the second's.
 func TestOutcomeOfNextProcess(t *testing.T) {
-	w := newFixture(t, true)
-	w.record(noon, audit.Record{Event: audit.EventStart})
-	w.record(noon, audit.Record{Event: audit.EventToken, Batch: 2, JTI: "jti-1", Input: "aW4="})
-	w.seq = 0
-	w.record(noon.Add(time.Second), audit.Record{Event: audit.EventStart})
-	w.addBatch(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
-	w.sign(noon, otherBatch())
+	f := newFixture(t, true)
+	f.record(noon, audit.Record{Event: audit.EventStart})
+	f.record(noon, audit.Record{Event: audit.EventToken, Batch: 2, JTI: "jti-1", Input: "aW4="})
+	f.seq = 0
+	f.record(noon.Add(time.Second), audit.Record{Event: audit.EventStart})
+	f.addBatch(noon.Add(time.Second), audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
+	f.sign(noon, otherBatch())
 
-	r := w.mustRun("jti-1")
+	r := f.mustRun("jti-1")
 	if len(r.Records) != 1 || r.Records[0].BatchOutcome != "" {
 		t.Errorf("got %+v, want one record without an outcome", r.Records)
 	}
@@ -331,31 +331,31 @@ func TestOutcomeOfNextProcess(t *testing.T) {
 
 // An unrecorded extra signature must be flagged rather than attributed to a retry.
 func TestMoreSignaturesThanRecords(t *testing.T) {
-	w := newFixture(t, true)
+	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	in := input(t, text, crypto.SHA256)
 	for range 2 {
-		w.sign(noon, batchWith(in, "jti-1"))
+		f.sign(noon, batchWith(in, "jti-1"))
 	}
-	wantNote(t, w.mustRun(text), "provide the issuance records to find out")
+	wantNote(t, f.mustRun(text), "provide the issuance records to find out")
 
-	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
-	wantNote(t, w.mustRun(text), "signed 2 times, but the records account for 0")
+	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "other", Input: "YQ=="})
+	wantNote(t, f.mustRun(text), "signed 2 times, but the records account for 0")
 
-	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
-	wantNote(t, w.mustRun(text), "signed 2 times, but the records account for 1")
-	wantNote(t, w.mustRun("jti-1"), "signed 2 times, but the records account for 1")
+	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	wantNote(t, f.mustRun(text), "signed 2 times, but the records account for 1")
+	wantNote(t, f.mustRun("jti-1"), "signed 2 times, but the records account for 1")
 }
 
 // wantEvents traces jti-1, which must be signed, and checks whether it has events.
-func wantEvents(t *testing.T, w *fixture, want bool) {
+func wantEvents(t *testing.T, f *fixture, want bool) {
 	t.Helper()
-	r := w.mustRun("jti-1")
+	r := f.mustRun("jti-1")
 	if r.Verdict != trace.Signed {
-		t.Errorf("verdict %s", r.Verdict)
+		t.Errorf("got verdict %s, want signed", r.Verdict)
 	}
 	if (len(r.Events) > 0) != want {
-		t.Errorf("events %+v, want any: %t", r.Events, want)
+		t.Errorf("got events %+v, want events = %t", r.Events, want)
 	}
 }
 
@@ -377,11 +377,11 @@ func TestBulkRevocation(t *testing.T) {
 		"another command":      {after, audit.Record{Event: audit.EventCommand, Ring: "es"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newFixture(t, true)
-			w.sign(noon, batchWith("aW4=", "jti-1"))
-			w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", Subject: "alice", ClientID: "shop"})
-			w.record(c.at, c.event)
-			wantEvents(t, w, c.revokes)
+			f := newFixture(t, true)
+			f.sign(noon, batchWith("aW4=", "jti-1"))
+			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", Subject: "alice", ClientID: "shop"})
+			f.record(c.at, c.event)
+			wantEvents(t, f, c.revokes)
 		})
 	}
 }
@@ -394,26 +394,26 @@ func TestKeyRevoked(t *testing.T) {
 		flags   string
 		revokes bool
 	}{
-		"its version":                {after, "--ring=signet-es256 --version=3 --yes=true", true},
-		"its version, without ring":  {after, "--version=3", true},
-		"a later version":            {after, "--ring=signet-es256 --version=4", true},
-		"an earlier version":         {after, "--ring=signet-es256 --version=2", false},
-		"another ring":               {after, "--ring=signet-hs256 --version=3", false},
-		"its kid":                    {after, "--kid=k1", true},
-		"another kid":                {after, "--kid=k2", false},
-		"all":                        {after, "--all=true", true},
-		"all of its ring":            {after, "--ring=signet-es256 --all=true", true},
-		"all of another ring":        {after, "--ring=signet-hs256 --all=true", false},
-		"all up to an earlier one":   {after, "--ring=signet-es256 --all=true --version=2", false},
-		"all, before it was issued":  {before, "--all=true", false},
-		"a command without any flag": {after, "", false},
+		"its version":                   {after, "--ring=signet-es256 --version=3 --yes=true", true},
+		"its version, without ring":     {after, "--version=3", true},
+		"a later version":               {after, "--ring=signet-es256 --version=4", true},
+		"an earlier version":            {after, "--ring=signet-es256 --version=2", false},
+		"another ring":                  {after, "--ring=signet-hs256 --version=3", false},
+		"its kid":                       {after, "--kid=k1", true},
+		"another kid":                   {after, "--kid=k2", false},
+		"all":                           {after, "--all=true", true},
+		"all of its ring":               {after, "--ring=signet-es256 --all=true", true},
+		"all of another ring":           {after, "--ring=signet-hs256 --all=true", false},
+		"all, up to an earlier version": {after, "--ring=signet-es256 --all=true --version=2", false},
+		"all, before it was issued":     {before, "--all=true", false},
+		"no flags":                      {after, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newFixture(t, true)
-			w.sign(noon, batchWith("aW4=", "jti-1"))
-			w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", KID: "k1"})
-			w.record(c.at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: strings.Fields(c.flags)})
-			wantEvents(t, w, c.revokes)
+			f := newFixture(t, true)
+			f.sign(noon, batchWith("aW4=", "jti-1"))
+			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: "aW4=", KID: "k1"})
+			f.record(c.at, audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: strings.Fields(c.flags)})
+			wantEvents(t, f, c.revokes)
 		})
 	}
 }
@@ -422,20 +422,20 @@ func TestKeyRevoked(t *testing.T) {
 // must not list the revocation.
 func TestKeyRevokedWhileSigning(t *testing.T) {
 	const oldInput, newInput = "b2xk", "aW4=" // the kid is in the token's header
-	w := newFixture(t, true)
-	w.addBatch(noon, audit.OutcomeDiscarded, audit.Record{JTI: "jti-1", Input: oldInput})
-	w.record(noon.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: []string{"--version=3"}})
-	secondIntent := len(w.records)
-	w.addBatch(noon.Add(2*time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: newInput})
-	w.records[secondIntent].KeyVersion = 4 // addBatch sets 3
-	w.sign(noon.Add(2*time.Second), batchWith(newInput, "jti-1"))
+	f := newFixture(t, true)
+	f.addBatch(noon, audit.OutcomeDiscarded, audit.Record{JTI: "jti-1", Input: oldInput})
+	f.record(noon.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: []string{"--version=3"}})
+	secondIntent := len(f.records)
+	f.addBatch(noon.Add(2*time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: newInput})
+	f.records[secondIntent].KeyVersion = 4 // addBatch sets 3
+	f.sign(noon.Add(2*time.Second), batchWith(newInput, "jti-1"))
 
-	r := w.mustRun("jti-1")
+	r := f.mustRun("jti-1")
 	if len(r.Records) != 2 {
 		t.Errorf("got %d records, want 2", len(r.Records))
 	}
 	if len(r.Events) != 0 {
-		t.Errorf("events %+v, want none", r.Events)
+		t.Errorf("got events %+v, want none", r.Events)
 	}
 }
 
@@ -443,21 +443,21 @@ func TestKeyRevokedWhileSigning(t *testing.T) {
 func TestForgedToken(t *testing.T) {
 	for _, readable := range []bool{true, false} {
 		t.Run(fmt.Sprint("readable ", readable), func(t *testing.T) {
-			w := newFixture(t, readable)
+			f := newFixture(t, readable)
 			genuine, forged := token("ES256", "jti-1", ""), token("ES256", "jti-1", "admin")
 			in := input(t, genuine, crypto.SHA256)
-			w.sign(noon, batchWith(in, "jti-1"))
+			f.sign(noon, batchWith(in, "jti-1"))
 
-			r := w.mustRun(forged)
+			r := f.mustRun(forged)
 			if r.Found || r.Verdict != trace.AnotherToken || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
-				t.Errorf("forged, without records: %+v, want another token's signature, found by reference", r)
+				t.Errorf("forged, without records: got %+v, want another token's signature, found by reference", r)
 			}
 
-			w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
-			if r := w.mustRun(genuine); !r.Found || r.Signatures[0].By != trace.ByBoth || len(r.Notes) != 0 {
+			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+			if r := f.mustRun(genuine); !r.Found || r.Signatures[0].By != trace.ByBoth || len(r.Notes) != 0 {
 				t.Errorf("genuine: got %+v, want a signature found by both, and no note", r)
 			}
-			r = w.mustRun(forged)
+			r = f.mustRun(forged)
 			if r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference || len(r.Records) != 1 {
 				t.Errorf("forged: got %+v, want the genuine token's signature, found by reference, and its record", r)
 			}
@@ -469,12 +469,12 @@ func TestForgedToken(t *testing.T) {
 
 // A rejected item is listed but does not count as signed.
 func TestRejectedItemIsNotSigned(t *testing.T) {
-	w := newFixture(t, true)
+	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	b := batchWith(input(t, text, crypto.SHA256), "jti-1")
 	b.Items[1].Error = "rejected"
-	w.sign(noon, b)
-	r := w.mustRun(text)
+	f.sign(noon, b)
+	r := f.mustRun(text)
 	if r.Found || len(r.Signatures) != 1 || r.Signatures[0].Result != trace.ResultRejected {
 		t.Errorf("got %+v, want one rejected item", r)
 	}
@@ -482,16 +482,16 @@ func TestRejectedItemIsNotSigned(t *testing.T) {
 
 // The token is recorded with Signet's key but signed with another.
 func TestAnotherKey(t *testing.T) {
-	w := newFixture(t, true)
+	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
 	in := input(t, text, crypto.SHA256)
 	b := batchWith(in, "jti-1")
 	b.Key, b.Version, b.Hash = "rogue", 1, "sha2-256"
-	w.sign(noon, b)
-	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
-	r := w.mustRun(text)
+	f.sign(noon, b)
+	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
+	r := f.mustRun(text)
 	if !r.Found || r.Signatures[0].Key != "rogue" || r.Signatures[0].Path != "transit/sign/rogue/sha2-256" {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want a signature by the key rogue", r)
 	}
 	wantNote(t, r, "which appears in no record of this token")
 }
@@ -500,7 +500,7 @@ func TestAnotherKey(t *testing.T) {
 func TestLineage(t *testing.T) {
 	// Generations count the refreshes.
 	const traced, unsigned = 2, 1
-	w := newFixture(t, false)
+	f := newFixture(t, false)
 	text := token("ES256", "jti-2", "sid-1")
 	for generation := range 4 {
 		at := noon.Add(time.Duration(generation) * time.Minute)
@@ -511,22 +511,22 @@ func TestLineage(t *testing.T) {
 		if generation == 0 {
 			grant = "issue"
 		}
-		w.addBatch(at, audit.OutcomeIssued,
+		f.addBatch(at, audit.OutcomeIssued,
 			audit.Record{JTI: jti, SID: "sid-1", Generation: uint32(generation), Grant: grant, Input: in},
 			audit.Record{JTI: "x" + jti, SID: "sid-2", Input: "eA=="})
 		if generation != unsigned {
-			w.sign(at, batchWith(in, jti))
+			f.sign(at, batchWith(in, jti))
 		}
 	}
 	// Another session has an event too.
-	w.record(noon.Add(time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-1", Kind: "reuse", ClientID: "shop"})
-	w.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRevoked, JTI: "jti-2", ClientID: "shop"})
-	w.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-2", Kind: "reuse"})
+	f.record(noon.Add(time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-1", Kind: "reuse", ClientID: "shop"})
+	f.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRevoked, JTI: "jti-2", ClientID: "shop"})
+	f.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-2", Kind: "reuse"})
 
 	for name, subject := range map[string]string{"token": text, "jti": "jti-2"} {
-		r := w.mustRun(subject)
+		r := f.mustRun(subject)
 		if !r.Found || len(r.Lineage) != 4 || len(r.Records) != 1 || r.Records[0].JTI != "jti-2" {
-			t.Fatalf("%s: %+v", name, r)
+			t.Fatalf("%s: got %+v, want four session tokens and the record of jti-2", name, r)
 		}
 		for generation, step := range r.Lineage {
 			signatures := 1
@@ -534,20 +534,20 @@ func TestLineage(t *testing.T) {
 				signatures = 0
 			}
 			if step.JTI != fmt.Sprint("jti-", generation) || len(step.Signatures) != signatures || step.BatchOutcome != audit.OutcomeIssued {
-				t.Errorf("%s: generation %d: %+v, want %d signatures", name, generation, step, signatures)
+				t.Errorf("%s: generation %d: got %+v, want %d signatures", name, generation, step, signatures)
 			}
 		}
 		if r.Lineage[0].Grant != "issue" {
-			t.Errorf("%s: the session begins with the grant %s", name, r.Lineage[0].Grant)
+			t.Errorf("%s: session starts with grant %s, want issue", name, r.Lineage[0].Grant)
 		}
 		if len(r.Events) != 2 || r.Events[0].Kind != "reuse" || r.Events[1].Event != audit.EventRevoked {
-			t.Errorf("%s: events %+v, want the reuse and the revocation", name, r.Events)
+			t.Errorf("%s: got events %+v, want the reuse and the revocation", name, r.Events)
 		}
 	}
 
 	const perLogin = 3 // two intent records and an outcome
-	w.records = w.records[perLogin:]
-	wantNote(t, w.mustRun(text), "do not reach back to this session's login")
+	f.records = f.records[perLogin:]
+	wantNote(t, f.mustRun(text), "do not reach back to this session's login")
 }
 
 // The notes must state whether the log covers noon, when the token was issued.
@@ -560,86 +560,86 @@ func TestCoverage(t *testing.T) {
 		"log ends before":  {-2 * time.Hour, -time.Hour, "include the newer files"},
 		"log covers noon":  {-time.Hour, time.Hour, "was not signed by this Vault"},
 	} {
-		w := newFixture(t, true)
-		w.sign(noon.Add(c.from), otherBatch())
-		w.sign(noon.Add(c.to), otherBatch())
-		r := w.mustRun(token("ES256", "jti-1", ""))
+		f := newFixture(t, true)
+		f.sign(noon.Add(c.from), otherBatch())
+		f.sign(noon.Add(c.to), otherBatch())
+		r := f.mustRun(token("ES256", "jti-1", ""))
 		if r.Found || len(r.Signatures) != 0 {
-			t.Errorf("%s: %+v", name, r)
+			t.Errorf("%s: got %+v, want no signatures", name, r)
 		}
 		wantNote(t, r, c.want)
 	}
 }
 
 func TestNotFound(t *testing.T) {
-	w := newFixture(t, true)
-	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "other"})
-	wantNote(t, w.mustRun("jti-1"), "neither the records nor Vault's audit log")
+	f := newFixture(t, true)
+	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "other"})
+	wantNote(t, f.mustRun("jti-1"), "neither the records nor Vault's audit log")
 
-	w = newFixture(t, true)
-	w.logText.WriteString("nothing of Vault\n")
-	r := w.mustRun("jti-1")
+	f = newFixture(t, true)
+	f.logText.WriteString("nothing of Vault\n")
+	r := f.mustRun("jti-1")
 	wantNote(t, r, "contains no audit entries")
 	wantNote(t, r, "1 line of Vault's audit log could not be read")
 }
 
 type failingHasher struct{ err error }
 
-func (r failingHasher) All(context.Context, []string) ([]string, error) { return nil, r.err }
+func (h failingHasher) All(context.Context, []string) ([]string, error) { return nil, h.err }
 
 // If hashes are unavailable, Run must fail unless the token appears unhashed elsewhere in the log.
 func TestHashedWithoutVault(t *testing.T) {
-	w := newFixture(t, false)
+	f := newFixture(t, false)
 	text := token("ES256", "jti-1", "")
 	in := input(t, text, crypto.SHA256)
-	w.sign(noon, batchWith(in, "jti-1"))
+	f.sign(noon, batchWith(in, "jti-1"))
 
-	if _, err := w.run(text, nil); err == nil || !strings.Contains(err.Error(), "hashed") {
+	if _, err := f.run(text, nil); err == nil || !strings.Contains(err.Error(), "hashed") {
 		t.Errorf("without Vault: got %v, want an error about hashing", err)
 	}
 	denied := errors.New("denied")
-	if _, err := w.run(text, failingHasher{denied}); !errors.Is(err, denied) {
-		t.Errorf("with permission denied: got %v", err)
+	if _, err := f.run(text, failingHasher{denied}); !errors.Is(err, denied) {
+		t.Errorf("with permission denied: got %v, want the hasher's error", err)
 	}
 
 	// The mount is then tuned to log inputs unhashed.
-	w.cfg.Unhashed = unhashedKeys
-	w.log = vaultlogtest.New(&w.logText, w.cfg)
-	w.sign(noon, batchWith(in, "jti-1"))
-	r, err := w.run(text, failingHasher{denied})
+	f.cfg.Unhashed = unhashedKeys
+	f.log = vaultlogtest.New(&f.logText, f.cfg)
+	f.sign(noon, batchWith(in, "jti-1"))
+	r, err := f.run(text, failingHasher{denied})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !r.Found || len(r.Signatures) != 1 {
-		t.Errorf("%+v, want the readable signature", r)
+		t.Errorf("got %+v, want the unhashed signature", r)
 	}
 	wantNote(t, r, "denied")
 }
 
 // References are hashed if the mount's audit_non_hmac_request_keys lists only "input".
 func TestHashedReferences(t *testing.T) {
-	w := newFixture(t, true)
-	w.cfg.Unhashed = []string{"input"}
-	w.log = vaultlogtest.New(&w.logText, w.cfg)
-	w.sign(noon.Add(-time.Hour), otherBatch())
-	w.sign(noon, batchWith("aW4=", "jti-1"))
-	r := w.mustRun("jti-1")
+	f := newFixture(t, true)
+	f.cfg.Unhashed = []string{"input"}
+	f.log = vaultlogtest.New(&f.logText, f.cfg)
+	f.sign(noon.Add(-time.Hour), otherBatch())
+	f.sign(noon, batchWith("aW4=", "jti-1"))
+	r := f.mustRun("jti-1")
 	if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference {
-		t.Errorf("%+v, want one signature, found by reference", r)
+		t.Errorf("got %+v, want one signature found by reference", r)
 	}
 }
 
 // For EdDSA and HS256 the input is the token minus its signature. The report must contain neither.
 func TestReportOmitsToken(t *testing.T) {
 	for alg, hash := range map[string]crypto.Hash{"EdDSA": 0, "HS256": 0, "ES256": crypto.SHA256} {
-		w := newFixture(t, true)
+		f := newFixture(t, true)
 		text := token(alg, "jti-1", "sid-1")
 		in := input(t, text, hash)
-		w.sign(noon, batchWith(in, "jti-1"))
-		w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", SID: "sid-1", Input: in})
-		r := w.mustRun(text)
+		f.sign(noon, batchWith(in, "jti-1"))
+		f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", SID: "sid-1", Input: in})
+		r := f.mustRun(text)
 		if !r.Found || len(r.Records) != 1 || len(r.Lineage) != 1 {
-			t.Errorf("%s: %+v", alg, r)
+			t.Errorf("%s: got %+v, want a signature, one record and one session token", alg, r)
 		}
 		report, err := json.Marshal(r)
 		if err != nil {
@@ -668,35 +668,35 @@ func TestComparisonWithRecords(t *testing.T) {
 	for name, c := range map[string]struct {
 		record *audit.Record // nil if the token has no record
 		// The records begin after the signature.
-		beginLater bool
+		startLater bool
 		// Another replica's missing records may explain the token.
 		hasOtherReplica bool
 		verdict         trace.Verdict
 		differs         string // claim name
 		caveat          string // expected prefix
 	}{
-		"claims match":                  {record: &genuine, verdict: trace.Signed},
-		"another subject":               {record: &bobRecord, verdict: trace.ClaimsMismatch, differs: "subject"},
-		"another token with its jti":    {record: &otherToken, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
-		"no record":                     {verdict: trace.Unrecorded, caveat: onlyFirstReplica},
-		"no record, perhaps elsewhere":  {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9: records before number 3131 were not provided"},
-		"no record, and none from noon": {beginLater: true, verdict: trace.Signed},
+		"claims match":                     {record: &genuine, verdict: trace.Signed},
+		"another subject":                  {record: &bobRecord, verdict: trace.ClaimsMismatch, differs: "subject"},
+		"another token with its jti":       {record: &otherToken, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
+		"no record":                        {verdict: trace.Unrecorded, caveat: onlyFirstReplica},
+		"no record, older records missing": {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9: records before number 3131 were not provided"},
+		"no record, records start later":   {startLater: true, verdict: trace.Signed},
 	} {
 		for _, devices := range []int{1, 2} { // duplicate entries must count once
-			w := newFixture(t, true)
-			w.sign(noon, batchWith(genuine.Input, "jti-1"))
-			w.logText.Write(bytes.Repeat(w.logText.Bytes(), devices-1))
-			w.hasOtherReplica = c.hasOtherReplica
-			if !c.beginLater {
-				w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+			f := newFixture(t, true)
+			f.sign(noon, batchWith(genuine.Input, "jti-1"))
+			f.logText.Write(bytes.Repeat(f.logText.Bytes(), devices-1))
+			f.hasOtherReplica = c.hasOtherReplica
+			if !c.startLater {
+				f.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
 			}
 			if c.record != nil {
-				w.addBatch(noon, audit.OutcomeIssued, *c.record)
+				f.addBatch(noon, audit.OutcomeIssued, *c.record)
 			}
 			// The records extend past noon.
-			w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart})
+			f.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart})
 
-			r := w.mustRun(text)
+			r := f.mustRun(text)
 			differs := "" // claim names
 			for _, claim := range r.Claims {
 				if claim.Differs() {
@@ -754,11 +754,11 @@ func TestForgedRecord(t *testing.T) {
 		"JWT for a third-party service":  {"signet", digest, vaultlogtest.Identity{}, withProfile, trace.Signed, ""},
 	} {
 		for _, readable := range []bool{true, false} {
-			w := newFixture(t, readable)
-			w.deployment = c.deployment
-			w.addBatch(noon, audit.OutcomeIssued, c.record)
-			w.sign(noon, vaultlogtest.Batch{Single: c.item == rawInput, Items: []vaultlogtest.Item{c.item}, By: c.by})
-			r := w.mustRun(text)
+			f := newFixture(t, readable)
+			f.deployment = c.deployment
+			f.addBatch(noon, audit.OutcomeIssued, c.record)
+			f.sign(noon, vaultlogtest.Batch{Single: c.item == rawInput, Items: []vaultlogtest.Item{c.item}, By: c.by})
+			r := f.mustRun(text)
 			if r.Verdict != c.verdict || r.Caveat != "" || len(r.Signatures) != 1 {
 				t.Errorf("%s, readable %v: got %s, caveat %q, %+v; want %s", name, readable, r.Verdict, r.Caveat, r.Signatures, c.verdict)
 				continue
@@ -773,20 +773,20 @@ func TestForgedRecord(t *testing.T) {
 // Traces a session's second token. The same replica requested the first from 127.0.0.1.
 func TestOtherAddress(t *testing.T) {
 	for address, wantsNote := range map[string]bool{"127.0.0.1": false, "10.0.0.66": true} {
-		w := newFixture(t, true)
+		f := newFixture(t, true)
 		for jti, from := range map[string]string{"jti-1": "127.0.0.1", "jti-2": address} {
 			in := base64.StdEncoding.EncodeToString([]byte(jti))
-			w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: jti, SID: "sid-1", Input: in})
+			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: jti, SID: "sid-1", Input: in})
 			b := batchWith(in, jti)
 			b.By.Address = from
-			w.sign(noon, b)
+			f.sign(noon, b)
 		}
-		r := w.mustRun("jti-2")
+		r := f.mustRun("jti-2")
 		hasNote := slices.ContainsFunc(r.Notes, func(n string) bool {
 			return strings.Contains(n, "came from 10.0.0.66, but signet-1 requested the session's other tokens from 127.0.0.1")
 		})
 		if r.Verdict != trace.Signed || hasNote != wantsNote {
-			t.Errorf("from %s: %s, %q, want a note: %v", address, r.Verdict, r.Notes, wantsNote)
+			t.Errorf("from %s: got verdict %s and notes %q, want signed and note = %v", address, r.Verdict, r.Notes, wantsNote)
 		}
 	}
 }
@@ -794,16 +794,16 @@ func TestOtherAddress(t *testing.T) {
 // The records of signet-2 end before the token was signed, so the caveat must not list that
 // replica as covered.
 func TestCaveatListsCoveredReplicas(t *testing.T) {
-	w := newFixture(t, true)
+	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
-	w.sign(noon, batchWith(input(t, text, crypto.SHA256), "jti-1"))
-	w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
-	w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStop})
-	w.seq = 0 // start a new chain
-	w.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
-	w.records[2].Replica = "signet-2"
+	f.sign(noon, batchWith(input(t, text, crypto.SHA256), "jti-1"))
+	f.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+	f.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStop})
+	f.seq = 0 // start a new chain
+	f.record(noon.Add(-time.Minute), audit.Record{Event: audit.EventStart})
+	f.records[2].Replica = "signet-2"
 
-	r := w.mustRun(text)
+	r := f.mustRun(text)
 	if r.Verdict != trace.Unrecorded || !strings.Contains(r.Caveat, "provided from signet-1;") {
 		t.Errorf("got verdict %s and caveat %q, want %s and only signet-1", r.Verdict, r.Caveat, trace.Unrecorded)
 	}
@@ -811,24 +811,24 @@ func TestCaveatListsCoveredReplicas(t *testing.T) {
 
 // The token was signed an hour before the first record. A later, recorded token with the same
 // jti must not affect the verdict.
-func TestSignedBeforeTheRecords(t *testing.T) {
-	w := newFixture(t, true)
+func TestSignedBeforeFirstRecord(t *testing.T) {
+	f := newFixture(t, true)
 	traced, another := token("ES256", "jti-1", ""), token("ES256", "jti-1", "sid-1")
-	w.sign(noon.Add(-time.Hour), batchWith(input(t, traced, crypto.SHA256), "jti-1"))
+	f.sign(noon.Add(-time.Hour), batchWith(input(t, traced, crypto.SHA256), "jti-1"))
 	anotherInput := input(t, another, crypto.SHA256)
-	w.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: anotherInput})
-	w.sign(noon, batchWith(anotherInput, "jti-1"))
-	w.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart}) // extends the records past noon
-	if r := w.mustRun(traced); r.Verdict != trace.Signed {
-		t.Errorf("verdict %s, want %s", r.Verdict, trace.Signed)
+	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: anotherInput})
+	f.sign(noon, batchWith(anotherInput, "jti-1"))
+	f.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart}) // extends the records past noon
+	if r := f.mustRun(traced); r.Verdict != trace.Signed {
+		t.Errorf("got verdict %s, want %s", r.Verdict, trace.Signed)
 	}
 }
 
 // A file that cannot be opened is an error; unreadable lines only produce a note.
 func TestBadRecordFiles(t *testing.T) {
-	w := newFixture(t, true)
-	w.sign(noon, batchWith("aW4=", "jti-1"))
-	log := filetest.New(t, "audit.log", w.logText.Bytes())
+	f := newFixture(t, true)
+	f.sign(noon, batchWith("aW4=", "jti-1"))
+	log := filetest.New(t, "audit.log", f.logText.Bytes())
 	subject, err := trace.Parse("jti-1")
 	if err != nil {
 		t.Fatal(err)
@@ -875,7 +875,7 @@ func TestParseErrors(t *testing.T) {
 	} {
 		_, err := trace.Parse(c.text)
 		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: unexpected error %v", name, err)
 		}
 		if err != nil && len(c.text) > 20 && strings.Contains(err.Error(), c.text[:20]) {
 			t.Errorf("%s: error leaks the input: %v", name, err)
@@ -889,11 +889,11 @@ func TestParseSubject(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !s.Token || s.JTI != "jti-1" || s.SID != "sid-1" || s.KID != "k1" || !s.Iat.Equal(noon) || !s.Exp.Equal(noon.Add(time.Hour)) {
-		t.Errorf("%+v", s)
+		t.Errorf("got subject %+v, want the token's header and claims", s)
 	}
 	const jti = "xF3kq0c1TtqdM5aDkRzAKA"
 	if s, err = trace.Parse(jti); err != nil || s.Token || s.JTI != jti {
-		t.Errorf("%+v %v", s, err)
+		t.Errorf("got %+v, %v; want a bare jti", s, err)
 	}
 }
 

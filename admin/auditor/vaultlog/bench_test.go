@@ -65,7 +65,7 @@ func BenchmarkScan(b *testing.B) {
 		perBatch int
 	}{
 		{"hashed/128", vaultlogtest.Config{}, 128},
-		{"clear/128", vaultlogtest.Config{Unhashed: unhashedKeys}, 128},
+		{"unhashed/128", vaultlogtest.Config{Unhashed: unhashedKeys}, 128},
 		{"hashed/1", vaultlogtest.Config{}, 1},
 	} {
 		b.Run(c.name, func(b *testing.B) {

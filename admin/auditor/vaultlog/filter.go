@@ -78,14 +78,14 @@ func (m *matcher) classify(e *Entry) bool {
 	path, inNamespace, visible := m.relative(strings.Trim(e.Namespace, "/"), e.Path)
 	e.HasSignetPolicy = inNamespace && hasSignetPolicy(e.Policies) // policy names are per namespace
 	if inNamespace {                                               // so are mounts
-		if below, ok := strings.CutPrefix(path, m.Mount); ok {
-			e.Verb, e.Key, e.Rest = splitPath(below)
+		if subpath, ok := strings.CutPrefix(path, m.Mount); ok {
+			e.Verb, e.Key, e.Rest = splitPath(subpath)
 			concernsKeys := len(m.Keys) == 0 || e.Key == "" || slices.Contains(m.Keys, e.Key)
 			return concernsKeys || e.HasSignetPolicy || e.mayUseCopy()
 		}
-		if below, ok := strings.CutPrefix(e.Path, e.mountPoint); ok && e.mountPoint != "" { // another transit mount
+		if subpath, ok := strings.CutPrefix(e.Path, e.mountPoint); ok && e.mountPoint != "" { // another transit mount
 			e.Mount = e.mountPoint
-			e.Verb, e.Key, e.Rest = splitPath(below)
+			e.Verb, e.Key, e.Rest = splitPath(subpath)
 			return e.HasSignetPolicy || e.mayUseCopy()
 		}
 	}
@@ -117,7 +117,7 @@ func (m *matcher) relative(namespace, path string) (rel string, inNamespace, vis
 	if namespace == m.Namespace {
 		return path, true, true
 	}
-	// down is the path from the request's namespace to Signet's. It equals f.Namespace if
+	// down is the path from the request's namespace to Signet's. It equals m.Namespace if
 	// the request's namespace is the root or is not an ancestor.
 	down := trimDir(m.Namespace, namespace)
 	ancestor := down != "" && (namespace == "" || down != m.Namespace)
@@ -145,13 +145,13 @@ func (m *matcher) matchSystemPath(path string) bool {
 		setsTrust := strings.HasSuffix(path, "/config") // configures which credentials the auth method trusts
 		return setsTrust || slices.ContainsFunc(m.rolePaths, func(part string) bool { return strings.Contains(path, part) })
 	}
-	return path == "sys/audit" || slices.ContainsFunc(m.systemPaths, func(begin string) bool { return strings.HasPrefix(path, begin) })
+	return path == "sys/audit" || slices.ContainsFunc(m.systemPaths, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 }
 
 // splitPath splits a path below a transit mount. A segment before the key moves to rest, so
 // export/signing-key/KEY yields "export", "KEY" and "signing-key".
-func splitPath(below string) (verb, key, rest string) {
-	verb, rest, _ = strings.Cut(below, "/")
+func splitPath(subpath string) (verb, key, rest string) {
+	verb, rest, _ = strings.Cut(subpath, "/")
 	position, known := keyPosition[verb]
 	if !known {
 		return verb, "", rest

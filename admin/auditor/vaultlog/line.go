@@ -87,7 +87,7 @@ func (m *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep 
 	case e.HasResponse:
 		to.kind = response
 		e.readData()
-	default: // the response repeats the data, so leave parsing to nextUnanswered
+	default: // the response repeats the data, so leave parsing to nextPending
 		to.kind = request
 		to.text = line.Text
 	}
@@ -97,12 +97,12 @@ func (m *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep 
 // quickTime extracts the timestamp from either end of a line without parsing it. It returns
 // the zero time if there is none.
 func quickTime(line []byte) time.Time {
-	const near = 128
+	const window = 128
 	if !bytes.Contains(line, []byte(`"type":"re`)) { // "request" or "response"
 		return time.Time{}
 	}
-	begin, end := line[:min(near, len(line))], line[max(0, len(line)-near):]
-	for _, part := range [][]byte{end, begin} {
+	head, tail := line[:min(window, len(line))], line[max(0, len(line)-window):]
+	for _, part := range [][]byte{tail, head} {
 		if _, text, ok := bytes.Cut(part, []byte(`"time":"`)); ok {
 			text, _, _ = bytes.Cut(text, []byte{'"'})
 			return logscan.Text(text).Time()

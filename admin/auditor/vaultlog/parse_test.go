@@ -31,7 +31,7 @@ func realLines(tb testing.TB) [][]byte {
 	all := append(filetest.Read(tb, realLog), operatorLog...)
 	lines := bytes.Split(bytes.TrimSpace(all), []byte("\n"))
 	if len(lines) < 150 { // guards against truncated fixtures
-		tb.Fatalf("only %d lines", len(lines))
+		tb.Fatalf("got %d lines, want at least 150", len(lines))
 	}
 	return lines
 }
@@ -81,7 +81,7 @@ func TestParseMatchesEncodingJSON(t *testing.T) {
 		compared += compareWithEncodingJSON(t, line)
 	}
 	if compared < 100 {
-		t.Errorf("only %d entries were compared", compared)
+		t.Errorf("compared %d entries, want at least 100", compared)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestInvalidLines(t *testing.T) {
 		`{}`, `{"request":null,"type":"response"}`,
 	} {
 		if all, stats := scanLine(t, line); len(all) != 0 || stats.Problems != 1 {
-			t.Errorf("%s: %+v, %+v", line, all, stats)
+			t.Errorf("%s: got %+v and %+v, want no entries and one problem", line, all, stats)
 		}
 	}
 }

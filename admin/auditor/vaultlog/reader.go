@@ -55,7 +55,7 @@ type Reader struct {
 	// Requests awaiting a response, by ID.
 	pending      logscan.Queue[string, pendingRequest]
 	pendingBytes int          // total size of pending
-	answered     logscan.Seen // keyed by hashOf(ID)
+	responded    logscan.Seen // keyed by hashOf(ID)
 	seed         maphash.Seed
 	emptyHash    emptyHash
 
@@ -92,15 +92,15 @@ func (r *Reader) More() bool {
 			}
 			continue
 		}
-		var cut *logscan.TruncatedError
+		var truncated *logscan.TruncatedError
 		switch err := r.in.Err(); {
 		case err == nil:
 			r.ended = true
 			r.evaluateSuspects()
 			r.stats.Silences = r.in.Silences()
-		case errors.As(err, &cut): // continue with the other files
+		case errors.As(err, &truncated): // continue with the other files
 			r.addProblem(Problem{
-				File: cut.File, Line: cut.Line + 1, What: fmt.Sprintf("gzip file is truncated or corrupt (%v); the rest was not read", cut.Err),
+				File: truncated.File, Line: truncated.Line + 1, What: fmt.Sprintf("gzip file is truncated or corrupt (%v); the rest was not read", truncated.Err),
 				damaged: true, toEnd: true,
 			})
 		default:
@@ -109,7 +109,7 @@ func (r *Reader) More() bool {
 		}
 	}
 	// All files were read, or too many requests are pending.
-	return r.nextUnanswered()
+	return r.nextPending()
 }
 
 // take processes a line. For a response, it sets the current entry and returns true.
@@ -130,7 +130,7 @@ func (r *Reader) take(line *parsedLine) (isResponse bool) {
 		return false
 	}
 	e.RequestTime = r.removePending(e.ID)
-	e.Duplicate = r.answered.Add(r.hashOf(e.ID))
+	e.Duplicate = r.responded.Add(r.hashOf(e.ID))
 	r.emptyHash.apply(e)
 	r.entry, r.at = e, r.in.At()
 	return true
@@ -140,7 +140,7 @@ func (r *Reader) take(line *parsedLine) (isResponse bool) {
 // replaces a pending request, or is dropped if the response was already read.
 func (r *Reader) addPending(e *Entry, text []byte) {
 	r.removePending(e.ID)
-	if r.wasAnswered(e) {
+	if r.hasResponse(e) {
 		return
 	}
 	p := r.pending.Add(e.ID)
@@ -163,10 +163,10 @@ func (r *Reader) removePending(id string) (requested time.Time) {
 
 func (r *Reader) hashOf(id string) uint64 { return maphash.String(r.seed, id) }
 
-func (r *Reader) wasAnswered(e *Entry) bool { return r.answered.Has(r.hashOf(e.ID)) }
+func (r *Reader) hasResponse(e *Entry) bool { return r.responded.Has(r.hashOf(e.ID)) }
 
-// nextUnanswered makes the oldest pending request current. It returns false if there is none.
-func (r *Reader) nextUnanswered() bool {
+// nextPending makes the oldest pending request current. It returns false if there is none.
+func (r *Reader) nextPending() bool {
 	id, p := r.pending.Oldest()
 	if p == nil {
 		return false

@@ -110,7 +110,7 @@ func numbers(all []entry) (out []string) {
 	return out
 }
 
-func unanswered(e entry) bool { return !e.HasResponse }
+func lacksResponse(e entry) bool { return !e.HasResponse }
 
 // sameEntry compares entries, ignoring RequestData and ResponseData.
 func sameEntry(a, b entry) bool {
@@ -122,7 +122,7 @@ func TestEntry(t *testing.T) {
 	cfg := vaultlogtest.Config{Unhashed: unhashedKeys, RemotePort: 4711}
 	all, stats := scanText(t, batches(t, cfg, 1, 1), vaultlog.Filter{})
 	if len(all) != 1 || stats.Lines != 2 || stats.Problems != 0 {
-		t.Fatalf("%d entries, %+v", len(all), stats)
+		t.Fatalf("got %d entries and %+v, want 1 entry from 2 lines and no problems", len(all), stats)
 	}
 	e := all[0]
 	requested := noon.Add(time.Second)
@@ -153,10 +153,10 @@ func TestEntry(t *testing.T) {
 		t.Errorf("items = %+v, want %+v", e.items, want)
 	}
 	if !bytes.HasPrefix(e.RequestData, []byte(`{"batch_input":[{"input":"in1"`)) {
-		t.Errorf("request data %s", e.RequestData)
+		t.Errorf("unexpected request data %s", e.RequestData)
 	}
 	if !bytes.HasPrefix(e.ResponseData, []byte(`{"batch_results":[{"signature":"hmac-`)) {
-		t.Errorf("response data %s", e.ResponseData)
+		t.Errorf("unexpected response data %s", e.ResponseData)
 	}
 	if !stats.From.Equal(requested) || !stats.To.Equal(responded) {
 		t.Errorf("unexpected log span %v to %v", stats.From, stats.To)
@@ -172,8 +172,8 @@ func TestRealLog(t *testing.T) {
 		all, stats := scan(t, logscan.Source{Paths: []string{realLog}}, vaultlog.Filter{Mount: mount})
 		// Drop signatures from the other mount.
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Mount != "" })
-		if stats.Problems != 0 || slices.ContainsFunc(all, unanswered) {
-			t.Fatalf("%+v", stats)
+		if stats.Problems != 0 || slices.ContainsFunc(all, lacksResponse) {
+			t.Fatalf("got %+v, want no problems and a response to every request", stats)
 		}
 		return all
 	}
@@ -386,7 +386,7 @@ func TestNamespaces(t *testing.T) {
 // Request 10 is moved to the start of the log, far from its response and possibly to another
 // file. Request 141 has no response and must come last.
 func TestMissingResponse(t *testing.T) {
-	const n, moved, unansweredNumber = 400, 10, 141
+	const n, moved, noResponse = 400, 10, 141
 	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, n), []byte("\n"))
 	requestRow := func(number int) int { return 2 * (number - 1) }
 	responseRow := func(number int) int { return requestRow(number) + 1 }
@@ -395,25 +395,25 @@ func TestMissingResponse(t *testing.T) {
 		rows[row] = nil
 		return text
 	}
-	cut(responseRow(unansweredNumber))
+	cut(responseRow(noResponse))
 	movedRequest := cut(requestRow(moved))
-	whole := slices.Concat(movedRequest, bytes.Join(rows, nil))
+	full := slices.Concat(movedRequest, bytes.Join(rows, nil))
 
 	// The log must be long enough to need several reads.
 	const bufferSize = 256 << 10 // logscan's buffer size
-	if len(whole) < 2*bufferSize {
-		t.Fatalf("the log has only %d bytes", len(whole))
+	if len(full) < 2*bufferSize {
+		t.Fatalf("the log has only %d bytes", len(full))
 	}
 
-	middle := bytes.IndexByte(whole[len(whole)/2:], '\n') + len(whole)/2 + 1 // the second half
-	path, first, second := filetest.New(t, "all", whole), filetest.New(t, "first", whole[:middle]), filetest.New(t, "second", whole[middle:])
+	middle := bytes.IndexByte(full[len(full)/2:], '\n') + len(full)/2 + 1 // the second half
+	path, first, second := filetest.New(t, "all", full), filetest.New(t, "first", full[:middle]), filetest.New(t, "second", full[middle:])
 	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "two files, reversed": {second, first}} {
 		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
-		if len(all) != n || slices.IndexFunc(all, unanswered) != n-1 || stats.Overflow != 0 {
-			t.Fatalf("%s: %d entries, %+v", name, len(all), stats)
+		if len(all) != n || slices.IndexFunc(all, lacksResponse) != n-1 || stats.Overflow != 0 {
+			t.Fatalf("%s: got %d entries and %+v, want all requests, with the one that lacks a response last", name, len(all), stats)
 		}
 		last := all[n-1]
-		check(t, name+": last ID", last.ID, vaultlogtest.ID(unansweredNumber))
+		check(t, name+": last ID", last.ID, vaultlogtest.ID(noResponse))
 		if want := []item{{input: "in141", reference: "jti141"}, {input: "x", reference: "y"}}; !slices.Equal(last.items, want) {
 			t.Errorf("%s: items = %+v, want %+v", name, last.items, want)
 		}
@@ -445,7 +445,7 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 	userAgent := []byte("Go-http-client/1.1") // in every line
 	padded := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
 	all, stats := scanText(t, padded, vaultlog.Filter{})
-	if len(all) != n || !unanswered(all[0]) || !unanswered(all[n-1]) {
+	if len(all) != n || !lacksResponse(all[0]) || !lacksResponse(all[n-1]) {
 		t.Errorf("got %d entries, want %d without responses", len(all), n)
 	}
 	// Each line is a little longer than requestLen.
@@ -509,7 +509,7 @@ func TestProblems(t *testing.T) {
 	t.Run("many", func(t *testing.T) { // only the first 20 are listed
 		_, stats := scanText(t, bytes.Repeat([]byte("x\n"), 5_000), vaultlog.Filter{})
 		if stats.Problems != 5_000 || len(stats.FirstProblems) != 20 || stats.FirstProblems[19].Line != 20 {
-			t.Errorf("%d, %v", stats.Problems, stats.FirstProblems)
+			t.Errorf("got %d problems, listing %v; want 5000, listing the first 20", stats.Problems, stats.FirstProblems)
 		}
 	})
 }
@@ -521,12 +521,12 @@ func TestOmittedMessage(t *testing.T) {
 		format string // %s is the message
 		lost   string // replaces the message; if empty, the member is removed
 	}{
-		"journalctl":             {`{"PRIORITY":"6","MESSAGE":%s,"_SYSTEMD_UNIT":"vault.service"}`, `null`},
-		"Filebeat":               {`{"message":%s,"systemd":{"unit":"vault.service"},"event":{"kind":"event"}}`, `null`},
-		"OpenTelemetry":          {`{"body":{"kvlistValue":{"values":[{"key":"MESSAGE","value":%s},{"key":"_SYSTEMD_UNIT","value":{"stringValue":"vault.service"}}]}}}`, `{}`},
-		"Elasticsearch":          {`{"_index":"logs","_source":{"message":%s,"container_name":"vault.service"}}`, `null`},
-		"an entry read too soon": {`{"__REALTIME_TIMESTAMP":"1","_SYSTEMD_UNIT":"vault.service","MESSAGE":%s}`, ``},
-		"no unit":                {`{"MESSAGE":%s}`, `null`},
+		"journalctl":           {`{"PRIORITY":"6","MESSAGE":%s,"_SYSTEMD_UNIT":"vault.service"}`, `null`},
+		"Filebeat":             {`{"message":%s,"systemd":{"unit":"vault.service"},"event":{"kind":"event"}}`, `null`},
+		"OpenTelemetry":        {`{"body":{"kvlistValue":{"values":[{"key":"MESSAGE","value":%s},{"key":"_SYSTEMD_UNIT","value":{"stringValue":"vault.service"}}]}}}`, `{}`},
+		"Elasticsearch":        {`{"_index":"logs","_source":{"message":%s,"container_name":"vault.service"}}`, `null`},
+		"entry read too early": {`{"__REALTIME_TIMESTAMP":"1","_SYSTEMD_UNIT":"vault.service","MESSAGE":%s}`, ``},
+		"no unit":              {`{"MESSAGE":%s}`, `null`},
 	} {
 		for _, unit := range []string{"vault.service", "backup.service"} {
 			var log []string
@@ -663,7 +663,7 @@ func TestLongLine(t *testing.T) {
 	long := bytes.Replace(good, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
 	all, stats := scanText(t, long, vaultlog.Filter{})
 	if len(all) != 2 || stats.Problems != 0 || all[1].Line != 4 {
-		t.Errorf("%d entries, %+v", len(all), stats)
+		t.Errorf("got %d entries and %+v, want 2 entries and no problems", len(all), stats)
 	}
 }
 
@@ -731,7 +731,7 @@ func onlyEntry(t *testing.T, line string) entry {
 	t.Helper()
 	all, _ := scanLine(t, line)
 	if len(all) != 1 {
-		t.Fatalf("%d entries in %s", len(all), line)
+		t.Fatalf("got %d entries from %s, want 1", len(all), line)
 	}
 	return all[0]
 }
@@ -853,7 +853,7 @@ func TestDuplicate(t *testing.T) {
 		all, _ := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Duplicate })
 		if got := numbers(all); !slices.Equal(got, []string{"1", "2", "3", "4", "5"}) {
-			t.Errorf("%s: %q", name, got)
+			t.Errorf("%s: got requests %q, want 1 to 5", name, got)
 		}
 	}
 }
@@ -863,17 +863,17 @@ func TestScanStopsOnError(t *testing.T) {
 	const n = 400
 	source := logscan.Source{Paths: []string{filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))}}
 	t.Run("callback error", func(t *testing.T) {
-		enough := errors.New("enough")
+		errStop := errors.New("enough")
 		calls := 0
 		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Filter{}, func(*vaultlog.Entry) error {
 			calls++
 			if calls == 10 {
-				return enough
+				return errStop
 			}
 			return nil
 		})
-		if !errors.Is(err, enough) || calls != 10 {
-			t.Errorf("%d calls, %v", calls, err)
+		if !errors.Is(err, errStop) || calls != 10 {
+			t.Errorf("got %d calls and error %v, want 10 and the callback's error", calls, err)
 		}
 	})
 	t.Run("canceled", func(t *testing.T) {
@@ -885,7 +885,7 @@ func TestScanStopsOnError(t *testing.T) {
 			return nil
 		})
 		if !errors.Is(err, context.Canceled) || calls == n {
-			t.Errorf("%d calls, %v", calls, err)
+			t.Errorf("got %d calls and error %v, want an early stop with context.Canceled", calls, err)
 		}
 	})
 	t.Run("read error", func(t *testing.T) {
@@ -940,7 +940,7 @@ func TestNames(t *testing.T) {
 		request := vaultlogtest.Request{Path: "transit/sign/k", By: vaultlogtest.Identity{Role: role}}
 		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, request), vaultlog.Filter{Name: "shop"})
 		if len(all) != 1 {
-			t.Fatalf("%s: %d entries", role, len(all))
+			t.Fatalf("%s: got %d entries, want 1", role, len(all))
 		}
 		check(t, "name of "+role, all[0].Name(), want)
 	}
@@ -956,7 +956,7 @@ func TestManualToken(t *testing.T) {
 	} {
 		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: "transit/sign/k", By: by}), vaultlog.Filter{})
 		if len(all) != 1 {
-			t.Fatalf("%s: %d entries", want, len(all))
+			t.Fatalf("%s: got %d entries, want 1", want, len(all))
 		}
 		check(t, "name", all[0].Name(), want)
 	}

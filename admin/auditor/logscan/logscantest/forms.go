@@ -22,8 +22,8 @@ type Form struct {
 	Convert func(log []byte, chained bool) []byte
 }
 
-// partLen is the size at which container runtimes split a line.
-const partLen = 16 << 10
+// fragmentLen is the size at which container runtimes split a line.
+const fragmentLen = 16 << 10
 
 // Forms lists all forms. The first, "plain", leaves the log unchanged.
 var Forms = []Form{
@@ -32,16 +32,16 @@ var Forms = []Form{
 	// Lines are tagged F (full) or P (partial). Fragments are interleaved with stderr.
 	{"containerd", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, at string) []byte {
-			for len(line) > partLen {
-				b = fmt.Appendf(b, "%s stdout P %s\n%s stderr F {\"level\":\"INFO\"}\n", at, line[:partLen], at)
-				line = line[partLen:]
+			for len(line) > fragmentLen {
+				b = fmt.Appendf(b, "%s stdout P %s\n%s stderr F {\"level\":\"INFO\"}\n", at, line[:fragmentLen], at)
+				line = line[fragmentLen:]
 			}
 			return fmt.Appendf(b, "%s stdout F %s\n", at, line)
 		})
 	}},
 	{"Docker", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, at string) []byte {
-			for _, part := range parts(append(bytes.Clone(line), '\n')) { // the newline marks the last fragment
+			for _, part := range fragments(append(bytes.Clone(line), '\n')) { // the newline marks the last fragment
 				b = fmt.Appendf(b, `{"log":%s,"stream":"stdout","time":"%s"}`+"\n", quoted(part), at)
 			}
 			return b
@@ -51,7 +51,7 @@ var Forms = []Form{
 	{"Fluent Bit, two containers", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
 			const format = `{"stream":"stdout","logtag":%q,"log":%s,"kubernetes":{"pod_name":%q}}` + "\n"
-			all := parts(line)
+			all := fragments(line)
 			for _, part := range all[:len(all)-1] {
 				b = fmt.Appendf(b, format+format, "P", quoted(part), "a", "P", quoted("a part "), "b")
 			}
@@ -60,7 +60,7 @@ var Forms = []Form{
 	}},
 	{"FireLens", func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
-			all := parts(line)
+			all := fragments(line)
 			if len(all) == 1 {
 				return fmt.Appendf(b, `{"source":"stdout","log":%s,"container_name":"/a"}`+"\n", quoted(line))
 			}
@@ -196,10 +196,10 @@ func convertLines(log []byte, appendLine func(b []byte, line []byte, at string) 
 	return out
 }
 
-// parts splits text at rune boundaries, as Docker does.
-func parts(text []byte) (all [][]byte) {
-	for len(text) > partLen {
-		n := partLen
+// fragments splits text at rune boundaries, as Docker does.
+func fragments(text []byte) (all [][]byte) {
+	for len(text) > fragmentLen {
+		n := fragmentLen
 		for !utf8.RuneStart(text[n]) {
 			n--
 		}

@@ -63,7 +63,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-func TestOrderOfFindings(t *testing.T) {
+func TestFindingsOrder(t *testing.T) {
 	page := string(render(t, withFindings(t)))
 	for _, want := range []string{"Key exported from Vault", "DISAGREE", "Limitations of this report", "signet-issuer", "revoke the Vault credentials"} {
 		at := strings.Index(page, want)

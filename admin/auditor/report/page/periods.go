@@ -106,12 +106,12 @@ func splitVersion(value string) (ring string, version int, ok bool) {
 
 // ringSection plots one ring. all holds its versions, oldest first.
 func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.Section {
-	const inLegend = 12 // maximum versions in the legend
+	const maxLegend = 12 // maximum versions in the legend
 	s := htmlpage.Section{
 		ID: fmt.Sprintf("ring-%d", i), Title: "Tokens by key version: " + name,
 		Lead: fmt.Sprintf("Issued tokens per %s, colored by key version. A change of color marks a rotation.", c.per),
 	}
-	older := max(0, len(all)-inLegend)
+	older := max(0, len(all)-maxLegend)
 	for _, v := range all[older:] {
 		s.Legend = append(s.Legend, htmlpage.LegendEntry{Class: v.Class, Text: v.Name})
 	}

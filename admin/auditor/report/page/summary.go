@@ -19,11 +19,11 @@ func summarySections(r *report.Report) []htmlpage.Section {
 		ID: "reconciliation", Title: "Reconciliation",
 		Lead: "Signet issues the tokens that services and users authenticate with. It writes an issuance record for each token and has Vault " +
 			"sign it with a key held in Vault. Vault keeps an independent audit log. This report reconciles the two logs.",
-		Cards:  []htmlpage.Card{comparisonCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), seenCard(&r.Comparison), exceptionCard(&r.Comparison)},
+		Cards:  []htmlpage.Card{comparisonCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), seenCard(&r.Comparison), acceptedCard(&r.Comparison)},
 		Tables: []htmlpage.Table{originTable(r.Keys.Origins)},
 	}
 	if len(r.Comparison.Accepted) > 0 {
-		s.Tables = slices.Insert(s.Tables, 0, exceptionTable(r.Comparison.Accepted))
+		s.Tables = slices.Insert(s.Tables, 0, acceptedTable(r.Comparison.Accepted))
 	}
 	limits := htmlpage.Section{ID: "limits", Title: "Limitations of this report", Notes: []string{
 		"A token signed outside Vault, with a key from a stolen copy of Vault's storage, appears only in the log of an API that accepted it.",
@@ -39,12 +39,12 @@ func comparisonCard(c *report.Comparison) htmlpage.Card {
 	switch reconcile.Verdict(c.Verdict) {
 	case reconcile.Clean:
 		card.Value, card.Class = "agree", "good"
-		card.Details = []string{"every signature has an issuance record, and every issued token has a signature" + exceptionSuffix(c)}
+		card.Details = []string{"every signature has an issuance record, and every issued token has a signature" + acceptedSuffix(c)}
 	case reconcile.Found:
 		card.Value, card.Class = "DISAGREE", "bad"
 		for _, kind := range reconcile.Kinds {
 			if n := c.Findings[kind]; n > 0 {
-				card.Details = append(card.Details, spaced(kind)+": "+grouped.Thousands(n))
+				card.Details = append(card.Details, kindLabel(kind)+": "+grouped.Thousands(n))
 			}
 		}
 		card.Details = append(card.Details, "listed under Findings")
@@ -59,7 +59,7 @@ func comparisonCard(c *report.Comparison) htmlpage.Card {
 	return card
 }
 
-func exceptionSuffix(c *report.Comparison) string {
+func acceptedSuffix(c *report.Comparison) string {
 	if len(c.Accepted) == 0 {
 		return ""
 	}
@@ -135,19 +135,19 @@ func seenCard(c *report.Comparison) htmlpage.Card {
 	case c.Seen == 0:
 		card.Value, card.Details = "not compared", []string{"provide API logs with --seen"}
 	case reconcile.Verdict(c.Verdict) == reconcile.Clean:
-		card.Class, card.Details = "good", []string{"every token from this period has an issuance record" + exceptionSuffix(c)}
+		card.Class, card.Details = "good", []string{"every token from this period has an issuance record" + acceptedSuffix(c)}
 	}
 	return card
 }
 
-func exceptionCard(c *report.Comparison) htmlpage.Card {
+func acceptedCard(c *report.Comparison) htmlpage.Card {
 	if len(c.Accepted) == 0 {
 		return htmlpage.Card{Name: "Accepted findings", Value: "none", Details: []string{"nothing was excluded with --accept"}}
 	}
 	return htmlpage.Card{Name: "Accepted findings", Value: grouped.Thousands(len(c.Accepted)), Class: "warn", Details: []string{"accepted and excluded from the verdict"}}
 }
 
-func exceptionTable(accepted []reconcile.Row) htmlpage.Table {
+func acceptedTable(accepted []reconcile.Row) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Accepted findings",
 		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "Performed by", "Accepted by", "Reason")),

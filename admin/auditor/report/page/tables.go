@@ -159,15 +159,15 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	for i := range c.Timeline {
 		r := &c.Timeline[i]
 		timeline.Rows = append(timeline.Rows, row(
-			r.First, r.Last, r.Count, spaced(r.Kind), untrusted(r.Description, 300), untrusted(r.Identity, 80), untrusted(r.Address, 60), untrusted(cmp.Or(r.Request, r.Replica), 120),
+			r.First, r.Last, r.Count, kindLabel(r.Kind), untrusted(r.Description, 300), untrusted(r.Identity, 80), untrusted(r.Address, 60), untrusted(cmp.Or(r.Request, r.Replica), 120),
 		))
 	}
 	for _, kind := range reconcile.Kinds {
 		if c.Findings[kind] > 0 {
-			advice.Rows = append(advice.Rows, row(spaced(kind), kind.Advice()))
+			advice.Rows = append(advice.Rows, row(kindLabel(kind), kind.Advice()))
 		}
 		for _, command := range reconcile.RevokeCommands(c.Timeline, kind) {
-			advice.Rows = append(advice.Rows, row(spaced(kind), untrusted(command, 300)))
+			advice.Rows = append(advice.Rows, row(kindLabel(kind), untrusted(command, 300)))
 		}
 	}
 	return htmlpage.Section{
@@ -176,15 +176,15 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	}
 }
 
-func spaced(kind reconcile.Kind) string { return strings.ReplaceAll(string(kind), "_", " ") }
+func kindLabel(kind reconcile.Kind) string { return strings.ReplaceAll(string(kind), "_", " ") }
 
 func exportTable(k *report.Keys) htmlpage.Table {
 	t := htmlpage.Table{Caption: "Keys exported from Vault", Head: htmlpage.TextColumns("Time (UTC)", "Key", "Method", "Identity", "Vault request")}
 	for i := range k.Changes.Listed {
 		c := &k.Changes.Listed[i]
 		if c.Kind == keychange.Exported || c.Kind == keychange.BackedUp {
-			how := strings.ReplaceAll(string(c.Kind), "_", " ")
-			t.Rows = append(t.Rows, row(c.Time, untrusted(c.Key, 60), how, untrusted(c.Name(), 80), untrusted(c.RequestID, 60)))
+			method := strings.ReplaceAll(string(c.Kind), "_", " ")
+			t.Rows = append(t.Rows, row(c.Time, untrusted(c.Key, 60), method, untrusted(c.Name(), 80), untrusted(c.RequestID, 60)))
 		}
 	}
 	return t
@@ -224,9 +224,9 @@ func changeSection(r *report.Report) htmlpage.Section {
 
 // identity returns a non-wrapping field with a Vault entity ID or a prefix of its hash.
 func identity(text string) htmlpage.Field {
-	const kept = len("hmac-sha256:") + 8
-	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > kept {
-		return htmlpage.Field{Text: text[:kept] + "…", Class: "whole"}
+	const prefixLen = len("hmac-sha256:") + 8
+	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > prefixLen {
+		return htmlpage.Field{Text: text[:prefixLen] + "…", Class: "whole"}
 	}
 	return htmlpage.Field{Text: htmlpage.Display(text, 60), Class: "whole"}
 }

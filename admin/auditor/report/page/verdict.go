@@ -39,7 +39,7 @@ func comparisonClause(r *report.Report) clause {
 	c := &r.Comparison
 	switch reconcile.Verdict(c.Verdict) {
 	case reconcile.Clean:
-		return clause{"the issuance records agree with Vault's audit log" + exceptionSuffix(c), "good"}
+		return clause{"the issuance records agree with Vault's audit log" + acceptedSuffix(c), "good"}
 	case reconcile.Found:
 		return clause{"the issuance records do not agree with Vault's audit log", "bad"}
 	case reconcile.Inconclusive:
@@ -55,7 +55,7 @@ func concerns(r *report.Report) (all []clause) {
 			all = append(all, clause{text, class})
 		}
 	}
-	count := func(n uint64, one, many, class string) { add(n > 0, grouped.Plural(n, one, many), class) }
+	count := func(n uint64, singular, plural, class string) { add(n > 0, grouped.Plural(n, singular, plural), class) }
 	s := &r.Summary
 	add(exposureCard(r).Class == "bad", "a key may exist outside Vault", "bad")
 	add(s.Chain == report.ChainBroken, "the hash chain of the records is broken", "bad")
@@ -112,9 +112,9 @@ func revokedTable(keys []report.RevokedKey) htmlpage.Table {
 		Note: "Signet rejects all tokens signed with these keys. An API may accept them until it refreshes the JWKS.",
 	}
 	for _, k := range keys {
-		known := func(text string) htmlpage.Field { return untrusted(cmp.Or(text, "unknown"), 80) }
+		orUnknown := func(text string) htmlpage.Field { return untrusted(cmp.Or(text, "unknown"), 80) }
 		name := htmlpage.Field{Text: versionName(k.Ring, k.Version), Class: "bad"}
-		t.Rows = append(t.Rows, row(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, known(k.User), known(k.Identity)))
+		t.Rows = append(t.Rows, row(name, htmlpage.Code(cmp.Or(k.KID, "unknown")), k.Time, orUnknown(k.User), orUnknown(k.Identity)))
 	}
 	return t
 }

@@ -59,7 +59,7 @@ func TestMatchesVault(t *testing.T) {
 	decode(t, filetest.Read(t, "testdata/vault-1.21.2.json"), &rec)
 	lines := bytes.SplitAfter(filetest.Read(t, "testdata/vault-1.21.2.log"), []byte("\n"))
 	if len(rec.Cases) < 20 { // guards against a truncated fixture
-		t.Fatalf("only %d cases", len(rec.Cases))
+		t.Fatalf("got %d cases, want at least 20", len(rec.Cases))
 	}
 	for i := range rec.Cases {
 		c := &rec.Cases[i]
