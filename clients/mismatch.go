@@ -55,7 +55,7 @@ func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, 
 	if value, ok := values[closest.firstMissed.name]; ok {
 		got = "is " + logsafe.Quote(value)
 	}
-	return fmt.Sprintf("closest rule is of client %s: claim %s %s, want %s",
+	return fmt.Sprintf("closest rule belongs to client %s: claim %s %s, want %s",
 		closest.clientID, logsafe.Quote(closest.firstMissed.path()), got, logsafe.Quote(closest.firstMissed.value))
 }
 

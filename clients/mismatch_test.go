@@ -14,7 +14,7 @@ clients:
   - {id: deploy, assertions: [{issuer: ci, claims: {repo: "7", env: production}}]}
   - {id: jobs, assertions: [{issuer: ci, claims: {k8s.io: {ns: batch}}}]}
   - {id: plain}`)
-	const closest = "closest rule is of client "
+	const closest = "closest rule belongs to client "
 	for name, c := range map[string]struct{ token, clientID, want string }{
 		"most claims match":             {`{"sub": "shop:order", "repo": "7", "env": "staging"}`, "", closest + `deploy: claim "env" is "staging", want "production"`},
 		"most similar value":            {`{"sub": "shop:order"}`, "", closest + `orders: claim "sub" is "shop:order", want "shop:orders"`},

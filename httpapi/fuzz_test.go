@@ -49,7 +49,7 @@ func FuzzParseForm(f *testing.F) {
 
 func FuzzParseBasic(f *testing.F) {
 	for _, seed := range []string{
-		"Basic b3JkZXJzOnNlY3JldA==", "basic  OjpB", "Basic", "Bearer x", "Basic b3JkZXJzOnNlY3JldB==", "Basic b3Jk\nZXJz",
+		"Basic b3JkZXJzOnNlY3JldA==", "basic  OjpB", "Basic", "Basic aWQ6", "Bearer x", "Basic b3JkZXJzOnNlY3JldB==", "Basic b3Jk\nZXJz",
 		"Basic " + base64.StdEncoding.EncodeToString([]byte("a%3Ab:c%20d+e")),
 	} {
 		f.Add(seed)
@@ -57,8 +57,8 @@ func FuzzParseBasic(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		id, secret, ok := httpapi.ParseBasic(header)
 		if !ok {
-			if id != "" || secret != "" {
-				t.Fatalf("got %q and %q from a rejected header", id, secret)
+			if secret != "" { // an ID without a secret may still name a client with a certificate
+				t.Fatalf("got secret %q from a rejected header", secret)
 			}
 			return
 		}

@@ -94,7 +94,7 @@ func TestRejectedWorkloadIsExplainedOnlyInTheLog(t *testing.T) {
 	inShop := map[string]any{"kubernetes.io": map[string]string{"namespace": "shop"}}
 	const iss = `iss is "https://acme.okta.com"`
 	for name, test := range map[string]struct{ token, want string }{
-		"claim differs":  {s.okta.workloadToken(inShop), iss + `; closest rule is of client nightly: claim "kubernetes.io > namespace" is "shop", want "batch"`},
+		"claim differs":  {s.okta.workloadToken(inShop), iss + `; closest rule belongs to client nightly: claim "kubernetes.io > namespace" is "shop", want "batch"`},
 		"trailing slash": {s.okta.workloadToken(map[string]any{"iss": s.okta.url + "/"}), `iss is "https://acme.okta.com/"; issuer okta is configured as "https://acme.okta.com", but must match exactly`},
 		"expired":        {s.okta.workloadToken(map[string]any{"exp": 1}), iss},
 		"unknown key":    {s.partner.workloadToken(map[string]any{"iss": s.okta.url}), iss},
