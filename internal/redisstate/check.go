@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/internal/finding"
+	"signet/internal/grouped"
 )
 
 // findings collects the findings for one server.
@@ -204,7 +205,7 @@ func (f *findings) checkReplicas(info map[string]string, needed int) {
 		return
 	}
 	if connected < needed {
-		f.warn(fmt.Sprintf("Redis has %d connected replicas but refresh.replicas_ack is %d, so every revocation fails with 503", connected, needed),
+		f.warn(fmt.Sprintf("Redis has %s but refresh.replicas_ack is %d, so every revocation fails with 503", grouped.Plural(connected, "connected replica", "connected replicas"), needed),
 			"run one more replica than refresh.replicas_ack to tolerate a failure, or lower the setting")
 	}
 }
@@ -325,7 +326,7 @@ func checkSentinel(ctx context.Context, address, master string, o *redis.Univers
 	case err != nil:
 		found.warn("the Sentinel does not report its peers", fmt.Sprintf("allow SENTINEL SENTINELS, or make sure there are %d", minSentinels))
 	case sentinels < minSentinels:
-		found.warn(fmt.Sprintf("found only %d Sentinels; losing one would leave no majority and prevent failover", sentinels),
+		found.warn(fmt.Sprintf("found only %s; losing one would leave no majority and prevent failover", grouped.Plural(sentinels, "Sentinel", "Sentinels")),
 			fmt.Sprintf("run at least %d, on separate hosts", minSentinels))
 	}
 	switch err := sentinel.CkQuorum(ctx, master).Err(); {

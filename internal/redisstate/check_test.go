@@ -183,7 +183,7 @@ func TestCheckReplicas(t *testing.T) {
 	polltest.Until(t, time.Minute, "the replica is connected", func() bool {
 		return strings.Contains(client.Info(t.Context(), "replication").Val(), "state=online")
 	})
-	for replicasAck, want := range map[int][]string{0: nil, 1: nil, 2: {"has 1 connected replicas"}} {
+	for replicasAck, want := range map[int][]string{0: nil, 1: nil, 2: {"has 1 connected replica but"}} {
 		c := defaultCheck
 		c.ReplicasAck = replicasAck
 		requireWarnings(t, redisstate.CheckServer(t.Context(), client, c), want...)
@@ -212,10 +212,10 @@ func TestCheckSentinels(t *testing.T) {
 	_, masterPort, _ := strings.Cut(redistest.Start(t), ":")
 
 	good := startSentinel(t, masterPort, 1, "")
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), good), "only 1 Sentinels")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), good), "only 1 Sentinel;")
 
 	withoutQuorum := startSentinel(t, masterPort, 2, "")
-	requireWarnings(t, redisstate.CheckSentinels(t.Context(), withoutQuorum), "only 1 Sentinels", "no quorum")
+	requireWarnings(t, redisstate.CheckSentinels(t.Context(), withoutQuorum), "only 1 Sentinel;", "no quorum")
 
 	unknownMaster := good
 	unknownMaster.MasterName = "other"
