@@ -33,7 +33,7 @@ func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics
 	check.WithoutSignatures = true
 	findings := prometheus.GaugeOpts{
 		Name: "signet_vault_check_findings",
-		Help: "Findings of the startup check of the issuer's Vault permissions, by severity: fail, warn or unknown (at least 1, because the issuer cannot list audit devices). Absent until the check completes.",
+		Help: "Findings of the startup check of the issuer's Vault permissions, by severity: fail, warn or unknown. There is always an unknown finding, because the issuer cannot list audit devices. Absent until the check completes.",
 	}
 	return &Preflight{
 		check:    check,
@@ -74,8 +74,8 @@ func (p *Preflight) try(ctx context.Context) (Report, error) {
 	return Run(ctx, p.check)
 }
 
-// report logs the findings and sets the metric. It does not log the unchecked audit devices,
-// because only an operator could act on that.
+// report logs the findings and sets the metric. It does not log that the audit devices were
+// not checked, because only an operator can check them.
 func (p *Preflight) report(ctx context.Context, report Report) {
 	levels := map[finding.Severity]slog.Level{
 		finding.Fail:    slog.LevelError,

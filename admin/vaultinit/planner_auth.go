@@ -142,7 +142,7 @@ func (p *planner) role(ctx context.Context, id Identity) (step, error) {
 			return out, nil
 		}
 		out.differs = true
-		out.note = "policies, token type, limits or workload differed"
+		out.note = "the stored role had different policies, token type, limits or workload binding"
 	case needsWorkload:
 		p.addProblem("%s does not exist yet and must be bound to a workload: pass %s", out.name, id.Flag())
 	}

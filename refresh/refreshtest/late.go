@@ -137,7 +137,8 @@ func lateSlowRequest(f *fixture) {
 		f.wantCause(err, refresh.CauseReuse)
 	}
 
-	// An older token is reuse. This refresh puts generation 1 seven behind the last used one.
+	// An older token is reuse. After this refresh, generation 1 is seven generations
+	// behind the last used token.
 	f.mustRefresh(tokenOf(newest))
 	f.wantRejected(tokenOf(1), refresh.CauseReuse)
 	f.wantEnded(session.SID)

@@ -21,7 +21,7 @@ const (
 // a previously seen version may therefore be stale, or the key may have been deleted or
 // restored from a backup. These constants determine when to trust such a response.
 const (
-	// Confirmations is how many consecutive such responses a replica requires. A wrong
+	// Confirmations is how many such responses in a row a replica requires. A wrong
 	// conclusion is recoverable, since a version that reappears signs again. A replica
 	// cannot wait longer, because all replicas must publish the same keys within a refresh
 	// interval.

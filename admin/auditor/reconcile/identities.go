@@ -49,7 +49,7 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 		return
 	}
 	if e.Role != "" && !ids.cfg.hasOwnName(e.Role) {
-		description += "; if it is yours: --role " + e.Role
+		description += "; if the role is yours, pass --role " + e.Role
 	}
 	ids.findings.aggregate(OtherLogin, e, n, description)
 }

@@ -177,7 +177,7 @@ func (s *Subject) wasIssuedBy(intent *Record) bool {
 	if s.input != "" {
 		return intent.Input == s.input
 	}
-	// An intent record without an outcome may have been issued.
+	// If the intent record has no outcome, its token may have been issued.
 	return intent.BatchOutcome == audit.OutcomeIssued || intent.BatchOutcome == ""
 }
 

@@ -124,8 +124,8 @@ func (r *Report) addSignatures(search *logSearch) {
 	}
 }
 
-// ownInputs returns the subject's signing inputs. For a token that is its own input only,
-// because its jti may be copied. For a jti it is the inputs of its records.
+// ownInputs returns the subject's signing inputs. For a token, it returns only the token's
+// input, because the jti may have been copied. For a jti, it returns the records' inputs.
 func (r *Report) ownInputs() []string {
 	if r.Subject.Token {
 		return []string{r.Subject.input}
@@ -200,8 +200,8 @@ func (r *Report) recordsVerdict() Verdict {
 	return Unrecorded
 }
 
-// recordsCaveat describes absent records that could explain a signature at signedAt. They do
-// not change the verdict, because an attacker may have removed them.
+// recordsCaveat describes missing records that could explain a signature at signedAt. The
+// caveat does not change the verdict, because an attacker may have removed the records.
 func (r *Report) recordsCaveat(signedAt time.Time) string {
 	if r.broken {
 		return "the hash chain of the records is broken; run signet audit reconcile for details"
@@ -230,7 +230,7 @@ func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// missingAt describes each log that starts more than tolerance after moment.
+// missingAt describes each log that starts more than tolerance after the time at.
 func (r *Report) missingAt(at time.Time, tolerance time.Duration) []string {
 	return r.Covered.Missing(logscan.Span{From: at}, tolerance) // with no end, only the start is checked
 }
@@ -349,8 +349,8 @@ func (r *Report) noteCoverage() {
 	case r.Found || at.IsZero():
 	case len(missing) > 0:
 		r.note("the token was issued at %s, and %s", rfc3339(at), missing[0])
-	case len(r.Bypasses) > 0: // printed above the notes
-		r.note("Vault's audit log covers the time of issuance (%s) but lacks the signature; the token may have been signed in one of the ways above", rfc3339(at))
+	case len(r.Bypasses) > 0:
+		r.note("Vault's audit log covers the time of issuance (%s) but lacks the signature; the requests noted in this report could have allowed signing without an audit log entry", rfc3339(at))
 	default:
 		r.note("Vault's audit log covers the time of issuance (%s), so either the token was not signed by this Vault, or a node's log or an intermediate file is missing", rfc3339(at))
 	}
@@ -359,7 +359,7 @@ func (r *Report) noteCoverage() {
 func (r *Report) noteLineage() {
 	switch {
 	case len(r.Records) == 0 && !r.Found:
-		r.note("the token appears in neither the records nor Vault's audit log; check the jti, and provide the logs for its time, including the records of all replicas")
+		r.note("the token appears in neither the records nor Vault's audit log; check the jti, and provide the logs from when it was issued, including the records of all replicas")
 	case len(r.Records) == 0:
 		r.note("the token has no issuance record; either it was signed outside Signet, or you need to provide the records of all replicas")
 	case len(r.ownRecords()) == 0:

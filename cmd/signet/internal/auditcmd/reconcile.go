@@ -108,8 +108,8 @@ rotated files, in any order. Use - for stdin, or a quoted glob pattern for sever
 Memory use does not grow with the files, except for 16 bytes per issued token with --seen.
 Files that are out of time order are sorted in temporary files.
 
-Comparing signatures does not require Vault. However, the log hashes some values: written
-policies, roles and mounts, and, in a hashed log, the canary digests. To check these, the
+Comparing signatures does not require Vault. However, Vault hashes the contents of policy,
+role and mount writes, and a hashed log also hides the canary digests. To check these, the
 command calls sys/audit-hash with your own Vault token (VAULT_TOKEN or ~/.vault-token), at
 VAULT_ADDR if that is set. The signet-auditor policy is enough. Each audit device has its
 own salt, so --audit-device must name the device that wrote the log.

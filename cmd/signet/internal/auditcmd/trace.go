@@ -44,7 +44,7 @@ func newTraceCommand() *cobra.Command {
 request and key version, and whose Vault token requested the signature. It also shows the
 token's issuance record and, for a session token, the chain of tokens back to the login.
 
-Pass the token or its jti. A token is matched by its signing input, so it may have expired.
+Pass the token or its jti. A token is matched by its signing input, even if it has expired.
 Prefer passing - and writing the token to stdin, because other users on this host can see
 command-line arguments. The input can be any text that contains tokens, such as an email,
 a header or a Signet response; each token is traced, and none is ever printed. A jti is

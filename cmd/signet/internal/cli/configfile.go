@@ -17,7 +17,7 @@ const (
 	InstalledConfig = "/etc/signet/signet.yaml"
 
 	// ConfigHelp is the usage text of --config.
-	ConfigHelp = "configuration file; the default falls back to " + InstalledConfig
+	ConfigHelp = "configuration file; if the default is missing, uses " + InstalledConfig
 )
 
 // AddConfigFlag adds --config.

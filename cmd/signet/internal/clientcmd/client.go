@@ -91,7 +91,7 @@ To rotate an existing client's secret, use "signet client secret".`,
 	flags.StringArrayVar(&entry.Scopes, "scope", nil, "scope the client may request, such as profile or 'orders:*'; 'read:\\*' matches a literal * (repeatable)")
 	flags.StringArrayVar(&entry.Subjects, "subject", nil, "subject the client may issue tokens for, such as 'user:*' (repeatable)")
 	flags.StringArrayVar(&entry.Claims, "claim", nil, "custom claim the client may set (repeatable)")
-	flags.StringArrayVar(&entry.Exchanges, "exchange", nil, "one of the client's own audiences, whose tokens it may exchange (repeatable)")
+	flags.StringArrayVar(&entry.Exchanges, "exchange", nil, "audience that identifies the client itself; it may exchange tokens issued for that audience (repeatable)")
 	flags.StringArrayVar(&entry.JWTs, "jwt", nil, "JWT profile from jwts that the client may request (repeatable)")
 	flags.StringArrayVar(&entry.Users, "users", nil, "federated users whose tokens the client may exchange, such as '{issuer: okta, audience: 0oa1}' (repeatable)")
 	flags.StringVar(&entry.OwnClaims, "own-claims", "", "claims added to the client's own tokens, such as '{tenant: acme}'")

@@ -31,8 +31,8 @@ record uses in Redis within a minute. If Redis is unavailable, the clients are s
 listed, but the JSON has no uses_since and does not show which of them are unused.
 
 Secrets are identified by a prefix of their hash, keys by a prefix of their thumbprint,
-and certificates by the SAN that their rule matches. Replicas log the same identifier in
-the credential field, along with the address of every request.`,
+and certificates by the SAN that their rule matches. For every request, replicas log
+this identifier in the credential field, along with the caller's address.`,
 		Example: `  signet client list --config signet.yaml
   signet client list --config signet.yaml -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -25,12 +25,12 @@ you roll out the new one.
 
 Once the client uses the new secret, run the command again with --drop-old. This
 removes every hash except the newest (the last in the list), reports when and from
-where each secret was last used, and prints the line that restores them. Preview it
-with --dry-run.
+where each secret was last used, and prints a line that you can use to restore the
+removed hashes. Use --dry-run to preview the change.
 
-On a terminal, --drop-old asks first if an old secret was used in the last 7 days and
-the newest was not. It never asks with --yes or -o json, when input or output is
-redirected, or when Redis is unreachable.
+On a terminal, --drop-old prompts for confirmation if an old secret was used in the
+last 7 days and the newest was not. It never prompts with --yes or -o json, when input
+or output is redirected, or when Redis is unreachable.
 
 The rest of the file is left unchanged. Every replica picks up the change.`,
 		Example: `  signet client secret --file clients.yaml --id orders

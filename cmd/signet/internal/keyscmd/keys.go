@@ -32,7 +32,7 @@ func New() *cobra.Command {
 These commands use your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
 signet-key-operator policy that "signet vault init" creates. VAULT_ADDR, VAULT_NAMESPACE
 and VAULT_CACERT override the configuration. The rings and the Redis settings always come
-from the configuration. Only "publish" needs neither a Vault token nor Redis.
+from the configuration. The exception is "publish", which needs no Vault token or Redis.
 
 Commands that make changes print a plan, one step per write, and ask for confirmation.
 --dry-run stops after the plan and --yes skips the prompt; one of them is required if
@@ -42,7 +42,7 @@ plan is out of date, the command stops and you can run it again.
 Redis stores the usage counters, the times at which minimum versions were raised, and
 the replicas' largest max_ttl. If Redis is unavailable, "list" shows - for these values,
 "retire" and "trim" require --force, and "revoke" always creates a new version, because
-an already published one might be revoked too.
+it cannot tell whether an already published version has also been revoked.
 
 Plans, tables and public keys go to stdout. Notes and a log of every write go to stderr.
 Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
@@ -328,9 +328,9 @@ restores versions that were not trimmed, but the next keeper run retires them ag
 
 To keep live tokens valid, a version is retired only after it has been below
 min_encryption_version for max_ttl plus retire_margin. Until then, the command only
-raises min_encryption_version and tells you when to run it again; a keeper would also
-finish the job. --force retires the versions immediately. It is required without Redis,
-which records when each version stopped signing.
+raises min_encryption_version and tells you when to run it again, unless a keeper
+retires the version first. --force retires the versions immediately. It is required if
+Redis is unavailable, because Redis records when each version stopped signing.
 
 The public keys of the retired versions are printed and logged. Keep them.`,
 		Example: `  signet keys retire --config signet.yaml --dry-run

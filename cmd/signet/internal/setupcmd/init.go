@@ -62,12 +62,13 @@ confirm the plan. It is safe to run again: existing files and correct Vault sett
 left unchanged.
 
 If Vault already has a deployment with the same --name and a different issuer, the
-command stops before changing Vault. If that issuer is unknown, it warns and continues.
+command stops before changing Vault. If it cannot determine that deployment's issuer, it
+warns and continues.
 
 When it creates signet.yaml, the command also saves the values of REDIS_PASSWORD,
-VAULT_NAMESPACE, VAULT_CACERT and VAULT_TLS_SERVER_NAME in the directory, but never your
-VAULT_CLIENT_KEY. When run as root, it creates the files as the directory's owner, which
-for /etc/signet is the service's user.
+VAULT_NAMESPACE, VAULT_CACERT and VAULT_TLS_SERVER_NAME in the output directory, but
+never your VAULT_CLIENT_KEY. When run as root, it creates the files as the directory's
+owner, which for /etc/signet is the service's user.
 
 If another team runs Vault, use --ticket, which needs no Vault token. It writes the
 directory and prints a shell script. That team runs the script and sends back Signet's

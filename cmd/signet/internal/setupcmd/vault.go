@@ -64,7 +64,7 @@ method, which must already be enabled and configured. For a new role of those ty
 --bound-to and --keeper-bound-to set who can log in.
 
 --dry-run prints what is missing and which policy lines would change. Add --exit-code in
-a pipeline to exit with code 3 if changes are needed, ignoring signet-key-operator.
+a pipeline to exit with code 3 if anything but signet-key-operator needs to change.
 Without a Vault token, --dry-run prints a script for a Vault administrator to run.
 
 The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the

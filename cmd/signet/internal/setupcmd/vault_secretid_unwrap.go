@@ -52,7 +52,7 @@ and can be used only once. The command does not need your own Vault token.`,
 				return secret, err
 			})
 			if tokenUsed && err != nil {
-				return fmt.Errorf("%w; the wrapping token is now used up, so revoke the SecretID and create another. If it was the keeper's, add --keeper next time", err)
+				return fmt.Errorf("%w; the wrapping token is now used up, so revoke the SecretID and create another. If the SecretID was for the keeper, add --keeper next time", err)
 			}
 			if err != nil {
 				return err
