@@ -70,8 +70,8 @@ type Canary struct {
 
 	// sent counts the canaries sent, excluding failures.
 	sent atomic.Int64
-	// anchored is the value of otherRecords when the last canary started. The hash of
-	// those records is in Vault's audit log.
+	// anchored is what otherRecords returned when the last canary started. That canary
+	// put the hash of those records into Vault's audit log.
 	anchored atomic.Int64
 
 	up, lastSuccess *prometheus.GaugeVec
@@ -206,8 +206,8 @@ func (c *Canary) due(now, lastProbe time.Time) bool {
 	if now.Sub(lastProbe) > maxIdle-c.cfg.Interval {
 		return true
 	}
-	// New records must be anchored in Vault's audit log, by a canary for any ring.
-	// otherRecords is unreliable while probes are in flight.
+	// New records must be anchored in Vault's audit log. A canary for any ring does that.
+	// The count from otherRecords is unreliable while probes are in flight.
 	return len(c.running) == 0 && c.otherRecords() > c.anchored.Load()
 }
 

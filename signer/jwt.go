@@ -38,8 +38,8 @@ type Profile struct {
 // (https://docs.github.com/en/apps/creating-github-apps/authenticating-with-a-github-app/generating-a-json-web-token-jwt-for-a-github-app).
 const iatBackdate = time.Minute
 
-// SignProfile returns a JWT for p, issued at now with record.JTI as its jti. It returns the
-// same errors as [Signer.Sign].
+// SignProfile returns a JWT for the profile p, issued at the given time and with
+// record.JTI as its jti. It returns the same errors as [Signer.Sign].
 func (s *Signer) SignProfile(ctx context.Context, p Profile, now time.Time, record audit.Record) (string, error) {
 	fillProfileRecord(&record, p, now)
 	// Splice three claims in before the closing brace of p.Claims.

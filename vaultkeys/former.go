@@ -24,11 +24,11 @@ func (r *Rings) FormerKeys() []signer.Key {
 	return slices.Clone(r.cfg.Former.Keys)
 }
 
-// WithFormer merges the former issuer's keys into own, omitting revoked keys and
-// duplicates.
+// WithFormer merges the former issuer's keys into the given keys, which are Signet's own.
+// It omits former keys that are revoked or already present.
 //
-// Some verifiers try only the first, or the first and last, key of an algorithm. The
-// former keys are therefore inserted directly after the first key of their algorithm.
+// Some verifiers try only the first key of an algorithm, or only the first and the last.
+// The former keys are therefore inserted directly after the first key of their algorithm.
 func (r *Rings) WithFormer(own []signer.Key) []signer.Key {
 	remaining := slices.DeleteFunc(r.FormerKeys(), func(k signer.Key) bool {
 		duplicate := slices.ContainsFunc(own, func(o signer.Key) bool { return o.KID == k.KID })

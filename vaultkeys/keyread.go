@@ -24,12 +24,12 @@ type KeyRead struct {
 	// ListedVersions holds the unretired versions in ascending order. For HS256, Vault
 	// reports only their numbers, and [KeyRead.SyncShared] adds the kids and times.
 	ListedVersions []KeyVersion
-	// Unusable maps each version that is incompatible with the ring's algorithm to the
-	// reason. Such versions are omitted from ListedVersions. They can occur because Vault
-	// 2.2 Enterprise can rotate a key to another type.
+	// Unusable holds the versions that are incompatible with the ring's algorithm, each
+	// with the reason. They are omitted from ListedVersions. Such versions can exist
+	// because Vault 2.2 Enterprise can rotate a key to another type.
 	Unusable map[int]error
-	// RingState is set by [KeyRead.Evaluate]. Its Versions holds only the ListedVersions
-	// that are eligible to sign.
+	// RingState is set by [KeyRead.Evaluate]. Its Versions field holds only the listed
+	// versions that are eligible to sign.
 	lifecycle.RingState
 
 	path        string
@@ -106,9 +106,10 @@ func (r *KeyRead) ClockOffset() time.Duration { return ClockOffset(r.SentAt, r.R
 // ClockOffset returns a lower bound on how far the local clock is ahead of Vault's. It
 // is negative if the local clock is behind, and zero if the clocks may agree.
 //
-// Vault generated the Date header between sent and received, when its clock was in
-// [date, date+1s) (RFC 9110 section 5.6.7). ClockOffset returns the smallest offset
-// consistent with that, so that a slow response is not mistaken for clock skew.
+// Vault generated the Date header at some point between the times sent and received. At
+// that point its clock was in the interval [date, date+1s) (RFC 9110 section 5.6.7).
+// ClockOffset returns the smallest offset consistent with these facts, so that a slow
+// response is not mistaken for clock skew.
 //
 // Skew is thus detected only once it exceeds clock_skew by a second plus the latency. To
 // compensate, package config requires publish_delay to allow for 2*clock_skew.
@@ -122,7 +123,8 @@ func ClockOffset(sent, received, date time.Time) time.Duration {
 	return min(0, received.Sub(date)) // negative only if the local clock is certainly behind
 }
 
-// VaultTime returns the response time on Vault's clock, falling back to the caller's.
+// VaultTime returns the time of the response according to Vault's clock. If the response
+// had no Date header, it uses the caller's clock instead.
 func (r *KeyRead) VaultTime() time.Time {
 	if r.Date.IsZero() {
 		return r.ReceivedAt.Round(0) // strip the monotonic reading, to match Date
@@ -130,9 +132,10 @@ func (r *KeyRead) VaultTime() time.Time {
 	return r.Date
 }
 
-// Evaluate sets r.RingState as of now. Every listed version is eligible to sign unless
-// its kid is excluded (revoked, for example) or was recovered from a proof ([FromProof]),
-// which implies that the version is deactivated.
+// Evaluate sets r.RingState for the given time. A listed version is eligible to sign unless
+// the excluded function returns true for its kid, as it does for a revoked kid. A version
+// whose kid was recovered from a proof ([FromProof]) is also ineligible, because only
+// deactivated versions need a proof.
 func (r *KeyRead) Evaluate(now time.Time, excluded func(kid string) bool) {
 	r.RingState = lifecycle.RingState{Ring: r.Key.Ring, Policy: r.Config.EffectivePolicy(), Now: now}
 	for _, v := range r.ListedVersions {

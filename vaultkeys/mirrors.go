@@ -60,8 +60,9 @@ func (mon *mirrorMonitor) run(ctx context.Context) {
 	}
 }
 
-// poll reads and evaluates each mirror. Evaluating only after a read avoids a false
-// alarm when a key is revoked and the mirror republished between reads.
+// poll reads each mirror and then evaluates it. Mirrors are evaluated only right after a
+// read. Otherwise, revoking a key would raise a false alarm even though the mirror had been
+// republished since the last read.
 func (mon *mirrorMonitor) poll(ctx context.Context) {
 	for _, m := range mon.mirrors {
 		m.readErr = m.read(ctx, mon.rings.cfg.Now)
@@ -102,8 +103,9 @@ func (m *jwksMirror) read(ctx context.Context, now func() time.Time) error {
 	return nil
 }
 
-// covers reports whether the mirror should contain ring's keys. A non-empty mirror with
-// no key for the ring's algorithm omits it deliberately (`signet keys publish --ring`).
+// covers reports whether the mirror should contain the ring's keys. If a mirror has keys,
+// but none of the ring's algorithm, the ring is assumed to have been left out on purpose
+// (`signet keys publish --ring`).
 func (m *jwksMirror) covers(ring *RingConfig) bool {
 	algorithms := slices.Collect(maps.Values(m.keys))
 	return len(algorithms) == 0 || slices.Contains(algorithms, ring.Algorithm)

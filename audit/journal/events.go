@@ -51,9 +51,9 @@ type eventBuffer struct {
 
 	mu      sync.Mutex // guards the fields below
 	records []audit.Record
-	lost    int                           // dropped since the last moveTo
+	lost    int                           // number of events dropped since the last call to moveTo
 	limits  map[audit.Event]*rate.Limiter // events with no limiter are never summarized
-	floods  map[floodKey]int              // rate-limited since the last summarize
+	floods  map[floodKey]int              // events rate-limited since the last call to summarize
 }
 
 func newEventBuffer(registerer prometheus.Registerer) *eventBuffer {

@@ -29,8 +29,8 @@ const (
 	Never       Fsync = "no"       // left to the operating system
 )
 
-// A file appends records to path. If the file is renamed, it switches to a new one at path
-// within a second. Write must be called from a single goroutine.
+// A file appends records to the file at path. If that file is renamed, writing moves to a
+// new file at path within a second. Write must be called from a single goroutine.
 type file struct {
 	path string
 	now  func() time.Time
@@ -40,16 +40,16 @@ type file struct {
 	checked  time.Time   // when Write last checked for a rename
 	checkNow atomic.Bool // forces that check on the next Write
 
-	f       *os.File     // replaced after a rename, while holding syncing
+	f       *os.File     // replaced after a rename, with the syncing mutex held
 	written atomic.Int64 // total bytes written, across all files
 
 	// syncing is held during an fsync and guards the fields below.
 	syncing sync.Mutex
-	// synced is the value of written at the last successful fsync. Bytes between suspect
-	// and synced are on disk.
+	// synced is the byte count (see written) at the last successful fsync. The bytes
+	// between the offsets suspect and synced are on disk.
 	synced int64
-	// suspect is the value of written at the last failed fsync. Bytes up to it may not be
-	// on disk, even if a later fsync succeeds.
+	// suspect is the byte count at the last failed fsync. The bytes up to that offset may
+	// not be on disk, even if a later fsync succeeds.
 	suspect int64
 }
 
@@ -282,8 +282,9 @@ func lastRecord(b []byte) (tail, error) {
 	return tail{}, nil
 }
 
-// isPartial reports whether line could be a truncated record. After a power loss that
-// includes a run of NUL bytes, in space the file system had allocated but not yet written.
+// isPartial reports whether line could be a truncated record. A run of NUL bytes also
+// counts: a power loss leaves them in space that the file system had allocated but not yet
+// written.
 func isPartial(line []byte) bool {
 	return bytes.HasPrefix(line, []byte(`{"v":`)) || len(bytes.Trim(line, "\x00")) == 0
 }

@@ -15,8 +15,8 @@ import (
 // not be sent.
 //
 // Vault copies the references to its audit log. A token's reference is its jti. A canary's
-// is the hash of the preceding record, which anchors the chain in Vault's log: earlier
-// records cannot be altered without breaking the match.
+// reference is the hash of the preceding record, which anchors the chain in Vault's log:
+// if an earlier record is altered, the chain stops matching the hash that Vault logged.
 func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references []string, err error) {
 	id, references, upTo, err := j.writeIntents(batch)
 	// Only the Always policy requires the records to be on disk before signing.
@@ -34,9 +34,9 @@ func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references [
 	return id, references, nil
 }
 
-// writeIntents writes a batch's intent records. upTo is the byte count that must be synced
-// before signing. It is read while holding j.mu: if it included a later batch's bytes,
-// [file.sync] could miss a failed fsync of this batch.
+// writeIntents writes a batch's intent records. upTo is the number of bytes that must be
+// synced before signing. It is read while j.mu is held so that it excludes the bytes of
+// later batches. Otherwise [file.sync] could miss a failed fsync of this batch.
 func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references []string, upTo int64, err error) {
 	now := j.cfg.Now()
 	j.mu.Lock()

@@ -57,7 +57,7 @@ type ring struct {
 
 	current      int // the version that SigningKey returns
 	afterRefresh int // the version that SigningKey returns after the next Refresh
-	emptyFor     int // Refresh calls until SigningKey stops returning ErrNoVersion
+	emptyFor     int // number of Refresh calls left until SigningKey stops returning ErrNoVersion
 }
 
 type version struct {
@@ -65,7 +65,7 @@ type version struct {
 	private crypto.Signer // nil for HS256
 	secret  []byte        // HS256 only
 	retired bool
-	hidden  bool // from VerificationKey, until the next RefreshOlderThan
+	hidden  bool // hidden from VerificationKey until the next RefreshOlderThan
 }
 
 // New returns a Fake whose rings have one version each. It panics on an unknown algorithm.
@@ -126,7 +126,8 @@ func (f *Fake) Revoke(name string, refreshes int) signer.Key {
 	return key
 }
 
-// RejectBelow makes Sign reject versions below minimum, without affecting SigningKey.
+// RejectBelow makes Sign reject versions below the given minimum. It does not affect
+// SigningKey.
 func (f *Fake) RejectBelow(name string, minimum int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

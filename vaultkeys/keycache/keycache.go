@@ -117,10 +117,10 @@ func readKey(data []byte) (signer.Key, error) {
 	return signer.Key{KID: jwk.KeyID, Algorithm: signer.Algorithm(jwk.Algorithm), Public: jwk.Key}, nil
 }
 
-// write saves the rings' keys and their read time. The time follows the keys because
-// releases before 0.4.0 recognize the file by its prefix.
+// write saves the rings' keys and the time at which they were read. In the file, the time
+// comes after the keys, because releases before 0.4.0 recognize the file by its prefix.
 func write(path string, set vaultkeys.KeySet) error {
-	former := func(k signer.Key) bool { return k.Ring == "" } // stored in their own file
+	former := func(k signer.Key) bool { return k.Ring == "" } // a former issuer's keys have their own file
 	body, _, err := vaultkeys.MarshalJWKS(slices.DeleteFunc(slices.Clone(set.Keys), former))
 	if err != nil {
 		return err
@@ -142,7 +142,8 @@ func (c *Cache) outdated() bool {
 	return !c.initial.readAt.IsZero() && c.cfg.Rings.Outdated(c.initial.readAt)
 }
 
-// KeySet returns the keys cached at startup, minus revoked keys, plus the former issuer's.
+// KeySet returns the keys that were in the cache at startup, except for revoked keys,
+// together with the former issuer's keys.
 func (c *Cache) KeySet() vaultkeys.KeySet {
 	revoked := func(k signer.Key) bool { return c.cfg.Rings.Revoked(k.KID) }
 	keys := slices.DeleteFunc(slices.Clone(c.initial.keys), revoked)

@@ -56,8 +56,9 @@ func (l *inFlightLimiter) limit() int {
 	return int(l.current)
 }
 
-// observe adjusts the limit after a batch of the given size took d. The limit rises only
-// if constrained is set, meaning that a higher limit would have been used.
+// observe adjusts the limit, given the number of items in a batch and how long the batch
+// took. The limit rises only if constrained is true, which means that the lane could have
+// made use of a higher limit.
 func (l *inFlightLimiter) observe(items int, d time.Duration, constrained bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

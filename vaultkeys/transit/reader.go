@@ -21,10 +21,10 @@ const (
 // a previously seen version may therefore be stale, or the key may have been deleted or
 // restored from a backup. These constants determine when to trust such a response.
 const (
-	// Confirmations is how many such responses in a row a replica requires. A wrong
-	// conclusion is recoverable, since a version that reappears signs again. A replica
-	// cannot wait longer, because all replicas must publish the same keys within a refresh
-	// interval.
+	// Confirmations is how many times in a row a version must be absent from the response
+	// before a replica treats it as missing. A wrong conclusion is recoverable, since a
+	// version that reappears signs again. A replica cannot wait longer, because all replicas
+	// must publish the same keys within a refresh interval.
 	Confirmations = 3
 	// MaxLag is how long a version must be absent before keepers, commands and package
 	// mackeys accept that it is gone. For them, a wrong conclusion is irreversible: it would
@@ -33,9 +33,9 @@ const (
 )
 
 // A SharedReader coalesces concurrent reads of one key. Reads run one at a time, at least
-// readInterval apart, so Vault sees at most five per second however many callers need one,
-// for example after a version is rejected or during a flood of tokens with unknown
-// versions.
+// readInterval apart, so Vault sees at most five per second regardless of the number of
+// callers. Many callers need a read at once after a version is rejected, for example, or
+// during a flood of tokens with unknown versions.
 type SharedReader struct {
 	now  func() time.Time
 	read func(ctx context.Context) error
@@ -129,7 +129,7 @@ var ErrStaleRead = fmt.Errorf("%w: stale response from a lagging node", vaultapi
 // A LagDetector tracks a key's newest version to detect stale responses. See [MaxLag].
 type LagDetector struct {
 	version      int
-	missingSince time.Time // zero if the last response included version
+	missingSince time.Time // zero if the last response included the tracked version
 }
 
 // Expect records a version created by this process, so that responses without it are stale.

@@ -63,8 +63,8 @@ func SignatureEncoding(a signer.Algorithm) *base64.Encoding {
 	return base64.RawURLEncoding // transit/sign with marshaling_algorithm=jws; see Params
 }
 
-// parseHMAC parses transit/hmac output, which must come from version. Errors omit the
-// input, because it may be a refresh token secret.
+// parseHMAC parses the output of transit/hmac and checks that it comes from the given key
+// version. Errors omit the text, because it may be a refresh token secret.
 func parseHMAC(text string, version int) ([]byte, error) {
 	usedVersion, mac, err := ParseSignature(text, base64.StdEncoding)
 	switch {
