@@ -68,8 +68,8 @@ func sansOf(c *x509.Certificate) (sans []SAN) {
 	return sans
 }
 
-// CheckDates returns an error if c is not valid at now. The error reveals nothing about
-// the clients file, so it may be sent to the caller.
+// CheckDates returns an error if c is not valid at the given time. The error reveals nothing
+// about the clients file, so it may be sent to the caller.
 func (c *Certificate) CheckDates(now time.Time) error {
 	if notBefore := c.chain[0].NotBefore; now.Before(notBefore) {
 		return fmt.Errorf("the certificate is not valid before %s", notBefore.UTC().Format(time.RFC3339))
@@ -145,13 +145,13 @@ func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
 	return v
 }
 
-// AuthenticateCertificate returns the client that c authenticates at now under the current
-// rules. If id is empty, c must match exactly one client. If no rule matches but one of c's
-// SANs appears in a rejected entry or file, the client is a Rejected placeholder, as in
-// [Registry.Authenticate].
+// AuthenticateCertificate returns the client that c authenticates under the current rules at
+// the given time. If id is empty, c must match exactly one client. If no rule matches but
+// one of c's SANs appears in a rejected entry or file, the result is a Rejected placeholder,
+// as in [Registry.Authenticate].
 //
 // The error is ErrAmbiguousCertificate or wraps ErrAuthentication. In the latter case it
-// describes the rules, so it must only be logged.
+// describes the rules, so it may be logged but must not be sent to the caller.
 func (r *Registry) AuthenticateCertificate(id string, c *Certificate, now time.Time) (CertificateMatch, error) {
 	current := r.fresh()
 	v := current.certificates.match(c, now)

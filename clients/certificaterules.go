@@ -146,7 +146,7 @@ type certificateIndex struct {
 // empty and trusts nothing.
 type caBundle struct {
 	cas  []*x509.Certificate
-	pool *x509.CertPool // never nil, which would select the system roots
+	pool *x509.CertPool // never nil, because a nil pool selects the system roots
 }
 
 // loadBundles reads the clients' CA files, including those of clients that fell back to their
@@ -169,8 +169,9 @@ func loadBundles(clients map[string]*Client) map[string]caBundle {
 	return bundles
 }
 
-// lostCA reports whether x lacks a CA that c trusted in the previous index. Rewriting a bundle
-// or adding a CA to it does not count, so that requests in flight do not fail.
+// lostCA reports whether a CA that the client trusted in the previous index is missing from
+// x. Merely rewriting a bundle or adding a CA to it is not a loss, so such edits do not make
+// in-flight requests fail.
 func (x *certificateIndex) lostCA(prev *certificateIndex, c *Client) bool {
 	return slices.ContainsFunc(c.Certificates, func(rule CertificateRule) bool {
 		removed := func(ca *x509.Certificate) bool { return !slices.ContainsFunc(x.bundles[rule.CACert].cas, ca.Equal) }

@@ -9,8 +9,9 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// A claim is a value that a rule requires or a token has. A nested claim's name is its path,
-// joined with pathSeparator. The fingerprint covers this struct, so it cannot gain fields.
+// A claim is a name and value that a rule requires or that a token contains. A nested claim's
+// name is its path, joined with pathSeparator. The registry's fingerprint covers this struct,
+// so fields must not be added to it.
 type claim struct{ name, value string }
 
 // pathSeparator is invalid UTF-8, which neither tokens nor clients files can contain, so a
@@ -44,8 +45,9 @@ func allMembers(token []strictjson.Member) iter.Seq[strictjson.Member] {
 	}
 }
 
-// claimsOf returns every name and value that a rule could match in token: a string, each
-// element of a string array and, except for sub, the raw JSON (such as true or 17).
+// claimsOf returns every name and value in the token that a rule could match. A rule can
+// match a string claim or any element of a string array. For claims other than sub, it can
+// also match the raw JSON value, such as true or 17.
 func claimsOf(token []strictjson.Member) map[claim]bool {
 	set := map[claim]bool{}
 	for m := range allMembers(token) {
@@ -66,7 +68,8 @@ func claimsOf(token []strictjson.Member) map[claim]bool {
 	return set
 }
 
-// claimsSetting parses a rule's claims. remedy is the advice for a registered claim.
+// claimsSetting parses a rule's claims setting. remedy is the advice to give if the setting
+// lists a registered claim.
 func claimsSetting(item *strictyaml.Map, remedy string) []claim {
 	var required []claim
 	for path, value := range item.Map("claims").NestedStrings() {

@@ -21,8 +21,8 @@ type Credential struct {
 	KID string `json:"kid,omitempty"`
 }
 
-// SecretName returns a secret's name, a prefix of its hash. It has only 18 bits, too few to
-// confirm a guess, because secrets migrated from another issuer may be weak.
+// SecretName returns a secret's name, which is a prefix of its hash. Secrets migrated from
+// another issuer may be weak, so the name reveals only 18 bits, too few to confirm a guess.
 func SecretName(hash string) string { return hash[:len(hashPrefix)+nameLength] }
 
 const nameLength = 3 // base64 characters
@@ -38,7 +38,8 @@ func PlaintextSecretName(secret string) string {
 // WorkloadName returns the credential name for a client's assertions from issuer.
 func WorkloadName(issuer string) string { return "workload of " + issuer }
 
-// keysAtURL names all keys at a URL, because they change independently of the clients file.
+// keysAtURL is the single credential name for all keys at a URL. They are not named
+// individually, because they change independently of the clients file.
 const keysAtURL = "keys at url"
 
 // KeyName returns a key's credential name. It uses the thumbprint (RFC 7638) because a kid
@@ -63,7 +64,8 @@ func (s KeySource) read() ([]jose.JSONWebKey, error) {
 	return jws.ParseKeys(text)
 }
 
-// credentials omits unreadable keys, which the parser reports as a violation.
+// credentials lists the source's keys. It omits unreadable keys, which the parser reports as
+// a violation.
 func (s KeySource) credentials() (all []Credential) {
 	if s.URL != "" {
 		return []Credential{{Name: keysAtURL}}

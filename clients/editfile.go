@@ -51,9 +51,10 @@ func EditFile(path string, edit func(path, text string) (string, error)) error {
 	return nil
 }
 
-// FindDuplicate returns the path of another clients file in path's directory that defines
-// the client id, or "" if there is none. A directory that holds other YAML files, such as
-// signet.yaml, is never loaded as a whole, so it has no duplicates.
+// FindDuplicate looks for another clients file that is in the same directory as the given
+// file and defines a client with the given ID. It returns that file's path, or "" if there is
+// none. A directory that holds other YAML files, such as signet.yaml, is never loaded as a
+// whole, so it has no duplicates.
 func FindDuplicate(path, id string) (string, error) {
 	dir := filepath.Dir(path)
 	entries, err := os.ReadDir(dir)

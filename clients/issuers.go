@@ -51,7 +51,8 @@ type tokenRule struct {
 func (r *Registry) Issuers(iss string) []Issuer { return r.fresh().issuers[issuerKey(iss)] }
 
 // IsSameIssuer reports whether a and b name the same issuer. It ignores a trailing slash and
-// the discovery path, which operators often add, and https://, which Google sometimes omits.
+// the discovery path, which operators often add. It also ignores the https:// prefix, which
+// Google sometimes omits.
 func IsSameIssuer(a, b string) bool { return issuerKey(a) == issuerKey(b) }
 
 func issuerKey(iss string) string {
@@ -69,7 +70,7 @@ func DiscoveryURL(issuer string) string {
 // for each token, so each rule is indexed by the rarest claim that it requires.
 type ruleIndex map[claim][]rule
 
-// A rule authenticates the bearer of a token with these claims as client.
+// A rule authenticates the bearer of a token that has the given claims as the given client.
 type rule struct {
 	client *Client
 	claims []claim
@@ -158,8 +159,9 @@ func IsSecureURL(text string) bool {
 	return false
 }
 
-// keySource parses a keys or jwks setting. If the setting has only ca_cert, the keys come
-// from OpenID discovery at the issuer URL discovery, which is empty for clients.
+// keySource parses a keys or jwks setting. If the setting has only ca_cert, the keys are found
+// by OpenID discovery. The discovery argument is the issuer URL to use for that, and is empty
+// for a client's keys.
 func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 	if m.IsString(key) {
 		return inlineKeySource(m, key, m.String(key, ""))

@@ -25,8 +25,9 @@ func (a nearMiss) compare(b nearMiss) int {
 	)
 }
 
-// ExplainMismatch names the assertion rule of issuers that comes closest to matching token,
-// and a claim that does not match. If clientID is not empty, only that client's rules count.
+// ExplainMismatch names the assertion rule that comes closest to matching the token, and one of
+// its claims that does not match. It considers the rules for the given issuers and, if
+// clientID is not empty, only those of that client.
 //
 // The result reveals the rule, so it is for the log only. ExplainMismatch scans every rule of
 // the issuers, so the caller must have verified the token's signature.

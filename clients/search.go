@@ -8,9 +8,9 @@ import (
 func withoutSpace(text string) string { return strings.Join(strings.Fields(text), "") }
 
 // credentialText returns the text that [newCredentialSearcher] looks for to find a credential.
-// source has no comments, so anything that looks like one is part of a value, as in
-// "deploy #1". In that case the whitespace is kept, because it marks where the apparent
-// comment begins.
+// The given source text has no comments, so anything that looks like a comment is part of a
+// value, as in "deploy #1". In that case the whitespace is kept, because it marks where the
+// apparent comment begins.
 func credentialText(source string) string {
 	if commentPattern.MatchString(source) {
 		return source

@@ -22,8 +22,9 @@ type certificateFiles struct {
 	cert, key string
 }
 
-// CertificatesToRenew returns a warning for each of Signet's certificates that is invalid
-// at now or about to expire. It skips unreadable files, which [Config.CheckFiles] reports.
+// CertificatesToRenew returns a warning for each of Signet's certificates that is invalid or
+// about to expire at the given time. It skips unreadable files, which [Config.CheckFiles]
+// reports.
 func (c *Config) CertificatesToRenew(now time.Time) (found []finding.Finding) {
 	for _, files := range c.certificates {
 		pair, err := tlsutil.LoadPair(files.cert, files.key)
@@ -37,9 +38,9 @@ func (c *Config) CertificatesToRenew(now time.Time) (found []finding.Finding) {
 	return found
 }
 
-// validityProblem describes why c needs renewal, or returns "". Renewal is due once the
-// remaining lifetime is below both a tenth of the total and a week. ACME clients renew
-// much earlier.
+// validityProblem describes why c needs renewal, or returns "". Renewal is due once less than a
+// tenth of the certificate's lifetime and less than a week remain. ACME clients renew much
+// earlier.
 func validityProblem(c *x509.Certificate, now time.Time) string {
 	tenth := c.NotAfter.Sub(c.NotBefore) / 10
 	switch {

@@ -21,7 +21,7 @@ var envSettings = []struct{ field, placeholder string }{
 	{"vault.address", "https://unset.invalid"},
 	{"vault.namespace", "unset"},
 	{"redis.addresses", "unset.invalid:6379"},
-	{"audit.replica", "unset"}, // appears only in the records of CLI commands, which must work in an emergency
+	{"audit.replica", "unset"}, // the placeholder appears only in records of CLI commands, which must work in an emergency
 }
 
 // identitySettings are required by every command, because they identify the deployment.
@@ -77,8 +77,9 @@ func (v *variables) lookup(at strictyaml.Position, name, placeholder string) str
 	return placeholder
 }
 
-// explain adds to each violation the environment variable that its value came from. If the
-// value contains ${NAME}, explain reports that instead, as the likely cause.
+// explain annotates each violation with the environment variable, if any, that supplied the
+// invalid value. If the value contains ${NAME}, that is the likely cause, so explain reports
+// it in place of the original problem.
 func (v *variables) explain(violations []finding.Finding) []finding.Finding {
 	for i := range violations {
 		violation := &violations[i]

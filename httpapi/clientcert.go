@@ -14,10 +14,10 @@ import (
 // is only ever compared with a token's binding, and never authenticates a client.
 const clientCertHeader = "Client-Cert"
 
-// forwardedThumbprint returns the thumbprint of the certificate that a gateway forwards
-// with a certificate-bound token. trusted reports whether the gateway has opted in. That is
-// required because a gateway that does not set the header passes on its caller's value, which
-// proves nothing, since certificates are public.
+// forwardedThumbprint returns the thumbprint of the certificate that a gateway forwards with a
+// certificate-bound token. trusted reports whether the gateway has opted in to the header.
+// Opting in is required because a gateway that does not set the header itself passes on
+// whatever its caller sent. That would prove nothing, since certificates are public.
 func forwardedThumbprint(c *call, trusted bool) (string, error) {
 	c.Header().Set("Vary", "*") // gateways cache by token alone
 	if !trusted {

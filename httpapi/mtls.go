@@ -21,8 +21,8 @@ import (
 // tlsClientAuth is the registered name of the authentication method.
 const tlsClientAuth = "tls_client_auth"
 
-// ReconnectMargin is the period before a client certificate's expiry during which responses
-// close the connection, so that the client reconnects with its renewed certificate.
+// ReconnectMargin is how long before a client certificate expires the server starts closing the
+// connection after each response, so that the client reconnects with its renewed certificate.
 const ReconnectMargin = 20 * time.Second
 
 // An mtlsConn is the state of one connection to the mutual TLS listener.
@@ -59,9 +59,10 @@ func (c *call) certificateExpiresSoon() bool {
 	return c.certificate != nil && c.certificate.NotAfter.Sub(c.received) < ReconnectMargin
 }
 
-// credentials is like findCredentials, but falls back to the connection's certificate if
-// the request has no secret or assertion. A form must then name the client (RFC 8705
-// section 2). It may do so by HTTP Basic with an empty secret, which x/oauth2 tries first.
+// credentials is like findCredentials, but falls back to the connection's certificate if the
+// request has no secret or assertion. A request with a form must then name the client (RFC 8705
+// section 2). It may also name the client in an HTTP Basic header with an empty secret, which
+// is what x/oauth2 tries first.
 func (c *call) credentials(form url.Values) (credentials, error) {
 	creds, err := findCredentials(c.request.Header, form)
 	if c.certificate == nil || !errors.Is(err, errNoCredentials) {
@@ -78,9 +79,9 @@ func (c *call) credentials(form url.Values) (credentials, error) {
 	return credentials{id: creds.id, method: tlsClientAuth}, nil
 }
 
-// verifyCertificate authenticates c's certificate as client id or, if id is empty, as the
-// only client that it matches. A connection can outlive both its certificate and the matching
-// rule, so both are checked on every request.
+// verifyCertificate authenticates the call's certificate as the client with the given ID or, if
+// id is empty, as the only client that the certificate matches. A connection can outlive both
+// its certificate and the matching rule, so both are checked on every request.
 func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, error) {
 	now := time.Now()
 	if err := s.cfg.ClockCheck.Evaluate(c.ctx, now, c.certificate.CheckDates); errors.Is(err, clocks.ErrClockSkew) {

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrPanic is wrapped by the error for a request that panicked. That error includes the
-// stack trace, which must only be logged.
+// stack trace, so it may be logged but must not be sent to the client.
 var ErrPanic = errors.New("panic")
 
 // An IssueResult is the outcome of one request in a list. Exactly one field is set.
@@ -23,7 +23,7 @@ type IssueResult struct {
 
 // IssueList is like Issue for several requests, processing up to Config.ListConcurrency
 // at a time. Results are in request order, and each request succeeds or fails
-// independently. Those unfinished at ctx's deadline fail with Unavailable.
+// independently. Requests that are unfinished at ctx's deadline fail with Unavailable.
 //
 // IssueList itself fails if the client lacks the issue grant or ctx is canceled. On
 // cancellation, it records the tokens already signed as undelivered.

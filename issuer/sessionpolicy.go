@@ -13,11 +13,11 @@ import (
 const lostAfter = 30 * time.Second
 
 // SessionPolicies returns a function that looks up a client's session policy. Settings in
-// clients.yaml override defaults.
+// clients.yaml override the given defaults.
 //
-// LostAfter is set only if the client's own entry has a long grace period. It lets anyone
-// holding a used refresh token, including an attacker, exchange it until the grace period
-// ends, so operators must opt in per client.
+// LostAfter is set only if the client's own entry has a long grace period. Setting LostAfter
+// lets anyone who holds a used refresh token, including an attacker, exchange the token until
+// the grace period ends, so operators must opt in per client.
 func SessionPolicies(defaults refresh.SessionPolicy, registry *clients.Registry) func(clientID string) refresh.SessionPolicy {
 	return func(clientID string) refresh.SessionPolicy {
 		policy := defaults

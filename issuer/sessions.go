@@ -42,8 +42,8 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 
 // RevokeSessions revokes all sessions of a subject, a client, or a subject at one client,
 // along with every access token issued to that owner so far, even those without a session.
-// It returns the number of sessions revoked. If more is true, counting ran out of time and
-// n is a lower bound.
+// It returns the number of sessions revoked. If counting them ran out of time, the more
+// result is true and n is a lower bound.
 func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refresh.Owner) (n int, more bool, err error) {
 	owner, err = requireOwner(caller.Client, owner)
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// clientConfigErrors exposes [clients.Registry.Errors] to /status and Prometheus with their
-// locations, so that alerts can be routed to the team that owns the file.
+// clientConfigErrors exposes the errors from [clients.Registry.Errors] to /status and
+// Prometheus. It includes each error's location, so that alerts can be routed to the team that
+// owns the file.
 type clientConfigErrors func() []error
 
 // maxClientErrors limits the rows on /status and the metric's cardinality.

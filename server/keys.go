@@ -61,9 +61,9 @@ func (s *service) runMACKeys(ctx context.Context) error {
 	return s.macKeys.Run(ctx)
 }
 
-// load retries read with exponential backoff until it succeeds. what names the resource in
-// the log. It fails only if ctx is done or a Vault key does not match the configuration,
-// which requires an operator's fix and a restart.
+// load calls read, retrying with exponential backoff until it succeeds. The what argument names
+// the resource in the log. load fails only if ctx is done or if a Vault key does not match the
+// configuration, in which case an operator must fix the mismatch and restart Signet.
 func (s *service) load(ctx context.Context, what string, read func(context.Context) error) error {
 	const maxBackoff = 2 * time.Second
 	backoff := 100 * time.Millisecond
@@ -102,8 +102,9 @@ func (s *service) loadRemedy(err error) string {
 	return "startup continues once Vault responds; if Vault is running, check vault.address: " + s.cfg.Vault.Address
 }
 
-// pendingDependency returns the service that the initial key load is waiting for, "Vault"
-// or "Redis", or "" once it is done. Until then, requests that need keys are rejected.
+// pendingDependency returns the service that the initial key load is waiting for, either
+// "Vault" or "Redis". It returns "" once the keys are loaded. Until then, requests that need
+// keys are rejected.
 func (s *service) pendingDependency() string {
 	if s.rings.Ready() && s.macKeys.Ready() {
 		return ""

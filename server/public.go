@@ -22,8 +22,9 @@ import (
 // backlog, where they use none of this process's memory.
 const maxConnections = 8192
 
-// connectionLimit returns the public listener's connection limit for a file descriptor
-// limit, reserving descriptors for Vault, Redis, health checks and files.
+// connectionLimit returns how many connections the public listener may have, given the
+// process's file descriptor limit. It reserves descriptors for Vault, Redis, health checks and
+// files.
 func connectionLimit(fileLimit uint64) int {
 	const (
 		reserve        = 256

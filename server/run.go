@@ -19,9 +19,9 @@ import (
 	"signet/vaultkeys/keeper"
 )
 
-// gcPercent is the default GOGC. At Go's default of 100, garbage collection takes a tenth
-// of the CPU time per token. 200 takes less and keeps a replica with 512 connections below
-// 100 MB. 400 and 800 use far more memory for little further gain.
+// gcPercent is the default GOGC. At Go's default of 100, garbage collection takes a tenth of
+// the CPU time per token. At 200, it takes less, and a replica with 512 connections stays below
+// 100 MB. Values of 400 and 800 use far more memory for little further gain.
 const gcPercent = 200
 
 // Serve runs a replica until ctx is done. If audit.stdout is set, issuance records are
@@ -156,7 +156,7 @@ func (s *service) drain(ctx context.Context, api map[string]*server, ops *server
 		}
 	}
 	var stopping sync.WaitGroup
-	for _, server := range api { // concurrently, so that none accepts requests that cannot finish
+	for _, server := range api { // stop them concurrently, so that none keeps accepting requests that it cannot finish
 		stopping.Go(func() { shutDown(server) })
 	}
 	stopping.Wait()

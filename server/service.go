@@ -57,8 +57,8 @@ type service struct {
 	status      *status.Page
 	api         *httpapi.Server
 
-	// waitingForRedis reports whether the last initial load of the rings failed to read the
-	// revoked kids from Redis.
+	// waitingForRedis reports whether the latest attempt at the initial load of the rings failed
+	// to read the revoked kids from Redis.
 	waitingForRedis atomic.Bool
 	// loadErr is the most recent error from the initial key load, if any.
 	loadErr atomic.Pointer[error]
@@ -164,9 +164,10 @@ func (s *service) newAPI() *httpapi.Server {
 	})
 }
 
-// bodyMemoryLimit returns the total memory allowed for partially received request bodies,
-// or 0 (unlimited) if the heap is unlimited. It is a quarter of the heap, because a body
-// takes about twice its size until collected, and its connection needs memory too.
+// bodyMemoryLimit returns the total memory allowed for partially received request bodies, or 0
+// (unlimited) if the heap is unlimited. The limit is a quarter of the heap, because a body
+// occupies about twice its size until it is garbage collected, and its connection needs memory
+// too.
 func bodyMemoryLimit(memoryLimit int64) int64 {
 	if memoryLimit == math.MaxInt64 {
 		return 0

@@ -79,8 +79,8 @@ func exampleNames(operation *openapi3.Operation) map[string]bool {
 	return names
 }
 
-// value returns the value of the named example, or nil. It also applies the example's
-// extensions to x: x-client, x-bearer and x-status, which chooses among bodiless responses.
+// value returns the value of the named example, or nil. It also applies the example's x-client,
+// x-bearer and x-status extensions to ex. x-status chooses among responses that have no body.
 func (ex *Example) value(examples openapi3.Examples, name string) any {
 	example := examples[name]
 	if example == nil {

@@ -28,8 +28,8 @@ func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, e
 	return conn, nil
 }
 
-// Credentials returns the Vault credentials that a describes. Secrets are reread on each
-// use, so they can be rotated without a restart.
+// Credentials returns the Vault credentials for the given auth settings. Secrets are reread on
+// each use, so they can be rotated without a restart.
 func Credentials(a config.Auth) vaultapi.Credentials {
 	jwt := vaultapi.JWTConfig{Mount: a.Mount, Role: a.Role, File: a.JWTFile}
 	switch a.Method {

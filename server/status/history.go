@@ -129,8 +129,8 @@ func (h *history) hour(now *sample) hour {
 		out.add(&samples[i], &samples[i+1])
 	}
 
-	// Measure the rate from two samples before now, one to two minutes ago. The latest stored
-	// sample may be too recent.
+	// Measure the rate since the second most recent stored sample, which is one to two minutes
+	// old. The most recent one may be too new.
 	earlier := samples[max(0, len(samples)-3)]
 	seconds := now.at.Sub(earlier.at).Seconds()
 	valid := now.tokens >= earlier.tokens
