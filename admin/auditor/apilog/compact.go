@@ -16,15 +16,15 @@ type header struct {
 	KID       string           `json:"kid"`
 }
 
-// findTokens adds the tokens in compact serialization (RFC 7515 section 7.1) that word
-// contains. Their signatures may be truncated or redacted. [jws.Find] also rejoins wrapped
-// lines, but is many times slower.
+// findTokens adds the tokens in compact serialization (RFC 7515 section 7.1) that the given
+// word contains. Their signatures may be truncated or redacted. It does not use [jws.Find],
+// which also rejoins wrapped lines but is many times slower.
 func (s *scanner) findTokens(word []byte, node int) {
 	for len(word) > minHeaderLen {
 		dot := spanLen(word, &base64URLChars)
 		if dot >= minHeaderLen && dot < len(word) && word[dot] == '.' {
-			// Other characters may precede the header, as in token_eyJ. A forger may start
-			// the JSON with a space, so the prefix is optional.
+			// Other characters may precede the header, as in token_eyJ. The "eyJ" prefix is
+			// not required, because a forger may start the JSON with a space.
 			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // {" in base64
 			end := dot + 1 + spanLen(word[dot+1:], &base64URLChars)
 			if token, ok := s.parse(word[from:end], dot-from); ok {

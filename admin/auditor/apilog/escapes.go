@@ -10,7 +10,7 @@ import (
 
 const esc = 0x1b
 
-// color matches an ECMA-48 control sequence, also as rsyslog escapes it.
+// color matches an ECMA-48 control sequence, either raw or as rsyslog escapes it.
 var color = regexp.MustCompile(`(?:\x1b|#033)\[[0-9;:]*[A-Za-z]`)
 
 func stripColors(text []byte) []byte {
@@ -21,8 +21,8 @@ func stripColors(text []byte) []byte {
 }
 
 // normalize removes terminal colors from text and decodes the escapes outside its quoted
-// strings and URLs. Strings are decoded when they are scanned, because an escaped quote
-// must not end one.
+// strings and URLs. Quoted strings are decoded later, when they are scanned, because an
+// escaped quote must not end the string.
 func normalize(text []byte) []byte {
 	text = stripColors(text)
 	if bytes.IndexByte(text, '\\') < 0 {

@@ -83,8 +83,8 @@ func startsWord(text []byte, at int) bool {
 // linear.
 const maxLookahead = 512
 
-// separatorLen returns the length of the separator at the start of text, which follows a
-// name, or zero if there is none. It includes any padding before the value.
+// separatorLen returns the length of the name-value separator at the start of text, or zero
+// if there is none. The length includes any padding before the value.
 func separatorLen(text []byte) int {
 	text = text[:min(len(text), maxLookahead)]
 	if len(text) == 0 || !oneOf(text[0], `:=,-]\ `+quotes) {

@@ -60,7 +60,8 @@ func (s *scanner) records() []*record {
 	return all
 }
 
-// tokens returns the record's complete tokens, then those that it identifies by jti.
+// tokens returns the record's complete tokens, followed by the tokens for which the record
+// has only a jti field.
 func (r *record) tokens(ownKIDs map[string]bool) (tokens []*Token) {
 	complete := map[string]bool{}
 	for _, f := range r.fields[compactToken] {
@@ -86,9 +87,10 @@ func preferUnqualified(fields []*field) []*field {
 	return fields
 }
 
-// kidsFor returns the kid for each of jtis, or nil where it is unknown. Named kids pair up
-// with jtis in order. One of Signet's key IDs anywhere else in the record overrides them,
-// because a foreign kid exempts a token from the audit.
+// kidsFor returns the kid for each jti field, or nil where it is unknown. Fields named kid
+// are paired with the jti fields in order. If one of Signet's key IDs appears anywhere else in
+// the record, it replaces any foreign or missing kid, because a foreign kid exempts a token
+// from the audit.
 func (r *record) kidsFor(jtis []*field, ownKIDs map[string]bool) [][]byte {
 	kids, unpaired := make([][]byte, len(jtis)), len(r.fields[ownKID])
 	if named := preferUnqualified(r.fields[kidField]); len(named) == len(jtis) {
@@ -109,8 +111,9 @@ func (r *record) kidsFor(jtis []*field, ownKIDs map[string]bool) [][]byte {
 	return kids
 }
 
-// issuersFor returns the iss for each of jtis, or nil unless the enclosing object has exactly
-// one jti and one iss. In a flattened object, a name's prefix identifies that object.
+// issuersFor returns the iss for each jti field. An element is nil unless the enclosing object
+// has exactly one jti and one iss. In flattened JSON, the prefix of a field's name identifies
+// the enclosing object.
 func (r *record) issuersFor(jtis []*field) [][]byte {
 	issuers := make([][]byte, len(jtis))
 	if len(r.fields[issField]) == 0 {

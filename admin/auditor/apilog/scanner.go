@@ -26,7 +26,8 @@ type node struct {
 	from, to int  // in scanner.plain
 	line     int
 
-	// drop discards the node and its fields, which start at firstField, once it is closed.
+	// If drop is set, the node and its fields are discarded when the node is closed. Its
+	// fields start at index firstField of scanner.fields.
 	drop       bool
 	firstField int
 }
@@ -47,8 +48,8 @@ type layer struct {
 	depth int // number of enclosing strings
 }
 
-// maxDepth is the number of nested strings that are decoded. Quotes below that depth are
-// treated as punctuation.
+// maxDepth is the number of levels of nested strings that are decoded. More deeply nested
+// quotes are treated as punctuation.
 const maxDepth = 8
 
 const (
@@ -88,7 +89,8 @@ func (s *scanner) scanRow(columns []name, row []string) {
 	s.nodes[0].to = len(s.plain)
 }
 
-// scanNested scans the decoded contents of a string as the child n of a node in outer.
+// scanNested adds n as a node within the outer layer, and scans text, the decoded contents of
+// a string, into that node.
 func (s *scanner) scanNested(text []byte, n node, outer layer) {
 	s.plain = append(s.plain, '"')
 	s.scan(text, layer{node: s.open(n), depth: outer.depth + 1})
@@ -137,7 +139,8 @@ func (s *scanner) scan(text []byte, in layer) {
 			c.last = raw[len(raw)-1]
 		}
 	}
-	// Unclosed brackets are never dropped, or a caller could hide the rest of the entry.
+	// Unclosed brackets are never dropped. Otherwise the API's caller could hide the rest of
+	// the entry.
 	for ; c.node != in.node; c.node = s.nodes[c.node].parent {
 		s.nodes[c.node].to = len(s.plain)
 	}

@@ -124,8 +124,9 @@ func (r *reader) readRow(t *table, row []string, line int) {
 	}
 }
 
-// joinsRows reports whether a tab-separated row also reads as several complete rows. Two
-// unescaped quotes, which a caller can send, turn the rows between them into one cell.
+// joinsRows reports whether a tab-separated row could also be read as several complete rows.
+// The API's caller can cause this by sending two unescaped quotes, which turn the rows between
+// them into one cell.
 func (t *table) joinsRows(row []string) bool {
 	if t.comma != '\t' || !slices.ContainsFunc(row, func(cell string) bool { return strings.Contains(cell, "\n") }) {
 		return false

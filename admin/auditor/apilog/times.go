@@ -34,8 +34,9 @@ var timeFormats = []struct {
 	}},
 }
 
-// LoggedAt returns the first timestamp in the token's log record, which is taken to be
-// the logger's own, or the zero time if there is none or it is implausible. It is slow.
+// LoggedAt returns the first timestamp in the token's log record, which is assumed to be the
+// time of logging. It returns the zero time if the timestamp is missing or implausible.
+// LoggedAt is slow.
 func (t *Token) LoggedAt() time.Time {
 	if t.record.loggedAt == nil {
 		t.record.loggedAt = new(firstTime(t.record.text))

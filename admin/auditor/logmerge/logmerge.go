@@ -22,7 +22,8 @@ type Logs struct {
 	vault   *vaultlog.Log // has no files if no audit log was provided
 }
 
-// Open opens the issuance records and, if vault has paths, Vault's audit log.
+// Open opens the issuance records and Vault's audit log. The audit log is skipped if its source
+// has no paths.
 //
 // Data appended after Open is not read. Signet writes a record before it signs, so opening
 // the audit log first ensures that every signature in it has its record.
@@ -65,8 +66,8 @@ type Reader struct {
 	started    bool
 }
 
-// Read returns a Reader positioned at the start of both logs. If problem is not nil, it
-// is called for each problem in the records.
+// Read returns a Reader positioned at the start of both logs. The callback, if not nil, is
+// called for each problem in the records.
 func (l *Logs) Read(ctx context.Context, problem func(records.Problem)) *Reader {
 	return &Reader{records: records.NewReader(ctx, l.records, problem), vault: l.vault.Read(ctx)}
 }
@@ -141,8 +142,8 @@ type Coverage struct {
 	Replicas int
 }
 
-// NewCoverage returns the coverage of the audit log, whose time span is log, and of the
-// replicas' records.
+// NewCoverage returns the coverage of both logs, given the time span of the audit log and the
+// summaries of the replicas' records.
 func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 	c := Coverage{Log: log}
 	for i := range replicas {
@@ -182,8 +183,8 @@ func formatSpan(s logscan.Span) string {
 // FormatTime formats t for messages, in UTC and to the second.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") }
 
-// Missing returns a message for each log that starts after period starts, or ends before it
-// ends, by more than slack. Logs that were not provided are skipped.
+// Missing returns a message for each log that starts too late or ends too early to cover the
+// given period. A shortfall of up to slack is tolerated. Logs that were not provided are skipped.
 func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (messages []string) {
 	for _, log := range []struct {
 		name    string

@@ -33,8 +33,8 @@ type Source struct {
 	// once, and sorted copies of unordered files. If it is empty, pipes are not copied and
 	// sorted copies go to os.TempDir(). Closing the files removes all copies.
 	TempDir string
-	// Progress, if not nil, is called periodically with the bytes read, before
-	// decompression, and the total size of the files, or zero if that is unknown.
+	// Progress, if not nil, is called periodically. It receives the number of bytes read,
+	// before decompression, and the total size of the files, which is zero if unknown.
 	Progress func(done, total int64)
 }
 
@@ -182,7 +182,7 @@ func (f *file) open(source *Source) error {
 	return nil
 }
 
-// spool copies in to a temporary file, which f then reads instead.
+// spool copies the given reader to a temporary file, which f then reads instead.
 func (f *file) spool(in io.Reader, dir string) error {
 	copied, err := tempFile(dir)
 	if err != nil {

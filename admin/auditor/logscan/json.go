@@ -149,7 +149,8 @@ func List[T any](r Raw) []T {
 	return all
 }
 
-// Text is the content of a JSON string. It is nil for null and raw JSON for other values.
+// Text is the content of a JSON string. For null it is nil, and for any other JSON value it
+// holds the raw JSON.
 type Text []byte
 
 // UnmarshalJSONFrom implements json.UnmarshalerFrom.

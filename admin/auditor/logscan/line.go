@@ -14,8 +14,8 @@ const bufferLen = 256 << 10
 
 var newline = []byte{'\n'}
 
-// A Line is a logical line of a file. A line split by a container runtime is reassembled
-// and located at its last fragment. A line with several records yields one Line for each.
+// A Line is a logical line of a file. A line split by a container runtime is reassembled and
+// has the location of its last fragment. A line with several records yields one Line for each.
 type Line struct {
 	Text []byte // the record, or else any other JSON in the line, or nil
 	Location

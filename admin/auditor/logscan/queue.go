@@ -83,7 +83,8 @@ func (q *Queue[K, V]) Len() int { return len(q.byKey) }
 // The zero value is an empty set.
 type Seen struct{ newer, older map[uint64]struct{} }
 
-// maxSeen is the capacity of each generation. When newer is full, older is discarded.
+// maxSeen is the capacity of each of the two maps in a [Seen]. When the newer map is full, it
+// replaces the older one.
 const maxSeen = 1 << 19
 
 // Has reports whether a key was added.

@@ -19,8 +19,8 @@ import (
 // A Parser parses l into value and returns the line's timestamp, or the zero time if it
 // has none. If keep is false, [Reader.More] skips the line but [Reader.Span] counts it.
 //
-// value is reused, so the Parser must overwrite all of it. It may alias the line; both
-// are valid until the next call to More. A Parser is called concurrently for different
+// The value is reused, so the Parser must overwrite all of it. The value may alias the line;
+// both are valid until the next call to More. A Parser is called concurrently for different
 // files.
 type Parser[T any] func(l *Line, value *T) (at time.Time, keep bool)
 
@@ -144,8 +144,8 @@ func (s *stream[T]) run(ctx context.Context, parse Parser[T]) {
 	}
 }
 
-// addOrigin remembers a record's origin. The set is bounded because a shipper may use the
-// same member for something else.
+// addOrigin remembers a record's origin. The set is bounded because a shipper may store
+// something else in a JSON member that normally names the origin.
 func (s *stream[T]) addOrigin(origin string) {
 	if origin != "" && len(s.origins) < maxOrigins {
 		s.origins[origin] = true
@@ -189,7 +189,8 @@ func Plausible(at time.Time) bool {
 // because each replica signs a canary every 45 seconds.
 const MaxSilence = time.Minute
 
-// widenLast merges next into the last span, or appends it if they are over MaxSilence apart.
+// widenLast merges the given span into the last of the spans, or appends it if the two are more
+// than MaxSilence apart.
 func widenLast(spans []Span, next Span) []Span {
 	if next.From.IsZero() {
 		return spans
@@ -324,8 +325,8 @@ func (r *Reader[T]) At() time.Time { return r.last.at }
 // Span returns the period covered so far and the number of lines in finished files.
 func (r *Reader[T]) Span() (span Span, lines int) { return r.span, r.lines }
 
-// HasRecordsOf reports whether any record came from origin. It returns true for an empty,
-// and thus unknown, origin. Call it after all files have been read.
+// HasRecordsOf reports whether any record came from the given origin. An empty origin is
+// unknown, so the result is true. Call it after all files have been read.
 func (r *Reader[T]) HasRecordsOf(origin string) bool { return origin == "" || r.origins[origin] }
 
 // Err returns the error that stopped More, or nil at the end of the input.
@@ -337,7 +338,7 @@ type Span struct {
 	To   time.Time `json:"to"`
 }
 
-// Widen extends s to include at. It ignores the zero time.
+// Widen extends s to include the given time. It ignores the zero time.
 func (s *Span) Widen(at time.Time) {
 	if at.IsZero() {
 		return
@@ -350,7 +351,7 @@ func (s *Span) Widen(at time.Time) {
 	}
 }
 
-// A TruncatedError reports a truncated or corrupt gzip file, located at the last line read.
+// A TruncatedError reports a truncated or corrupt gzip file. Its Location is the last line read.
 type TruncatedError struct {
 	Location
 	Err error

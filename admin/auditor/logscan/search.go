@@ -22,7 +22,8 @@ type search struct {
 
 const maxDepth = 32
 
-// text searches all JSON in text. Truncated JSON may be a record or a wrapper.
+// text searches all JSON in the given text. A truncated JSON value may be either a record or
+// a wrapper around records.
 func (s *search) text(text []byte, depth int) {
 	if isCSVRow(text) {
 		s.row(text, depth)
@@ -179,7 +180,8 @@ func (s *search) inspectEntry(object []byte) {
 	}
 }
 
-// openTelemetryValue unwraps an object such as {"stringValue":"a"}. An empty object is null.
+// openTelemetryValue unwraps an object such as {"stringValue":"a"}. For an empty object it
+// returns JSON null.
 func openTelemetryValue(object []byte) []byte {
 	for _, value := range Members(object) {
 		return value

@@ -36,8 +36,8 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bo
 			if p.At.IsZero() {
 				continue
 			}
-			// Log stores shuffle records with equal timestamps. A lower number at a later time starts
-			// a new sequence.
+			// Log stores shuffle records with equal timestamps, so check sequence numbers too. A
+			// lower number with a later timestamp just starts a new sequence.
 			prev := lastOf[p.Writer]
 			older := p.Number < prev.Number && !p.At.After(prev.At)
 			if older || p.At.Before(last.Add(-maxReorder)) {

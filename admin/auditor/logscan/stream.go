@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// Stream opens one file of any format, decompresses it if necessary, and calls read with
-// its contents. Reads fail once ctx is done.
+// Stream opens one file of any format, decompresses it if necessary, and passes its contents to
+// the callback. Reads fail once ctx is done.
 func Stream(ctx context.Context, source Source, path string, read func(*bufio.Reader) error) error {
 	f := &file{name: path, size: -1}
 	defer f.close()

@@ -70,7 +70,8 @@ func trimObject(text []byte) []byte {
 	return text[from:to:to]
 }
 
-// join appends part to the stream's earlier fragments, and buffers the result if more follow.
+// join appends a fragment to the stream's earlier fragments and returns the result. If more
+// fragments follow (isFragment is true), it also buffers the result.
 func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) []byte {
 	before := u.fragments[stream]
 	if before == nil && !isFragment {

@@ -41,9 +41,9 @@ func (a *anchors) check(r *signRequest, b *batch) {
 	}
 }
 
-// compare reports a canary whose reference differs from want. The finding points to the canary's
-// record, because a mismatch means that earlier records were altered, not that the signing
-// identity is at fault.
+// compare reports a canary whose logged reference is not the expected hash. The finding points to
+// the canary's record, because a mismatch means that earlier records were altered, not that the
+// signing identity is at fault.
 func (a *anchors) compare(r *signRequest, rep *replica, canary *anchor, references []string, want string) {
 	if canary.item >= len(references) || references[canary.item] == want {
 		return

@@ -2,8 +2,9 @@ package reconcile
 
 import "time"
 
-// A clock tracks the skew between a replica and Vault. Each pair of intent record and signature
-// measures it to within Vault's latency. Either clock may be stepped or suspended at any time.
+// A clock tracks the skew between a replica and Vault. Each pair of an intent record and its
+// signature measures the skew to within Vault's latency. Either side's clock may be stepped or
+// suspended at any time.
 type clock struct {
 	ahead time.Duration // replica minus Vault, from the latest corroborated pair
 	// offsets groups the pairs whose skew exceeds the margin. The key is the skew divided by
@@ -17,12 +18,12 @@ type offset struct {
 }
 
 // minDelayedPairs is the number of signatures that must lag their records by the same amount to
-// indicate skew. Fewer may just have waited for a stalled Vault. A signature never really precedes
-// its record, so in that direction two pairs suffice.
+// indicate skew. A smaller number may just have been delayed by a stalled Vault. A signature never
+// really precedes its record, so two pairs suffice to indicate skew in the opposite direction.
 const minDelayedPairs = 10
 
-// compare adds a pair. late is the finding to report if skew does not explain a record that is
-// newer than its signature.
+// compare adds the times of an intent record and its signature. If the record is newer than the
+// signature and skew does not explain that, finish reports the given finding.
 func (c *clock) compare(recorded, signed time.Time, margin time.Duration, late *Finding) {
 	ahead := recorded.Sub(signed)
 	if ahead.Abs() <= margin {

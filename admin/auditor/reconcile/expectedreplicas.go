@@ -4,9 +4,9 @@ import (
 	"slices"
 )
 
-// evaluateChains reports each chain that explains requests or tokens and lies entirely within
-// another chain of the same replica. Chains may overlap during a restart, but never nest. Commands
-// are exempt, because they can run concurrently.
+// evaluateChains reports each hash chain whose time span lies entirely within that of another
+// chain of the same replica, if its records explain any requests or tokens. Chains may overlap
+// during a restart, but never nest. Commands are exempt, because they can run concurrently.
 func (rs *replicas) evaluateChains() {
 	for _, rep := range rs.byName {
 		if rep.isCommand() {
@@ -71,7 +71,8 @@ func (rs *replicas) notProvided() []string {
 }
 
 // evaluateOtherRings handles intent records for rings not in the configuration. If the replica
-// also uses Signet's keys, the ring was removed; otherwise it may belong to another deployment.
+// also uses Signet's keys, the ring was removed from the configuration. Otherwise the replica may
+// belong to another deployment.
 func (rs *replicas) evaluateOtherRings() {
 	foreignIntents := 0
 	for _, rep := range rs.sorted() {

@@ -16,8 +16,8 @@ type Exposure struct {
 	Description string // a verb phrase
 }
 
-// Exposures returns the exposures that the key's state reveals. Vault reports them permanently,
-// regardless of when, or under which name, the key was outside Vault.
+// Exposures returns the exposures that the key's state reveals. Vault keeps them in that state
+// permanently, no matter when or under which name the key was outside Vault.
 func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 	if state.Imported && !k.Imported {
 		all = append(all, Exposure{Import, "was generated outside Vault"})
@@ -41,8 +41,8 @@ type exposures struct {
 	*shared
 
 	byID map[string]*Finding
-	// caused holds the IDs of exposures whose cause is already reported, in a finding that names
-	// the identity.
+	// caused holds the IDs of exposures that need no finding of their own, because another
+	// finding already reports the request that caused them and names its sender.
 	caused map[string]bool
 }
 

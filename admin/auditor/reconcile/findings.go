@@ -106,8 +106,8 @@ func (fs *findings) accept(f *Finding) {
 	}
 }
 
-// recordedKinds are the findings about requests that a replica did record, though inaccurately.
-// They do not implicate the replica's credentials.
+// recordedKinds are the kinds of findings about requests that a replica recorded inaccurately.
+// Because the replica did record the request, they do not implicate its credentials.
 var recordedKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
 
 // revokeCommand returns the command that revokes the SecretID behind f. It returns "" if no

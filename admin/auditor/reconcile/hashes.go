@@ -61,8 +61,9 @@ func (h *hashCache) forget(values []string) {
 	}
 }
 
-// A salt identifies the salt that an entry was hashed with. Each audit device has its own, and
-// gets a new one when re-enabled. Vault computes hashes only with one device's current salt.
+// A salt identifies the salt that an entry was hashed with. Each audit device has its own salt,
+// and gets a new one when it is re-enabled. Vault computes hashes for Signet only with the current
+// salt of one device.
 //
 // The hash of marshaling_algorithm serves as a marker: nearly every signing request has that
 // parameter, it is always hashed, and it has two possible values.
@@ -111,9 +112,10 @@ func parseJSON(text []byte) (value any) {
 	return value
 }
 
-// matches reports whether the logged JSON value got is known to equal want, which is a string,
-// number, bool, []string or map[string]any of these. A nil want stands for a setting that the
-// configuration leaves open, and matches even a missing value.
+// matches reports whether a logged JSON value (got) is known to equal an expected value (want).
+// The expected value is a string, number, bool, []string, or a map[string]any of these. It may
+// also be nil for a setting that the configuration leaves open, and then matches anything, even a
+// missing value.
 func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	switch want := want.(type) {
 	case nil:

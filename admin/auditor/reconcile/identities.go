@@ -43,7 +43,8 @@ func (ids *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 
 const foreignIdentity = "a token with Signet's permissions was created other than through Signet's roles"
 
-// evaluateHolder reports n signatures or requests if the request's token is not Signet's.
+// evaluateHolder reports a finding that covers n signatures or requests, unless the Vault token
+// in e belongs to one of Signet's identities.
 func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description string) {
 	if ids.cfg.isOwn(&e.Principal) {
 		return

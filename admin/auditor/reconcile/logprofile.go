@@ -61,9 +61,10 @@ func (p *logProfile) addRecorded(r *signRequest) {
 	}
 }
 
-// isMisdated reports whether an entry dated outside the audit period belongs to it: the entry
-// lies among the period's entries, or follows them with an earlier time. After clock skew or
-// late delivery, the run for its own date might never see it.
+// isMisdated reports whether an entry dated outside the audit period really belongs to the period.
+// That is so if the entry lies among the period's entries in the file, or follows them but has an
+// earlier time. Such an entry results from clock skew or late delivery, and the run that audits
+// the entry's stated date might never see it.
 func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
 	file := p.files[location.File]
 	nearBoundary := p.cfg.inPeriod(at.Add(p.cfg.Margin)) || p.cfg.inPeriod(at.Add(-p.cfg.Margin)) // concurrent requests are logged out of order
@@ -81,8 +82,8 @@ func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
 type logFile struct {
 	mounts map[string]bool // accessors of the mounts at Signet's path
 
-	// first and last are the line numbers that bound the audit period, and end is the next line
-	// with a later time. Zero means none.
+	// first and last are the numbers of the first and last line in the audit period. end is the
+	// number of the next line that is dated after the period. Each is zero if there is no such line.
 	first, last, end int
 
 	// Entries are read in time order, so the direction of their line numbers shows whether a

@@ -20,7 +20,7 @@ type OwnRole struct {
 // the extra ones that the auditor names.
 //
 // If cfg has only a Vault token, another program such as Vault Agent authenticates with an
-// unknown role. Without extra roles, OwnRolesOf then returns nil.
+// unknown role. In that case OwnRolesOf returns nil unless extra roles are given.
 func OwnRolesOf(cfg *config.Config, created []vaultinit.Role, extra []string) (all []OwnRole) {
 	readsToken := cfg.Vault.Auth.Method == config.AuthTokenFile || cfg.Vault.Auth.Method == config.AuthToken
 	if readsToken && len(extra) == 0 {
@@ -67,8 +67,8 @@ func (c *Config) otherRolesOf(principal *vaultlog.Principal) []vaultinit.Role {
 	return roles
 }
 
-// isOwn reports whether the principal may be one of Signet's identities. The name is not enough,
-// because a user or a role of another auth method can share it.
+// isOwn reports whether the principal may be one of Signet's identities. It checks the auth method
+// too, because a user or a role of another auth method can have the same name as Signet's role.
 func (c *Config) isOwn(principal *vaultlog.Principal) bool {
 	inNamespace := strings.Trim(c.Filter.Namespace, "/") + "/auth/"
 	matchesRole := func(own OwnRole) bool {

@@ -10,7 +10,7 @@ import (
 )
 
 // publishedKeys determines which keys verifiers trusted in the audit period. A replica's JWKS
-// record applies until its next one, or until its last record of any kind.
+// record applies until the replica's next JWKS record or, if there is none, until its last record.
 type publishedKeys struct {
 	*shared
 

@@ -13,8 +13,8 @@ import (
 type risk struct {
 	kind        Kind
 	description string
-	// bypassesLog means that tokens can be signed without an audit log entry: after the
-	// request or, if it enabled an audit device, before it.
+	// bypassesLog means that tokens can be signed without an audit log entry after the request.
+	// For a request that enabled an audit device, this applies to the time before the request.
 	bypassesLog bool
 }
 

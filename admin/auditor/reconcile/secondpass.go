@@ -11,8 +11,8 @@ import (
 	"signet/admin/vaultinit"
 )
 
-// secondPass holds what the first pass learned that changes how earlier entries are evaluated.
-// Unless it is empty, the logs are read again.
+// secondPass holds facts from the first pass that change how earlier entries are evaluated. If
+// there are any, the logs are read again.
 type secondPass struct {
 	// A mount at Signet's path that never signed for Signet belongs to another Vault, such as
 	// a test instance. So does a file with only such mounts.

@@ -40,7 +40,7 @@ func (u *unmatched) keepLost(b *batch) {
 	}
 }
 
-// expire moves entries older than before out of the queues.
+// expire moves entries that are older than the given time out of the queues.
 func (u *unmatched) expire(before time.Time) {
 	// An entry from the far future would block its queue.
 	expired := func(at time.Time) bool { return at.Before(before) || !logscan.Plausible(at) }

@@ -49,7 +49,7 @@ func (bs *Batches[B]) AddIntent(chain int, first uint64, at time.Time) (state *B
 	return &b.state, true
 }
 
-// Settle removes and returns a batch whose outcome was read. ok is false if it is not pending.
+// Settle removes and returns a batch whose outcome was read. ok is false if no such batch is pending.
 func (bs *Batches[B]) Settle(chain int, first uint64) (state B, ok bool) {
 	id := batchID{chain: chain, first: first}
 	b := bs.open.Get(id)

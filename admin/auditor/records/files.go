@@ -10,8 +10,8 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// Files returns the record files of one replica: the audit.file at path, which may be
-// missing, its rotated files, and the file that commands write to.
+// Files returns the record files of one replica, given the path in its audit.file setting. They
+// are the file at that path, if it exists, its rotated files, and the file that commands write to.
 func Files(path string) (found []string) {
 	dir := filepath.Dir(path)
 	entries, err := os.ReadDir(dir)
@@ -26,7 +26,7 @@ func Files(path string) (found []string) {
 	return found
 }
 
-// IsFileOf reports whether [Files] of auditFile would include path if path existed.
+// IsFileOf reports whether [Files](auditFile) would include the given path if a file existed there.
 func IsFileOf(auditFile, path string) bool {
 	if auditFile == "" || !matchesName(auditFile, path) {
 		return false

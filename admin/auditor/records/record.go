@@ -93,7 +93,8 @@ func (r *Record) decodePrev() (ok bool) {
 // Full decodes all members of the record.
 func (r *Record) Full() (audit.Record, error) { return decode(r.Text) }
 
-// canonicalHash hashes the record as this version would encode it, or text itself if it is invalid.
+// canonicalHash hashes the record as this version of Signet would encode it. If the record is
+// invalid, it hashes the text unchanged.
 func canonicalHash(text []byte) audit.Hash {
 	full, err := decode(text)
 	if err != nil {

@@ -41,8 +41,8 @@ func (c *Coverage) Services() (n int) {
 	return n
 }
 
-// overlaps reports whether any replica's records overlap the interval. If to is zero, the
-// interval has no end.
+// overlaps reports whether any replica's records overlap the interval. A zero end time means
+// that the interval has no end.
 func (c *Coverage) overlaps(from, to time.Time) bool {
 	return slices.ContainsFunc(c.Replicas, func(replica Replica) bool {
 		endsBefore := replica.To.Before(from)
@@ -51,7 +51,7 @@ func (c *Coverage) overlaps(from, to time.Time) bool {
 	})
 }
 
-// CoveredBy reports whether part, a span of Vault's audit log, covers the reporting period. It
+// CoveredBy reports whether the given span of Vault's audit log covers the reporting period. It
 // allows a minute at each end, because the two logs are not copied at the same moment.
 func (r *Report) CoveredBy(span logscan.Span) bool {
 	const margin = time.Minute

@@ -163,8 +163,8 @@ type SourceFile struct {
 // Comparison is the result of package reconcile.
 type Comparison struct {
 	Verdict string `json:"verdict"` // a [reconcile.Verdict] or [NotCompared]
-	// Signatures counts signatures in Vault's audit log, IntentRecords those in the
-	// issuance records, and Seen those in API logs. See [reconcile.Summary].
+	// Signatures counts signatures in Vault's audit log, IntentRecords counts intent records, and
+	// Seen counts occurrences of tokens in API logs. See [reconcile.Summary].
 	Signatures    int `json:"signatures,omitempty"`
 	IntentRecords int `json:"declarations,omitempty"`
 	Seen          int `json:"seen,omitempty"`
@@ -246,7 +246,8 @@ type Latest[T interface{ at() time.Time }] struct {
 	Omitted int `json:"left_out"` // earlier items, counted but not listed
 }
 
-// add appends item. To amortize sorting, it trims to limit only at twice that length.
+// add appends an item. To amortize the cost of sorting, it lets the list grow to twice the limit
+// before trimming it.
 func (l *Latest[T]) add(item T, limit int) {
 	l.Listed = append(l.Listed, item)
 	if len(l.Listed) > 2*limit {
@@ -254,7 +255,8 @@ func (l *Latest[T]) add(item T, limit int) {
 	}
 }
 
-// trim sorts the items and keeps the latest. It copies them to release the rest.
+// trim sorts the items and keeps the latest ones, up to the limit. It copies them so that the
+// memory of the others can be freed.
 func (l *Latest[T]) trim(limit int) {
 	slices.SortStableFunc(l.Listed, func(a, b T) int { return a.at().Compare(b.at()) })
 	removed := max(0, len(l.Listed)-limit)
@@ -371,7 +373,8 @@ func (r *Report) summary() Summary {
 // OthersValue is the CSV value that aggregates unlisted values.
 const OthersValue = "(others)"
 
-// CSV writes all counts in long format. Periods appear as their start; values are sanitized.
+// CSV writes all counts, one row per period, dimension and value. Each period is identified by its
+// start time. Values pass through [Sanitize].
 func (r *Report) CSV(out io.Writer) error {
 	rows := [][]string{{"period", "dimension", "value", "count"}}
 	add := func(dimension, value string, counts []Count) {

@@ -87,10 +87,10 @@ func (rs *revocations) keys() (out []RevokedKey) {
 	return out
 }
 
-// revokes reports whether a run of `signet keys revoke` revoked v. The command's record
-// holds only its flags, which name neither the versions that --all selects nor older
-// versions deleted along with the target. Such a version counts as revoked if a replica saw
-// it retired at about the time of the command.
+// revokes reports whether a run of `signet keys revoke` revoked v. The command's record holds only
+// its flags. The flags do not name the versions that --all selects, or the older versions deleted
+// along with the target. Such a version counts as revoked if a replica saw it retired at about the
+// time of the command.
 func revokes(command *audit.Record, v version, seen versionRecords) bool {
 	if command.Ring != "" && command.Ring != v.ring {
 		return false

@@ -109,8 +109,8 @@ func (r *Report) addKeyRevocations(revocations []*Record) {
 	}
 }
 
-// eachRecord calls found for each record that contains one of texts. It also tracks unreadable
-// records and chain breaks.
+// eachRecord calls fn for each record that contains one of the given texts. It also tracks
+// unreadable records and chain breaks.
 func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][]byte, fn func(*Record)) error {
 	r.unreadable = 0 // the files may have been read before
 	in := records.NewReader(ctx, files, func(p records.Problem) {
@@ -165,8 +165,8 @@ func (r *Report) keepIntent(record *Record, mentioned, inSession bool) {
 	r.Lineage = append(r.Lineage, Step{Record: record})
 }
 
-// isMentionedIn reports whether r has the subject's jti or input. A match on the jti alone may
-// be another token whose jti the subject copied.
+// isMentionedIn reports whether r has the subject's jti or input. If only the jti matches, r may
+// describe another token, whose jti the subject copied.
 func (s *Subject) isMentionedIn(r *Record) bool {
 	return s.JTI != "" && r.JTI == s.JTI || s.input != "" && r.Input == s.input
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // A logSearch finds the signatures of several tokens in one pass over Vault's audit log, by
-// input and by reference (the jti). It requests the hashes of its values from Vault when it
-// first encounters a hashed value.
+// input and by reference (the jti). When it first encounters a hashed value in the log, it asks
+// Vault for the hashes of the values that it is searching for.
 type logSearch struct {
 	hasher vaultlog.Hasher
 	values []string
@@ -164,8 +164,8 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 	}
 }
 
-// outside explains, from the token's logged policies, why Signet cannot have made a request.
-// It returns "" if Signet may have.
+// outside explains why Signet cannot have made a request, based on the logged policies of the
+// Vault token. It returns "" if Signet may have made the request.
 func (s *logSearch) outside(e *vaultlog.Entry) string {
 	fromSignet := e.HasSignetPolicy
 	if !s.nameKnown { // unknown deployment name, so match any deployment's policies by suffix

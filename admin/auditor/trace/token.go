@@ -28,8 +28,9 @@ type Subject struct {
 	// Empty for a jti.
 	compact string
 	input   string // base64 input that Signet sends to Vault
-	// text is the base64 signing input, if Signet sends only its digest. Another caller could
-	// have it signed directly, because without "prehashed" Vault computes the digest
+	// text is the signing input in base64. It is set only if Signet sends Vault a digest instead.
+	// Another caller could have Vault sign the text directly, because Vault computes the digest
+	// itself unless "prehashed" is set
 	// (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
 	text   string
 	claims claims
@@ -70,7 +71,8 @@ func Find(text string) (all []*Subject, err error) {
 	return []*Subject{s}, nil
 }
 
-// extractJTI returns the only Signet jti in text such as `"jti": "..."`, or else the trimmed text.
+// extractJTI returns the jti in text such as `"jti": "..."`. Unless exactly one word has the form
+// of a Signet jti, it returns the whole text, trimmed.
 func extractJTI(text string) string {
 	isOther := func(c rune) bool {
 		return c > unicode.MaxASCII || !unicode.IsLetter(c) && !unicode.IsDigit(c) && c != '-' && c != '_'
@@ -94,7 +96,8 @@ const (
 func Parse(text string) (*Subject, error) {
 	text = strings.TrimSpace(text)
 	const jsonPrefix = "eyJ" // {" in base64
-	// A jti may share a refresh token's or client secret's prefix by chance, but is shorter.
+	// A jti may by chance start with the prefix of a refresh token or client secret, but it is
+	// shorter than either.
 	hasSecretPrefix := strings.HasPrefix(text, "sgr_") || strings.HasPrefix(text, "sgc_")
 	switch {
 	case text == "":

@@ -35,7 +35,8 @@ type Config struct {
 	Keys KeySource
 }
 
-// Run traces a token or jti. Not finding it is a verdict, not an error.
+// Run traces a token or jti. If the logs lack it, Run returns a report with that verdict, not an
+// error.
 func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	r := &Report{Subject: *s, Signatures: []Signature{}, Records: []*Record{}}
 	if err := r.searchRecords(ctx, cfg.Records); err != nil {
@@ -77,7 +78,8 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 // hasRecords reports whether any replica's records were provided.
 func (r *Report) hasRecords() bool { return len(r.replicas) > 0 }
 
-// removeInputs redacts the inputs, which for EdDSA and HS256 are the token minus its signature.
+// removeInputs redacts the signing inputs, because for EdDSA and HS256 the input is the whole
+// token except for its signature.
 func (r *Report) removeInputs() {
 	for _, record := range r.Records {
 		record.Input = ""
@@ -219,8 +221,8 @@ func (r *Report) recordsCaveat(signedAt time.Time) string {
 	return "records for that time were provided from " + cmp.Or(strings.Join(provided, ", "), "no replica") + "; provide those of all other replicas before drawing conclusions"
 }
 
-// lastCoveredSignature returns the time of the subject's last signature that the records
-// cover. The last is the most conclusive, because only older records can be missing.
+// lastCoveredSignature returns the time of the subject's last signature in the period that the
+// records cover. That signature is the most conclusive, because only older records can be missing.
 func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 	for _, sig := range slices.Backward(r.OwnSignatures(ResultSigned)) {
 		if len(r.missingAt(sig.Time, 0)) == 0 {
@@ -230,7 +232,7 @@ func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// missingAt describes each log that starts more than tolerance after the time at.
+// missingAt describes each log that starts after the given time by more than the tolerance.
 func (r *Report) missingAt(at time.Time, tolerance time.Duration) []string {
 	return r.Covered.Missing(logscan.Span{From: at}, tolerance) // with no end, only the start is checked
 }

@@ -110,7 +110,7 @@ func (e *Entry) mayUseCopy() bool {
 // relative returns a request path relative to Signet's namespace. A path may include part of
 // the namespace: in namespace "team", a/transit/sign/KEY addresses "team/a".
 //
-// inNamespace reports whether the path addresses Signet's namespace, and visible whether the
+// inNamespace reports whether the path addresses Signet's namespace. visible reports whether the
 // request was sent to that namespace or to an ancestor, where audit devices are configured.
 func (m *matcher) relative(namespace, path string) (rel string, inNamespace, visible bool) {
 	path = trimDir(path, namespace)
@@ -148,8 +148,8 @@ func (m *matcher) matchSystemPath(path string) bool {
 	return path == "sys/audit" || slices.ContainsFunc(m.systemPaths, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 }
 
-// splitPath splits a path below a transit mount. A segment before the key moves to rest, so
-// export/signing-key/KEY yields "export", "KEY" and "signing-key".
+// splitPath splits a path below a transit mount. A segment that precedes the key name is returned
+// as part of rest, so export/signing-key/KEY yields "export", "KEY" and "signing-key".
 func splitPath(subpath string) (verb, key, rest string) {
 	verb, rest, _ = strings.Cut(subpath, "/")
 	position, known := keyPosition[verb]

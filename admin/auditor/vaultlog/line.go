@@ -113,8 +113,8 @@ func quickTime(line []byte) time.Time {
 
 const zerosProblem = "NUL bytes, typical of a power failure"
 
-// check parses line into e and describes any problem. damaged indicates that an audit device
-// line was lost.
+// check parses the line into e and describes any problem. The second result reports whether a
+// line written by an audit device was lost.
 func (e *Entry) check(line *logscan.Line) (problem string, damaged bool) {
 	switch {
 	case line.State == logscan.TooLong:

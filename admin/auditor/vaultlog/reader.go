@@ -71,8 +71,8 @@ type pendingRequest struct {
 	text      []byte // parsed again if there is no response
 }
 
-// maxPending bounds the bytes of pending requests. Vault's few hundred concurrent requests
-// need far less, so it is reached only if responses are missing.
+// maxPending bounds the total size of pending requests, in bytes. Vault's few hundred concurrent
+// requests need far less, so the limit is reached only if responses are missing.
 const maxPending = 32 << 20
 
 // Read returns a Reader positioned at the start of the log.
@@ -198,7 +198,7 @@ func (r *Reader) Stats() Stats {
 	return r.stats
 }
 
-// Scan calls fn for every matching request, stopping at its first error.
+// Scan calls fn for every matching request. It stops if fn returns an error.
 func Scan(ctx context.Context, source logscan.Source, filter Filter, fn func(*Entry) error) (Stats, error) {
 	log, err := Open(source, filter)
 	if err != nil {

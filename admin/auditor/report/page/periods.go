@@ -104,7 +104,7 @@ func splitVersion(value string) (ring string, version int, ok bool) {
 	return value[:i], version, err == nil
 }
 
-// ringSection plots one ring. all holds its versions, oldest first.
+// ringSection plots one ring, given one series per key version, oldest first.
 func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.Section {
 	const maxLegend = 12 // maximum versions in the legend
 	s := htmlpage.Section{
@@ -163,7 +163,8 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 	return s
 }
 
-// securitySection scales each row separately, so that many rejections cannot hide one reuse.
+// securitySection scales each row separately, so that many rejections cannot hide a single
+// refresh token reuse.
 func securitySection(r *report.Report, c columns) htmlpage.Section {
 	s := htmlpage.Section{
 		ID: "security", Title: "Rejections and security events",

@@ -66,7 +66,8 @@ func acceptedSuffix(c *report.Comparison) string {
 	return ", apart from the accepted findings"
 }
 
-// periodCard shows the period of the verdict or, failing that, of the counts.
+// periodCard shows the period that the verdict covers or, if there is none, the period that the
+// counts cover.
 func periodCard(r *report.Report) htmlpage.Card {
 	from, to := cmp.Or(r.Comparison.From, r.From), cmp.Or(r.Comparison.To, r.To)
 	if from.IsZero() || to.IsZero() {
@@ -92,7 +93,7 @@ func signatureCard(c *report.Comparison) htmlpage.Card {
 }
 
 // exposureCard shows whether a key has left or can leave Vault. A key's state records this
-// permanently, so the start of the audit log does not matter.
+// permanently, so it does not matter how far back the audit log reaches.
 func exposureCard(r *report.Report) htmlpage.Card {
 	card := htmlpage.Card{Name: "Key exposure outside Vault"}
 	var exposed, planned, unknown []string
