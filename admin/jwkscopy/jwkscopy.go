@@ -41,9 +41,11 @@ func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONW
 	return discovery.Issuer, set, errors.Join(discoveryErr, setErr)
 }
 
-// Keys returns the keys in set. If only is not empty, it returns just the keys with that
-// algorithm. It sorts them by algorithm, so that the output does not depend on ring order. The
-// sort is stable, because each algorithm's first key is the signing key.
+// Keys returns the keys in set. If the algorithm named by the only parameter is not empty,
+// keys with other algorithms are omitted.
+//
+// The keys are sorted by algorithm, so that the output does not depend on the order of the
+// rings. The sort is stable, because each algorithm's first key is the signing key.
 func Keys(set jose.JSONWebKeySet, only signer.Algorithm) (keys []signer.Key) {
 	for _, k := range set.Keys {
 		algorithm := signer.Algorithm(k.Algorithm)
@@ -114,8 +116,8 @@ func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
 	})
 }
 
-// mkdirPublic creates dir and its parents. It sets the mode separately, because the umask of a
-// hardened host would keep a web server from reading them.
+// mkdirPublic creates dir and its parents. It sets their mode in a separate call, because the
+// umask of a hardened host would keep a web server from reading the directories.
 func mkdirPublic(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err

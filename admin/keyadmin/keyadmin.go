@@ -3,9 +3,9 @@
 // then applies it.
 //
 // Rings are not locked: keepers, other operators and Vault's auto-rotation may act between
-// any two requests. A ring is therefore reread before each write, and afterward until the
-// write is visible. Writes only add a version or raise a minimum, so an interrupted command
-// can be rerun to perform the remaining steps.
+// any two requests. A ring is therefore reread before each write, and polled afterward until
+// the write is visible. Writes only add a version or raise one of the key's minimum versions,
+// so an interrupted command can be rerun to perform the remaining steps.
 //
 // Unlike a keeper, an Operator never acts on its own or waits for a step to become due.
 package keyadmin
@@ -34,15 +34,15 @@ type Config struct {
 	Vault       transit.ReadWriter     // required
 	Mount       string                 // defaults to transit
 	Rings       []vaultkeys.RingConfig // with complete policies; required
-	RevokedKIDs []string               // revoked by the configuration, in addition to Revoked
-	// Shared, Revoked and Uses access Redis, and are required. If Redis is unavailable, steps
-	// that depend on it need force, but a revocation proceeds.
+	RevokedKIDs []string               // kids that the configuration revokes, in addition to those in Redis
+	// Shared, Revoked and Uses access Redis, and are required. If Redis is unavailable, the
+	// steps that depend on it must be forced, but a revocation proceeds regardless.
 	Shared  vaultkeys.Shared
 	Revoked RevokedList
 	Uses    KIDUses
-	// OtherVault indicates that Vault may not be the one the replicas use. The Operator then
-	// ignores the timestamps in Shared and writes nothing there, because they describe the
-	// replicas' keys. A revocation still writes the revocation list.
+	// OtherVault indicates that the Vault field may refer to a different Vault than the
+	// replicas use. The Operator then neither reads nor writes the timestamps in Shared,
+	// because they describe the replicas' keys. A revocation still writes the revocation list.
 	OtherVault bool
 	// RevokeAtOtherSites, if set, adds kids to the revocation lists of other sites that share
 	// this Vault but have their own Redis.
@@ -62,7 +62,8 @@ type Config struct {
 var (
 	// ErrInvalidArgument indicates arguments that conflict or name something nonexistent.
 	ErrInvalidArgument = errors.New("invalid argument")
-	// ErrRejected indicates an unsafe operation, such as a blocked plan without force.
+	// ErrRejected indicates an unsafe operation, such as applying a blocked plan without
+	// forcing it.
 	ErrRejected = errors.New("rejected")
 	// ErrChanged indicates that a keeper or another operator changed the ring after planning.
 	ErrChanged = errors.New("the ring changed after planning; run the command again to review the new plan")
@@ -109,7 +110,7 @@ func (o *Operator) wait(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// ring returns the named ring. name may be empty if there is only one.
+// ring returns the named ring. The name may be empty if only one ring is configured.
 func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 	if name == "" && len(o.cfg.Rings) == 1 {
 		return &o.cfg.Rings[0], nil
@@ -127,8 +128,8 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 	return nil, fmt.Errorf("%w: unknown ring %q; the configured rings are %q", ErrInvalidArgument, name, names)
 }
 
-// otherVault fails every timestamp operation, because the timestamps in Redis describe the
-// versions in the replicas' Vault.
+// otherVault replaces the timestamp stores if [Config.OtherVault] is set. It fails every
+// operation, because the timestamps in Redis describe the versions in the replicas' Vault.
 type otherVault struct{}
 
 var errOtherVault = errors.New("the timestamps in Redis belong to a different Vault")
@@ -149,7 +150,7 @@ type RevokedList interface {
 	List(ctx context.Context) (map[string]redisstate.Revocation, error)
 	// Revoke adds kid to the list. An existing entry is left unchanged.
 	Revoke(ctx context.Context, kid string, entry redisstate.Revocation) error
-	// A version added by a revocation is marked as a successor for one minute.
+	// MarkSuccessor records for one minute that a revocation added the given version.
 	MarkSuccessor(ctx context.Context, ring string, version int) error
 	IsSuccessor(ctx context.Context, ring string, version int) (bool, error)
 }
@@ -164,7 +165,7 @@ type KIDUses interface {
 type Step struct {
 	Path   string // Vault path or Redis key
 	Data   string // what is written; may be empty
-	Effect string // on versions and live tokens
+	Effect string // how the write affects versions and live tokens
 
 	parameters map[string]string
 	action     lifecycle.Action // set only for the steps of a [Plan]

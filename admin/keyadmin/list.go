@@ -14,8 +14,8 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// List reads one ring, or all rings if ring is empty. If some rings are unreadable, it returns
-// the others along with the joined errors.
+// List reads the named ring, or all rings if the name is empty. If some rings are unreadable,
+// it returns the others along with the joined errors.
 func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 	rings := o.cfg.Rings
 	if ring != "" {
@@ -100,7 +100,8 @@ func unlistedRows(state *ringState) []VersionListing {
 	return out
 }
 
-// versionState returns v's state. A listed version that is not eligible to sign is revoked.
+// versionState returns v's state. A version that Vault lists but that is not eligible to sign
+// is reported as revoked.
 func (state *ringState) versionState(v *vaultkeys.KeyVersion) lifecycle.State {
 	return cmp.Or(state.State(v.Version), lifecycle.Revoked)
 }
@@ -123,7 +124,8 @@ func (o *Operator) uses(ctx context.Context, state *ringState) map[string]rediss
 	return uses
 }
 
-// entry describes a revoked kid: the lists that contain it and its state in states.
+// entry describes a revoked kid: which revocation lists contain it, and whether any of the
+// given rings still holds its key.
 func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
 	revocation, inRedis := r.redis[kid]
 	entry := RevokedKID{KID: kid, Ring: revocation.Ring, Version: revocation.Version, At: Timestamp{revocation.At}}
@@ -170,7 +172,7 @@ type VersionListing struct {
 	Version       int                `json:"version"`
 	KID           string             `json:"kid,omitempty"`
 	State         lifecycle.State    `json:"state"`
-	CreatedAt     Timestamp          `json:"created_at"` // for HS256, when it was first seen
+	CreatedAt     Timestamp          `json:"created_at"` // for HS256, when the version was first seen
 	SignsFrom     Estimate           `json:"signs_from"`
 	SignsUntil    Estimate           `json:"signs_until"`
 	RetiresAt     Estimate           `json:"retires_at"`
@@ -226,8 +228,8 @@ type RevokedKID struct {
 	Version int       `json:"version,omitempty"`
 	At      Timestamp `json:"at"`
 	Lists   []string  `json:"lists"` // config, redis or both
-	// ListedBy is the ring in which Vault still lists the key, if any. Revocation should have
-	// deleted it, so replicas raise an alarm.
+	// ListedBy is the ring in which Vault still lists the key, if any. The revocation should
+	// have deleted the key, so replicas raise an alarm.
 	ListedBy string `json:"still_listed_by,omitempty"`
 	// Untrimmed indicates that Vault still stores the unlisted version, so lowering
 	// min_decryption_version would make it verify again.

@@ -19,11 +19,11 @@ import (
 type Plan struct {
 	Ring     string
 	Steps    []Step
-	Blockers []string               // reasons why the plan needs force
+	Blockers []string               // reasons why the plan is applied only if forced
 	Removed  []vaultkeys.KeyVersion // versions to be retired or trimmed
 	Notes    Notes
-	// RetryAt, if nonzero, is when to rerun the command, on Vault's clock, to take the next
-	// step or get past a blocker.
+	// RetryAt, if nonzero, is when the command should be rerun to take the next step or get
+	// past a blocker. The time is on Vault's clock.
 	RetryAt time.Time
 
 	ring   *vaultkeys.RingConfig
@@ -57,7 +57,7 @@ func (p *Plan) block(format string, args ...any) {
 	p.Blockers = append(p.Blockers, fmt.Sprintf(format, args...))
 }
 
-// Apply executes p. force overrides its blockers.
+// Apply executes p. If force is set, it ignores the plan's blockers.
 //
 // Others may change the ring, so Apply replans before each step. It returns [ErrChanged] if
 // the new plan differs from p's remaining steps, or is blocked and force is not set.
@@ -86,8 +86,8 @@ func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
 	return nil
 }
 
-// applyStep writes step and waits until it is visible. If the response is lost, the ring's
-// state shows whether Vault applied it.
+// applyStep performs the step's write and waits until the change is visible. If Vault's response
+// is lost, the ring's state shows whether Vault applied the write.
 func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, step Step) error {
 	ctx, cancel := context.WithTimeout(ctx, o.cfg.Timeout)
 	defer cancel()
@@ -95,9 +95,9 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 	if writeErr != nil && !errors.Is(writeErr, vaultapi.ErrUnavailable) {
 		return writeErr
 	}
-	// Poll through failed reads and lagging Vault nodes.
+	// Keep polling if a read fails or a Vault node lags.
 	for written := o.cfg.Now(); ; {
-		// readRing also records in Redis when min_encryption_version reached its value.
+		// readRing also records in Redis when min_encryption_version reached its current value.
 		state, err := o.readRing(ctx, ring)
 		switch {
 		case err == nil && actionVisible(&state.Key, step.action):
@@ -172,18 +172,19 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 
 // RetireOptions selects the versions to retire.
 type RetireOptions struct {
-	Ring string // may be empty if there is only one
+	Ring string // may be empty if only one ring is configured
 	To   int    // the lowest version to keep; defaults to the signing version
 	// Force plans the retirement in one run, without waiting after min_encryption_version
-	// rises. That invalidates live tokens, so [Operator.Apply] needs force too.
+	// rises. That invalidates live tokens, so the call to [Operator.Apply] must be forced too.
 	Force bool
 }
 
 // PlanRetire plans raising min_decryption_version, so that older versions stop verifying.
 //
-// Without force, this takes two runs. The first raises min_encryption_version, so that the
-// older versions stop signing. The second raises min_decryption_version once the maximum
-// token lifetime plus a margin has passed, at [Plan.RetryAt].
+// Unless opts.Force is set, a retirement takes two runs. The first raises
+// min_encryption_version, so that the older versions stop signing. The second raises
+// min_decryption_version. It is due at [Plan.RetryAt], once the maximum token lifetime plus a
+// margin has passed.
 func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, error) {
 	return o.plan(ctx, opts.Ring, func(state *ringState, p *Plan) error {
 		signing := state.SigningVersion()
@@ -241,8 +242,8 @@ func (o *Operator) retire(state *ringState, p *Plan, opts *RetireOptions) {
 }
 
 // PlanTrim plans permanently deleting all versions below min_decryption_version. The plan is
-// blocked until they have been retired for the maximum token lifetime plus a margin, or if
-// the retirement time is unknown.
+// blocked until those versions have been retired for the maximum token lifetime plus a margin.
+// It is also blocked if the retirement time is unknown.
 func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 	return o.plan(ctx, ring, func(state *ringState, p *Plan) error {
 		if !state.Key.HasRetired() {

@@ -19,23 +19,26 @@ type Outcome struct {
 	// Missing holds the kids that could not be added to the revocation list in Redis. Replicas
 	// reject them only if they are in the configuration's revoked_kids.
 	Missing []string
-	// SigningVersions maps each ring that was revoked successfully in Vault to its signing version.
+	// SigningVersions maps each ring whose revocation succeeded in Vault to the version that
+	// signs afterward.
 	SigningVersions map[string]int
 	Removed         map[string][]vaultkeys.KeyVersion // by ring; the versions that Vault stopped listing
-	// Remaining lists the runs needed, in order, to finish a failed revocation. Rerunning with the
-	// original options could also select versions that this run added.
+	// Remaining lists, in order, the options for the runs that would finish a failed revocation.
+	// Rerunning with the original options could also select versions that this run added.
 	Remaining []RevokeOptions
 	// Skipped lists the rings left untouched because no other version can sign and Vault
-	// rejected the rotation. Each entry revokes its ring with Force.
+	// rejected the rotation. Each entry holds the options, with Force set, that would revoke
+	// that ring's keys anyway.
 	Skipped []RevokeOptions
 }
 
 // Revoke executes p. It adds the kids to the revocation lists, which replicas apply within
-// seconds. It then rotates each ring, raises its minimums and trims it until no suspect
-// version remains.
+// seconds. It then rotates each ring, raises the ring's minimum versions and trims it until no
+// suspect version remains.
 //
 // A ring with no other usable version is rotated before its kids are revoked. If Vault rejects
-// the rotation, the ring is skipped unless Force is set, because it could not issue tokens.
+// the rotation, revoking the kids would leave the ring unable to issue tokens, so the ring is
+// skipped unless [RevokeOptions.Force] is set.
 //
 // A failed step does not stop the others, and all errors are joined.
 func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, error) {
@@ -48,7 +51,7 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	rejections := o.ensureSuccessors(ctx, revokers)
 	var errs []error
 	var skippedKIDs []string
-	var rings []*ringRevoker // not skipped
+	var rings []*ringRevoker // the rings that are not skipped
 	for i, r := range revokers {
 		rejection := rejections[i]
 		if rejection != nil && !p.requested.Force && p.listsKIDOf(&r.plan) {
@@ -90,8 +93,8 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	return out, err
 }
 
-// listsKIDOf reports whether p adds one of ring's kids to the revocation list. If it does not, an
-// earlier run already did.
+// listsKIDOf reports whether p adds any of the ring's suspect kids to the revocation list. If it
+// adds none, an earlier run has already added them.
 func (p *RevocationPlan) listsKIDOf(ring *RingRevocation) bool {
 	kids := ring.kids()
 	return slices.ContainsFunc(p.KIDs, func(k RevokedKID) bool { return slices.Contains(kids, k.KID) })
@@ -133,28 +136,30 @@ func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []RevokeOpti
 	allRings := p.requested.All && p.requested.Ring == ""
 	for i := range o.cfg.Rings {
 		name := o.cfg.Rings[i].Name
-		if allRings && !planned[name] { // unreadable, so left unchanged
+		if allRings && !planned[name] { // the ring was unreadable, so it was left unchanged
 			runs = append(runs, RevokeOptions{Ring: name, All: true, Rotate: p.requested.Rotate})
 		}
 	}
-	if len(p.requested.KIDs) > 0 && p.Incomplete != nil { // an unreadable ring may have them
+	if len(p.requested.KIDs) > 0 && p.Incomplete != nil { // an unreadable ring may have the requested kids
 		return append(runs, RevokeOptions{KIDs: p.requested.KIDs, Rotate: p.requested.Rotate})
 	}
-	if len(p.requested.KIDs) > 0 && len(missing) > 0 { // no ring has them
+	if len(p.requested.KIDs) > 0 && len(missing) > 0 { // no ring has the remaining kids
 		runs = append(runs, RevokeOptions{KIDs: missing})
 	}
 	if len(runs) > 0 {
 		return runs
 	}
-	// Only another site failed. Every run sends it the whole revocation list, so one ring suffices.
+	// The only failure was at another site. Every run sends the whole revocation list to the
+	// other sites, so repeating the run for one ring suffices.
 	if len(p.requested.KIDs) > 0 {
 		return []RevokeOptions{p.requested}
 	}
 	return []RevokeOptions{p.Rings[0].suspects(p.Rings[0].UpTo, p.requested.All)}
 }
 
-// suspects returns RevokeOptions for version and, if all is set, every earlier version. If this run
-// requires a new version, the next run accepts the one that this run added.
+// suspects returns the RevokeOptions that select the given version and, if all is set, every
+// earlier version. If this run requires a new signing version, the options let the next run
+// accept the one that this run added.
 func (r *RingRevocation) suspects(version int, all bool) RevokeOptions {
 	return RevokeOptions{Ring: r.Ring, Version: version, All: all, Rotate: r.Above > 0, Above: r.Above}
 }

@@ -18,14 +18,14 @@ import (
 type RevocationPlan struct {
 	KIDs    []RevokedKID // to add to the revocation list in Redis
 	Rings   []RingRevocation
-	AllKIDs []string // the complete resulting list, for the configuration
+	AllKIDs []string // the complete revocation list after this plan, to copy into the configuration
 	Notes   Notes
 	// Incomplete, if non-nil, describes what the plan omits: unreadable rings and suspect
 	// versions with unknown kids. [Operator.Revoke] includes it in its error.
 	Incomplete error
 	Unlisted   []string // requested kids that no readable ring has
-	// SkippedKIDs are requested kids that are not revoked, because access to Vault was denied
-	// and it is unknown whether another version can sign.
+	// SkippedKIDs are requested kids that the plan does not revoke, because access to Vault was
+	// denied and it is therefore unknown whether another version can sign.
 	SkippedKIDs []string
 
 	suspectKIDs []string // including those already revoked
@@ -35,19 +35,20 @@ type RevocationPlan struct {
 // A RingRevocation is the part of a RevocationPlan for one ring.
 type RingRevocation struct {
 	Ring            string
-	SuspectVersions []vaultkeys.KeyVersion // unknown kids are empty
+	SuspectVersions []vaultkeys.KeyVersion // a version's KID is empty if it is unknown
 	// UpTo is the highest suspect version. Vault can trim only the oldest versions, so all older
 	// versions are deleted too.
 	UpTo     int
 	Affected []AffectedVersion // listed versions to delete, invalidating their tokens
-	// Next is the expected signing version afterward. Early indicates that its publish_delay
-	// will not have elapsed, so some verifiers will not know it yet.
+	// Next is the version that is expected to sign after the revocation. Early indicates that
+	// publish_delay will not have elapsed for that version, so some verifiers will not know it yet.
 	Next  int
 	Early bool
 	// NeedsVersion indicates that no other version can sign, so the ring must be rotated first.
 	NeedsVersion bool
 	Steps        []Step
-	// Above, if nonzero, is a version that Next must exceed, in addition to the suspects.
+	// Above, if nonzero, is an additional lower bound for Next, which must then be greater than
+	// both Above and every suspect version.
 	Above int
 
 	state *ringState // at planning time
@@ -57,13 +58,13 @@ type RingRevocation struct {
 type AffectedVersion struct {
 	vaultkeys.KeyVersion
 	State   lifecycle.State
-	Suspect bool // false if it is only older than a suspect version
+	Suspect bool // false if the version is deleted only because it is older than a suspect one
 }
 
 // PlanRevoke plans a revocation. After an interrupted run, it plans only the remaining steps.
 func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*RevocationPlan, error) {
 	found, err := o.findSuspects(ctx, opts)
-	// Revoke whichever rings are readable. A kid can be revoked even if none is.
+	// Proceed with whichever rings are readable. A kid can be revoked even if no ring is readable.
 	canRevokeSome := len(found) > 0 || len(opts.KIDs) > 0
 	if err != nil && (errors.Is(err, ErrInvalidArgument) || !canRevokeSome) {
 		return nil, err
@@ -100,15 +101,15 @@ func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*Revocat
 	return p, nil
 }
 
-// isDenied reports whether err indicates a missing or rejected Vault token. The replicas have
-// their own credentials.
+// isDenied reports whether err indicates a missing or rejected Vault token. Such an error does
+// not affect the replicas, which have their own credentials.
 func isDenied(err error) bool {
 	kinds := []error{ErrNoToken, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
 
-// MissingPermissions returns the paths that p writes to but the token cannot. It returns an
-// error if the token cannot query its capabilities.
+// MissingPermissions returns the paths that p must write to but that the Vault token may not
+// write. It returns an error if the token cannot query its capabilities.
 func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (paths []string, err error) {
 	for i := range p.Rings {
 		for _, step := range p.Rings[i].Steps {
@@ -151,16 +152,16 @@ func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
 	state := ring.state
 	latest := state.Key.Latest
 	if p.requested.Above > 0 {
-		// An explicit Above takes precedence. Otherwise a rerun without Redis would add a second
-		// version.
+		// An explicit Above option takes precedence. Otherwise a rerun while Redis is unavailable
+		// would add a second version.
 		//
-		// A value beyond the latest version would rotate repeatedly. findInRing rejects that,
-		// except when the operator specifies kids.
+		// A value beyond the latest version would make the run rotate the ring repeatedly, so cap
+		// it. findInRing rejects such a value, but not when the operator specifies kids.
 		return min(p.requested.Above, latest)
 	}
 	if !r.isKnown() {
-		// A deleted version may be the signing version, and without Redis any existing
-		// replacement could be on the revocation list.
+		// The revocation may delete the signing version. Without Redis, any existing version that
+		// could replace it might be on the revocation list, so require a new version.
 		minimum, _ := ring.newMinimum(state, r.with(p.suspectKIDs)) // ring.Above is still 0
 		if minimum > state.Key.MinLive() {
 			p.Notes.add("ring %s: a new version signs next, because the revocation list is unavailable and could include a published version", ring.Ring)
@@ -203,8 +204,9 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 	}
 }
 
-// newMinimum returns the version to raise the ring's minimums to: the lowest listed version
-// above r.Above and every revoked version or, if there is none, the next version number.
+// newMinimum returns the version to raise the ring's minimums to. This is the lowest listed
+// version that is greater than both r.Above and every revoked version. If there is no such
+// version, it is the number that the next rotation will create.
 //
 // pending is false once Vault has deleted all suspect and revoked versions. revokedKIDs
 // supplements the revocation list in state, which is incomplete if Redis was unavailable.
@@ -227,8 +229,8 @@ func (r *RingRevocation) newMinimum(state *ringState, revokedKIDs []string) (min
 }
 
 // needsVersion reports whether revoking the kids would leave the ring unable to sign. Versions
-// older than a suspect can sign until they are deleted, but without Redis they may be
-// revoked too.
+// older than a suspect one can sign until they are deleted. If Redis is unavailable they do not
+// count, because they may be on the revocation list too.
 func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bool {
 	minimum, pending := r.newMinimum(state, revokedKIDs)
 	hasNewer := minimum <= state.Key.Latest
@@ -261,7 +263,8 @@ func (o *Operator) revocationSteps(state *ringState, minimum int) (steps []Step)
 	return append(steps, vaultStep(o.paths.Trim(ring), trim, fmt.Sprintf("versions below %d are permanently deleted", minimum)))
 }
 
-// minimums returns the parameters that raise both minimums to v in one atomic request.
+// minimums returns the parameters that raise min_encryption_version and min_decryption_version
+// to v in one atomic request.
 func minimums(state *ringState, v int) map[string]string {
 	to := map[string]string{}
 	if state.Key.MinEncryption < v {

@@ -16,7 +16,7 @@ import (
 )
 
 // successorTimeout bounds the rotation of rings that have no other usable version. It is short
-// because it delays revoking the suspect kids.
+// because the suspect kids are not revoked until that rotation finishes or times out.
 const successorTimeout = 5 * time.Second
 
 var errNoSuccessor = errors.New("no other version can sign, and none could be added")
@@ -39,8 +39,8 @@ type ringRevoker struct {
 }
 
 // ensureSuccessors rotates each ring that would otherwise be unable to sign. It returns one
-// error per ring, nil if the ring can be revoked. A timeout also yields nil, so that the kids
-// are still revoked within seconds.
+// error per ring, which is nil if the ring's keys can be revoked. A timeout also yields nil, so
+// that the kids are still revoked within seconds.
 //
 // The rotations run concurrently, because generating an RSA key takes seconds.
 func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) []error {
@@ -56,7 +56,8 @@ func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) [
 	return errs
 }
 
-// awaitSuccessor retries addSuccessor, whose first call returned err.
+// awaitSuccessor retries addSuccessor. err is the result of the first call, which the caller
+// has already made.
 func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 	for err != nil || r.rotating != nil {
 		if err != nil && (isRejection(err) || r.o.wait(ctx) != nil) {
@@ -95,7 +96,7 @@ func (r *ringRevoker) addSuccessor(ctx context.Context) error {
 }
 
 // isRejection reports whether err is a definite rejection by Vault or a proxy in front of it.
-// Otherwise Vault may have applied the request.
+// After any other error, Vault may have applied the request.
 func isRejection(err error) bool {
 	apiErr, ok := errors.AsType[*vaultapi.Error](err)
 	hasReason := ok && apiErr.Status != 0 && len(apiErr.Messages) > 0 // unlike a load balancer's 502
@@ -166,12 +167,12 @@ func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 	key := &state.Key
 	r.lastSeen = fmt.Sprintf("latest_version %d, min_encryption_version %d, min_decryption_version %d, min_available_version %d",
 		key.Latest, key.MinEncryption, key.MinDecryption, key.MinAvailable)
-	r.lowest = max(r.lowest, key.MinLive()) // a lagging standby may report less
+	r.lowest = max(r.lowest, key.MinLive()) // a lagging standby may report a lower minimum
 	return state, nil
 }
 
-// addRemoved logs and records versions. Vault stops listing them as soon as
-// min_decryption_version rises, before they are deleted.
+// addRemoved logs the given versions and adds them to r.removed. Vault stops listing a version
+// as soon as min_decryption_version rises above it, before the version is deleted.
 func (r *ringRevoker) addRemoved(versions []vaultkeys.KeyVersion) {
 	seen := func(v vaultkeys.KeyVersion) bool {
 		return slices.ContainsFunc(r.removed, func(other vaultkeys.KeyVersion) bool { return other.Version == v.Version && other.KID == v.KID })
@@ -191,7 +192,8 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	}
 	r.latest = latest
 	r.rotation = r.o.revocationSteps(state, latest+1)[0]
-	// Let the request outlive the wait: canceling it could make Vault lose the new key.
+	// Let the request continue even if the caller stops waiting: canceling it could make Vault
+	// lose the new key.
 	rotateCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.o.cfg.Timeout)
 	r.rotating = wait.Start(func() (int, error) {
 		defer cancel()
@@ -228,8 +230,9 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	r.added = number
 	r.o.markSuccessor(ctx, r.plan.Ring, number)
 	// From here on, only the new version or a concurrent revocation's successor may sign. An
-	// older version may have been revoked since planning, which the next round would miss if
-	// Redis failed. A lagging standby may also have hidden further, equally suspect versions.
+	// older version may have been revoked since planning, and the next round would miss that if
+	// Redis failed. In addition, a lagging standby may have hidden other versions that are just
+	// as suspect.
 	older := number - 1
 	for older > r.latest && r.o.isSuccessor(ctx, r.plan.Ring, older) {
 		older--
@@ -239,7 +242,7 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 }
 
 // freeStorage trims retired versions, which the revocation deletes anyway, and retries the
-// rotation. Vault stores all versions of a key in one entry, and returns 500 when it is full
+// rotation. Vault stores all versions of a key in one entry, and returns 500 if that entry is full
 // (https://developer.hashicorp.com/vault/docs/internals/limits).
 func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error {
 	apiErr, ok := errors.AsType[*vaultapi.Error](rotationErr)

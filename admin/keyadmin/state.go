@@ -17,7 +17,7 @@ import (
 
 // A ringState combines a ring as read from Vault with its metadata in Redis.
 type ringState struct {
-	*vaultkeys.KeyRead // Now comes from Vault's Date header, so it is up to a second early
+	*vaultkeys.KeyRead // its Now field comes from Vault's Date header, so it is up to a second behind
 
 	notes Notes
 
@@ -81,7 +81,7 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedList {
 	for kid, revocation := range listed {
 		revocation.At = zeroIfImplausible(revocation.At, o.cfg.Now())
 		isRing := func(ring vaultkeys.RingConfig) bool { return ring.Name == revocation.Ring }
-		if !slices.ContainsFunc(o.cfg.Rings, isRing) { // untrusted: another program may have written it
+		if !slices.ContainsFunc(o.cfg.Rings, isRing) { // the ring name is untrusted: another program may have written it
 			revocation.Ring = ""
 		}
 		r.redis[kid] = revocation
@@ -89,8 +89,8 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedList {
 	return r
 }
 
-// readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it records when
-// each version and minimum is first seen.
+// readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it records the
+// time at which it first sees each version and each new minimum version.
 func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
 	read, err := vaultkeys.ReadRing(ctx, o.cfg.Vault, o.paths, ring, o.cfg.Now)
 	if err != nil {
@@ -155,9 +155,9 @@ func (o *Operator) recordedDeactivation(ctx context.Context, state *ringState, v
 	return lifecycle.Estimate{At: state.notBefore(v, since, lifecycle.MinEncryptionVersion)}
 }
 
-// notBefore returns the recorded time at which a minimum rose to v, clamped to v's creation
-// time. A minimum cannot rise to a nonexistent version, so an earlier record is wrong or was
-// forged by someone with write access to Redis.
+// notBefore returns the recorded time at which a minimum rose to version v, or v's creation time
+// if that is later. A minimum cannot rise to a nonexistent version, so an earlier record is
+// wrong or was forged by someone with write access to Redis.
 //
 // A forged record can thus bring a retirement forward by at most the time between v's creation
 // and the moment the minimum was really raised. An attacker who also forges the replicas' max_ttl
@@ -182,12 +182,12 @@ func (o *Operator) reportedTTL(ctx context.Context, state *ringState) time.Durat
 	return reported
 }
 
-// computeKIDs derives the kids of an HS256 ring. A version keeps the kid recorded in Redis only
-// if Vault will not derive one.
+// computeKIDs derives the kids of an HS256 ring. The kid recorded in Redis is used for a version
+// only if Vault will not derive one.
 func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.Time) error {
 	for i := range state.ListedVersions {
 		v := &state.ListedVersions[i]
-		v.CreatedAt = zeroIfImplausible(v.CreatedAt, now) // also from Redis
+		v.CreatedAt = zeroIfImplausible(v.CreatedAt, now) // for HS256, this time comes from Redis too
 		recorded := v.KID
 		computed, err := o.computeKID(ctx, state, v.Version)
 		if err != nil {
@@ -215,8 +215,8 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 	return nil
 }
 
-// computeKID returns "" if the version is below min_encryption_version or the token cannot use
-// transit/hmac.
+// computeKID derives the kid of an HS256 version. It returns "" if the version is below
+// min_encryption_version or the Vault token cannot use transit/hmac.
 func (o *Operator) computeKID(ctx context.Context, state *ringState, version int) (string, error) {
 	if version < state.Key.MinEncryption {
 		return "", nil

@@ -7,15 +7,16 @@ import (
 )
 
 // A successor is a version added by a revocation. In an emergency, several operators may revoke
-// the same keys concurrently. Each run performs all its steps, since another may fail, but keeps
-// the others' recent successors, which are not suspect and may already have signed tokens.
+// the same keys concurrently. Each run performs all of its own steps, because the other runs may
+// fail. However, it keeps the successors that they have just added, which are not suspect and
+// may already have signed tokens.
 
-// successorGrace is how long other revocations spare a successor. After that, a revocation of all
-// versions is assumed to include it.
+// successorGrace is how long other revocations spare a successor. After that time, a request to
+// revoke all versions is assumed to include the successor.
 const successorGrace = 10 * time.Second
 
-// markSuccessor records version in Redis. Without the mark, concurrent runs would replace the
-// version with their own successors.
+// markSuccessor records in Redis that the given version is a successor. Without that mark,
+// concurrent runs would replace the version with their own successors.
 func (o *Operator) markSuccessor(ctx context.Context, ring string, version int) {
 	if o.cfg.OtherVault {
 		return
@@ -25,8 +26,8 @@ func (o *Operator) markSuccessor(ctx context.Context, ring string, version int) 
 	}
 }
 
-// isSuccessor reports whether version is marked as a successor. A version can be visible before
-// it is marked, so this polls for up to a second.
+// isSuccessor reports whether the given version is marked as a successor. A version can be
+// visible in Vault before it is marked, so isSuccessor polls for up to a second.
 func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bool {
 	if o.cfg.OtherVault {
 		return false

@@ -13,18 +13,19 @@ import (
 
 // RevokeOptions selects the keys to revoke: one version of a ring, specific kids, or all versions.
 type RevokeOptions struct {
-	// Ring and Version select one version. Ring may be empty if there is only one.
+	// Ring and Version select one version. Ring may be empty if only one ring is configured.
 	Ring    string
 	Version int
 	KIDs    []string // in any ring
-	// All selects every version of Ring, or of all rings, except another revocation's recent
-	// successors. With Version, it selects every version up to that one.
+	// All selects every version of the named ring, or of all rings if none is named. It spares
+	// the successors that another revocation has just added. If Version is set too, All selects
+	// every version up to that one.
 	All bool
-	// Rotate requires a new signing version, even if an existing one is usable. A version is
-	// new if it exceeds Above, which defaults to the latest version.
+	// Rotate requires a new signing version, even if an existing one is usable. A version counts
+	// as new if it is greater than the Above field, which defaults to the latest version.
 	Rotate bool
-	// Above is the latest version before an earlier run with Rotate. It makes a rerun accept the
-	// version that the earlier run added.
+	// Above is the version that was the latest before an earlier run with Rotate set. It makes a
+	// rerun accept the version that the earlier run added.
 	Above int
 	// Force revokes a kid even if Vault rejects the rotation, leaving the ring unable to sign.
 	Force bool
@@ -98,8 +99,8 @@ func (o *Operator) findSuspects(ctx context.Context, opts RevokeOptions) ([]Ring
 	return slices.DeleteFunc(found, hasNoSuspect), readErr
 }
 
-// findInRing returns the suspect versions of one ring. If opts lists kids, UpTo stays 0, because it
-// depends on which of them are verified.
+// findInRing returns the suspect versions of one ring. If opts lists kids, it leaves the UpTo
+// field at 0, because its value depends on which of those kids pass verifyKID.
 func (o *Operator) findInRing(ctx context.Context, state *ringState, opts RevokeOptions) (RingRevocation, error) {
 	ring := RingRevocation{Ring: state.Config.Name, UpTo: opts.Version, state: state}
 	switch {
@@ -122,9 +123,9 @@ func (o *Operator) findInRing(ctx context.Context, state *ringState, opts Revoke
 	return ring, nil
 }
 
-// byNumber returns the keys with the given version number. For an unlisted version, the kid
-// comes from the replicas' records or an earlier revocation. If they differ, Vault reused the
-// number, and both keys are suspect.
+// byNumber returns the keys with the given version number. If Vault does not list the version,
+// the kid comes from the replicas' records or an earlier revocation. If those sources disagree,
+// Vault reused the number, and both keys are suspect.
 func (state *ringState) byNumber(number int) []vaultkeys.KeyVersion {
 	if listed := state.Listed(number); listed != nil {
 		return []vaultkeys.KeyVersion{*listed}
@@ -150,8 +151,8 @@ func unlistedVersion(state *ringState, number int, kid string, source vaultkeys.
 	return vaultkeys.KeyVersion{Key: signer.Key{Ring: state.Config.Name, Version: number, KID: kid}, KIDFrom: source}
 }
 
-// byKID returns the versions with kid. If none is listed, it looks for a retired version in
-// earlier revocations and the replicas' records.
+// byKID returns the versions that have the given kid. If Vault lists no such version, byKID looks
+// for a retired one in earlier revocations and the replicas' records.
 func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	var out []vaultkeys.KeyVersion
 	for _, v := range state.ListedVersions {
@@ -173,11 +174,11 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	return nil
 }
 
-// dropUnverifiedKIDs removes kids that come only from Redis and could belong to another key:
-// another version has the same kid, or a ring is unreadable. An attacker with write access to
-// Redis could otherwise get an uncompromised key permanently revoked.
+// dropUnverifiedKIDs removes the kids that come only from Redis and could belong to another key,
+// either because another version has the same kid or because a ring is unreadable. An attacker
+// with write access to Redis could otherwise get an uncompromised key permanently revoked.
 //
-// The version stays suspect without its kid, unless it was selected only by that kid.
+// A version whose kid is removed stays suspect, unless it was selected only by that kid.
 func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, opts RevokeOptions) error {
 	var errs []error
 	var kept []vaultkeys.KeyVersion

@@ -20,7 +20,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A Secret is a newly created SecretID. ID must be written only to the host's file.
+// A Secret is a newly created SecretID. Its ID field is confidential, and must be written only
+// to the host's SecretID file.
 type Secret struct {
 	ID       string `json:"secret_id"`
 	Accessor string `json:"secret_id_accessor"`
@@ -191,8 +192,8 @@ type Login struct {
 }
 
 // Used reports whether l was obtained with secretID, by comparing metadata. The metadata
-// of a SecretID from [Create] is unique. SecretIDs created with the Vault CLI have none, so
-// a login with one of them matches all of them.
+// of a SecretID from [Create] is unique. SecretIDs created with the Vault CLI have no
+// metadata, so a login with any one of them matches every such SecretID.
 func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secretID.Metadata) }
 
 // Logins returns the current logins of role. Vault does not index them, so Logins looks up
@@ -232,8 +233,8 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, a
 
 const lookupPath = "auth/token/lookup-accessor"
 
-// canLookUp reports whether the caller may look up tokens. Only then does Vault report a
-// bogus accessor as invalid.
+// canLookUp reports whether the caller may look up tokens. It sends a bogus accessor, which
+// Vault reports as invalid only if the caller has that permission.
 func canLookUp(ctx context.Context, vault Vault) bool {
 	_, err := vault.Write(ctx, lookupPath, map[string]string{"accessor": "none"}, nil)
 	return isInvalidToken(err)

@@ -20,9 +20,9 @@ const (
 	othersSearch fs.FileMode = 0o001 // search permission on a directory
 )
 
-// worldAccessible reports whether a service running as any user has permission on path, an
-// absolute path. All users must have that permission and be able to search every ancestor,
-// and no ancestor may be hidden from the service.
+// worldAccessible reports whether the service has the given permission on an absolute path,
+// whichever user it runs as. All users must have that permission and be able to search every
+// ancestor directory, and no ancestor may be hidden from the service.
 //
 // The walk stops at base, a directory that the service must be able to reach anyway.
 func worldAccessible(permission fs.FileMode, path, base string) bool {
@@ -82,8 +82,9 @@ func groupsOf(u *user.User) (groups []int) {
 	return groups
 }
 
-// Become irreversibly switches the process to o, which then owns the files it writes and
-// limits the files it can read. It fails in containers that forbid changing the user.
+// Become irreversibly switches the process to the user o. From then on, the process creates
+// files owned by that user, and can read only what that user can read. Become fails in
+// containers that forbid changing the user.
 func (o Owner) Become() error {
 	if err := o.setIDs(); err != nil {
 		return fmt.Errorf("switching to user %d: %w", o.uid, err)

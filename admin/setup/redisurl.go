@@ -45,7 +45,8 @@ func (o *Options) redisServer() (redisServer, error) {
 	}
 	user := u.User.Username()
 	if user != "" && o.RedisPassword == "" {
-		// Keep the user out of the error: redis-cli reads SECRET@HOST as a password, so it may be one.
+		// Keep the user name out of the error. It may really be a password, because redis-cli
+		// reads the part before the @ as one.
 		return redisServer{}, optionErrorf("--redis: the user needs a password, but REDIS_PASSWORD is not set (`sudo -E` preserves it)")
 	}
 	return redisServer{scheme: u.Scheme, user: user, address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultRedisPort))}, nil

@@ -24,8 +24,8 @@ type mountData struct {
 }
 
 // checkMount checks that the transit engine logs no secrets unhashed. Any token with a
-// permission on the mount can read its settings, so it tries the issuer's token first, then
-// the operator's.
+// permission on the mount can read the mount's settings, so checkMount tries the issuer's
+// token first, then the operator's.
 func (c *checker) checkMount(ctx context.Context) error {
 	path := "sys/internal/ui/mounts/" + c.cfg.Setup.Mount
 	where := "sys/mounts/" + c.cfg.Setup.Mount + "/tune"
@@ -59,7 +59,7 @@ func (c *checker) checkMount(ctx context.Context) error {
 	return nil
 }
 
-// A leak is a secret that reaches the audit log if one of fields is unhashed.
+// A leak is a secret that reaches the audit log if any of the listed fields is unhashed.
 type leak struct {
 	fields      []string
 	description string // describes the secret
@@ -73,9 +73,9 @@ const (
 	expire     = "protect that log like the tokens until they expire, or revoke the versions that signed them (docs/vault.md)"
 )
 
-// checkUnhashedFields adds a finding for each leak among the fields listed in setting. Each
-// remedy overwrites the setting, so it omits the fields of all leaks; otherwise one remedy
-// would undo another.
+// checkUnhashedFields adds a finding for each leak that the given audit setting causes by
+// leaving fields unhashed. Each remedy overwrites the whole setting, so its new value omits the
+// fields of every leak; otherwise one remedy would undo another.
 func (c *checker) checkUnhashedFields(where, setting string, fields []string, leaks ...leak) {
 	harmless := slices.Clone(fields)
 	for _, leak := range leaks {

@@ -42,14 +42,14 @@ type Config struct {
 	// ConnectIssuer and ConnectKeeper, if set, open a second connection with the same
 	// credentials, to check that they are reusable.
 	ConnectIssuer, ConnectKeeper func() (transit.ReadWriter, error)
-	// Operator can read sys/audit; the NAME-auditor policy suffices. If it is nil, the audit
-	// devices are reported as unchecked.
+	// Operator is a connection that can read sys/audit; the NAME-auditor policy suffices. If it
+	// is nil, the audit devices are reported as unchecked.
 	Operator transit.ReadWriter
 	// Setup is the `signet vault init` configuration to check against. Name, Mount, MACKey
 	// and ConfigPath are required.
 	Setup vaultinit.Config
-	// WithoutSignatures tests the permission to sign without signing. `signet serve` sets it,
-	// because each of a replica's signatures must have an issuance record.
+	// WithoutSignatures tests the permission to sign without creating a signature. `signet serve`
+	// sets it, because each of a replica's signatures must have an issuance record.
 	WithoutSignatures bool
 	// ClockSkew is the maximum offset between this host's clock and Vault's. It is required.
 	ClockSkew time.Duration

@@ -199,8 +199,8 @@ func verification(r *vaultkeys.RingConfig, version int) body {
 	}
 }
 
-// versionText formats version, using "1" if it is unknown (0). "0" would mean the latest
-// version, which the policy must deny.
+// versionText formats a version number, using "1" if the version is unknown (0). To Vault, "0"
+// would mean the latest version, and the policy must deny such a request.
 func versionText(version int) string { return strconv.Itoa(max(1, version)) }
 
 // checkDerivation checks that the issuer can derive only Signet's label, and only with a
@@ -218,9 +218,9 @@ func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
 	return c.expectDenied(ctx, id, path, "derive values other than the refresh token secret", attempts)
 }
 
-// derivation returns a request for [impossibleVersion], so that Vault does not return the
-// HMAC, which may be the refresh token secret. Otherwise the check would be
-// indistinguishable from an attack in Vault's audit log.
+// derivation returns an HMAC request for the given label. The request names [impossibleVersion],
+// so that Vault does not return the HMAC, which may be the refresh token secret. A check that
+// obtained that secret would be indistinguishable from an attack in Vault's audit log.
 func derivation(label string) body {
 	return body{
 		"input":       base64.StdEncoding.EncodeToString([]byte(label)),
@@ -248,8 +248,8 @@ func (c *checker) expectAllowed(ctx context.Context, id *identity, path string, 
 }
 
 // expectDenied adds a finding unless the policy denies every attempt. A request that Vault
-// rejects for another reason counts as allowed. misuse describes what such requests would
-// permit. Root tokens are skipped, because they are already reported.
+// rejects for another reason counts as allowed. The misuse argument describes what such
+// requests would permit. Root tokens are skipped, because they are already reported.
 func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse string, attempts []attempt) error {
 	if id.isRoot() {
 		return nil
@@ -278,7 +278,8 @@ func (c *checker) excessPermissionRemedy(id *identity) string {
 		c.cfg.vaultInit("--narrow-policies"), id.Policy, id.Login.Kind())
 }
 
-// try sends a write. A batch can fail with status 200, so it also checks the item's result.
+// try sends a write request. A batch item can fail although the response has status 200, so try
+// also checks the item's result.
 func (id *identity) try(ctx context.Context, path string, in any) error {
 	var out struct {
 		Results []struct {
@@ -301,10 +302,10 @@ func (id *identity) try(ctx context.Context, path string, in any) error {
 
 func join(all []string) string { return strings.Join(all, ", ") }
 
-// ProbeText is what the check has Vault sign, with the reference [ProbeReference]. It
-// contains spaces and no dot, so it is not a JWS signing input (RFC 7515 section 5.1) and
-// its signature is useless as a token. It must never change, because auditors recognize the
-// check's signatures by it.
+// ProbeText is the text that the check asks Vault to sign, with [ProbeReference] as the
+// reference. It contains spaces and no dot, so it is not a JWS signing input (RFC 7515 section
+// 5.1) and its signature is useless as a token. The text must never change, because auditors
+// use it to recognize the check's signatures.
 const (
 	ProbeText      = "signet vault check: never a token"
 	ProbeReference = "signet-vault-check"

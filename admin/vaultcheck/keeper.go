@@ -56,7 +56,8 @@ func (c *checker) checkKeeperReads(ctx context.Context, id *identity) error {
 	return nil
 }
 
-// checkKeeperRotates checks the keeper's capabilities, because a real rotation would add a version.
+// checkKeeperRotates checks that the keeper may rotate each ring. It only queries the keeper's
+// capabilities, because a real rotation would add a version.
 func (c *checker) checkKeeperRotates(ctx context.Context, id *identity) error {
 	var paths []string
 	for _, r := range c.cfg.Setup.Rings {
@@ -73,8 +74,8 @@ func (c *checker) checkKeeperRotates(ctx context.Context, id *identity) error {
 	return nil
 }
 
-// checkKeeperRaisesMinimums sends the requests that raise each minimum. Capabilities would not reveal
-// which parameters the policy allows.
+// checkKeeperRaisesMinimums checks that the keeper may raise each minimum version. It sends real
+// requests, because a capability query would not reveal which parameters the policy allows.
 func (c *checker) checkKeeperRaisesMinimums(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		for _, raise := range []struct {
@@ -109,8 +110,9 @@ func (c *checker) checkKeeperCannotSign(ctx context.Context, id *identity) error
 	return nil
 }
 
-// checkKeeperCannotWeakenKeys checks that the keeper is denied the flags that allow exporting or
-// deleting a key. It only writes false to flags that are already false, so it is harmless.
+// checkKeeperCannotWeakenKeys checks that the keeper may not set the flags that allow exporting or
+// deleting a key. The check is harmless, because it only writes false to flags that are already
+// false.
 func (c *checker) checkKeeperCannotWeakenKeys(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		d, found := c.keys[r.Name]

@@ -20,9 +20,9 @@ type permission struct {
 
 // impossibleVersion is a version that no key reaches, so a request for it tests the policy
 // without any effect. Vault returns 403 if the policy denies it, and otherwise rejects the
-// version. This holds for minimums
-// (https://developer.hashicorp.com/vault/api-docs/secret/transit#update-key-configuration),
-// HMACs and signatures (HMACKey and SignWithOptions in sdk/helper/keysutil/policy.go).
+// version. This holds for requests that set a minimum version
+// (https://developer.hashicorp.com/vault/api-docs/secret/transit#update-key-configuration), and
+// for HMAC and signing requests (HMACKey and SignWithOptions in sdk/helper/keysutil/policy.go).
 const impossibleVersion = 999_999_999
 
 // hashes lists Vault's hash algorithms. Vault also signs at paths like transit/sign/web/sha2-512

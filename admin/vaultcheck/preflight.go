@@ -27,7 +27,7 @@ type Preflight struct {
 // sequential requests.
 const preflightTimeout = 30 * time.Second
 
-// NewPreflight returns a Preflight that runs check on the replica's own connection.
+// NewPreflight returns a Preflight that runs the given check on the replica's own connection.
 func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics prometheus.Registerer) *Preflight {
 	check.Issuer = conn
 	check.WithoutSignatures = true

@@ -17,12 +17,13 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// NeedsCredentials reports whether l needs a new RoleID and SecretID, because either file
-// is missing or empty, Vault rejects them, or they belong to another deployment. connect
-// must authenticate with l, and policy is the policy that its token should have.
+// NeedsCredentials reports whether l needs a new RoleID and SecretID. It does if either file is
+// missing or empty, if Vault rejects the credentials, or if they belong to another deployment.
+// The connect function must authenticate with l, and policy names the policy that the resulting
+// token should have.
 //
-// It returns false if Vault is unreachable, since the credentials may be valid, and if no
-// SecretID file is configured.
+// NeedsCredentials returns false if Vault is unreachable, since the credentials may be valid.
+// It also returns false if no SecretID file is configured.
 func (l Login) NeedsCredentials(ctx context.Context, policy string, connect func() (transit.ReadWriter, error)) bool {
 	if l.SecretIDFile == "" {
 		return false
@@ -57,8 +58,8 @@ func missingOrEmpty(file string) bool {
 	return len(bytes.TrimSpace(text)) == 0
 }
 
-// belongsToOtherDeployment reports whether policies lacks policy (e.g. signet-issuer) but
-// includes another deployment's counterpart (e.g. shop-issuer).
+// belongsToOtherDeployment reports whether a token's policies lack the expected policy (e.g.
+// signet-issuer) but include another deployment's counterpart (e.g. shop-issuer).
 func belongsToOtherDeployment(policies []string, policy string) bool {
 	if slices.Contains(policies, policy) {
 		return false
@@ -111,7 +112,8 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 			return err
 		})
 		if err != nil {
-			// Best effort: an unused SecretID would block a retry with a corrected issuer.
+			// Destroy the unused SecretID if possible. It records the issuer URL, so it would block
+			// a retry with a corrected URL.
 			_ = secretid.Destroy(ctx, c.vault, role, secret.Accessor)
 			return fmt.Errorf("writing %s: %w", path, err)
 		}

@@ -44,12 +44,12 @@ type Config struct {
 	Rings  []vaultkeys.RingConfig // at least one; only name, algorithm and RSA bits are used
 	JWTs   []JWTKey               // keys of the profiles under jwts
 	MACKey string                 // refresh token MAC key; defaults to NAME-refresh
-	// Issuer and Keeper describe how each identity authenticates. A Keeper without a method
-	// inherits the issuer's if that is AppRole or Keeper.Bound is set, and otherwise gets
-	// no role.
+	// Issuer and Keeper describe how each identity authenticates. If Keeper has no method, it
+	// inherits the issuer's, provided that the issuer uses AppRole or Keeper.Bound is set.
+	// Otherwise Run creates no role for the keeper.
 	Issuer, Keeper Login
-	// DedicatedMount indicates that only Signet uses the transit engine. Run then has Vault
-	// log [UnhashedRequestKeys] unhashed.
+	// DedicatedMount indicates that only Signet uses the transit engine. Run then configures
+	// Vault to log [UnhashedRequestKeys] unhashed.
 	DedicatedMount bool
 
 	// What Run may do to an existing deployment.
@@ -67,9 +67,9 @@ type Config struct {
 	// Credentials to write on this host.
 
 	// CredentialsDir and KeeperCredentialsDir receive the role_id and a new secret_id of
-	// the issuer and the keeper, and are created with mode 0700. If one is empty, the report
-	// only explains how to obtain the credentials. They must differ, because anyone who
-	// reads both can both sign and rotate keys.
+	// the issuer and the keeper, and are created with mode 0700. If a path is empty, the report
+	// only explains how to obtain those credentials. The directories must differ, because anyone
+	// who can read both sets of credentials can sign tokens as well as rotate keys.
 	CredentialsDir, KeeperCredentialsDir string
 	// Host, if set, is recorded in the metadata of new SecretIDs.
 	Host string

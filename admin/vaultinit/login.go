@@ -172,8 +172,8 @@ type Identity struct {
 	Setting string // the configuration section for Login
 
 	dir        string // where to write credentials, if anywhere
-	defaultDir string // suggested if neither dir nor the configuration has one
-	flagPrefix string // of the identity's `signet vault init` flags
+	defaultDir string // suggested directory if neither dir nor the configuration names one
+	flagPrefix string // prefix of the identity's `signet vault init` flags
 }
 
 // Identities returns the issuer and the keeper, in that order.
@@ -201,10 +201,10 @@ func (id *Identity) Flag() string {
 
 // role returns the request body that creates the identity's role. Lifetimes are in seconds.
 //
-//   - The default policy is omitted: Vault renders that template on every request, which
-//     halves signing throughput.
+//   - Vault's "default" policy is omitted. It is a template that Vault renders on every
+//     request, which halves signing throughput.
 //   - Tokens are service tokens, because batch tokens cannot be renewed or revoked.
-//   - Uses are unlimited, because every signature counts as one.
+//   - The number of uses is unlimited, because every signature counts as a use.
 //   - Tokens last at most a day, to limit the value of a stolen one; Signet renews and logs
 //     in again in time. token_period is 0, because periodic tokens can be renewed forever.
 func (id *Identity) role() map[string]any {

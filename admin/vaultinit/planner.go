@@ -105,8 +105,9 @@ type mount struct {
 	} `json:"config"`
 }
 
-// isMounted reports whether table (sys/mounts or sys/auth) has a mount at path, and adds a
-// problem if its type is not vaultType. setting is the configuration key that holds path.
+// isMounted reports whether the given table (sys/mounts or sys/auth) has a mount at path. It adds
+// a problem if the mount's type is not vaultType. The setting argument names the configuration
+// key that holds the path.
 func (p *planner) isMounted(ctx context.Context, table, path, vaultType, setting string) (bool, error) {
 	var mounts map[string]mount
 	if err := p.read(ctx, table, &mounts); err != nil {
@@ -154,8 +155,9 @@ func (p *planner) transitEngine(ctx context.Context) (step, error) {
 // (https://developer.hashicorp.com/vault/api-docs/system/mounts#tune-mount-configuration).
 var UnhashedRequestKeys = []string{"input", "reference", "key_version"}
 
-// auditTuning returns the step that has Vault log [UnhashedRequestKeys] unhashed. It affects
-// every key of the engine, including other teams', so it requires [Config.DedicatedMount].
+// auditTuning returns the step that configures Vault to log [UnhashedRequestKeys] unhashed. The
+// setting affects every key of the engine, including other teams' keys, so the step requires
+// [Config.DedicatedMount].
 func (p *planner) auditTuning(ctx context.Context) (step, error) {
 	path := "sys/mounts/" + p.cfg.Mount + "/tune"
 	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(UnhashedRequestKeys, ", ")}

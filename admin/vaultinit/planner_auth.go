@@ -82,11 +82,11 @@ func (l Login) configureCommand() string {
 }
 
 // enableAppRole enables an AppRole auth method and disables its user lockout. After several
-// failed logins, the lockout would block every host that shares the RoleID, and it is
-// unnecessary because SecretIDs cannot be guessed.
+// failed logins, the lockout would block every host that shares the RoleID. The lockout is also
+// unnecessary, because SecretIDs cannot be guessed.
 //
-// Earlier releases' operator policy denies the second request. The lockout then stays
-// enabled, and [Login.LockoutAdvice] explains how to disable it.
+// The operator policy of earlier releases denies the request that disables the lockout. The
+// lockout then stays enabled, and [Login.LockoutAdvice] explains how to disable it.
 func (p *planner) enableAppRole(ctx context.Context, l Login) error {
 	if err := p.write(ctx, "sys/"+l.Path(), map[string]string{"type": AppRole, "description": "Signet"}); err != nil {
 		return err
@@ -150,9 +150,9 @@ func (p *planner) role(ctx context.Context, id Identity) (step, error) {
 	return out, nil
 }
 
-// mergeRole copies the operator's choices from stored into role: shorter token lifetimes,
-// and any field that role leaves unset, such as the workload. It reports whether the two
-// still differ.
+// mergeRole copies the operator's choices from the stored role into the desired one: shorter
+// token lifetimes, and any field that the desired role leaves unset, such as the workload. It
+// reports whether the two roles still differ.
 func mergeRole(role, stored map[string]any) (differs bool) {
 	maxTTL := seconds(role["token_max_ttl"])
 	if storedMaxTTL := seconds(stored["token_max_ttl"]); storedMaxTTL != 0 {

@@ -49,7 +49,8 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 // checkMountChange reports whether the issuer's stored policy places the deployment's keys
 // in a transit engine other than the configured one, and adds a problem if so.
 //
-// [Config.NewKeys] skips the check. So does [Config.Fresh], which policySteps handles.
+// The check is skipped if [Config.NewKeys] or [Config.Fresh] is set. For a fresh configuration,
+// policySteps reports the conflict instead.
 func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err error) {
 	if p.cfg.NewKeys || p.cfg.Fresh {
 		return false, nil
@@ -99,8 +100,8 @@ func (p *planner) policy(policy Policy, stored string) step {
 	return out
 }
 
-// keyOperatorStep returns the step that creates the key operator policy. Operators own an
-// existing policy, so the step only notes which rings it does not cover.
+// keyOperatorStep returns the step that creates the key operator policy. Once that policy exists,
+// it belongs to the operators, so the step only notes which rings the policy does not cover.
 func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
 	policy, err := KeyOperator(*p.cfg)
 	if err != nil {
@@ -162,7 +163,8 @@ func pathRegexp(pattern string) *regexp.Regexp {
 	return regexp.MustCompile(expression)
 }
 
-// lostPaths returns the paths in before that after lacks, except those that no replica needs:
+// lostPaths returns the paths that the old policy text (before) has and the new one (after)
+// lacks. It omits the paths that no replica needs:
 //
 //   - wildcard paths, which Signet never writes
 //   - with [Config.NewKeys], paths of the previous transit engine

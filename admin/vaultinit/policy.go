@@ -30,7 +30,7 @@ var policyTemplates = template.Must(template.ParseFS(templates, "templates/*.tmp
 var (
 	currentTemplates = []string{"issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl"}
 	// equivalentTemplates are released templates that differ from the current ones only in
-	// comments. Run leaves their policies in place.
+	// comments. Run does not update a policy that was rendered from one of them.
 	equivalentTemplates = []string{"issuer.1.hcl.tmpl", "keeper.1.hcl.tmpl", "auditor.2.hcl.tmpl"}
 	// outdatedTemplates are released templates with different rules. Run updates their policies.
 	outdatedTemplates = []string{"auditor.1.hcl.tmpl"}
@@ -77,9 +77,10 @@ func KnownPolicies(cfg Config) (all []Policy, err error) {
 	return all, nil
 }
 
-// earlierLists returns list and the nonempty lists that it may have grown from, assuming that
-// operators added any number of elements at one end, or one in the middle. Trying all subsets
-// would be too costly, because hashing each policy takes a Vault request.
+// earlierLists returns the given list and the nonempty lists that it may have grown from. It
+// assumes that operators added either any number of elements at one end, or a single element in
+// the middle. Trying all subsets would be too costly, because hashing each policy takes a Vault
+// request.
 func earlierLists[T any](list []T) (all [][]T) {
 	if len(list) > 0 {
 		all = append(all, list)
@@ -144,9 +145,10 @@ func label(text string) []string {
 // IssuerRules returns the rules for the requests that signqueue and vaultkeys send to a
 // ring. Every parameter that affects how Vault signs is pinned.
 //
-// Signet signs in batches. Asymmetric rings also allow a single "input", which grants
-// nothing more and lets an operator compare both request forms. For HS256, the only single
-// input allowed is [vaultkeys.KIDLabel], whose HMAC yields a version's kid.
+// Signet signs in batches. For asymmetric rings, the rules also allow a request with a single
+// "input", which grants nothing more and lets an operator compare both request forms. For HS256,
+// the only "input" allowed outside a batch is [vaultkeys.KIDLabel], whose HMAC yields a
+// version's kid.
 func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	p := transit.ParamsOf(r.Algorithm, r.RSABits)
 	batch := param{name: "batch_input", optional: true}
@@ -221,9 +223,10 @@ func (r rule) Required() string {
 
 func (r rule) Allowed() string { return table(r.Params, func(p param) []string { return p.values }) }
 
-// Denied denies the empty string for every pinned parameter. Allowed is not enough, because
-// Vault (vault/acl.go) splits a value at commas and finds nothing to reject in an empty
-// one. Transit would then use its default: the latest version, SHA-256, PSS or unhashed input.
+// Denied returns the table that denies the empty string for every pinned parameter. The table of
+// allowed values is not enough, because Vault (vault/acl.go) splits a value at commas and finds
+// nothing to reject in an empty value. Transit would then use the parameter's default: the
+// latest version, SHA-256, PSS or unhashed input.
 func (r rule) Denied() string {
 	fixed := slices.DeleteFunc(slices.Clone(r.Params), func(p param) bool { return len(p.values) == 0 })
 	return table(fixed, func(param) []string { return []string{""} })

@@ -19,8 +19,8 @@ import (
 type ReadAfterWriteClient struct {
 	transit.ReadWriter
 
-	// created holds the write time of each path, which also covers the paths below it. The
-	// empty path covers all of Vault.
+	// created holds the time at which each path was written. An entry also covers the paths
+	// below it, and the empty path covers all of Vault.
 	created   map[string]time.Time
 	lastWrite time.Time
 }
@@ -64,7 +64,7 @@ func (c *ReadAfterWriteClient) retry(ctx context.Context, path string, send func
 func (c *ReadAfterWriteClient) mayLag(path string, err error) bool {
 	switch {
 	case errors.Is(err, vaultapi.ErrNotMounted), hasMessage(err, "no mount entry found"):
-		return c.isNew(path) || time.Since(c.lastWrite) < maxStandbyLag // a mount is created under another path
+		return c.isNew(path) || time.Since(c.lastWrite) < maxStandbyLag // a mount is created by writing to a different path
 	case errors.Is(err, vaultapi.ErrLoginRejected), errors.Is(err, vaultapi.ErrPermissionDenied):
 		// The standby may lack the SecretID or the new token. Retrying cannot trigger the
 		// AppRole lockout, because the connection sends rejected credentials only twice.

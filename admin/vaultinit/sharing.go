@@ -45,8 +45,8 @@ func (p *planner) checkSharing(ctx context.Context) error {
 // recordedIssuers returns the SecretIDs of id's role that record an issuer.
 //
 // It omits the SecretID that this host already holds, so that a failed run can be retried
-// with a corrected issuer. It returns nothing if the token may not list SecretIDs, which
-// early versions of the operator policy do not allow.
+// with a corrected issuer. It returns nothing if the token may not list SecretIDs, as is the
+// case with early versions of the operator policy.
 func (p *planner) recordedIssuers(ctx context.Context, id Identity) ([]secretid.Info, error) {
 	if id.Login.Method != AppRole {
 		return nil, nil

@@ -154,7 +154,7 @@ var plainValue = regexp.MustCompile(`^(\w[\w.:/-]*|\[?"\w[\w.:/-]*"\]?)$`)
 //   - for a body of plain values, `vault write PATH NAME=VALUE ...`
 //   - otherwise, `vault write PATH -` with the JSON body on stdin
 //
-// It assumes that in has at least one nonempty value and no nulls.
+// It assumes that the request body has at least one nonempty value and no nulls.
 func (rec *commandRecorder) Write(_ context.Context, path string, in, _ any) (meta vaultapi.Meta, err error) {
 	rec.stored[path] = in
 	if name, ok := strings.CutPrefix(path, "sys/policies/acl/"); ok {

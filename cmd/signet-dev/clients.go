@@ -42,8 +42,8 @@ func (s settings) clientsFile(jwksURL string) (string, error) {
 }
 
 // withIDsAsSecrets rewrites a clients file so that each client authenticates with its ID as
-// the secret instead of its production credentials. It keeps only the issuers of federated
-// users and points them at jwksURL, so signet contacts no external host.
+// the secret instead of its production credentials. Of the file's issuers, it keeps only those
+// of federated users. It points them at jwksURL, so that signet contacts no external host.
 //
 // Each client stays on its original line, so signet's messages match the file at path.
 func (s settings) withIDsAsSecrets(path string, text []byte, jwksURL string) (string, error) {
@@ -117,8 +117,8 @@ func (s settings) checkRing(client *strictyaml.Map) {
 		fmt.Sprintf("add it with the algorithm from your signet.yaml: %s=%s,%s=ALGORITHM", ringsVariable.name, strings.Join(all, ","), name))
 }
 
-// openClients loads the clients file. Unlike signet, which skips invalid clients, it fails
-// on them.
+// openClients loads the clients file. It fails if any client is invalid, whereas signet would
+// skip that client.
 func (s settings) openClients(cfg *config.Config) (*clients.Registry, error) {
 	registry, err := clients.Open(clients.Config{
 		Path:        cfg.Clients.File,

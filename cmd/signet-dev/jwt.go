@@ -127,8 +127,8 @@ func (h *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (
 	return input + "." + base64.RawURLEncoding.EncodeToString(signature), nil
 }
 
-// validToken returns the default header and claims for iss, a JSON value. A nil iss means
-// Signet.
+// validToken returns the default header and claims of a token from the issuer iss, which is a
+// JSON value. If iss is nil, the issuer is Signet.
 func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, claims map[string]any) {
 	now := time.Now()
 	header = map[string]any{"alg": key.Algorithm, "kid": key.KID, "typ": "at+jwt"}

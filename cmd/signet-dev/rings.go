@@ -22,8 +22,8 @@ type ring struct {
 // keyType returns the ring's transit key type, or "" if the algorithm is unknown.
 func (r ring) keyType() string { return transit.ParamsOf(r.algorithm, r.rsaBits).KeyType }
 
-// readRings returns the listed rings or, without a list, the ring that `signet init` would
-// create.
+// readRings returns the rings listed in the environment. If none are listed, it returns the ring
+// that `signet init` would create.
 func readRings(getenv func(string) string) ([]ring, error) {
 	list, algorithm, rsaBits := getenv(ringsVariable.name), getenv(algorithmVariable.name), getenv(rsaBitsVariable.name)
 	if list == "" {

@@ -41,7 +41,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 	fmt.Fprintf(&b, "vault: {address: %q, insecure: true, auth: {method: token, token: {env: %s}}}\n", "http://"+vault, vaultTokenVariable)
 	fmt.Fprintf(&b, "redis: {addresses: [%q], insecure: true, timeout: 1s}\n", redis)
 	b.WriteString("rings:\n")
-	for _, r := range s.rings { // the maximum max_ttl allows any client ttl
+	for _, r := range s.rings { // use the highest permitted max_ttl, so that any client's ttl is valid
 		size := ""
 		if r.rsaBits != 0 {
 			size = fmt.Sprintf("rsa_bits: %d, ", r.rsaBits)

@@ -60,8 +60,8 @@ func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any has no records")
 }
 
-// expandSeen expands the patterns in --seen and checks that the files exist. They are read
-// last, so a missing file would otherwise be reported only at the end of the run.
+// expandSeen expands the patterns in --seen and checks that the files exist. Those files are read
+// last, so a missing one would otherwise be reported only at the end of the run.
 func (o *comparisonOptions) expandSeen() (err error) {
 	o.seen, err = expandGlobs("seen", o.seen)
 	if err != nil {
@@ -248,8 +248,8 @@ func readAccepted(path string) (accepted map[string]reconcile.Acceptance, file *
 	return reconcile.ParseAccepted(string(text)), &logmerge.File{File: path, SHA256: hex.EncodeToString(hash[:])}, nil
 }
 
-// configFile returns the configuration's path and hash, so that readers can compare it with
-// their own. It returns nil if there is no file.
+// configFile returns the configuration file's path and hash, so that readers of the result can
+// compare the file with their own copy. It returns nil if there is no file.
 func configFile(cfg *config.Config) *logmerge.File {
 	if cfg.Path() == "" {
 		return nil

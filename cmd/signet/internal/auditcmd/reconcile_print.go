@@ -9,8 +9,8 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// writeComparison prints the verdict, up to limit timeline rows and the summary. If all is
-// set, it also lists every finding with its request IDs.
+// writeComparison prints the verdict, the timeline (at most limit rows) and the summary. If all
+// is set, it also lists every finding with its request IDs.
 func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
 	writeVerdict(t, &r.Summary)
 	t.Row()

@@ -142,8 +142,8 @@ func addHash(source *report.SourceFile) error {
 	return err
 }
 
-// readKeys passes the state of the rings and of the non-ring keys in others to collector. If a
-// key cannot be read, the report falls back to the origin and ages in Vault's log.
+// readKeys passes the state of each ring, and of the given other keys, to the collector. If a key
+// cannot be read, the report takes its origin and its versions' ages from Vault's log instead.
 func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.Key, collector *report.Collector) {
 	cfg := login.Config
 	if err := login.Connect(ctx, 0); err != nil {

@@ -146,7 +146,7 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	return nil
 }
 
-// matches applies the cheap filters. Those that need the fully decoded record are in
+// matches applies the cheap filters. The filters that need the fully decoded record are in
 // matchesFully.
 func (o *tokensOptions) matches(r *records.Record) bool {
 	if o.ring != "" && string(r.Ring) != o.ring {
@@ -168,8 +168,8 @@ func (o *tokensOptions) matchesFully(r *audit.Record) bool {
 	return hasSubject && hasAudience
 }
 
-// tokenWriter returns functions that print one token and finish the output, or nil for an
-// unknown format. It streams, because there may be millions of tokens.
+// tokenWriter returns two functions: add prints one token, and finish ends the output. Both are
+// nil if the format is unknown. The output is streamed, because there may be millions of tokens.
 func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcome string), finish func()) {
 	columns := []string{"time", "jti", "client", "subject", "audience", "ring", "key_version", "expires", "outcome"}
 	switch format {

@@ -203,7 +203,7 @@ func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error
 }
 
 // keySource returns the source of the verification keys: --jwks if set, and otherwise Vault.
-// It returns nil if there is neither that flag nor a configured ring.
+// It returns nil if the flag is not set and no ring is configured.
 func (o *traceOptions) keySource(login *cli.OperatorLogin) (trace.KeySource, error) {
 	if o.jwks == "" {
 		return vaultKeySource(login), nil
@@ -304,8 +304,8 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	return subjects, nil
 }
 
-// loadConfig falls back to a configuration with just the default mount if --config is not
-// set and no file is readable, because an auditor may have only the logs.
+// loadConfig loads the configuration. An auditor may have only the logs, so if --config is not
+// set and no file is readable, it returns a configuration with just the default mount.
 func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	cfg, err := config.Load(o.configPath)
 	if cmd.Flags().Changed("config") {

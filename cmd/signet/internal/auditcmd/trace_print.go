@@ -120,8 +120,8 @@ func signedFor(r *trace.Report) string {
 // describeRevocation returns a clause for the first event that invalidated the token, or "" if
 // there is none.
 //
-// An event that precedes issuance can only have revoked the session. The clause mentions that
-// too, because no token should be issued for a revoked session.
+// An event from before the token was issued can only have revoked its session. The clause
+// mentions such an event too, because no token should be issued for a revoked session.
 func describeRevocation(r *trace.Report) string {
 	var issued time.Time // zero without a record, so that every event counts
 	// A retried signature has several records; use the last.
@@ -145,7 +145,7 @@ func describeRevocation(r *trace.Report) string {
 	return sessionRevoked
 }
 
-// formatDelay formats d in seconds, or like "2m5s" from two minutes up.
+// formatDelay formats d in seconds or, if it is at least two minutes, in the form "2m5s".
 func formatDelay(d time.Duration) string {
 	if d < 2*time.Minute {
 		return fmt.Sprintf("%.0f s", d.Seconds())
@@ -277,8 +277,8 @@ func writeLineage(t cli.Table, steps []trace.Step) {
 	t.Row()
 }
 
-// grantOf returns the token's grant, plus the login if it came from an external identity
-// provider.
+// grantOf returns the token's grant. If the user logged in at an external identity provider, it
+// also identifies that login.
 func grantOf(r *trace.Record) string {
 	if r.FromIssuer == "" {
 		return r.Grant

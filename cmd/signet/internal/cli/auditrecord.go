@@ -21,7 +21,7 @@ import (
 // WriteAuditRecord records that a command changed something or tried to. The caller sets the
 // affected subject, ring or sessions in r, and passes the command's error, if any.
 //
-// Command records go to a separate file next to audit.file. If it cannot be written, the
+// Command records go to a separate file next to audit.file. If that file cannot be written, the
 // record is printed to stderr instead: in an emergency, the work matters more than its record.
 func WriteAuditRecord(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr error) {
 	_, name, _ := strings.Cut(cmd.CommandPath(), " ") // drop "signet"

@@ -57,8 +57,9 @@ func nearestCommands(group *cobra.Command, typo string) (names []string) {
 	return names
 }
 
-// flagError turns a flag parsing error into a usage error. A mistyped command is reported
-// instead, because it makes all of the intended command's flags unknown.
+// flagError turns a flag parsing error into a usage error. If the command itself was mistyped,
+// flagError reports that instead, because the typo makes all of the intended command's flags
+// unknown.
 func flagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
 		return rejectUnknownCommand(cmd, args)

@@ -27,8 +27,8 @@ func completeRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.Sh
 	return cfg.RingNames(), cobra.ShellCompDirectiveNoFileComp
 }
 
-// configToComplete returns the path of the configuration, or of the first if there are
-// several.
+// configToComplete returns the path of the configuration file. If --config was given several
+// times, it returns the first path.
 func configToComplete(cmd *cobra.Command) string {
 	flag := cmd.Flags().Lookup("config")
 	if flag == nil || !flag.Changed { // `signet client new` has no such flag

@@ -31,8 +31,8 @@ func AddSitesFlag(cmd *cobra.Command, sites *[]string) {
 	cmd.Flags().Lookup("config").DefValue = `"` + LocalConfig + `"` // keep --help from showing a list in brackets
 }
 
-// Mutating annotates commands that change a deployment. They tell the user when they fall
-// back to [InstalledConfig].
+// Mutating is the annotation for commands that change a deployment. Such commands tell the user
+// when they fall back to [InstalledConfig].
 var Mutating = map[string]string{"mutating": "yes"}
 
 // findConfig applies [defaultConfig] unless --config was given. Long-running services are
@@ -75,8 +75,8 @@ func runsService(cmd *cobra.Command) bool {
 	return false
 }
 
-// ForEachSite calls do with each site's configuration path and joins the errors. It continues
-// after a failure, because a site may be unreachable in an emergency.
+// ForEachSite calls the given function with each site's configuration path and joins the errors.
+// It continues after a failure, because a site may be unreachable in an emergency.
 func ForEachSite(configs []string, do func(path string) error) error {
 	var errs []error
 	for _, path := range configs {

@@ -98,7 +98,8 @@ func (f *Format) Set(text string) error {
 // Type implements [pflag.Value].
 func (f *Format) Type() string { return "string" }
 
-// Show prints result as JSON, or prints the table that fill produces.
+// Show prints the result in the selected format: as JSON, or as the table that the fill function
+// produces.
 func (f *Format) Show(cmd *cobra.Command, result any, fill func(Table)) error {
 	if *f == FormatJSON {
 		return EncodeJSON(cmd.OutOrStdout(), result)

@@ -46,8 +46,8 @@ var errNotConfirmed = errors.New("not confirmed; no changes were made")
 // a new one.
 func IgnoreBrokenPipe() { signal.Ignore(syscall.SIGPIPE) }
 
-// Confirm prompts the user to type want and fails on any other input. It does not prompt with
-// --yes. It also calls [IgnoreBrokenPipe] to protect the work that follows.
+// Confirm prompts the user to type the word given as want, and fails on any other input. With
+// --yes, it does not prompt. It also calls [IgnoreBrokenPipe] to protect the work that follows.
 func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, question, want string) error {
 	IgnoreBrokenPipe()
 	if err := OutputError(out); err != nil { // the plan never reached the user

@@ -37,8 +37,9 @@ func noArgs(cmd *cobra.Command, args []string) error {
 }
 
 // applyDefaults sets up the behavior shared by cmd and its descendants. Command groups print
-// their help. Other commands reject arguments unless they set Args, report missing flags as
-// usage errors, locate their configuration and complete --ring.
+// their help. Every other command rejects positional arguments unless it sets Args. It also
+// reports missing flags as usage errors, locates its configuration and offers completions for
+// --ring.
 func applyDefaults(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
 		applyDefaults(child)

@@ -17,9 +17,9 @@ import (
 // client is waiting for a token.
 const CheckTimeout = 10 * time.Second
 
-// ServiceLogins lets a command test Signet's own Vault credentials. open returns a connection
-// that authenticates in the background. The caller must call cleanup, which revokes the
-// resulting tokens.
+// ServiceLogins lets a command test Signet's own Vault credentials. The open function returns a
+// connection that authenticates in the background. The caller must call cleanup, which revokes
+// the resulting tokens.
 func ServiceLogins(cmd *cobra.Command, v config.Vault) (open func(config.Auth) (*vaultapi.Conn, error), cleanup func()) {
 	ctx := cmd.Context()
 	workCtx, cancel := context.WithCancel(ctx)

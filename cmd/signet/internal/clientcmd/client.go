@@ -109,9 +109,9 @@ To rotate an existing client's secret, use "signet client secret".`,
 	return cmd
 }
 
-// createClient prints the client's entry and, unless it has another credential, a new secret.
-// If file is set, the entry is added to it first, so that no secret is printed if the write
-// fails.
+// createClient prints the client's entry and, unless the client has another credential, a new
+// secret. If a file is given, the entry is first added to that file, so that no secret is printed
+// if the write fails.
 func createClient(cmd *cobra.Command, entry clients.Entry, file string, format cli.Format) error {
 	var secret, hash, header string
 	if len(entry.Assertions)+len(entry.Certificates) == 0 {

@@ -95,8 +95,9 @@ func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 	return uses, nil
 }
 
-// edit removes the old secrets from the file and returns the previous hashes, newest last. If
-// reviewed is not nil, the hashes must match those that the user reviewed.
+// edit removes the old secrets from the file and returns the hashes that it held before, newest
+// last. If the user has reviewed the secrets (reviewed is not nil), edit fails unless the file
+// still holds the same hashes.
 func (r *secretRemoval) edit(dryRun bool, reviewed *secretUses) (before []string, err error) {
 	err = editClients(r.file, r.id, func(path, text string) (changed string, err error) {
 		changed, before, err = clients.DropOldSecrets(path, text, r.id)

@@ -84,7 +84,7 @@ redis: {addresses: ["`+d.Redis.Addr()+`"], insecure: true}
 }
 
 // ReadCommandRecords checks that the file at path holds one intact chain of command
-// records, and returns those for event.
+// records, and returns the records of the given event.
 func ReadCommandRecords(t *testing.T, path string, event audit.Event) (found []audit.Record) {
 	t.Helper()
 	schematest.Check(t, filetest.Read(t, path))

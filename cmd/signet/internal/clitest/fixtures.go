@@ -41,8 +41,8 @@ func Respond(status int, body string) http.HandlerFunc {
 	}
 }
 
-// FakeVault starts a fake Vault with no mounts. It is sealed for the first sealedFor requests,
-// and then accepts the token "operators" in the namespace "team".
+// FakeVault starts a fake Vault with no mounts. It reports being sealed for the given number of
+// requests, and then accepts the token "operators" in the namespace "team".
 func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.Int32) {
 	t.Helper()
 	requests = &atomic.Int32{}

@@ -54,8 +54,8 @@ Exit codes: 0 success or nothing to do, 1 failed or rejected, 2 usage error.`,
 	return cmd
 }
 
-// keysOptions holds the flags of list, rotate, retire and trim. list uses only --config and
-// --ring.
+// keysOptions holds the flags of the list, rotate, retire and trim subcommands. The list
+// subcommand uses only --config and --ring.
 type keysOptions struct {
 	cli.PlanOptions
 	configPath string
@@ -233,7 +233,7 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
 	k.printRemoved(plan.Ring, plan.Removed)
 	incomplete := len(plan.Removed) == 0 && !plan.RetryAt.IsZero()
 	if incomplete {
-		// `signet keys retire` could only raise min_encryption_version, because the old
+		// So far, `signet keys retire` has only raised min_encryption_version, because the old
 		// versions' tokens must expire first. Plan again to learn the retirement time,
 		// which depends on when the minimum was raised.
 		next, err := makePlan(ctx, k.operator)

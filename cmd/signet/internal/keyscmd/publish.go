@@ -83,8 +83,8 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 	return nil
 }
 
-// fetch ignores the discovery document's jwks_uri, which may point at the mirror instead of the
-// replica.
+// fetch downloads the discovery document and the JWKS from --from. It ignores the document's
+// jwks_uri, which may point at the mirror instead of the replica.
 func (o *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
 	issuer, set, err = jwkscopy.Read(func(name string) ([]byte, error) {
 		// The documents are public, so no bearer token is needed.

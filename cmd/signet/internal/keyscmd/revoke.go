@@ -282,8 +282,8 @@ func revokedKIDsYAML(kids []string) string {
 // retryCommands returns the commands that finish a revocation, one per line, each prefixed with
 // the shell variable assignments in env.
 //
-// yesFlag is " --yes" if the user has already confirmed. Without it, the first of several pasted
-// commands would prompt and consume the second as its input.
+// yesFlag is " --yes" if the user has already confirmed. Without that flag, the first of several
+// pasted commands would prompt and consume the second as its input.
 func retryCommands(env string, sites []string, remaining []keyadmin.RevokeOptions, yesFlag string) string {
 	var configs strings.Builder
 	for _, site := range sites {

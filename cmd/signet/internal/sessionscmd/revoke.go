@@ -75,7 +75,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 		return err
 	}
 	defer s.redis.Close() //nolint:errcheck // write errors were already reported
-	var plan, word string // the user must type word to confirm
+	var plan, word string // word is what the user must type to confirm
 	if len(o.sids) > 0 {
 		plan = "This revokes the following sessions, if they are active: " + strings.Join(o.sids, ", ")
 		word = o.sids[0]
@@ -124,7 +124,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 	return nil
 }
 
-// revoke revokes the selected sessions and returns their number. more reports that the count is
+// revoke revokes the selected sessions and returns their number. If more is true, that number is
 // incomplete.
 func (s *sessions) revoke(ctx context.Context, o *revokeOptions) (n int, more bool, err error) {
 	if len(o.sids) == 0 {

@@ -38,8 +38,8 @@ type initOptions struct {
 	dryRun bool
 	ticket bool // print a script for the team that runs Vault
 
-	// answers reads from the terminal, and is nil unless the user was prompted. An interactive
-	// user must also confirm the Vault plan.
+	// answers reads the user's input from the terminal. It is nil unless the user was prompted
+	// for a setting, in which case the user must also confirm the Vault plan.
 	answers *bufio.Reader
 }
 

@@ -154,8 +154,8 @@ func setWorkload(l *vaultinit.Login, boundTo string, a *config.Auth) error {
 }
 
 // vaultInit implements `signet vault init` and records the attempt, unless it is a dry run.
-// A dry run prints a script instead of a plan if the token is missing or denied, or Vault is
-// unavailable.
+// A dry run prints a script instead of a plan if the token is missing, if Vault denies it access,
+// or if Vault is unavailable.
 func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration) error {
 	ctx := login.Cmd.Context()
 	o.Out = login.Cmd.OutOrStdout()

@@ -93,8 +93,8 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 }
 
 // reportViolations turns the violations in err into findings, since a configuration error is
-// not a failure of the command. It uses problem and remedy for an extra finding that says
-// Vault was not checked. Any other error is returned unchanged.
+// not a failure of the command. It adds one more finding, with the given problem and remedy, to
+// say that Vault was not checked. Any other error is returned unchanged.
 func reportViolations(err error, problem, remedy string) (vaultcheck.Report, error) {
 	invalid, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
@@ -174,9 +174,9 @@ func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultchec
 	return report, nil
 }
 
-// secretIDExpiryNotes returns a note if the SecretID configured at setting expires soon.
-// This is not a finding, because some roles issue SecretIDs that last only a few days.
-// expiry is zero for a SecretID that never expires.
+// secretIDExpiryNotes returns a note if the SecretID under the given configuration setting expires
+// soon. This is not a finding, because some roles issue SecretIDs that last only a few days. A
+// zero expiry means that the SecretID never expires.
 func secretIDExpiryNotes(setting, command string, expiry, now time.Time) (notes []string) {
 	if !vaultapi.SecretIDExpiresSoon(expiry, now) {
 		return nil

@@ -111,8 +111,8 @@ func (o *secretIDRevocation) planText(role string, n int) string {
 	}
 }
 
-// lockedOutHosts returns the hosts that have a SecretID in ids but none in others. It skips
-// SecretIDs without a host name, because it cannot tell who uses them.
+// lockedOutHosts returns the hosts that lose a SecretID in ids and keep none among the others. It
+// skips SecretIDs without a host name, because it cannot tell who uses them.
 func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	for _, id := range ids {
 		host := id.Host()

@@ -27,8 +27,8 @@ func (r *tokenRequest) validateCertificate() error {
 	return nil
 }
 
-// presentCertificate makes client, which must come from [tlsutil.NewClient], authenticate
-// with the current contents of --cert and --key.
+// presentCertificate configures the client to authenticate with the current contents of --cert
+// and --key. The client must come from [tlsutil.NewClient].
 func (r *tokenRequest) presentCertificate(client *http.Client) error {
 	pair, err := tlsutil.LoadPair(r.certFile, cmp.Or(r.keyFile, r.certFile))
 	if err != nil {

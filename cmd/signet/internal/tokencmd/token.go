@@ -115,8 +115,9 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
 
 // keepFresh writes a token to out and renews it before it expires, until ctx is done.
 //
-// Until the first success it retries only outages, because the command line may be wrong. After
-// that it retries every error, because an operator may fix whatever changed.
+// Until the first success, it retries only after an outage, because any other error may mean that
+// the command line is wrong. After that it retries after every error, because an operator may fix
+// whatever changed.
 func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 	ctx := cmd.Context()
 	written := false
@@ -307,7 +308,7 @@ func (r *tokenRequest) credential(ctx context.Context) (string, error) {
 }
 
 // readCredential reads the client secret or the assertion. The default Kubernetes token may be
-// meant for another audience, such as the API server, and must then not be sent to Signet.
+// meant for another audience, such as the API server. In that case it must not be sent to Signet.
 func (r *tokenRequest) readCredential() (string, error) {
 	if r.secretFile != "" {
 		secret, err := config.Secret{File: r.secretFile}.Read()
@@ -324,7 +325,8 @@ func (r *tokenRequest) readCredential() (string, error) {
 	return credential, nil
 }
 
-// readAssertion also accepts a platform response that contains the JWT, such as GitHub's.
+// readAssertion reads the JWT from the assertion file. The file may also hold a platform's
+// response that contains the JWT, such as GitHub's.
 func (r *tokenRequest) readAssertion() (string, error) {
 	file := config.Secret{File: r.assertionFile}
 	text, err := file.ReadLines()
