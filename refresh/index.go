@@ -28,7 +28,7 @@ func entryOf(sid string, score float64) entry {
 }
 
 // maxCreateDelay is the longest a login takes between writing its index entry and its record.
-// An older entry without a record is an orphan.
+// An entry that is older than this and has no record is an orphan.
 const maxCreateDelay = time.Minute
 
 // errEmptyLifetime indicates that the requested expiry has already passed on the Redis clock,
@@ -37,9 +37,11 @@ const maxCreateDelay = time.Minute
 var errEmptyLifetime = errors.New("the session would expire before it starts")
 
 // addToIndexes adds a session to its client's and subject's indexes, and returns its creation
-// and expiry times. In a cluster the indexes may be on nodes with different clocks, so both
-// entries use the time of the client's node. That may be in the future for the subject's
-// node, but RevokeAll still covers the session because it never sets a revoked-before time
+// and expiry times.
+//
+// In a cluster, the two indexes may be on nodes with different clocks, so both entries use the
+// time of the node that holds the client's index. On the other node, that time may be in the
+// future. RevokeAll still covers the session, because it never sets a revoked-before time
 // earlier than the newest entry.
 func (s *Store) addToIndexes(ctx context.Context, sid string, session *Session) (start, expiry int64, err error) {
 	maxExpiry := int64(maxTime)
@@ -76,11 +78,13 @@ type indexResult struct {
 	sample        []entry // random other entries, for prune
 }
 
-// addToIndex adds a session that starts at begin, or at the current Redis time if begin is 0,
-// and expires after Config.Absolute or at maxExpiry, whichever is sooner. Times are in ms.
+// addToIndex adds a session to o's index. The session starts at the time given by begin, or at
+// the current Redis time if that is 0. It expires after Config.Absolute or at maxExpiry,
+// whichever is sooner. Times are in ms.
 //
-// If the Redis clock was set back, a revoked-before time can be in the future. It must not
-// affect a login that happened after the revocation, so the start is moved past it.
+// If the Redis clock was set back, a revoked-before time can be in the future. A login that
+// happens after the revocation must not be affected, so the session's start is moved past
+// that time.
 func (s *Store) addToIndex(ctx context.Context, o Owner, revokedBefores []string, sid string, begin, maxExpiry int64) (indexResult, error) {
 	keys := append([]string{s.keyspace.index(o)}, revokedBefores...)
 	reply := s.run(ctx, indexScript, keys, sid, s.cfg.Absolute.Milliseconds(), maxExpiry, begin)
@@ -118,13 +122,13 @@ func parseIndexResult(cmd *redis.Cmd) (parsed indexResult, err error) {
 	return parsed, nil
 }
 
-// prune removes orphans among the few entries sampled at each login, which is enough to keep
-// the index proportional to the number of active sessions. It ignores errors, since later
-// logins prune again.
+// prune removes the orphans among the few index entries that were sampled during a login. Doing
+// this at each login keeps the index's size proportional to the number of active sessions.
+// Errors are ignored, since later logins prune again.
 func (s *Store) prune(ctx context.Context, o Owner, added indexResult) {
 	// Skip sessions created within the idle timeout, which are probably still active. The new
-	// session's start stands in for the current time; if a future revoked-before time moved
-	// it, the only cost is a few extra lookups.
+	// session's start stands in for the current time. If a future revoked-before time has
+	// delayed that start, the only cost is a few extra lookups.
 	idle := s.cfg.Idle.Milliseconds()
 	recent := func(e entry) bool { return e.start >= added.start-idle }
 	old := slices.DeleteFunc(added.sample, recent)
@@ -196,8 +200,8 @@ func hashed(name string) string {
 
 func hashTag(name string) string { return "{" + hashed(name) + "}" }
 
-// index returns the key of o's index. If o has both a subject and a client, that is the
-// subject's index, which spans all clients, because pairs have no index of their own.
+// index returns the key of o's index. A subject and client pair has no index of its own, so if
+// o has both, the result is the subject's index, which spans all clients.
 func (k keyspace) index(o Owner) string {
 	if o.Subject == "" {
 		return string(k) + "c:" + hashTag(o.ClientID)
@@ -216,8 +220,8 @@ func (k keyspace) revokedBefore(o Owner) string {
 	}
 }
 
-// revokedBefores returns the three revoked-before keys that apply to a session: the
-// subject's, the client's and the pair's. Both fields of o must be set.
+// revokedBefores returns the three revoked-before keys that apply to a session: one for its
+// subject, one for its client and one for the two combined. Both fields of o must be set.
 func (k keyspace) revokedBefores(o Owner) []string {
 	return append(k.clientRevokedBefores(o), k.revokedBefore(Owner{Subject: o.Subject}))
 }

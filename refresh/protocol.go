@@ -43,8 +43,8 @@ type verdict struct {
 
 var errMalformedResult = errors.New("unexpected script result from Redis")
 
-// evaluate runs protocol.lua on a's token. Mode "check" is read-only, "commit" rotates the
-// token, and "end" revokes the session for reuse or rollback. The script documents each
+// evaluate runs protocol.lua on the attempt's token. Mode "check" is read-only, "commit" rotates
+// the token, and "end" revokes the session for reuse or rollback. The script documents each
 // mode's extra arguments.
 func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...any) (verdict, error) {
 	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // the zero Time is negative
@@ -76,9 +76,9 @@ func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...
 	return v, nil
 }
 
-// retryOnLostResponse runs call, which must be idempotent, and retries once if there is no
-// response, because a client that misses its new token loses its session. It does not retry
-// Redis errors such as OOM, READONLY or NOREPLICAS, which would only recur.
+// retryOnLostResponse calls the given function, which must be idempotent. It retries once if
+// Redis does not respond, because a client that misses its new token loses its session. It does
+// not retry after Redis errors such as OOM, READONLY or NOREPLICAS, which would only recur.
 func retryOnLostResponse(call func() (verdict, error)) (v verdict, retried bool, err error) {
 	v, err = call()
 	_, fromServer := errors.AsType[redis.Error](err)

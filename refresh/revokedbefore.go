@@ -101,8 +101,9 @@ func parseRevokedBefore(get *redis.StringCmd) (int64, error) {
 	return at, err
 }
 
-// filterRevoked drops the sessions covered by a revoked-before time. It acts as if change had
-// not been applied, which lets RevokeAll count the sessions that were active before its update.
+// filterRevoked drops the sessions covered by a revoked-before time. It acts as if the given
+// change had not been applied, which lets RevokeAll count the sessions that were active before
+// its update.
 func (s *Store) filterRevoked(ctx context.Context, sessions []Session, change revokedBeforeChange) ([]Session, error) {
 	if len(sessions) == 0 {
 		return nil, nil
@@ -136,13 +137,14 @@ type AccessToken struct {
 // Denied reports whether an access token has been revoked. On error, the caller must not
 // accept the token.
 //
-// A token with a session is denied if the record is missing, corrupt, revoked or expired, or
-// a revoked-before time covers the session. A token without one is denied if it was issued no
-// later than its subject's or client's revoked-before time, allowing for clock skew.
+// A token with a session is denied if the session's record is missing, corrupt, revoked or
+// expired, or if a revoked-before time covers the session. A token without a session is denied
+// if it was issued no later than its subject's or client's revoked-before time, allowing for
+// clock skew.
 //
-// A token obtained by exchange (RFC 8693) for another client's session is also subject to the
-// exchanging client's revoked-before time. Revoking that client thus invalidates the tokens it
-// holds without preventing new exchanges for the same session.
+// A client can obtain a token for another client's session by token exchange (RFC 8693). Such a
+// token is also subject to the exchanging client's revoked-before time. Revoking that client
+// thus invalidates the tokens it holds without preventing new exchanges for the same session.
 func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err error) {
 	defer s.measure("denied", s.cfg.Now(), &err)
 	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}

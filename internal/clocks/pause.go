@@ -29,8 +29,8 @@ const (
 	resumeWindow = 5 * time.Second
 )
 
-// NewPauseDetector returns a PauseDetector, which the caller must Run. Like time.Now, now
-// must be monotonic.
+// NewPauseDetector returns a PauseDetector, which the caller must Run. The now function must
+// be monotonic, as time.Now is.
 func NewPauseDetector(now func() time.Time) *PauseDetector { return &PauseDetector{now: now} }
 
 // Run watches for pauses until ctx is done. It always returns nil.
@@ -44,7 +44,7 @@ func (d *PauseDetector) Run(ctx context.Context) error {
 }
 
 // RecentlyResumed reports whether a pause of at least two seconds ended within the last
-// five. A forward step of the wall clock also counts as a pause.
+// five seconds. A forward step of the wall clock also counts as a pause.
 func (d *PauseDetector) RecentlyResumed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// TargetURL joins base, a server URL with no trailing slash, and an HTTP request target,
-// dropping the query.
+// TargetURL appends an HTTP request target, without its query, to a base URL. The base URL
+// must not end in a slash.
 //
 // It escapes #, which servers treat as part of the path but which starts a fragment in a
 // URL. Otherwise /files/a#/../b would match /files/a, and a captured proof for that file
@@ -68,9 +68,9 @@ func normalizePath(path string) string {
 	return b.String()
 }
 
-// isUnreserved reports whether percent-encoding c makes no difference (RFC 3986 section
-// 2.3). It includes three extra characters that some client libraries decode in htu but
-// send encoded.
+// isUnreserved reports whether c means the same with or without percent-encoding (RFC 3986
+// section 2.3). It also accepts three extra characters, which some client libraries decode in
+// the htu claim but leave encoded in the request.
 func isUnreserved(c byte) bool {
 	const unreserved, decodedByClients = "-._~", ":@,"
 	isLetter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'

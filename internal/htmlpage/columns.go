@@ -54,8 +54,9 @@ func (c *Columns) bar(i int) (x, width string) {
 // datesHeight is the space for the date labels below a plot.
 const datesHeight = 24
 
-// addDates labels the time axis at height y. Up to three columns are all labeled. Beyond
-// that it labels the first and last, plus the middle one if there are at least seven.
+// addDates labels the time axis at height y. If there are at most three columns, it labels
+// them all. Otherwise it labels the first and last, and also the middle one if there are at
+// least seven columns.
 func (p *Plot) addDates(c *Columns, y int) {
 	addDate := func(i int, x, anchor string) {
 		p.Texts = append(p.Texts, Text{X: x, Y: y, Anchor: anchor, Class: "soft", Text: c.Starts[i].Format(c.ShortLayout)})

@@ -155,8 +155,8 @@ type AgeItem struct {
 }
 
 // Ages draws a horizontal bar for each of the first twelve items, with a tick at the item's
-// limit. A vertical line labeled limitName marks commonLimit. Ages returns nil if there are
-// no items.
+// own limit. It marks the common limit with a vertical line, labeled limitName. Ages returns
+// nil if there are no items.
 func Ages(id, title string, items []AgeItem, commonLimit time.Duration, limitName string) *Plot {
 	const (
 		maxRows   = 12

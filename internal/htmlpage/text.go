@@ -176,7 +176,8 @@ func (f Field) Classes() string {
 }
 
 // hasLongWord reports whether text has a word, such as a hash or a path, that may have to be
-// broken for its table to fit. Allowing that in every cell would split ordinary words.
+// broken across lines for its table to fit. Allowing such breaks in every cell would split
+// ordinary words too.
 func hasLongWord(text string) bool {
 	const maxWord = 16
 	return slices.ContainsFunc(strings.Fields(text), func(word string) bool { return len(word) > maxWord })

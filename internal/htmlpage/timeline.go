@@ -121,7 +121,7 @@ func (t *Timeline) scale() scale {
 	return s
 }
 
-// position returns the x position of at in percent, clamped to the scale.
+// position returns the x position of the given time in percent, clamped to the scale.
 func (s scale) position(at time.Time) float64 {
 	i, found := slices.BinarySearchFunc(s, at, func(p scalePoint, at time.Time) int { return p.at.Compare(at) })
 	switch {

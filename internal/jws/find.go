@@ -67,9 +67,9 @@ func scanToken(text string) (token string, length int) {
 	return header + "." + payload + "." + signature, length + signatureLen
 }
 
-// scanSignature returns the possibly wrapped signature at the start of text. A following
-// line continues the signature only if the preceding lines are full and the result has a
-// valid length for algorithm.
+// scanSignature returns the signature at the start of text, which may be wrapped over several
+// lines. A later line continues the signature only if the preceding lines are of full length
+// and the joined signature has a valid length for the given algorithm.
 func scanSignature(text, algorithm string) (signature string, length int) {
 	match := tokenLine.FindStringSubmatch(text)
 	signature, length = match[1], len(match[1])
@@ -101,8 +101,8 @@ var signatureSizes = map[string][]int{
 
 var rsaSizes = []int{256, 384, 512}
 
-// ValidSignatureLength reports whether a base64url signature has a length that algorithm
-// can produce.
+// ValidSignatureLength reports whether a base64url signature has a length that the given
+// algorithm can produce.
 func ValidSignatureLength(signature, algorithm string) bool {
 	return slices.ContainsFunc(signatureSizes[algorithm], func(size int) bool {
 		return base64.RawURLEncoding.EncodedLen(size) == len(signature)

@@ -32,8 +32,8 @@ type jwk struct {
 	CertificateSHA256 string `json:"x5t#S256,omitempty"`
 }
 
-// stringList also accepts a bare string, which is how Janssen and one C# library encode a
-// single-element list.
+// A stringList is a JSON array of strings. It also accepts a bare string, which is how the
+// Janssen identity server and one C# library encode a single-element list.
 type stringList []string
 
 func (l *stringList) UnmarshalJSON(value []byte) error {

@@ -74,9 +74,9 @@ type handler struct {
 	canWait func(*slog.Record) bool
 }
 
-// JSON returns a handler that writes JSON lines at or above level. canWait reports whether
-// a record may be buffered. Any other record flushes w, because the process may be about to
-// exit.
+// JSON returns a handler that writes records at or above the given level as JSON lines. The
+// canWait function reports whether a record may stay in the buffer. After any other record,
+// the handler flushes w, because the process may be about to exit.
 func JSON(w *Writer, level slog.Leveler, canWait func(*slog.Record) bool) slog.Handler {
 	return &handler{Handler: slog.NewJSONHandler(sanitizer{w}, &slog.HandlerOptions{Level: level}), writer: w, canWait: canWait}
 }

@@ -13,9 +13,9 @@ import (
 const (
 	// prefixPattern matches the prefix of a client secret (sgc_) or refresh token (sgr_).
 	prefixPattern = `(sg[cr]_)`
-	// bodyPattern matches the rest of a complete secret, at least 43 characters. Requiring
-	// 40 of them rules out a chance match inside a base64url SHA-256 hash, such as a kid
-	// or a record's prev.
+	// bodyPattern matches the rest of a complete secret, which is at least 43 characters long.
+	// Requiring 40 characters rules out a chance match inside a base64url SHA-256 hash, such as
+	// a kid or the prev field of an issuance record.
 	bodyPattern = `[\w-]{40,}`
 	masked      = "${1}..."
 )
@@ -34,16 +34,17 @@ func MaskSecrets(text string) string {
 	return partialSecret.ReplaceAllString(completeSecret.ReplaceAllString(text, masked), masked)
 }
 
-// JSON sanitizes encoded JSON: it masks complete secrets and escapes DEL, C1 and
-// bidirectional controls, which JSON encoders leave as they are. It returns line itself if
-// nothing needs to change, and never modifies it.
+// JSON sanitizes a line of encoded JSON. It masks complete secrets, and it escapes the DEL, C1
+// and bidirectional control characters, which JSON encoders leave as they are. It never
+// modifies its argument, and returns the same slice if nothing needs to change.
 //
 // The escaping applies to the decoded value, not just its encoding: U+202E becomes a string
 // that decodes to the six characters \u202e. The result therefore survives a log shipper that
 // re-encodes it, and auditors of any release can still recompute a shipped record's hash.
 func JSON(line []byte) []byte { return sanitize(line, `\\u%04x`) }
 
-// Text sanitizes a plain string. The result equals encoding s, applying [JSON] and decoding.
+// Text sanitizes a plain string. The result is the same as that of encoding s as JSON, passing
+// it to the [JSON] function and decoding it again.
 func Text(s string) string { return string(sanitize([]byte(s), `\u%04x`)) }
 
 func sanitize(text []byte, escapeFormat string) []byte {

@@ -3,8 +3,8 @@
 // and writes dominate the cost of small commands, both here and in Redis, so batching
 // raises throughput. A lone caller pays an extra 20 µs per command.
 //
-// A command is sent immediately if few round trips are in flight. Otherwise it is queued
-// and sent with the rest of the queue when one completes.
+// A command is sent immediately if few round trips are in flight. Otherwise it is queued,
+// and sent with the rest of the queue when a round trip completes.
 //
 // go-redis's own AutoPipeline is experimental and ignores the deadlines of queued callers.
 package redispipe
@@ -57,12 +57,13 @@ func New(client redis.UniversalClient, log *slog.Logger) *Client {
 // command's error. If the connection breaks, every command that has no error yet gets the
 // connection error, even if Redis executed it.
 //
-// Process itself only fails with ctx's error, when the commands were not sent or the
-// responses did not arrive in time. The commands may then still be in use and must not be
-// read.
+// The only error that Process itself returns is ctx's, when the commands were not sent or the
+// responses did not arrive in time. The commands may then still be in use, so the caller must
+// not read them.
 //
-// As in go-redis, canceling ctx after the commands are sent has no effect until its
-// deadline, so a caller gets the responses even if its own client has disconnected.
+// As in go-redis, once the commands are sent, Process ignores the cancellation of ctx and
+// honors only its deadline. A caller therefore gets the responses even if its own client has
+// disconnected.
 func (c *Client) Process(ctx context.Context, cmds ...redis.Cmder) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -185,7 +186,7 @@ func (c *Client) sendAll() {
 }
 
 // dequeue removes and returns the next batch, oldest call first, dropping canceled calls.
-// If it returns none, it has decremented c.senders and the sender must exit.
+// If it returns no calls, it has decremented c.senders and the sender must exit.
 func (c *Client) dequeue() (calls []*call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -214,8 +215,8 @@ func (c *Client) dequeue() (calls []*call) {
 	return calls
 }
 
-// send performs one round trip, using the latest deadline among calls. Process enforces
-// the earlier ones.
+// send performs one round trip, using the latest of the calls' deadlines. Process enforces
+// the earlier deadlines.
 func (c *Client) send(calls []*call) {
 	cmds := calls[0].cmds
 	if len(calls) > 1 { // copy, since appending could write into a caller's slice
@@ -272,8 +273,8 @@ func setMissingErrors(cmds []redis.Cmder, err error) {
 	}
 }
 
-// batchContext returns a context with the latest deadline among calls, or with no deadline
-// if any call lacks one. It is shared, so it carries none of the callers' values.
+// batchContext returns a context with the latest of the calls' deadlines, or with no deadline
+// if any call lacks one. The context is shared, so it carries none of the callers' values.
 func batchContext(calls []*call) (context.Context, context.CancelFunc) {
 	var latest time.Time
 	for _, cl := range calls {

@@ -30,7 +30,7 @@ func (f *findings) warn(problem, remedy string) {
 // warnUnknown warns that the server hides a setting, as managed Redis services often do.
 func (f *findings) warnUnknown(what, remedy string) { f.warn("Redis does not report "+what, remedy) }
 
-// at attributes the findings to the cluster node or Sentinel at address.
+// at attributes the findings to the cluster node or Sentinel with the given address.
 func (f findings) at(address string) []finding.Finding {
 	for i := range f {
 		f[i].Where = "redis " + address
@@ -115,8 +115,9 @@ func unreachable(err error, remedy string) finding.Finding {
 }
 
 // certificateRemedy returns the remedy for a server certificate error, or "" for any other
-// error. An IP address that is not among the configured addresses must have come from a
-// Sentinel or cluster node, and gets remedyForDiscovered.
+// error. If the certificate does not cover an IP address that is not among the configured
+// addresses, the address must have come from a Sentinel or cluster node, and the result is
+// remedyForDiscovered.
 func certificateRemedy(err error, addresses []string, remedyForDiscovered string) string {
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return "add the CA that issued the server's certificate to redis.tls.ca_cert; the file is reloaded for each connection"
@@ -220,8 +221,9 @@ func (f *findings) checkClock(ctx context.Context, client redis.Cmdable, c Check
 		f.warnUnknown("its time", "allow TIME for the ACL user; Signet's scripts need it too")
 		return
 	}
-	// The server read its clock between before and after, so the skew is at least its
-	// distance from that interval. Inside the interval, ahead and behind are both negative.
+	// The server read its clock during the round trip, so the skew is at least the distance
+	// between the server's time and the interval [before, after]. If the server's time is
+	// inside that interval, both differences below are negative.
 	ahead := serverNow.Sub(after)
 	behind := before.Sub(serverNow)
 	direction, difference := "ahead of", ahead

@@ -115,7 +115,8 @@ func (u *ClientUses) storeSince(ctx context.Context) error {
 	return unavailable("storing the start of client usage tracking", err)
 }
 
-// store flushes the credentials that are not yet in stored, and adds them to it.
+// store flushes the uses of the credentials that are not yet in the stored set, and adds those
+// credentials to the set.
 func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool) error {
 	u.mu.Lock()
 	due := maps.Clone(u.pending)
@@ -142,9 +143,9 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	return nil
 }
 
-// Read returns the last use of each credential that has one, and the start of the period that
-// the data covers, which is zero if tracking has not begun. Addresses are untrusted, since
-// anyone with write access to Redis can change them.
+// Read returns the last use of each given credential that has been used. It also returns the
+// start of the period that the data covers, or the zero time if tracking has not begun. The
+// addresses are untrusted, since anyone with write access to Redis can change them.
 func (u *ClientUses) Read(ctx context.Context, credentials []ClientCredential) (uses map[ClientCredential]ClientUse, since time.Time, err error) {
 	const op = "reading client last-use times"
 	first, err := u.client.Get(ctx, u.sinceKey()).Result()

@@ -33,9 +33,9 @@ else
 end
 return 1`)
 
-// Deny lists a token ID for ttl, which should be the token's remaining lifetime plus a
-// margin for clock skew. It does nothing unless ttl is positive. Deny is idempotent and
-// never shortens an existing entry.
+// Deny adds a token ID to the denylist for the given TTL, which should be the token's
+// remaining lifetime plus a margin for clock skew. It does nothing unless the TTL is positive.
+// Deny is idempotent and never shortens an existing entry.
 func (d *Denylist) Deny(ctx context.Context, jti string, ttl time.Duration) error {
 	if ttl <= 0 {
 		return nil
@@ -49,7 +49,7 @@ func (d *Denylist) Deny(ctx context.Context, jti string, ttl time.Duration) erro
 // token.
 func (d *Denylist) Denied(ctx context.Context, jti string) (bool, error) {
 	exists := redis.NewIntCmd(ctx, "exists", d.key(jti))
-	if err := d.send(ctx, exists); err != nil { // on error, the pipeline may still write to exists
+	if err := d.send(ctx, exists); err != nil { // on error, the pipeline may still be using the command
 		return false, unavailable("checking the denylist", err)
 	}
 	return exists.Val() > 0, nil
@@ -73,9 +73,9 @@ if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
 setevenfull('1', 'PX', ARGV[1])
 return 1`)
 
-// UseOnce marks a single-use ID, such as a client assertion's jti, as used for ttl, and
-// reports whether this is its first use. If so, the caller may call release to make the ID
-// usable again. The marker remains if Redis is unavailable at that point.
+// UseOnce marks a single-use ID, such as a client assertion's jti, as used for the given TTL,
+// and reports whether this is its first use. If so, the caller may call release to make the ID
+// usable again. If Redis is unavailable when release is called, the ID stays marked as used.
 //
 // Markers share the denylist's key prefix because existing ACLs allow only certain keys.
 // Single-use IDs are longer than token IDs, so the two cannot collide.

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// dialsOnly provides pass-through command hooks for hooks that only affect dialing.
+// dialsOnly is embedded in hooks that only affect dialing. It passes commands through unchanged.
 type dialsOnly struct{}
 
 func (dialsOnly) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
@@ -46,14 +46,15 @@ func (d finishDials) DialHook(next redis.DialHook) redis.DialHook {
 }
 
 // tlsConn lets the pool detect that the server has closed a TLS connection. go-redis checks
-// the socket of each pooled connection before use, but tls.Conn does not expose it. Without
-// this, each pooled connection would fail one call after a server restart or ACL LOAD.
+// the socket of each pooled connection before use, but tls.Conn does not expose its socket.
+// Without this wrapper, each pooled connection would fail one call after a server restart or
+// ACL LOAD.
 type tlsConn struct{ *tls.Conn }
 
 // SyscallConn returns the underlying socket. go-redis discards the connection if the socket
-// is closed or readable; with no command outstanding, the data can only be TLS's closing
-// alert. This requires RESP2. With RESP3, go-redis would try to read a push message and
-// might block forever.
+// is closed or has data to read. With no command outstanding, such data can only be the TLS
+// closing alert. The check works only with RESP2: with RESP3, go-redis would try to read a
+// push message and might block forever.
 func (c tlsConn) SyscallConn() (syscall.RawConn, error) {
 	socket, ok := c.NetConn().(syscall.Conn)
 	if !ok {

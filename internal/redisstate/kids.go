@@ -9,11 +9,12 @@ import (
 	"signet/signer"
 )
 
-// KIDs records the kid of each key version for when Vault can no longer provide it: for
-// deactivated HS256 versions, and for versions of a key that has been replaced.
+// KIDs records the kid of each key version, because Vault cannot provide the kids of
+// deactivated HS256 versions or of the versions of a key that has been replaced.
 //
-// An HS256 version also has a proof: the HMAC, computed by Vault with that version, whose
-// hash is the kid. Vault can verify it even after the version is deactivated.
+// An HS256 version also has a proof, which is an HMAC that Vault computed with that version.
+// The kid is the hash of the proof. Vault can verify the proof even after the version is
+// deactivated.
 type KIDs struct{ namespace }
 
 const proofSuffix = ".proof"

@@ -11,9 +11,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// ErrNotReplicated indicates that a write reached the primary but too few replicas. The
-// caller may rerun the script, provided that it writes even when the value is unchanged:
-// WAIT covers only its own connection's writes, and succeeds immediately if there are none.
+// ErrNotReplicated indicates that a write reached the primary, but too few replicas
+// acknowledged it. The caller may rerun the script, provided that the script writes even when
+// the value is unchanged. That is necessary because WAIT covers only the writes made on its own
+// connection, and succeeds immediately if there are none.
 var ErrNotReplicated = errors.New("too few replicas acknowledged the write")
 
 // A ReplicatedWriter runs scripts and waits for Redis replicas to acknowledge their writes.
@@ -98,8 +99,9 @@ func failed(ctx context.Context, err error) *redis.Cmd {
 	return cmd
 }
 
-// primaryAt returns the primary at address, falling back to the primary for key's slot. It
-// uses ForEachMaster, which reloads the topology synchronously, unlike ReloadState.
+// primaryAt returns the primary with the given address or, if there is none, the primary for
+// the key's slot. It uses ForEachMaster, which reloads the topology synchronously, unlike
+// ReloadState.
 func primaryAt(ctx context.Context, cluster *redis.ClusterClient, address, key string) (*redis.Client, error) {
 	var found atomic.Pointer[redis.Client] // ForEachMaster runs the callback concurrently
 	err := cluster.ForEachMaster(ctx, func(_ context.Context, node *redis.Client) error {

@@ -25,8 +25,8 @@ type Revocation struct {
 // Revocations is the list of revoked kids. Entries never expire, because restoring a Vault
 // backup could bring back any key.
 //
-// Anyone with write access to Redis can add arbitrary strings. Only well-formed kids are
-// returned, because operators paste them into the configuration.
+// Anyone with write access to Redis can add arbitrary strings to the list. The methods return
+// only well-formed kids, because operators paste them into the configuration.
 type Revocations struct {
 	namespace
 
@@ -103,13 +103,14 @@ func (r *Revocations) successorKey(ring string, version int) string {
 	return fmt.Sprintf("%sseen:%s:successor:%d", r.prefix, ring, version)
 }
 
-// MarkSuccessor records, for one minute, that a revocation added version to ring.
+// MarkSuccessor records that a revocation added the given version to the ring. The marker
+// expires after one minute.
 func (r *Revocations) MarkSuccessor(ctx context.Context, ring string, version int) error {
 	err := markScript.Run(ctx, r.client, []string{r.successorKey(ring, version)}, successorTTL.Milliseconds()).Err()
 	return unavailable("marking a successor version", err)
 }
 
-// IsSuccessor reports whether a revocation added version within the last minute.
+// IsSuccessor reports whether a revocation added the given version within the last minute.
 func (r *Revocations) IsSuccessor(ctx context.Context, ring string, version int) (bool, error) {
 	n, err := r.client.Exists(ctx, r.successorKey(ring, version)).Result()
 	return n == 1, unavailable("checking for a successor version", err)

@@ -177,7 +177,7 @@ func (c *UseCounter) Introspected(key signer.Key) {
 	count.pending.LastIntrospected = time.Now()
 }
 
-// Fetched counts a JWKS response against each of its keys that belongs to a ring.
+// Fetched counts one JWKS response for each of the given keys that belongs to a ring.
 func (c *UseCounter) Fetched(keys []signer.Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -28,8 +28,8 @@ func CreateReadable(path string, write func(io.Writer) error) error {
 	})
 }
 
-// inheritOwner gives f the owner and group of dir, or else only the group. It reports
-// whether f has that group.
+// inheritOwner gives f the owner and group of dir or, if that fails, only the group. It
+// reports whether f now has dir's group.
 func inheritOwner(f *os.File, dir fs.FileInfo) bool {
 	const unchanged = -1
 	owner, ok := dir.Sys().(*syscall.Stat_t)

@@ -50,8 +50,8 @@ func kind(mode fs.FileMode) string {
 	}
 }
 
-// Replace atomically creates or replaces path by renaming a temporary file that write fills.
-// The new file has mode 0600 unless write changes it.
+// Replace atomically creates or replaces the file at path. It calls write to fill a temporary
+// file, which it then renames. The new file has mode 0600 unless write changes the mode.
 func Replace(path string, write func(*os.File) error) error {
 	f, err := createTemp(path)
 	if err != nil {

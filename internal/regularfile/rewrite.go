@@ -82,7 +82,8 @@ func FollowLinks(path string) string {
 	return path
 }
 
-// Resolve resolves path relative to the directory of file. An empty path stays empty.
+// Resolve interprets path relative to the directory that contains the given file. An empty
+// path stays empty.
 func Resolve(file, path string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
@@ -90,7 +91,8 @@ func Resolve(file, path string) string {
 	return filepath.Join(filepath.Dir(file), path)
 }
 
-// CopyOwner gives path the owner and group of from. It does nothing unless run as root.
+// CopyOwner copies the owner and group of the file named by from to the file named by path. It
+// does nothing unless run as root.
 func CopyOwner(path, from string) {
 	if os.Geteuid() != 0 {
 		return

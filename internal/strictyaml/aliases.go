@@ -6,10 +6,11 @@ import "github.com/goccy/go-yaml/ast"
 const valueOverhead = 5
 
 // followAliases strips anchors and replaces each alias with the list or string it refers to
-// (YAML 1.2.2 section 3.2.2.2). Tools such as PyYAML emit aliases for repeated lists. Any
-// other alias is left in place and becomes a violation of its field.
+// (YAML 1.2.2 section 3.2.2.2). Tools such as PyYAML emit aliases for repeated lists. An alias
+// to anything else is left in place, and is reported as a violation when its field is read.
 //
-// ok is false if aliases expand to more than [MaxSize] bytes, as nested aliases quickly can.
+// ok is false if the aliases expand to more than [MaxSize] bytes, which happens quickly when
+// they are nested.
 func followAliases(root ast.Node) (resolved ast.Node, ok bool) {
 	r := aliasResolver{anchors: map[string]anchored{}}
 	resolved, _ = r.follow(root)

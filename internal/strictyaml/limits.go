@@ -18,9 +18,11 @@ const (
 	maxRepeated = 2_000_000_000
 	// maxNesting bounds the parser's recursion.
 	maxNesting = 64
-	// maxKeys bounds keys per mapping and documents per file. Parsing is quadratic in both.
+	// maxKeys bounds the keys per mapping and the documents per file. Parsing time is quadratic
+	// in both.
 	maxKeys = 1000
-	// maxMissing bounds keys and items without a value. Each one shifts all later tokens.
+	// maxMissing bounds the keys and list items that have no value. For each one, the parser
+	// shifts all later tokens.
 	maxMissing = 10_000
 	// maxPaths bounds the total length of the paths, such as $.clients[7].id, that the
 	// parser stores for every value. One long key above many values would exhaust memory.
@@ -60,8 +62,9 @@ func (l *textLimits) add(line []byte) (problem, remedy string) {
 	return "", ""
 }
 
-// valuesIn counts the bytes in line that may start a value: the first, and each one that
-// follows an indicator (YAML 1.2.2 section 5.3), even if it is itself an indicator.
+// valuesIn counts the bytes in a line that may start a value. These are the first non-space
+// byte and each one that follows a YAML indicator (YAML 1.2.2 section 5.3), even if that byte
+// is itself an indicator.
 func valuesIn(line []byte) (n int) {
 	startsValue := true
 	for i, b := range line {
@@ -166,7 +169,8 @@ func (s *shape) open(l level) {
 	s.levels = append(s.levels, l)
 }
 
-// enter closes or opens block levels until column is current. Flow style ignores columns.
+// enter closes or opens block levels until the innermost level is at the given column. It does
+// nothing in flow style, where columns do not matter.
 func (s *shape) enter(column int) {
 	if s.top().bracket != 0 {
 		return
@@ -179,7 +183,7 @@ func (s *shape) enter(column int) {
 	}
 }
 
-// lacksValue reports whether the key or item before next has no value.
+// lacksValue reports whether the key or list item that precedes the given token has no value.
 func (s *shape) lacksValue(next *token.Token) bool {
 	last := s.top()
 	afterColon := s.prev.Type == token.MappingValueType

@@ -33,7 +33,7 @@ func (m *Map) String(key, def string) string {
 }
 
 // Required returns the string under key. If it is unset or empty, Required records a
-// violation that suggests example.
+// violation that suggests the given example value.
 func (m *Map) Required(key, example string) string {
 	valid := m.doc.Checkpoint()
 	s := m.String(key, "")
@@ -43,7 +43,8 @@ func (m *Map) Required(key, example string) string {
 	return s
 }
 
-// Choice returns the string under key, which must be one of options. The first is the default.
+// Choice returns the string under key, which must be one of the given options. The first
+// option is the default.
 func (m *Map) Choice(key string, options ...string) string {
 	s := m.String(key, options[0])
 	if !slices.Contains(options, s) {

@@ -10,9 +10,9 @@ import (
 // A Resolver returns the value to substitute for {env: name} at a position.
 type Resolver func(at Position, name string) string
 
-// ResolveEnv replaces {env: NAME} under key, or in the list under key, with the string that
-// resolve returns. It returns the literal strings under key. Any other value is left
-// for the key's accessor to reject.
+// ResolveEnv replaces each {env: NAME} under key, whether it is the value itself or a list
+// item, with the string that the resolver returns. It returns the strings that were written
+// literally under key. It leaves any other value unchanged, to be rejected when the key is read.
 func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 	value, ok := m.value(key)
 	if !ok {

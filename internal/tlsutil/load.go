@@ -52,9 +52,10 @@ func LoadCAs(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// Dialer returns a TLS dial function for http.Transport and go-redis. It rereads caFile for
-// each connection, so the file can be replaced without a restart, and falls back to the
-// last valid contents. If caFile is empty, it uses the system roots.
+// Dialer returns a TLS dial function for http.Transport and go-redis. The function rereads
+// caFile for each connection, so the file can be replaced without a restart. If the file is
+// unreadable or invalid, it uses the last valid contents. If caFile is empty, it uses the
+// system roots.
 func Dialer(dialer *net.Dialer, config *tls.Config, caFile string) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
 	if caFile == "" {
 		return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext, nil
@@ -94,8 +95,8 @@ func NewClient(caFile string) (*http.Client, error) {
 }
 
 // Remedy suggests a fix for a certificate verification error. For an unknown CA, it returns
-// the caller's advice, trust. It matches crypto/x509's error text, because intermediate
-// packages lose the error type.
+// the advice that the caller passes in the trust argument. It matches crypto/x509's error
+// text, because intermediate packages lose the error type.
 func Remedy(err error, trust string) string {
 	contains := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })

@@ -10,8 +10,8 @@ import (
 	"signet/internal/wait"
 )
 
-// reloadInterval is how often the certificate files are reread, so that renewal needs no
-// restart while few handshakes touch the disk.
+// reloadInterval is how often the certificate files are reread. Rereading lets a renewal take
+// effect without a restart, and the interval keeps most handshakes from touching the disk.
 const reloadInterval = 10 * time.Second
 
 // ServerConfig returns a TLS configuration that serves the certificate in the given PEM

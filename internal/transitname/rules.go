@@ -1,6 +1,6 @@
 // Package transitname validates transit key names and mount paths. It is stricter than
-// Vault, so that valid names need no escaping in a URL or policy. Both config and
-// vaultinit, which writes names into policies, enforce it.
+// Vault, so that valid names need no escaping in a URL or policy. The rules are enforced by
+// package config, and also by package vaultinit, which writes the names into policies.
 package transitname
 
 import (

@@ -32,16 +32,17 @@ func sleep(ctx context.Context, d time.Duration, now func() time.Time) bool {
 }
 
 // Elapsed returns the time between two results of time.Now, as the larger of the monotonic
-// and wall clock differences. The monotonic clock stops during a suspend, and the wall
-// clock may be set back.
+// and wall clock differences. It needs both because the monotonic clock stops during a
+// suspend, and the wall clock may be set back.
 func Elapsed(earlier, later time.Time) time.Duration {
 	monotonic := later.Sub(earlier)
 	wall := later.Round(0).Sub(earlier.Round(0)) // Round strips the monotonic reading
 	return max(monotonic, wall)
 }
 
-// Jitter shortens interval by a random amount of up to a fifth, to desynchronize replicas
-// and keepers. It never lengthens it, because key retirement times assume these intervals.
+// Jitter shortens an interval by a random amount of up to a fifth, to desynchronize replicas
+// and keepers. It never lengthens the interval, because key retirement times assume that these
+// intervals are not exceeded.
 func Jitter(interval time.Duration) time.Duration {
 	return interval - rand.N(max(1, interval/5)) //nolint:gosec // G404: not security-sensitive
 }
@@ -93,8 +94,8 @@ type Future[T any] struct {
 	err    error
 }
 
-// Start runs do in a goroutine. It keeps running if a caller of Wait gives up, because
-// others may share the result.
+// Start runs the given function in a goroutine. The function keeps running if a caller of Wait
+// gives up, because other callers may share the result.
 func Start[T any](do func() (T, error)) *Future[T] {
 	f := &Future[T]{done: make(chan struct{})}
 	go func() {

@@ -124,8 +124,8 @@ func revokesWithoutKeys(f *fixture) {
 	f.wantRejected(tokens[1], refresh.CauseRevoked)
 }
 
-// beforeStoring calls do during the next login, between writing the index entries and the
-// record.
+// beforeStoring calls the given function during the next login, after the index entries are
+// written but before the record is.
 func (f *fixture) beforeStoring(do func()) {
 	const keyArg = 3 // in "EVALSHA digest numkeys key ..."
 	f.hooks.intercept("", func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
@@ -138,8 +138,8 @@ func (f *fixture) beforeStoring(do func()) {
 	})
 }
 
-// If RevokeAll runs between a login's index entries and its record, the login succeeds but the
-// session is revoked from the start.
+// If RevokeAll runs after a login has written its index entries but before it writes its record,
+// the login succeeds but the session is revoked from the start.
 func revokesSessionBeingCreated(f *fixture) {
 	for i := range ownerKinds { // by subject, by client, and by both
 		session := newSession()
@@ -232,8 +232,8 @@ func indexDropsOrphans(f *fixture) {
 	f.wantListed(alice, kept)
 }
 
-// An attacker with write access to Redis adds Alice's sid, malformed sids and a sid with no
-// record to Bob's index, all with impossible scores. Neither Bob nor Alice may be affected.
+// An attacker with write access to Redis adds entries with impossible scores to Bob's index:
+// Alice's sid, malformed sids and a sid with no record. Neither Bob nor Alice may be affected.
 func forgedEntries(f *fixture) {
 	alice, bob := f.uniqueName("alice"), f.uniqueName("bob")
 	aliceTokens, aliceSIDs := f.login(alice, 1)

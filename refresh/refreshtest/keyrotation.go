@@ -75,7 +75,8 @@ func keysDown(f *fixture) {
 }
 
 // A replica that has not seen a rotation must not downgrade a record's MAC from version 2. When
-// version 1 is retired, the token it minted is rejected but the session stays active.
+// version 1 is retired, the token that this replica minted is rejected, but the session stays
+// active.
 func replicaWithOlderKey(f *fixture) {
 	version1 := NewKeys()
 	f.keys.Rotate()

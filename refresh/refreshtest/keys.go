@@ -28,7 +28,7 @@ func (k *Keys) Rotate() {
 	k.newest++
 }
 
-// Retire retires all versions below minimum.
+// Retire retires all versions below the given minimum.
 func (k *Keys) Retire(minimum int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

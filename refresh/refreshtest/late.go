@@ -8,8 +8,8 @@ import (
 	"signet/refresh"
 )
 
-// lateTests cover clients that may retry hours later. Before SessionPolicy.LostAfter, a
-// retry gets the same token. Afterwards it gets a replacement for the token presumed lost.
+// lateTests cover clients that may retry hours later. Until SessionPolicy.LostAfter has passed,
+// a retry gets the same token. A later retry gets a replacement for the token presumed lost.
 var lateTests = map[string]func(*fixture){
 	"LateRetryReplacesToken":        lateRetryReplacesToken,
 	"LateRetriesShareOneSuccessor":  lateRetriesShareOneSuccessor,
@@ -35,7 +35,8 @@ func (f *fixture) usePolicy(policy refresh.SessionPolicy) {
 	})
 }
 
-// waitUntilLost advances past LostAfter: by hours on a fake clock, and minimally on a real one.
+// waitUntilLost advances the clock until LostAfter has passed. It advances a fake clock by
+// hours, but waits no longer than necessary on a real one.
 func (f *fixture) waitUntilLost() {
 	if f.harness.HasFakeClock {
 		f.harness.Advance(3 * time.Hour)
@@ -74,8 +75,8 @@ func lateRetryReplacesToken(f *fixture) {
 	f.wantActive(session.SID)
 }
 
-// Browser tabs that refresh together get the same token, even after a lost response, when
-// one tab presents the old token and another the supposedly lost one.
+// Browser tabs that refresh together get the same token. This holds even after a lost response,
+// when one tab presents the old token and another presents the token that was presumed lost.
 func lateRetriesShareOneSuccessor(f *fixture) {
 	f.useLatePolicy()
 	token, _ := f.create()
@@ -100,9 +101,9 @@ func lateRetriesShareOneSuccessor(f *fixture) {
 	f.mustRefresh(next)
 }
 
-// An attacker's replay of a used token looks like a late retry and succeeds. But it
-// replaces the owner's token, so the owner's next refresh is reuse and revokes the session
-// for both.
+// An attacker's replay of a used token looks like a late retry and succeeds. But it replaces
+// the owner's token, so the owner's next refresh counts as reuse and revokes the session for
+// both of them.
 func lateTwoHolders(f *fixture) {
 	f.useLatePolicy()
 	stolen, session := f.create()
@@ -117,9 +118,9 @@ func lateTwoHolders(f *fixture) {
 	f.wantRejected(attackerToken, refresh.CauseRevoked)
 }
 
-// Shortly after a refresh, any of the five tokens before the last used one may come from a
-// delayed request, and gets ErrSuperseded. Presenting an older token counts as reuse, as does
-// presenting one of those five once LostAfter has passed.
+// Shortly after a refresh, the five tokens that precede the last used token fail with
+// ErrSuperseded, because they may come from delayed requests. Presenting an older token counts
+// as reuse, as does presenting one of those five once LostAfter has passed.
 func lateSlowRequest(f *fixture) {
 	f.useLatePolicy()
 	const (
@@ -137,13 +138,13 @@ func lateSlowRequest(f *fixture) {
 		f.wantCause(err, refresh.CauseReuse)
 	}
 
-	// An older token is reuse. After this refresh, generation 1 is seven generations
-	// behind the last used token.
+	// Presenting an older token counts as reuse. After this refresh, generation 1 is seven
+	// generations behind the last used token.
 	f.mustRefresh(tokenOf(newest))
 	f.wantRejected(tokenOf(1), refresh.CauseReuse)
 	f.wantEnded(session.SID)
 
-	// After LostAfter, even the token just before the last used one is reuse.
+	// Once LostAfter has passed, even the token just before the last used one counts as reuse.
 	tokens, session = f.generations(3)
 	f.harness.Advance(f.harness.Grace)
 	f.wantRejected(tokenOf(1), refresh.CauseReuse)
@@ -182,8 +183,9 @@ func lateGraceIsRemoved(f *fixture) {
 // A client that never stores its new tokens can refresh with the same one 255 times. The next
 // attempt counts as reuse.
 //
-// The limit exists because replicas before 0.4.0 write random bytes where the record holds the
-// parent generation, and the script recognizes those by a gap of more than 255.
+// The limit exists because replicas before 0.4.0 write random bytes in place of the record's
+// parent generation. The script treats the field as random if it is more than 255 generations
+// away from the newest.
 func lateRetriesAreLimited(f *fixture) {
 	const maxRetries = 255
 	f.usePolicy(refresh.SessionPolicy{Idle: time.Hour, Grace: time.Hour, LostAfter: -time.Second})
@@ -218,7 +220,7 @@ func lateAfterOldReplica(f *fixture) {
 	}
 }
 
-// Once the default grace period has passed, only the client with a longer one can retry.
+// Once the default grace period has passed, only the client with a longer grace period can retry.
 func latePolicyIsPerClient(f *fixture) {
 	phonePolicy := refresh.SessionPolicy{Idle: 48 * time.Hour, Grace: 48 * time.Hour, LostAfter: f.harness.Grace}
 	f.configure(func(c *refresh.Config) {

@@ -120,8 +120,8 @@ func survivesRollback(f *fixture) {
 	}
 }
 
-// Sessionless access tokens are denied up to Config.ClockSkew past the revoked-before time,
-// since the issuing host's clock may be ahead.
+// A sessionless access token is denied even if it was issued up to Config.ClockSkew after the
+// revoked-before time, since the issuing host's clock may be ahead.
 func deniesAccessTokens(f *fixture) {
 	const skew = 5 * time.Second
 	f.configure(func(c *refresh.Config) { c.ClockSkew = skew })
@@ -305,8 +305,8 @@ func revokeAllWithoutRecords(f *fixture) {
 // isEval matches every pipeline that reads or replaces records, since each contains an EVAL.
 func isEval(cmd redis.Cmder) bool { return cmd.Name() == "eval" }
 
-// Two refreshes write tombstones after RevokeAll sets the revoked-before time but before it
-// counts. It must still count all five sessions exactly once.
+// Two refreshes write tombstones after RevokeAll has set the revoked-before time but before it
+// counts the sessions. RevokeAll must still count all five sessions exactly once.
 func revokeAllDuringRefreshes(f *fixture) {
 	alice := f.uniqueName("alice")
 	tokens, _ := f.login(alice, 5)

@@ -30,7 +30,7 @@ func (f *fixture) rollBack(n int) (newest, sid string) {
 }
 
 // If a failover loses up to two refreshes, the client's token is still accepted and an event is
-// reported. Zero lost refreshes is the control.
+// reported. The case with no lost refreshes serves as a control.
 func rollsForward(f *fixture) {
 	for _, lost := range []int{0, 1, 2} {
 		token, sid := f.rollBack(lost)

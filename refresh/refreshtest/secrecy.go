@@ -73,8 +73,9 @@ func (f *fixture) storedStrings(session refresh.Session) []string {
 	return append(members, index, recordKey(session.SID), f.readRecord(f.t, session.SID))
 }
 
-// Read access to Redis must not yield a token. Stored data contains no secret part of one,
-// and no substring works as a token, whether used as is, prefixed or base64-encoded.
+// Read access to Redis must not yield a token. The stored data contains no secret part of a
+// token, and none of its substrings works as a token, whether used as is, prefixed or
+// base64-encoded.
 func redisContainsNoToken(f *fixture) {
 	session := newSession()
 	session.Subject = f.uniqueName("alice")

@@ -25,8 +25,8 @@ var tamperTests = map[string]func(*fixture){
 // any other byte the refresh may go either way, but if it succeeds it must return the same
 // session.
 func tamperedBytes(f *fixture) {
-	// Field offsets. The MAC protects the absolute expiry and everything from its key
-	// version on.
+	// Field offsets. The MAC protects the absolute expiry, and all bytes from the record's MAC
+	// key version to the end.
 	const (
 		absoluteExpiry      = 36
 		afterAbsoluteExpiry = 42
@@ -63,8 +63,9 @@ func tamperedBytes(f *fixture) {
 	f.mustRefresh(tokens[2])
 }
 
-// Each step must reject, with the same cause, a record that was modified or deleted just
-// before it. The event must not include data from the untrusted record.
+// Each step of a refresh must reject a record that was modified or deleted just before that
+// step, and all steps must give the same cause. The event must not include data from the
+// untrusted record.
 func changedBeforeEachStep(f *fixture) {
 	f.configure(func(c *refresh.Config) { c.Grace = 0 })
 	for mode, presented := range map[string]uint32{"check": 2, "commit": 2, "end": 1} {
@@ -95,8 +96,8 @@ func changedBeforeEachStep(f *fixture) {
 }
 
 // recordHeader returns a record header whose absolute expiry is far in the future (its first
-// byte is 2). firstBytes holds the format and status, and idleExpiry is the first byte of the
-// idle expiry.
+// byte is 2). The arguments are the two leading bytes, which hold the format and status, and
+// the first byte of the idle expiry.
 func recordHeader(firstBytes, idleExpiry string) string {
 	const (
 		generation, version = "\x00\x00\x00\x01", "\x00\x01" // version is the MAC key's
