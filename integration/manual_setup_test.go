@@ -1,0 +1,120 @@
+package integration_test
+
+import (
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/integration"
+	"signet/testutil/filetest"
+)
+
+const vaultPage = "docs/vault.md"
+
+// A freshInstall is an empty directory, Vault and Redis, in which a test runs signet init.
+type freshInstall struct {
+	vault       *integration.Vault
+	signet      *integration.Signet
+	user, admin terminal // without a Vault token, and with the root token
+	servers     []string // old, new pairs that point a command at the test's servers
+}
+
+func newFreshInstall(t *testing.T) *freshInstall {
+	t.Helper()
+	integration.OnlyOn(t, integration.Process, integration.Docker) // other tests use the default names in Vault too
+	f := &freshInstall{vault: integration.NewVault(t), signet: &integration.Signet{URL: "http://" + integration.FreeAddr(t)}}
+	f.vault.EnableAudit(t)
+	f.user = newTerminal(t, t.TempDir())
+	f.admin = f.user.withVault(f.vault, f.vault.RootToken)
+	f.servers = []string{
+		exampleIssuer, f.signet.URL, "https://vault.example.com:8200", f.vault.Addr, "redis.example.com:6379", integration.NewRedis(t).Addr,
+	}
+	return f
+}
+
+func (f *freshInstall) read(t *testing.T, name string) string {
+	t.Helper()
+	return string(filetest.Read(t, filepath.Join(f.user.dir, name)))
+}
+
+// wantCheckPassed runs signet vault check with the signet.yaml in dir.
+func (f *freshInstall) wantCheckPassed(t *testing.T, dir string) {
+	t.Helper()
+	if out := f.admin.run(t, "signet vault check --config "+dir+"/signet.yaml"); !strings.Contains(out, " checks passed\n") {
+		t.Errorf("signet vault check in %s:\n%s", dir, out)
+	}
+}
+
+// wantNewSecretID checks that commands replace the SecretID in dir with one that works.
+func (f *freshInstall) wantNewSecretID(t *testing.T, term terminal, dir, commands string) {
+	t.Helper()
+	file := filepath.Join(dir, "credentials", "secret_id")
+	old := f.read(t, file)
+	term.run(t, commands)
+	if f.read(t, file) == old {
+		t.Errorf("%s is unchanged after:\n%s", file, commands)
+	}
+	f.wantCheckPassed(t, dir)
+}
+
+// TestDocumentedSetup deploys Signet as the README describes. It then rotates the SecretID
+// and moves the transit mount with the commands in docs/vault.md.
+func TestDocumentedSetup(t *testing.T) {
+	t.Parallel()
+	f := newFreshInstall(t)
+	policy := filetest.Read(t, filepath.Join(integration.Root(), "deploy", "vault", "operator.hcl"))
+	f.vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]string{"policy": string(policy)})
+	operator := f.user.withVault(f.vault, f.vault.NewToken(t, "signet-operator"))
+
+	initialize, serve, _ := strings.Cut(blockWith(t, "README.md", "signet init", append(f.servers, "bin/signet", "signet")...), "\n")
+	app := integration.Client{ID: "app", Secret: printedSecret(t, operator.run(t, initialize))}
+	// A parallel test could take the ops port that signet init chose.
+	config := regexp.MustCompile(`(?m)^ops: .*\n`).ReplaceAllString(f.read(t, "signet.yaml"), "") +
+		`ops: {address: "` + integration.FreeAddr(t) + "\"}\n"
+	write(t, f.user.dir, "signet.yaml", config)
+	replica := f.user.start(t, serve)
+	kid := kidOf(t, awaitToken(t, f.signet, app))
+
+	f.wantNewSecretID(t, operator, ".", blockWith(t, vaultPage, "secret-id new\n"))
+
+	write(t, f.user.dir, "signet.yaml", edit(t, "signet.yaml", config, []string{"\nvault:\n", "\nvault:\n  transit_mount: signing\n"}))
+	f.admin.run(t, blockWith(t, vaultPage, "vault secrets move"))
+	replica.Kill() // Stop would wait for listen.drain
+	f.user.start(t, serve)
+	if got := kidOf(t, awaitToken(t, f.signet, app)); got != kid {
+		t.Errorf("after moving the mount: got kid %s, want %s", got, kid)
+	}
+	f.wantCheckPassed(t, ".")
+}
+
+// TestDocumentedTicket follows "If another team runs Vault" in docs/vault.md, and then
+// rotates the second host's SecretID.
+func TestDocumentedTicket(t *testing.T) {
+	t.Parallel()
+	f := newFreshInstall(t)
+	f.user.run(t, blockWith(t, vaultPage, "> ticket.sh", f.servers...))
+	reply := f.admin.run(t, "sh ticket.sh")
+	credentials := regexp.MustCompile(`role_id +(\S+)\n(?:.*\n)*?wrapping_token: +(\S+)`).FindAllStringSubmatch(reply, -1)
+	if len(credentials) != 2 {
+		t.Fatalf("got %d credentials, want the issuer's and the keeper's:\n%s", len(credentials), reply)
+	}
+	unwrap := strings.TrimSpace(blockWith(t, vaultPage, "\nsignet vault secret-id unwrap"))
+	for i, role := range []struct{ dir, flag string }{{"credentials", ""}, {"keeper", " --keeper"}} {
+		write(t, f.user.dir, role.dir+"/role_id", credentials[i][1])
+		f.user.run(t, "echo "+credentials[i][2]+" | "+unwrap+role.flag)
+	}
+	f.wantCheckPassed(t, ".")
+
+	addHost := blockWith(t, vaultPage, "--for replica", "/etc/signet", ".")
+	printed := f.user.run(t, "mkdir app2; exec 2>&1\n"+addHost)
+	request := regexp.MustCompile(`(?m)^ +vault write .*$`).FindString(printed)
+	if request == "" {
+		t.Fatalf("no command for the Vault team in:\n%s", printed)
+	}
+	f.admin.run(t, request+" | ssh app2 "+unwrap)
+	f.wantCheckPassed(t, "app2")
+
+	f.wantNewSecretID(t, f.admin, "app2", blockWith(t, vaultPage, "secret-id new --for"))
+}
