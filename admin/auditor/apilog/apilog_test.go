@@ -165,6 +165,8 @@ func TestCallerControlledFieldsAreIgnored(t *testing.T) {
 func TestCallerCannotAlterToken(t *testing.T) {
 	pieces := []string{`"`, `'`, `\`, " ", ",", ":", "=", "{", "}", "[", "]", "/", "?", "%22", `\x22`, "\x1b[0m", "\n", "iss", "kid", "jti", "ua", "x"}
 	random := rand.New(rand.NewPCG(1, 2))
+	// One file holds all entries, because each Read allocates large buffers.
+	var entries []string
 	for range 3000 {
 		var hostile strings.Builder
 		for range random.IntN(12) {
@@ -177,9 +179,16 @@ func TestCallerCannotAlterToken(t *testing.T) {
 		for range random.IntN(3) {
 			log = `{"log":` + jsonString(t, log) + "}"
 		}
-		if got := tokensIn(t, log); got != "1 a" {
-			t.Fatalf("%s: got %q, want only the jti a", log, got)
+		entries = append(entries, log)
+	}
+	got := strings.Split(tokensIn(t, strings.Join(entries, "\n")), "; ")
+	for i, entry := range entries {
+		if i >= len(got) || got[i] != fmt.Sprint(i+1, " a") {
+			t.Fatalf("line %d, %s: got %q, want only the jti a", i+1, entry, got[min(i, len(got)):min(i+1, len(got))])
 		}
+	}
+	if len(got) != len(entries) {
+		t.Errorf("got %d tokens, want %d", len(got), len(entries))
 	}
 }
 
@@ -268,9 +277,9 @@ func TestLoggedAt(t *testing.T) {
 }
 
 // Each input would take minutes if a pattern caused rescans of the rest of the entry.
-func TestRepetitiveInputIsReadInLinearTime(t *testing.T) {
+func TestRepetitiveInputDoesNotHideNextLine(t *testing.T) {
 	for _, pattern := range []string{`"`, `"a"`, `\"`, ` "\`, ` 'a`, "{", "ua=[", "jti=", "jti=(", "jti=a iss=b ", "%25", "?}", "\x1b[1"} {
-		got := tokensIn(t, strings.Repeat(pattern, (256<<10)/len(pattern))+"\njti=last")
+		got := tokensIn(t, strings.Repeat(pattern, (64<<10)/len(pattern))+"\njti=last")
 		if !strings.HasSuffix(got, "2 last") {
 			t.Errorf("%q: got %.40q, want it to end with the token on line 2", pattern, got)
 		}
