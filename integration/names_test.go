@@ -208,14 +208,21 @@ func (i *isolationTest) revokeAllKeys(t *testing.T) {
 	})
 }
 
-// initAgain runs signet init with the neighbor's name. It must warn that the new
-// configuration shares the existing deployment's keys and sessions.
+// initAgain runs signet init with the neighbor's name. It must reject another issuer, and
+// otherwise warn that the new configuration shares the deployment's keys and sessions.
 func (i *isolationTest) initAgain(t *testing.T) {
 	t.Helper()
 	i.neighbor.run(t, "vault", "init").Want(t, 0)
-	i.neighbor.run(t, "init", "--name", i.neighbor.name, "--dir", t.TempDir(), "--issuer", i.neighborSignet.URL,
-		"--vault", "http://"+i.neighbor.VaultLink.Addr, "--redis", i.neighbor.Redis.Addr).
-		Want(t, 0, "shares its keys, refresh tokens and sessions")
+	initWith := func(issuer string) integration.Result {
+		return i.neighbor.run(t, "init", "--name", i.neighbor.name, "--dir", t.TempDir(), "--issuer", issuer,
+			"--vault", "http://"+i.neighbor.VaultLink.Addr, "--redis", i.neighbor.Redis.Addr)
+	}
+	rejected := initWith("http://"+integration.FreeAddr(t)).Want(t, 1, "--name", "--for replica")
+	recorded := regexp.MustCompile(`already exists in Vault with the issuer "([^"]+)"`).FindStringSubmatch(rejected.Stderr)
+	if recorded == nil {
+		t.Fatalf("the error does not name the recorded issuer: %s", rejected.Stderr)
+	}
+	initWith(recorded[1]).Want(t, 0, "shares its keys, refresh tokens and sessions")
 }
 
 // accessor matches a SecretID accessor.
