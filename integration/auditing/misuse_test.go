@@ -158,6 +158,9 @@ func TestLongInjectedMisuse(t *testing.T) {
 			// The attacker acts under load, and the operator and forger afterward.
 			m := newMisuser(stack)
 			m.stealSignatures(t, l)
+			// The forger's truncation must not reach back to the theft, which would then be
+			// reported as inconclusive instead of as a finding.
+			waitForRecords(t, stack.Records(1), 3*truncatedRecords)
 			l.waitFor(t, l.count()+100)
 			stopLoad()
 			for i := range stack.Replicas() {
@@ -193,6 +196,17 @@ func (l *load) start(t *testing.T) (stop func()) {
 func (l *load) waitFor(t *testing.T, tokens int) {
 	t.Helper()
 	integration.Eventually(t, time.Minute, fmt.Sprint(tokens, " tokens"), func() bool { return l.count() >= tokens })
+}
+
+// truncatedRecords is how many records the forger cuts from the second replica's file.
+const truncatedRecords = 20
+
+// waitForRecords waits until the file at path has grown by n records.
+func waitForRecords(t *testing.T, path string, n int) {
+	t.Helper()
+	count := func() int { return bytes.Count(filetest.Read(t, path), []byte("\n")) }
+	want := count() + n
+	integration.Eventually(t, time.Minute, fmt.Sprint(n, " more records"), func() bool { return count() >= want })
 }
 
 // bothDevices names the input layout in which every misuse must be found.
@@ -414,7 +428,7 @@ func (m *misuser) forgeRecords(t *testing.T, files []string, issued []issuedToke
 	filetest.Write(t, files[0], forged.String())
 
 	second := readRecords(t, files[1])
-	kept := len(second) - 20
+	kept := len(second) - truncatedRecords
 	forged.Reset()
 	for _, r := range second[:kept] {
 		forged.WriteString(r.line)
