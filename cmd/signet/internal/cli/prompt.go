@@ -20,9 +20,9 @@ import (
 type PlanOptions struct{ DryRun, Yes bool }
 
 // AddFlags adds --dry-run and --yes.
-func (f *PlanOptions) AddFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the plan without applying it")
-	cmd.Flags().BoolVarP(&f.Yes, "yes", "y", false, "do not prompt for confirmation")
+func (o *PlanOptions) AddFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print the plan without applying it")
+	cmd.Flags().BoolVarP(&o.Yes, "yes", "y", false, "do not prompt for confirmation")
 }
 
 // IsTerminal reports whether stream is a character device other than /dev/null.
