@@ -47,9 +47,9 @@ func TestConditionAlarms(t *testing.T) {
 	}
 }
 
-// After a ring gets its own key again, it publishes the shared key until that key's last
-// token expires, and the alarm stays active until then. Each key replacement also raises
-// key_changed.
+// After a ring's shared key is replaced with a key of its own, the ring still publishes the
+// shared key until its last token expires, and the alarm stays active until then. Each key
+// replacement also raises key_changed.
 func TestDuplicateKeyAlarm(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("other", signer.ES256))

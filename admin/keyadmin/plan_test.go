@@ -256,8 +256,8 @@ func twoVersions(t *testing.T) *fixture {
 	return f
 }
 
-// The wait is the margin plus the larger of the reported and configured max_ttl, or plus 12 hours
-// if no replica has reported one.
+// The wait is the margin plus the larger of the reported and configured max_ttl. If no replica
+// has reported a max_ttl, the wait is the margin plus 12 hours.
 func TestRetireWaitsForReportedTTL(t *testing.T) {
 	t.Parallel()
 	const noReport = time.Duration(0)
@@ -463,7 +463,7 @@ func (f *fixture) recordRetirement() {
 	f.planTrim()
 }
 
-// Whichever request of a forced retirement fails or loses its response, a rerun must finish it.
+// If any request of a forced retirement fails or loses its response, a rerun must finish the job.
 func TestRetireResumesAfterAnyFailure(t *testing.T) {
 	t.Parallel()
 	for _, responseLost := range []bool{false, true} {

@@ -159,7 +159,7 @@ func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []RevokeOpti
 
 // suspects returns the RevokeOptions that select the given version and, if all is set, every
 // earlier version. If this run requires a new signing version, the options let the next run
-// accept the one that this run added.
+// reuse the version that this run added.
 func (r *RingRevocation) suspects(version int, all bool) RevokeOptions {
 	return RevokeOptions{Ring: r.Ring, Version: version, All: all, Rotate: r.Above > 0, Above: r.Above}
 }

@@ -182,8 +182,8 @@ func (o *Operator) reportedTTL(ctx context.Context, state *ringState) time.Durat
 	return reported
 }
 
-// computeKIDs derives the kids of an HS256 ring. The kid recorded in Redis is used for a version
-// only if Vault will not derive one.
+// computeKIDs derives the kids of an HS256 ring. It falls back to the kid recorded in Redis
+// only if Vault refuses to derive a version's kid.
 func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.Time) error {
 	for i := range state.ListedVersions {
 		v := &state.ListedVersions[i]

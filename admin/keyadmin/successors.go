@@ -7,9 +7,9 @@ import (
 )
 
 // A successor is a version added by a revocation. In an emergency, several operators may revoke
-// the same keys concurrently. Each run performs all of its own steps, because the other runs may
-// fail. However, it keeps the successors that they have just added, which are not suspect and
-// may already have signed tokens.
+// the same keys concurrently. Each run performs every step itself, because the other runs may
+// fail. However, a run does not revoke a successor that another run has just added, because that
+// version is not suspect and may already have signed tokens.
 
 // successorGrace is how long other revocations spare a successor. After that time, a request to
 // revoke all versions is assumed to include the successor.
@@ -45,8 +45,8 @@ func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bo
 
 // newestSuspect returns the ring's latest version, excluding recent successors.
 //
-// A mark in Redis could be forged to protect a leaked key, so Vault must confirm that the
-// version is new. Vault cannot do that for HS256; see awaitOtherPlans.
+// A mark in Redis could be forged to protect a leaked key, so the version must also have a recent
+// creation time in Vault. Vault reports no creation times for HS256; see awaitOtherPlans.
 func (o *Operator) newestSuspect(ctx context.Context, state *ringState) int {
 	ring := state.Config.Name
 	newest := state.Key.Latest

@@ -236,7 +236,7 @@ var insiderAttacks = map[string]attack{
 		kind: "undeclared_signature",
 	},
 
-	// Evading the audit log, and changes that prepare later attacks.
+	// Attempts to evade the audit log, and changes that set up later attacks.
 
 	"a token whose signature is hidden from the log by response wrapping": {
 		act: func(t *testing.T, i *insider) string {

@@ -23,7 +23,7 @@ import (
 
 const innocentHost = "innocent"
 
-// benignNights must not implicate anyone.
+// benignNights are the cases without misuse. No finding may implicate anyone.
 var benignNights = []nightCase{
 	{name: "a second audit device", wantText: "enabled an additional audit device", act: func(t *testing.T, n *night) {
 		enableDevice(t, n.stack.Vault, "second", filepath.Join(t.TempDir(), "second.log"))
@@ -84,7 +84,7 @@ var benignNights = []nightCase{
 	},
 }
 
-// misuseNights must produce findings.
+// misuseNights are the cases that must produce findings.
 var misuseNights = []nightCase{
 	{name: "a token with a spoofed host in its metadata", kinds: []string{"undeclared_signature", "other_login"}, act: func(t *testing.T, n *night) {
 		created := n.postAsRoot(t, "auth/token/create", map[string]any{

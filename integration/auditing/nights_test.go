@@ -73,7 +73,7 @@ func (a *auditor) runNight(t *testing.T, c *nightCase) {
 	}
 	if n.secondDevice != "" {
 		secondLog := filepath.Join(t.TempDir(), n.secondDevice+".log")
-		copyLines(t, n.deviceLog(n.secondDevice), secondLog) // also before the records
+		copyLines(t, n.deviceLog(n.secondDevice), secondLog) // copy this log before the records, too
 		n.flags = append(n.flags, "--vault-log", secondLog)
 	}
 	tonight := *a

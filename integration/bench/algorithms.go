@@ -21,8 +21,8 @@ type benchKey struct {
 	cost      time.Duration // Vault's CPU time per signature, for the simulated section
 	// minRatio is the required rate relative to direct calls, at mainLevel connections.
 	minRatio float64
-	// The simulated section requires simulatedRatio at simulatedLevel connections. It skips
-	// keys without a level.
+	// In the simulated section, simulatedRatio is the required ratio at simulatedLevel
+	// connections. That section skips the key if simulatedLevel is zero.
 	simulatedLevel int
 	simulatedRatio float64
 }

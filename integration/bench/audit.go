@@ -107,7 +107,7 @@ func medianRun(runs []auditRun) auditRun {
 }
 
 // measure runs the program with an empty environment, so that it cannot reach a Vault. The
-// reported peak memory includes this process's, because Linux forks it first, so call
+// program starts as a fork of this process, so its reported peak memory includes ours. Call
 // measure while this process is still small.
 func (r *auditRun) measure(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, r.args[0], r.args[1:]...)

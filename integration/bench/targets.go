@@ -87,8 +87,8 @@ var tokenTargets = []target{
 		name: "client_credentials over direct, p50", measurement: measurement{credentials, 1}, dividedBy: measurement{direct, 1},
 		figure: p50Of, required: 2.5, goal: 1.8,
 	},
-	// The baseline is direct batches. Signet batches single-token requests too, so a ratio to
-	// those would fall whenever they got faster.
+	// The baseline is direct batches, not Signet's single-token requests. Signet batches those
+	// too, so using them as the baseline would lower the ratio whenever they got faster.
 	{
 		name: "list of 1,000 over raw batches, rate", measurement: measurement{lists, 1}, dividedBy: measurement{batches, batchConnections},
 		figure: rateOf, atLeast: true, required: 0.5, goal: 0.7,

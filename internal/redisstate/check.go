@@ -115,9 +115,8 @@ func unreachable(err error, remedy string) finding.Finding {
 }
 
 // certificateRemedy returns the remedy for a server certificate error, or "" for any other
-// error. If the certificate does not cover an IP address that is not among the configured
-// addresses, the address must have come from a Sentinel or cluster node, and the result is
-// remedyForDiscovered.
+// error. If verification failed for an IP address that was not configured, that address must
+// have come from a Sentinel or cluster node, and the result is remedyForDiscovered.
 func certificateRemedy(err error, addresses []string, remedyForDiscovered string) string {
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return "add the CA that issued the server's certificate to redis.tls.ca_cert; the file is reloaded for each connection"

@@ -70,7 +70,7 @@ func testConfirmed(t *testing.T, s servers) {
 
 // testUnconfirmed checks that writes fail with ErrNotReplicated while the replicas are
 // suspended. This shows that WAIT uses the write's connection, since it would succeed on any
-// other. Every other write uses a fresh client.
+// other connection. The writes alternate between a shared client and a fresh one.
 func testUnconfirmed(t *testing.T, s servers) {
 	const key = "unconfirmed"
 	replace(t, &redisstate.ReplicatedWriter{Redis: s.newClient(), Replicas: 1}, key, "before")

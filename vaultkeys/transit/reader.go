@@ -34,8 +34,8 @@ const (
 
 // A SharedReader coalesces concurrent reads of one key. Reads run one at a time, at least
 // readInterval apart, so Vault sees at most five per second regardless of the number of
-// callers. Many callers need a read at once after a version is rejected, for example, or
-// during a flood of tokens with unknown versions.
+// callers. This matters when many callers need a read at the same time, such as after Vault
+// rejects a version or during a flood of tokens with unknown versions.
 type SharedReader struct {
 	now  func() time.Time
 	read func(ctx context.Context) error

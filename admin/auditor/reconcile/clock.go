@@ -18,8 +18,8 @@ type offset struct {
 }
 
 // minDelayedPairs is the number of signatures that must lag their records by the same amount to
-// indicate skew. A smaller number may just have been delayed by a stalled Vault. A signature never
-// really precedes its record, so two pairs suffice to indicate skew in the opposite direction.
+// indicate skew. With fewer, the cause could be a stalled Vault. Two pairs are enough to indicate
+// skew in the opposite direction, because signing never happens before the record is written.
 const minDelayedPairs = 10
 
 // compare adds the times of an intent record and its signature. If the record is newer than the

@@ -10,14 +10,15 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// An Exposure is a way in which a key was or can be outside Vault, where its use is not logged.
+// An Exposure describes how a key has existed, or could exist, outside Vault, where its use is
+// not logged.
 type Exposure struct {
 	Kind        Kind
 	Description string // a verb phrase
 }
 
-// Exposures returns the exposures that the key's state reveals. Vault keeps them in that state
-// permanently, no matter when or under which name the key was outside Vault.
+// Exposures returns the exposures that the key's state reveals. Vault records them permanently,
+// so they are found even if they happened long ago or under another key name.
 func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 	if state.Imported && !k.Imported {
 		all = append(all, Exposure{Import, "was generated outside Vault"})
@@ -57,7 +58,7 @@ func (x *exposures) addState(e *vaultlog.Entry, key *Key, state *transit.KeyData
 	}
 }
 
-// addCause notes the finding for a request that exposed a key.
+// addCause records that f already reports the request that exposed a key.
 func (x *exposures) addCause(f *Finding) {
 	if x.cfg.inPeriod(f.Time) || x.cfg.isAccepted(f.RequestID) {
 		x.caused[exposureID(f.Kind, f.Key)] = true

@@ -239,9 +239,9 @@ func TestSpoofedHost(t *testing.T) {
 	}
 }
 
-// After the audit device is re-enabled, Vault cannot compute its older hashes. One signature may
-// come from `signet vault check`. Two with distinct inputs cannot, but they implicate only the
-// identity that requested them.
+// After the audit device is re-enabled, Vault cannot compute its older hashes. A single signature
+// could come from `signet vault check`. Two signatures with distinct inputs could not, but they
+// implicate only the identity that requested them.
 func TestOlderSalt(t *testing.T) {
 	w := worldWith(hashedLog, func(w *world) {
 		w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "check"}
