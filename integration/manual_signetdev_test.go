@@ -1,0 +1,47 @@
+package integration_test
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"signet/integration"
+	"signet/testutil/redistest"
+)
+
+// The manual's docker run commands start a signet-dev that serves the requests after them.
+func TestSignetDevWithDockerRun(t *testing.T) {
+	t.Parallel()
+	needSignetDev(t)
+	for _, c := range []struct{ page, requests, want string }{
+		{page: "docs/testing.md", requests: "grant_type=client_credentials", want: `"access_token":"ey`},
+		{page: "docs/users.md", requests: "ID_TOKEN=$(", want: `"refresh_token":"sgr_`},
+	} {
+		t.Run(c.page, func(t *testing.T) {
+			port := redistest.FreePort(t)
+			name, url := "signet-dev-manual-"+port, "http://127.0.0.1:"+port
+			term := newTerminal(t, t.TempDir())
+			clients := write(t, term.dir, "clients.yaml", readPage(t, "users.md", "").code(t, "1. Register the identity provider", 0))
+			if err := os.Chmod(clients, 0o644); err != nil { // readable by the container's user
+				t.Fatal(err)
+			}
+			t.Cleanup(func() {
+				// This fails only if the container never started.
+				_ = exec.CommandContext(context.WithoutCancel(t.Context()), "docker", "rm", "-f", name).Run()
+			})
+
+			run := blockWith(t, c.page, "docker run", "docker run", "docker run -d --name "+name, "127.0.0.1:8080:", "127.0.0.1:"+port+":")
+			// needSignetDev has found the image that `make images` builds.
+			term.run(t, strings.NewReplacer("make images\n", "", documentedSignetDev, signetDev).Replace(run))
+			integration.Eventually(t, time.Minute, "signet-dev is ready", func() bool {
+				return strings.Contains(term.run(t, "docker logs "+name), "signet-dev is ready")
+			})
+			if out := term.run(t, blockWith(t, c.page, c.requests, "http://localhost:8080", url)); !strings.Contains(out, c.want) {
+				t.Errorf("got %s, want a response with %s", out, c.want)
+			}
+		})
+	}
+}
