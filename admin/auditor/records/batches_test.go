@@ -10,7 +10,8 @@ import (
 	"signet/audit"
 )
 
-// batchesWith returns n batches, a minute apart. Each batch's state is its number.
+// newBatches returns n pending batches that start one minute apart. The state of each batch
+// is its batch number.
 func batchesWith(n int, begin time.Time) *records.Batches[uint64] {
 	var bs records.Batches[uint64]
 	for i := range n {
@@ -25,12 +26,12 @@ func TestBatchesSettle(t *testing.T) {
 	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	bs := batchesWith(3, begin)
 	if state, isNew := bs.AddIntent(1, 2, begin); isNew || *state != 2 {
-		t.Errorf("second intent of batch 2: isNew = %t, state = %d; want false, 2", isNew, *state)
+		t.Errorf("second intent record of batch 2: isNew = %t, state = %d; want false, 2", isNew, *state)
 	}
 	if state, isNew := bs.AddIntent(2, 2, begin); !isNew || *state != 0 {
 		t.Errorf("batch 2 of another chain: isNew = %t, state = %d; want true, 0", isNew, *state)
 	}
-	for _, want := range []bool{true, false} { // a batch settles only once
+	for _, want := range []bool{true, false} { // only the first call succeeds
 		if state, ok := bs.Settle(1, 2); ok != want || ok && state != 2 {
 			t.Errorf("Settle(batch 2): unexpected ok = %t, state = %d", ok, state)
 		}
@@ -41,18 +42,18 @@ func TestBatchesSettle(t *testing.T) {
 }
 
 func TestBatchesExpire(t *testing.T) {
-	const maxOpen = 8192 // maximum pending batches
+	const maxOpen = 8192 // limit on the number of pending batches
 	begin := time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
 		batches int
 		now     time.Time
-		want    int // expired batches
+		want    int // number of expired batches
 	}{
-		"empty":                           {batches: 0, now: records.Forever, want: 0},
-		"none expired":                    {batches: 3, now: begin.Add(5 * time.Minute), want: 0},
-		"two are older than five minutes": {batches: 3, now: begin.Add(6*time.Minute + time.Second), want: 2},
-		"after the last record":           {batches: 3, now: records.Forever, want: 3},
-		"too many":                        {batches: maxOpen + 1, now: begin, want: 2}, // makes room for the next batch
+		"empty":                               {batches: 0, now: records.Forever, want: 0},
+		"none expired":                        {batches: 3, now: begin.Add(5 * time.Minute), want: 0},
+		"two batches older than five minutes": {batches: 3, now: begin.Add(6*time.Minute + time.Second), want: 2},
+		"after the last record":               {batches: 3, now: records.Forever, want: 3},
+		"too many pending batches":            {batches: maxOpen + 1, now: begin, want: 2}, // one extra batch expires to make room for the next
 	} {
 		t.Run(name, func(t *testing.T) {
 			var want []uint64

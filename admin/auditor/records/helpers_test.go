@@ -14,11 +14,11 @@ import (
 	"signet/testutil/filetest"
 )
 
-// chain writes the records of one replica, a second apart.
+// A chain builds the hash-chained records of one replica, with timestamps one second apart.
 type chain struct {
 	recordstest.Chain
 
-	at time.Time // of the last record
+	at time.Time // time of the last record
 }
 
 func newChain(replica string) *chain {
@@ -32,16 +32,18 @@ func (c *chain) add(r audit.Record) {
 
 func (c *chain) start() *chain { return c.startAfterTorn(0) }
 
-// startAfterTorn adds the start record of a process whose file ended in a torn record.
+// startAfterTorn adds the start record of a process that found a torn (partially written)
+// record of the given size at the end of its file.
 func (c *chain) startAfterTorn(bytes int) *chain {
 	c.add(audit.Record{Event: audit.EventStart, Build: "test", Torn: bytes})
 	return c
 }
 
-// recordsPerToken counts the intent record and the outcome record.
+// recordsPerToken is the number of records written for each token: an intent record and an
+// outcome record.
 const recordsPerToken = 2
 
-// tokens adds the records of n tokens, one per batch.
+// addTokens adds the records for n tokens, each in a separate batch.
 func (c *chain) tokens(n int) *chain {
 	for range n {
 		batch := c.Seq + 1 // Seq of the batch's first record
@@ -58,7 +60,8 @@ func fiveTokens() *chain { return newChain("r1").start().tokens(5) }
 
 const fiveTokenRecords = 1 + 5*recordsPerToken
 
-// newProcess starts a new chain, like a process that writes to standard output.
+// newProcess simulates the restart of a process that writes its records to standard output,
+// which starts a new chain.
 func (c *chain) newProcess() *chain {
 	c.Restart()
 	return c
@@ -75,11 +78,12 @@ func text(lines ...string) string { return strings.Join(lines, "\n") + "\n" }
 
 type result struct {
 	records  int
-	problems []string // each as "<kind> <file>:<line> <replica>/<seq>: <description>"
+	problems []string // each formatted as "<kind> <file>:<line> <replica>/<seq>: <description>"
 	summary  *records.Summary
 }
 
-// readTexts writes contents to files named a, b and so on, and reads them.
+// readTexts writes each of the given strings to a separate file, naming the files a, b and
+// so on, and then reads the records in those files.
 func readTexts(t *testing.T, contents ...string) result {
 	t.Helper()
 	dir := t.TempDir()

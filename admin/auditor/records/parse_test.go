@@ -23,7 +23,8 @@ func fullRecord() audit.Record {
 	}
 }
 
-// compareWithEncodingJSON checks each record against a full decode and returns their number.
+// compareWithEncodingJSON reads the records in text and compares each one with the result
+// of decoding it with encoding/json. It returns the number of records read.
 func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 	t.Helper()
 	source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(text)}
@@ -38,12 +39,12 @@ func compareWithEncodingJSON(t *testing.T, text []byte) (n int) {
 			string(r.Replica) != want.Replica || string(r.JTI) != want.JTI || string(r.ClientID) != want.ClientID || string(r.Ring) != want.Ring ||
 			string(r.Input) != want.Input || string(r.RequestID) != want.RequestID || r.Event != want.Event ||
 			r.Outcome != want.Outcome || string(r.Prev) != want.Prev || !slices.Equal(r.Outcomes, want.Outcomes) {
-			t.Errorf("%s:\n%+v, encoding/json: %+v", r.Text, r, want)
+			t.Errorf("%s:\ngot %+v, want %+v (from encoding/json)", r.Text, r, want)
 		}
 		return nil
 	})
 	isGzip := bytes.HasPrefix(text, []byte{0x1f, 0x8b})
-	if err != nil && !isGzip { // a corrupt gzip file is an expected error
+	if err != nil && !isGzip { // the fuzzer can produce corrupt gzip data, for which an error is expected
 		t.Fatal(err)
 	}
 	return n
@@ -66,11 +67,12 @@ func TestEveryMember(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	c := newChain("r").start().tokens(2)
 	f.Add([]byte(text(c.Lines...)))
-	// The tail of a chain, junk, an empty line and a torn record.
+	// Seed with the tail of a chain, followed by junk, an empty line and a truncated
+	// record.
 	f.Add([]byte(text(c.Lines[2:]...) + "x\n\n" + c.Lines[0][:20]))
 	r := fullRecord()
 	f.Add(r.Append(nil))
-	// A record split in two by a container runtime (CRI log format).
+	// Seed with a record that a container runtime split in two (CRI log format).
 	f.Add([]byte("2026-11-27T12:00:00.1Z stdout P " + c.Lines[0][:30] + "\n2026-11-27T12:00:00.1Z stdout F " + c.Lines[0][30:]))
 	f.Fuzz(func(t *testing.T, b []byte) { compareWithEncodingJSON(t, b) })
 }

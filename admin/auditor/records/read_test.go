@@ -18,7 +18,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// Rotation, crashes and copying must not cause problems or duplicate records.
+// Log rotation, crashes and copying of files must not be reported as problems, and each
+// record must be returned exactly once.
 func TestIntactRecords(t *testing.T) {
 	for name, c := range map[string]struct {
 		files   func() []string // file contents
@@ -30,27 +31,27 @@ func TestIntactRecords(t *testing.T) {
 			files:   func() []string { return []string{text(fiveTokens().Lines...)} },
 			records: fiveTokenRecords,
 		},
-		"gzip, several members": {
+		"multi-member gzip file": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{string(logscantest.Gzip(text(l[:4]...), text(l[4:]...)))}
 			},
 			records: fiveTokenRecords,
 		},
-		"no newline at the end": {
+		"no trailing newline": {
 			files:   func() []string { return []string{strings.TrimSuffix(text(fiveTokens().Lines...), "\n")} },
 			records: fiveTokenRecords,
 		},
 		"empty": {files: func() []string { return []string{""} }},
 
-		"rotated, in any order": {
+		"rotated files given out of order": {
 			files: func() []string {
 				l := fiveTokens().Lines
 				return []string{text(l[8:]...), string(logscantest.Gzip(text(l[:3]...))), text(l[3:8]...)}
 			},
 			records: fiveTokenRecords,
 		},
-		"rotated across a backward clock step": {
+		"clock set back between rotated files": {
 			files: func() []string {
 				c := fiveTokens()
 				first := text(c.take()...)
@@ -79,7 +80,7 @@ func TestIntactRecords(t *testing.T) {
 			files:   func() []string { return []string{text(fiveTokens().start().tokens(1).Lines...)} },
 			records: fiveTokenRecords + 1 + recordsPerToken,
 		},
-		"a process on standard output": {
+		"restarted process writes to standard output": {
 			files:   func() []string { return []string{text(fiveTokens().newProcess().start().tokens(1).Lines...)} },
 			records: fiveTokenRecords + 1 + recordsPerToken,
 		},
@@ -93,9 +94,11 @@ func TestIntactRecords(t *testing.T) {
 			records: fiveTokenRecords + 1 + 2*recordsPerToken,
 		},
 
-		// Crashes in mid-write. A prefix of the last of fiveTokens' 11 records serves as the
-		// torn record, and the next process's start record gives its length.
-		"torn, then a start": {
+		// The following cases simulate a crash in the middle of a write, which leaves a
+		// torn (partially written) record. They use a prefix of the last of the 11 records
+		// from fiveTokens as the torn record. The start record of the next process stores
+		// the length of that prefix.
+		"torn record followed by a restart": {
 			files: func() []string {
 				c := fiveTokens()
 				before := c.take()
@@ -105,7 +108,7 @@ func TestIntactRecords(t *testing.T) {
 			},
 			records: fiveTokenRecords + 1 + recordsPerToken, torn: 1,
 		},
-		"torn twice, then a start": {
+		"two torn records followed by a restart": {
 			files: func() []string {
 				c := fiveTokens()
 				before := c.take()
@@ -115,14 +118,14 @@ func TestIntactRecords(t *testing.T) {
 			},
 			records: fiveTokenRecords + 1, torn: 2,
 		},
-		"torn in the file's first record": {
+		"first record in the file is torn": {
 			files: func() []string {
 				c := fiveTokens()
 				return []string{text(c.Lines[0][:30]) + text(c.Lines...)}
 			},
 			records: fiveTokenRecords, torn: 1,
 		},
-		"torn on standard output": { // the next process starts on the same line
+		"torn record on standard output": { // the next process's first record continues the same line
 			files: func() []string {
 				c := fiveTokens()
 				before := c.take()
@@ -133,8 +136,8 @@ func TestIntactRecords(t *testing.T) {
 			records: fiveTokenRecords + 1 + recordsPerToken, torn: 1,
 		},
 		"complete record without a newline": {
-			// next treats c's last record as torn, so its start record reuses that record's
-			// predecessor and sequence number.
+			// The next process treats the last record in the file as torn, so its start
+			// record has the same predecessor and sequence number as that record.
 			files: func() []string {
 				c := fiveTokens()
 				next := *c
@@ -146,7 +149,7 @@ func TestIntactRecords(t *testing.T) {
 			},
 			records: fiveTokenRecords + 1 + 1 + recordsPerToken,
 		},
-		"still being written": {
+		"last record still being written": {
 			files: func() []string {
 				c := fiveTokens()
 				return []string{text(c.Lines...) + c.Lines[3][:77]} // partial record
@@ -154,7 +157,7 @@ func TestIntactRecords(t *testing.T) {
 			records: fiveTokenRecords, torn: 1,
 		},
 
-		// Reordered, as in log store exports.
+		// Exports from a log store can contain the records in a different order.
 		"concatenated out of order": {
 			files: func() []string {
 				l := fiveTokens().tokens(50).Lines
@@ -170,7 +173,7 @@ func TestIntactRecords(t *testing.T) {
 			},
 			records: fiveTokenRecords + 50*recordsPerToken,
 		},
-		"newest first, five per second": {
+		"newest first, five records per timestamp": {
 			files: func() []string {
 				c := fiveTokens()
 				for i := range 20 {
@@ -263,8 +266,9 @@ func TestIntactRecords(t *testing.T) {
 	}
 }
 
-// Tampering must yield exactly one problem, at the first record that reveals it. A change
-// to record 4 is reported at record 5, which holds the original's hash.
+// Each kind of tampering must produce exactly one problem, which is reported at the first
+// record that reveals it. For example, a change to record 4 is reported at record 5,
+// because record 5 holds the hash of the original record 4.
 func TestProblems(t *testing.T) {
 	lines := func() []string { return fiveTokens().Lines }
 	join := func(parts ...[]string) string { return text(slices.Concat(parts...)...) }
@@ -275,25 +279,25 @@ func TestProblems(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		files []string
-		want  string // prefix of the problem, formatted as in result.problems
+		want  string // expected prefix of the problem, formatted as in result.problems
 	}{
-		"a record changed":    {[]string{replaceIn4("orders", "others")}, "broken_chain a:5 r1/5: record 4 ("},
+		"modified record":     {[]string{replaceIn4("orders", "others")}, "broken_chain a:5 r1/5: record 4 ("},
 		"records removed":     {[]string{join(lines()[:3], lines()[5:])}, "broken_chain a:4 r1/6: 2 records are missing between number 3 ("},
 		"middle file missing": {[]string{join(lines()[:3]), join(lines()[6:])}, "broken_chain b:1 r1/7: 3 records are missing between number 3 ("},
-		"no start":            {[]string{text(newChain("r1").tokens(3).Lines...)}, "broken_chain a:1 r1/1: record 1 has no predecessor"},
-		"a record overwritten": {
+		"no start record":     {[]string{text(newChain("r1").tokens(3).Lines...)}, "broken_chain a:1 r1/1: record 1 has no predecessor"},
+		"overwritten record": {
 			[]string{join(lines()[:3], []string{"hello"}, lines()[4:])},
 			"broken_chain a:5 r1/5: 1 record is missing between number 3 (",
 		},
-		"a record torn": {
+		"torn record": {
 			[]string{join(lines()[:3], []string{lines()[3][:100]}, lines()[4:])},
 			"damaged_log a:4 r1/0: a record is torn (",
 		},
-		"a record torn, and the next one removed": {
+		"torn record followed by a removed record": {
 			[]string{join(lines()[:3], []string{lines()[3][:100]}, lines()[5:])},
 			"broken_chain a:5 r1/6: 2 records are missing between number 3 (",
 		},
-		"record of a newer version": { // inserted between records 3 and 4, so the chain is intact
+		"record in a newer format version": { // inserted between records 3 and 4, so the chain is intact
 			[]string{join(lines()[:3], []string{strings.Replace(lines()[3], `"v":1`, `"v":2`, 1)}, lines()[3:])},
 			"bad_record a:4 /0: unsupported record version",
 		},
@@ -307,7 +311,7 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-// The hashes match, but the sequence numbers jump from 3 to 9.
+// A jump in sequence numbers (here from 3 to 9) breaks the chain even if the hashes match.
 func TestSeqMustBeConsecutive(t *testing.T) {
 	c := newChain("r1").start().tokens(1)
 	c.Seq += 5
@@ -320,8 +324,9 @@ func TestSeqMustBeConsecutive(t *testing.T) {
 	}
 }
 
-// Lines that are not records only produce a note, because overwriting a record with one
-// would break the chain. "spare bits" is a non-canonical base64 encoding.
+// Lines that are not records produce a note rather than a problem. This is safe because
+// replacing a record with such a line would break the chain. The "spare bits" case uses a
+// non-canonical base64 encoding.
 func TestOtherLines(t *testing.T) {
 	for name, line := range map[string]string{
 		"text":                   "hello",
@@ -345,7 +350,7 @@ func TestOtherLines(t *testing.T) {
 	}
 }
 
-// Read stops on the callback's error and on cancellation.
+// Read stops when the callback returns an error or the context is canceled.
 func TestReadStopsOnError(t *testing.T) {
 	c := newChain("r").start().tokens(3)
 	source := logscan.Source{Paths: []string{filetest.New(t, "records", text(c.Lines...)+"junk\n"+c.Lines[0]+"\n")}}
@@ -359,7 +364,8 @@ func TestReadStopsOnError(t *testing.T) {
 	}
 }
 
-// A truncated gzip file yields its readable records and then an error.
+// If a gzip file is truncated, Read delivers the records that it can decompress and then
+// returns an error.
 func TestTruncatedGzip(t *testing.T) {
 	c := newChain("r").start().tokens(5000)
 	gzipped := logscantest.Gzip(text(c.Lines...))

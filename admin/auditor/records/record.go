@@ -9,8 +9,8 @@ import (
 	"signet/audit"
 )
 
-// A Record holds the commonly used members of an issuance record. Its byte slices are valid
-// until the Reader advances.
+// A Record holds the commonly used JSON members of an issuance record. Its byte slices are
+// valid only until the [Reader] advances to the next record.
 type Record struct {
 	logscan.Location `json:"-"`
 
@@ -35,30 +35,38 @@ type Record struct {
 	Input      logscan.Text  `json:"input"`
 	RequestID  logscan.Text  `json:"request_id"`
 	Outcome    audit.Outcome `json:"outcome"`
-	// Outcomes has one entry per intent record of an [audit.EventBatch], or is nil if all share Outcome.
+	// Outcomes is set in an [audit.EventBatch] record and has one entry for each intent
+	// record in the batch. It is nil if all of them had the same result, which is then in
+	// Outcome.
 	Outcomes []audit.Outcome `json:"outcomes"`
-	// Torn, in a start record, is the length of the partial record that ended the file.
+	// Torn is set in a start record if the process found a partially written record at the
+	// end of its file. It is the length of that partial record in bytes.
 	Torn int `json:"torn"`
-	// Fingerprint identifies the client configuration in effect after an [audit.EventClients].
+	// Fingerprint is set in an [audit.EventClients] record. It identifies the client
+	// configuration that is in effect from then on.
 	Fingerprint uint32       `json:"fingerprint"`
-	Prev        logscan.Text `json:"prev"` // empty for the first record of a chain
+	Prev        logscan.Text `json:"prev"` // hash of the previous record; empty at the start of a chain
 
-	Text []byte     `json:"-"` // without shipper framing
-	Hash audit.Hash `json:"-"` // of Text
-	// Chain is the 1-based number that the Reader assigned to the record's chain. A process
-	// that appends to an existing file continues its chain. Batch is unique within a chain.
+	Text []byte     `json:"-"` // the record's JSON, without any wrapper added by a log shipper
+	Hash audit.Hash `json:"-"` // hash of Text
+	// Chain identifies the hash chain that the record belongs to. The Reader numbers chains
+	// starting at 1. A process that appends to an existing file continues that file's
+	// chain. Batch numbers are unique only within a chain.
 	Chain int `json:"-"`
 
-	prev      audit.Hash // Prev, decoded
-	canonical audit.Hash // see [hashes]; zero until computed
+	prev      audit.Hash // decoded form of Prev
+	canonical audit.Hash // result of canonicalHash; zero until computed
 }
 
+// read parses text into r. It reports whether text is valid JSON and whether it is an
+// issuance record.
 func (r *Record) read(text []byte) (isJSON, isRecord bool) {
 	isJSON, isRecord = r.readAsWritten(text)
 	if !isJSON || isRecord || !mayBeRecord(text) {
 		return isJSON, isRecord
 	}
-	// A shipper may have changed the types of some members.
+	// A log shipper may have changed the JSON types of some members, so normalize the
+	// record and try again.
 	full, err := decode(text)
 	if err == nil {
 		_, isRecord = r.readAsWritten(full.Append(nil))
@@ -66,7 +74,8 @@ func (r *Record) read(text []byte) (isJSON, isRecord bool) {
 	return isJSON, isRecord
 }
 
-// readAsWritten is like read but requires the member types that Signet writes.
+// readAsWritten is like read, but it requires each member to have the JSON type that Signet
+// writes.
 func (r *Record) readAsWritten(text []byte) (isJSON, isRecord bool) {
 	*r = Record{Text: text}
 	isJSON = logscan.Decode(text, r)
@@ -85,7 +94,7 @@ func (r *Record) decodePrev() (ok bool) {
 	if len(r.Prev) != base64.RawURLEncoding.EncodedLen(len(r.prev)) {
 		return false
 	}
-	// Strict decoding gives each hash exactly one encoding.
+	// Strict mode ensures that each hash has exactly one valid encoding.
 	n, err := base64.RawURLEncoding.Strict().Decode(r.prev[:], r.Prev)
 	return err == nil && n == len(r.prev)
 }

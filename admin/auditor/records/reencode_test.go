@@ -14,7 +14,8 @@ import (
 	"signet/audit"
 )
 
-// reencode applies change to each member of a record and marshals it with sorted members.
+// reencode decodes a record, applies the change function to the value of each member, and
+// encodes the record again with its members sorted by name.
 func reencode(t *testing.T, line string, change func(value any) any) string {
 	t.Helper()
 	d := json.NewDecoder(strings.NewReader(line))
@@ -56,6 +57,8 @@ func stringify(value any) any {
 	return value
 }
 
+// toExponential rewrites a number in exponential notation. It returns other values
+// unchanged.
 func withExponents(value any) any {
 	number, isNumber := value.(json.Number)
 	if !isNumber {
@@ -68,11 +71,12 @@ func withExponents(value any) any {
 	return json.Number(strconv.FormatFloat(float, 'e', -1, 64))
 }
 
-// When a shipper re-encodes some or all records, the chain must stay intact, tampering must
-// still be detected, and a record that is also present in its original form counts once.
+// A log shipper may re-encode some or all of the records. The chain must still be reported
+// as intact, and tampering must still be detected. A record that is present in both its
+// original and its re-encoded form must be counted only once.
 func TestReencodedRecords(t *testing.T) {
 	for name, write := range map[string]func(line string) string{
-		"sorted": func(line string) string { return reencode(t, line, unchanged) },
+		"sorted members": func(line string) string { return reencode(t, line, unchanged) },
 		"whitespace": func(line string) string {
 			var b bytes.Buffer
 			if err := json.Indent(&b, []byte(line), "", " "); err != nil {
@@ -101,7 +105,7 @@ func TestReencodedRecords(t *testing.T) {
 			forged = append(forged, write(strings.Replace(asWritten[i], `"jti-4"`, `"jti-5"`, 1)))
 		}
 		for variant, files := range map[string][]string{
-			"all": {text(all...)}, "some": {text(some...)}, "both": {text(asWritten...), text(all...)}, "both, re-encoded first": {text(all...), text(asWritten...)},
+			"all re-encoded": {text(all...)}, "some re-encoded": {text(some...)}, "both forms": {text(asWritten...), text(all...)}, "both forms, re-encoded first": {text(all...), text(asWritten...)},
 			"newest first": {text(reversed(all)...)},
 		} {
 			got := readTexts(t, files...)
@@ -116,7 +120,8 @@ func TestReencodedRecords(t *testing.T) {
 	}
 }
 
-// A newer Signet may write members that this version does not know.
+// A newer version of Signet may write members that this version does not recognize. They
+// must not break the chain.
 func TestUnknownMembers(t *testing.T) {
 	var later []string
 	prev := "null"
@@ -131,7 +136,8 @@ func TestUnknownMembers(t *testing.T) {
 	}
 }
 
-// A message that journalctl omitted counts as damage only if it may have been a record.
+// A message that journalctl omitted is reported as damage only if it could have been a
+// record, that is, if it came from Signet's systemd unit or from an unknown unit.
 func TestOmittedMessage(t *testing.T) {
 	for lost, want := range map[string]string{
 		`{"_SYSTEMD_UNIT":"signet.service","MESSAGE":null}`: "damaged_log a:4 /0: the content of this line was omitted",
@@ -154,7 +160,8 @@ func TestOmittedMessage(t *testing.T) {
 	}
 }
 
-// Beyond MaxSuspect, an omitted message counts as a record whatever its origin.
+// Once the reader has buffered MaxSuspect omitted messages, it reports any further ones as
+// damage, regardless of which systemd unit they came from.
 func TestOmittedMessageLimit(t *testing.T) {
 	const other = `{"_SYSTEMD_UNIT":"backup.service","MESSAGE":null}`
 	got := readTexts(t, text(append(fiveTokens().Lines, slices.Repeat([]string{other}, logscan.MaxSuspect+1)...)...)).problems

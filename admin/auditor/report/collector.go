@@ -23,46 +23,53 @@ import (
 
 // Config configures [New].
 type Config struct {
-	// Since and Until bound the counted interval, [Since, Until). A zero bound is open.
+	// Since and Until define the reporting period, [Since, Until). Only events in that
+	// interval are counted. A zero value leaves that end of the interval unbounded.
 	Since, Until time.Time
-	// Unit is the period length. The default is hours for up to three days, days for up to
-	// 92 days, and weeks beyond that.
+	// Unit is the length of the periods that counts are grouped into. The default depends
+	// on how much time the report covers: hours for up to three days, days for up to 92
+	// days, and weeks beyond that.
 	Unit  Unit
-	Rings []lifecycle.RingConfig // rings whose version ages are reported
-	Keys  []reconcile.Key        // keys whose origins are reported
+	Rings []lifecycle.RingConfig // the rings for which to report version ages
+	Keys  []reconcile.Key        // the keys for which to report origins
 	Now   time.Time              // required
-	// Shown is the number of top values listed per dimension. The default is 50.
-	Shown    int
-	Distinct int // values tracked separately per dimension; default 100,000
+	// MaxListed is the number of values that the report lists for each dimension, starting
+	// with the most frequent. The default is 50.
+	Shown int
+	// MaxDistinct is the number of distinct values that are counted individually in each
+	// dimension. The default is 100,000.
+	Distinct int
 }
 
-// A Collector aggregates issuance records and Vault requests, which it receives as a
-// [reconcile.Listener]. The caller then adds key states and calls [Collector.Report]. A
-// Collector is not safe for concurrent use.
+// A Collector builds a report from issuance records and Vault requests, which it receives
+// by implementing [reconcile.Listener]. After both logs have been read, the caller adds the
+// current key states and calls [Collector.Report]. A Collector is not safe for concurrent
+// use.
 //
-// Counts are grouped in dimensions, such as tokens by client, and then by value and period.
+// Counts are grouped first by dimension (such as tokens by client), then by value (a
+// particular client), and then by period.
 type Collector struct {
 	cfg   Config
 	notes []string
 
 	dimensions map[string]*dimension
-	unit       Unit         // grows with span unless Config.Unit is set
-	span       logscan.Span // of everything counted
+	unit       Unit         // increases as span grows, unless Config.Unit is set
+	span       logscan.Span // time range of everything counted so far
 	events     Events       // excluding logouts
 	logouts    Events
 	revoked    revocations
 
-	// From the issuance records.
+	// The following fields are derived from the issuance records.
 	open          records.Batches[[]audit.Record] // intent records awaiting an outcome
-	orphanBatches int                             // batches with an outcome but no intent record
+	orphanBatches int                             // number of batches with an outcome but no intent record
 	replicas      map[string]*Replica
 	breaks        Breaks
-	lastSigned    map[version]time.Time // issued tokens only
+	lastSigned    map[version]time.Time // when each version last signed a token that was issued
 
-	// From Vault and its audit log.
+	// The following fields are derived from Vault and its audit log.
 	keys     map[string]*key
 	changes  Changes
-	vaultLog logscan.Span // zero if nothing was read
+	vaultLog logscan.Span // time range of the audit log; zero if no log was read
 }
 
 // New returns an empty Collector.
@@ -83,12 +90,14 @@ func New(cfg Config) *Collector {
 // Reset discards everything that was added.
 func (c *Collector) Reset() { *c = *New(c.cfg) }
 
-// Observe adds an issuance record or a Vault request that changes a key in Signet's mount.
+// Observe adds the reader's current entry if it is an issuance record, or if it is a Vault
+// request that changes a key in Signet's mount.
 func (c *Collector) Observe(in *logmerge.Reader) {
 	r := in.Record()
 	if r == nil {
 		request := in.Request()
-		// Skip copies from a second audit device. Mount is empty for Signet's own mount.
+		// Skip duplicate entries from a second audit device, and requests to other mounts.
+		// Mount is empty if the request went to Signet's mount.
 		change, isKeyChange := keychange.FromEntry(request)
 		if isKeyChange && !request.Duplicate && request.Mount == "" {
 			c.KeyRequest(&change)
@@ -112,7 +121,7 @@ func (c *Collector) Finish(log *vaultlog.Stats, summary *records.Summary) {
 	}
 }
 
-// Note adds a note to the report.
+// AddNote adds a note to the report.
 func (c *Collector) Note(format string, args ...any) {
 	c.notes = append(c.notes, fmt.Sprintf(format, args...))
 }
@@ -121,7 +130,7 @@ func (c *Collector) inPeriod(t time.Time) bool {
 	return !t.Before(c.cfg.Since) && (c.cfg.Until.IsZero() || t.Before(c.cfg.Until))
 }
 
-// none is the value counted for a missing member.
+// none is the placeholder value that is counted when a record lacks the relevant field.
 const none = "(none)"
 
 func (c *Collector) count(name, value string, at time.Time, n uint64) {
@@ -175,11 +184,11 @@ func unitFor(span time.Duration) Unit {
 	return Week
 }
 
-// Floor returns the start of the period containing t. Weeks start on Monday because Truncate
-// counts from the zero time, a Monday.
+// Floor returns the start of the period that contains t. Weeks start on Monday because
+// [time.Time.Truncate] rounds relative to the zero time, which is a Monday.
 func (u Unit) Floor(t time.Time) time.Time { return t.UTC().Truncate(u.Length()) }
 
-// A series maps each period's start, in Unix seconds, to a count.
+// A series maps the start of each period, in Unix seconds, to the count for that period.
 type series map[int64]uint64
 
 func (s series) total() (n uint64) {
@@ -189,6 +198,8 @@ func (s series) total() (n uint64) {
 	return n
 }
 
+// fold returns a copy of s with its counts regrouped into periods of the given, longer
+// unit.
 func (s series) fold(to Unit) series {
 	out := series{}
 	for period, n := range s {
@@ -205,12 +216,13 @@ func (s series) periods() []Count {
 	return out
 }
 
-// A dimension counts by value and period. Callers can send any number of client IDs, so
-// its size is bounded; the overflow is counted in untracked, by period only.
+// A dimension holds counts by value and period. Its size is bounded because some values,
+// such as client IDs, come from API callers, who can send any number of them. Counts that
+// do not fit are added to the untracked series, which records the period but not the value.
 type dimension struct {
 	distinct  int
 	values    map[string]series
-	cells     int // total entries across values
+	cells     int // total number of entries in all series in values
 	untracked series
 }
 
@@ -246,14 +258,15 @@ func (d *dimension) fold(to Unit) {
 
 const maxValueLen = 200
 
-// truncate truncates a long value, such as an attacker-supplied client ID. A hash keeps
-// values with a common prefix distinct.
+// truncate shortens an overly long value, such as an attacker-supplied client ID. It
+// appends a hash so that values with a common prefix remain distinct.
 func truncate(value string) string {
 	if len(value) <= maxValueLen {
 		return value
 	}
 	cut := maxValueLen
-	// Cut at a rune boundary. The second condition handles invalid UTF-8.
+	// Back up to a rune boundary. The second condition limits the search in case the value
+	// is not valid UTF-8.
 	for !utf8.RuneStart(value[cut]) && cut > maxValueLen-utf8.UTFMax {
 		cut--
 	}

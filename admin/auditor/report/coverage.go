@@ -13,17 +13,18 @@ import (
 
 // Coverage describes the logs that a report is based on.
 type Coverage struct {
-	Replicas []Replica     `json:"replicas"` // by name
+	Replicas []Replica     `json:"replicas"` // sorted by name
 	Breaks   Breaks        `json:"chain_breaks"`
-	VaultLog *logscan.Span `json:"vault_log"` // nil if none was read
+	VaultLog *logscan.Span `json:"vault_log"` // nil if no audit log was read
 }
 
-// A Replica summarizes all records read from one replica, even outside the reporting period.
+// A Replica summarizes all records that were read from one replica, including those outside
+// the reporting period.
 type Replica struct {
 	Name string `json:"replica"`
 	logscan.Span
 	Records  uint64 `json:"records"`
-	FirstSeq uint64 `json:"first_seq"` // above 1 if older records exist
+	FirstSeq uint64 `json:"first_seq"` // greater than 1 if older records were not read
 	LastSeq  uint64 `json:"last_seq"`
 	Starts   int    `json:"starts"` // process starts
 	Stops    int    `json:"stops"`  // clean shutdowns
@@ -31,7 +32,8 @@ type Replica struct {
 	Breaks   int    `json:"chain_breaks"`
 }
 
-// Services returns the number of replicas, excluding CLI commands.
+// NumServers returns the number of replicas that are servers. It excludes the replica names
+// under which CLI commands write their records.
 func (c *Coverage) Services() (n int) {
 	for i := range c.Replicas {
 		if !strings.HasSuffix(c.Replicas[i].Name, audit.CommandsSuffix) {
@@ -51,20 +53,21 @@ func (c *Coverage) overlaps(from, to time.Time) bool {
 	})
 }
 
-// CoveredBy reports whether the given span of Vault's audit log covers the reporting period. It
-// allows a minute at each end, because the two logs are not copied at the same moment.
+// CoveredBy reports whether the given time range of Vault's audit log covers the reporting
+// period. It allows a margin of one minute at each end, because the audit log and the
+// issuance records are not copied at the same moment.
 func (r *Report) CoveredBy(span logscan.Span) bool {
 	const margin = time.Minute
 	return !span.From.After(r.From.Add(margin)) && !span.To.Before(r.To.Add(-margin))
 }
 
-// Breaks lists the breaks in the hash chains.
+// Breaks lists the breaks in the hash chains of the issuance records.
 type Breaks struct {
 	Count  int     `json:"count"`
-	Listed []Break `json:"listed"` // the first maxBreaks
+	Listed []Break `json:"listed"` // limited to the first maxBreaks breaks
 }
 
-// A Break is a break in a hash chain.
+// A Break describes a point at which a hash chain is broken.
 type Break struct {
 	Replica string `json:"replica,omitempty"`
 	logscan.Location
@@ -105,7 +108,7 @@ func (c *Collector) addToCoverage(r *audit.Record) {
 	switch r.Event { //nolint:exhaustive // only starts and stops matter
 	case audit.EventStart:
 		replica.Starts++
-		if r.Torn > 0 { // the previous process left a torn record
+		if r.Torn > 0 { // the previous process left a partially written record
 			replica.Torn++
 		}
 	case audit.EventStop:

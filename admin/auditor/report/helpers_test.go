@@ -22,7 +22,8 @@ var ring = lifecycle.RingConfig{Name: "es", Policy: lifecycle.Policy{
 	RefreshInterval: 10 * time.Second, ClockSkew: 5 * time.Second,
 }}
 
-// journal feeds a Collector, numbering the records per replica.
+// A journal feeds records to a Collector and assigns their sequence numbers, which are
+// separate for each replica.
 type journal struct {
 	*report.Collector
 	seq map[string]uint64 // last sequence number, by replica
@@ -35,9 +36,10 @@ func newJournal(cfg report.Config) *journal {
 	return &journal{Collector: report.New(cfg), seq: map[string]uint64{}}
 }
 
+// chainID is the hash chain that all test records belong to.
 const onlyChain = 0
 
-// add adds r. The replica defaults to signet-0.
+// add adds r with the given timestamp. The replica name defaults to signet-0.
 func (j *journal) add(at time.Time, r audit.Record) {
 	if r.Replica == "" {
 		r.Replica = "signet-0"
@@ -47,7 +49,7 @@ func (j *journal) add(at time.Time, r audit.Record) {
 	j.Record(&r, onlyChain)
 }
 
-// addIntents adds the intent records of one batch and returns its number.
+// addIntents adds the intent records of one batch and returns the batch number.
 func (j *journal) addIntents(at time.Time, tokens ...audit.Record) (batch uint64) {
 	batch = j.seq["signet-0"] + 1
 	for _, r := range tokens {
@@ -60,7 +62,8 @@ func (j *journal) addIntents(at time.Time, tokens ...audit.Record) (batch uint64
 	return batch
 }
 
-// outcome adds a batch's outcome record, with one shared outcome or one per item.
+// addOutcome adds the outcome record of a batch. It takes either a single outcome that
+// applies to the whole batch or one outcome per item.
 func (j *journal) outcome(at time.Time, batch uint64, items int, outcomes ...audit.Outcome) {
 	r := audit.Record{Event: audit.EventBatch, Batch: batch, Items: items}
 	if len(outcomes) == 1 {

@@ -23,7 +23,7 @@ import (
 
 var november = time.Date(2026, 11, 27, 0, 0, 0, 0, time.UTC)
 
-// chained encodes the records as a hash chain, a second apart.
+// encodeChain encodes the records as a hash chain, with timestamps one second apart.
 func chained(all ...audit.Record) []byte {
 	chain := recordstest.Chain{Replica: "signet-0"}
 	for i, r := range all {
@@ -39,7 +39,8 @@ func intentRecord(client string, batch uint64) audit.Record {
 	}
 }
 
-// someRecords returns nine records: two batches with three of four tokens issued, and events.
+// sampleRecords returns nine records: a start record, two batches in which three of the
+// four tokens are issued, a rejection, and a refresh token reuse event.
 func someRecords() []audit.Record {
 	return []audit.Record{
 		{Event: audit.EventStart, Build: "v1"},
@@ -65,7 +66,8 @@ func readVaultLog(t *testing.T, c *report.Collector, path string, filter vaultlo
 	readLogs(t, c, noRecords, logscan.Source{Paths: []string{path}}, filter)
 }
 
-// readLogs passes both logs to a Collector, as package reconcile does.
+// readLogs feeds the issuance records and Vault's audit log to a Collector in the same way
+// as the reconcile package.
 func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, filter vaultlog.Filter) {
 	t.Helper()
 	logs, err := logmerge.Open(issued, vault, filter)
@@ -85,14 +87,15 @@ func readLogs(t *testing.T, c *report.Collector, issued, vault logscan.Source, f
 	c.Finish(&log, in.Finish())
 }
 
-// The file may be rotated in the middle of a batch.
+// The report must be the same even if the records file was rotated in the middle of a
+// batch.
 func TestRecords(t *testing.T) {
 	all := chained(someRecords()...)
 	rows := bytes.SplitAfter(all, []byte{'\n'})
 	older, newer := bytes.Join(rows[:4], nil), bytes.Join(rows[4:], nil)
 	for name, paths := range map[string][]string{
-		"one file":                   {filetest.New(t, "a", all)},
-		"two files, the newer first": {filetest.New(t, "b.gz", logscantest.Gzip(newer)), filetest.New(t, "a", older)},
+		"one file":                {filetest.New(t, "a", all)},
+		"two files, newest first": {filetest.New(t, "b.gz", logscantest.Gzip(newer)), filetest.New(t, "a", older)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := reportOfRecords(t, paths...)
@@ -106,7 +109,8 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// Each case must yield one chain break, at the line that reveals it.
+// Each case must produce exactly one chain break, which is reported at the line that
+// reveals it.
 func TestBrokenRecords(t *testing.T) {
 	all := chained(someRecords()...)
 	rows := bytes.SplitAfter(all, []byte{'\n'})
@@ -114,9 +118,9 @@ func TestBrokenRecords(t *testing.T) {
 		content []byte
 		line    int
 	}{
-		"a value changed":           {bytes.Replace(all, []byte("invalid_scope"), []byte("invalid_grant"), 1), 8}, // the following line
-		"string instead of number":  {bytes.Replace(all, []byte(`"kind":"reuse"`), []byte(`"kind":"reuse","items":"one"`), 1), 9},
-		"record of a newer version": {slices.Concat(bytes.Join(rows[:3], nil), []byte("{\"v\":2}\n"), bytes.Join(rows[3:], nil)), 4},
+		"modified value":                   {bytes.Replace(all, []byte("invalid_scope"), []byte("invalid_grant"), 1), 8}, // reported at the line after the change
+		"string instead of number":         {bytes.Replace(all, []byte(`"kind":"reuse"`), []byte(`"kind":"reuse","items":"one"`), 1), 9},
+		"record in a newer format version": {slices.Concat(bytes.Join(rows[:3], nil), []byte("{\"v\":2}\n"), bytes.Join(rows[3:], nil)), 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filetest.New(t, "records.jsonl", c.content)
@@ -131,14 +135,15 @@ func TestBrokenRecords(t *testing.T) {
 	}
 }
 
-// Notes must mention missing older records, and any batches left uncounted as a result.
+// The report's notes must mention that older records are missing, and must mention any
+// batches that could not be counted as a result.
 func TestMissingRecords(t *testing.T) {
 	rows := bytes.SplitAfter(chained(someRecords()...), []byte{'\n'})
-	r := reportOfRecords(t, filetest.New(t, "without the first", bytes.Join(rows[1:], nil)))
+	r := reportOfRecords(t, filetest.New(t, "first-record-missing", bytes.Join(rows[1:], nil)))
 	if r.Summary.Chain != report.ChainIntact || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "before number 2") {
 		t.Errorf("got chain %s and notes %q, want an intact chain and a note about older records", r.Summary.Chain, r.Notes)
 	}
-	r = reportOfRecords(t, filetest.New(t, "rotated within a batch", bytes.Join(rows[4:], nil)))
+	r = reportOfRecords(t, filetest.New(t, "rotated-mid-batch", bytes.Join(rows[4:], nil)))
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.HasPrefix(n, "The tokens of 1 batch were not counted") }) {
 		t.Errorf("got notes %q, want one about the uncounted batch", r.Notes)
 	}
@@ -179,7 +184,8 @@ func TestVaultLog(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n  %s\nwant\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
-	// both_minimums_raised is the emergency; minimums_lowered through deleted are the alarms.
+	// The emergency is both_minimums_raised. The alarms are the six changes from
+	// minimums_lowered through deleted.
 	if s := r.Summary; s.Rotations != 3 || s.Emergencies != 1 || s.Alarms != 6 {
 		t.Errorf("got %+v, want 3 rotations, 1 emergency and 6 alarms", s)
 	}
@@ -191,8 +197,8 @@ func TestVaultLog(t *testing.T) {
 	}
 }
 
-// A concurrent read can return the new minimums before the change's own response is logged.
-// The change must still be listed.
+// A read that runs concurrently with a configuration change can return the new minimums
+// before Vault logs its response to the change. The change must still be listed.
 func TestReadDuringChange(t *testing.T) {
 	var log bytes.Buffer
 	writer := vaultlogtest.New(&log, vaultlogtest.Config{})
@@ -208,7 +214,7 @@ func TestReadDuringChange(t *testing.T) {
 	request(vaultlogtest.Request{
 		Time: november.Add(time.Second), Took: time.Second, Path: path + "/config", Data: []byte(`{"min_decryption_version":2,"min_encryption_version":2}`),
 	}, 2)
-	// Move the change's response after the read.
+	// Move the response to the configuration change so that it follows the second read.
 	responseAt := bytes.LastIndex(log.Bytes(), []byte(`{"auth"`))
 	response := bytes.Clone(log.Bytes()[responseAt:])
 	log.Truncate(responseAt)
@@ -223,16 +229,17 @@ func TestReadDuringChange(t *testing.T) {
 }
 
 func TestVaultLogWithProblems(t *testing.T) {
-	path := filetest.New(t, "audit.log", append([]byte("no JSON\n"), filetest.Read(t, realLog)...))
+	path := filetest.New(t, "audit.log", append([]byte("not JSON\n"), filetest.Read(t, realLog)...))
 	c := report.New(report.Config{Now: november})
 	readVaultLog(t, c, path, vaultlog.Filter{})
 	notes := c.Report().Notes
 	if len(notes) != 1 || !strings.Contains(notes[0], "1 line of Vault's audit log could not be read") || !strings.Contains(notes[0], path+":1") {
-		t.Errorf("got notes %q, want one about the unreadable line 1", notes)
+		t.Errorf("got notes %q, want one that reports line 1 as unreadable", notes)
 	}
 }
 
-// Vault does not hash creation times. The test reads the real log up to the first trim.
+// Vault does not hash creation times, so they are available even in a hashed audit log. The
+// test reads the real log only up to the first trim request.
 func TestCreationTimes(t *testing.T) {
 	untilTrim, _, _ := bytes.Cut(filetest.Read(t, realLog), []byte(`/trim"`))
 	wholeLines := untilTrim[:bytes.LastIndexByte(untilTrim, '\n')+1]

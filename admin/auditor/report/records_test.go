@@ -16,7 +16,8 @@ import (
 func TestOnlyIssuedTokensCount(t *testing.T) {
 	j := newJournal(report.Config{})
 	j.issue(begin, token("a"), token("b"))
-	// Vault rejects this token, so it is recorded again.
+	// Vault rejects this signing request, so the token is recorded again when it is
+	// retried.
 	rejected := j.addIntents(begin, token("a"))
 	j.outcome(begin, rejected, 1, audit.OutcomeDiscarded)
 	j.issue(begin, token("a"))
@@ -31,7 +32,8 @@ func TestOnlyIssuedTokensCount(t *testing.T) {
 	}
 }
 
-// The last token has no client, grant or audience and counts under "(none)".
+// The last token has no client, grant or audience, so it is counted under "(none)" in those
+// dimensions.
 func TestTokensByAllDimensions(t *testing.T) {
 	j := newJournal(report.Config{})
 	j.issue(begin,
@@ -50,7 +52,8 @@ func TestTokensByAllDimensions(t *testing.T) {
 	}
 }
 
-// Covers every non-token event, and canaries with every outcome.
+// This test covers every event type other than tokens, as well as canaries with every
+// possible outcome.
 func TestOtherEvents(t *testing.T) {
 	j := newJournal(report.Config{})
 	for _, r := range []audit.Record{
@@ -88,8 +91,8 @@ func TestOtherEvents(t *testing.T) {
 	r := j.Report()
 	s := r.Summary
 	const (
-		lost           = 9 // records
-		failedCanaries = 2 // unknown and discarded
+		lost           = 9 // number of lost records
+		failedCanaries = 2 // the "unknown" and "discarded" outcomes
 		ringAlarms     = 1 // version_vanished
 		alarms         = lost + failedCanaries + ringAlarms
 	)
@@ -109,14 +112,16 @@ func TestOtherEvents(t *testing.T) {
 	wantTotals(t, r, report.Undelivered, map[string]uint64{"redis": 1})
 	wantTotals(t, r, report.ClientsFile, map[string]uint64{"refused": 1})
 	wantTotals(t, r, report.RingsSeen, map[string]uint64{"published": 1, "signing": 1, "retired": 1, "version_vanished": 1})
-	// 4 revocations, 4 refresh security events, 1 undelivered, 1 lost and 1 ring alarm.
+	// The list should contain 4 revocations, 4 refresh token security events, 1 undelivered
+	// token, 1 lost-records event and 1 key ring alarm.
 	if n := len(r.Events.Listed); n != 11 {
 		t.Errorf("got %d listed events, want 11", n)
 	}
 }
 
-// Two successive processes on standard output use the same batch number. The first crashes
-// before writing an outcome and must not be credited with the second's.
+// Two successive processes that write to standard output use the same batch number. The
+// first process crashes before writing an outcome, and the outcome written by the second
+// process must not be applied to the first one's token.
 func TestBatchNumberReusedAfterRestart(t *testing.T) {
 	j := newJournal(report.Config{})
 	for process := range 2 {
@@ -125,16 +130,17 @@ func TestBatchNumberReusedAfterRestart(t *testing.T) {
 		j.add(at, audit.Record{Event: audit.EventStart})
 		j.addIntents(at, token(fmt.Sprint("process ", process)))
 	}
-	const batch, items = 2, 1 // record 1 is the start
+	const batch, items = 2, 1 // record 1 is the start record
 	j.outcome(begin.Add(hour), batch, items, audit.OutcomeIssued)
 	r := j.Report()
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"process 1": 1})
 	wantTotals(t, r, report.IntentRecords, map[string]uint64{"issued": 1, report.NoOutcome: 1})
 }
 
-// The batch's first intent record was not provided. The second must still get the second outcome.
+// Even if the first intent record of a batch is missing from the input, the second intent
+// record must be matched with the second outcome.
 func TestPartialBatch(t *testing.T) {
-	const batch, items = 4, 2 // the intent records are 4 and 5
+	const batch, items = 4, 2 // the intent records have sequence numbers 4 and 5
 	j := newJournal(report.Config{})
 	second := token("second")
 	second.Event, second.Batch = audit.EventToken, batch
@@ -144,7 +150,8 @@ func TestPartialBatch(t *testing.T) {
 	wantTotals(t, j.Report(), report.IntentRecords, map[string]uint64{"unknown": 1})
 }
 
-// Only hours 1 and 2 are counted, but coverage spans all records.
+// Only the events in hours 1 and 2 are counted, but the coverage section still includes all
+// records.
 func TestSinceAndUntil(t *testing.T) {
 	j := newJournal(report.Config{Since: begin.Add(hour), Until: begin.Add(3 * hour)})
 	for i := range 5 {
@@ -155,7 +162,7 @@ func TestSinceAndUntil(t *testing.T) {
 	r := j.Report()
 	wantTotals(t, r, report.TokensByClient, map[string]uint64{"hour 1": 1, "hour 2": 1})
 	wantTotals(t, r, report.RejectedByCode, map[string]uint64{"hour 1": 1, "hour 2": 1})
-	const perHour = 3 // intent, outcome and rejection
+	const perHour = 3 // an intent record, an outcome record and a rejection
 	if c := r.Coverage.Replicas[0]; c.Records != 5*perHour || !c.From.Equal(begin) || !c.To.Equal(begin.Add(4*hour)) {
 		t.Errorf("got coverage %+v, want all records", c)
 	}
@@ -164,9 +171,10 @@ func TestSinceAndUntil(t *testing.T) {
 	}
 }
 
-// Of seven clients, four are tracked and two are listed.
+// There are seven clients, of which four are tracked individually and two are listed. The
+// five unlisted clients must be aggregated in Others.
 func TestOthers(t *testing.T) {
-	tokens := []int{5, 4, 3, 2, 1, 1, 1} // by client
+	tokens := []int{5, 4, 3, 2, 1, 1, 1} // number of tokens per client
 	j := newJournal(report.Config{Shown: 2, Distinct: 4})
 	for client, n := range tokens {
 		for range n {
@@ -190,10 +198,11 @@ func TestOthers(t *testing.T) {
 	}
 }
 
-// Truncated names that differ only in the last character must remain distinct.
+// Long values that differ only in their last character must remain distinct after
+// truncation.
 func TestLongValuesAreTruncated(t *testing.T) {
 	j := newJournal(report.Config{})
-	long := strings.Repeat("é", 5000) // two bytes each
+	long := strings.Repeat("é", 5000) // two bytes per character
 	j.issue(begin, token(long+"1"), token(long+"2"))
 	values := j.Report().Dimension(report.TokensByClient).Values
 	if len(values) != 2 {
@@ -204,7 +213,7 @@ func TestLongValuesAreTruncated(t *testing.T) {
 	}
 }
 
-// Totals must include untracked values.
+// Totals must remain correct when there are too many values to track individually.
 func TestManyValues(t *testing.T) {
 	const many, distinct = 100_000, 1000
 	j := newJournal(report.Config{Distinct: distinct})
@@ -212,7 +221,7 @@ func TestManyValues(t *testing.T) {
 		j.addIntents(begin, audit.Record{ClientID: fmt.Sprint(i), Ring: "es", KeyVersion: i})
 	}
 	if s := j.Report().Summary; s.IntentRecords != many || s.NoOutcome != many {
-		t.Errorf("got %+v, want every intent record counted without an outcome", s)
+		t.Errorf("got %+v, want every intent record to be counted as having no outcome", s)
 	}
 
 	j = newJournal(report.Config{Distinct: distinct})
@@ -229,8 +238,8 @@ func TestManyValues(t *testing.T) {
 	}
 }
 
-// For any times, order and configuration, period counts must sum to the totals, and the
-// totals must match the input.
+// For any timestamps, record order and configuration, the per-period counts must sum to the
+// totals, and the totals must match the input.
 func TestCountsSumToTotals(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom([]report.Unit{"", report.Hour, report.Day, report.Week}).Draw(t, "unit")
@@ -288,7 +297,7 @@ func checkSums(t *rapid.T, r *report.Report, d *report.Dimension, want uint64) {
 		checkValue("others", o.Total, o.Periods)
 	}
 	if all != want || d.Total != want {
-		t.Fatalf("%s: %d in values, total %d, want %d", d.Name, all, d.Total, want)
+		t.Fatalf("%s: values sum to %d and total is %d, want %d", d.Name, all, d.Total, want)
 	}
 }
 

@@ -1,9 +1,10 @@
-// Package report builds an audit report from issuance records and the key changes in
-// Vault's audit log. It covers tokens by client and key version, rejections, session abuse,
-// key ages and rotations, and the replicas and periods that the records span.
+// Package report builds an audit report from the issuance records and from the key changes
+// in Vault's audit log. The report covers tokens by client and key version, rejected
+// requests, session abuse, and key ages and rotations. It also shows which replicas and
+// time ranges the records cover.
 //
-// The package does not call Vault; the caller feeds a [Collector]. Package page renders the
-// report as HTML.
+// The package does not call Vault itself. Instead, the caller feeds the data to a
+// [Collector]. The page subpackage renders a report as HTML.
 package report
 
 import (
@@ -27,16 +28,16 @@ import (
 	"signet/refresh"
 )
 
-// Version is the JSON format version, in member "v". Within a version, members may be added
-// but are never renamed, removed or redefined.
+// Version is the version of the report's JSON format, which is stored in the "v" member.
+// Within a version, members may be added but are never renamed, removed or redefined.
 const Version = 1
 
 // A Report is the output of a [Collector].
 type Report struct {
 	V       int       `json:"v"`
 	Created time.Time `json:"made"`
-	// From and To are the requested interval. They default to the span of the counted
-	// events, and are zero if there are none.
+	// From and To define the reporting period. If no bounds were requested, they are the
+	// times of the first and last counted events, or zero if nothing was counted.
 	From       time.Time      `json:"from,omitzero"`
 	To         time.Time      `json:"to,omitzero"`
 	Period     Unit           `json:"period"`
@@ -53,20 +54,22 @@ type Report struct {
 
 // Summary holds the headline figures.
 type Summary struct {
-	Tokens uint64 `json:"tokens"` // issued
-	// IntentRecords includes tokens that were not issued.
+	Tokens uint64 `json:"tokens"` // number of tokens issued
+	// IntentRecords is the number of intent records for tokens, including tokens that were
+	// never issued.
 	IntentRecords uint64 `json:"declared"`
 	NoOutcome     uint64 `json:"no_outcome"`
 	Replicas      int    `json:"replicas"`
 	Chain         Chain  `json:"chain"`
-	// Reuse counts replayed refresh tokens, and OtherSecurity the other refresh token events
-	// that need review.
+	// Reuse is the number of replayed refresh tokens. OtherSecurity is the number of other
+	// refresh token events that need review.
 	Reuse         uint64 `json:"reuse"`
 	OtherSecurity uint64 `json:"other_security"`
 	Revocations   uint64 `json:"revocations"`
 	Logouts       uint64 `json:"logouts"` // revocations of a token, a session, or all sessions of a user
-	// Alarms counts lost records, failed canaries, key changes that Signet never makes, and
-	// key ring alarms. Emergencies counts versions retired while their tokens may have been valid.
+	// Alarms is the total number of lost records, failed canaries, key ring alarms, and key
+	// changes of a kind that Signet never makes. Emergencies counts the key versions that
+	// were retired while their tokens may still have been valid.
 	Alarms               uint64     `json:"alarms"`
 	Emergencies          uint64     `json:"emergencies"`
 	RevokedKeys          uint64     `json:"revoked_keys,omitempty"` // the length of [Keys.Revoked]
@@ -75,11 +78,11 @@ type Summary struct {
 	Rotations            uint64     `json:"rotations"`
 	Canaries             uint64     `json:"canaries"`
 	CanariesFailed       uint64     `json:"canaries_failed"`
-	Keys                 AgeVerdict `json:"keys"` // worst verdict
+	Keys                 AgeVerdict `json:"keys"` // the worst age verdict of any key version
 }
 
-// Events returns the number of events that need review. A key revocation is usually also
-// counted in Emergencies, but counts only once here.
+// Events returns the number of events that need review. A key revocation usually appears in
+// both RevokedKeys and Emergencies, so only the larger of those two counts is included.
 func (s *Summary) Events() uint64 {
 	return s.Reuse + s.OtherSecurity + s.Revocations - s.Logouts + s.Alarms + max(s.Emergencies, s.RevokedKeys)
 }
@@ -91,15 +94,15 @@ type Chain string
 const (
 	ChainIntact Chain = "intact"
 	ChainBroken Chain = "broken"
-	ChainNone   Chain = "no_records" // in the requested interval
+	ChainNone   Chain = "no_records" // the reporting period contains no records
 )
 
 // A Dimension is one breakdown of counts, such as tokens by client.
 type Dimension struct {
 	Name   string  `json:"name"`
 	Total  uint64  `json:"total"`
-	Values []Value `json:"values"` // top values, in descending order
-	Others *Others `json:"others"` // nil if there are none
+	Values []Value `json:"values"` // the most frequent values, in descending order of count
+	Others *Others `json:"others"` // nil if every value is listed
 }
 
 // A Value holds the counts for one value of a dimension.
@@ -115,10 +118,11 @@ type Count struct {
 	Count uint64    `json:"count"`
 }
 
-// Others aggregates the values that are not listed.
+// Others aggregates the values of a dimension that are not listed individually.
 type Others struct {
-	Values int `json:"values"` // excluding untracked values
-	// Untracked is the part of Total whose values were too numerous to track.
+	Values int `json:"values"` // number of unlisted values, excluding untracked ones
+	// Untracked is the part of Total that could not be attributed to a value, because the
+	// dimension had too many distinct values to track.
 	Untracked uint64  `json:"untracked"`
 	Total     uint64  `json:"total"`
 	Periods   []Count `json:"periods"`
@@ -134,7 +138,7 @@ func (r *Report) Dimension(name string) *Dimension {
 	return &Dimension{Name: name, Values: []Value{}}
 }
 
-// Of returns the total of one value.
+// TotalFor returns the total count for the given value, or 0 if the value is not listed.
 func (d *Dimension) Of(value string) uint64 {
 	for i := range d.Values {
 		if d.Values[i].Value == value {
@@ -151,41 +155,46 @@ type Sources struct {
 	Command string       `json:"command,omitempty"` // command line that created the report
 }
 
-// A SourceFile is an input file. Because a file may still grow, Bytes and SHA256 cover only
-// the part that was read. Both are omitted for standard input.
+// A SourceFile describes an input file. Because the file may still be growing, Bytes and
+// SHA256 cover only the part that was read. Both fields are omitted for standard input.
 type SourceFile struct {
-	File   string `json:"file"` // "-" is standard input
-	Log    string `json:"log"`  // "records", "vault_log" or "seen"
+	File   string `json:"file"` // "-" for standard input
+	Log    string `json:"log"`  // kind of log: "records", "vault_log" or "seen" (an API log)
 	Bytes  int    `json:"bytes,omitempty"`
 	SHA256 string `json:"sha256,omitempty"`
 }
 
-// Comparison is the result of package reconcile.
+// Comparison holds the result of reconciling the issuance records with Vault's audit log.
+// See the [reconcile] package.
 type Comparison struct {
 	Verdict string `json:"verdict"` // a [reconcile.Verdict] or [NotCompared]
-	// Signatures counts signatures in Vault's audit log, IntentRecords counts intent records, and
-	// Seen counts occurrences of tokens in API logs. See [reconcile.Summary].
+	// Signatures is the number of signatures in Vault's audit log. IntentRecords is the
+	// number of intent records. Seen is the number of times that tokens occur in API logs.
+	// See [reconcile.Summary].
 	Signatures    int `json:"signatures,omitempty"`
 	IntentRecords int `json:"declarations,omitempty"`
 	Seen          int `json:"seen,omitempty"`
-	// Unrecorded counts signatures with no issuance record. Findings counts findings by kind.
+	// Unrecorded is the number of signatures that have no issuance record. Findings holds
+	// the number of findings of each kind.
 	Unrecorded int                    `json:"undeclared"`
 	Findings   map[reconcile.Kind]int `json:"findings,omitempty"`
 	Timeline   []reconcile.Row        `json:"timeline,omitempty"`
-	// Listed holds the first findings of each kind.
+	// Listed holds the first few findings of each kind.
 	Listed   []reconcile.Finding `json:"listed,omitempty"`
 	Accepted []reconcile.Row     `json:"accepted,omitempty"`
 	Notes    []string            `json:"notes,omitempty"`
-	From     time.Time           `json:"from,omitzero"` // period of the verdict
+	From     time.Time           `json:"from,omitzero"` // start of the period that the verdict covers
 	To       time.Time           `json:"to,omitzero"`
 	// Reason explains why the comparison was skipped or incomplete.
 	Reason string `json:"why,omitempty"`
-	// Command is the command to compare the logs, if only hashing prevented the comparison.
+	// Command is a command line that would compare the logs. It is set only if the
+	// comparison was skipped because Vault's audit log is hashed.
 	Command string `json:"command,omitempty"`
 }
 
-// Compared adds the result of package reconcile. Reconciliation may reveal a second chain for
-// a replica, which counts as broken even though its hashes are intact.
+// SetComparison adds the result of reconciliation to the report. Reconciliation may reveal
+// that a replica has a second hash chain. In that case the summary reports the chain as
+// broken, even though the hashes themselves are valid.
 func (r *Report) Compared(c Comparison) {
 	r.Comparison = c
 	if c.Findings[reconcile.BrokenChain] > 0 {
@@ -193,7 +202,7 @@ func (r *Report) Compared(c Comparison) {
 	}
 }
 
-// NotCompared is the verdict if the logs were not compared.
+// NotCompared is the value of [Comparison.Verdict] when the logs were not compared.
 const NotCompared = "not_compared"
 
 // Events lists the most recent security events and revocations.
@@ -215,10 +224,12 @@ type Event struct {
 	Count    int       `json:"count,omitempty"`
 }
 
-// logouts holds the [Revoked] values of a routine logout.
+// logoutTargets holds the values of the [Revoked] dimension that represent a routine
+// logout.
 var logouts = []string{revokedToken, revokedSession, revokedSubject}
 
-// Logout reports whether a client revoked a token, a session, or all of a user's sessions.
+// Logout reports whether the event is a routine logout, in which a client revoked a token,
+// a session, or all of a user's sessions.
 func (e *Event) Logout() bool {
 	target, ok := strings.CutPrefix(e.Kind, "revoked ")
 	return e.Reason == "" && ok && slices.Contains(logouts, target)
@@ -243,7 +254,7 @@ func (e Event) at() time.Time { return e.Time }
 // Latest holds the most recent items, in chronological order.
 type Latest[T interface{ at() time.Time }] struct {
 	Listed  []T `json:"listed"`
-	Omitted int `json:"left_out"` // earlier items, counted but not listed
+	Omitted int `json:"left_out"` // number of earlier items that are not listed
 }
 
 // add appends an item. To amortize the cost of sorting, it lets the list grow to twice the limit
@@ -255,8 +266,8 @@ func (l *Latest[T]) add(item T, limit int) {
 	}
 }
 
-// trim sorts the items and keeps the latest ones, up to the limit. It copies them so that the
-// memory of the others can be freed.
+// trim sorts the items and keeps only the latest ones, up to the limit. It copies those to
+// a new slice so that the discarded items can be garbage collected.
 func (l *Latest[T]) trim(limit int) {
 	slices.SortStableFunc(l.Listed, func(a, b T) int { return a.at().Compare(b.at()) })
 	removed := max(0, len(l.Listed)-limit)
@@ -268,7 +279,7 @@ func (l *Latest[T]) trim(limit int) {
 func (c *Collector) Report() *Report {
 	c.expire(records.Forever)
 	if c.orphanBatches > 0 {
-		c.Note("The tokens of %s were not counted because their issuance records were not found. Older records were not provided, or some are missing.", grouped.Plural(c.orphanBatches, "batch", "batches"))
+		c.Note("The tokens of %s were not counted because their issuance records were not found. Either older files were not provided, or some records are missing.", grouped.Plural(c.orphanBatches, "batch", "batches"))
 	}
 	c.changes.trim(maxChanges)
 	out := &Report{
@@ -284,13 +295,13 @@ func (c *Collector) Report() *Report {
 	return out
 }
 
-// allEvents merges events and logouts. Logouts are numerous and routine, so they are listed only
-// if there is room.
+// allEvents merges the logouts with the other events. Logouts are numerous and routine, so
+// they are listed only if the other events leave room for them.
 func (c *Collector) allEvents() Events {
 	c.events.trim(maxEvents)
 	c.logouts.trim(maxEvents - len(c.events.Listed))
 	all := Events{Listed: append(c.events.Listed, c.logouts.Listed...), Omitted: c.events.Omitted + c.logouts.Omitted}
-	all.trim(maxEvents) // sorts the items
+	all.trim(maxEvents) // only sorts, because the list is already within the limit
 	return all
 }
 
@@ -328,8 +339,8 @@ func (r *Report) summary() Summary {
 	canaries := r.Dimension(Canaries)
 	refreshes := r.Dimension(Refresh)
 	revoked := r.Dimension(Revoked)
-	// A canary without an outcome does not count as failed, because its process may have exited
-	// or the records may end first.
+	// A canary without an outcome is not considered a failure, because its process may have
+	// exited, or the provided records may end before the outcome was written.
 	s := Summary{
 		Replicas: r.Coverage.Services(), Chain: ChainIntact, Keys: r.Keys.Verdict,
 
@@ -370,11 +381,13 @@ func (r *Report) summary() Summary {
 	return s
 }
 
-// OthersValue is the CSV value that aggregates unlisted values.
+// OthersValue is the name in the CSV value column under which all unlisted values are
+// aggregated.
 const OthersValue = "(others)"
 
-// CSV writes all counts, one row per period, dimension and value. Each period is identified by its
-// start time. Values pass through [Sanitize].
+// WriteCSV writes all counts as CSV, with one row for each combination of period, dimension
+// and value. Each period is identified by its start time. Values are escaped with
+// [Sanitize].
 func (r *Report) CSV(out io.Writer) error {
 	rows := [][]string{{"period", "dimension", "value", "count"}}
 	add := func(dimension, value string, counts []Count) {
@@ -399,9 +412,10 @@ func (r *Report) CSV(out io.Writer) error {
 	return nil
 }
 
-// Sanitize makes a value safe for spreadsheets and terminals. It prefixes would-be formulas
-// with an apostrophe (https://owasp.org/www-community/attacks/CSV_Injection) and writes
-// unprintable characters as \u escapes.
+// Sanitize makes a value safe to display in spreadsheets and terminals. It prefixes an
+// apostrophe to any value that a spreadsheet could interpret as a formula
+// (https://owasp.org/www-community/attacks/CSV_Injection), and replaces unprintable
+// characters with \u escapes.
 func Sanitize(value string) string {
 	var b strings.Builder
 	if value != "" && strings.ContainsRune("=+-@", rune(value[0])) {

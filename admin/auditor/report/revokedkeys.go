@@ -11,31 +11,34 @@ import (
 	"signet/audit"
 )
 
-// A RevokedKey is a key version that was revoked, or retired while its tokens may have been
-// valid.
+// A RevokedKey is a key version that was either revoked explicitly or retired while its
+// tokens may still have been valid.
 type RevokedKey struct {
 	Ring    string    `json:"ring"`
 	Version int       `json:"version"`
-	KID     string    `json:"kid,omitempty"` // empty if no record names the version
+	KID     string    `json:"kid,omitempty"` // empty if no record mentions the version
 	Time    time.Time `json:"time"`
-	// User is the OS user who ran `signet keys revoke`, if the command's record was read.
+	// User is the OS user who ran `signet keys revoke`. It is empty if the record of that
+	// command was not among the inputs.
 	User string `json:"user,omitempty"`
-	// Identity is the Vault identity that retired the version, if Vault's audit log shows
-	// that its tokens may have been valid.
+	// Identity is the Vault identity that retired the version. It is set only if Vault's
+	// audit log shows that the version's tokens may still have been valid at the time.
 	Identity string `json:"identity,omitempty"`
 }
 
-// revocations collects evidence of revoked keys from both logs, since either may be missing.
+// revocations collects evidence of revoked keys from both Vault's audit log and the
+// issuance records, since either may be missing.
 type revocations struct {
 	inVaultLog map[version]RevokedKey
-	commands   []audit.Record // runs of `signet keys revoke`
+	commands   []audit.Record // records of `signet keys revoke` commands
 	versions   map[version]versionRecords
 }
 
-// versionRecords is what the issuance records say about a key version.
+// versionRecords holds the information that the issuance records contain about a key
+// version.
 type versionRecords struct {
 	kid     string
-	retired time.Time // when a replica first saw it retired, or zero
+	retired time.Time // when a replica first saw that the version was retired, or zero
 }
 
 // observe adds a record from the reporting period.
@@ -58,7 +61,8 @@ func (rs *revocations) observe(r *audit.Record) {
 	rs.versions[v] = seen
 }
 
-// addEmergency adds the versions in [from, to), which the given change retired too early.
+// addEmergency adds the versions in the range [from, to), which the given change retired
+// before their tokens had expired.
 func (rs *revocations) addEmergency(change *Change, from, to int) {
 	for n := from; n < to && len(rs.inVaultLog) < maxVersions; n++ {
 		rs.inVaultLog[version{change.Key, n}] = RevokedKey{Time: change.Time, Identity: change.Name()}
@@ -87,10 +91,11 @@ func (rs *revocations) keys() (out []RevokedKey) {
 	return out
 }
 
-// revokes reports whether a run of `signet keys revoke` revoked v. The command's record holds only
-// its flags. The flags do not name the versions that --all selects, or the older versions deleted
-// along with the target. Such a version counts as revoked if a replica saw it retired at about the
-// time of the command.
+// revokes reports whether the given `signet keys revoke` command revoked version v. The
+// command's record contains only its flags, which do not identify the versions selected by
+// --all or the older versions deleted along with the target. A version that the flags do
+// not identify is considered revoked if a replica saw it become retired within a minute of
+// the command.
 func revokes(command *audit.Record, v version, seen versionRecords) bool {
 	if command.Ring != "" && command.Ring != v.ring {
 		return false

@@ -45,9 +45,9 @@ func TestRevokedKeys(t *testing.T) {
 			},
 			[]report.RevokedKey{{Ring: "es", Version: 1, KID: "kid-1", Time: at, User: "ada", Identity: "approle"}},
 		},
-		"failed command":   {history: func(j *journal) { revoke(j, "es", "permission denied", "--version=1") }},
-		"another ring":     {history: func(j *journal) { revoke(j, "rs", "", "--version=1") }},
-		"after the period": {history: func(j *journal) { emergency(j, at.Add(2*day)) }},
+		"failed command":                     {history: func(j *journal) { revoke(j, "es", "permission denied", "--version=1") }},
+		"command for another ring":           {history: func(j *journal) { revoke(j, "rs", "", "--version=1") }},
+		"revoked after the reporting period": {history: func(j *journal) { emergency(j, at.Add(2*day)) }},
 		"retired before the command": {history: func(j *journal) {
 			retire(j, at.Add(-hour))
 			revoke(j, "", "", "--all=true")

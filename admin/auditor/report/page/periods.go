@@ -13,14 +13,14 @@ import (
 	"signet/internal/htmlpage"
 )
 
-// columns is the time axis shared by all plots. A column spans one period, or several if
-// there are too many to draw.
+// A timeAxis is the time axis that all plots share. Each column spans one period, or
+// several periods if there are too many to draw individually.
 type columns struct {
 	htmlpage.Columns
-	per string // such as "hour" or "3 hours"
+	per string // the time that one column spans, such as "hour" or "3 hours"
 }
 
-// columnsOf returns the time axis of r, which is empty if nothing was counted.
+// newTimeAxis returns the time axis for r. The axis is empty if nothing was counted.
 func columnsOf(r *report.Report) columns {
 	c := columns{Columns: htmlpage.Columns{Length: r.Period.Length(), ShortLayout: "Jan 2, 2006", LongLayout: "2006-01-02"}, per: string(r.Period)}
 	if r.Period == report.Hour {
@@ -33,7 +33,7 @@ func columnsOf(r *report.Report) columns {
 	periods := int64(r.To.Sub(from)/c.Length) + 1
 	lastStart := from.Add(time.Duration(periods-1) * c.Length)
 	if lastStart.Equal(r.To) && periods > 1 {
-		periods-- // To is exclusive
+		periods-- // r.To is exclusive, so drop the period that starts there
 	}
 	n := periods
 	perColumn := (periods + htmlpage.MaxColumns - 1) / htmlpage.MaxColumns // rounded up
@@ -48,7 +48,7 @@ func columnsOf(r *report.Report) columns {
 	return c
 }
 
-// sum totals the counts by column.
+// sum adds up the given per-period counts and returns the total for each column.
 func (c *columns) sum(periods ...[]report.Count) []uint64 {
 	sums := make([]uint64, len(c.Starts))
 	if len(sums) == 0 {
@@ -62,14 +62,15 @@ func (c *columns) sum(periods ...[]report.Count) []uint64 {
 	return sums
 }
 
-// ringSections returns one section per ring, plotting tokens over time by key version. With
-// fewer than three columns there is no trend to show, so it returns a single bar chart.
+// ringSections returns one section per ring, each of which plots tokens over time by key
+// version. If there are fewer than three columns, there is no trend to show, so it returns
+// a single section with a bar chart instead.
 func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
 	versions := r.Dimension(report.TokensByKeyVersion)
 	if len(c.Starts) < 3 {
 		return []htmlpage.Section{barSection(versions, "versions", "Tokens by key version", "Issued tokens by signing key version.", "Key version")}
 	}
-	rings := map[string]map[int]htmlpage.Series{} // by name and version
+	rings := map[string]map[int]htmlpage.Series{} // keyed by ring name, then by version
 	for _, v := range versions.Values {
 		name, number, ok := splitVersion(v.Value)
 		if !ok {
@@ -93,8 +94,8 @@ func ringSections(r *report.Report, c columns) (out []htmlpage.Section) {
 	return out
 }
 
-// splitVersion parses a [report.TokensByKeyVersion] value such as "signet-es256 v3". ok is
-// false if a long ring name caused the value to be truncated.
+// splitVersion parses a [report.TokensByKeyVersion] value such as "signet-es256 v3". It
+// returns false if the value was truncated because of a long ring name.
 func splitVersion(value string) (ring string, version int, ok bool) {
 	i := strings.LastIndex(value, " v")
 	if i < 0 {
@@ -104,9 +105,10 @@ func splitVersion(value string) (ring string, version int, ok bool) {
 	return value[:i], version, err == nil
 }
 
-// ringSection plots one ring, given one series per key version, oldest first.
+// ringSection returns the section that plots the ring with the given index and name. The
+// caller passes one series per key version, oldest first.
 func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.Section {
-	const maxLegend = 12 // maximum versions in the legend
+	const maxLegend = 12 // maximum number of versions in the legend
 	s := htmlpage.Section{
 		ID: fmt.Sprintf("ring-%d", i), Title: "Tokens by key version: " + name,
 		Lead: fmt.Sprintf("Issued tokens per %s, colored by key version. A change of color marks a rotation.", c.per),
@@ -125,14 +127,17 @@ func ringSection(i int, name string, all []htmlpage.Series, c columns) htmlpage.
 
 const barsShown = 10
 
-// barSection charts the top values of d. heading labels the value column.
+// barSection returns a section with a bar chart and a table of the most frequent values of
+// d. The heading argument is the header of the table column that holds the values.
 func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.Section {
 	shown := d.Values
 	var others report.Others
 	if d.Others != nil {
 		others = *d.Others
 	}
-	if len(shown) > barsShown+1 { // one value takes no more room than "1 other"
+	// Combine the remaining values into an "others" row, unless only one remains. Listing
+	// that value takes no more room than a row that reads "1 other".
+	if len(shown) > barsShown+1 {
 		for _, v := range shown[barsShown:] {
 			others.Values++
 			others.Total += v.Total
@@ -152,7 +157,7 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 	if others.Total > 0 {
 		name := grouped.Plural(others.Values, "other", "others")
 		if others.Untracked > 0 {
-			name = fmt.Sprintf("others: %s, plus more that were too numerous to track individually (%s)", grouped.Thousands(others.Values), grouped.Plural(others.Untracked, "token", "tokens"))
+			name = fmt.Sprintf("other values: %s, plus more that were too numerous to track individually (%s)", grouped.Thousands(others.Values), grouped.Plural(others.Untracked, "token", "tokens"))
 		}
 		t.Rows = append(t.Rows, row(name, others.Total, share(others.Total)))
 	}
@@ -163,8 +168,9 @@ func barSection(d *report.Dimension, id, title, lead, heading string) htmlpage.S
 	return s
 }
 
-// securitySection scales each row separately, so that many rejections cannot hide a single
-// refresh token reuse.
+// securitySection returns the section that plots rejections and security events. Each row
+// has its own scale, so that a large number of rejections cannot hide a single refresh
+// token reuse.
 func securitySection(r *report.Report, c columns) htmlpage.Section {
 	s := htmlpage.Section{
 		ID: "security", Title: "Rejections and security events",
@@ -180,7 +186,8 @@ func securitySection(r *report.Report, c columns) htmlpage.Section {
 		d := r.Dimension(row.dimension)
 		var periods [][]report.Count
 		for _, v := range d.Values {
-			// Most irregular refreshes result from lost responses.
+			// Most unusual refreshes are caused by lost responses, so plot only those that
+			// are security events.
 			if row.dimension != report.Refresh || report.IsSecurityEvent(v.Value) {
 				periods = append(periods, v.Periods)
 			}
@@ -205,7 +212,7 @@ func countTables(r *report.Report) (out []htmlpage.Table) {
 		{report.RejectedByClient, "Rejections by client", "Client"},
 		{report.AuthenticationFailedByCode, "Authentication failures by error code", "Code"},
 		{report.AuthenticationFailedByClient, "Authentication failures by claimed client ID", "Claimed client ID"},
-		{report.Refresh, "Irregular token refreshes", "Type"},
+		{report.Refresh, "Unusual token refreshes", "Type"},
 		{report.Revoked, "Revocations", "Target"},
 		{report.SessionsRevoked, "Sessions revoked", "Revocation target"},
 		{report.Undelivered, "Tokens signed but not delivered", "Reason"},

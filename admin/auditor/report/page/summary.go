@@ -13,12 +13,13 @@ import (
 	"signet/internal/htmlpage"
 )
 
-// summarySections returns the executive summary, for an approver who does not know Signet.
+// summarySections returns the executive summary, which is written for an approver who is
+// not familiar with Signet.
 func summarySections(r *report.Report) []htmlpage.Section {
 	s := htmlpage.Section{
 		ID: "reconciliation", Title: "Reconciliation",
-		Lead: "Signet issues the tokens that services and users authenticate with. It writes an issuance record for each token and has Vault " +
-			"sign it with a key held in Vault. Vault keeps an independent audit log. This report reconciles the two logs.",
+		Lead: "Signet issues the tokens that services and users authenticate with. For each token, Signet writes an issuance record, and Vault " +
+			"then signs the token with a key that is held in Vault. Vault keeps an independent audit log. This report reconciles the two logs.",
 		Cards:  []htmlpage.Card{comparisonCard(&r.Comparison), periodCard(r), signatureCard(&r.Comparison), exposureCard(r), seenCard(&r.Comparison), acceptedCard(&r.Comparison)},
 		Tables: []htmlpage.Table{originTable(r.Keys.Origins)},
 	}
@@ -26,9 +27,9 @@ func summarySections(r *report.Report) []htmlpage.Section {
 		s.Tables = slices.Insert(s.Tables, 0, acceptedTable(r.Comparison.Accepted))
 	}
 	limits := htmlpage.Section{ID: "limits", Title: "Limitations of this report", Notes: []string{
-		"A token signed outside Vault, with a key from a stolen copy of Vault's storage, appears only in the log of an API that accepted it.",
-		"The logs cannot show entries deleted by someone with write access to both, or activity while Vault's audit logging was disabled.",
-		"The logs cannot show changes by an administrator of a Signet host or of Redis, such as issuing a token that differs from its record or undoing a logout.",
+		"An attacker who steals a copy of Vault's storage may be able to sign tokens outside Vault. Such a token appears only in the log of an API that accepted it.",
+		"This report cannot detect deletions by someone who has write access to both logs, or activity that took place while Vault's audit logging was disabled.",
+		"The logs cannot show tampering by an administrator of a Signet host or of Redis, such as issuing a token that differs from its record or undoing a logout.",
 		"The logs cannot show whether a token went to the legitimate client or to an attacker with the client's secret.",
 	}}
 	return []htmlpage.Section{s, limits}
@@ -47,7 +48,7 @@ func comparisonCard(c *report.Comparison) htmlpage.Card {
 				card.Details = append(card.Details, kindLabel(kind)+": "+grouped.Thousands(n))
 			}
 		}
-		card.Details = append(card.Details, "listed under Findings")
+		card.Details = append(card.Details, "see the Findings section")
 	case reconcile.Inconclusive:
 		card.Value, card.Class = "inconclusive", "warn"
 	default:
@@ -66,8 +67,8 @@ func acceptedSuffix(c *report.Comparison) string {
 	return ", apart from the accepted findings"
 }
 
-// periodCard shows the period that the verdict covers or, if there is none, the period that the
-// counts cover.
+// periodCard shows the period that the reconciliation verdict covers. If the logs were not
+// compared, it shows the period that the counts cover.
 func periodCard(r *report.Report) htmlpage.Card {
 	from, to := cmp.Or(r.Comparison.From, r.From), cmp.Or(r.Comparison.To, r.To)
 	if from.IsZero() || to.IsZero() {
@@ -92,8 +93,9 @@ func signatureCard(c *report.Comparison) htmlpage.Card {
 	return card
 }
 
-// exposureCard shows whether a key has left or can leave Vault. A key's state records this
-// permanently, so it does not matter how far back the audit log reaches.
+// exposureCard shows whether any key has left Vault or can be exported from it. Vault
+// records this permanently in the key's state, so the result does not depend on how far
+// back the audit log goes.
 func exposureCard(r *report.Report) htmlpage.Card {
 	card := htmlpage.Card{Name: "Key exposure outside Vault"}
 	var exposed, planned, unknown []string
@@ -119,7 +121,7 @@ func exposureCard(r *report.Report) htmlpage.Card {
 	case r.Comparison.Findings[reconcile.UnknownToken] > 0:
 		card.Value, card.Class, card.Details = "POSSIBLY", "bad", []string{"an API accepted a token that Signet did not issue"}
 	case len(unknown) > 0 || len(r.Keys.Origins) == 0:
-		card.Value, card.Class, card.Details = "unknown", "warn", []string{"for some keys, neither Vault nor its audit log shows the state at the end of the period"}
+		card.Value, card.Class, card.Details = "unknown", "warn", []string{"neither Vault nor its audit log shows what state some of the keys were in at the end of the period"}
 	case len(planned) > 0:
 		card.Value, card.Details = "planned import only", []string{"imported: " + strings.Join(planned, ", ")}
 	default:
@@ -145,14 +147,14 @@ func acceptedCard(c *report.Comparison) htmlpage.Card {
 	if len(c.Accepted) == 0 {
 		return htmlpage.Card{Name: "Accepted findings", Value: "none", Details: []string{"nothing was excluded with --accept"}}
 	}
-	return htmlpage.Card{Name: "Accepted findings", Value: grouped.Thousands(len(c.Accepted)), Class: "warn", Details: []string{"accepted and excluded from the verdict"}}
+	return htmlpage.Card{Name: "Accepted findings", Value: grouped.Thousands(len(c.Accepted)), Class: "warn", Details: []string{"these findings do not affect the verdict"}}
 }
 
 func acceptedTable(accepted []reconcile.Row) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Accepted findings",
 		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "Performed by", "Accepted by", "Reason")),
-		Note:    `Names and reasons are quoted from the --accept file, where a "# accepted by NAME" line sets the name.`,
+		Note:    `Names and reasons are quoted from the --accept file. The name comes from a "# accepted by NAME" line in that file.`,
 	}
 	for i := range accepted {
 		r := &accepted[i]

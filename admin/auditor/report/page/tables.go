@@ -37,7 +37,8 @@ func row(values ...any) []htmlpage.Field {
 	return out
 }
 
-// untrusted returns a field for a string chosen by a Signet client or a Vault user.
+// untrustedField returns a table field for a string that a Signet client or a Vault user
+// controls. The string is sanitized for display and truncated to the given limit.
 func untrusted(text string, limit int) htmlpage.Field {
 	return htmlpage.Plain(htmlpage.Display(text, limit))
 }
@@ -50,7 +51,8 @@ func omittedNote(n int) string {
 	return grouped.Plural(n, "earlier entry is", "earlier entries are") + " counted but not listed."
 }
 
-// countTable lists the totals of d, truncating values to limit characters.
+// countTable returns a table that lists the total for each value of d. Values longer than
+// the limit are truncated.
 func countTable(d *report.Dimension, limit int, caption, valueHeading, countHeading string) htmlpage.Table {
 	t := htmlpage.Table{Caption: caption, Head: append(htmlpage.TextColumns(valueHeading), htmlpage.NumberColumns(countHeading)...)}
 	for _, v := range d.Values {
@@ -91,9 +93,9 @@ func ageSection(k *report.Keys) htmlpage.Section {
 	return htmlpage.Section{
 		ID: "ages", Title: "Key ages", Wide: true,
 		Lead: "Each key version's age is compared with its ring's rotation period and with the cryptoperiod, the two-year limit on signing with one key (NIST SP 800-57). " +
-			"A verify-only version is evaluated by its age when it signed its last token.",
+			"A version that no longer signs is evaluated by the age it had when it signed its last token.",
 		Legend: htmlpage.AgeLegend, Tables: []htmlpage.Table{t},
-		Plot: htmlpage.Ages("ages-plot", "Key ages against the cryptoperiod", bars, seconds(k.CryptoperiodSeconds), "cryptoperiod"),
+		Plot: htmlpage.Ages("ages-plot", "Key ages compared with the cryptoperiod", bars, seconds(k.CryptoperiodSeconds), "cryptoperiod"),
 	}
 }
 
@@ -125,7 +127,8 @@ func stateOf(v *report.VersionAge) string {
 	return string(v.State)
 }
 
-// versionVerdict returns the age verdict, except that a revoked version is never OK.
+// versionVerdict returns the field that shows v's age verdict. A revoked version is marked
+// as revoked and is never shown as OK.
 func versionVerdict(v *report.VersionAge) htmlpage.Field {
 	age := verdicts[v.Verdict]
 	switch {
@@ -137,12 +140,12 @@ func versionVerdict(v *report.VersionAge) htmlpage.Field {
 	return htmlpage.Field{Text: "REVOKED; " + age.text, Class: "bad"}
 }
 
-// ageBar returns the bar for v, whose age must be known.
+// ageBar returns the bar that represents v in the age chart. The age of v must be known.
 func ageBar(v *report.VersionAge) htmlpage.AgeItem {
 	class := verdicts[v.Verdict].class
 	mayStillSign := !v.Revoked && (v.State == lifecycle.Active || v.State == lifecycle.Published)
 	if v.Verdict == report.WithinLimits && !mayStillSign {
-		class = "idle" // the limits do not apply to verify-only versions
+		class = "idle" // the age limits do not apply to versions that no longer sign
 	}
 	return htmlpage.AgeItem{
 		Name: v.Ring, Suffix: strings.TrimSpace(fmt.Sprintf("v%d %s", v.Version, stateOf(v))), Age: seconds(*v.AgeSeconds),
@@ -153,7 +156,7 @@ func ageBar(v *report.VersionAge) htmlpage.AgeItem {
 func findingSection(c *report.Comparison) htmlpage.Section {
 	timeline := htmlpage.Table{
 		Caption: "Findings by identity, address and action",
-		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)", "Last (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "Description", "Identity", "Address", "Request or records")),
+		Head:    slices.Concat(htmlpage.TextColumns("First (UTC)", "Last (UTC)"), htmlpage.NumberColumns("Count"), htmlpage.TextColumns("Finding", "Description", "Identity", "Address", "Request or replica")),
 	}
 	advice := htmlpage.Table{Caption: "Recommended actions", Head: htmlpage.TextColumns("Finding", "Action")}
 	for i := range c.Timeline {
@@ -172,7 +175,7 @@ func findingSection(c *report.Comparison) htmlpage.Section {
 	}
 	return htmlpage.Section{
 		ID: "findings", Title: "Findings", Wide: true, Tables: []htmlpage.Table{timeline, advice},
-		Lead: "Vault requests and tokens with no matching issuance record, and records with no matching request. With --format json, the report lists the first 500 findings individually, with their IDs for --accept.",
+		Lead: "This section lists Vault requests and tokens that have no matching issuance record, and records that have no matching request. With --format json, the report lists the first 500 findings individually, along with the IDs that you can use with --accept.",
 	}
 }
 
@@ -193,7 +196,7 @@ func exportTable(k *report.Keys) htmlpage.Table {
 func changeSection(r *report.Report) htmlpage.Section {
 	s := htmlpage.Section{ID: "changes", Title: "Key rotations and other changes", Lead: "Vault's audit log records the identity behind each change. " +
 		"The keeper and operators create new versions, then deactivate old ones (min encryption raised), retire them (min decryption raised) and delete them (trimmed). " +
-		"Retiring a version while its tokens may still be valid invalidates them and is marked as an emergency."}
+		"If a version is retired before its tokens have expired, those tokens become invalid, and the change is marked as an emergency."}
 	if r.Coverage.VaultLog == nil {
 		s.Lead = "Vault's audit log was not read, so key changes cannot be attributed. Provide it with --vault-log."
 		return s
@@ -222,7 +225,8 @@ func changeSection(r *report.Report) htmlpage.Section {
 	return s
 }
 
-// identity returns a non-wrapping field with a Vault entity ID or a prefix of its hash.
+// entityField returns a non-wrapping field that shows a Vault entity ID. If the ID is
+// hashed, the field shows only the beginning of the hash.
 func identity(text string) htmlpage.Field {
 	const prefixLen = len("hmac-sha256:") + 8
 	if strings.HasPrefix(text, "hmac-sha256:") && len(text) > prefixLen {
@@ -251,8 +255,8 @@ func eventTable(e *report.Events) htmlpage.Table {
 func coverageTable(c *report.Coverage) htmlpage.Table {
 	t := htmlpage.Table{
 		Caption: "Records by replica",
-		Head:    append(htmlpage.TextColumns("Replica", "From (UTC)", "To (UTC)"), htmlpage.NumberColumns("Records", "First seq", "Starts", "Stops", "Torn ends", "Chain breaks")...),
-		Note:    "A first seq above 1 means that older files were not provided. A torn end means that a process crashed while writing a record.",
+		Head:    append(htmlpage.TextColumns("Replica", "From (UTC)", "To (UTC)"), htmlpage.NumberColumns("Records", "First sequence number", "Starts", "Stops", "Interrupted writes", "Chain breaks")...),
+		Note:    "If the first sequence number is greater than 1, older files were not provided. An interrupted write means that a process crashed while writing a record.",
 	}
 	for _, r := range c.Replicas {
 		broken := htmlpage.Number(r.Breaks)
@@ -277,7 +281,7 @@ func breakTable(b *report.Breaks) htmlpage.Table {
 		t.Rows = append(t.Rows, row(untrusted(listed.File, 160), line, untrusted(listed.Replica, 80), untrusted(listed.Problem, 300)))
 	}
 	if hidden := b.Count - len(b.Listed); hidden > 0 {
-		t.Note = fmt.Sprintf("%s not shown. \"signet audit reconcile\" lists them all.", grouped.Plural(hidden, "more break is", "more breaks are"))
+		t.Note = fmt.Sprintf("%s not shown. Run \"signet audit reconcile\" to list all breaks.", grouped.Plural(hidden, "more break is", "more breaks are"))
 	}
 	return t
 }

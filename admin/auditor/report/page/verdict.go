@@ -12,11 +12,11 @@ import (
 	"signet/internal/htmlpage"
 )
 
-// A clause is part of the verdict sentence. class is good, warn or bad.
+// A clause is one part of the verdict sentence. Its CSS class is "good", "warn" or "bad".
 type clause struct{ text, class string }
 
-// verdict summarizes r in one sentence, which is green only if the logs agree and nothing
-// needs attention.
+// verdict summarizes r in one sentence. The sentence is shown in green only if the issuance
+// records agree with Vault's audit log and nothing needs attention.
 func verdict(r *report.Report) *htmlpage.Verdict {
 	logs, concerns := comparisonClause(r), concerns(r)
 	v := &htmlpage.Verdict{Class: logs.class}
@@ -48,7 +48,8 @@ func comparisonClause(r *report.Report) clause {
 	return clause{"the issuance records were not compared with Vault's audit log", "warn"}
 }
 
-// concerns lists what needs attention, starting with keys. Each clause is warn or bad.
+// listConcerns returns a clause for everything that needs attention, starting with key
+// exposure. Each clause has the class "warn" or "bad".
 func concerns(r *report.Report) (all []clause) {
 	add := func(applies bool, text, class string) {
 		if applies {
@@ -61,14 +62,16 @@ func concerns(r *report.Report) (all []clause) {
 	add(s.Chain == report.ChainBroken, "the hash chain of the records is broken", "bad")
 	add(s.Chain == report.ChainNone, "no records cover this period", "warn")
 	count(s.RevokedKeys, "key version was revoked", "key versions were revoked", "warn")
-	if s.RevokedKeys == 0 { // the logs do not show which versions were affected
+	// If the logs do not show which versions were revoked, fall back to other evidence of a
+	// key revocation.
+	if s.RevokedKeys == 0 {
 		count(s.Emergencies, "emergency key change was made", "emergency key changes were made", "warn")
 		add(s.Emergencies == 0 && r.Dimension(report.Commands).Of(audit.KeysRevoke) > 0, "an operator ran signet keys revoke", "warn")
 	}
 	count(s.Reuse, "refresh token was reused", "refresh tokens were reused", "bad")
 	count(s.OtherSecurity, "suspicious refresh was detected", "suspicious refreshes were detected", "bad")
 	count(s.Alarms, "alarm was raised", "alarms were raised", "bad")
-	count(s.Revocations-s.Logouts, "revocation ended a client's sessions", "revocations ended a client's sessions", "warn")
+	count(s.Revocations-s.Logouts, "client-wide session revocation was recorded", "client-wide session revocations were recorded", "warn")
 	add(s.Keys == report.OverCryptoperiod, "a key exceeded its cryptoperiod", "bad")
 	add(s.Keys == report.OverRotationPeriod, "a key exceeded its rotation period", "warn")
 	add(reconcile.Verdict(r.Comparison.Verdict) == reconcile.Found && len(all) == 0, "reconciliation reported findings", "bad")
@@ -94,7 +97,7 @@ func eventSection(r *report.Report) htmlpage.Section {
 	}
 	var lead []string
 	if len(s.Tables) == 0 {
-		lead = append(lead, "The issuance records contain none.")
+		lead = append(lead, "The issuance records contain no revocations or security events that need review.")
 	}
 	if r.Summary.Alarms+r.Summary.Emergencies > 0 && r.Coverage.VaultLog != nil {
 		lead = append(lead, `Changes made in Vault are listed under "Key rotations and other changes".`)
