@@ -1,14 +1,19 @@
-// Package apilog extracts tokens from the logs of APIs and gateways. It does not verify
-// or evaluate them.
+// Package apilog extracts tokens from the logs of APIs and gateways. It does not verify or
+// evaluate the tokens.
 //
-// These logs share no format, so the package parses only what they have in common: quoted
-// strings, brackets, name-value pairs and CSV columns. It finds complete tokens, fields
-// named jti, kid and iss, Signet's key IDs wherever they appear, and lines that consist
-// of a jti.
+// These logs have no standard format, so the package parses only the syntax that they have
+// in common: quoted strings, brackets, name-value pairs and CSV columns. It recognizes the
+// following:
 //
-// Callers of an API control parts of its log. URLs and fields identifiable as User-Agent
-// or Referer are therefore skipped, and each quoted string is decoded and scanned on its
-// own, so that its contents cannot pose as fields of the surrounding entry.
+//   - complete tokens
+//   - fields named jti, kid and iss
+//   - Signet's key IDs, wherever they appear
+//   - lines that contain only a jti
+//
+// The callers of an API control parts of its log, so the package skips URLs and any field
+// that it can identify as a User-Agent or Referer. It also decodes and scans each quoted
+// string separately, so that the contents of a string cannot be mistaken for fields of the
+// surrounding entry.
 package apilog
 
 import (
@@ -20,41 +25,43 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// A Token is a token that appears in a log. It is valid only during the callback that
-// receives it.
+// A Token describes a token that was found in a log. It is valid only until the callback
+// that receives it returns.
 type Token struct {
 	logscan.Location
 
 	JTI []byte
 	// KID is empty if it was not logged.
 	KID []byte
-	// Issuer is the iss from the same object as the jti, if any.
+	// Issuer is the value of the iss field in the same object as the jti, if there is one.
 	Issuer []byte
 
-	// Input and IssuedAt are set only for a complete token. Input is what Signet would
-	// have sent to Vault for signing, in the form stored in the issuance record.
+	// Input and IssuedAt are set only if the complete token was logged. Input is the value
+	// that Signet would have sent to Vault for signing, in the form in which issuance
+	// records store it.
 	Input    []byte
 	IssuedAt time.Time
 
 	record *record
 }
 
-// Stats summarizes a file.
+// Stats summarizes the result of reading a log file.
 type Stats struct {
 	// Empty reports whether the file contains only whitespace.
 	Empty  bool
 	Tokens int
 	// Malformed counts the CSV rows that could not be parsed. FirstMalformed is the
-	// location of the first.
+	// location of the first such row.
 	Malformed      int
 	FirstMalformed logscan.Location
-	// Compressed is where gzip data first follows plain text, as in the output of
-	// "cat api.log*". Its Line is zero if there is none.
+	// Compressed is the first location at which gzip data follows plain text, as it can in
+	// the output of "cat api.log*". If there is no such location, its Line is zero.
 	Compressed logscan.Location
 }
 
 // Read calls fn for each token in the file at path, in file order. ownKIDs is the set of
-// Signet's key IDs. Time is linear in the size of the file, and memory is bounded.
+// Signet's key IDs. Read takes time linear in the size of the file and uses a bounded
+// amount of memory.
 func Read(ctx context.Context, source logscan.Source, path string, ownKIDs map[string]bool, fn func(*Token)) (Stats, error) {
 	r := reader{path: path, fn: fn, stats: Stats{Empty: true}, scanner: scanner{ownKIDs: ownKIDs, headers: map[string]header{}}}
 	err := logscan.Stream(ctx, source, path, r.read)
@@ -73,7 +80,7 @@ func (r *reader) read(in *bufio.Reader) error {
 	if head, _ := in.Peek(len(byteOrderMark)); string(head) == byteOrderMark {
 		_, _ = in.Discard(len(byteOrderMark)) // already buffered
 	}
-	head, _ := in.Peek(in.Size()) // a read error is returned again below
+	head, _ := in.Peek(in.Size()) // any read error recurs in the reads below
 	t := detectTable(head)
 	if t == nil {
 		return r.readEntries(in)
@@ -86,7 +93,8 @@ func (r *reader) read(in *bufio.Reader) error {
 	return r.readRows(in, t)
 }
 
-// emit reports the tokens of the scanned entry, which starts at the given line.
+// emit calls r.fn for each token in the entry that was just scanned. The entry starts at
+// the given line.
 func (r *reader) emit(line int) {
 	for token := range r.scanner.tokens() {
 		token.Location = logscan.Location{File: r.path, Line: line + token.record.line}

@@ -23,8 +23,8 @@ func read(t *testing.T, log string, fn func(*apilog.Token)) (apilog.Stats, error
 	return apilog.Read(t.Context(), logscan.Source{Stdin: strings.NewReader(log)}, logscan.Stdin, map[string]bool{ownKID: true}, fn)
 }
 
-// tokensIn describes each token in log as "line jti kid iss". A missing value is written
-// as "-", or omitted if it is trailing.
+// tokensIn describes each token in log as "line jti kid iss". A missing value is written as
+// "-", except that missing values at the end are omitted.
 func tokensIn(t *testing.T, log string) string {
 	t.Helper()
 	var all []string
@@ -75,7 +75,7 @@ func TestFormats(t *testing.T) {
 		"text without spaces":     {"1|GET|/x|jti=a\n2,path=/x,jti=b", "1 a; 2 b"},
 		"indented text":           {" jti=a kid=OWN\n jti=b kid=k\n", "1 a OWN; 1 b k"},
 		"apostrophes":             {"the user's token 'x jti=a", "1 a"},
-		"other spellings":         {"X-Jwt-Jti: a\ntokenJti=b tokenKid=k\nJTI='c'\n{:jti=>\"d\"}\nMap(jti -> e)\n[jti] => f", "1 a; 2 b k; 3 c; 4 d; 5 e; 6 f"},
+		"alternative syntaxes":    {"X-Jwt-Jti: a\ntokenJti=b tokenKid=k\nJTI='c'\n{:jti=>\"d\"}\nMap(jti -> e)\n[jti] => f", "1 a; 2 b k; 3 c; 4 d; 5 e; 6 f"},
 		"not a field name":        {"id=8jti=d jti is missing\n", ""},
 		"with a DPoP jti":         {"dpop_jti=p jti=a.", "1 a"},
 		"kid without a jti":       {`{"jti":null,"kid":"k"}`, "1 - k"},
@@ -107,7 +107,7 @@ func TestWrappers(t *testing.T) {
 		`{ value: "a" }`, `JwtId(value=a)`, `"Some(\"a\")"`, `"\"a\""`,
 	} {
 		if got := tokensIn(t, "jti="+wrapped+" n=1"); got != "1 a" {
-			t.Errorf("jti=%s: got %q, want the jti a", wrapped, got)
+			t.Errorf("jti=%s: got %q, want a token with jti a", wrapped, got)
 		}
 	}
 	if got := tokensIn(t, "jti=None\njti=Optional.empty\njti=[]\njti=<nil>\njti=(null)"); got != "" {
@@ -117,13 +117,13 @@ func TestWrappers(t *testing.T) {
 
 func TestOwnKIDIsRecognizedByValue(t *testing.T) {
 	logCases{
-		"unknown wrapper":    {"jti=a kid=Just OWN", "1 a OWN"},
-		"other name":         {`{"jti":"a","key":"OWN","iss":"i"}`, "1 a OWN i"},
-		"with a foreign kid": {"kid=k jti=a signed by OWN.", "1 a OWN"},
-		"in another element": {`[{"jti":"a","kid":"k"},{"jti":"b","key":"OWN"}]`, "1 a k; 1 b OWN"},
-		"in another column":  {"jti,key\na,OWN", "2 a OWN"},
-		"part of a word":     {"jti=a kid=k xOWN", "1 a k"},
-		"without a jti":      {"loaded the key kid=OWN", ""},
+		"unknown wrapper":      {"jti=a kid=Just OWN", "1 a OWN"},
+		"different field name": {`{"jti":"a","key":"OWN","iss":"i"}`, "1 a OWN i"},
+		"with a foreign kid":   {"kid=k jti=a signed by OWN.", "1 a OWN"},
+		"in another element":   {`[{"jti":"a","kid":"k"},{"jti":"b","key":"OWN"}]`, "1 a k; 1 b OWN"},
+		"in another column":    {"jti,key\na,OWN", "2 a OWN"},
+		"part of a word":       {"jti=a kid=k xOWN", "1 a k"},
+		"without a jti":        {"loaded the key kid=OWN", ""},
 	}.run(t)
 }
 
@@ -144,28 +144,28 @@ func TestIssuerMustShareTheObject(t *testing.T) {
 
 func TestCallerControlledFieldsAreIgnored(t *testing.T) {
 	logCases{
-		"URLs":              {"GET /x?jti=b&jti=c /jti=d /;jti=e https://h/,jti=f /%20jti=g jti=a", "1 a"},
-		"token in a URL":    {`"GET /?access_token=` + compactToken("ES256", "b") + ` HTTP/1.1"`, ""},
-		"JSON":              {`{"userAgent":"jti=b","http_referer":"x kid=k","path":"/ jti=c","query":{"jti":"d"},"jti":"a"}`, "1 a"},
-		"header list":       {`{"User-Agent": ["jti=b", "OWN"],"jti":"a"}`, "1 a"},
-		"logfmt":            {`ua=iss=i user_agent="x\" jti=b" referer=Some("jti=c") jti=a`, "1 a"},
-		"combined format":   {`"GET / HTTP/1.1" 200 5 "https://h/?kid=k" "x\" jti=b" jti=a`, "1 a"},
-		"custom format":     {`"GET / HTTP/1.1" 200 5 "curl" "jti=a"`, "1 a"},
-		"columns":           {"cs(User-Agent),Referer,jti\njti=b,OWN,a", "2 a"},
-		"unclosed quote":    {`ua=" jti=a host="h"`, "1 a"},
-		"unclosed bracket":  {`ua={ jti=a`, "1 a"},
-		"empty value":       {"referer= jti=a\nreferer: jti=b", "1 a; 2 b"},
-		"name of a logger":  {`INFO api::query: {"jti":"a"}`, "1 a"},
-		"name in the value": {`{"header":"user-agent","jti":"a"}`, "1 a"},
+		"URLs":                  {"GET /x?jti=b&jti=c /jti=d /;jti=e https://h/,jti=f /%20jti=g jti=a", "1 a"},
+		"token in a URL":        {`"GET /?access_token=` + compactToken("ES256", "b") + ` HTTP/1.1"`, ""},
+		"JSON":                  {`{"userAgent":"jti=b","http_referer":"x kid=k","path":"/ jti=c","query":{"jti":"d"},"jti":"a"}`, "1 a"},
+		"header list":           {`{"User-Agent": ["jti=b", "OWN"],"jti":"a"}`, "1 a"},
+		"logfmt":                {`ua=iss=i user_agent="x\" jti=b" referer=Some("jti=c") jti=a`, "1 a"},
+		"combined format":       {`"GET / HTTP/1.1" 200 5 "https://h/?kid=k" "x\" jti=b" jti=a`, "1 a"},
+		"custom format":         {`"GET / HTTP/1.1" 200 5 "curl" "jti=a"`, "1 a"},
+		"columns":               {"cs(User-Agent),Referer,jti\njti=b,OWN,a", "2 a"},
+		"unclosed quote":        {`ua=" jti=a host="h"`, "1 a"},
+		"unclosed bracket":      {`ua={ jti=a`, "1 a"},
+		"empty value":           {"referer= jti=a\nreferer: jti=b", "1 a; 2 b"},
+		"logger name":           {`INFO api::query: {"jti":"a"}`, "1 a"},
+		"field name as a value": {`{"header":"user-agent","jti":"a"}`, "1 a"},
 	}.run(t)
 }
 
-// Whatever a caller puts in a properly escaped field, the token's own fields survive,
-// at any level of nesting.
+// Nothing that an API's caller puts in a properly escaped field may change the token that
+// is reported, at any level of nesting.
 func TestCallerCannotAlterToken(t *testing.T) {
 	pieces := []string{`"`, `'`, `\`, " ", ",", ":", "=", "{", "}", "[", "]", "/", "?", "%22", `\x22`, "\x1b[0m", "\n", "iss", "kid", "jti", "ua", "x"}
 	random := rand.New(rand.NewPCG(1, 2))
-	// One file holds all entries, because each Read allocates large buffers.
+	// Put all the entries in one log, because each call to Read allocates large buffers.
 	var entries []string
 	for range 3000 {
 		var hostile strings.Builder
@@ -184,7 +184,7 @@ func TestCallerCannotAlterToken(t *testing.T) {
 	got := strings.Split(tokensIn(t, strings.Join(entries, "\n")), "; ")
 	for i, entry := range entries {
 		if i >= len(got) || got[i] != fmt.Sprint(i+1, " a") {
-			t.Fatalf("line %d, %s: got %q, want only the jti a", i+1, entry, got[min(i, len(got)):min(i+1, len(got))])
+			t.Fatalf("line %d, %s: got %q, want only a token with jti a", i+1, entry, got[min(i, len(got)):min(i+1, len(got))])
 		}
 	}
 	if len(got) != len(entries) {
@@ -276,7 +276,8 @@ func TestLoggedAt(t *testing.T) {
 	}
 }
 
-// Each input would take minutes if a pattern caused rescans of the rest of the entry.
+// If a repeated pattern caused the rest of the entry to be rescanned, each of these inputs
+// would take minutes to read.
 func TestRepetitiveInputDoesNotHideNextLine(t *testing.T) {
 	for _, pattern := range []string{`"`, `"a"`, `\"`, ` "\`, ` 'a`, "{", "ua=[", "jti=", "jti=(", "jti=a iss=b ", "%25", "?}", "\x1b[1"} {
 		got := tokensIn(t, strings.Repeat(pattern, (64<<10)/len(pattern))+"\njti=last")

@@ -16,15 +16,16 @@ type header struct {
 	KID       string           `json:"kid"`
 }
 
-// findTokens adds the tokens in compact serialization (RFC 7515 section 7.1) that the given
-// word contains. Their signatures may be truncated or redacted. It does not use [jws.Find],
-// which also rejoins wrapped lines but is many times slower.
+// findTokens searches word for tokens in JWS compact serialization (RFC 7515 section 7.1)
+// and adds them to s.fields. A token's signature may be truncated or redacted. findTokens
+// avoids [jws.Find], which can also rejoin wrapped lines but is many times slower.
 func (s *scanner) findTokens(word []byte, node int) {
 	for len(word) > minHeaderLen {
 		dot := spanLen(word, &base64URLChars)
 		if dot >= minHeaderLen && dot < len(word) && word[dot] == '.' {
-			// Other characters may precede the header, as in token_eyJ. The "eyJ" prefix is
-			// not required, because a forger may start the JSON with a space.
+			// Other characters may precede the header, as in "token_eyJ...". The header
+			// does not have to begin with "eyJ", however, because a forger could start the
+			// JSON with a space.
 			from := max(0, bytes.Index(word[:dot], []byte("eyJ"))) // {" in base64
 			end := dot + 1 + spanLen(word[dot+1:], &base64URLChars)
 			if token, ok := s.parse(word[from:end], dot-from); ok {
@@ -39,7 +40,8 @@ func (s *scanner) findTokens(word []byte, node int) {
 // minHeaderLen is the length of {"alg":"ES256"} in base64.
 const minHeaderLen = 20
 
-// parse decodes a JWS signing input, whose header ends at dot.
+// parse decodes a JWS signing input. The dot argument is the offset of the period that
+// follows the header.
 func (s *scanner) parse(signed []byte, dot int) (token Token, ok bool) {
 	head := s.decodeHeader(signed[:dot])
 	var claims struct {
@@ -60,7 +62,8 @@ func (s *scanner) parse(signed []byte, dot int) (token Token, ok bool) {
 	return token, true
 }
 
-// decodeHeader caches its results, because all tokens of a key version share a header.
+// decodeHeader decodes a base64url-encoded JWS header. It caches its results, because all
+// tokens signed with the same key version have the same header.
 func (s *scanner) decodeHeader(text []byte) header {
 	const maxHeaders = 1000
 	head, cached := s.headers[string(text)]

@@ -8,8 +8,8 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// maxEntry is the size above which an entry is split. A log store may export a whole log
-// as one line.
+// maxEntry is the size above which an entry is split into parts. The limit is needed
+// because a log store may export an entire log as a single line.
 const maxEntry = 1 << 20
 
 var (
@@ -17,7 +17,7 @@ var (
 	gzipMagic = []byte{0x1f, 0x8b, 0x08} // RFC 1952 section 2.3.1
 )
 
-// readEntries reads a log that is not a table. An entry is a line together with the
+// readEntries reads a log that is not in CSV format. An entry consists of a line and any
 // indented lines that follow it, as in pretty-printed JSON.
 func (r *reader) readEntries(in io.Reader) error {
 	entries := bufio.NewScanner(in)
@@ -34,7 +34,8 @@ func (r *reader) readEntries(in io.Reader) error {
 	return entries.Err()
 }
 
-// splitEntries is a [bufio.SplitFunc] that keeps newlines.
+// splitEntries is a [bufio.SplitFunc] that splits a log into entries. It does not strip
+// newlines.
 func splitEntries(data []byte, atEOF bool) (advance int, entry []byte, err error) {
 	end := entryEnd(data)
 	switch {
@@ -50,8 +51,8 @@ func splitEntries(data []byte, atEOF bool) (advance int, entry []byte, err error
 	return end, data[:end], nil
 }
 
-// entryEnd returns the length of the first entry, or zero if data does not yet reach the
-// start of the next.
+// entryEnd returns the length of the first entry in data, or zero if data does not yet
+// include the start of the next entry.
 func entryEnd(data []byte) (end int) {
 	for {
 		length := bytes.IndexByte(data[end:], '\n') + 1
@@ -67,8 +68,8 @@ func entryEnd(data []byte) (end int) {
 	}
 }
 
-// partEnd returns where to split an oversized entry: preferably after a line, then
-// between objects, then between values.
+// partEnd returns the offset at which to split an oversized entry. It prefers the end of a
+// line, then a boundary between objects, and then a boundary between values.
 func partEnd(data []byte) int {
 	for _, separator := range []string{"\n", "},", "}", ",", " "} {
 		if at := bytes.LastIndex(data, []byte(separator)); at >= 0 {

@@ -10,7 +10,8 @@ import (
 
 const esc = 0x1b
 
-// color matches an ECMA-48 control sequence, either raw or as rsyslog escapes it.
+// color matches an ECMA-48 control sequence, such as a terminal color code. It matches both
+// the raw form and the escaped form that rsyslog writes.
 var color = regexp.MustCompile(`(?:\x1b|#033)\[[0-9;:]*[A-Za-z]`)
 
 func stripColors(text []byte) []byte {
@@ -20,9 +21,9 @@ func stripColors(text []byte) []byte {
 	return color.ReplaceAll(text, nil)
 }
 
-// normalize removes terminal colors from text and decodes the escapes outside its quoted
-// strings and URLs. Quoted strings are decoded later, when they are scanned, because an
-// escaped quote must not end the string.
+// normalize removes terminal color codes from text and decodes the backslash escapes that
+// are outside quoted strings and URLs. Quoted strings are decoded later, when they are
+// scanned, because an escaped quote must not end the string.
 func normalize(text []byte) []byte {
 	text = stripColors(text)
 	if bytes.IndexByte(text, '\\') < 0 {
@@ -31,8 +32,8 @@ func normalize(text []byte) []byte {
 	out := make([]byte, 0, len(text))
 	for l := (lexer{text: text}); l.more(); {
 		kind, raw := l.next()
-		// A caller could forge a field by putting an escaped space or equals sign in an
-		// unquoted value.
+		// Leave spaces and equals signs escaped. Otherwise, a caller of the API could forge
+		// a field by putting one of them in an unquoted value.
 		if r, _ := decodeEscape(raw); kind == escapeItem && r != ' ' && r != '=' {
 			raw = unescape(raw)
 		}
@@ -50,8 +51,8 @@ func unquote(quoted []byte) []byte {
 	return unescape(text)
 }
 
-// unescape decodes backslash escapes. Line breaks become spaces, which preserves line
-// numbers.
+// unescape decodes backslash escapes. It decodes an escaped newline as a space, so that
+// line numbers do not change.
 func unescape(text []byte) []byte {
 	if bytes.IndexByte(text, '\\') < 0 {
 		return text
@@ -72,8 +73,9 @@ func unescape(text []byte) []byte {
 	return out
 }
 
-// decodeEscape decodes the backslash escape at the start of text, as JSON, C, Go and
-// nginx write it. n is zero if there is none.
+// decodeEscape decodes the backslash escape at the start of text and returns the rune and
+// the length of the escape. It accepts the syntax of JSON, C, Go and nginx. If text does
+// not start with an escape, n is zero.
 func decodeEscape(text []byte) (r rune, n int) {
 	if len(text) < 2 || text[0] != '\\' {
 		return 0, 0
@@ -90,8 +92,8 @@ func decodeEscape(text []byte) (r rune, n int) {
 	return r, len(head) - len(tail)
 }
 
-// percentDecode decodes percent-encoding (RFC 3986 section 2.1) and leaves any other
-// percent sign as it is.
+// percentDecode decodes percent-encoding (RFC 3986 section 2.1). A percent sign that does
+// not start a valid escape is left unchanged.
 func percentDecode(text []byte) []byte {
 	if bytes.IndexByte(text, '%') < 0 {
 		return text

@@ -14,19 +14,20 @@ const (
 	kidField
 	issField
 	callerField // controlled by the API's caller
-	ownKID      // one of Signet's key IDs, under any name or none
+	ownKID      // one of Signet's key IDs, regardless of the field name
 	compactToken
 )
 
-// A name is a classified field or column name.
+// A name is a field or column name that has been classified by kind.
 type name struct {
 	kind fieldKind
-	// prefix is what precedes jti, kid or iss in a name such as jwt_jti or X-Jwt-Kid.
+	// prefix is the text that precedes jti, kid or iss in a name such as jwt_jti or
+	// X-Jwt-Kid.
 	prefix []byte
 }
 
-// qualified reports whether the name has a prefix that may refer to another token, as in
-// dpop_jti. A path such as claims.jti is not qualified.
+// qualified reports whether the name has a prefix that could refer to a different token, as
+// dpop_jti does. A dotted path such as claims.jti is not considered qualified.
 func (n name) qualified() bool { return len(n.prefix) > 0 && base64URLChars[n.prefix[len(n.prefix)-1]] }
 
 var lastWords = []struct {
@@ -45,7 +46,9 @@ var lastWords = []struct {
 
 const maxNameLen = 100
 
-// classify recognizes a name by its last word, or as a spelling of User-Agent or Referer.
+// classify determines the kind of a field from its name. It matches the last word of the
+// name against lastWords, and also recognizes the various spellings of User-Agent and
+// Referer.
 func classify(text []byte) name {
 	if len(text) > maxNameLen {
 		return name{}
@@ -70,8 +73,9 @@ func classify(text []byte) name {
 	return name{}
 }
 
-// startsWord reports whether a word of a name starts at the given offset. Otherwise the
-// match is the end of a random value or of another word, as in TrackID.
+// startsWord reports whether the given offset in a field name is the start of a word. This
+// keeps classify from matching the tail of a random value or of a longer word, such as the
+// "kID" in TrackID.
 func startsWord(text []byte, at int) bool {
 	if at == 0 || !isAlphanumeric(text[at-1]) {
 		return true
@@ -79,8 +83,8 @@ func startsWord(text []byte, at int) bool {
 	return text[at] < 'a' && text[at+1] >= 'a' // camel case
 }
 
-// maxLookahead bounds the search for a name's separator and value, which keeps scanning
-// linear.
+// maxLookahead limits how far past a name the scanner looks for the separator and the
+// value. The limit keeps the scan linear in the size of the input.
 const maxLookahead = 512
 
 // separatorLen returns the length of the name-value separator at the start of text, or zero
@@ -107,11 +111,12 @@ func separatorLen(text []byte) int {
 	return 0
 }
 
-// wrapperLen returns the length of the type name at the start of text if a bracket
-// follows it, as in Some("x") or Optional[x].
+// wrapperLen returns the length of the wrapper type name at the start of text, such as Some
+// in Some("x") or Optional in Optional[x]. It returns zero unless the name is followed by
+// an opening bracket or is the b of a Python bytes literal.
 func wrapperLen(text []byte) int {
 	for n, c := range text[:min(len(text), jtiLen)] {
-		if oneOf(c, openers) || n == 1 && text[0] == 'b' && c == '\'' { // b'x' is Python
+		if oneOf(c, openers) || n == 1 && text[0] == 'b' && c == '\'' { // b'x' is a Python bytes literal
 			return n
 		}
 		if !isLetter(c) && c != '.' {
@@ -121,7 +126,8 @@ func wrapperLen(text []byte) int {
 	return 0
 }
 
-// valueAt returns the value at the start of text, without its quotes and wrappers.
+// valueAt returns the value at the start of text, with any quotes and wrappers such as
+// Some(...) removed.
 func valueAt(text []byte) []byte {
 	text = text[:min(len(text), maxLookahead)]
 	wrapped, stray := false, false
@@ -149,17 +155,19 @@ func valueAt(text []byte) []byte {
 			if key := spanLen(text, &base64URLChars); wrapped && key > 0 && key < n && (text[key] == '=' || key == n-1 && text[key] == ':') {
 				n = key
 			}
-			value, text = bytes.TrimSuffix(text[:n], []byte{'.'}), text[n:] // the period ends a sentence
+			value, text = bytes.TrimSuffix(text[:n], []byte{'.'}), text[n:] // a trailing period is punctuation
 		}
 		if !wrapped || len(text) == 0 || !oneOf(text[0], ":=") {
 			return unwrap(value)
 		}
-		text = text[1:] // value was the wrapper's own key, as in {"stringValue":"x"}
+		text = text[1:] // that was a key in the wrapper, as in {"stringValue":"x"}
 	}
 	return nil
 }
 
-// unwrap cleans up the contents of a string or CSV cell, which may hold another wrapper.
+// unwrap extracts the value from the contents of a string or CSV cell. It removes color
+// codes and surrounding whitespace, and then either removes another wrapper or decodes
+// percent-encoding.
 func unwrap(value []byte) []byte {
 	value = bytes.TrimSpace(stripColors(value))
 	if n := len(value); n > 1 && oneOf(value[n-1], closers+quotes) && oneOf(value[wrapperLen(value)], openers+quotes) {
@@ -170,7 +178,8 @@ func unwrap(value []byte) []byte {
 
 var placeholders = []string{"", "-", "null", "nil", "<nil>", "none", "n/a", "undefined", "unknown", "optional.empty"}
 
-// isPlaceholder reports whether value is what loggers write for a missing value.
+// isPlaceholder reports whether value is one of the strings that loggers write in place of
+// a missing value.
 func isPlaceholder(value []byte) bool {
 	return slices.ContainsFunc(placeholders, func(p string) bool { return strings.EqualFold(p, string(value)) })
 }

@@ -15,23 +15,24 @@ const (
 type itemKind int
 
 const (
-	punctItem  itemKind = iota // any other single byte
+	punctItem  itemKind = iota // a single byte that is not part of any other item
 	wordItem                   // base64url characters, dots and percent signs
 	stringItem                 // includes the quotes
 	escapeItem                 // a backslash escape outside a string
 	urlItem
 )
 
-// A lexer splits text of unknown format into items. It accepts any input: a quote that
-// does not start a well-formed string is punctuation.
+// A lexer splits text of unknown format into items. It accepts any input. For example, a
+// quote that does not start a well-formed string is treated as punctuation.
 type lexer struct {
 	text []byte
 	pos  int
-	// delimiter is the most recent space, comma, semicolon or bar. It is taken to be the
-	// log's field delimiter.
+	// delimiter is the most recent whitespace character, comma, semicolon or vertical bar.
+	// It is assumed to be the log's field delimiter.
 	delimiter byte
-	// strayUntil holds, for each kind of quote, the offset before which it cannot start a
-	// string. It keeps unclosed quotes from causing quadratic rescans.
+	// strayUntil holds an offset for each kind of quote. Before that offset, the quote is
+	// treated as punctuation and cannot start a string. Without it, every unclosed quote
+	// would cause a rescan, and lexing would take quadratic time.
 	strayUntil [len(quotes)]int
 }
 
@@ -87,8 +88,8 @@ func (l *lexer) peek() (kind itemKind, n int) {
 
 func startsValue(previous byte) bool { return oneOf(previous, spaces+openers+"=:,;|") }
 
-// unquotedLen returns the length of the unquoted value at the current position. It ends
-// at whitespace or the field delimiter, and excludes trailing closing brackets.
+// unquotedLen returns the length of the unquoted value at the current position. The value
+// ends at whitespace or the field delimiter, and excludes trailing closing brackets.
 func (l *lexer) unquotedLen() int {
 	rest := l.text[l.pos:]
 	n := 0
@@ -99,7 +100,8 @@ func (l *lexer) unquotedLen() int {
 }
 
 // stringLen returns the length of the quoted string at the start of text. If the closing
-// quote is missing or runs into a word, ok is false and n is the number of bytes examined.
+// quote is missing or is immediately followed by a word, ok is false and n is the number of
+// bytes examined.
 func stringLen(text []byte) (n int, ok bool) {
 	quote := text[0]
 	for i := 1; i < len(text); i++ {
@@ -110,7 +112,7 @@ func stringLen(text []byte) (n int, ok bool) {
 		case i+1 == len(text):
 			return i + 1, true
 		case text[i+1] == quote:
-			i++ // doubled, as in CSV
+			i++ // a doubled quote, as in CSV
 		case wordChars[text[i+1]] || oneOf(text[i+1], "{/"):
 			return i, false
 		default:
@@ -126,7 +128,8 @@ func isLetter(c byte) bool { return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 
 func isAlphanumeric(c byte) bool { return isLetter(c) || c >= '0' && c <= '9' }
 
-// Character classes are tables, because every byte of a log is looked up.
+// The character classes are lookup tables, because every byte of a log is tested against
+// them.
 var (
 	base64URLChars = alphanumericAnd("-_")
 	wordChars      = alphanumericAnd("-_.%")

@@ -7,17 +7,18 @@ import (
 	"time"
 )
 
-// A record is the part of an entry that describes one request. That is the whole entry,
-// unless the entry is a list with tokens in several elements, as log stores export it.
+// A record is the part of a log entry that describes one request. Usually it is the whole
+// entry. However, log stores can export many requests as one list, so if several elements
+// of a list contain tokens, each of those elements is a separate record.
 type record struct {
 	text   []byte
 	line   int // relative to the entry's first line
 	fields [compactToken + 1][]*field
 
-	loggedAt *time.Time // nil until requested
+	loggedAt *time.Time // computed on first use
 }
 
-// tokens yields the tokens of the scanned entry.
+// tokens yields the tokens in the entry that was just scanned.
 func (s *scanner) tokens() iter.Seq[*Token] {
 	return func(yield func(*Token) bool) {
 		for _, r := range s.records() {
@@ -30,7 +31,8 @@ func (s *scanner) tokens() iter.Seq[*Token] {
 	}
 }
 
-// records distributes the entry's fields over its records.
+// records splits the entry into records and assigns each field to the record that contains
+// it.
 func (s *scanner) records() []*record {
 	if len(s.fields) == 0 {
 		return nil
@@ -60,8 +62,8 @@ func (s *scanner) records() []*record {
 	return all
 }
 
-// tokens returns the record's complete tokens, followed by the tokens for which the record
-// has only a jti field.
+// tokens returns the record's tokens. Those that were logged in full come first, followed
+// by those that are known only from a jti field.
 func (r *record) tokens(ownKIDs map[string]bool) (tokens []*Token) {
 	complete := map[string]bool{}
 	for _, f := range r.fields[compactToken] {
@@ -79,7 +81,8 @@ func (r *record) tokens(ownKIDs map[string]bool) (tokens []*Token) {
 	return tokens
 }
 
-// preferUnqualified drops fields such as dpop_jti if there is a plain jti.
+// preferUnqualified drops fields with qualified names, such as dpop_jti, if there is also a
+// field with an unqualified name, such as jti.
 func preferUnqualified(fields []*field) []*field {
 	if plain := slices.DeleteFunc(slices.Clone(fields), (*field).qualified); len(plain) > 0 {
 		return plain
@@ -87,16 +90,18 @@ func preferUnqualified(fields []*field) []*field {
 	return fields
 }
 
-// kidsFor returns the kid for each jti field, or nil where it is unknown. Fields named kid
-// are paired with the jti fields in order. If one of Signet's key IDs appears anywhere else in
-// the record, it replaces any foreign or missing kid, because a foreign kid exempts a token
-// from the audit.
+// kidsFor returns the kid for each jti field, or nil where the kid is unknown. Fields named
+// kid are paired with the jti fields in order.
+//
+// A token with a foreign kid (one that is not Signet's) is exempt from the audit.
+// Therefore, if one of Signet's key IDs appears anywhere else in the record, it replaces
+// any kid that is foreign or missing.
 func (r *record) kidsFor(jtis []*field, ownKIDs map[string]bool) [][]byte {
 	kids, unpaired := make([][]byte, len(jtis)), len(r.fields[ownKID])
 	if named := preferUnqualified(r.fields[kidField]); len(named) == len(jtis) {
 		for i, kid := range named {
 			if kid.layer != jtis[i].layer && kid.layer.depth >= jtis[i].layer.depth {
-				continue // inside an unrelated string, which the caller may control
+				continue // inside an unrelated string, which the API's caller may control
 			}
 			if kids[i] = kid.value; ownKIDs[string(kid.value)] {
 				unpaired--
@@ -111,9 +116,9 @@ func (r *record) kidsFor(jtis []*field, ownKIDs map[string]bool) [][]byte {
 	return kids
 }
 
-// issuersFor returns the iss for each jti field. An element is nil unless the enclosing object
-// has exactly one jti and one iss. In flattened JSON, the prefix of a field's name identifies
-// the enclosing object.
+// issuersFor returns the iss value for each jti field. The value is nil unless the object
+// that contains the jti field has exactly one jti and one iss. In flattened JSON, the
+// prefix of a field's name identifies the object that contains the field.
 func (r *record) issuersFor(jtis []*field) [][]byte {
 	issuers := make([][]byte, len(jtis))
 	if len(r.fields[issField]) == 0 {

@@ -6,24 +6,26 @@ import (
 	"strings"
 )
 
-// A scanner extracts the structure and the relevant fields of one entry or row at a time.
+// A scanner parses one log entry or CSV row at a time, and records its nesting structure
+// and its token-related fields.
 type scanner struct {
 	ownKIDs map[string]bool
-	headers map[string]header // cache, by encoded header
+	headers map[string]header // cache of JWS headers, keyed by their encoded form
 
 	nodes  []node // parents precede their children
 	fields []field
-	// plain is the decoded entry without the parts that callers control.
+	// plain is the decoded entry, excluding the parts that the API's callers control.
 	plain []byte
 	line  int // current line, relative to the entry's first line
 }
 
-// A node is the entry itself, a pair of brackets, or a quoted string.
+// A node is a part of an entry that can contain fields: the entry itself, a bracketed
+// group, or a quoted string.
 type node struct {
 	parent   int
-	opener   byte // zero for the entry and for strings
-	element  bool // an object without a name, or an item in a list
-	from, to int  // in scanner.plain
+	opener   byte // opening bracket; zero for the entry and for strings
+	element  bool // whether this is an unnamed object or a list item
+	from, to int  // offsets into scanner.plain
 	line     int
 
 	// If drop is set, the node and its fields are discarded when the node is closed. Its
@@ -42,18 +44,19 @@ type field struct {
 	layer     layer
 }
 
-// A layer is the entry's own text or the contents of one string.
+// A layer is a level of string nesting. It is either the top-level text of the entry or the
+// decoded contents of one string.
 type layer struct {
 	node  int
 	depth int // number of enclosing strings
 }
 
-// maxDepth is the number of levels of nested strings that are decoded. More deeply nested
-// quotes are treated as punctuation.
+// maxDepth is the maximum depth to which nested strings are decoded. Quotes that are nested
+// more deeply are treated as punctuation.
 const maxDepth = 8
 
 const (
-	jtiLen  = 22 // of the IDs that Signet generates
+	jtiLen  = 22 // length of the token IDs that Signet generates
 	uuidLen = 36
 )
 
@@ -89,8 +92,8 @@ func (s *scanner) scanRow(columns []name, row []string) {
 	s.nodes[0].to = len(s.plain)
 }
 
-// scanNested adds n as a node within the outer layer, and scans text, the decoded contents of
-// a string, into that node.
+// scanNested scans text, which is the decoded contents of a string that appears in the
+// outer layer. It adds n as the node for that string.
 func (s *scanner) scanNested(text []byte, n node, outer layer) {
 	s.plain = append(s.plain, '"')
 	s.scan(text, layer{node: s.open(n), depth: outer.depth + 1})
@@ -103,14 +106,15 @@ func (s *scanner) open(n node) int {
 	return len(s.nodes) - 1
 }
 
-// A cursor is the state of the scan of one layer.
+// A cursor holds the scanner's state within one layer.
 type cursor struct {
 	lexer
 
 	layer layer
 	node  int  // innermost open node
 	last  byte // last byte that is not whitespace
-	// dropAt is the offset of an upcoming string or bracket that the caller controls.
+	// dropAt is the offset of an upcoming string or bracketed group that must be discarded
+	// because the API's caller controls it.
 	dropAt int
 }
 
@@ -139,8 +143,8 @@ func (s *scanner) scan(text []byte, in layer) {
 			c.last = raw[len(raw)-1]
 		}
 	}
-	// Unclosed brackets are never dropped. Otherwise the API's caller could hide the rest of
-	// the entry.
+	// Keep the contents of unclosed brackets. If they were dropped, the API's caller could
+	// hide the rest of the entry by sending an opening bracket.
 	for ; c.node != in.node; c.node = s.nodes[c.node].parent {
 		s.nodes[c.node].to = len(s.plain)
 	}
@@ -180,8 +184,8 @@ func (s *scanner) scanWord(c *cursor, word []byte, start int) {
 	}
 }
 
-// combinedFormat matches from the end of the request line to the start of the User-Agent
-// in the Combined Log Format of Apache and nginx.
+// combinedFormat matches the text between the request line and the User-Agent in the
+// Combined Log Format used by Apache and nginx.
 var combinedFormat = regexp.MustCompile(`^ \d{3} (?:\d+|-) "(?:-|[\w-]+://[^" ]*)?" "`)
 
 func (s *scanner) scanString(c *cursor, quoted []byte, start int) {
@@ -200,12 +204,13 @@ func (s *scanner) scanString(c *cursor, quoted []byte, start int) {
 	}
 	s.scanNested(text, node{parent: c.node, element: s.nodes[c.node].opener == '['}, c.layer)
 	if spanLen(text, &wordChars) < len(text) {
-		s.scanName(c, text, true) // such as "User Agent"
+		s.scanName(c, text, true) // a name of several words, such as "User Agent"
 	}
 }
 
-// scanName handles the item just read if it is the name of a relevant field, and reports
-// whether it is.
+// scanName reports whether the item that was just read is the name of a relevant field. If
+// so, it records the field or, if the API's caller controls the field, arranges to skip its
+// value.
 func (s *scanner) scanName(c *cursor, text []byte, quoted bool) bool {
 	rest := c.text[c.pos:]
 	n := separatorLen(rest)
@@ -235,7 +240,8 @@ func (c *cursor) dropValue(n int, quotedName bool) {
 	case oneOf(c.text[at], quotes):
 		c.dropAt = at
 	case c.text[at-1] == ' ' && !quotedName:
-		// In "query: jti=x", "query" may be the logger's name, or its value may be empty.
+		// Do not skip anything. In "query: jti=x", "query" could be the name of the logger
+		// or a field with an empty value.
 	case oneOf(c.text[opening], openers):
 		c.dropAt = opening
 	case !quotedName:

@@ -17,15 +17,16 @@ type table struct {
 	comma   rune
 	header  []string
 	columns []name
-	offset  int // of the header, in bytes
-	skipped int // lines before the header
+	offset  int // byte offset of the header
+	skipped int // number of lines before the header
 }
 
-// maxPreamble is the number of lines, such as a title or "sep=;", that may precede the
-// header.
+// maxPreamble is the maximum number of lines, such as a title or "sep=;", that may precede
+// the header.
 const maxPreamble = 5
 
-// detectTable returns the table that head starts with, or nil.
+// detectTable looks for a CSV header row in head, which holds the first bytes of a file. It
+// returns nil if it does not find one.
 func detectTable(head []byte) *table {
 	commas := ",;\t"
 	offset, skipped, titled := 0, 0, false
@@ -49,9 +50,9 @@ func detectTable(head []byte) *table {
 	return nil
 }
 
-// parseHeader reports whether line is a header row. To tell a header from a log message
-// that contains a comma, it requires a jti column or, at the top of the file, several
-// one-word names.
+// parseHeader reports whether line is a header row and, if so, stores its columns in t. To
+// distinguish a header from a log message that contains a comma, it requires a jti column.
+// If no title precedes the line, a row of several one-word names is also accepted.
 func (t *table) parseHeader(line []byte, titled bool) bool {
 	header, err := t.newReader(bytes.NewReader(line)).Read()
 	if err != nil || bytes.ContainsAny(line, "={") {
@@ -84,7 +85,8 @@ func (t *table) newReader(in io.Reader) *csv.Reader {
 	return rows
 }
 
-// errRowTooLong stops [csv.Reader], which would buffer a row of any length.
+// errRowTooLong is returned when a row exceeds the size limit. Without the limit,
+// [csv.Reader] would buffer a row of any length.
 var errRowTooLong = fmt.Errorf("a CSV row exceeds %d MiB; check it for an unclosed quote", logscan.MaxLine>>20)
 
 func (r *reader) readRows(in io.Reader, t *table) error {
@@ -115,8 +117,8 @@ func (r *reader) readRow(t *table, row []string, line int) {
 	before := r.stats.Tokens
 	r.scanner.scanRow(t.columns, row)
 	r.emit(line)
-	// An unquoted separator may have shifted the jti out of its column, and an unclosed
-	// quote may have swallowed it.
+	// Detect rows that parsed but may have lost their jti. An unquoted separator can shift
+	// the jti out of its column, and an unclosed quote can make it part of another cell.
 	shifted := len(row) > len(t.columns) && strings.Join(row[len(t.columns):], "") != ""
 	swallowed := len(row) < len(t.columns) && strings.Contains(row[len(row)-1], "\n")
 	if swallowed || t.joinsRows(row) || shifted && r.stats.Tokens == before {
@@ -124,9 +126,9 @@ func (r *reader) readRow(t *table, row []string, line int) {
 	}
 }
 
-// joinsRows reports whether a tab-separated row could also be read as several complete rows.
-// The API's caller can cause this by sending two unescaped quotes, which turn the rows between
-// them into one cell.
+// joinsRows reports whether a tab-separated row could also be read as several complete
+// rows. The API's caller can cause this by sending two unescaped quotes, because the CSV
+// reader then treats all the rows between the quotes as one cell.
 func (t *table) joinsRows(row []string) bool {
 	if t.comma != '\t' || !slices.ContainsFunc(row, func(cell string) bool { return strings.Contains(cell, "\n") }) {
 		return false

@@ -8,19 +8,20 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// maxTimeSearch is how much of a record is searched for its timestamp. Records can nest,
-// so searching all of each would take quadratic time.
+// maxTimeSearch is the number of bytes at the start of a log record that are searched for a
+// timestamp. Records can be nested, so searching each one in full would take quadratic
+// time.
 const maxTimeSearch = 16 << 10
 
 var stripSeparators = strings.NewReplacer("UTC", "Z", "T", "", " ", "", ":", "")
 
-// timeFormats lists the unambiguous timestamp formats. A timestamp without a zone is not
-// among them.
+// timeFormats lists the recognized timestamp formats. Formats without a time zone are
+// excluded because they are ambiguous.
 var timeFormats = []struct {
 	pattern *regexp.Regexp
 	parse   func(text string) (time.Time, error)
 }{
-	// RFC 3339, also with spaces, "UTC", or an offset without a colon.
+	// RFC 3339, including variants that use spaces, "UTC", or an offset without a colon.
 	{regexp.MustCompile(`(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)? ?(?:Z|UTC|[+-]\d\d:?\d\d))`), func(text string) (time.Time, error) {
 		return time.Parse("2006-01-02150405Z0700", stripSeparators.Replace(text))
 	}},
@@ -28,15 +29,15 @@ var timeFormats = []struct {
 	{regexp.MustCompile(`\[(\d\d/\w{3}/\d{4}:\d\d:\d\d:\d\d [+-]\d{4})\]`), func(text string) (time.Time, error) {
 		return time.Parse("02/Jan/2006:15:04:05 -0700", text)
 	}},
-	// Unix seconds, or the first ten digits of a finer unit.
+	// Unix time in seconds. For finer units, only the first ten digits are used.
 	{regexp.MustCompile(`"(?:t|ts|time|timestamp)":\s*(\d{10})`), func(text string) (time.Time, error) {
 		return time.Unix(int64(logscan.Text(text).Int()), 0), nil
 	}},
 }
 
-// LoggedAt returns the first timestamp in the token's log record, which is assumed to be the
-// time of logging. It returns the zero time if the timestamp is missing or implausible.
-// LoggedAt is slow.
+// LoggedAt returns the first timestamp in the token's log record, which is assumed to be
+// the time at which the record was written. It returns the zero time if the timestamp is
+// missing or implausible. LoggedAt is slow.
 func (t *Token) LoggedAt() time.Time {
 	if t.record.loggedAt == nil {
 		t.record.loggedAt = new(firstTime(t.record.text))

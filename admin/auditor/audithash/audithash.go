@@ -1,8 +1,9 @@
-// Package audithash obtains the HMACs that replace values in Vault's audit log. An audit
-// device's salt never leaves Vault, so each value takes one request to sys/audit-hash
+// Package audithash obtains the HMACs that Vault writes to its audit log in place of the
+// original values. An audit device's salt never leaves Vault, so hashing each value
+// requires a request to sys/audit-hash
 // (https://developer.hashicorp.com/vault/api-docs/system/audit-hash).
 //
-// Package vaultlog reads the log itself.
+// The audit log itself is read by package vaultlog.
 package audithash
 
 import (
@@ -82,13 +83,14 @@ func (h *Hasher) hash(ctx context.Context, value string) (string, error) {
 	return out.Hash, nil
 }
 
-// explain adds a remedy to a Vault error. For a nonexistent device, Vault returns 400 with
-// "unknown audit backend" (vault/logical_system.go in Vault 1.21).
+// explain wraps a Vault error and, where possible, adds advice on how to fix it. If the
+// audit device does not exist, Vault returns status 400 with the message "unknown audit
+// backend" (see vault/logical_system.go in Vault 1.21).
 func explain(device string, err error) error {
 	vaultErr, ok := errors.AsType[*vaultapi.Error](err)
 	switch {
 	case errors.Is(err, vaultapi.ErrPermissionDenied):
-		return fmt.Errorf("hashing with audit device %q: the token lacks the update capability on sys/audit-hash/%s; attach the policy signet-auditor, or NAME-auditor if signet.yaml sets `name` (`signet vault init` writes the policy; rerun it for devices other than \"file\"); if vault.namespace is set, use a token from the root namespace, because only that namespace has audit devices: %w", device, device, err)
+		return fmt.Errorf("hashing with audit device %q: the token lacks the update capability on sys/audit-hash/%s; use a token with the policy signet-auditor, or NAME-auditor if signet.yaml sets `name` (`signet vault init` creates this policy, and must be run again to cover a device other than \"file\"); if vault.namespace is set, the token must come from the root namespace, because audit devices exist only there: %w", device, device, err)
 	case ok && strings.Contains(strings.Join(vaultErr.Messages, " "), "unknown audit backend"):
 		return fmt.Errorf("vault has no audit device %q; specify the device that wrote this log (see `vault audit list`): %w", device, err)
 	}

@@ -19,21 +19,21 @@ import (
 // maxInFlight mirrors the constant in audithash.go.
 const maxInFlight = 16
 
-// fakeVault implements sys/audit-hash by prefixing the value with "hmac-sha256:". It
-// returns no hash for the value "silent".
+// fakeVault implements sys/audit-hash by prefixing the value with "hmac-sha256:". For the
+// value "no-hash", it omits the hash from the response.
 type fakeVault struct {
 	delay func(value string) time.Duration // optional
 	err   func(value string) error         // optional
 
-	path     atomic.Value // of the last call
+	path     atomic.Value // path of the most recent call
 	inFlight atomic.Int64
-	peak     atomic.Int64 // maximum of inFlight
+	peak     atomic.Int64 // highest value that inFlight has reached
 }
 
 func (f *fakeVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {
-	value := strings.Trim(fmt.Sprint(in), "{}") // the value is the only field
+	value := strings.Trim(fmt.Sprint(in), "{}") // the request has a single field
 	f.path.Store(path)
-	// Concurrent stores may be reordered; later calls correct the peak.
+	// Concurrent calls may store the peak out of order, but later calls correct it.
 	if n := f.inFlight.Add(1); n > f.peak.Load() {
 		f.peak.Store(n)
 	}
@@ -50,11 +50,12 @@ func (f *fakeVault) Write(ctx context.Context, path string, in, out any) (vaulta
 			return vaultapi.Meta{}, err
 		}
 	}
-	// This type must match out in audithash.go, including the tag.
+	// This type must match the type of the out variable in audithash.go, including the
+	// struct tag.
 	hash, ok := out.(*struct {
 		Hash string `json:"hash"`
 	})
-	if ok && value != "silent" {
+	if ok && value != "no-hash" {
 		hash.Hash = "hmac-sha256:" + value
 	}
 	return vaultapi.Meta{}, nil
@@ -67,12 +68,12 @@ func values(n int) (all []string) {
 	return all
 }
 
-// Results keep their order even if Vault responds out of order.
+// The hashes must be returned in input order, even if Vault responds out of order.
 func TestAllInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeVault{delay: func(v string) time.Duration {
 			lastDigit := v[len(v)-1] - '0'
-			return time.Duration(10-lastDigit) * time.Second // v0 takes 10 seconds, v9 takes one
+			return time.Duration(10-lastDigit) * time.Second // v0 takes 10 seconds and v9 takes 1 second
 		}}
 		got, err := (&audithash.Hasher{Vault: f, Device: "/dev1/"}).All(t.Context(), values(300))
 		if err != nil || len(got) != 300 {
@@ -113,15 +114,15 @@ func TestErrorsIncludeRemedy(t *testing.T) {
 	unknownDevice := &vaultapi.Error{Op: "write", Status: 400, Messages: []string{`unknown audit backend "disk/"`}}
 	for name, c := range map[string]struct {
 		value string
-		err   error  // from Vault, if any
-		want  string // substring of the error
-		wraps error  // optional
+		err   error  // error that Vault returns, if any
+		want  string // expected substring of the error message
+		wraps error  // error that the result must wrap, if any
 	}{
 		"denied":         {value: "v", err: denied, want: "policy signet-auditor", wraps: vaultapi.ErrPermissionDenied},
 		"no such device": {value: "v", err: unknownDevice, want: "vault audit list"},
 		"sealed":         {value: "v", err: vaultapi.ErrSealed, want: `audit device "disk"`, wraps: vaultapi.ErrUnavailable},
 		"empty":          {value: "", want: "empty string", wraps: audithash.ErrEmpty},
-		"no hash":        {value: "silent", want: "has no hash"},
+		"no hash":        {value: "no-hash", want: "has no hash"},
 	} {
 		f := &fakeVault{err: func(string) error { return c.err }}
 		_, err := (&audithash.Hasher{Vault: f, Device: "disk"}).All(t.Context(), []string{c.value})
@@ -134,7 +135,7 @@ func TestErrorsIncludeRemedy(t *testing.T) {
 	}
 }
 
-// After an error, the Hasher must start no more calls and leak no goroutines.
+// After an error, the Hasher must not start any more calls or leak any goroutines.
 func TestStopsOnError(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -154,8 +155,8 @@ func TestStopsOnError(t *testing.T) {
 		if !errors.Is(err, bad) {
 			t.Errorf("got %v, want %v", err, bad)
 		}
-		// v7 is among the first 16 calls, which return simultaneously, so up to 16 more may
-		// start before the Hasher sees the error.
+		// The call for v7 is one of the first 16, which all return at the same time, so up
+		// to 16 more calls may start before the Hasher sees the error.
 		if n := calls.Load(); n > 2*maxInFlight {
 			t.Errorf("got %d calls, want at most %d", n, 2*maxInFlight)
 		}

@@ -1,6 +1,7 @@
 // Package logmerge merges issuance records and Vault's audit log into one chronological
-// stream of events, from any number of replicas, nodes, audit devices and files. Each
-// Vault request is paired with its response; requests without a response come last.
+// stream of events. The input may come from any number of replicas, Vault nodes, audit
+// devices and files. Each Vault request is paired with its response, and requests that have
+// no response come last.
 package logmerge
 
 import (
@@ -16,17 +17,18 @@ import (
 	"signet/audit"
 )
 
-// Logs holds the open files of both logs.
+// Logs holds the open files of the issuance records and of Vault's audit log.
 type Logs struct {
 	records *logscan.Files
 	vault   *vaultlog.Log // has no files if no audit log was provided
 }
 
-// Open opens the issuance records and Vault's audit log. The audit log is skipped if its source
-// has no paths.
+// Open opens the issuance records and Vault's audit log. The audit log is skipped if its
+// source has no paths.
 //
-// Data appended after Open is not read. Signet writes a record before it signs, so opening
-// the audit log first ensures that every signature in it has its record.
+// Data that is appended to a file after it has been opened is not read. Signet writes each
+// record before it signs, so Open opens the audit log first. This ensures that the record
+// for every signature in the audit log is also read.
 func Open(issued, vault logscan.Source, filter vaultlog.Filter) (*Logs, error) {
 	l := &Logs{vault: &vaultlog.Log{Files: &logscan.Files{}}}
 	var logErr, recordsErr error
@@ -51,7 +53,8 @@ func (l *Logs) Close() {
 	}
 }
 
-// CanReadAgain reports whether the logs can be reread. A pipe cannot, unless it was copied.
+// CanReadAgain reports whether the logs can be read more than once. A pipe can be read only
+// once, unless it was copied to a temporary file.
 func (l *Logs) CanReadAgain() bool { return l.records.Size() > 0 && l.vault.Size() > 0 }
 
 // A Reader iterates over the events of both logs: issuance records and Vault requests.
@@ -59,15 +62,16 @@ type Reader struct {
 	records *records.Reader
 	vault   *vaultlog.Reader
 
-	// Each underlying reader holds its next event. The earlier of the two is the current event.
+	// Each underlying reader is positioned at its next event. Whichever of those two events
+	// is earlier is the current event.
 	hasRecord  bool
 	hasRequest bool
-	isRecord   bool // the current event is the record
+	isRecord   bool // the current event is an issuance record
 	started    bool
 }
 
-// Read returns a Reader positioned at the start of both logs. The callback, if not nil, is
-// called for each problem in the records.
+// Read returns a Reader positioned at the start of both logs. If the callback is not nil,
+// it is called for each problem found in the issuance records.
 func (l *Logs) Read(ctx context.Context, problem func(records.Problem)) *Reader {
 	return &Reader{records: records.NewReader(ctx, l.records, problem), vault: l.vault.Read(ctx)}
 }
@@ -78,7 +82,8 @@ func (r *Reader) Close() {
 	r.vault.Close()
 }
 
-// More advances to the next event. It returns false at the end or on error.
+// More advances to the next event. It returns false at the end of the logs or if an error
+// occurs.
 func (r *Reader) More() bool {
 	switch {
 	case !r.started:
@@ -95,7 +100,9 @@ func (r *Reader) More() bool {
 	return hasEvent && r.Err() == nil
 }
 
-// recordIsNext breaks ties in favor of the record, which Signet writes before it signs.
+// recordIsNext reports whether the next event is an issuance record rather than a Vault
+// request. If the timestamps are equal, the record comes first, because Signet writes it
+// before signing.
 func (r *Reader) recordIsNext() bool {
 	if !r.hasRecord || !r.hasRequest {
 		return r.hasRecord
@@ -113,7 +120,8 @@ func (r *Reader) Record() *records.Record {
 	return r.records.Record()
 }
 
-// Request returns the current event if Record returns nil.
+// Request returns the current event as a Vault request. It is valid only if Record returns
+// nil.
 func (r *Reader) Request() *vaultlog.Entry { return r.vault.Entry() }
 
 // At returns the time up to which both logs have been read.
@@ -127,14 +135,15 @@ func (r *Reader) At() time.Time {
 // Err returns the error that stopped More, if any.
 func (r *Reader) Err() error { return errors.Join(r.vault.Err(), r.records.Err()) }
 
-// LogStats returns statistics for the audit log read so far.
+// LogStats returns statistics for the part of the audit log that has been read so far.
 func (r *Reader) LogStats() vaultlog.Stats { return r.vault.Stats() }
 
 // Finish verifies the records' hash chains and returns a summary. Call it once, after
 // More returns false.
 func (r *Reader) Finish() *records.Summary { return r.records.Finish() }
 
-// Coverage is the period that each log covers. A log that was not provided has a zero span.
+// Coverage describes the period that each log covers. The span of a log that was not
+// provided is zero.
 type Coverage struct {
 	Log     logscan.Span
 	Records logscan.Span
@@ -149,7 +158,7 @@ func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 	for i := range replicas {
 		r := &replicas[i]
 		if strings.HasSuffix(r.Name, audit.CommandsSuffix) {
-			continue // a command is not a replica
+			continue // records written by CLI commands, not by a replica
 		}
 		c.Records.Widen(r.From)
 		c.Records.Widen(r.To)
@@ -158,8 +167,8 @@ func NewCoverage(log logscan.Span, replicas []records.Replica) Coverage {
 	return c
 }
 
-// String describes the coverage for command output. It reports the number of replicas as
-// the number of chains, because each replica writes one chain.
+// String formats the coverage for command output. The number of replicas is shown as the
+// number of hash chains, because each replica writes one chain.
 func (c *Coverage) String() string {
 	return "Vault's audit log: " + formatSpan(c.Log) + "; " + c.RecordsString()
 }
@@ -168,7 +177,7 @@ func (c *Coverage) String() string {
 func (c *Coverage) RecordsString() string {
 	text := "issuance records: " + formatSpan(c.Records)
 	if c.Replicas > 0 {
-		text += fmt.Sprintf(", chains: %d", c.Replicas)
+		text += fmt.Sprintf(", hash chains: %d", c.Replicas)
 	}
 	return text
 }
@@ -183,8 +192,9 @@ func formatSpan(s logscan.Span) string {
 // FormatTime formats t for messages, in UTC and to the second.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") }
 
-// Missing returns a message for each log that starts too late or ends too early to cover the
-// given period. A shortfall of up to slack is tolerated. Logs that were not provided are skipped.
+// Missing returns a message for each log that starts too late or ends too early to cover
+// the given period. The slack argument is the amount by which a log may fall short at
+// either end. Logs that were not provided are skipped.
 func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (messages []string) {
 	for _, log := range []struct {
 		name    string
@@ -200,9 +210,9 @@ func (c *Coverage) Missing(period logscan.Span, slack time.Duration) (messages [
 			switch {
 			case bound.IsZero():
 			case bound.Before(log.covered.From.Add(-slack)):
-				messages = append(messages, fmt.Sprintf("%s starts at %s, after %s; include the older files", log.name, FormatTime(log.covered.From), FormatTime(bound)))
+				messages = append(messages, fmt.Sprintf("%s starts at %s and does not cover %s; include the older files", log.name, FormatTime(log.covered.From), FormatTime(bound)))
 			case bound.After(log.covered.To.Add(slack)):
-				messages = append(messages, fmt.Sprintf("%s ends at %s, before %s; include the newer files", log.name, FormatTime(log.covered.To), FormatTime(bound)))
+				messages = append(messages, fmt.Sprintf("%s ends at %s and does not cover %s; include the newer files", log.name, FormatTime(log.covered.To), FormatTime(bound)))
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 type hookedReader struct {
 	io.Reader
-	onFirstRead func() // cleared once called
+	onFirstRead func() // set to nil after it is called
 }
 
 func (h *hookedReader) Read(b []byte) (int, error) {
@@ -27,14 +27,15 @@ func (h *hookedReader) Read(b []byte) (int, error) {
 	return h.Reader.Read(b)
 }
 
-// A record written while Open opens the audit log must be read, because its signature may
-// be in that log.
+// An issuance record that is written while Open is opening the audit log must be read,
+// because the audit log may contain the corresponding signature.
 func TestRecordsWrittenDuringOpenAreRead(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	chain := recordstest.Chain{Replica: "r1"}
 	chain.Add(now, audit.Record{Event: audit.EventStart})
 	path := filetest.New(t, "r1.jsonl", chain.Text())
-	// Open reads from standard input immediately.
+	// The audit log comes from standard input, which Open reads immediately, so the hook
+	// runs during Open.
 	log := &hookedReader{Reader: strings.NewReader(""), onFirstRead: func() {
 		chain.Add(now.Add(time.Second), audit.Record{Event: audit.EventStop})
 		filetest.Write(t, path, chain.Text())

@@ -2,12 +2,12 @@ package logmerge
 
 import "strings"
 
-// Rules identifies the version and files that a run used, so that an auditor can tell
-// whether two reports are comparable.
+// Rules identifies the Signet version and the configuration files that were used to
+// evaluate the logs, so that an auditor can tell whether two reports are comparable.
 type Rules struct {
-	Signet   string `json:"signet"`             // version
+	Signet   string `json:"signet"`             // Signet version
 	Config   *File  `json:"config,omitempty"`   // signet.yaml
-	Accepted *File  `json:"accepted,omitempty"` // the --accept file
+	Accepted *File  `json:"accepted,omitempty"` // the file given with --accept
 }
 
 // A File identifies a file by path and hash.
@@ -16,16 +16,16 @@ type File struct {
 	SHA256 string `json:"sha256"`
 }
 
-// Strings describes the version and each file.
+// Strings returns one description for the Signet version and one for each file.
 func (r *Rules) Strings() []string {
 	all := []string{"signet " + r.Signet}
 	for _, f := range []*File{r.Config, r.Accepted} {
 		if f != nil {
-			all = append(all, f.File+" with the SHA-256 "+f.SHA256)
+			all = append(all, f.File+" sha256:"+f.SHA256)
 		}
 	}
 	return all
 }
 
-// String describes the rules for command output.
+// String formats the rules for command output.
 func (r *Rules) String() string { return "evaluated with " + strings.Join(r.Strings(), ", ") }

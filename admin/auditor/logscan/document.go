@@ -9,31 +9,33 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// A document converts a log store's JSON export to lines. An export may hold one value
-// for the whole log, multi-line values, or many values per line. Each output line is the
-// original line number, a space and one JSON value.
+// A document is a reader that converts a log store's JSON export to lines. Such an export
+// may consist of a single value for the whole log, values that span several lines, or many
+// values per line. Each output line consists of the original line number, a space and one
+// JSON value.
 //
-// A value may not fit in memory. No record exceeds MaxLine, so a longer value is replaced
-// by its members.
+// A value may be too large to fit in memory. No record is longer than MaxLine, so a longer
+// value is split into its members, which are processed individually.
 type document struct {
 	in       io.Reader
 	isRecord func(object []byte) bool
 
-	buf        []byte // backing array of rest
+	buf        []byte // backing array of d.rest
 	rest       []byte // unconsumed input
-	err        error  // from in
-	lineNumber int    // line number at the start of rest
+	err        error  // error from the last read of the input
+	lineNumber int    // line number of the first unconsumed byte
 	line       []byte // pending output
 }
 
-// maxValue is the longest value that is kept whole. It leaves room for the line number.
+// maxValue is the length of the longest value that is not split. It is less than MaxLine to
+// leave room for the line number.
 const maxValue = MaxLine - 32
 
 func isDocument(head []byte, isRecord func([]byte) bool) bool {
 	head = bytes.TrimLeft(bytes.TrimPrefix(head, []byte("\ufeff")), whitespace)
 	first, _, hasNewline := bytes.Cut(head, newline)
 	if begin := bytes.TrimRight(first, whitespace); bytes.HasSuffix(begin, []byte{'{'}) {
-		return beginsValue(head[len(begin)-1:]) // aws logs tail --format json prefixes each value with a timestamp
+		return beginsValue(head[len(begin)-1:]) // "aws logs tail --format json" prefixes each value with a timestamp
 	}
 	if len(head) == 0 || head[0] != '{' && head[0] != '[' {
 		return false
@@ -49,8 +51,9 @@ func isDocument(head []byte, isRecord func([]byte) bool) bool {
 	return beginsValue(head)
 }
 
-// beginsValue reports whether text starts with a JSON value, which may be truncated. A
-// truncated line followed by another line does not count as a value.
+// beginsValue reports whether text starts with a JSON value, which may be cut off by the
+// end of the text. A truncated line that is followed by another line is not considered a
+// value.
 func beginsValue(text []byte) bool {
 	d := jsontext.NewDecoder(bytes.NewReader(text), options)
 	for {
@@ -76,7 +79,8 @@ func (d *document) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// next consumes a value and sets d.line if it may hold a record. It returns false at EOF.
+// next consumes one value and, if the value could contain a record, stores it in d.line. It
+// returns false at EOF.
 func (d *document) next() bool {
 	for {
 		// Skip the text between values, which cannot hold a record.
@@ -106,7 +110,8 @@ func (d *document) next() bool {
 	}
 }
 
-// take consumes a value of the given length, or only its first line if it is invalid JSON.
+// emitValue consumes a value of the given length and, if the value contains an object,
+// stores it in d.line. If the value is not valid JSON, only its first line is used.
 func (d *document) take(length int) {
 	value := d.rest[:length]
 	if first := bytes.IndexByte(value, '\n'); first >= 0 && !jsontext.Value(value).IsValid(options) {
@@ -124,9 +129,9 @@ func (d *document) setLine(value []byte) {
 	d.line = append(onOneLine(d.line), '\n')
 }
 
-// descend steps into a value longer than maxValue by consuming its opening bracket. Records
-// and strings cannot contain records, so descend consumes them whole and emits an oversized
-// line.
+// descend steps into a value that is longer than maxValue by consuming its opening bracket.
+// If the value is itself a record or a string, it is not searched for nested records. In
+// that case, descend consumes the entire value and emits it as an oversized line.
 func (d *document) descend(s *scanner) {
 	newlineAt := bytes.IndexByte(d.rest, '\n')
 	switch {

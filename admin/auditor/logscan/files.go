@@ -1,10 +1,11 @@
 // Package logscan extracts records from Vault audit logs and Signet issuance record files.
-// Files may be gzipped, rotated, or from several hosts. Records may be interleaved with
-// other programs' output or wrapped by containerd, Docker, syslog or a log shipper.
+// The files may be gzipped or rotated, and may come from several hosts. Records may be
+// interleaved with other programs' output or wrapped by containerd, Docker, syslog or a log
+// shipper.
 //
 // [Open] opens the files, and [Read] returns a [Reader] that merges them chronologically.
-// The Reader parses in parallel and in bounded memory. Packages records and vaultlog
-// interpret the records.
+// The Reader parses the files in parallel and uses a bounded amount of memory. The records
+// and vaultlog packages interpret the extracted records.
 package logscan
 
 import (
@@ -22,16 +23,17 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// Stdin is the path that stands for standard input.
+// Stdin is the path that denotes standard input.
 const Stdin = "-"
 
 // Source names the files of one log.
 type Source struct {
 	Paths []string  // at least one, in any order; may include [Stdin]
 	Stdin io.Reader // required if Paths includes [Stdin]
-	// TempDir holds copies of standard input and pipes, so that they can be read more than
-	// once, and sorted copies of unordered files. If it is empty, pipes are not copied and
-	// sorted copies go to os.TempDir(). Closing the files removes all copies.
+	// TempDir is the directory for temporary copies. Standard input and pipes are copied so
+	// that they can be read more than once, and unordered files are copied in order to sort
+	// them. If TempDir is empty, pipes are not copied, and sorted copies are written to
+	// os.TempDir(). Closing the files removes all the copies.
 	TempDir string
 	// Progress, if not nil, is called periodically. It receives the number of bytes read,
 	// before decompression, and the total size of the files, which is zero if unknown.
@@ -48,37 +50,43 @@ func (l Location) String() string { return l.File + ":" + strconv.Itoa(l.Line) }
 
 // A Format defines how a log's records are recognized and ordered.
 type Format struct {
+	// Log is the name of the log, for use in error messages.
 	Log string
-	// IsRecord reports whether a possibly truncated JSON object is a record, ignoring
-	// extra members. It runs on every line, so it must be fast for unmodified records.
+	// IsRecord reports whether a JSON object is a record. The object may be truncated or
+	// have extra members. IsRecord is called for every line, so it must be fast for records
+	// that have not been modified.
 	IsRecord   func(object []byte) bool
 	PositionOf func(record []byte) Position
 }
 
-// Files holds the open files of a log. Data appended after opening is ignored.
+// Files holds the open files of a log. Data that is appended to a file after it has been
+// opened is ignored.
 type Files struct {
 	format   Format
-	files    []*file // ordered by first record
+	files    []*file // ordered by the time of the first record
 	progress func(done, total int64)
 }
 
-// A file is an open file or a sorted part of one (see [file.sorted]).
+// A file is either an open log file or a temporary file that holds a sorted part of a log
+// file (see [file.sortIntoParts]).
 type file struct {
 	name   string
 	handle *os.File  // nil for standard input that was not copied
 	size   int64     // -1 if unknown
 	pipe   io.Reader // uncopied pipe or standard input; readable only once
 	first  time.Time // time of the first record, if any
-	// numbered is set for sorted parts and documents, whose lines start with the original
-	// line number and a space.
+	// numbered is set if each line starts with its original line number and a space. This
+	// is the case for sorted parts and for JSON exports that are converted to lines.
 	numbered   bool
 	isDocument bool // see [document]
-	// origins is set for a sorted part. It holds the origins of the original file's records.
+	// origins is set only for a sorted part. It holds the [Line.Origin] values of the
+	// records in the original file.
 	origins map[string]bool
 }
 
-// Open opens the files of a log and reads the head of each, so that unreadable files fail
-// early. Files that are not in chronological order are sorted into temporary files.
+// Open opens the files of a log and reads the beginning of each, so that unreadable files
+// are reported early. Files that are not in chronological order are sorted into temporary
+// files.
 func Open(source Source, format Format) (*Files, error) {
 	fs := &Files{format: format, progress: source.Progress}
 	if len(source.Paths) == 0 {
@@ -121,7 +129,9 @@ func (fs *Files) Size() (n int64) {
 	return n
 }
 
-// openFile returns the file or its sorted parts. The caller must close them, even on error.
+// openFile opens the file at path. If the file is not in chronological order, openFile
+// returns its sorted parts instead. The caller must close the returned files, even on
+// error.
 func openFile(path string, source *Source, format *Format) ([]*file, error) {
 	f := &file{name: path, size: -1}
 	if err := f.open(source); err != nil {
@@ -137,7 +147,7 @@ func openFile(path string, source *Source, format *Format) ([]*file, error) {
 	defer f.close() // replaced by its sorted parts
 	parts, err := f.sorted(source.TempDir, format)
 	if err != nil {
-		return parts, fmt.Errorf("sorting a copy by time: %w", err)
+		return parts, fmt.Errorf("sorting the file by timestamp: %w", err)
 	}
 	return parts, nil
 }
@@ -153,7 +163,7 @@ func (f *file) open(source *Source) error {
 	if f.name != Stdin {
 		handle, err := os.Open(f.name)
 		if err != nil {
-			return errors.Unwrap(err) // the caller names the file
+			return errors.Unwrap(err) // the caller adds the file name
 		}
 		f.handle = handle
 		info, err := handle.Stat()
@@ -182,7 +192,8 @@ func (f *file) open(source *Source) error {
 	return nil
 }
 
-// spool copies the given reader to a temporary file, which f then reads instead.
+// spool copies the given reader to a temporary file and switches f to reading from that
+// copy.
 func (f *file) spool(in io.Reader, dir string) error {
 	copied, err := tempFile(dir)
 	if err != nil {
@@ -192,7 +203,7 @@ func (f *file) spool(in io.Reader, dir string) error {
 	if err != nil {
 		return errors.Join(err, copied.Close())
 	}
-	f.close() // the pipe
+	f.close() // close the pipe
 	f.handle = copied
 	return nil
 }
@@ -214,7 +225,7 @@ func tempFile(dir string) (*os.File, error) {
 var unsupportedFormats = []struct {
 	name    string
 	magic   string
-	offset  int // of magic
+	offset  int // position of the magic bytes in the file
 	command string
 }{
 	{name: "xz", magic: "\xfd7zXZ\x00", command: "xz -dk"},
@@ -224,11 +235,11 @@ var unsupportedFormats = []struct {
 	{name: "tar", magic: "ustar", offset: 257, command: "tar -xf"},
 }
 
-// headLen is the number of bytes that Open inspects in each file.
+// headLen is the number of bytes that Open inspects at the start of each file.
 const headLen = 1 << 20
 
-// readHead validates the head of the file and sets f.first. If the records in the head are
-// in chronological order, the whole file is assumed to be sorted.
+// readHead validates the first headLen bytes of the file and sets f.first. If the records
+// in those bytes are in chronological order, the whole file is assumed to be sorted.
 func (f *file) readHead(format *Format) (inOrder bool, err error) {
 	head, err := f.peekHead(format)
 	if err != nil {
@@ -254,30 +265,31 @@ func (f *file) peekHead(format *Format) ([]byte, error) {
 		return nil, err
 	}
 	if f.pipe != nil {
-		f.pipe = in          // buffers the head for the next reader
+		f.pipe = in          // keep the buffered data for the next reader
 		f.isDocument = false // already converted to lines
 	}
 	head, err := in.Peek(headLen)
 	if len(head) == 0 && err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	return head, nil // a later error recurs when the whole file is read
+	return head, nil // any other error recurs when the whole file is read
 }
 
 func (f *file) checkFormat(head []byte) error {
 	if bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff")) {
-		return errors.New("file is UTF-16, as written by PowerShell; save it as UTF-8")
+		return errors.New("file is encoded as UTF-16, which PowerShell uses for redirected output; save it as UTF-8")
 	}
 	for _, format := range unsupportedFormats {
 		if len(head) > format.offset && bytes.HasPrefix(head[format.offset:], []byte(format.magic)) {
-			return fmt.Errorf("unsupported %s file; extract it first with %s %s", format.name, format.command, f.name)
+			return fmt.Errorf("%s files are not supported; extract the file first with `%s %s`", format.name, format.command, f.name)
 		}
 	}
 	return nil
 }
 
-// reader returns a reader of the whole file that decompresses gzip and converts a
-// [document] to lines. It adds the number of raw bytes read to done.
+// reader returns a reader for the whole file. The reader decompresses gzip data and
+// converts a JSON export (see [document]) to lines. It adds the number of raw bytes that it
+// reads to the done counter.
 func (f *file) reader(bufferSize int, done *atomic.Int64, format *Format) (*bufio.Reader, error) {
 	raw := &countingReader{r: f.pipe, n: done}
 	if f.pipe == nil {

@@ -13,15 +13,16 @@ import (
 )
 
 // A scanner finds the end of a JSON value. It tracks only quotes and brackets, so it is
-// much faster than a decoder but does not validate.
+// much faster than a decoder, but it does not validate the value.
 type scanner struct {
 	at       int
-	depth    int // of brackets
+	depth    int // number of open brackets
 	inString bool
 }
 
-// end returns the length of the value at the start of text, or -1 if it is incomplete. The
-// caller may then append to text and call end again.
+// end returns the length of the value at the start of text, or -1 if the value is
+// incomplete. After a result of -1, the caller may append to text and call the method
+// again.
 func (s *scanner) end(text []byte) int {
 	for s.at < len(text) {
 		if s.inString {
@@ -69,7 +70,8 @@ func isEscaped(text []byte) bool {
 
 const whitespace = " \t\r\n"
 
-// values yields an array's elements, or an object's names and values. The last may be truncated.
+// values yields the elements of an array, or the alternating names and values of an object.
+// The last item may be truncated.
 func values(container []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		rest := container[1:]
@@ -108,12 +110,13 @@ func Members(object []byte) iter.Seq2[string, []byte] {
 	}
 }
 
-// options accept invalid UTF-8 and duplicate names, as encoding/json does. Vault and
-// Signet write neither, but other programs may.
+// options makes the decoder accept invalid UTF-8 and duplicate names, as encoding/json
+// does. Vault and Signet never write such JSON, but other programs may.
 var options = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 
-// Decode unmarshals record into a struct of [Text] and [Raw] fields, which alias record.
-// It reports whether record is JSON; a type mismatch does not count as a failure.
+// Decode unmarshals record into a struct of [Text] and [Raw] fields. The decoded fields
+// share memory with record. Decode reports whether record is valid JSON, so a type mismatch
+// is not treated as a failure.
 func Decode(record []byte, into any) (isJSON bool) {
 	err := json.Unmarshal(record, into, options)
 	_, typeMismatch := errors.AsType[*json.SemanticError](err)
@@ -130,8 +133,8 @@ func (r *Raw) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	return err
 }
 
-// List decodes a JSON array into structs, leaving mismatched elements zero. It returns nil
-// if r is not an array.
+// List decodes a JSON array into a slice of structs. An element of the wrong type is left
+// as the zero value. List returns nil if r is not an array.
 func List[T any](r Raw) []T {
 	var all []T
 	if json.Unmarshal(r, &all, options) == nil {
@@ -149,8 +152,8 @@ func List[T any](r Raw) []T {
 	return all
 }
 
-// Text is the content of a JSON string. For null it is nil, and for any other JSON value it
-// holds the raw JSON.
+// Text holds the contents of a JSON string. If the JSON value is null, the Text is nil. If
+// the value has any other type, the Text holds its raw JSON.
 type Text []byte
 
 // UnmarshalJSONFrom implements json.UnmarshalerFrom.
@@ -181,13 +184,14 @@ func (t Text) Int() int {
 	return max(0, int(n))
 }
 
-// Integer parses an integer in any notation that log stores use: 1795780000, 1.0, 1.79578e+09.
+// Integer parses t as an integer. It accepts all the notations that log stores use, such as
+// 1795780000, 1.0 and 1.79578e+09.
 func (t Text) Integer() (n int64, ok bool) {
 	n, err := strconv.ParseInt(string(t), 10, 64)
 	if err == nil {
 		return n, true
 	}
-	const maxExact = 1 << 53 // float64 represents integers exactly up to here
+	const maxExact = 1 << 53 // float64 is exact for integers up to this value
 	number, err := strconv.ParseFloat(string(t), 64)
 	if err != nil || math.Abs(number) > maxExact || number != math.Trunc(number) {
 		return 0, false

@@ -14,17 +14,21 @@ const bufferLen = 256 << 10
 
 var newline = []byte{'\n'}
 
-// A Line is a logical line of a file. A line split by a container runtime is reassembled and
-// has the location of its last fragment. A line with several records yields one Line for each.
+// A Line is a logical line of a file. If a container runtime split the line into fragments,
+// the Line is reassembled from them and has the location of the last fragment. If a
+// physical line contains several records, each record becomes a separate Line.
 type Line struct {
-	Text []byte // the record, or else any other JSON in the line, or nil
+	// Text is the record. If the line has no record, Text is whatever other JSON the line
+	// contains, or nil if there is none.
+	Text []byte
 	Location
 	State State
 	Gap   Gap
 	// Origin is the container, unit or program that wrote the line, if a log shipper
 	// recorded it. See [Reader.HasRecordsOf].
 	Origin string
-	// Loss describes what a log shipper dropped at this line, and the remedy.
+	// Loss is set if a log shipper dropped data at this line. It describes the loss and how
+	// to fix it.
 	Loss string
 }
 
@@ -34,17 +38,18 @@ type State int
 // Line states.
 const (
 	Complete State = iota
-	// Unterminated marks a last line without a newline, which may still be being written.
+	// Unterminated marks a final line that has no newline. The writer may not have finished
+	// writing it.
 	Unterminated
-	// Zeros marks a line of NUL bytes: space that the file system allocated but never
-	// wrote before a power failure.
+	// Zeros marks a line of NUL bytes. Such a line appears when the file system had
+	// allocated space but not yet written to it at the time of a power failure.
 	Zeros
 	// TooLong marks a line that was skipped because it exceeds [MaxLine].
 	TooLong
 )
 
-// A Gap indicates where in a file NUL bytes occur. They may replace lost data, and are
-// common at the end of a file after a power failure.
+// A Gap indicates where in a file a sequence of NUL bytes occurs. NUL bytes may have taken
+// the place of lost data. They are common at the end of a file after a power failure.
 type Gap int
 
 // Gap positions.
@@ -55,8 +60,9 @@ const (
 	GapAtEnd
 )
 
-// nextLine reads a line into it.line and returns its record. It returns false for a blank
-// line, a non-final fragment, or EOF.
+// nextLine reads a line into it.line and returns the first record in that line. Any further
+// records are returned by subsequent calls. It returns false for a blank line, for a
+// non-final fragment of a split line, and at EOF.
 func (s *stream[T]) nextLine(it *item[T]) (Line, bool) {
 	if len(s.more) > 0 {
 		l := s.line
@@ -107,8 +113,9 @@ func (s *stream[T]) readLine(it *item[T]) (tooLong bool) {
 	}
 }
 
-// findRecords fills in l and queues the line's remaining records for nextLine. It returns
-// false for a blank line or a non-final fragment.
+// findRecords fills in l with the first record in the line, and queues any remaining
+// records for nextLine. It returns false for a blank line or a non-final fragment of a
+// split line.
 func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 	line, hasNewline := bytes.CutSuffix(line, newline)
 	found := s.unwrapper.read(line)
@@ -120,7 +127,7 @@ func (s *stream[T]) findRecords(l *Line, line []byte) bool {
 		s.addOrigin(found.origin)
 	}
 	for _, record := range found.records[min(1, len(found.records)):] {
-		s.more = append(s.more, bytes.Clone(record)) // the line buffer is reused before they are read
+		s.more = append(s.more, bytes.Clone(record)) // copy, because the line buffer will be reused
 	}
 	switch {
 	case l.Text == nil && len(bytes.Trim(line, "\x00\r")) == 0:

@@ -25,11 +25,13 @@ var noon = time.Date(2026, 11, 27, 12, 0, 0, 0, time.UTC)
 type record struct {
 	Time time.Time
 	N    int // seconds since noon
-	// Text is empty unless N is odd. It is long and has characters that get escaped or split.
+	// Text is empty if N is even. If N is odd, Text is long and contains characters that
+	// log shippers escape or split across fragments.
 	Text string
 }
 
-// logOf returns a log with one record at each offset from noon.
+// logOf returns a log with one record for each argument, which is the record's time in
+// seconds after noon.
 func logOf(seconds ...int) []byte {
 	var b bytes.Buffer
 	for _, n := range seconds {
@@ -39,7 +41,7 @@ func logOf(seconds ...int) []byte {
 		}
 		line, err := json.Marshal(r)
 		if err != nil {
-			panic(err) // a record always marshals
+			panic(err) // marshaling a record cannot fail
 		}
 		b.Write(append(line, '\n'))
 	}
@@ -51,8 +53,9 @@ func file(t *testing.T, content []byte) string {
 	return filetest.New(t, "log", content)
 }
 
-// format recognizes a record by its member "N" or, in the shorter tests, "a".
-var format = logscan.Format{Log: "a log", IsRecord: isRecord, PositionOf: positionOf}
+// format treats an object as a record if it has a member named "N". It also accepts a
+// member named "a", which the tests with short inline logs use.
+var format = logscan.Format{Log: "test log", IsRecord: isRecord, PositionOf: positionOf}
 
 func isRecord(object []byte) bool {
 	for name := range logscan.Members(object) {
@@ -79,7 +82,7 @@ type item struct {
 	number int
 }
 
-// parse keeps every line.
+// parse is a Parser that keeps every line.
 func parse(l *logscan.Line, to *item) (at time.Time, keep bool) {
 	*to = item{line: string(l.Text), state: l.State, number: l.Line}
 	if json.Unmarshal(l.Text, &to.record) != nil {
@@ -88,7 +91,8 @@ func parse(l *logscan.Line, to *item) (at time.Time, keep bool) {
 	return to.Time, true
 }
 
-// read returns all lines of a log. If TempDir is set, it also checks that the log can be reread.
+// read returns all the lines of a log. If source.TempDir is set, it also checks that the
+// log can be read a second time.
 func read(t *testing.T, source logscan.Source) (all []item, err error) {
 	t.Helper()
 	files, err := logscan.Open(source, format)
@@ -123,13 +127,14 @@ func seconds(all []item) (out []int) {
 	return out
 }
 
-// Records must be extracted byte for byte from every form.
+// Records must be extracted byte for byte from every log format in logscantest.Forms.
 func TestForms(t *testing.T) {
 	log := logOf(1, 2, 3, 4, 5)
 	want := strings.Split(strings.TrimSpace(string(log)), "\n")
 	for _, form := range logscantest.Forms {
 		t.Run(form.Name, func(t *testing.T) {
-			// Convert as a chained log, whose records must not be modified.
+			// Convert the log as if it were hash-chained, so that the conversion does not
+			// modify the records.
 			all, err := read(t, logscan.Source{Paths: []string{file(t, form.Convert(log, true))}})
 			if err != nil {
 				t.Fatal(err)
@@ -151,8 +156,9 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// want joins the extracted lines with "|". A record spans from the first { to the last },
-// or to the end of a truncated line. "2026Z" stands for the runtime's timestamp.
+// In each case, the want field lists the extracted lines, separated by "|". A record
+// extends from the first { to the last }, or to the end of the line if it is truncated.
+// "2026Z" is a placeholder for the container runtime's timestamp.
 func TestContainerFraming(t *testing.T) {
 	for name, c := range map[string]struct{ log, want string }{
 		"kubectl logs --prefix --timestamps": {
@@ -200,7 +206,8 @@ func TestContainerFraming(t *testing.T) {
 	}
 }
 
-// A record on stderr must survive between the fragments of an oversized line on stdout.
+// A record on stderr must remain intact when it appears between the fragments of an
+// oversized line on stdout.
 func TestOversizedFragmentedLine(t *testing.T) {
 	record := `{"a":"` + strings.Repeat("b", 20) + `"}`
 	log := "2026Z stdout P " + strings.Repeat("x", logscan.MaxLine-20) + "\n" +
@@ -213,8 +220,8 @@ func TestOversizedFragmentedLine(t *testing.T) {
 	}
 	defer files.Close()
 	r := logscan.Read(t.Context(), files, func(l *logscan.Line, text *[]byte) (time.Time, bool) {
-		// Retain Text without copying, as a Parser may, to detect the Reader overwriting it
-		// with the last fragment of the long line.
+		// Retain Text without copying it, as a Parser is allowed to do. The test then fails
+		// if the Reader overwrites it with the last fragment of the long line.
 		*text = l.Text
 		return time.Time{}, true
 	})
@@ -289,12 +296,14 @@ func TestContinuesAfterTruncatedFile(t *testing.T) {
 	}
 }
 
-// Lines of extreme lengths lie between two records, with zero, one or more final newlines.
+// Each case places very short or very long lines between two records. The file ends with
+// zero, one or several newlines.
 func TestLinesOfAnyLength(t *testing.T) {
 	const tooLong = "too long"
 	const bufferSize = 256 << 10 // bufferLen in line.go
 	x := func(n int) string { return strings.Repeat("x", n) }
-	// "buffer size" puts the newline just past, at, and just before the end of the buffer.
+	// The "buffer size" case puts a newline just after, exactly at, and just before the end
+	// of the buffer.
 	for name, between := range map[string][]string{
 		"empty":           make([]string, 3_000),
 		"one byte":        slices.Repeat([]string{"x"}, 3_000),
@@ -303,7 +312,7 @@ func TestLinesOfAnyLength(t *testing.T) {
 		tooLong:           {x(logscan.MaxLine + 1), "", "x"},
 	} {
 		texts := slices.Concat([]string{`{"N":1}`}, between, []string{`{"N":2}`})
-		var want []int // numbers of the non-empty lines
+		var want []int // line numbers of the non-empty lines
 		for i, text := range texts {
 			if text != "" {
 				want = append(want, i+1)
@@ -313,7 +322,7 @@ func TestLinesOfAnyLength(t *testing.T) {
 		ends := []string{"\n", "", "\n\n\n"}
 		if name == tooLong {
 			wantTooLong = 1
-			ends = ends[:1] // each run takes a second
+			ends = ends[:1] // test only one ending, because each takes a second
 		}
 		for _, end := range ends {
 			all, err := read(t, logscan.Source{Paths: []string{file(t, []byte(strings.Join(texts, "\n")+end))}})
@@ -340,11 +349,11 @@ func TestLinesOfAnyLength(t *testing.T) {
 	}
 }
 
-// Sorting must preserve original line numbers and keep records with equal timestamps in
-// file order, which is the only evidence of their sequence.
+// Sorting must preserve the original line numbers. It must also keep records with equal
+// timestamps in file order, because nothing else indicates which came first.
 func TestNewestFirst(t *testing.T) {
 	log := logOf(9, 8, 8, 3, 1)
-	want := []string{"1 in line 5", "3 in line 4", "8 in line 2", "8 in line 3", "9 in line 1"}
+	want := []string{"1 on line 5", "3 on line 4", "8 on line 2", "8 on line 3", "9 on line 1"}
 	for name, content := range map[string][]byte{"plain": log, "gzip": logscantest.Gzip(log)} {
 		for _, source := range []logscan.Source{
 			{Paths: []string{file(t, content)}},
@@ -353,7 +362,7 @@ func TestNewestFirst(t *testing.T) {
 			all, err := read(t, source)
 			var got []string
 			for i := range all {
-				got = append(got, fmt.Sprintf("%d in line %d", all[i].N, all[i].number))
+				got = append(got, fmt.Sprintf("%d on line %d", all[i].N, all[i].number))
 			}
 			if err != nil || !slices.Equal(got, want) {
 				t.Errorf("%s, %s: got %q, want %q (error: %v)", name, source.Paths[0], got, want, err)
@@ -362,7 +371,8 @@ func TestNewestFirst(t *testing.T) {
 	}
 }
 
-// TestExportNewestFirst reads an export of several MB on one line.
+// TestExportNewestFirst reads a log store export that consists of a single line of several
+// megabytes.
 func TestExportNewestFirst(t *testing.T) {
 	var log bytes.Buffer
 	var want []int
@@ -407,7 +417,7 @@ func TestLargeExport(t *testing.T) {
 	}
 }
 
-// The span and line count include lines that the Parser skips.
+// The span and the line count must include lines that the Parser skips.
 func TestSpan(t *testing.T) {
 	files, err := logscan.Open(logscan.Source{Paths: []string{file(t, logOf(2, 4)), file(t, logOf(1, 3))}}, format)
 	if err != nil {
@@ -427,10 +437,12 @@ func TestSpan(t *testing.T) {
 	}
 }
 
-// done must increase to the total on-disk size. total is that size, or 0 for standard input.
+// The reported progress must increase until it reaches the size of the files on disk. The
+// reported total must be that size, or 0 for standard input.
 func TestProgress(t *testing.T) {
-	// The Reader must not finish the log before the first Progress call. It reads at most
-	// 100 lines ahead, so follow 200 short lines with long ones that overflow its buffer.
+	// The Reader must not reach the end of the log before the first call to Progress. It
+	// reads at most 100 lines ahead, so the log has 200 short lines followed by long lines
+	// that overflow the read buffer.
 	var all []int
 	for n := range 200 {
 		all = append(all, 2*n)
@@ -493,7 +505,7 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
-// PowerShell redirects program output as UTF-16.
+// PowerShell encodes redirected program output as UTF-16.
 func TestUTF16(t *testing.T) {
 	for _, bom := range []string{"\xff\xfe", "\xfe\xff"} {
 		path := file(t, []byte(bom+"{\x00}\x00"))
@@ -524,8 +536,8 @@ func TestCancelWithIdleStdin(t *testing.T) {
 	r.Close()
 }
 
-// A unit with records in one file remains a record origin even if a later, unsorted file
-// has only other output from it.
+// If a systemd unit wrote records to one file, HasRecordsFrom must return true for it, even
+// if a later, unsorted file contains only non-record output from that unit.
 func TestOriginsAcrossFiles(t *testing.T) {
 	entry := func(unit string, text []byte) string {
 		return fmt.Sprintf(`{"_SYSTEMD_UNIT":%q,"MESSAGE":%q}`+"\n", unit, bytes.TrimSpace(text))
@@ -548,7 +560,7 @@ func TestOriginsAcrossFiles(t *testing.T) {
 	}
 	for unit, want := range map[string]bool{"one": true, "two": true, "three": false} {
 		if got := r.HasRecordsOf(unit); got != want {
-			t.Errorf("HasRecordsOf(%s) = %t, want %t", unit, got, want)
+			t.Errorf("HasRecordsFrom(%s) = %t, want %t", unit, got, want)
 		}
 	}
 }

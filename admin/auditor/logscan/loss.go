@@ -8,13 +8,14 @@ import (
 
 // Values of [Line.Loss].
 const (
-	lossOmitted = "the content of this line was omitted, as journalctl does for long lines; export the log again with journalctl --all"
-	lossDropped = "journald dropped lines here because of its rate limit; set LogRateLimitIntervalSec=0 in the unit that wrote them"
+	lossOmitted = "the content of this line was omitted (by default, journalctl omits long messages); export the log again with journalctl --all"
+	lossDropped = "journald dropped lines here because of its rate limit; set LogRateLimitIntervalSec=0 in the systemd unit that wrote them"
 )
 
-// Notices that replace a program's lines. Without --all, journalctl elides messages with
-// unprintable characters. See systemd's src/shared/logs-show.c and
-// src/journal/journald-manager.c.
+// These patterns match the notices that journald and journalctl print in place of a
+// program's output. Unless it is run with --all, journalctl omits messages that contain
+// unprintable characters. See src/shared/logs-show.c and src/journal/journald-manager.c in
+// the systemd source.
 var (
 	blobNotice = regexp.MustCompile(`\[[0-9.]+[A-Z] blob data\]`)
 	dropNotice = regexp.MustCompile(`Suppressed [0-9]+ messages from ([^\s"]+)`)
@@ -29,13 +30,14 @@ func (s *search) readNotice(line []byte) {
 	}
 	if found := dropNotice.FindSubmatch(line); found != nil {
 		s.loss = lossDropped
-		s.rank = 0 // the notice itself comes from systemd-journald
+		s.rank = 0 // discard the notice's own origin, which is systemd-journald
 		s.setOrigin(1, string(found[1]))
 	}
 }
 
-// ranks orders the members that name a line's origin. The lowest rank is the most specific
-// and wins; a container's unit, for example, may be just docker.service.
+// originRanks assigns a priority to each JSON member that can name a line's origin. The member
+// with the lowest rank is the most specific and takes precedence. For example, the
+// container name is preferred to the systemd unit, which may be just docker.service.
 var ranks = map[string]int{
 	"CONTAINER_NAME": 1, "container_name": 1,
 	"_SYSTEMD_UNIT": 2, "unit": 2,
@@ -62,7 +64,8 @@ func (s *search) inspectMember(name string, member []byte) {
 	}
 }
 
-// parseSyslogTag takes the origin from a prefix such as "Dec 18 15:21:04 host vault[12]: ".
+// parseSyslogTag sets the origin to the program name in a syslog prefix such as "Dec 18
+// 15:21:04 host vault[12]: ".
 func (s *search) parseSyslogTag(line []byte) {
 	const maxPrefixLen = 256
 	before, _, _ := bytes.Cut(line[:min(len(line), maxPrefixLen)], []byte{'{'})

@@ -3,7 +3,7 @@ package logscan
 // A Queue is an insertion-ordered map. The zero value is an empty queue.
 type Queue[K comparable, V any] struct {
 	byKey map[K]*element[K, V]
-	root  *element[K, V] // sentinel: root.next is the oldest element, root.prev the newest
+	root  *element[K, V] // sentinel; root.next is the oldest element and root.prev is the newest
 	free  *element[K, V] // deleted elements, reused by Add
 }
 
@@ -21,8 +21,9 @@ func (q *Queue[K, V]) Get(key K) *V {
 	return nil
 }
 
-// Add inserts key, which must be absent, and returns its value for the caller to fill in.
-// The value may be left over from a deleted key, so that its memory can be reused.
+// Add inserts key, which must not already be present, and returns a pointer to its value
+// for the caller to fill in. The value is not necessarily zero. It may be left over from a
+// deleted key, which allows the caller to reuse its memory.
 func (q *Queue[K, V]) Add(key K) *V {
 	if q.byKey == nil {
 		q.byKey = map[K]*element[K, V]{}
@@ -67,7 +68,8 @@ func (q *Queue[K, V]) Delete(key K) {
 	q.free = e
 }
 
-// Oldest returns the first key added and its value, which is nil if the queue is empty.
+// Oldest returns the oldest key in the queue and its value. The value is nil if the queue
+// is empty.
 func (q *Queue[K, V]) Oldest() (key K, value *V) {
 	if len(q.byKey) == 0 {
 		return key, nil
@@ -78,16 +80,16 @@ func (q *Queue[K, V]) Oldest() (key K, value *V) {
 // Len returns the number of keys.
 func (q *Queue[K, V]) Len() int { return len(q.byKey) }
 
-// Seen is a set that retains at least the last half million keys. It detects duplicate
-// lines, which arise from overlapping files, shipper retries and multiple audit devices.
-// The zero value is an empty set.
+// A RecentSet is a set that retains at least the half million most recently added keys. It
+// is used to detect duplicate lines, which are caused by overlapping files, log shipper
+// retries and multiple audit devices. The zero value is an empty set.
 type Seen struct{ newer, older map[uint64]struct{} }
 
-// maxSeen is the capacity of each of the two maps in a [Seen]. When the newer map is full, it
-// replaces the older one.
+// maxSeen is the capacity of each of the two maps in a [RecentSet]. When the newer map is
+// full, it replaces the older one.
 const maxSeen = 1 << 19
 
-// Has reports whether a key was added.
+// Has reports whether key is in the set.
 func (s *Seen) Has(key uint64) bool {
 	_, newer := s.newer[key]
 	_, older := s.older[key]

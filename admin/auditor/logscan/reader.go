@@ -16,12 +16,13 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// A Parser parses l into value and returns the line's timestamp, or the zero time if it
-// has none. If keep is false, [Reader.More] skips the line but [Reader.Span] counts it.
+// A Parser parses l into value and returns the line's timestamp, or the zero time if the
+// line has no timestamp. If keep is false, [Reader.More] skips the line, but [Reader.Span]
+// still includes it.
 //
-// The value is reused, so the Parser must overwrite all of it. The value may alias the line;
-// both are valid until the next call to More. A Parser is called concurrently for different
-// files.
+// The value is reused between calls, so the Parser must overwrite all of it. The value may
+// share memory with the line, and both remain valid until the next call to More. A Parser
+// is called concurrently for different files.
 type Parser[T any] func(l *Line, value *T) (at time.Time, keep bool)
 
 // A Reader merges the parsed lines of several sorted files in chronological order. One
@@ -29,56 +30,58 @@ type Parser[T any] func(l *Line, value *T) (at time.Time, keep bool)
 type Reader[T any] struct {
 	ctx    context.Context //nolint:containedctx // a Reader lives as long as one search
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // all goroutines except those reading pipes
+	wg     sync.WaitGroup // tracks all goroutines except those that read pipes
 	files  *Files
 	parse  Parser[T]
 
-	queued []*file      // not yet started, ordered by first record
-	open   []*stream[T] // being read
+	queued []*file      // files not yet started, ordered by first record
+	open   []*stream[T] // files being read
 	last   *stream[T]   // source of the current item, or nil
 
 	err      error
 	done     atomic.Int64 // bytes read
-	reported int64        // done at the last call to Source.Progress
+	reported int64        // byte count last passed to Source.Progress
 	span     Span
-	lines    int // in finished files
+	lines    int // number of lines in finished files
 	origins  map[string]bool
-	busy     []Span // active periods of finished files
+	busy     []Span // periods of activity in finished files
 }
 
-// A stream is a file being read. Its goroutine sends items in chunks, because a channel
-// send per item would cost more than reading the item.
+// A stream holds the state of a file that is being read. Each stream has a goroutine that
+// sends items to the Reader. It sends them in chunks, because a channel send for each item
+// would cost more than reading the item.
 type stream[T any] struct {
 	// Owned by the goroutine until it has sent the last item.
 	file       *file
 	in         *bufio.Reader
-	lineNumber int // of the last line read
+	lineNumber int // number of the last line read
 	unwrapper  unwrapper
 	line       Line            // last line read
-	more       [][]byte        // remaining records of line
-	err        error           // non-nil if the file ends after line
-	origins    map[string]bool // of the file's records; see [Line.Origin]
+	more       [][]byte        // remaining records in the last line
+	err        error           // non-nil if there are no more lines
+	origins    map[string]bool // origins of the file's records; see [Line.Origin]
 	busy       []Span          // periods with at most MaxSilence between lines
 
 	ready chan []item[T] // filled chunks
 	free  chan []item[T] // consumed chunks, for reuse
 
 	// Owned by the Reader.
-	chunk   []item[T] // last received from ready
-	rest    []item[T] // items of chunk after current
+	chunk   []item[T] // chunk most recently received
+	rest    []item[T] // items in the chunk that follow the current item
 	current *item[T]  // nil before the first item
-	at      time.Time // latest timestamp up to and including current
+	at      time.Time // most recent timestamp, up to and including the current item
 }
 
-// An item represents a kept line and the skipped lines before it. After maxSkipped skipped
-// lines an item is sent without a value, so that the Reader can report progress.
+// An item represents a line that the Parser kept, together with the skipped lines that
+// precede it. After maxSkipped consecutive skipped lines, an item is sent without a value,
+// so that the Reader can report progress.
 type item[T any] struct {
 	line   []byte
 	value  T
-	kept   bool // value is valid
+	kept   bool // whether the value field is valid
 	at     time.Time
 	span   Span
-	isLast bool // of the file
+	isLast bool // whether this is the last item of the file
 }
 
 const (
@@ -93,8 +96,8 @@ func Read[T any](ctx context.Context, fs *Files, parse Parser[T]) *Reader[T] {
 	return r
 }
 
-// Close stops the Reader's goroutines and waits for them, except for those reading a pipe,
-// which may block indefinitely.
+// Close stops the Reader's goroutines and waits for them to exit. It does not wait for
+// goroutines that are reading a pipe, because they may block indefinitely.
 func (r *Reader[T]) Close() {
 	r.cancel()
 	r.wg.Wait()
@@ -108,7 +111,8 @@ func (r *Reader[T]) openNext() {
 		r.err = fmt.Errorf("%s: %w", f.name, err)
 		return
 	}
-	// At most three chunks exist per file: one being filled, one ready and one being read.
+	// Each file has at most three chunks: one that is being filled, one that is ready, and
+	// one that is being read.
 	s := &stream[T]{
 		file: f, in: in, unwrapper: unwrapper{isRecord: r.files.format.IsRecord}, origins: map[string]bool{},
 		ready: make(chan []item[T], 1), free: make(chan []item[T], 3),
@@ -144,19 +148,23 @@ func (s *stream[T]) run(ctx context.Context, parse Parser[T]) {
 	}
 }
 
-// addOrigin remembers a record's origin. The set is bounded because a shipper may store
-// something else in a JSON member that normally names the origin.
+// addOrigin adds a record's origin (see [Line.Origin]) to s.origins. The size of the set is
+// limited, because a log shipper may store arbitrary data in a JSON member that normally
+// names the origin.
 func (s *stream[T]) addOrigin(origin string) {
 	if origin != "" && len(s.origins) < maxOrigins {
 		s.origins[origin] = true
 	}
 }
 
-// MaxSuspect limits the damaged lines that callers buffer until [Reader.HasRecordsOf] can
-// tell whether they were records.
+// MaxSuspect is the maximum number of damaged lines that a caller should buffer. Callers
+// hold on to such lines until all files have been read, because only then can
+// [Reader.HasRecordsFrom] indicate whether the lines came from a program that writes
+// records.
 const MaxSuspect = 100_000
 
-// maxOrigins exceeds the number of containers and units in any deployment.
+// maxOrigins limits the number of origins that are tracked per file. It exceeds the number
+// of containers and systemd units in any deployment.
 const maxOrigins = 10_000
 
 func (s *stream[T]) read(it *item[T], parse Parser[T]) {
@@ -177,20 +185,22 @@ func (s *stream[T]) read(it *item[T], parse Parser[T]) {
 	}
 }
 
-// Plausible reports whether a log could have been written at the given time. A [Reader]
-// returns a line with an implausible timestamp in file order, so that the line neither
-// holds back the rest of the file nor extends the period that the log covers.
+// Plausible reports whether a log line could have been written at the given time. A
+// [Reader] ignores implausible timestamps and returns such lines in file order. Otherwise,
+// one bad timestamp could delay the rest of the file or extend the period that the log
+// appears to cover.
 func Plausible(at time.Time) bool {
 	const year2200 = 7_258_118_400
 	return at.Unix() >= 0 && at.Unix() < year2200
 }
 
-// MaxSilence exceeds the longest interval between a running replica's lines in either log,
-// because each replica signs a canary every 45 seconds.
+// MaxSilence is an upper bound on the interval between the lines that a running replica
+// produces in the issuance records and in Vault's audit log. The bound holds because each
+// replica signs a canary every 45 seconds.
 const MaxSilence = time.Minute
 
-// widenLast merges the given span into the last of the spans, or appends it if the two are more
-// than MaxSilence apart.
+// widenLast merges the given span into the last element of spans. If the two are more than
+// MaxSilence apart, it appends the span instead.
 func widenLast(spans []Span, next Span) []Span {
 	if next.From.IsZero() {
 		return spans
@@ -207,8 +217,8 @@ func widenLast(spans []Span, next Span) []Span {
 	return spans
 }
 
-// Silences returns the intervals longer than MaxSilence without a line, in ascending order.
-// Call it after all files have been read.
+// Silences returns the intervals longer than MaxSilence during which nothing was logged, in
+// chronological order. Call it after all files have been read.
 func (r *Reader[T]) Silences() (silences []Span) {
 	slices.SortFunc(r.busy, func(a, b Span) int { return a.From.Compare(b.From) })
 	var joined []Span
@@ -221,7 +231,8 @@ func (r *Reader[T]) Silences() (silences []Span) {
 	return silences
 }
 
-// advance moves s to its next kept item. It returns false at EOF or after setting r.err.
+// advance moves s to the next item that the Parser kept. It returns false at EOF or on
+// error, in which case it sets r.err.
 func (r *Reader[T]) advance(s *stream[T]) bool {
 	for {
 		if s.current != nil && s.current.isLast {
@@ -245,7 +256,8 @@ func (r *Reader[T]) advance(s *stream[T]) bool {
 	}
 }
 
-// nextChunk recycles the current chunk and waits for the next. It returns false if ctx is done.
+// nextChunk recycles the current chunk and waits for the next one. It returns false if
+// r.ctx is done.
 func (r *Reader[T]) nextChunk(s *stream[T]) bool {
 	if s.chunk != nil {
 		s.free <- s.chunk[:chunkLen] // never blocks: the channel has room for all chunks of the file
@@ -285,8 +297,8 @@ func (r *Reader[T]) finish(s *stream[T]) {
 	}
 }
 
-// More advances to the next item. It returns false at the end or on error. After a
-// [TruncatedError], More may be called again to read the remaining files.
+// More advances to the next item. It returns false at the end of the input or if an error
+// occurs. After a [TruncatedError], More may be called again to read the remaining files.
 func (r *Reader[T]) More() bool {
 	r.err = nil
 	if r.last != nil && !r.advance(r.last) {
@@ -294,8 +306,9 @@ func (r *Reader[T]) More() bool {
 	}
 	for r.err == nil {
 		r.last = r.oldest()
-		// Open the next file before returning an item dated at or after the file's first record.
-		// Otherwise that record would be returned out of order.
+		// If the next queued file's first record is not later than the item that is about
+		// to be returned, open that file first. Otherwise, its first record would be
+		// returned out of order.
 		due := len(r.queued) > 0 && (r.last == nil || !r.queued[0].first.After(r.last.at))
 		if !due {
 			return r.last != nil
@@ -318,15 +331,17 @@ func (r *Reader[T]) oldest() (oldest *stream[T]) {
 // Item returns the current item, which is valid until the next call to More.
 func (r *Reader[T]) Item() *T { return &r.last.current.value }
 
-// At returns the timestamp of the current item or, if it has none, the preceding timestamp
-// in the same file.
+// At returns the timestamp of the current item. If the item has no timestamp, it returns
+// the preceding timestamp in the same file.
 func (r *Reader[T]) At() time.Time { return r.last.at }
 
-// Span returns the period covered so far and the number of lines in finished files.
+// Span returns the period covered by the lines read so far, and the number of lines in the
+// files that have been read to the end.
 func (r *Reader[T]) Span() (span Span, lines int) { return r.span, r.lines }
 
-// HasRecordsOf reports whether any record came from the given origin. An empty origin is
-// unknown, so the result is true. Call it after all files have been read.
+// HasRecordsFrom reports whether any record came from the given origin (see [Line.Origin]).
+// It returns true for an empty string, which means that the origin is unknown. Call it
+// after all files have been read.
 func (r *Reader[T]) HasRecordsOf(origin string) bool { return origin == "" || r.origins[origin] }
 
 // Err returns the error that stopped More, or nil at the end of the input.
@@ -351,7 +366,8 @@ func (s *Span) Widen(at time.Time) {
 	}
 }
 
-// A TruncatedError reports a truncated or corrupt gzip file. Its Location is the last line read.
+// A TruncatedError reports a truncated or corrupt gzip file. Its Location is that of the
+// last line that was read.
 type TruncatedError struct {
 	Location
 	Err error

@@ -9,21 +9,22 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// A search finds records in whatever JSON a shipper or log store has wrapped them in. It
-// works from the outside in and never descends into a record, because a Vault client can
-// put a forged log line in a request header, which Vault logs.
+// A search finds records inside the JSON that a log shipper or log store has wrapped around
+// them. It works from the outside in. It never descends into a record, because a Vault
+// client could send a forged log line in a request header, and Vault would include that
+// header in a genuine record.
 type search struct {
 	isRecord func(object []byte) bool
 	found    [][]byte
 	loss     string
 	origin   string
-	rank     int // see ranks
+	rank     int // priority of the origin; see originRanks
 }
 
 const maxDepth = 32
 
-// text searches all JSON in the given text. A truncated JSON value may be either a record or
-// a wrapper around records.
+// searchText searches all the JSON values in the given text for records. A truncated JSON
+// value may be either a record or a wrapper around records.
 func (s *search) text(text []byte, depth int) {
 	if isCSVRow(text) {
 		s.row(text, depth)
@@ -36,7 +37,8 @@ func (s *search) text(text []byte, depth int) {
 		if from < 0 {
 			between = text
 		}
-		// An unmatched } closes a value whose start was lost. Discard the records nested in it.
+		// An unmatched } closes a value whose beginning was lost. Discard the records found
+		// so far in this text, because they are nested in that value.
 		if bytes.Count(between, []byte{'}'}) > bytes.Count(between, []byte{'{'}) {
 			s.found = s.found[:before]
 		}
@@ -72,8 +74,9 @@ func unquotePrefix(text []byte) []byte {
 	return unquoted
 }
 
-// valueWithRecord returns the index of the first JSON object or string that may hold a
-// record, or -1. It skips Loki label sets such as {app="vault"}, which are not JSON.
+// indexCandidate returns the index of the first JSON object or string in text that could
+// contain a record, or -1 if there is none. It skips Loki label sets such as {app="vault"},
+// which are not JSON.
 func valueWithRecord(text []byte) int {
 	for at := 0; ; at++ {
 		next := bytes.IndexByte(text[at:], '{')
@@ -143,8 +146,9 @@ func (s *search) object(object []byte, depth int) {
 	}
 }
 
-// withTime restores a record's time member. The vault_audit receiver of Google's Ops Agent
-// moves it to the enclosing entry (apps/vault.go in GoogleCloudPlatform/ops-agent).
+// withTime restores the "time" member of a record that lacks one. The vault_audit receiver
+// of Google's Ops Agent moves that member to the enclosing log entry (see apps/vault.go in
+// GoogleCloudPlatform/ops-agent).
 func withTime(record, timestamp []byte) []byte {
 	for name := range Members(record) {
 		if name == "time" {
@@ -154,9 +158,10 @@ func withTime(record, timestamp []byte) []byte {
 	return slices.Concat([]byte(`{"time":`), timestamp, []byte{','}, record[1:])
 }
 
-// inspectEntry finds origins and losses that member names alone do not reveal.
-// OpenTelemetry encodes attributes as key-value objects, and a journal entry that was read
-// too early has no MESSAGE.
+// inspectEntry handles two cases that inspectMember cannot detect from a single member.
+// First, OpenTelemetry encodes each attribute as an object with "key" and "value" members,
+// and such an attribute may name the line's origin. Second, a journal entry that was read
+// too early has no MESSAGE member, which means that its content was lost.
 func (s *search) inspectEntry(object []byte) {
 	var key, value []byte
 	fromJournal, hasText := false, false
@@ -189,8 +194,9 @@ func openTelemetryValue(object []byte) []byte {
 	return []byte("null")
 }
 
-// dedupe deduplicates s.found[before:]. Besides the full line, a log store may keep a
-// copy of it, a truncated summary, or a value extracted from it, such as a header.
+// dedupe removes duplicate and partial records from s.found[start:]. In addition to the
+// full line, a log store may keep a copy of the line, a truncated summary, or a value
+// extracted from the line, such as a header.
 func (s *search) dedupe(before int) {
 	inside := search{isRecord: s.isRecord}
 	for _, record := range s.found[before:] {
@@ -233,7 +239,8 @@ func decodeByteArray(value []byte) []byte {
 	return text
 }
 
-// isCSVRow reports whether text is a CSV row with JSON in a cell, where quotes are doubled.
+// isCSVRow reports whether text is a CSV row that has JSON in one of its cells. It
+// recognizes such a row by the doubled quotes that CSV uses for escaping.
 func isCSVRow(text []byte) bool {
 	_, inside, ok := bytes.Cut(text, []byte(`{""`))
 	return ok && len(inside) > 0 && bytes.IndexByte([]byte(`:,}" `), inside[0]) < 0

@@ -16,18 +16,20 @@ import (
 type Position struct {
 	At     time.Time
 	Number uint64 // sequence number, if any; breaks ties
-	Writer string // scope of Number
+	Writer string // identifies the sequence that Number belongs to
 }
 
-// maxReorder is how far timestamps may step back between lines of a sorted log, because
-// several threads or replicas may write to it concurrently.
+// maxReorder is the amount by which a timestamp may precede that of the previous line in a
+// log that is considered sorted. Some reordering is normal, because several threads or
+// replicas may write to the log concurrently.
 const maxReorder = 10 * time.Second
 
-// orderOf returns the time of the first record in head, if any, and whether head is in
-// chronological order. Log store exports are usually reversed or unordered.
+// orderOf inspects head, which holds the first bytes of the file. It returns the time of
+// the first record, if there is one, and reports whether the records are in chronological
+// order. Exports from log stores are usually reversed or unordered.
 func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bool) {
 	var last time.Time
-	lastOf := map[string]Position{} // by Position.Writer
+	lastOf := map[string]Position{} // keyed by Position.Writer
 	u := unwrapper{isRecord: format.IsRecord}
 	for line := range bytes.Lines(head) {
 		_, text := f.cutNumber(bytes.TrimSuffix(line, newline))
@@ -36,8 +38,9 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bo
 			if p.At.IsZero() {
 				continue
 			}
-			// Log stores shuffle records with equal timestamps, so check sequence numbers too. A
-			// lower number with a later timestamp just starts a new sequence.
+			// Log stores can reorder records that have equal timestamps, so check the
+			// sequence numbers too. A lower number with a later timestamp is not out of
+			// order, because it marks the start of a new sequence.
 			prev := lastOf[p.Writer]
 			older := p.Number < prev.Number && !p.At.After(prev.At)
 			if older || p.At.Before(last.Add(-maxReorder)) {
@@ -51,7 +54,8 @@ func (f *file) orderOf(head []byte, format *Format) (first time.Time, inOrder bo
 	return first, !last.Before(first)
 }
 
-// cutNumber splits off the line number in a numbered file. Otherwise it returns line as is.
+// cutNumber splits a line into its line number prefix and the remaining text. If the file's
+// lines are not numbered, it returns zero and the unchanged line.
 func (f *file) cutNumber(line []byte) (number int, rest []byte) {
 	if !f.numbered {
 		return 0, line
@@ -66,11 +70,12 @@ const partLen = 64 << 20
 type numberedLine struct {
 	Position
 	text   []byte
-	number int // in the original file
+	number int // line number in the original file
 }
 
-// sorted splits f into parts, sorts each in memory and writes it to a temporary file for a
-// [Reader] to merge. On error it also returns the parts written so far.
+// sortIntoParts splits f into parts, sorts each part in memory, and writes it to a
+// temporary file. A [Reader] later merges the parts. On error, sortIntoParts also returns
+// the parts that it has written so far.
 func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 	in, err := f.reader(bufferLen, new(atomic.Int64), format)
 	if err != nil {
@@ -99,7 +104,8 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 				if pos := format.PositionOf(text); !pos.At.IsZero() {
 					last = pos
 				}
-				// Any other line stays with the preceding record.
+				// A line without a timestamp inherits the position of the preceding record,
+				// so that the two stay together.
 				lines = append(lines, numberedLine{Position: last, text: onOneLine(text), number: cmp.Or(numberInFile, number)})
 				size += len(text)
 			}
@@ -116,8 +122,8 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 			size = 0
 		}
 		if errors.Is(readErr, io.EOF) {
-			// Most unsorted files are newest first, so the last part is the oldest. A Reader
-			// breaks ties by file order.
+			// Most unsorted files list the newest records first, so the last part is the
+			// oldest. Reverse the parts, because a Reader uses file order to break ties.
 			slices.Reverse(parts)
 			return parts, nil
 		}
@@ -127,7 +133,8 @@ func (f *file) sorted(dir string, format *Format) (parts []*file, err error) {
 	}
 }
 
-// onOneLine replaces newlines with spaces in place. In JSON they occur only between tokens.
+// replaceNewlines replaces the newlines in text with spaces, in place. This is safe for
+// JSON, in which newlines occur only between tokens.
 func onOneLine(text []byte) []byte {
 	rest := text
 	for at := bytes.IndexByte(rest, '\n'); at >= 0; at = bytes.IndexByte(rest, '\n') {
@@ -137,7 +144,8 @@ func onOneLine(text []byte) []byte {
 	return text
 }
 
-// writePart sorts lines and writes them, numbered, to a temporary file.
+// writePart sorts lines and writes them to a temporary file, each prefixed with its
+// original line number.
 func (f *file) writePart(dir string, lines []numberedLine) (*file, error) {
 	slices.SortStableFunc(lines, func(a, b numberedLine) int {
 		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Number, b.Number))

@@ -13,7 +13,7 @@ import (
 func Stream(ctx context.Context, source Source, path string, read func(*bufio.Reader) error) error {
 	f := &file{name: path, size: -1}
 	defer f.close()
-	source.TempDir = "" // a pipe is read only once, so it needs no copy
+	source.TempDir = "" // the file is read only once, so a pipe does not need to be copied
 	if err := f.stream(ctx, &source, read); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -35,15 +35,15 @@ func (f *file) stream(ctx context.Context, source *Source, read func(*bufio.Read
 		}
 		return ctx.Err()
 	}}, bufferLen)
-	head, _ := in.Peek(bufferLen) // read gets the same error
+	head, _ := in.Peek(bufferLen) // any error recurs when the callback reads
 	if err := f.checkFormat(head); err != nil {
 		return err
 	}
 	return read(in)
 }
 
-// stickyReader keeps returning its first error, which [bufio.Reader.Peek] would otherwise
-// consume.
+// A stickyReader returns its first error from every subsequent call. Otherwise,
+// [bufio.Reader.Peek] would consume the error, and later reads would not see it.
 type stickyReader struct {
 	r          io.Reader
 	beforeRead func() error

@@ -9,25 +9,25 @@ import (
 
 // An unwrapper strips the framing that container runtimes, log shippers, log stores,
 // syslog, terminals and Vault's "prefix" option add to records. It preserves each record
-// byte for byte, because the next record contains its hash.
+// byte for byte, because each issuance record contains the hash of the previous one.
 type unwrapper struct {
 	isRecord func(object []byte) bool
-	// fragments holds incomplete lines by output stream.
+	// fragments holds the incomplete line, if any, of each output stream.
 	fragments map[string][]byte
 }
 
 // content is the result of unwrapping a line.
 type content struct {
-	records [][]byte // the last may be truncated
-	// rest is the JSON, if any, in a line without a record.
+	records [][]byte // the last record may be truncated
+	// rest is set only for a line without a record. It holds any other JSON in the line.
 	rest []byte
-	// isFragment is set if the line is a non-final fragment.
+	// isFragment is set if the line is part of a longer line and more fragments follow.
 	isFragment bool
 	loss       string
 	origin     string
 }
 
-// read unwraps line. The records may alias it.
+// read unwraps line. The returned records may share memory with it.
 func (u *unwrapper) read(line []byte) content {
 	line = bytes.TrimPrefix(line, []byte("\ufeff"))
 	if u.isPlain(line) {
@@ -56,8 +56,8 @@ func (u *unwrapper) isPlain(line []byte) bool {
 	return len(line) > 0 && line[0] == '{' && u.isRecord(line)
 }
 
-// trimObject returns text from its first { to its last }, or to the end if it is truncated.
-// It returns nil if there is no {.
+// trimObject returns the part of text from the first { to the last }, or to the end of text
+// if the object is truncated. It returns nil if text contains no {.
 func trimObject(text []byte) []byte {
 	from := bytes.IndexByte(text, '{')
 	if from < 0 {
@@ -92,8 +92,9 @@ func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) []byte
 	return text
 }
 
-// cutLine returns the output stream and payload of a line in a format that supports
-// fragments. ok is false for other lines.
+// cutLine parses a line written by a container runtime or log shipper that splits long
+// lines into fragments. It returns the name of the output stream and the payload. For a
+// line in any other format, ok is false.
 func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isFragment, ok bool) {
 	switch {
 	case len(line) == 0:
@@ -125,7 +126,8 @@ func (u *unwrapper) cutLine(line []byte) (stream string, text []byte, isFragment
 	return "", nil, false, false
 }
 
-// Every JSON-wrapped fragment contains at least one of fragmentMarkers.
+// fragmentMarkers allows a quick test for JSON-wrapped fragments. Every such fragment
+// contains at least one of these strings.
 var fragmentMarkers = [][]byte{[]byte(`{"log":"`), []byte(`"line-max"`), []byte(`artial_`), []byte(`_PARTIAL_`), []byte(`"P"`)}
 
 // envelope is the JSON envelope of a line or fragment.
@@ -135,19 +137,19 @@ type envelope struct {
 	Journal Text `json:"MESSAGE"` // journald
 
 	Stream Text `json:"stream"` // Docker, Fluent Bit
-	Tag    Text `json:"logtag"` // P (partial) or F (full); Fluent Bit, from containerd
+	Tag    Text `json:"logtag"` // P (partial) or F (full); Fluent Bit copies it from containerd
 	AltTag Text `json:"_p"`     // same as Tag
 
-	// journald splits long lines on standard output.
+	// journald sets these fields when it splits a long line from standard output. See
 	// https://www.freedesktop.org/software/systemd/man/latest/systemd.journal-fields.html
 	Break         Text `json:"_LINE_BREAK"`
 	JournalStream Text `json:"_STREAM_ID"`
 
-	// These identify the container when several share a file.
+	// These fields identify the container when several containers share a file.
 	Container  Raw `json:"container_id"`
 	Kubernetes Raw `json:"kubernetes"`
 
-	// Docker's drivers for Fluentd and journald.
+	// These fields are set by Docker's logging drivers for Fluentd and journald.
 	FluentdID   Text `json:"partial_id"`
 	FluentdLast Text `json:"partial_last"`
 	JournalID   Text `json:"CONTAINER_PARTIAL_ID"`
@@ -163,7 +165,8 @@ func (w *envelope) text() []byte {
 	return nil
 }
 
-// stream identifies the fragment's output stream. It returns "" if the envelope names none.
+// stream returns an identifier for the fragment's output stream, or "" if the envelope does
+// not name a stream.
 func (w *envelope) stream() string {
 	for _, id := range []Text{w.FluentdID, w.JournalID, w.JournalStream, w.Stream} {
 		if id != nil {
@@ -177,8 +180,9 @@ func (w *envelope) isFragment(text []byte) bool {
 	if string(w.FluentdLast) == "false" || string(w.JournalLast) == "false" || string(w.Break) == "line-max" || string(w.Tag) == "P" || string(w.AltTag) == "P" {
 		return true
 	}
-	// Docker keeps the trailing newline, so a payload without one is a fragment, unless it
-	// is valid JSON: Fluent Bit strips the newline from complete lines.
+	// Docker keeps the trailing newline of a complete line, so a payload without a newline
+	// is a fragment. The exception is a payload that is valid JSON, because Fluent Bit
+	// strips the newline from complete lines.
 	fromDocker := w.Log != nil && w.Stream != nil && w.Tag == nil && w.AltTag == nil
 	return fromDocker && !bytes.HasSuffix(text, newline) && !jsontext.Value(text).IsValid()
 }
