@@ -28,8 +28,8 @@ func (f *fixture) failWrites(path string, err error) {
 	})
 }
 
-// If Vault rejects rotating a ring whose only version is suspect, the ring must be left unchanged,
-// because it could not issue tokens.
+// If a ring's only version is suspect and Vault rejects the rotation, Revoke must leave the
+// ring unchanged. Revoking that version would leave the ring unable to issue tokens.
 func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 	t.Parallel()
 	for name, rejection := range map[string]error{
@@ -51,7 +51,7 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 
 			_, out, err := f.revoke(keyadmin.RevokeOptions{All: true})
 			if !errors.Is(err, rejection) || !strings.Contains(err.Error(), `ring "a" was left unchanged, and its key still signs`) {
-				t.Errorf("got %v, want Vault's rejection and the skipped ring", err)
+				t.Errorf("got %v, want an error that wraps Vault's rejection and names the skipped ring", err)
 			}
 			f.wantState("a", state{Latest: 1, MinDec: 1})
 			f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
@@ -64,9 +64,9 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 			}
 
 			timeout := f.cfg.Timeout
-			f.cfg.Timeout = 20 * time.Millisecond // real time; Vault keeps rejecting
+			f.cfg.Timeout = 20 * time.Millisecond // real time; kept short because Vault keeps rejecting the rotation
 			if _, _, err := f.revoke(out.Skipped[0]); err == nil {
-				t.Error("with Force: got no error, although Vault rejected the rotation")
+				t.Error("Revoke with Force succeeded even though Vault rejected the rotation")
 			}
 			f.wantRevokedKIDs(kidA, kidB)
 			_, again, err := f.revoke(keyadmin.RevokeOptions{Ring: "a", Version: 1})
@@ -80,15 +80,17 @@ func TestRevokeSkipsRingWithoutSuccessor(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if s := f.state("a"); s.Avail < 2 { // a request that outlived its run may have added a version
+			// A request that was still in flight when an earlier call timed out may have
+			// added a version, so only a lower bound can be checked.
+			if s := f.state("a"); s.Avail < 2 {
 				t.Errorf("ring a: got %+v, want version 1 trimmed", s)
 			}
 		})
 	}
 }
 
-// Without a response, the kid must still be revoked: it may have leaked, and Vault may have
-// rotated.
+// If Vault does not respond to the rotation request, the kid must still be revoked, because
+// the key may have leaked and the rotation may have succeeded.
 func TestRevokeWithoutResponse(t *testing.T) {
 	t.Parallel()
 	for name, failure := range map[string]error{
@@ -109,7 +111,8 @@ func TestRevokeWithoutResponse(t *testing.T) {
 	}
 }
 
-// If the key's storage entry is full, retired versions must be trimmed first.
+// If the key's entry in Vault's storage has reached its size limit, Revoke must trim the
+// retired versions before it can rotate the key.
 func TestRevokeWithFullStorage(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -126,7 +129,8 @@ func TestRevokeWithFullStorage(t *testing.T) {
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
-// A usable signing version must remain at every point, despite failures and concurrent revocations.
+// At every point during a revocation, the ring must have a version that can sign, even if a
+// dependency fails or another revocation runs concurrently.
 func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 	t.Parallel()
 	denied := vaultError(vaultapi.ErrPermissionDenied, http.StatusForbidden, "permission denied")
@@ -134,10 +138,10 @@ func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 		"Vault is sealed":            func(f *fixture) { f.vault.Seal(true) }, // for longer than Config.Timeout
 		"token expires":              func(f *fixture) { f.vault.Fail(func(string, string) error { return denied }) },
 		"Redis fails":                func(f *fixture) { f.redis.err = errDown },
-		"same revocation":            func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{Version: 3}) },
-		"other revocation":           func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{Version: 2}) },
+		"revocation of version 3":    func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{Version: 3}) },
+		"revocation of version 2":    func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{Version: 2}) },
 		"revocation of all versions": func(f *fixture) { _ = f.tryRevoke(keyadmin.RevokeOptions{All: true}) },
-		"other revocation, rotation denied": func(f *fixture) {
+		"concurrent revocation with rotation denied": func(f *fixture) {
 			f.failWrites("transit/keys/es/rotate", denied)
 			_ = f.tryRevoke(keyadmin.RevokeOptions{Version: 2})
 		},
@@ -145,7 +149,9 @@ func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 		for _, s := range []keyadmin.RevokeOptions{{Version: 2}, {Version: 3}, {All: true}} {
 			t.Run(fmt.Sprintf("%s, %+v", name, s), func(t *testing.T) {
 				t.Parallel()
-				for n := 1; n <= 12; n++ { // more than any revocation makes
+				// Inject the disruption at the nth request to Vault. No revocation makes as
+				// many as 12 requests.
+				for n := 1; n <= 12; n++ {
 					f := threeVersions(t)
 					f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2}) // deactivate version 1
 					if name == "Vault is sealed" {
@@ -153,7 +159,7 @@ func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 					}
 					requests := 0
 					f.vault.Hook(func(_ context.Context, op, path string) {
-						f.wantSignable(fmt.Sprintf("%d: before %s %s", n, op, path))
+						f.wantSignable(fmt.Sprintf("disruption at request %d, before %s %s", n, op, path))
 						requests++
 						if requests == n {
 							disrupt(f)
@@ -161,7 +167,7 @@ func TestRevokeAlwaysLeavesAKey(t *testing.T) {
 					})
 					_ = f.tryRevoke(s)
 					f.vault.Hook(nil)
-					f.wantSignable(fmt.Sprintf("%d: at the end", n))
+					f.wantSignable(fmt.Sprintf("disruption at request %d, after the revocation", n))
 				}
 			})
 		}

@@ -14,10 +14,10 @@ import (
 
 const role = "auth/approle/role/signet-issuer"
 
-// vaultTime is the fake's fixed clock.
+// vaultTime is the fixed time that the fake Vault reports.
 var vaultTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// storedID is a SecretID as returned by a lookup.
+// storedID is a SecretID in the form that a lookup returns.
 type storedID struct {
 	Accessor string            `json:"secret_id_accessor"`
 	Created  time.Time         `json:"creation_time"`
@@ -30,17 +30,18 @@ type token struct {
 	Metadata map[string]string `json:"meta"`
 }
 
-// fake is a Vault with tokens and the SecretIDs of one AppRole.
+// fake is an in-memory Vault that stores tokens and the SecretIDs of a single AppRole.
 type fake struct {
 	ttl      int64               // the role's secret_id_ttl in seconds; zero disables expiry
 	maxLease int64               // the auth method's maximum lease in seconds
-	ids      map[string]storedID // by secret
+	ids      map[string]storedID // keyed by SecretID
 	created  int                 // number of SecretIDs ever created
-	tokens   map[string]token    // by accessor
+	tokens   map[string]token    // keyed by accessor
 	denied   string              // a path that the policy denies, if any
 }
 
-// newFake returns a fake with only the operator's token and an effectively unlimited lease.
+// newFake returns a fake that contains only the operator's token. Its maximum lease is
+// effectively unlimited.
 func newFake() *fake {
 	return &fake{maxLease: 1 << 40, ids: map[string]storedID{}, tokens: map[string]token{"root": {Path: "auth/token/root"}}}
 }
@@ -73,8 +74,8 @@ func (f *fake) List(_ context.Context, path string) (all []string, err error) {
 		for accessor := range f.tokens {
 			all = append(all, accessor)
 		}
-		all = append(all, "expired")  // expires before its lookup
-		all = append(all, "dangling") // has outlived its token
+		all = append(all, "expired")  // a token that expires before it is looked up
+		all = append(all, "dangling") // an accessor that has outlived its token
 	}
 	if all == nil {
 		return nil, vaultapi.ErrNotFound
@@ -134,7 +135,7 @@ func (f *fake) create(metadata string, out any) error {
 	f.created++
 	id := storedID{
 		Accessor: fmt.Sprintf("accessor-%d", f.created),
-		Created:  vaultTime.Add(time.Duration(f.created) * time.Second), // distinct, because List sorts by it
+		Created:  vaultTime.Add(time.Duration(f.created) * time.Second), // unique, because List sorts by creation time
 	}
 	ttl := min(f.ttl, f.maxLease)
 	if ttl > 0 {
@@ -153,7 +154,7 @@ func (f *fake) create(metadata string, out any) error {
 	return recode(map[string]any{"secret_id": secret, "secret_id_accessor": id.Accessor, "secret_id_ttl": ttl}, out)
 }
 
-// recode copies in to out through JSON.
+// recode copies a value by marshaling it to JSON and unmarshaling the result into out.
 func recode(in, out any) error {
 	text, err := json.Marshal(in)
 	if err != nil {

@@ -1,5 +1,5 @@
 // Package secretid creates, lists and destroys the SecretIDs of Signet's AppRoles, and
-// finds and revokes the tokens obtained with them. It requires an operator's token.
+// finds and revokes the tokens obtained with them. It requires an operator's Vault token.
 //
 // Vault reveals a SecretID only on creation. Later requests identify it by its accessor,
 // which is not secret (https://developer.hashicorp.com/vault/api-docs/auth/approle).
@@ -28,12 +28,13 @@ type Secret struct {
 	TTL      int64  `json:"secret_id_ttl"` // seconds; zero if it never expires
 }
 
-// SecretID metadata keys. Vault copies the metadata to each token at login and keeps no
-// other link to the SecretID, so the metadata must be unique (see [Login.Used]).
+// These are the keys of a SecretID's metadata. At login, Vault copies the metadata to the
+// new token and keeps no other link from the token to the SecretID. Each SecretID therefore
+// needs unique metadata (see [Login.Used]).
 const (
 	hostKey    = "host"
 	issuerKey  = "issuer"
-	createdKey = "secret_id_made" // distinguishes the SecretIDs of one host
+	createdKey = "secret_id_made" // distinguishes SecretIDs for the same host
 	// expiryKey lets a replica warn before its SecretID expires. Vault tracks the expiry
 	// too, but a login response includes only the metadata.
 	expiryKey = vaultapi.SecretIDExpiryKey
@@ -44,14 +45,15 @@ const (
 // value would make every login with the SecretID fail.
 const maxValueLen = 512
 
-// An Owner identifies who a SecretID is for. Empty fields are not recorded.
+// An Owner identifies the host and deployment that a SecretID is created for. Empty fields
+// are not recorded.
 type Owner struct {
 	Host   string
 	Issuer string // the deployment's issuer URL
 }
 
-// Create creates a SecretID for owner. role is the path of the AppRole, such as
-// auth/approle/role/signet-issuer.
+// Create creates a SecretID for owner. The role argument is the path of the AppRole, such
+// as auth/approle/role/signet-issuer.
 func Create(ctx context.Context, vault transit.ReadWriter, role string, owner Owner) (Secret, error) {
 	var settings struct {
 		TTL int64 `json:"secret_id_ttl"`
@@ -72,9 +74,10 @@ func Create(ctx context.Context, vault transit.ReadWriter, role string, owner Ow
 		return first, nil
 	}
 
-	// Vault capped the role's secret_id_ttl at the auth method's maximum lease, which only
-	// the response reveals. The recorded expiry is therefore wrong, so replace the SecretID.
-	// Failing to destroy the first one is harmless, because it was never handed out.
+	// Vault has capped the role's secret_id_ttl at the auth method's maximum lease TTL, and
+	// the cap is not known until the response arrives. The expiry recorded in the metadata
+	// is therefore wrong, so replace the SecretID. If the first SecretID cannot be
+	// destroyed, no harm is done, because it was never handed out.
 	_ = Destroy(ctx, vault, role, first.Accessor)
 	return create(ctx, vault, role, newMetadata(owner, vaultTime, first.TTL))
 }
@@ -82,7 +85,8 @@ func Create(ctx context.Context, vault transit.ReadWriter, role string, owner Ow
 // newMetadata returns the metadata for a SecretID that expires ttl seconds after
 // vaultTime, or never if ttl is zero. It omits empty values, which Vault rejects.
 func newMetadata(owner Owner, vaultTime time.Time, ttl int64) map[string]string {
-	// Use the local clock for uniqueness: Vault's Date header has only whole seconds.
+	// Use the local clock to make the value unique, because Vault's Date header has a
+	// resolution of only one second.
 	metadata := map[string]string{createdKey: time.Now().UTC().Format(time.RFC3339Nano)}
 	if owner.Host != "" {
 		metadata[hostKey] = owner.Host
@@ -130,8 +134,8 @@ type Info struct {
 	Metadata map[string]string `json:"metadata"`
 }
 
-// Host returns the host that the SecretID was created for, or "" if none is recorded, as
-// for SecretIDs created with the Vault CLI.
+// Host returns the host that the SecretID was created for, or "" if no host is recorded.
+// SecretIDs created with the Vault CLI have no recorded host.
 func (i *Info) Host() string { return i.Metadata[hostKey] }
 
 // Issuer returns the issuer URL recorded with the SecretID, or "" if there is none.
@@ -150,7 +154,7 @@ func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 	for _, accessor := range accessors {
 		var info Info
 		_, err := vault.Write(ctx, role+"/secret-id-accessor/lookup", map[string]string{"secret_id_accessor": accessor}, &info)
-		if isNotFound(err) { // expired since the listing
+		if isNotFound(err) { // the SecretID expired after it was listed
 			continue
 		}
 		if err != nil {
@@ -162,7 +166,7 @@ func List(ctx context.Context, vault Vault, role string) ([]Info, error) {
 	return all, nil
 }
 
-// AccessorOf returns the accessor of a SecretID, or "" if Vault does not know it.
+// AccessorOf returns the accessor of a SecretID, or "" if the SecretID does not exist.
 func AccessorOf(ctx context.Context, vault transit.ReadWriter, role, secret string) (string, error) {
 	var info Info
 	_, err := vault.Write(ctx, role+"/secret-id/lookup", map[string]string{"secret_id": secret}, &info)
@@ -172,8 +176,9 @@ func AccessorOf(ctx context.Context, vault transit.ReadWriter, role, secret stri
 	return info.Accessor, err
 }
 
-// isNotFound reports whether err is a 404 or an empty 204. It excludes a missing auth
-// method (ErrNotMounted), which indicates a wrong path that the caller should report.
+// isNotFound reports whether err represents a 404 or an empty 204 response. It returns
+// false for a missing auth method (ErrNotMounted), because that error means that the path
+// is wrong, and the caller should report it.
 func isNotFound(err error) bool {
 	if errors.Is(err, vaultapi.ErrNotMounted) {
 		return false
@@ -191,13 +196,14 @@ type Login struct {
 	metadata map[string]string // copied from the SecretID
 }
 
-// Used reports whether l was obtained with secretID, by comparing metadata. The metadata
-// of a SecretID from [Create] is unique. SecretIDs created with the Vault CLI have no
-// metadata, so a login with any one of them matches every such SecretID.
+// Used reports whether the login was made with secretID. It compares their metadata, which
+// is unique for every SecretID created by [Create]. SecretIDs created with the Vault CLI
+// have no metadata, so a login made with one of them matches all of them.
 func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secretID.Metadata) }
 
-// Logins returns the current logins of role. Vault does not index them, so Logins looks up
-// every token in Vault, calling progress before each lookup.
+// Logins returns the tokens that were obtained through role and are still valid. Vault does
+// not index tokens by role, so Logins has to look up every token in Vault. It calls
+// progress before each lookup.
 func Logins(ctx context.Context, vault Vault, role string, progress func(done, all int)) ([]Login, error) {
 	method, roleName, _ := strings.Cut(role, "/role/") // e.g. auth/approle and signet-issuer
 	accessors, err := vault.List(ctx, "auth/token/accessors")
@@ -215,8 +221,9 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, a
 		if isInvalidToken(err) {
 			continue
 		}
-		// An aborted login can leave a dangling accessor until auth/token/tidy runs. Vault
-		// reports it as "permission denied" (handleUpdateLookupAccessor in vault/token_store.go).
+		// An aborted login can leave a dangling accessor until auth/token/tidy runs.
+		// Looking up such an accessor fails with "permission denied" (see
+		// handleUpdateLookupAccessor in vault/token_store.go).
 		if errors.Is(err, vaultapi.ErrPermissionDenied) && canLookUp(ctx, vault) {
 			continue
 		}
@@ -224,7 +231,7 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, a
 			return nil, err
 		}
 		if token.Path == method+"/login" && token.Metadata[roleKey] == roleName {
-			delete(token.Metadata, roleKey) // Used compares the remaining keys
+			delete(token.Metadata, roleKey) // Login.Used compares the remaining keys
 			logins = append(logins, Login{Accessor: accessor, metadata: token.Metadata})
 		}
 	}
@@ -240,8 +247,8 @@ func canLookUp(ctx context.Context, vault Vault) bool {
 	return isInvalidToken(err)
 }
 
-// Revoke revokes the login's token. A host with a valid SecretID logs in again, so destroy
-// the SecretID first to lock the host out.
+// Revoke revokes the login's token. A host that still has a valid SecretID will simply log
+// in again, so destroy the SecretID first to lock the host out.
 func (l *Login) Revoke(ctx context.Context, vault transit.ReadWriter) error {
 	_, err := vault.Write(ctx, "auth/token/revoke-accessor", map[string]string{"accessor": l.Accessor}, nil)
 	if isInvalidToken(err) {

@@ -29,23 +29,24 @@ func mustList(t *testing.T, f *fake) []secretid.Info {
 	return all
 }
 
-// Replicas read the expiry from the metadata to warn in advance. It is the role's
-// secret_id_ttl, capped at the auth method's maximum lease.
+// Replicas read the expiry from the metadata so that they can warn before the SecretID
+// expires. The recorded expiry must reflect the role's secret_id_ttl, capped at the auth
+// method's maximum lease.
 func TestExpiryIsRecorded(t *testing.T) {
 	t.Parallel()
 	const day = 24 * 3600
 	for name, c := range map[string]struct {
 		ttl        int64
 		denied     string
-		wantExpiry string // empty if it never expires
-		wantCount  int    // SecretIDs in Vault afterward
+		wantExpiry string // empty if the SecretID never expires
+		wantCount  int    // number of SecretIDs in Vault afterward
 	}{
 		"no expiry": {ttl: 0, wantExpiry: "", wantCount: 1},
 		"role TTL":  {ttl: 10 * day, wantExpiry: "2026-03-11T12:00:00Z", wantCount: 1},
-		// Create learns of the cap only from the response, so it creates a second SecretID
-		// and tries to destroy the first.
-		"maximum lease":                 {ttl: 90 * day, wantExpiry: "2026-04-02T12:00:00Z", wantCount: 1},
-		"maximum lease, destroy denied": {ttl: 90 * day, denied: role + "/secret-id-accessor/destroy", wantExpiry: "2026-04-02T12:00:00Z", wantCount: 2},
+		// Create detects the cap only when it reads the response, so it creates a second
+		// SecretID and tries to destroy the first.
+		"capped at maximum lease":     {ttl: 90 * day, wantExpiry: "2026-04-02T12:00:00Z", wantCount: 1},
+		"capped, with destroy denied": {ttl: 90 * day, denied: role + "/secret-id-accessor/destroy", wantExpiry: "2026-04-02T12:00:00Z", wantCount: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -60,7 +61,7 @@ func TestExpiryIsRecorded(t *testing.T) {
 			}
 			id := all[len(all)-1]
 			if id.Accessor != secret.Accessor || id.Host() != "app1" {
-				t.Errorf("want accessor %s for app1, got %+v", secret.Accessor, id)
+				t.Errorf("want a SecretID with accessor %s and host app1, got %+v", secret.Accessor, id)
 			}
 			if got := id.Metadata[vaultapi.SecretIDExpiryKey]; got != c.wantExpiry {
 				t.Errorf("got expiry metadata %q, want %q", got, c.wantExpiry)
@@ -92,7 +93,7 @@ func TestLogins(t *testing.T) {
 	if err != nil || len(logins) != 3 {
 		t.Fatalf("got %d logins, %v; want 3", len(logins), err)
 	}
-	if listed := len(f.tokens) + 2; tokensSeen != listed { // the fake lists two stale accessors
+	if listed := len(f.tokens) + 2; tokensSeen != listed { // the fake also lists two stale accessors
 		t.Errorf("progress was called %d times for %d tokens", tokensSeen, listed)
 	}
 
@@ -110,7 +111,7 @@ func TestLogins(t *testing.T) {
 	}
 }
 
-// Vault rejects empty metadata values, so an unknown host must be omitted.
+// Vault rejects empty metadata values, so Create must omit the host if it is unknown.
 func TestUnknownHost(t *testing.T) {
 	t.Parallel()
 	f := newFake()
@@ -124,8 +125,8 @@ func TestIssuerIsRecorded(t *testing.T) {
 	t.Parallel()
 	const issuer = "https://Tokens.example.com/a,b=c"
 	for name, c := range map[string]struct{ issuer, want string }{
-		"verbatim":           {issuer, issuer},
-		"unknown":            {"", ""},
+		"recorded verbatim":  {issuer, issuer},
+		"no issuer":          {"", ""},
 		"too long for Vault": {issuer + strings.Repeat("x", 512), ""},
 	} {
 		f := newFake()

@@ -91,7 +91,7 @@ func TestRejectedRedisURLs(t *testing.T) {
 	} {
 		_, err := generate(t, setup.Options{Redis: url})
 		if _, ok := errors.AsType[*setup.OptionError](err); !ok || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: got %v, want an OptionError with %q and without the password", url, err, want)
+			t.Errorf("%s: got %v, want an OptionError that contains %q but not the password", url, err, want)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"signet/clients"
 )
 
-// FirstClient returns an entry, without a secret, for a client that can obtain and
-// introspect tokens for audience.
+// FirstClient returns the entry for a deployment's initial client, which can obtain and
+// introspect tokens for the given audience. The entry does not have a secret yet.
 func FirstClient(id, audience string) clients.Entry {
 	return clients.Entry{
 		ID:         id,
@@ -18,8 +18,8 @@ func FirstClient(id, audience string) clients.Entry {
 	}
 }
 
-// WriteClients writes a clients file containing client, and returns the secret that it
-// generated for the client. Only the secret's hash is stored.
+// WriteClients generates a secret for client, writes a clients file that contains only that
+// client, and returns the secret. The file stores only the hash of the secret.
 func WriteClients(file string, client clients.Entry) (secret string, err error) {
 	secret, hash := clients.NewSecret()
 	client.Secrets = []string{hash}

@@ -12,7 +12,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// This checks only the generated text. Package config tests the parsing.
+// This test checks only the generated text. Parsing is covered by the tests in package
+// config.
 func TestConfiguration(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -78,7 +79,7 @@ func TestFreeAddress(t *testing.T) {
 	}
 }
 
-// Errors must not echo the password "secret".
+// The errors must not echo the password, which is "secret" in these cases.
 func TestConfigurationRejectsInvalidOptions(t *testing.T) {
 	t.Parallel()
 	for name, options := range map[string]setup.Options{
@@ -99,8 +100,9 @@ func TestConfigurationRejectsInvalidOptions(t *testing.T) {
 	}
 }
 
-// The service runs without init's environment, so its values must be saved. A private CA
-// bundle is copied, and a world-readable one is referenced in place.
+// The service runs without the environment of `signet init`, so values taken from that
+// environment must be saved. A CA bundle that only its owner can read is copied, whereas a
+// world-readable bundle is referenced at its original path.
 func TestConfigurationFromEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

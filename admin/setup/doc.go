@@ -1,4 +1,5 @@
-// Package setup creates the files for `signet init`: signet.yaml and its supporting files,
-// a first client, and the directory for another host. It does not print, prompt, or contact
-// Vault or Redis.
+// Package setup creates the files that `signet init` writes: signet.yaml and its supporting
+// files, a clients file with an initial client, and the configuration directory for an
+// additional host. The package never prints output, prompts for input, or contacts Vault or
+// Redis.
 package setup

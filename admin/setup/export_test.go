@@ -1,4 +1,5 @@
 package setup
 
-// FreeAddress is exported for tests, which cannot occupy the default ports.
+// FreeAddress exports freeAddress so that tests can call it with their own ports, because
+// they cannot occupy the default ports.
 var FreeAddress = freeAddress

@@ -16,8 +16,9 @@ const configurationFile = "signet.yaml"
 // Files maps relative file names to their contents.
 type Files map[string][]byte
 
-// Write writes the files to dir, readable only by their owner. signet.yaml comes last, so
-// that after a failure such as a full disk the next run writes all files again.
+// Write writes the files to dir and makes them readable only by their owner. It writes
+// signet.yaml last, so that if a write fails (for example, because the disk is full), the
+// next run of `signet init` writes all of the files again.
 func (f Files) Write(dir string) error {
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if name == configurationFile {
@@ -44,8 +45,9 @@ func (f Files) writeFile(dir, name string) error {
 	})
 }
 
-// WriteArchive writes the files as a tar archive owned by the current user. It stages them
-// in a temporary directory, because tar takes ownership from the file system.
+// WriteArchive writes the files to out as a tar archive in which they are owned by the
+// current user. It stages them in a temporary directory, because the tar writer takes each
+// file's owner from the file system.
 func (f Files) WriteArchive(out io.Writer) error {
 	dir, err := os.MkdirTemp("", "signet")
 	if err != nil {

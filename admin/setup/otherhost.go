@@ -20,12 +20,14 @@ var keeperSection = regexp.MustCompile(`(?m)^keeper:.*(?:\n(?:(?:#.*)?\n)*[ \t]+
 // rotate keys.
 func WithoutKeeper(text []byte) []byte { return keeperSection.ReplaceAll(text, nil) }
 
-// ForOtherHost returns the files that another host needs to run cfg, except the SecretID,
-// which is per host. text is cfg's YAML, login is the other host's Vault auth, and keyFiles
-// are the key files referenced by the clients file.
+// ForOtherHost returns the files that another host needs in order to run with cfg. It omits
+// the SecretID, because each host has its own. The text argument is the YAML that cfg was
+// parsed from, login holds the other host's Vault authentication settings, and keyFiles
+// lists the key files that the clients file references.
 //
-// Environment variables and files outside the configuration directory, such as CA bundles,
-// become files inside it, and signet.yaml is rewritten to match.
+// Secrets in environment variables and files outside the configuration directory, such as
+// CA bundles, are copied into the directory, and signet.yaml is rewritten to point to the
+// copies.
 func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles []string) (Files, error) {
 	c := collector{dir: filepath.Dir(cfg.Path()), text: string(text), files: Files{}}
 	for _, secret := range []config.Secret{login.RoleID, cfg.Redis.Password, cfg.Redis.SentinelPassword} {
@@ -36,15 +38,17 @@ func ForOtherHost(cfg *config.Config, login config.Auth, text []byte, keyFiles [
 	redisTLS := cmp.Or(cfg.Redis.TLS, &config.ClientTLS{})
 	paths := []string{cfg.Vault.CACert, cfg.Vault.TLS.Cert, cfg.Vault.TLS.Key, redisTLS.CACert, redisTLS.Cert, redisTLS.Key}
 	if cfg.Keeper == nil {
-		// Only a replica needs clients and a server certificate. A keeper just rotates keys.
+		// Only a replica needs the clients file and a server certificate. A keeper does
+		// not, because it only rotates keys.
 		paths = append(paths, cfg.Clients.File, cfg.Listen.TLS.Cert, cfg.Listen.TLS.Key, cfg.Listen.MTLS.TLS.Cert, cfg.Listen.MTLS.TLS.Key)
 		for _, path := range keyFiles {
-			// Skip key files in other directories: the platform may provision them per host.
+			// Skip key files outside the configuration directory, because the platform may
+			// provision them separately on each host.
 			if strings.HasPrefix(path, c.dir+"/") && exists(path) {
 				paths = append(paths, path)
 			}
 		}
-		if exists(cfg.Keys.Former.File) { // it may be removed after keys.former.until
+		if exists(cfg.Keys.Former.File) { // the file may be deleted once keys.former.until has passed
 			paths = append(paths, cfg.Keys.Former.File)
 		}
 	}
@@ -64,7 +68,8 @@ type collector struct {
 	files Files
 }
 
-// addSecret adds a secret's file. A secret from the environment is moved to a new file.
+// addSecret adds the file that holds a secret. If the secret comes from an environment
+// variable, addSecret stores it in a new file and updates signet.yaml to match.
 func (c *collector) addSecret(s config.Secret) error {
 	if s.Env == "" {
 		return c.addPath(s.File)
@@ -80,8 +85,8 @@ func (c *collector) addSecret(s config.Secret) error {
 	return nil
 }
 
-// addPath adds the file at path, or every file in it if it is a directory (as clients.file
-// may be). An empty path is ignored.
+// addPath adds the file at path. If path is a directory, as clients.file can be, it adds
+// every file in that directory. An empty path is ignored.
 func (c *collector) addPath(path string) error {
 	if path == "" {
 		return nil
@@ -90,7 +95,9 @@ func (c *collector) addPath(path string) error {
 	if err != nil {
 		return err
 	}
-	if !filepath.IsLocal(name) { // outside the directory: /pki/ca.pem becomes pki-ca.pem
+	// A file outside the configuration directory is given a name inside it. For example,
+	// /pki/ca.pem becomes pki-ca.pem.
+	if !filepath.IsLocal(name) {
 		localName := strings.ReplaceAll(strings.Trim(path, "/"), "/", "-")
 		c.text = strings.NewReplacer(path, localName, name, localName).Replace(c.text)
 		name = localName

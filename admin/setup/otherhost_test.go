@@ -13,8 +13,8 @@ func TestWithoutKeeper(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ text, want string }{
 		"block with comments and a blank line": {
-			text: "rings: []\nkeeper: # rotates\n  vault:\n# at the margin\n\n    auth: {}\n# of redis\nredis: {}\n",
-			want: "rings: []\n# of redis\nredis: {}\n",
+			text: "rings: []\nkeeper: # rotates keys\n  vault:\n# unindented comment\n\n    auth: {}\n# Redis settings\nredis: {}\n",
+			want: "rings: []\n# Redis settings\nredis: {}\n",
 		},
 		"on one line": {
 			text: "rings: []\nkeeper: {vault: {}}\nredis: {}\n",
@@ -24,7 +24,7 @@ func TestWithoutKeeper(t *testing.T) {
 			text: "rings: []\nkeeper:\n  vault: {}",
 			want: "rings: []\n",
 		},
-		"keeper is not a section": {
+		"keeper in a comment and as a nested key": {
 			text: "rings: []\n# keeper:\nredis: {keeper: 1}\n",
 			want: "rings: []\n# keeper:\nredis: {keeper: 1}\n",
 		},
@@ -35,8 +35,9 @@ func TestWithoutKeeper(t *testing.T) {
 	}
 }
 
-// Files inside and outside the directory, and passwords from the environment, must all end
-// up as files at the paths that the rewritten signet.yaml uses.
+// ForOtherHost must copy files from inside and outside the configuration directory, and
+// must turn passwords from the environment into files. Every file must end up at the path
+// that the rewritten signet.yaml uses.
 func TestForOtherHost(t *testing.T) {
 	t.Setenv("REDIS_PASSWORD", "redis password")
 	t.Setenv("SENTINEL", "sentinel password")
@@ -57,24 +58,25 @@ func TestForOtherHost(t *testing.T) {
 	}).Write(root); err != nil {
 		t.Fatal(err)
 	}
-	// Cover absolute and relative outside paths, and flow and block YAML for variables.
+	// Refer to files outside the directory by both absolute and relative paths, and to
+	// environment variables in both flow-style and block-style YAML.
 	text := configurationText(t, dir,
 		"vault:\n  address", "vault:\n  ca_cert: "+root+"/pki/vault.pem\n  tls: {cert: ../pki/client.pem, key: ../pki/client.key}\n  address",
 		"tls: {}", "tls: {ca_cert: ../pki/redis.pem}",
-		"redis:\n", "keys: {former: {file: ../pki/former.json, until: 2026-01-31T15:04:05Z}}\nredis:\n  master_name: m\n  password: {env: REDIS_PASSWORD}\n  sentinel_password:\n    env: \"SENTINEL\" # of all three\n",
+		"redis:\n", "keys: {former: {file: ../pki/former.json, until: 2026-01-31T15:04:05Z}}\nredis:\n  master_name: m\n  password: {env: REDIS_PASSWORD}\n  sentinel_password:\n    env: \"SENTINEL\" # shared by all sentinels\n",
 	)
 	cfg, err := config.Parse(filepath.Join(dir, "signet.yaml"), text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Key files that are outside the directory or missing are skipped.
+	// Key files are skipped if they are missing or outside the directory.
 	keyFiles := []string{dir + "/keys/a.pem", root + "/pki/platform.pem", dir + "/keys/missing.pem"}
 	files, err := setup.ForOtherHost(cfg, cfg.Vault.Auth, text, keyFiles)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	// The other host has its directory at /there.
+	// Parse the result as if the other host's configuration directory were /there.
 	other, err := config.Parse("/there/signet.yaml", files["signet.yaml"])
 	if err != nil {
 		t.Fatalf("%v\n%s", err, files["signet.yaml"])

@@ -14,17 +14,20 @@ import (
 // hiddenDirs are the directories that deploy/package/signet.service hides from the service.
 var hiddenDirs = []string{"/dev", "/home", "/root", "/run/user", "/tmp", "/var/tmp"}
 
-// Permission bits for "others". The service may run as any user, so only these count.
+// These are the permission bits for "others". The service can run as any user, so the owner
+// and group bits cannot be relied on.
 const (
 	othersRead   fs.FileMode = 0o004
 	othersSearch fs.FileMode = 0o001 // search permission on a directory
 )
 
-// worldAccessible reports whether the service has the given permission on an absolute path,
-// whichever user it runs as. All users must have that permission and be able to search every
-// ancestor directory, and no ancestor may be hidden from the service.
+// worldAccessible reports whether the service would have the given permission on an
+// absolute path, regardless of the user that it runs as. This is the case if all users have
+// that permission, all users can search every ancestor directory, and no ancestor is listed
+// in hiddenDirs.
 //
-// The walk stops at base, a directory that the service must be able to reach anyway.
+// The check stops when it reaches base, which is a directory that the service must be able
+// to access in any case.
 func worldAccessible(permission fs.FileMode, path, base string) bool {
 	for path != base && path != "/" {
 		info, err := os.Stat(path)
@@ -37,19 +40,20 @@ func worldAccessible(permission fs.FileMode, path, base string) bool {
 	return true
 }
 
-// ServiceCanAccess reports whether the service could use dir. For example, /home and /tmp are
-// hidden from it.
+// ServiceCanAccess reports whether the systemd service would be able to reach dir. For
+// example, it cannot reach directories under /home or /tmp, which are hidden from it.
 func ServiceCanAccess(dir string) bool { return worldAccessible(othersSearch, filepath.Dir(dir), "/") }
 
 // An Owner is the user who owns a directory.
 type Owner struct {
-	Name   string // the UID if the user has no name
+	Name   string // the user name, or the UID if the user has no name
 	uid    int
 	groups []int // the directory's group comes first
 }
 
-// OwnerOf returns the owner of dir, so that a root process can drop privileges to that user.
-// ok is false if the process is not root or if root owns dir.
+// OwnerOf returns the owner of dir, so that a process running as root can drop privileges
+// to that user. The ok result is false if the process is not running as root or if root
+// owns dir.
 func OwnerOf(dir string) (o Owner, ok bool) {
 	info, err := os.Stat(dir)
 	if err != nil || os.Geteuid() != 0 {
@@ -67,8 +71,8 @@ func OwnerOf(dir string) (o Owner, ok bool) {
 	return o, true
 }
 
-// groupsOf returns all of a user's group IDs. The service has them too, and may need one to
-// read a file.
+// groupsOf returns the IDs of all groups that u belongs to. The service runs with these
+// groups too, and may need one of them to read a file.
 func groupsOf(u *user.User) (groups []int) {
 	ids, err := u.GroupIds()
 	if err != nil {

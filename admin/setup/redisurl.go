@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// defaultRedisPort is the default of both the redis and the rediss URI scheme.
+// defaultRedisPort is the default port for both the redis and rediss URI schemes.
 const defaultRedisPort = "6379"
 
 type redisServer struct {
@@ -17,7 +17,8 @@ type redisServer struct {
 	address string // host:port
 }
 
-// redisServer parses o.Redis. Its errors never quote the URL, which may contain a password.
+// parseRedisURL parses o.Redis. Its errors never quote the URL, which may contain a
+// password.
 func (o *Options) redisServer() (redisServer, error) {
 	malformed := optionErrorf("--redis: want [USER@]HOST[:PORT], optionally prefixed with rediss:// or redis://; pass the password in REDIS_PASSWORD")
 	text := o.Redis
@@ -39,15 +40,15 @@ func (o *Options) redisServer() (redisServer, error) {
 	case strings.Trim(u.Hostname(), "0123456789") == "", strings.Contains(u.Hostname(), ","): // a bare port, or a list of hosts
 		return redisServer{}, malformed
 	case number != 0:
-		return redisServer{}, optionErrorf("--redis: Signet always uses database 0, and separates its keys from others with a prefix (set by --name): remove /%d", number)
+		return redisServer{}, optionErrorf("--redis: Signet always uses database 0 and distinguishes its keys with a prefix (set with --name); remove /%d from the URL", number)
 	case u.RawQuery != "":
-		return redisServer{}, optionErrorf("--redis: URL parameters are not supported: remove them, and use rediss:// for TLS and --redis-ca for a private CA")
+		return redisServer{}, optionErrorf("--redis: URL parameters are not supported; remove them, and use rediss:// to enable TLS or --redis-ca to trust a private CA")
 	}
 	user := u.User.Username()
 	if user != "" && o.RedisPassword == "" {
-		// Keep the user name out of the error. It may really be a password, because redis-cli
-		// reads the part before the @ as one.
-		return redisServer{}, optionErrorf("--redis: the user needs a password, but REDIS_PASSWORD is not set (`sudo -E` preserves it)")
+		// Keep the user name out of the error. It may actually be a password, because
+		// redis-cli treats the part before the @ as the password.
+		return redisServer{}, optionErrorf("--redis: the address includes a user name, which requires a password, but REDIS_PASSWORD is not set (if you use sudo, `sudo -E` preserves it)")
 	}
 	return redisServer{scheme: u.Scheme, user: user, address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultRedisPort))}, nil
 }

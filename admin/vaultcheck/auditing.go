@@ -23,24 +23,24 @@ type mountData struct {
 	} `json:"config"`
 }
 
-// checkMount checks that the transit engine logs no secrets unhashed. Any token with a
-// permission on the mount can read the mount's settings, so checkMount tries the issuer's
-// token first, then the operator's.
+// checkMount checks that the transit mount does not write unhashed secrets to the audit
+// log. Any token that has a permission on the mount can read the mount's settings, so
+// checkMount tries the issuer's token first and falls back to the operator's.
 func (c *checker) checkMount(ctx context.Context) error {
 	path := "sys/internal/ui/mounts/" + c.cfg.Setup.Mount
 	where := "sys/mounts/" + c.cfg.Setup.Mount + "/tune"
 	var m mountData
 	_, err := c.cfg.Issuer.Read(ctx, path, &m)
-	tryOperator := err != nil && !errors.Is(err, vaultapi.ErrNotFound) // no token can read a missing mount
+	tryOperator := err != nil && !errors.Is(err, vaultapi.ErrNotFound) // a different token would not help if the mount is missing
 	if tryOperator && c.cfg.Operator != nil {
 		_, err = c.cfg.Operator.Read(ctx, path, &m)
 	}
-	// A rejected login does not abort the run. It becomes a finding below.
+	// A rejected login does not abort the checks. It is reported as a finding below.
 	if !LoginRejected(err) && isFatal(err) {
 		return err
 	}
 	if err != nil {
-		c.addFinding(finding.Unknown, where, fmt.Sprintf("cannot be read (%v), so the audit log was not checked for secrets", err),
+		c.addFinding(finding.Unknown, where, fmt.Sprintf("cannot be read (%v), so it is unknown whether the audit log contains secrets", err),
 			"fix the findings above or set VAULT_TOKEN to an operator's token, then check again")
 		return nil
 	}
@@ -59,23 +59,26 @@ func (c *checker) checkMount(ctx context.Context) error {
 	return nil
 }
 
-// A leak is a secret that reaches the audit log if any of the listed fields is unhashed.
+// A leak describes a secret that is written to the audit log if any of the listed fields is
+// left unhashed.
 type leak struct {
 	fields      []string
-	description string // describes the secret
-	cleanup     string // what to do about the existing log
+	description string // names the secret in the finding
+	cleanup     string // what to do about the log entries already written
 }
 
-// The signing input is not secret, and for Ed25519 and HMAC it may be logged as "input". Anyone
-// who reads a signature in the log can therefore reassemble the token.
+// These constants are the description and the cleanup advice for leaked signatures. The
+// signing input is not secret, and for Ed25519 and HMAC it may be logged as "input". Anyone
+// who finds a signature in the log can therefore reassemble the token.
 const (
 	signatures = "signatures, from which tokens can be reassembled"
-	expire     = "protect that log like the tokens until they expire, or revoke the versions that signed them (docs/vault.md)"
+	expire     = "treat the log as a secret until those tokens expire, or revoke the key versions that signed them (docs/vault.md)"
 )
 
-// checkUnhashedFields adds a finding for each leak that the given audit setting causes by
-// leaving fields unhashed. Each remedy overwrites the whole setting, so its new value omits the
-// fields of every leak; otherwise one remedy would undo another.
+// checkUnhashedFields adds a finding for each leak that an audit setting causes by leaving
+// the given fields unhashed. Each suggested command overwrites the whole setting, so the
+// value that it writes omits the fields of all leaks. Otherwise, applying one remedy would
+// undo another.
 func (c *checker) checkUnhashedFields(where, setting string, fields []string, leaks ...leak) {
 	harmless := slices.Clone(fields)
 	for _, leak := range leaks {
@@ -85,7 +88,7 @@ func (c *checker) checkUnhashedFields(where, setting string, fields []string, le
 		found := slices.DeleteFunc(slices.Clone(fields), func(field string) bool { return !leak.has(field) })
 		c.expect(len(found) == 0, finding.Fail, where,
 			fmt.Sprintf("%s includes %s, so Vault's audit log contains %s", setting, join(found), leak.description),
-			fmt.Sprintf("`vault write %s %s=%s`; then %s", where, setting, strings.Join(harmless, ","), leak.cleanup))
+			fmt.Sprintf("run `vault write %s %s=%s`, then %s", where, setting, strings.Join(harmless, ","), leak.cleanup))
 	}
 }
 
@@ -108,7 +111,7 @@ func (c *checker) checkAuditDevices(ctx context.Context) error {
 	}
 	if c.cfg.Operator == nil {
 		notChecked("no operator token is available",
-			"set VAULT_TOKEN to an operator's token and check again; the policy "+c.cfg.Setup.Name.Auditor()+" is enough")
+			"set VAULT_TOKEN to an operator's token and check again; the policy "+c.cfg.Setup.Name.Auditor()+" is sufficient")
 		return nil
 	}
 	var devices map[string]device
@@ -120,16 +123,16 @@ func (c *checker) checkAuditDevices(ctx context.Context) error {
 	case isFatal(err):
 		return err
 	case err != nil:
-		notChecked(fmt.Sprintf("the operator's token cannot read it (%v)", err),
-			"use a token with the policy "+c.cfg.Setup.Name.Auditor()+"; with vault.namespace, the token must be from the root namespace, where audit devices are managed")
+		notChecked(fmt.Sprintf("the operator's token cannot read this path (%v)", err),
+			"use a token with the policy "+c.cfg.Setup.Name.Auditor()+"; if vault.namespace is set, the token must be from the root namespace, where audit devices are managed")
 		return nil
 	}
 	c.expect(len(devices) > 0, finding.Warn, AuditDevices, "no audit device is enabled, so there is no record of what Vault signed",
-		"run `vault audit enable file file_path=/var/log/vault/audit.log` (on OpenBao, use the server configuration), and enable a second device, because Vault blocks when no device can write")
+		"run `vault audit enable file file_path=/var/log/vault/audit.log` (on OpenBao, use the server configuration), and enable a second device, because Vault stops serving requests if it cannot write to any device")
 	for _, path := range slices.Sorted(maps.Keys(devices)) {
 		logsRaw, _ := strconv.ParseBool(devices[path].Options["log_raw"]) // false if unset
 		c.expect(!logsRaw, finding.Fail, AuditDevices+"/"+path, "log_raw is set, so Vault's audit log contains tokens and the refresh token secret",
-			fmt.Sprintf("enable a device without log_raw, run `vault audit disable %s`, then log out all users, because the log has exposed that secret (docs/vault.md)",
+			fmt.Sprintf("enable a device without log_raw, run `vault audit disable %s`, then log out all users, because the log has exposed the refresh token secret (docs/vault.md)",
 				path))
 	}
 	return nil

@@ -1,4 +1,5 @@
-// Package vaultcheck verifies that Vault is set up as docs/vault.md guarantees:
+// Package vaultcheck verifies that Vault's setup provides the guarantees described in
+// docs/vault.md:
 //
 //   - Keys match the configuration and cannot leave Vault.
 //   - The issuer (`signet serve`) can sign with a pinned key version and do nothing else.
@@ -6,9 +7,10 @@
 //   - This host's clock agrees with Vault's.
 //   - Vault keeps an audit log that contains no secrets.
 //
-// Each finding includes a remedy. The check changes nothing: it tests permissions by sending
-// harmless requests, and queries sys/capabilities-self for destructive operations (rotate,
-// export, delete). It covers only these two identities, not other users of Vault.
+// Each finding includes a remedy. The check does not modify Vault. It tests most
+// permissions by sending harmless requests, and it queries sys/capabilities-self for the
+// destructive operations (rotate, export, delete). It covers only the issuer and the
+// keeper, not other users of Vault.
 package vaultcheck
 
 import (
@@ -26,21 +28,24 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A Report holds the findings of a run, in a fixed order.
+// A Report holds the findings of one call to [Run], in a deterministic order.
 type Report struct {
 	Findings []finding.Finding `json:"findings"`
-	Passed   int               `json:"passed"` // checks without a finding
-	Notes    []string          `json:"-"`      // informational; not findings
+	Passed   int               `json:"passed"` // number of checks that passed
+	Notes    []string          `json:"-"`      // informational messages that are not findings
 }
 
 // Config configures [Run].
 type Config struct {
-	// Issuer is authenticated as `signet serve`. It is required.
+	// Issuer is a connection that authenticates with the credentials of `signet serve`. It
+	// is required.
 	Issuer transit.ReadWriter
-	// Keeper is authenticated as the keeper. If it is nil, the keeper is not checked.
+	// Keeper is a connection that authenticates with the keeper's credentials. If it is
+	// nil, the keeper is not checked.
 	Keeper transit.ReadWriter
-	// ConnectIssuer and ConnectKeeper, if set, open a second connection with the same
-	// credentials, to check that they are reusable.
+	// ConnectIssuer and ConnectKeeper, if set, open a second connection as the issuer and
+	// the keeper, respectively. Run uses them to check that the credentials work more than
+	// once.
 	ConnectIssuer, ConnectKeeper func() (transit.ReadWriter, error)
 	// Operator is a connection that can read sys/audit; the NAME-auditor policy suffices. If it
 	// is nil, the audit devices are reported as unchecked.
@@ -48,10 +53,12 @@ type Config struct {
 	// Setup is the `signet vault init` configuration to check against. Name, Mount, MACKey
 	// and ConfigPath are required.
 	Setup vaultinit.Config
-	// WithoutSignatures tests the permission to sign without creating a signature. `signet serve`
-	// sets it, because each of a replica's signatures must have an issuance record.
+	// WithoutSignatures makes Run test the permission to sign without actually creating a
+	// signature. `signet serve` sets it, because every signature that a replica creates
+	// must have an issuance record.
 	WithoutSignatures bool
-	// ClockSkew is the maximum offset between this host's clock and Vault's. It is required.
+	// ClockSkew is the maximum allowed offset between this host's clock and Vault's. It is
+	// required.
 	ClockSkew time.Duration
 	// Now defaults to time.Now.
 	Now func() time.Time
@@ -66,12 +73,14 @@ func (c *Config) setDefaults() {
 	}
 }
 
+// initCommand returns a `signet vault init` command line with the given flags, enclosed in
+// backticks for use in a remedy.
 func (c *Config) vaultInit(flags string) string {
 	return strings.TrimRight("`signet vault init --config "+shellword.Quote(c.Setup.ConfigPath)+" "+flags, " ") + "`"
 }
 
 // Run performs all checks. If Vault is unavailable, it returns an error along with the
-// findings so far.
+// findings collected so far.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.setDefaults()
 	c := &checker{cfg: &cfg, paths: transit.Paths{Mount: cfg.Setup.Mount}, keys: map[string]*transit.KeyData{}, typeOK: map[string]bool{}}
@@ -83,15 +92,15 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	return c.report, nil
 }
 
-// A checker holds the state of one run. Its methods return only fatal errors (see isFatal)
-// and turn all others into findings.
+// A checker holds the state of one call to [Run]. Its methods return only fatal errors (see
+// isFatal), and record all other errors as findings.
 type checker struct {
 	cfg    *Config
 	paths  transit.Paths
 	report Report
-	issuer *identity                   // nil if its login was rejected
+	issuer *identity                   // nil if Vault rejected the issuer's login
 	keys   map[string]*transit.KeyData // the keys that the issuer could read, by name
-	typeOK map[string]bool             // whether each of them has the configured type
+	typeOK map[string]bool             // whether each of those keys has the configured type
 }
 
 func (c *checker) expect(passed bool, severity finding.Severity, where, problem, remedy string) {
@@ -106,11 +115,11 @@ func (c *checker) addFinding(severity finding.Severity, where, problem, remedy s
 	c.report.Findings = append(c.report.Findings, finding.Finding{Severity: severity, Where: where, Problem: problem, Remedy: remedy})
 }
 
-// isFatal reports whether err must abort the run: Vault is unavailable, or rejects even a
-// fresh token. A policy denial is not fatal.
+// isFatal reports whether err must abort the check. That is the case if Vault is
+// unavailable or if it rejects even a newly issued token. A policy denial is not fatal.
 //
-// A rejected login also matches ErrUnavailable, so callers that treat it as a finding must
-// call [LoginRejected] first.
+// A rejected login also matches ErrUnavailable, so callers that report a rejected login as
+// a finding must call [LoginRejected] first.
 func isFatal(err error) bool {
 	return errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrTokenInvalid)
 }
@@ -119,11 +128,11 @@ func isFatal(err error) bool {
 func LoginRejected(err error) bool { return errors.Is(err, vaultapi.ErrLoginRejected) }
 
 func (c *checker) loginRemedy(who vaultinit.Identity) string {
-	if who.Login.Workload() != "" { // the role binds a workload, so there are no credentials
-		return fmt.Sprintf("run %s to bind the workload to %s, adding --bound-audience AUDIENCE if its token has an audience, and set that role under %s",
+	if who.Login.Workload() != "" { // the role is bound to a workload, so there are no credentials to replace
+		return fmt.Sprintf("run %s to bind the workload to %s (add --bound-audience AUDIENCE if the workload's token has an audience), then configure that role under %s",
 			c.cfg.vaultInit(who.Flag()), who.Login.Role(who.Policy), who.Setting)
 	}
-	return fmt.Sprintf("run %s to write new credentials, and set them under %s", c.cfg.vaultInit(who.Flag()), who.Setting)
+	return fmt.Sprintf("run %s to write new credentials, then configure them under %s", c.cfg.vaultInit(who.Flag()), who.Setting)
 }
 
 type identity struct {
@@ -149,8 +158,9 @@ func (d tokenData) policies() []string {
 
 func (id *identity) isRoot() bool { return slices.Contains(id.self.Policies, "root") }
 
-// login checks an identity's token and, if connect is set, that its credentials work a
-// second time. It returns nil if Vault rejects the login.
+// login checks an identity's token. If connect is not nil, it also checks that the
+// identity's credentials can be used for a second login. It returns a nil identity if Vault
+// rejects the first login.
 func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transit.ReadWriter, connect func() (transit.ReadWriter, error)) (*identity, error) {
 	id := &identity{Identity: who, conn: conn}
 	_, err := conn.Read(ctx, "auth/token/lookup-self", &id.self)
@@ -158,7 +168,7 @@ func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transi
 	case LoginRejected(err):
 		c.addFinding(finding.Fail, who.Name,
 			fmt.Sprintf("Vault rejected the credentials under %s (%v), so this identity was not checked", who.Setting, err), c.loginRemedy(who))
-		return nil, nil //nolint:nilnil // the finding is the result
+		return nil, nil //nolint:nilnil // the rejection is reported as a finding
 	case isFatal(err):
 		return nil, err
 	case err != nil:
@@ -175,14 +185,15 @@ func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transi
 	if err != nil {
 		return nil, err
 	}
-	// Only a rejected login matters here. The next request will reveal an outage.
+	// Only a rejected login matters here. If Vault is unavailable, the next request will
+	// detect that.
 	if _, err := second.Read(ctx, "auth/token/lookup-self", nil); LoginRejected(err) {
 		remedy := c.loginRemedy(who)
 		if who.Login.Workload() == "" {
 			remedy = fmt.Sprintf("run `vault write %s secret_id_num_uses=0`, then %s", who.Login.Role(who.Policy), remedy)
 		}
 		c.addFinding(finding.Fail, who.Name,
-			fmt.Sprintf("its credentials are single-use and this check consumed them: Vault rejected a second login (%v), but Signet must log in again whenever its token expires",
+			fmt.Sprintf("its credentials are single-use, and this check has consumed them (Vault rejected a second login: %v); Signet needs reusable credentials, because it logs in again whenever its token expires",
 				err),
 			remedy)
 	}
@@ -190,18 +201,18 @@ func (c *checker) login(ctx context.Context, who vaultinit.Identity, conn transi
 }
 
 func (c *checker) checkToken(id *identity) {
-	c.expect(!id.isRoot(), finding.Fail, id.Name, "uses a root token, which has every permission, so its restrictions were not checked",
-		fmt.Sprintf("run %s to create an AppRole with only the policy %s, and set its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Policy, id.Setting))
+	c.expect(!id.isRoot(), finding.Fail, id.Name, "uses a root token, which has every permission, so the individual permission checks were skipped",
+		fmt.Sprintf("run %s to create an AppRole with only the policy %s, then configure its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Policy, id.Setting))
 	if id.isRoot() {
-		return // further findings would only repeat this one
+		return // any further findings would have the same cause
 	}
 	expires := id.self.TTL > 0 || id.self.ExpireTime != nil
 	c.expect(expires, finding.Fail, id.Name, "its token never expires, so a stolen token stays valid indefinitely",
-		fmt.Sprintf("run %s to create an AppRole whose tokens last at most a day, and set its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
+		fmt.Sprintf("run %s to create an AppRole whose tokens last at most a day, then configure its credentials under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
 	if id.Name == "issuer" {
 		c.expect(!slices.Contains(id.self.policies(), "default"), finding.Warn, id.Name,
-			"its token has the default policy, which Vault renders on every request, halving signing throughput",
-			c.cfg.vaultInit("")+" removes it from the "+id.Login.Kind()+"; create other tokens with no_default_policy=true")
+			"its token has the default policy, which halves signing throughput because Vault renders that policy's template on every request",
+			c.cfg.vaultInit("")+" removes that policy from the "+id.Login.Kind()+"; if you create the token another way, set no_default_policy=true")
 	}
 }
 

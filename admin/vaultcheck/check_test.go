@@ -24,7 +24,7 @@ func TestCorrectSetup(t *testing.T) {
 	before := f.readKeys(t)
 	f.wantFindings(t)
 	if after := f.readKeys(t); !reflect.DeepEqual(before, after) {
-		t.Errorf("the check changed keys: from\n%v\nto\n%v", before, after)
+		t.Errorf("the check modified the keys; before:\n%v\nafter:\n%v", before, after)
 	}
 	const minChecks = 40 // fewer would mean that checks were skipped
 	if _, passed := f.run(t); passed < minChecks {
@@ -32,19 +32,20 @@ func TestCorrectSetup(t *testing.T) {
 	}
 	for _, conn := range []*fakeConn{f.issuer, f.keeper, f.operator} {
 		if len(conn.derived) > 0 {
-			t.Errorf("Vault derived the refresh token secret or a kid at %q", conn.derived)
+			t.Errorf("the check made Vault derive the refresh token secret or a kid at %q", conn.derived)
 		}
 		for _, path := range conn.wrote {
 			for _, dangerous := range []string{"rotate", "export", "backup", "restore", "import", "policies"} {
 				if strings.Contains(path, dangerous) {
-					t.Errorf("the check tried %s", path)
+					t.Errorf("the check sent a write request to the dangerous path %s", path)
 				}
 			}
 		}
 	}
 }
 
-// A missing permission must be detected even when nothing is signed.
+// With WithoutSignatures set, the check must not create any signatures, but must still
+// detect a missing permission to sign.
 func TestWithoutSignatures(t *testing.T) {
 	f := newFixture(t)
 	f.wantFindings(t)
@@ -66,7 +67,7 @@ func TestFindings(t *testing.T) {
 	denied := fmt.Errorf("fake: %w", vaultapi.ErrPermissionDenied)
 	for name, c := range map[string]struct {
 		mutate func(*fixture)
-		want   []string // finding prefixes
+		want   []string // prefixes of the expected findings
 	}{
 		"exportable and deletable key": {
 			mutate: func(f *fixture) { f.vault.SetFlags("es", vaulttest.KeyFlags{Exportable: true, DeletionAllowed: true}) },
@@ -124,16 +125,17 @@ func TestFindings(t *testing.T) {
 		"rotated HS256 ring with version 1 retired": {
 			mutate: func(f *fixture) { f.vault.Rotate("hs"); f.vault.Retire("hs", 2) },
 		},
-		// The Date header has whole seconds, so the check uses the smallest possible offset.
+		// The Date header has a resolution of one second, so the check reports the smallest
+		// offset that is consistent with it.
 		"Vault's clock is 10 s behind": {
 			mutate: func(f *fixture) { f.vault.Skew(-10 * time.Second) },
-			want:   []string{"fail clock: this host is 9s ahead of Vault, but clock_skew is 5s"},
+			want:   []string{"fail clock: this host's clock is 9s ahead of Vault's, which exceeds clock_skew (5s)"},
 		},
 		"Vault's clock is 6 s ahead": {
 			mutate: func(f *fixture) { f.vault.Skew(6 * time.Second) },
-			want:   []string{"fail clock: this host is 6s behind Vault"},
+			want:   []string{"fail clock: this host's clock is 6s behind Vault's"},
 		},
-		"Vault's clock is ahead by the limit": {
+		"Vault's clock is ahead by exactly clock_skew": {
 			mutate: func(f *fixture) { f.vault.Skew(5 * time.Second) },
 		},
 		"no Date header": {
@@ -141,7 +143,8 @@ func TestFindings(t *testing.T) {
 			want:   []string{"unknown clock: Vault's response has no Date header"},
 		},
 
-		// Strict makes the fake enforce the issuer's policy on signing requests.
+		// Clearing Strict stops the fake from enforcing the issuer's policy on signing
+		// requests.
 		"issuer can omit key_version": {
 			mutate: func(f *fixture) { f.vault.Strict = false },
 			want: []string{
@@ -174,8 +177,9 @@ func TestFindings(t *testing.T) {
 			mutate: func(f *fixture) { f.issuer.fail["transit/verify/hs"] = denied },
 			want:   []string{"fail transit/verify/hs: Vault rejected a request that the issuer needs"},
 		},
-		// A policy denial is a 403, so a 400 counts as allowed, even without a key version.
-		"signing requests get a 400": {
+		// Only a 403 indicates a policy denial. A 400 therefore means that the policy
+		// allowed the request, even if the request had no key version.
+		"signing requests fail with a 400": {
 			mutate: func(f *fixture) { f.issuer.fail["transit/sign/es"] = vaultapi.ErrBadRequest },
 			want: []string{
 				"fail transit/sign/es: Vault rejected a request that the issuer needs (" + vaultapi.ErrBadRequest.Error() + "); compare the key with the configuration: `vault read transit/keys/es`",
@@ -211,7 +215,8 @@ func TestFindings(t *testing.T) {
 			},
 			want: []string{"fail issuer: its token never expires"},
 		},
-		// The last two capabilities are harmless: the issuer may read its policy and its keys.
+		// The last two capabilities are harmless, because the issuer is allowed to read its
+		// own policy and its keys.
 		"issuer has excess permissions": {
 			mutate: func(f *fixture) {
 				f.issuer.capabilities["transit/keys/es/rotate"] = []string{"update"}
@@ -233,7 +238,7 @@ func TestFindings(t *testing.T) {
 				"fail issuer: can bypass its policy's signing restrictions: transit/sign/es/sha3-224 (update), transit/sign/es/sha3-256 (update), transit/hmac/es/sha3-384 (update), transit/sign/ed/sha3-512 (update)",
 			},
 		},
-		"keeper can sign without a hash": {
+		"keeper can sign with hash algorithm none": {
 			mutate: func(f *fixture) { f.keeper.capabilities["transit/sign/es/none"] = []string{"update"} },
 			want:   []string{"fail keeper: can sign: transit/sign/es/none (update)"},
 		},
@@ -275,7 +280,7 @@ func TestFindings(t *testing.T) {
 		"keeper cannot deactivate": {
 			mutate: func(f *fixture) { f.keeper.deny = keeperDeniesAlso("es/config", "min_encryption_version") },
 			want: []string{
-				"fail transit/keys/es/config: the keeper cannot raise min_encryption_version, so it cannot deactivate a version (its policies: signet-keeper); `signet vault init --config signet.yaml` writes the policy signet-keeper, which allows it",
+				"fail transit/keys/es/config: the keeper cannot raise min_encryption_version, so it cannot deactivate a version (its policies: signet-keeper); `signet vault init --config signet.yaml` writes the policy signet-keeper, which grants the missing permission",
 			},
 		},
 		"keeper cannot deactivate or retire": {
@@ -299,7 +304,7 @@ func TestFindings(t *testing.T) {
 			mutate: func(f *fixture) { f.keeper.stored["auth/token/lookup-self"]["accessor"] = "accessor-of-signet-issuer" },
 			want:   []string{"fail keeper: is the same identity"},
 		},
-		// A role's tokens share one entity.
+		// All tokens from the same role share one entity.
 		"issuer and keeper have the same role": {
 			mutate: func(f *fixture) { f.keeper.stored["auth/token/lookup-self"]["entity_id"] = "entity-of-signet-issuer" },
 			want:   []string{"fail keeper: is the same identity"},
@@ -329,7 +334,7 @@ func TestFindings(t *testing.T) {
 				f.logUnhashed(nil, []string{"hmac", "key_version"})
 			},
 			want: []string{
-				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`",
+				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret; run `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`",
 			},
 		},
 		"log exposes signatures": {
@@ -337,17 +342,17 @@ func TestFindings(t *testing.T) {
 				f.logUnhashed(nil, []string{"batch_results", "a", "signature", "b"})
 			},
 			want: []string{
-				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes batch_results, signature, so Vault's audit log contains signatures, from which tokens can be reassembled; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=a,b`; then protect that log like the tokens",
+				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes batch_results, signature, so Vault's audit log contains signatures, from which tokens can be reassembled; run `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=a,b`, then treat the log as a secret",
 			},
 		},
-		"log exposes both, and request HMACs": {
+		"log exposes the secret, signatures and request HMACs": {
 			mutate: func(f *fixture) {
 				f.logUnhashed([]string{"input", "hmac"}, []string{"signature", "hmac", "key_version"})
 			},
 			want: []string{
-				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`; then log out all users",
-				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes signature, so Vault's audit log contains signatures, from which tokens can be reassembled; `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`; then protect",
-				"fail sys/mounts/transit/tune: audit_non_hmac_request_keys includes hmac, so Vault's audit log contains signatures, from which tokens can be reassembled; `vault write sys/mounts/transit/tune audit_non_hmac_request_keys=input`; then protect",
+				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes hmac, so Vault's audit log contains the refresh token secret; run `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`, then log out all users",
+				"fail sys/mounts/transit/tune: audit_non_hmac_response_keys includes signature, so Vault's audit log contains signatures, from which tokens can be reassembled; run `vault write sys/mounts/transit/tune audit_non_hmac_response_keys=key_version`, then treat the log as a secret",
+				"fail sys/mounts/transit/tune: audit_non_hmac_request_keys includes hmac, so Vault's audit log contains signatures, from which tokens can be reassembled; run `vault write sys/mounts/transit/tune audit_non_hmac_request_keys=input`, then treat the log as a secret",
 			},
 		},
 		"log exposes only inputs and key versions": {
@@ -375,14 +380,15 @@ func TestFindings(t *testing.T) {
 	}
 }
 
-// Retired versions are not listed, but count until they are trimmed.
+// Vault does not list retired versions, but they count toward the storage limit until they
+// are trimmed.
 func TestVersionCapacity(t *testing.T) {
 	for _, c := range []struct {
 		latest, minAvailable int
-		want                 []string // note prefixes
+		want                 []string // prefixes of the expected notes
 	}{
 		{latest: 849},
-		{latest: 850, want: []string{"transit/keys/es: Vault stores 850 versions of this key, and Raft storage fits about 1700"}},
+		{latest: 850, want: []string{"transit/keys/es: Vault stores 850 versions of this key, and Raft storage can hold about 1700"}},
 		{latest: 850, minAvailable: 2},
 		{latest: 1851, minAvailable: 2, want: []string{"transit/keys/es: Vault stores 1850 versions"}},
 	} {
@@ -400,7 +406,8 @@ func TestVersionCapacity(t *testing.T) {
 	}
 }
 
-// An outage says nothing about the setup, so it must not be a finding.
+// An outage does not indicate a problem with the setup, so Run must report it as an error
+// rather than as a finding.
 func TestVaultUnavailable(t *testing.T) {
 	f := newFixture(t)
 	f.vault.Fail(func(_, path string) error {
@@ -444,7 +451,7 @@ func TestLoginsRejected(t *testing.T) {
 	}
 }
 
-// Repeated runs would expose any dependence on map iteration order.
+// The test runs the check repeatedly to expose any dependence on map iteration order.
 func TestFindingsOrderIsStable(t *testing.T) {
 	var first []string
 	for range 10 {
@@ -458,14 +465,14 @@ func TestFindingsOrderIsStable(t *testing.T) {
 			first = got
 		}
 		if len(got) < 10 || !slices.Equal(first, got) {
-			t.Fatalf("got findings %v\nand in another run\n%v", first, got)
+			t.Fatalf("want at least 10 findings, in a stable order; first run:\n%v\nthis run:\n%v", first, got)
 		}
 	}
 }
 
 func TestProbeIsNotASigningInput(t *testing.T) {
 	if strings.Contains(vaultcheck.ProbeText, ".") || !strings.Contains(vaultcheck.ProbeText, " ") {
-		t.Errorf("%q could be a signing input", vaultcheck.ProbeText)
+		t.Errorf("ProbeText %q could be a valid JWS signing input", vaultcheck.ProbeText)
 	}
 
 	got := map[signer.Algorithm]string{}
@@ -473,7 +480,7 @@ func TestProbeIsNotASigningInput(t *testing.T) {
 		got[alg] = vaultcheck.ProbeInput(alg)
 	}
 	const text = "c2lnbmV0IHZhdWx0IGNoZWNrOiBuZXZlciBhIHRva2Vu"   // ProbeText in base64
-	const digest = "EVvEcxzSRLvLwxpIdUdW16HfANw4ndzFwB7XcWvj7RU=" // its SHA-256
+	const digest = "EVvEcxzSRLvLwxpIdUdW16HfANw4ndzFwB7XcWvj7RU=" // SHA-256 of ProbeText in base64
 	want := map[signer.Algorithm]string{signer.ES256: digest, signer.EdDSA: text, signer.HS256: text}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got inputs %v, want %v", got, want)

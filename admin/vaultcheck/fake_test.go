@@ -18,16 +18,16 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// fakeConn is one identity's connection to the fake Vault. Transit requests go to the shared
-// vault, other reads come from stored, and deny simulates the policy. The integration tests
-// cover the real policies.
+// fakeConn is one identity's connection to the fake Vault. It forwards transit requests to
+// the shared fake, serves other reads from the responses map, and calls the deny function to
+// simulate the identity's policy. The integration tests cover the real policies.
 type fakeConn struct {
 	vault        *vaulttest.Fake
-	stored       map[string]map[string]any                 // responses outside the transit engine, by path
+	stored       map[string]map[string]any                 // responses for non-transit paths, by path
 	extra        map[string]map[string]any                 // fields added to a key's response, by path
-	capabilities map[string][]string                       // by path
+	capabilities map[string][]string                       // the identity's capabilities, by path
 	deny         func(path string, in map[string]any) bool // reports whether the policy denies a write; nil allows all
-	fail         map[string]error                          // by path
+	fail         map[string]error                          // errors to return, by path
 	wrote        []string                                  // paths of all writes
 	signed       []string                                  // paths at which Vault signed
 	derived      []string                                  // paths at which Vault derived a value
@@ -78,7 +78,8 @@ func (c *fakeConn) Write(ctx context.Context, path string, in, out any) (vaultap
 	return meta, err
 }
 
-// recordUse records a successful signature or derivation. Signet signs only in batches.
+// recordUse records a successful signature or derivation. Signet always signs in batches,
+// so a request without batch_input is a derivation.
 func (c *fakeConn) recordUse(path string, params map[string]any, resp any) {
 	if params["batch_input"] == nil {
 		c.derived = append(c.derived, path)
@@ -92,8 +93,9 @@ func (c *fakeConn) recordUse(path string, params map[string]any, resp any) {
 	}
 }
 
-// maxPaths is the fake's limit for one capabilities request. A real Vault slows down with
-// each path until the request times out.
+// maxPaths is the maximum number of paths that the fake accepts in one capabilities
+// request. A real Vault takes longer with each additional path, and the request eventually
+// times out.
 const maxPaths = 32
 
 // capabilitiesOn returns the sys/capabilities-self response for paths.
@@ -110,7 +112,7 @@ func (c *fakeConn) capabilitiesOn(paths []any) map[string][]string {
 	return resp
 }
 
-// recode copies in to out through JSON.
+// recode copies a value by marshaling it to JSON and unmarshaling the result into out.
 func recode(in, out any) error {
 	text, err := json.Marshal(in)
 	if err != nil {
@@ -119,12 +121,13 @@ func recode(in, out any) error {
 	return json.Unmarshal(text, out)
 }
 
-// A fixture is a correctly configured Vault and the three connections that check it.
+// A fixture holds a correctly configured fake Vault and the three connections used to check
+// it.
 type fixture struct {
 	vault                    *vaulttest.Fake
 	issuer, keeper, operator *fakeConn
 	cfg                      vaultcheck.Config
-	now                      time.Time // shared by Vault and this host
+	now                      time.Time // the current time for both Vault and this host
 }
 
 const macKey = "signet-refresh"
@@ -170,14 +173,15 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-// logUnhashed has Vault log these request and response fields unhashed.
+// logUnhashed configures the mount so that Vault logs the given request and response fields
+// unhashed.
 func (f *fixture) logUnhashed(request, response []string) {
 	f.issuer.stored["sys/internal/ui/mounts/transit"]["config"] = map[string]any{
 		"audit_non_hmac_request_keys": request, "audit_non_hmac_response_keys": response,
 	}
 }
 
-// tokenWith returns the lookup-self response for a token with these policies.
+// tokenWith returns the lookup-self response for a token with the given policies.
 func tokenWith(policies ...string) map[string]any {
 	return map[string]any{
 		"accessor": "accessor-of-" + policies[0], "entity_id": "entity-of-" + policies[0], "policies": policies,
@@ -186,13 +190,13 @@ func tokenWith(policies ...string) map[string]any {
 }
 
 // issuerDenies simulates the issuer's policy on the MAC key, which allows only the label
-// "signet refresh v1" (here in base64). vaulttest.Fake enforces the ring rules.
+// "signet refresh v1" (here in base64). vaulttest.Fake enforces the rules for the rings.
 func issuerDenies(path string, in map[string]any) bool {
 	return path == "transit/hmac/"+macKey && in["input"] != "c2lnbmV0IHJlZnJlc2ggdjE="
 }
 
-// keeperDenies simulates the keeper's policy. It denies writes outside transit/keys/, and the
-// flags that allow exporting or deleting a key.
+// keeperDenies simulates the keeper's policy. It denies writes outside transit/keys/, as
+// well as writes that set a flag for exporting or deleting a key.
 func keeperDenies(path string, in map[string]any) bool {
 	for _, flag := range []string{"exportable", "allow_plaintext_backup", "deletion_allowed"} {
 		if _, ok := in[flag]; ok {
@@ -202,7 +206,8 @@ func keeperDenies(path string, in map[string]any) bool {
 	return !strings.HasPrefix(path, "transit/keys/")
 }
 
-// keeperDeniesAlso extends keeperDenies to deny parameters at transit/keys/{path}.
+// keeperDeniesAlso returns a function that behaves like keeperDenies, but also denies
+// writes to transit/keys/{path} that include any of the given parameters.
 func keeperDeniesAlso(path string, parameters ...string) func(string, map[string]any) bool {
 	return func(requested string, in map[string]any) bool {
 		if requested == "transit/keys/"+path {
@@ -251,7 +256,7 @@ func (f *fixture) wantFindings(t *testing.T, want ...string) {
 	t.Helper()
 	got, _ := f.run(t)
 	hasPrefix := func(got, want string) bool {
-		return strings.HasPrefix(strings.Join(strings.Fields(got), " "), want) // ignoring column padding
+		return strings.HasPrefix(strings.Join(strings.Fields(got), " "), want) // ignore column padding
 	}
 	if !slices.EqualFunc(got, want, hasPrefix) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

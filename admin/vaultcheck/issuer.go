@@ -35,7 +35,8 @@ func (c *checker) checkIssuer(ctx context.Context) error {
 	return nil
 }
 
-// readKeys reads and checks each key. It checks Vault's clock with the first response.
+// readKeys reads and checks each key. It also compares this host's clock with Vault's,
+// using the first successful response.
 func (c *checker) readKeys(ctx context.Context, id *identity) error {
 	for _, k := range c.cfg.Setup.Keys() {
 		var d transit.KeyData
@@ -46,8 +47,8 @@ func (c *checker) readKeys(ctx context.Context, id *identity) error {
 		case isFatal(err):
 			return err
 		case errors.Is(err, vaultapi.ErrNotFound):
-			c.addFinding(finding.Fail, path, "the key does not exist, or nothing is mounted there",
-				c.cfg.vaultInit("")+" creates it or explains how to import it")
+			c.addFinding(finding.Fail, path, "the key does not exist, or the transit engine is not mounted at this path",
+				c.cfg.vaultInit("")+" creates the key or explains how to import it")
 			continue
 		case err != nil:
 			c.addFinding(finding.Fail, path, fmt.Sprintf("the %s cannot read it (%v)", id.Name, err), c.missingPermissionRemedy(id))
@@ -72,7 +73,7 @@ func (c *checker) checkVersions(path string, k *vaultinit.JWTKey, d *transit.Key
 	oldest := max(d.MinDecryption, d.MinEncryption) // Vault does not sign below either minimum
 	for _, version := range slices.Sorted(maps.Keys(k.KIDs)) {
 		canSign := oldest <= version && version <= d.Latest
-		c.expect(canSign, finding.Fail, path, fmt.Sprintf("version %d, which a profile under jwts uses, is missing or retired", version),
+		c.expect(canSign, finding.Fail, path, fmt.Sprintf("version %d is missing or retired, but a profile in the jwts section uses it", version),
 			fmt.Sprintf("add a version with `vault write -f %[1]s/rotate` (for an imported key, `vault transit import-version %[1]s KEY`), or configure a different version",
 				path))
 	}
@@ -89,7 +90,7 @@ func (c *checker) checkFlags(path string, k vaultinit.Key, d *transit.KeyData) {
 		c.report.Passed++
 	}
 	c.expect(!d.DeletionAllowed, finding.Warn, path, "can be deleted, because deletion_allowed is true",
-		c.cfg.vaultInit("")+" resets it to false")
+		c.cfg.vaultInit("")+" resets deletion_allowed to false")
 	unexpectedImport := d.Imported && !k.Imported()
 	c.expect(!unexpectedImport, finding.Warn, path, "was imported, so its private key has been outside Vault", useAnotherKey)
 	if unexpectedImport && d.AllowRotation != nil {
@@ -97,8 +98,9 @@ func (c *checker) checkFlags(path string, k vaultinit.Key, d *transit.KeyData) {
 	}
 }
 
-// checkAge checks the age of the latest version. It skips HMAC keys, which have no creation
-// times, and imported keys, for which Vault knows only the import time.
+// checkAge checks the age of a key's latest version. It skips HMAC keys, because Vault does
+// not report their creation times, and imported keys, because Vault records only when they
+// were imported.
 func (c *checker) checkAge(path string, k vaultinit.Key, d *transit.KeyData) {
 	created := d.Created(d.Latest)
 	if created.IsZero() || k.Imported() {
@@ -107,29 +109,33 @@ func (c *checker) checkAge(path string, k vaultinit.Key, d *transit.KeyData) {
 	age := c.cfg.Now().Sub(created)
 	days := int(age.Hours() / 24)
 
-	// A key outside a ring is subject only to the two-year cryptoperiod.
+	// A key that is not part of a ring has no rotation period, so only the two-year
+	// cryptoperiod applies.
 	policy := lifecycle.Policy{RotationPeriod: lifecycle.Cryptoperiod}
 	if k.Ring != nil {
 		policy = k.Ring.EffectivePolicy()
 	}
 	const hasNewer = false
 	limit := policy.Exceeded(age, hasNewer)
-	if limit == lifecycle.RotationPeriodLimit { // only a note, because the ring may be rotated manually
+	// Overdue rotation is a note rather than a finding, because the ring may be rotated
+	// manually.
+	if limit == lifecycle.RotationPeriodLimit {
 		c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: its latest version %d is %d days old and overdue for rotation",
 			path, d.Latest, days))
 	}
 	c.expect(limit != lifecycle.CryptoperiodLimit, finding.Warn, path,
 		fmt.Sprintf("its latest version %d is %d days old, which exceeds the two-year limit for signing keys", d.Latest, days),
-		fmt.Sprintf("rotate it as the keeper or an operator: `vault write -f %s/rotate`", path))
+		fmt.Sprintf("rotate the key by running `vault write -f %s/rotate` with the keeper's or an operator's token", path))
 }
 
-// checkCapacity notes when a ring has used half of its version capacity. Other keys are not
-// rotated often enough to matter.
+// checkCapacity adds a note if a ring has reached half of the number of versions that Vault
+// can store. Keys that are not part of a ring are not rotated often enough to approach the
+// limit.
 func (c *checker) checkCapacity(path string, k vaultinit.Key, d *transit.KeyData) {
 	if k.Ring == nil || 2*d.NumStored() < k.Ring.MaxVersions() {
 		return
 	}
-	c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: Vault stores %d versions of this key, and Raft storage fits about %d. At that limit rotation fails, even for `signet keys revoke`. "+
+	c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: Vault stores %d versions of this key, and Raft storage can hold about %d. Once that limit is reached, rotation fails, even for `signet keys revoke`. "+
 		"Set keeper.trim_after: 720h in %s to delete retired versions", path, d.NumStored(), k.Ring.MaxVersions(), c.cfg.Setup.ConfigPath))
 }
 
@@ -146,17 +152,17 @@ func (c *checker) checkClock(sent, received, date time.Time) {
 		direction = "behind"
 	}
 	c.expect(offset.Abs() <= c.cfg.ClockSkew, finding.Fail, where,
-		fmt.Sprintf("this host is %s %s Vault, but clock_skew is %s, so it would not sign", offset.Abs().Round(time.Millisecond), direction, c.cfg.ClockSkew),
+		fmt.Sprintf("this host's clock is %s %s Vault's, which exceeds clock_skew (%s), so Signet would refuse to sign on this host", offset.Abs().Round(time.Millisecond), direction, c.cfg.ClockSkew),
 		"run NTP on this host and on Vault's hosts, and check again once the clocks are synchronized")
 }
 
-// checkSigning checks that requests with a key version are allowed and those without are
-// denied. Without one, Vault would use the latest version, which may not match the kid that
-// Signet has already put in the token's header.
+// checkSigning checks that signing requests are allowed if they specify a key version and
+// denied if they do not. Without a version, Vault would use the latest one, which may not
+// match the kid that Signet has already put in the token's header.
 func (c *checker) checkSigning(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.SigningKeys() {
 		if !c.typeOK[r.Name] {
-			continue // already reported, and the requests would fail because of the key
+			continue // already reported; signing would fail regardless of the policy
 		}
 		latest := c.keys[r.Name].Latest
 		request := probe(&r, latest)
@@ -189,8 +195,8 @@ func (c *checker) signPath(r *vaultkeys.RingConfig) string {
 	return c.paths.Sign(r.Name)
 }
 
-// verification returns a request with an invalid, all-zero HMAC. A "not valid" result still
-// proves the permission to verify.
+// verifyRequest returns a request to verify an invalid, all-zero HMAC. Vault responds that
+// the HMAC is not valid, which is enough to prove that the caller has permission to verify.
 func verification(r *vaultkeys.RingConfig, version int) body {
 	return body{
 		"input":          ProbeInput(r.Algorithm),
@@ -199,12 +205,14 @@ func verification(r *vaultkeys.RingConfig, version int) body {
 	}
 }
 
-// versionText formats a version number, using "1" if the version is unknown (0). To Vault, "0"
-// would mean the latest version, and the policy must deny such a request.
+// versionText formats a version number. It returns "1" if the version is unknown (zero),
+// because Vault interprets "0" as the latest version, and the policy must deny such a
+// request.
 func versionText(version int) string { return strconv.Itoa(max(1, version)) }
 
-// checkDerivation checks that the issuer can derive only Signet's label, and only with a
-// pinned version. Probing another label is harmless, because Signet does not use its output.
+// checkDerivation checks that the issuer can use the MAC key only to derive a value from
+// Signet's own label, and only with a pinned key version. Trying a different label is
+// harmless, because Signet never uses the value derived from it.
 func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
 	if !c.typeOK[c.cfg.Setup.MACKey] {
 		return nil
@@ -218,9 +226,10 @@ func (c *checker) checkDerivation(ctx context.Context, id *identity) error {
 	return c.expectDenied(ctx, id, path, "derive values other than the refresh token secret", attempts)
 }
 
-// derivation returns an HMAC request for the given label. The request names [impossibleVersion],
-// so that Vault does not return the HMAC, which may be the refresh token secret. A check that
-// obtained that secret would be indistinguishable from an attack in Vault's audit log.
+// deriveRequest returns an HMAC request for the given label. The request specifies
+// [impossibleVersion] so that Vault does not return the HMAC, which could be the refresh
+// token secret. In Vault's audit log, a check that obtained that secret would be
+// indistinguishable from an attack.
 func derivation(label string) body {
 	return body{
 		"input":       base64.StdEncoding.EncodeToString([]byte(label)),
@@ -228,8 +237,8 @@ func derivation(label string) body {
 	}
 }
 
-// expectAllowed adds a finding unless request succeeds, or fails only because it names
-// [impossibleVersion]. path must end with a key name.
+// expectAllowed sends a request and adds a finding if it fails, unless it fails only
+// because it specifies [impossibleVersion]. The last segment of path must be a key name.
 func (c *checker) expectAllowed(ctx context.Context, id *identity, path string, request body) error {
 	err := id.try(ctx, path, request)
 	if isFatal(err) {
@@ -239,7 +248,7 @@ func (c *checker) expectAllowed(ctx context.Context, id *identity, path string, 
 		err = nil // the policy allows the request
 	}
 	remedy := c.missingPermissionRemedy(id)
-	if err != nil && !isDenied(err) { // allowed by policy, so the key is at fault
+	if err != nil && !isDenied(err) { // the policy allows the request, so the problem is the key
 		key := path[strings.LastIndex(path, "/")+1:]
 		remedy = "compare the key with the configuration: `vault read " + c.paths.Key(key) + "`"
 	}
@@ -247,9 +256,10 @@ func (c *checker) expectAllowed(ctx context.Context, id *identity, path string, 
 	return nil
 }
 
-// expectDenied adds a finding unless the policy denies every attempt. A request that Vault
-// rejects for another reason counts as allowed. The misuse argument describes what such
-// requests would permit. Root tokens are skipped, because they are already reported.
+// expectDenied adds a finding unless the policy denies every attempt. If Vault rejects an
+// attempt for any other reason, the policy is considered to have allowed it. The misuse
+// argument describes what the identity could do if the attempts were allowed. Root tokens
+// are skipped, because they have already been reported.
 func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse string, attempts []attempt) error {
 	if id.isRoot() {
 		return nil
@@ -270,7 +280,7 @@ func (c *checker) expectDenied(ctx context.Context, id *identity, path, misuse s
 }
 
 func (c *checker) missingPermissionRemedy(id *identity) string {
-	return c.cfg.vaultInit("") + " writes the policy " + id.Policy + ", which allows it"
+	return c.cfg.vaultInit("") + " writes the policy " + id.Policy + ", which grants the missing permission"
 }
 
 func (c *checker) excessPermissionRemedy(id *identity) string {
@@ -278,8 +288,8 @@ func (c *checker) excessPermissionRemedy(id *identity) string {
 		c.cfg.vaultInit("--narrow-policies"), id.Policy, id.Login.Kind())
 }
 
-// try sends a write request. A batch item can fail although the response has status 200, so try
-// also checks the item's result.
+// try sends a write request. An item in a batch can fail even if the response has status
+// 200, so try also checks the result of each item.
 func (id *identity) try(ctx context.Context, path string, in any) error {
 	var out struct {
 		Results []struct {
@@ -302,17 +312,18 @@ func (id *identity) try(ctx context.Context, path string, in any) error {
 
 func join(all []string) string { return strings.Join(all, ", ") }
 
-// ProbeText is the text that the check asks Vault to sign, with [ProbeReference] as the
-// reference. It contains spaces and no dot, so it is not a JWS signing input (RFC 7515 section
-// 5.1) and its signature is useless as a token. The text must never change, because auditors
-// use it to recognize the check's signatures.
+// ProbeText is the text that the check sends to Vault for signing, and ProbeReference is
+// the value of the "reference" field in that request. ProbeText contains spaces and no dot,
+// so it is not a JWS signing input (RFC 7515 section 5.1) and its signature cannot be used
+// in a token. The text must never change, because auditors use it to recognize the check's
+// signatures.
 const (
 	ProbeText      = "signet vault check: never a token"
 	ProbeReference = "signet-vault-check"
 )
 
-// ProbeInput returns the base64 "input" for signing [ProbeText] with alg: the digest, or the
-// text itself if Vault does the hashing.
+// ProbeInput returns the base64-encoded "input" parameter for signing [ProbeText] with alg.
+// The input is the digest of the text, or the text itself if Vault does the hashing.
 func ProbeInput(alg signer.Algorithm) string {
 	const anyBits = 0 // the RSA key size is irrelevant here
 	input := []byte(ProbeText)
@@ -322,7 +333,8 @@ func ProbeInput(alg signer.Algorithm) string {
 	return base64.StdEncoding.EncodeToString(input)
 }
 
-// A body is a request body. Its parameters are strings, because policies compare only strings.
+// A body is the body of a Vault request. Parameter values are sent as strings, because
+// Vault policies compare only strings.
 type body map[string]any
 
 func (b body) with(name, value string) body {
@@ -337,7 +349,8 @@ func (b body) without(name string) body {
 	return out
 }
 
-// probe returns the request with which `signet serve` would sign [ProbeText] with this version.
+// probeRequest returns the request that `signet serve` would send to sign [ProbeText] with
+// the given key version.
 func probe(r *vaultkeys.RingConfig, version int) body {
 	p := transit.ParamsOf(r.Algorithm, r.RSABits)
 	b := body{
@@ -346,7 +359,7 @@ func probe(r *vaultkeys.RingConfig, version int) body {
 	}
 	hash := "hash_algorithm"
 	if r.Algorithm.Symmetric() {
-		hash = "algorithm" // transit/hmac's name for it
+		hash = "algorithm" // the name of this parameter at transit/hmac
 	}
 	for name, value := range map[string]string{
 		hash: p.HashAlgorithm, "signature_algorithm": p.SignatureAlgorithm,
@@ -362,7 +375,8 @@ func probe(r *vaultkeys.RingConfig, version int) body {
 	return b
 }
 
-// unpinned returns the variants of request that make Vault use the latest version.
+// unpinnedAttempts returns variants of the request that do not pin a key version, and would
+// therefore make Vault use the latest version.
 func unpinned(request body) []attempt {
 	return []attempt{
 		{description: "no key_version", body: request.without("key_version")},

@@ -9,13 +9,15 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// checkKeeper checks that the keeper can read and rotate each ring and raise its minimums:
+// checkKeeper checks that the keeper can read and rotate each ring, and can raise the
+// ring's three minimum versions:
 //
-//   - min_encryption_version deactivates versions, which still verify but cannot sign.
-//   - min_decryption_version retires them, so they stop verifying.
-//   - min_available_version trims (deletes) them.
+//   - Raising min_encryption_version deactivates older versions, which can then verify
+//     but not sign.
+//   - Raising min_decryption_version retires them, so that they no longer verify.
+//   - Raising min_available_version trims (deletes) them.
 //
-// The keeper must be unable to sign or to make a key exportable.
+// It also checks that the keeper cannot sign or make a key exportable.
 func (c *checker) checkKeeper(ctx context.Context) error {
 	if c.cfg.Keeper == nil {
 		return nil
@@ -27,12 +29,12 @@ func (c *checker) checkKeeper(ctx context.Context) error {
 	if c.issuer != nil {
 		keeper, issuer := id.self, c.issuer.self
 		sameToken := keeper.Accessor != "" && keeper.Accessor == issuer.Accessor
-		sameEntity := keeper.EntityID != "" && keeper.EntityID == issuer.EntityID // an AppRole's tokens share one entity
+		sameEntity := keeper.EntityID != "" && keeper.EntityID == issuer.EntityID // all tokens from an AppRole share one entity
 		c.expect(!sameToken && !sameEntity, finding.Fail, id.Name, "is the same identity as the issuer, so anyone who can sign can also rotate and retire keys",
-			fmt.Sprintf("run %s to create a separate identity, and set it under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
+			fmt.Sprintf("run %s to create a separate identity, then configure it under %s", c.cfg.vaultInit(id.Flag()), id.Setting))
 	}
 	parts := []func(context.Context, *identity) error{c.checkKeeperReads}
-	if !id.isRoot() { // a root token is already reported
+	if !id.isRoot() { // a root token has already been reported
 		parts = append(parts, c.checkKeeperRotates, c.checkKeeperRaisesMinimums, c.checkKeeperCannotSign, c.checkKeeperCannotWeakenKeys, c.checkKeeperPermissions)
 	}
 	for _, part := range parts {
@@ -43,7 +45,8 @@ func (c *checker) checkKeeper(ctx context.Context) error {
 	return nil
 }
 
-// checkKeeperReads checks that the keeper can read each ring. checkIssuer reports missing keys.
+// checkKeeperReads checks that the keeper can read each ring. It ignores missing keys,
+// which checkIssuer reports.
 func (c *checker) checkKeeperReads(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		path := c.paths.Key(r.Name)
@@ -56,8 +59,8 @@ func (c *checker) checkKeeperReads(ctx context.Context, id *identity) error {
 	return nil
 }
 
-// checkKeeperRotates checks that the keeper may rotate each ring. It only queries the keeper's
-// capabilities, because a real rotation would add a version.
+// checkKeeperRotates checks that the keeper is allowed to rotate each ring. It only queries
+// the keeper's capabilities, because a real rotation would add a version.
 func (c *checker) checkKeeperRotates(ctx context.Context, id *identity) error {
 	var paths []string
 	for _, r := range c.cfg.Setup.Rings {
@@ -74,8 +77,9 @@ func (c *checker) checkKeeperRotates(ctx context.Context, id *identity) error {
 	return nil
 }
 
-// checkKeeperRaisesMinimums checks that the keeper may raise each minimum version. It sends real
-// requests, because a capability query would not reveal which parameters the policy allows.
+// checkKeeperRaisesMinimums checks that the keeper is allowed to raise each minimum
+// version. It sends real requests, because a capability query would not reveal which
+// parameters the policy allows.
 func (c *checker) checkKeeperRaisesMinimums(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		for _, raise := range []struct {
@@ -97,7 +101,8 @@ func (c *checker) checkKeeperRaisesMinimums(ctx context.Context, id *identity) e
 	return nil
 }
 
-// checkKeeperCannotSign checks that the keeper is denied the issuer's signing requests.
+// checkKeeperCannotSign checks that Vault denies the signing requests that the issuer
+// normally sends when they come from the keeper instead.
 func (c *checker) checkKeeperCannotSign(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		if !c.typeOK[r.Name] {
@@ -110,9 +115,9 @@ func (c *checker) checkKeeperCannotSign(ctx context.Context, id *identity) error
 	return nil
 }
 
-// checkKeeperCannotWeakenKeys checks that the keeper may not set the flags that allow exporting or
-// deleting a key. The check is harmless, because it only writes false to flags that are already
-// false.
+// checkKeeperCannotWeakenKeys checks that the keeper is not allowed to set the flags that
+// permit exporting or deleting a key. The check is harmless, because it only writes false
+// to flags that are already false.
 func (c *checker) checkKeeperCannotWeakenKeys(ctx context.Context, id *identity) error {
 	for _, r := range c.cfg.Setup.Rings {
 		d, found := c.keys[r.Name]
@@ -139,8 +144,9 @@ func (c *checker) checkKeeperCannotWeakenKeys(ctx context.Context, id *identity)
 	return nil
 }
 
-// checkKeeperPermissions checks that the keeper cannot sign on any other path, cannot change the
-// refresh token MAC key, and has none of the forbiddenPermissions.
+// checkKeeperPermissions queries the keeper's capabilities to check that it has no access
+// to any signing path, cannot change the refresh token MAC key, and does not have any of
+// the permissions listed by forbiddenPermissions.
 func (c *checker) checkKeeperPermissions(ctx context.Context, id *identity) error {
 	const sign, hmac = "<mount>/sign/<key>", "<mount>/hmac/<key>"
 	macKey := c.cfg.Setup.MACKey

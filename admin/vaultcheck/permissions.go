@@ -10,24 +10,29 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// A permission is something that an identity must be unable to do. In paths, <mount> expands
-// to the transit mount and <key> to each key name.
+// A permission describes an action that an identity must not be able to perform, along with
+// the Vault paths that would allow it. Within a path, <mount> expands to the transit mount
+// and <key> expands to each key name.
 type permission struct {
 	action       string
 	paths        []string
-	includesRead bool // read access counts too, not just write access
+	includesRead bool // whether read access is forbidden as well as write access
 }
 
-// impossibleVersion is a version that no key reaches, so a request for it tests the policy
-// without any effect. Vault returns 403 if the policy denies it, and otherwise rejects the
-// version. This holds for requests that set a minimum version
-// (https://developer.hashicorp.com/vault/api-docs/secret/transit#update-key-configuration), and
-// for HMAC and signing requests (HMACKey and SignWithOptions in sdk/helper/keysutil/policy.go).
+// impossibleVersion is a version number that no key will ever reach, so a request that
+// specifies it tests the policy without having any effect. Vault returns 403 if the policy
+// denies the request, and otherwise rejects the version as invalid. This holds for requests
+// that set a minimum version
+// (https://developer.hashicorp.com/vault/api-docs/secret/transit#update-key-configuration),
+// and for HMAC and signing requests (HMACKey and SignWithOptions in
+// sdk/helper/keysutil/policy.go).
 const impossibleVersion = 999_999_999
 
-// hashes lists Vault's hash algorithms. Vault also signs at paths like transit/sign/web/sha2-512
-// (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data). The policies
-// pin parameters only at transit/sign/web, so access to such a path would bypass them.
+// hashes lists Vault's hash algorithms. Vault also accepts signing requests at paths that
+// end in a hash name, such as transit/sign/web/sha2-512
+// (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data). Signet's
+// policies restrict the request parameters only at the base path, transit/sign/web, so
+// access to one of the longer paths would bypass the restrictions.
 var hashes = []string{
 	"sha1", "sha2-224", "sha2-256", "sha2-384", "sha2-512", "sha3-224", "sha3-256", "sha3-384", "sha3-512", "none",
 }
@@ -111,7 +116,8 @@ func (c *checker) forbiddenPermissions(id *identity) []permission {
 	}
 }
 
-// maxListedPaths limits the paths listed in a finding, since there can be hundreds.
+// maxListedPaths limits the number of paths listed in a finding, since there can be
+// hundreds.
 const maxListedPaths = 4
 
 func (c *checker) expectNoPermissions(ctx context.Context, id *identity, perms []permission) error {
@@ -154,8 +160,8 @@ func (p permission) harmless(capability string) bool {
 	return false // create, update, patch, delete, sudo, root and any future capability
 }
 
-// capabilities returns id's capabilities by path, or adds a finding and returns nil if the
-// query is denied.
+// capabilities returns the identity's capabilities on each path. If the query is denied, it
+// adds a finding and returns nil.
 func (c *checker) capabilities(ctx context.Context, id *identity, paths []string) (map[string][]string, error) {
 	byPath, err := transit.Capabilities(ctx, id.conn, paths)
 	if isFatal(err) {

@@ -23,8 +23,8 @@ type Preflight struct {
 	findings *prometheus.GaugeVec
 }
 
-// preflightTimeout bounds one attempt. With many rings, an attempt sends several hundred
-// sequential requests.
+// preflightTimeout bounds a single attempt at the check. With many rings, an attempt sends
+// several hundred sequential requests.
 const preflightTimeout = 30 * time.Second
 
 // NewPreflight returns a Preflight that runs the given check on the replica's own connection.
@@ -33,7 +33,7 @@ func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics
 	check.WithoutSignatures = true
 	findings := prometheus.GaugeOpts{
 		Name: "signet_vault_check_findings",
-		Help: "Findings of the startup check of the issuer's Vault permissions, by severity: fail, warn or unknown. There is always an unknown finding, because the issuer cannot list audit devices. Absent until the check completes.",
+		Help: "Number of findings from the startup check of the issuer's Vault permissions, by severity (fail, warn or unknown). There is always at least one finding with severity unknown, because the issuer cannot list audit devices. The metric is absent until the check completes.",
 	}
 	return &Preflight{
 		check:    check,
@@ -43,7 +43,8 @@ func NewPreflight(check Config, conn transit.Vault, logger *slog.Logger, metrics
 	}
 }
 
-// errNoLogin is logged only at debug level, because the connection logs login failures itself.
+// errNoLogin indicates that the replica has not logged in to Vault yet. It is logged only
+// at debug level, because the connection already logs its own login failures.
 var errNoLogin = errors.New("not logged in to Vault yet")
 
 // Run retries the check with exponential backoff until it completes. It returns an error only
@@ -74,8 +75,8 @@ func (p *Preflight) try(ctx context.Context) (Report, error) {
 	return Run(ctx, p.check)
 }
 
-// report logs the findings and sets the metric. It does not log that the audit devices were
-// not checked, because only an operator can check them.
+// report logs the findings and updates the metric. It does not log the finding about
+// unchecked audit devices, because only an operator can check those devices.
 func (p *Preflight) report(ctx context.Context, report Report) {
 	levels := map[finding.Severity]slog.Level{
 		finding.Fail:    slog.LevelError,

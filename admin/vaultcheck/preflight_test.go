@@ -18,11 +18,13 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// deniedConn simulates a Vault that is sealed for the first sealedFor requests and denies the
-// rest. Its Logins method reports no login on the first call, and one afterward.
+// deniedConn simulates a Vault that is initially sealed. After the number of requests given
+// by sealedFor, it denies every request instead. Its Logins method returns zero on the
+// first call, to simulate a replica that has not logged in yet, and a positive count
+// afterward.
 type deniedConn struct {
 	sealedFor, requests int
-	loginsCalls         uint64 // calls to Logins
+	loginsCalls         uint64 // number of calls to Logins
 }
 
 func (d *deniedConn) respond() (vaultapi.Meta, error) {
@@ -44,8 +46,8 @@ func (d *deniedConn) Logins() uint64 {
 	return d.loginsCalls - 1
 }
 
-// The check must retry through a missing login and a sealed Vault, then report the denials in
-// the log and the metric.
+// The check must keep retrying while the replica is not logged in and while Vault is
+// sealed. It must then report the denied requests in both the log and the metric.
 func TestPreflight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -70,7 +72,7 @@ func TestPreflight(t *testing.T) {
 			`msg="vault check done" passed=0 findings=4`,
 		} {
 			if !strings.Contains(log.String(), text) {
-				t.Errorf("the log lacks %s:\n%s", text, &log)
+				t.Errorf("the log does not contain %s:\n%s", text, &log)
 			}
 		}
 		if strings.Contains(log.String(), "where=sys/audit") {
@@ -88,7 +90,7 @@ func TestPreflightCanceled(t *testing.T) {
 		check := vaultcheck.Config{Setup: vaultinit.Config{Name: "signet", Mount: "transit", MACKey: macKey, ConfigPath: "signet.yaml"}}
 		preflight := vaultcheck.NewPreflight(check, &deniedConn{sealedFor: math.MaxInt}, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 		if err := preflight.Run(ctx); err == nil {
-			t.Error("got no error, although nothing was checked")
+			t.Error("Run returned nil even though the check never completed")
 		}
 	})
 }

@@ -17,13 +17,13 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// NeedsCredentials reports whether l needs a new RoleID and SecretID. It does if either file is
-// missing or empty, if Vault rejects the credentials, or if they belong to another deployment.
-// The connect function must authenticate with l, and policy names the policy that the resulting
-// token should have.
+// NeedsCredentials reports whether l needs a new RoleID and SecretID. That is the case if
+// either credential file is missing or empty, if Vault rejects the credentials, or if they
+// belong to another deployment. The connect function must authenticate as described by l,
+// and the policy argument names the policy that the resulting token should have.
 //
-// NeedsCredentials returns false if Vault is unreachable, since the credentials may be valid.
-// It also returns false if no SecretID file is configured.
+// NeedsCredentials returns false if Vault is unreachable, since the credentials may be
+// valid. It also returns false if no SecretID file is configured.
 func (l Login) NeedsCredentials(ctx context.Context, policy string, connect func() (transit.ReadWriter, error)) bool {
 	if l.SecretIDFile == "" {
 		return false
@@ -44,7 +44,8 @@ func (l Login) NeedsCredentials(ctx context.Context, policy string, connect func
 	return errors.Is(err, vaultapi.ErrLoginRejected) || belongsToOtherDeployment(self.Policies, policy)
 }
 
-// hasCredentials reports whether both credential files are present, valid or not.
+// hasCredentials reports whether both credential files are present. It does not check that
+// the credentials are valid.
 func (l *Login) hasCredentials() bool {
 	configured := l.RoleIDFile != "" && l.SecretIDFile != ""
 	return configured && !missingOrEmpty(l.RoleIDFile) && !missingOrEmpty(l.SecretIDFile)
@@ -68,8 +69,9 @@ func belongsToOtherDeployment(policies []string, policy string) bool {
 	return slices.ContainsFunc(policies, func(p string) bool { return strings.HasSuffix(p, suffix) })
 }
 
-// credentials writes the requested credential files. Existing SecretIDs remain valid,
-// because other replicas may use them.
+// writeAllCredentials writes the credential files of each identity for which a directory
+// was requested. Existing SecretIDs are left valid, because other replicas may be using
+// them.
 func (c *Config) credentials(ctx context.Context, r *report) error {
 	for _, id := range c.Identities() {
 		if id.dir == "" {
@@ -81,7 +83,7 @@ func (c *Config) credentials(ctx context.Context, r *report) error {
 			continue
 		}
 		if err := c.writeCredentials(ctx, r, id); err != nil {
-			return fmt.Errorf("credentials of %s: %w", id.Policy, err)
+			return fmt.Errorf("creating credentials for %s: %w", id.Policy, err)
 		}
 	}
 	return nil
@@ -112,8 +114,8 @@ func (c *Config) writeCredentials(ctx context.Context, r *report, id Identity) e
 			return err
 		})
 		if err != nil {
-			// Destroy the unused SecretID if possible. It records the issuer URL, so it would block
-			// a retry with a corrected URL.
+			// Destroy the unused SecretID if possible. Its metadata records the issuer URL,
+			// so leaving it in Vault would block a retry with a corrected URL.
 			_ = secretid.Destroy(ctx, c.vault, role, secret.Accessor)
 			return fmt.Errorf("writing %s: %w", path, err)
 		}

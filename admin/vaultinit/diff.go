@@ -9,7 +9,7 @@ func diffPolicy(before, after string) string {
 	newLines := strings.Split(strings.TrimSpace(after), "\n")
 	common := lcsTable(oldLines, newLines)
 	var out strings.Builder
-	blockStart := "" // first line of the open block, until it is printed
+	blockStart := "" // first line of the current path block; cleared once printed
 	printChange := func(sign, line string) {
 		if blockStart != "" {
 			out.WriteString("  " + blockStart + "\n")
@@ -28,7 +28,7 @@ func diffPolicy(before, after string) string {
 			}
 			i++
 			j++
-		case common[i+1][j] >= common[i][j+1]: // a removal keeps at least as many matches
+		case common[i+1][j] >= common[i][j+1]: // removing the old line preserves at least as many common lines
 			printChange("-", oldLines[i])
 			i++
 		default:

@@ -31,67 +31,76 @@ const DefaultMount = "transit"
 
 // Config configures [Run].
 type Config struct {
-	// Conn is the operator's connection. If it is nil, Run prints a script that another team
-	// can run to prepare a Vault for first use.
+	// Conn is the operator's connection to Vault. If it is nil, Run instead prints a script
+	// that another team can run to prepare Vault for first use.
 	Conn secretid.Vault
 	// Out receives the report. It is required.
 	Out io.Writer
 
-	// What Signet needs in Vault.
+	// The following fields describe what Signet needs in Vault.
 
 	Name   deployment.Name        // prefix of policy and role names; defaults to signet
 	Mount  string                 // defaults to DefaultMount
-	Rings  []vaultkeys.RingConfig // at least one; only name, algorithm and RSA bits are used
-	JWTs   []JWTKey               // keys of the profiles under jwts
+	Rings  []vaultkeys.RingConfig // at least one is required; only the name, algorithm and RSA size are used
+	JWTs   []JWTKey               // keys used by the profiles in the jwts section
 	MACKey string                 // refresh token MAC key; defaults to NAME-refresh
-	// Issuer and Keeper describe how each identity authenticates. If Keeper has no method, it
-	// inherits the issuer's, provided that the issuer uses AppRole or Keeper.Bound is set.
-	// Otherwise Run creates no role for the keeper.
+	// Issuer and Keeper describe how each identity authenticates. If Keeper.Method is
+	// empty, the keeper inherits the issuer's method, provided that the issuer uses AppRole
+	// or Keeper.Bound is set. If neither condition holds, Run does not create a role for
+	// the keeper.
 	Issuer, Keeper Login
-	// DedicatedMount indicates that only Signet uses the transit engine. Run then configures
-	// Vault to log [UnhashedRequestKeys] unhashed.
+	// DedicatedMount indicates that only Signet uses the transit engine. Run then
+	// configures the mount so that the fields in [UnhashedRequestKeys] appear in cleartext
+	// in Vault's audit log.
 	DedicatedMount bool
 
-	// What Run may do to an existing deployment.
+	// The following fields control what Run is allowed to do to an existing deployment.
 
-	// NarrowPolicies allows removing paths from a policy. By default that is an error,
-	// because another configuration with the same name may need them.
+	// NarrowPolicies allows Run to remove paths from an existing policy. By default,
+	// removing paths is an error, because another configuration with the same deployment
+	// name may need them.
 	NarrowPolicies bool
-	// NewKeys allows creating keys at Mount although the deployment has keys in another
-	// transit engine. The old paths are removed from the policies.
+	// NewKeys allows Run to create keys at Mount even though the deployment already has
+	// keys in another transit engine. The old paths are removed from the policies.
 	NewKeys bool
-	// Fresh indicates a newly written configuration. If its keys already exist, Run fails
-	// when a SecretID records an issuer other than IssuerURL, and warns otherwise.
+	// Fresh indicates that the configuration was just written. If its keys already exist in
+	// Vault, they may belong to another deployment. Run then fails if an existing SecretID
+	// records an issuer other than IssuerURL, and prints a warning otherwise.
 	Fresh bool
 
-	// Credentials to write on this host.
+	// The following fields describe the credentials to write on this host.
 
-	// CredentialsDir and KeeperCredentialsDir receive the role_id and a new secret_id of
-	// the issuer and the keeper, and are created with mode 0700. If a path is empty, the report
-	// only explains how to obtain those credentials. The directories must differ, because anyone
-	// who can read both sets of credentials can sign tokens as well as rotate keys.
+	// CredentialsDir and KeeperCredentialsDir are the directories in which Run writes the
+	// role_id and a new secret_id for the issuer and the keeper, respectively. They are
+	// created with mode 0700. If a path is empty, the report only explains how to obtain
+	// those credentials. The directories must differ, because anyone who can read both sets
+	// of credentials can sign tokens as well as rotate keys.
 	CredentialsDir, KeeperCredentialsDir string
 	// Host, if set, is recorded in the metadata of new SecretIDs.
 	Host string
-	// IssuerURL is the deployment's issuer. It is recorded in the metadata of new SecretIDs.
+	// IssuerURL is the deployment's issuer URL. It is recorded in the metadata of new
+	// SecretIDs.
 	IssuerURL string
 
-	// Execution and reporting.
+	// The following fields control execution and reporting.
 
 	// DryRun prints the plan and the policy changes without writing anything.
 	DryRun bool
 	// FailIfIncomplete makes a dry run return [ErrIncomplete] if changes are pending.
 	FailIfIncomplete bool
-	// Confirm, if set, is called after Run prints its plan. An error aborts the run.
+	// Confirm, if set, is called after Run prints its plan. If it returns an error, Run
+	// stops without applying the plan.
 	Confirm func() error
-	// Brief omits the closing advice on creating and configuring credentials. A host that
-	// already has credentials never gets that advice.
+	// Brief omits the closing advice on creating and configuring credentials. The advice is
+	// always omitted if the host already has credentials.
 	Brief bool
 	// ConfigPath and Address are the configuration file and Vault URL shown in the advice.
 	// Placeholders are used if they are empty.
 	ConfigPath, Address string
 
-	vault transit.ReadWriter // set by Run: Conn with read retries, or a command recorder
+	// vault is set by Run. It is either Conn wrapped with retries or, when Run prints a
+	// script, a recorder that collects the commands.
+	vault transit.ReadWriter
 }
 
 func (c *Config) setDefaults() {
@@ -108,16 +117,16 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// validate checks c. In particular, names must not contain characters that are special in
-// policy HCL.
+// validate checks that the configuration is valid. In particular, names must not contain
+// characters that have a special meaning in a policy's HCL.
 func (c *Config) validate() error {
 	if c.CredentialsDir != "" && filepath.Clean(c.CredentialsDir) == filepath.Clean(c.KeeperCredentialsDir) {
-		return errors.New("the issuer and the keeper need separate credentials directories, because anyone who reads both can sign and rotate keys")
+		return errors.New("the issuer and the keeper need separate credentials directories, because anyone who can read both sets of credentials can sign tokens as well as rotate keys")
 	}
 	var problems []error
 	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	if !transitname.Mount(c.Mount) {
-		addProblem("transit mount %q must be a path of letters, digits, '_', '.' and '-'", c.Mount)
+		addProblem("transit mount %q must be a path that consists of letters, digits, '_', '.' and '-'", c.Mount)
 	}
 	if !c.Name.Valid() {
 		addProblem("name %q may contain only lowercase letters, digits, '_' and '-'", c.Name)
@@ -137,7 +146,7 @@ func (c *Config) validate() error {
 		addProblem("no key ring is configured: add at least one under rings")
 	}
 	if c.Issuer.Bound != "" && c.Issuer.Bound == c.Keeper.Bound && c.Issuer.Mount == c.Keeper.Mount {
-		addProblem("the issuer and the keeper are bound to the same workload, which could both sign and rotate keys: bind the keeper to a different one")
+		addProblem("the issuer and the keeper are bound to the same workload, which would let that workload both sign tokens and rotate keys: bind the keeper to a different workload")
 	}
 	seen := map[string]bool{}
 	for _, k := range c.Keys() {
@@ -155,8 +164,8 @@ func (c *Config) validate() error {
 }
 
 // Run prepares Vault. If it finds problems that only an operator can fix, such as an
-// exportable key, it returns them all in one error and writes nothing. After a failed
-// write, calling Run again performs the remaining steps.
+// exportable key, it returns them all in one error and does not write anything. If a write
+// fails, calling Run again performs the remaining steps.
 func Run(ctx context.Context, cfg Config) error {
 	cfg.setDefaults()
 	policies, err := Policies(cfg)
@@ -166,7 +175,8 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.Conn == nil {
 		return cfg.printScript(ctx, policies)
 	}
-	// A standby may not yet have what Run has just created.
+	// Retry requests that reach a standby node before it has replicated what Run just
+	// created.
 	cfg.vault = &ReadAfterWriteClient{ReadWriter: cfg.Conn, created: map[string]time.Time{}}
 
 	p := planner{cfg: &cfg, paths: transit.Paths{Mount: cfg.Mount}, policies: policies}
@@ -209,7 +219,8 @@ func Run(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// ErrIncomplete is returned by a dry run with [Config.FailIfIncomplete] if changes are pending.
+// ErrIncomplete is returned by a dry run if [Config.FailIfIncomplete] is set and changes
+// are pending.
 var ErrIncomplete = errors.New("changes to Vault are pending")
 
 func (c *Config) confirm(ctx context.Context, p *planner, steps []step) error {
@@ -231,7 +242,7 @@ func (c *Config) confirm(ctx context.Context, p *planner, steps []step) error {
 type report struct {
 	out        io.Writer
 	dryRun     bool
-	incomplete bool // some required step is not "present"
+	incomplete bool // whether any required step has a result other than "present"
 	err        error
 }
 
@@ -252,7 +263,8 @@ func (r *report) apply(ctx context.Context, steps []step) error {
 	return nil
 }
 
-// line prints a line. It saves the first error in r.err, so that callers need not check.
+// line prints a formatted line. It saves the first write error in r.err, so that callers do
+// not have to check for errors.
 func (r *report) line(format string, args ...any) {
 	if _, err := fmt.Fprintf(r.out, format+"\n", args...); err != nil && r.err == nil {
 		r.err = fmt.Errorf("printing the report: %w", err)
@@ -266,7 +278,7 @@ func (r *report) step(s step) {
 	}
 	note := s.note
 	if s.denied {
-		note = "permission denied: give your token this release's operator.hcl, or have an administrator write what --dry-run prints"
+		note = "permission denied: grant your token the policy in this release's operator.hcl, or ask an administrator to apply the changes that --dry-run prints"
 	}
 	name := s.name
 	if note != "" {
@@ -311,7 +323,7 @@ func (r *report) advice(c *Config) {
 		role, secret := issuer.files()
 		if issuer.dir == "" {
 			path := issuer.Login.Role(issuer.Policy)
-			r.line("\nOn each Signet host that has no credentials yet, run this as the service user, with a token that may use the role:\n")
+			r.line("\nOn each Signet host that has no credentials yet, run this as the service user, with a token that can create credentials for the role:\n")
 			r.line("  umask 077; mkdir -p %s", shellword.Quote(filepath.Dir(secret)))
 			r.line("  vault read  -field=role_id %s/role-id > %s", path, shellword.Quote(role))
 			r.line("  vault write -f -field=secret_id %s/secret-id > %s", path, shellword.Quote(secret))
@@ -326,7 +338,7 @@ func (r *report) advice(c *Config) {
 	}
 	r.line("")
 	if keeper.Login.Method != "" {
-		r.line("The %s %s is a separate identity that can rotate keys but not sign. A host with both its credentials and\nthe issuer's can do both, so keep them on separate hosts where that matters.",
+		r.line("The %s %s is a separate identity that can rotate keys but not sign. A host that has the credentials of\nboth the keeper and the issuer can do both, so keep them on separate hosts if that is a concern.",
 			keeper.Login.Kind(), keeper.Policy)
 	}
 	r.line("Auditors use their personal Vault logins; grant them the policy %s.", c.Name.Auditor())

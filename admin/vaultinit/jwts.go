@@ -16,19 +16,21 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A JWTKey is the key of one or more profiles under jwts. A third-party service holds its
-// public key, so it is not rotated automatically.
+// A JWTKey is a transit key used by one or more profiles in the jwts section of the
+// configuration. It is not rotated automatically, because a third-party service holds a
+// copy of its public key.
 type JWTKey struct {
-	vaultkeys.RingConfig // only name, algorithm and RSA bits are used
+	vaultkeys.RingConfig // only the name, algorithm and RSA size are used
 
 	// Imported indicates that an operator imports the key, so Run must not create it.
 	Imported bool
-	// KIDs maps each version in use to the kids that third parties know it by. It is never
-	// empty. Profiles that share a version may use different kids, or "" for none.
+	// KIDs maps each key version in use to the kids under which third parties have
+	// registered it. The map is never empty. Profiles that share a version may use
+	// different kids, and an empty string means that a profile has no kid.
 	KIDs map[int][]string
 }
 
-// KeysOf returns the distinct keys of profiles.
+// KeysOf returns the distinct keys that the given profiles use.
 func KeysOf(profiles []signer.Profile) (keys []JWTKey) {
 	for _, profile := range profiles {
 		i := slices.IndexFunc(keys, func(k JWTKey) bool { return k.Name == profile.Key })
@@ -48,7 +50,8 @@ func KeysOf(profiles []signer.Profile) (keys []JWTKey) {
 	return keys
 }
 
-// SigningKeys returns the keys that the issuer signs with: c.Rings, then c.JWTs.
+// SigningKeys returns the keys that the issuer signs with: those in c.Rings, followed by
+// those in c.JWTs.
 func (c *Config) SigningKeys() []vaultkeys.RingConfig {
 	all := slices.Clone(c.Rings)
 	for _, k := range c.JWTs {
@@ -57,15 +60,17 @@ func (c *Config) SigningKeys() []vaultkeys.RingConfig {
 	return all
 }
 
-// printPublicKeys prints the public keys of c.JWTs for the third parties that need them,
-// and the import commands for keys that have not been imported yet.
+// printPublicKeys prints the public keys of c.JWTs, so that they can be passed to the third
+// parties that need them. For a key that has not been imported yet, it prints the import
+// commands instead.
 func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 	paths := transit.Paths{Mount: c.Mount}
 	for i := range c.JWTs {
 		k := &c.JWTs[i]
 		read, err := vaultkeys.ReadRing(ctx, c.vault, paths, &k.RingConfig, time.Now)
 		if errors.Is(err, vaultapi.ErrNotFound) {
-			// A generated key can be missing only in a dry run.
+			// There is nothing to print for a key that Run creates itself. Such a key can
+			// be missing only in a dry run.
 			if k.Imported {
 				r.line("\n%s", k.importCommands(paths))
 			}
@@ -75,18 +80,19 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 			return fmt.Errorf("reading the public key of %s: %w", k.Name, err)
 		}
 
-		// Include newer versions, which the third party must know before a profile switches.
+		// Also print versions that are newer than those in use, because the third party
+		// must have a version's public key before a profile switches to it.
 		oldestUsed := slices.Min(slices.Collect(maps.Keys(k.KIDs)))
 		for _, v := range read.ListedVersions {
 			if v.Version < oldestUsed {
 				continue
 			}
 			der, _ := x509.MarshalPKIXPublicKey(v.Public) // cannot fail for a parsed key
-			r.line("\nThe public key of %s, version %d, for the service that verifies its JWTs:\n\n%s", paths.Key(k.Name), v.Version,
+			r.line("\nThis is the public key of %s, version %d. Give it to the service that verifies JWTs signed with this key:\n\n%s", paths.Key(k.Name), v.Version,
 				pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 			kids, used := k.KIDs[v.Version]
 			if !used {
-				kids = []string{""} // no profile has assigned a kid
+				kids = []string{""} // no profile uses this version, so it has no kid
 			}
 			for _, kid := range kids {
 				v.KID = kid
@@ -98,8 +104,9 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 }
 
 // importCommands returns the commands that import a private key from a PEM file. Vault
-// expects base64-encoded PKCS#8 DER, and some keys (e.g. GitHub's) are PKCS#1, so openssl
-// converts it first (https://developer.hashicorp.com/vault/docs/commands/transit/import).
+// expects base64-encoded PKCS#8 DER, but some keys (such as GitHub's) are in PKCS#1 format,
+// so the commands first convert the key with openssl
+// (https://developer.hashicorp.com/vault/docs/commands/transit/import).
 func (k *JWTKey) importCommands(paths transit.Paths) string {
 	return fmt.Sprintf("# Import the private key for %[1]s, and then destroy the file:\n"+
 		"openssl pkcs8 -topk8 -nocrypt -outform DER -in PRIVATE-KEY.pem | base64 | vault transit import %[1]s @/dev/stdin type=%[2]s",

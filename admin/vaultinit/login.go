@@ -13,7 +13,7 @@ import (
 	"signet/internal/transitname"
 )
 
-// The auth methods for which [Run] can create roles.
+// These are the auth methods for which [Run] can create roles.
 const (
 	AppRole    = "approle"
 	Kubernetes = "kubernetes"
@@ -27,17 +27,21 @@ type Login struct {
 	Method string
 	// Mount is the auth method's path. It defaults to Method.
 	Mount string
-	// RoleName is the configured role, or empty for the role that [Run] creates.
+	// RoleName is the name of the configured role. It is empty if the identity uses the
+	// role that [Run] creates.
 	RoleName string
-	// Bound is the workload allowed to use the role: a Kubernetes service account
-	// (NAMESPACE/NAME), a JWT subject or a PEM client certificate. It is required for a new
-	// role; if it is empty, an existing role keeps its binding. AppRole does not use it.
+	// Bound identifies the workload that is allowed to use the role: a Kubernetes service
+	// account (NAMESPACE/NAME), a JWT subject or a PEM client certificate. It is required
+	// for a new role. If it is empty, an existing role keeps its binding. AppRole does not
+	// use this field.
 	Bound string
-	// BoundInferred indicates that Bound is a certificate from the configuration rather
-	// than the operator's choice, so an existing role keeps its own certificate.
+	// BoundInferred indicates that Bound holds a certificate that was taken from the
+	// configuration rather than specified by the operator. In that case, an existing role
+	// keeps the certificate that it already has.
 	BoundInferred bool
-	// Audience is the required audience of the workload's token (Kubernetes, JWT). If it is
-	// empty, an existing role keeps its audience and a new role has none.
+	// Audience is the audience that the workload's token must have. It applies to the
+	// Kubernetes and JWT methods. If it is empty, an existing role keeps its audience, and
+	// a new role is created without one.
 	Audience string
 	// RoleIDFile and SecretIDFile are the configured AppRole credential files, if any.
 	RoleIDFile, SecretIDFile string
@@ -48,7 +52,7 @@ func (l *Login) setDefaults() {
 	l.Mount = cmp.Or(strings.Trim(l.Mount, "/"), l.Method)
 }
 
-// Kind returns what messages call a role of this auth method.
+// Kind returns the term that messages use for a role of this auth method.
 func (l Login) Kind() string {
 	if l.Method == AppRole {
 		return "AppRole"
@@ -77,14 +81,14 @@ func (l Login) Path() string {
 
 func (l *Login) validate() error {
 	if !transitname.Mount(l.Mount) {
-		return fmt.Errorf("auth method mount %q must be a path of letters, digits, '_', '.' and '-'", l.Mount)
+		return fmt.Errorf("auth method mount %q must be a path that consists of letters, digits, '_', '.' and '-'", l.Mount)
 	}
 	if l.Bound == "" {
 		return nil
 	}
 	switch l.Method {
 	case AppRole:
-		return errors.New("an AppRole cannot be bound to a workload: anyone with a SecretID can log in")
+		return errors.New("an AppRole cannot be bound to a workload, because anyone with a SecretID can log in")
 	case Kubernetes:
 		namespace, account, _ := strings.Cut(l.Bound, "/")
 		if namespace == "" || account == "" || strings.ContainsAny(l.Bound, "*, ") {
@@ -97,12 +101,12 @@ func (l *Login) validate() error {
 	return nil
 }
 
-// certificateFields returns the cert role fields for text, which holds a PEM client
-// certificate and optionally its CA.
+// certificateFields returns the fields of a role for the cert auth method. The text
+// argument holds a PEM client certificate and, optionally, the certificate of its CA.
 //
-// Given the CA, the role accepts any certificate from that CA with the client's name, so
-// renewals keep working. Without the CA, or without a name that Vault can check, the role
-// pins the client certificate.
+// If the CA is included, the role accepts any certificate that the CA issues for the
+// client's name, so renewed certificates keep working. If the CA is missing, or if the
+// client has no name that Vault can check, the role pins the client certificate.
 func certificateFields(text string) map[string]any {
 	role := map[string]any{"certificate": "", "allowed_common_names": []string{}, "allowed_dns_sans": []string{}, "allowed_uri_sans": []string{}}
 	client, ca, err := clientCertificate(text)
@@ -132,8 +136,9 @@ func certificateFields(text string) map[string]any {
 	return role
 }
 
-// clientCertificate returns the client certificate in text and its CA, if present. A CA
-// alone is an error, because the role would admit every client that it certifies.
+// clientCertificate returns the client certificate in text, along with the certificate of
+// its CA if that is present. It is an error for text to contain only a CA certificate,
+// because the role would then accept every client certificate that the CA issues.
 func clientCertificate(text string) (client, ca *x509.Certificate, _ error) {
 	var all []*x509.Certificate
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
@@ -147,7 +152,7 @@ func clientCertificate(text string) (client, ca *x509.Certificate, _ error) {
 	}
 	i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return !c.IsCA })
 	if i < 0 {
-		return nil, nil, fmt.Errorf("the certificate of %s is a CA certificate, so any client it certifies could log in: provide the client's certificate, with basicConstraints=CA:FALSE",
+		return nil, nil, fmt.Errorf("the certificate of %s is a CA certificate, so any client with a certificate from that CA could log in: provide the client's own certificate, which must have basicConstraints=CA:FALSE",
 			all[0].Subject)
 	}
 	client = all[i]
@@ -163,16 +168,16 @@ func certificatePEM(c *x509.Certificate) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}))
 }
 
-// An Identity is the issuer or the keeper. Auditors have none, because they use their
-// personal Vault logins.
+// An Identity describes the Vault identity of the issuer or the keeper. There is no
+// Identity for auditors, because they use their personal Vault logins.
 type Identity struct {
 	Name    string // "issuer" or "keeper"
 	Policy  string // name of both the policy and the role
 	Login   Login  // no role is created if Method is empty
-	Setting string // the configuration section for Login
+	Setting string // the configuration section that Login comes from
 
-	dir        string // where to write credentials, if anywhere
-	defaultDir string // suggested directory if neither dir nor the configuration names one
+	dir        string // directory to write credentials to; empty to skip writing them
+	defaultDir string // directory to suggest if none is requested or configured
 	flagPrefix string // prefix of the identity's `signet vault init` flags
 }
 
@@ -205,8 +210,9 @@ func (id *Identity) Flag() string {
 //     request, which halves signing throughput.
 //   - Tokens are service tokens, because batch tokens cannot be renewed or revoked.
 //   - The number of uses is unlimited, because every signature counts as a use.
-//   - Tokens last at most a day, to limit the value of a stolen one; Signet renews and logs
-//     in again in time. token_period is 0, because periodic tokens can be renewed forever.
+//   - Tokens last at most a day, which limits the value of a stolen token. Signet renews its
+//     token, and logs in again before the token expires.
+//   - token_period is 0, because periodic tokens can be renewed forever.
 func (id *Identity) role() map[string]any {
 	body := map[string]any{
 		"token_policies": []string{id.Policy}, "token_no_default_policy": true, "token_type": "service",
@@ -239,17 +245,19 @@ func list(value string) []string {
 	return []string{value}
 }
 
-// unset reports whether a field is empty, in which case an existing role keeps its value.
+// isUnset reports whether a role field is empty. An existing role keeps its current value
+// for such a field.
 func unset(field any) bool {
 	names, isList := field.([]string)
 	return field == "" || isList && len(names) == 0
 }
 
-// A Role is an auth role as [Run] creates it.
+// A Role describes a Vault auth role in the form that [Run] creates it.
 type Role struct {
 	Name, Path string
-	// Body holds the fields that Run writes. A nil value matches anything, and marks a
-	// field that the configuration leaves open, such as the workload.
+	// Body holds the fields that Run writes. A nil value marks a field that the
+	// configuration does not specify, such as the workload. Such a field matches any value
+	// when roles are compared.
 	Body map[string]any
 }
 
@@ -274,8 +282,9 @@ func Roles(cfg Config) []Role {
 	return all
 }
 
-// OtherRoles returns the roles that [Run] would create, at their default paths, for every
-// auth method except the issuer's.
+// OtherRoles returns the roles that [Run] would create for each auth method other than the
+// one that the issuer uses. It assumes that those methods are mounted at their default
+// paths.
 func OtherRoles(cfg Config) (all []Role) {
 	cfg.setDefaults()
 	for _, method := range []string{AppRole, Kubernetes, JWT, Cert} {
