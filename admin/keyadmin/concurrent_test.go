@@ -13,7 +13,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// interruptedVault calls interrupt before its nth request.
+// An interruptedVault calls its interrupt function just before its nth request.
 type interruptedVault struct {
 	transit.ReadWriter
 	n         int
@@ -37,7 +37,9 @@ func (v *interruptedVault) Write(ctx context.Context, path string, in, out any) 
 	return v.ReadWriter.Write(ctx, path, in, out)
 }
 
-// Two more runs interrupt the first at each request in turn. Version 2 must survive all three.
+// A revocation is interrupted by two more runs of the same command. The test is repeated
+// with the interruption placed before each Vault request in turn. Version 2, which replaces
+// the leaked version, must survive all three runs.
 func TestConcurrentRevokeAll(t *testing.T) {
 	t.Parallel()
 	for name, all := range map[string]keyadmin.RevokeOptions{"--all": {All: true}, "--all --rotate": {All: true, Rotate: true}} {
@@ -57,10 +59,10 @@ func TestConcurrentRevokeAll(t *testing.T) {
 				f.cfg.Vault = vault
 				_, out, err := f.revoke(all)
 				if err != nil {
-					t.Fatalf("before request %d: %v", n, err)
+					t.Fatalf("interrupted before request %d: %v", n, err)
 				}
 				if s := f.state("es"); s.Avail != 2 || s.MinDec != 2 || out.SigningVersions["es"] < 2 {
-					t.Errorf("before request %d: got ring %+v signing with %d, want version 1 deleted and 2 kept", n, s, out.SigningVersions["es"])
+					t.Errorf("interrupted before request %d: got ring %+v with signing version %d, want version 1 deleted and version 2 kept", n, s, out.SigningVersions["es"])
 				}
 				f.wantRevokedKIDs(leaked)
 				if wasInterrupted := vault.n <= 0; !wasInterrupted {
@@ -71,7 +73,8 @@ func TestConcurrentRevokeAll(t *testing.T) {
 	}
 }
 
-// The second run starts while the first waits, and each adds a version.
+// A second revocation is planned while the first is waiting for concurrent runs to finish
+// planning. Each of them then adds a version, and both new versions must survive.
 func TestConcurrentRevokeAllHS256(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256))
@@ -84,7 +87,8 @@ func TestConcurrentRevokeAllHS256(t *testing.T) {
 		secondPlan, err = second.PlanRevoke(ctx, all)
 		return err == nil
 	}
-	f.cfg.Vault = &interruptedVault{ReadWriter: f.vault, n: 5, interrupt: func() { // after two reads of two requests each
+	// Interrupt after the ring has been read twice, which takes two requests each time.
+	f.cfg.Vault = &interruptedVault{ReadWriter: f.vault, n: 5, interrupt: func() {
 		if _, err := second.Revoke(t.Context(), secondPlan); err != nil {
 			t.Error(err)
 		}
@@ -101,17 +105,17 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 	all := keyadmin.RevokeOptions{All: true}
 	for name, c := range map[string]struct {
 		algorithm signer.Algorithm
-		between   func(f *fixture) // runs after a first revocation has added version 2
+		between   func(f *fixture) // runs after the first revocation has added version 2
 		second    keyadmin.RevokeOptions
 		oldest    int
 	}{
-		"just added":              {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, all, 2},
-		"past the grace period":   {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, all, 3},
-		"selected explicitly":     {signer.ES256, func(*fixture) {}, keyadmin.RevokeOptions{All: true, Version: 2}, 3},
-		"below a regular version": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, all, 4},
-		"not marked":              {signer.ES256, func(f *fixture) { f.redis.successors = nil }, all, 3},
-		"different Vault":         {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, all, 3},
-		"no creation time":        {signer.HS256, func(*fixture) {}, all, 3},
+		"just added":                     {signer.ES256, func(f *fixture) { f.advance(9 * time.Second) }, all, 2},
+		"past the grace period":          {signer.ES256, func(f *fixture) { f.advance(10 * time.Second) }, all, 3},
+		"selected explicitly":            {signer.ES256, func(*fixture) {}, keyadmin.RevokeOptions{All: true, Version: 2}, 3},
+		"followed by a regular rotation": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, all, 4},
+		"not marked as a successor":      {signer.ES256, func(f *fixture) { f.redis.successors = nil }, all, 3},
+		"different Vault":                {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, all, 3},
+		"no creation time":               {signer.HS256, func(*fixture) {}, all, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -127,13 +131,15 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 			f.wantState("hs", state{Latest: c.oldest, MinDec: c.oldest, MinEnc: c.oldest, Avail: c.oldest})
 			reported := slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.Contains(note, "version 2 is kept") })
 			if kept := c.oldest == 2; reported != kept {
-				t.Errorf("version 2 kept: %t, but the notes are %q", kept, plan.Notes)
+				t.Errorf("want a note that version 2 is kept: %t; got notes %q", kept, plan.Notes)
 			}
 		})
 	}
 }
 
-// A concurrent run has rotated, and marks its successor a moment later.
+// A concurrent revocation has already rotated the ring, but marks the new version as its
+// successor only a moment later. This revocation must wait for the mark and keep that
+// version.
 func TestRevokeAllWaitsForSuccessorMark(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

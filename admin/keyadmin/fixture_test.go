@@ -32,8 +32,9 @@ const (
 
 	// retireWait is the time from a version's deactivation until its last tokens have expired.
 	retireWait = maxTTL + margin
-	// recordDelay is added to recorded deactivation times. Vault's Date header is truncated to
-	// whole seconds, so a version could otherwise retire too early.
+	// recordDelay is added to deactivation times when they are recorded. Vault's Date
+	// header is truncated to whole seconds, so a version could otherwise be retired too
+	// early.
 	recordDelay = time.Second
 )
 
@@ -42,6 +43,7 @@ var policy = lifecycle.Policy{
 	RefreshInterval: interval, ClockSkew: skew,
 }
 
+// redis is an in-memory fake of all the Redis stores that an Operator uses.
 type redis struct {
 	vaultkeys.KIDStore // nil; an Operator calls only the methods below
 
@@ -53,7 +55,8 @@ type redis struct {
 	uses          map[string]redisstate.KIDUse
 	successors    []string // e.g. "es 2"
 
-	// Keyed like "hs 1" for an HS256 version, and "es:retired 2" for a min_decryption_version.
+	// firstSeen has keys such as "hs 1" for an HS256 version, and "es:retired 2" for a
+	// value of min_decryption_version.
 	firstSeen map[string]time.Time
 }
 
@@ -130,18 +133,18 @@ func (r *redis) Read(_ context.Context, kids ...string) (map[string]redisstate.K
 	return out, r.err
 }
 
-// A fixture is a fake Vault and Redis. Like Signet's policies, the Vault accepts only string
-// parameters.
+// A fixture holds a fake Vault and a fake Redis. The fake Vault accepts only string
+// parameters, as a real Vault does under Signet's policies.
 type fixture struct {
 	t       *testing.T
 	now     time.Time
-	mu      sync.Mutex // guards now against Vault's background reads
+	mu      sync.Mutex // guards now, which the fake Vault reads in the background
 	vault   *vaulttest.Fake
 	redis   *redis
 	retired vaulttest.Retirements
 	log     *logtest.Buffer
 	cfg     keyadmin.Config
-	steps   []keyadmin.Step // writes of the last plan
+	steps   []keyadmin.Step // writes performed by the most recent plan
 }
 
 func ringOf(name string, alg signer.Algorithm) vaultkeys.RingConfig {
@@ -150,7 +153,7 @@ func ringOf(name string, alg signer.Algorithm) vaultkeys.RingConfig {
 
 var errDown = errors.New("redis is down")
 
-// newFixture returns a fixture in which each ring has a single, hour-old version.
+// newFixture returns a fixture in which each ring has a single version that is an hour old.
 func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 	t.Helper()
 	if len(rings) == 0 {
@@ -277,7 +280,8 @@ func (f *fixture) wantRevokedKIDs(kids ...string) {
 	}
 }
 
-// failRequest fails the nth request. With responseLost, Vault still applies it.
+// failRequest returns a Vault connection whose nth request fails with err. If responseLost
+// is true, Vault still applies that request.
 func (f *fixture) failRequest(n int, responseLost bool, err error) *vaulttest.FailingConn {
 	return &vaulttest.FailingConn{Conn: f.vault, N: n, DropResponse: responseLost, Fail: func() error { return err }}
 }

@@ -9,8 +9,8 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// Over six rotations, the listing must match the status page, which uses
-// [lifecycle.RingState.Forecast].
+// The times in the listing must match those on the status page, which uses
+// [lifecycle.RingState.Forecast]. The test compares them over the course of six rotations.
 func TestListAgreesWithStatus(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -49,11 +49,12 @@ func TestListAgreesWithStatus(t *testing.T) {
 				if times.listed.IsZero() { // the listing gives a reason instead
 					continue
 				}
-				// Forecast assumes that steps run when due, but this test runs them up to a minute
-				// late, and Redis records deactivations recordDelay late.
+				// Forecast assumes that each step runs as soon as it is due. However, this
+				// test runs steps up to a minute late, and recordDelay is added to the
+				// deactivation times in Redis.
 				const tolerance = time.Minute + recordDelay
 				if times.listed.Sub(times.forecast).Abs() > tolerance {
-					t.Errorf("at %v, version %d, %s: listed %v, forecast %v", f.now, v.Version, entry, times.listed, times.forecast)
+					t.Errorf("at %v, version %d, %s: listing has %v, forecast has %v", f.now, v.Version, entry, times.listed, times.forecast)
 				}
 			}
 		}

@@ -9,18 +9,19 @@ import (
 	"signet/signer"
 )
 
-// Vault cannot supply the kid of version 1, and the record in Redis is forged to hold the kid of
-// an uncompromised key. That kid must not be revoked, and the plan must say so.
+// Vault cannot supply the kid of version 1, and the record in Redis has been forged to hold
+// the kid of an uncompromised key. That kid must not be revoked, and the plan must include
+// a note about it.
 //
-// In the last case the operator revokes that other key by kid, and the forged record must not
-// drag ring hs into the revocation.
+// In the last case, the operator deliberately revokes that other key by its kid. The forged
+// record must not cause the "hs" ring to be included in the revocation.
 func TestRevokeWithForgedKID(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		ring     string
 		prepare  func(f *fixture)
-		suspects func(f *fixture) keyadmin.RevokeOptions // defaults to version 1 of ring
-		revoked  func(f *fixture) []string               // the resulting revocation list; defaults to empty
+		suspects func(f *fixture) keyadmin.RevokeOptions // defaults to version 1 of the case's ring
+		revoked  func(f *fixture) []string               // the expected revocation list; defaults to empty
 	}{
 		"live version of the same ring": {
 			ring: "es",
@@ -91,14 +92,15 @@ func TestRevokeWithForgedKID(t *testing.T) {
 			f.wantState(c.ring, state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 			f.wantRevokedKIDs(want...)
 			if notes := strings.Join(p.Notes, "\n"); want == nil && !strings.Contains(notes, "NOT REVOKED") {
-				t.Errorf("got notes %s, want one about the forged kid", notes)
+				t.Errorf("got notes %s, want a note about the forged kid", notes)
 			}
 		})
 	}
 }
 
-// The forged record for hs holds the kid of a version of hs2, which Vault cannot derive either.
-// That version is not suspect, so its kid must not be revoked.
+// The record for the "hs" ring is forged to hold the kid of a version in the "hs2" ring.
+// Vault cannot derive the kid of either version. The "hs2" version was not selected for
+// revocation, so its kid must not be revoked.
 func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256), ringOf("hs2", signer.HS256))
@@ -117,8 +119,9 @@ func TestRevokeAllIgnoresOtherRings(t *testing.T) {
 	f.wantRevokedKIDs()
 }
 
-// A kid known only from Redis could belong to an unreadable ring, so it must not be revoked until
-// all rings are readable. The steps in Vault must not wait for that.
+// A kid that is known only from Redis could belong to an unreadable ring, so it must not be
+// revoked until all rings are readable. The steps in Vault must still be performed
+// immediately.
 func TestRevokeRecordedKIDWithUnreadableRing(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("es", signer.ES256), ringOf("other", signer.EdDSA))
@@ -141,8 +144,8 @@ func TestRevokeRecordedKIDWithUnreadableRing(t *testing.T) {
 	f.wantRevokedKIDs(kid)
 }
 
-// Vault reused version 1: Redis has a revocation of the earlier key and a record of the current
-// one. Both kids must be revoked.
+// Vault has reused version number 1, so Redis holds both a revocation of the earlier key
+// and the recorded kid of the current key. Both kids must be revoked.
 func TestRevokeReusedNumber(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -161,7 +164,7 @@ func TestRevokeReusedNumber(t *testing.T) {
 		"kid " + unknownKID + " of version 1 is from an earlier revocation in Redis, not from Vault",
 	} {
 		if !strings.Contains(notes, want) {
-			t.Errorf("the notes lack %q:\n%s", want, notes)
+			t.Errorf("the notes do not contain %q:\n%s", want, notes)
 		}
 	}
 }

@@ -10,9 +10,10 @@ import (
 	"signet/signer"
 )
 
-// The wait before retiring version 1 starts at its deactivation, which only Redis records. A
-// forged time that predates version 2 must be clamped to version 2's creation. The wait is still
-// too short, unavoidably, because Vault does not report the real time.
+// The wait before version 1 can be retired starts at its deactivation time, which is
+// recorded only in Redis. A forged time that predates version 2 must be clamped to version
+// 2's creation time. The resulting wait is still too short, but that is unavoidable because
+// Vault does not report the real deactivation time.
 func TestRetireWithForgedDeactivation(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -23,17 +24,19 @@ func TestRetireWithForgedDeactivation(t *testing.T) {
 	f.forgeDeactivation("es", 2, f.now.Add(-24*time.Hour))
 
 	p := f.planRetire(keyadmin.RetireOptions{})
-	f.wantBlockers(p, "live tokens of version 1 would be invalidated: the last one expires at "+created.Add(retireWait).Format("2006-01-02 15:04:05"))
+	f.wantBlockers(p, "live tokens signed by version 1 would be invalidated: the last one expires at "+created.Add(retireWait).Format("2006-01-02 15:04:05"))
 	if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, "before version 2 was created") {
-		t.Errorf("got notes %s, want one about the implausible time", notes)
+		t.Errorf("got notes %s, want a note about the implausible time", notes)
 	}
 
-	f.advance(retireWait - delay) // retireWait after version 2's creation, but not after the deactivation
+	// Advance until retireWait has passed since version 2's creation, but not yet since the
+	// real deactivation.
+	f.advance(retireWait - delay)
 	f.wantNoBlockers(f.planRetire(keyadmin.RetireOptions{}))
 }
 
-// The wait before a trim starts at the retirement. A forged time that predates version 2 must be
-// clamped to version 2's creation.
+// The wait before a version can be trimmed starts at its retirement time. A forged time
+// that predates version 2 must be clamped to version 2's creation time.
 func TestTrimWithForgedRetirement(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -44,15 +47,16 @@ func TestTrimWithForgedRetirement(t *testing.T) {
 	f.forgeRetirement("es", 2, f.now.Add(-24*time.Hour))
 
 	p := f.planTrim()
-	f.wantBlockers(p, "version 1: first seen retired at "+created.Format("2006-01-02 15:04:05"))
+	f.wantBlockers(p, "the retirement of version 1 was first observed at "+created.Format("2006-01-02 15:04:05"))
 	if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, "before version 2 was created") {
-		t.Errorf("got notes %s, want one about the implausible time", notes)
+		t.Errorf("got notes %s, want a note about the implausible time", notes)
 	}
 }
 
-// Only RevokeOptions.Above may indicate that an earlier run has rotated, because the revocation
-// list can be forged. Here a forged entry makes version 3 look like the successor of version 2,
-// but Rotate must still add version 4.
+// The revocation list can be forged, so only RevokeOptions.Above is accepted as evidence
+// that an earlier run has already rotated the ring. Here, a forged entry makes it look as
+// if version 3 was added to replace version 2. With Rotate set, the revocation must still
+// add version 4.
 func TestRotateWithForgedRevocation(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -64,7 +68,8 @@ func TestRotateWithForgedRevocation(t *testing.T) {
 	wantSigningVersion(t, out, "es", 4)
 }
 
-// Times from Redis that predate Vault or are more than a year ahead must be listed as unknown.
+// Times from Redis that predate Vault's first release or are more than a year in the future
+// must be listed as unknown.
 func TestTimesOutOfRange(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("es", signer.ES256), ringOf("hs", signer.HS256))

@@ -1,13 +1,14 @@
 // Package keyadmin implements the operator's key ring commands: list, rotate, retire, trim
-// and emergency revocation. Each command first builds a plan, which can be displayed, and
-// then applies it.
+// and emergency revocation. Each command that changes a ring first builds a plan, which can
+// be displayed, and then applies it.
 //
-// Rings are not locked: keepers, other operators and Vault's auto-rotation may act between
-// any two requests. A ring is therefore reread before each write, and polled afterward until
-// the write is visible. Writes only add a version or raise one of the key's minimum versions,
-// so an interrupted command can be rerun to perform the remaining steps.
+// Rings are not locked, so keepers, other operators and Vault's auto-rotation may change a
+// ring between any two requests. A ring is therefore reread before each write, and polled
+// afterward until the write is visible. A write only ever adds a version or raises one of
+// the key's minimum versions, so an interrupted command can be rerun to perform the
+// remaining steps.
 //
-// Unlike a keeper, an Operator never acts on its own or waits for a step to become due.
+// Unlike a keeper, an Operator never initiates a change or waits for a step to become due.
 package keyadmin
 
 import (
@@ -33,44 +34,48 @@ import (
 type Config struct {
 	Vault       transit.ReadWriter     // required
 	Mount       string                 // defaults to transit
-	Rings       []vaultkeys.RingConfig // with complete policies; required
+	Rings       []vaultkeys.RingConfig // required; each policy must be complete
 	RevokedKIDs []string               // kids that the configuration revokes, in addition to those in Redis
-	// Shared, Revoked and Uses access Redis, and are required. If Redis is unavailable, the
-	// steps that depend on it must be forced, but a revocation proceeds regardless.
+	// Shared, Revoked and Uses provide access to Redis. All three are required. If Redis is
+	// unavailable, steps that depend on it run only if they are forced. Revocations are the
+	// exception: they proceed without Redis.
 	Shared  vaultkeys.Shared
 	Revoked RevokedList
 	Uses    KIDUses
-	// OtherVault indicates that the Vault field may refer to a different Vault than the
-	// replicas use. The Operator then neither reads nor writes the timestamps in Shared,
-	// because they describe the replicas' keys. A revocation still writes the revocation list.
+	// OtherVault indicates that the Vault field may refer to a different Vault from the one
+	// that the replicas use. The Operator then neither reads nor writes the timestamps in
+	// Shared, because they describe the replicas' keys. A revocation still updates the
+	// revocation list.
 	OtherVault bool
 	// RevokeAtOtherSites, if set, adds kids to the revocation lists of other sites that share
 	// this Vault but have their own Redis.
 	RevokeAtOtherSites func(ctx context.Context, kids []string) error
-	// Timeout bounds the revocation of one ring or, for other commands, the wait for each
-	// write to become visible. It defaults to one minute.
+	// Timeout limits how long the revocation of one ring may take. For other commands, it
+	// limits the wait for each write to become visible. It defaults to one minute.
 	Timeout time.Duration
 	// Pause waits between reads and returns false if ctx is done. It defaults to a real sleep.
 	Pause   func(ctx context.Context, d time.Duration) bool
-	Now     func() time.Time   // used only if Vault sends no Date; defaults to time.Now
+	Now     func() time.Time   // used only if Vault sends no Date header; defaults to time.Now
 	OnWrite func(Step)         // called after each write; required
 	Emit    func(audit.Record) // optional; receives a record for each HS256 kid derivation
-	// Logger logs each write and the public keys that it removes. It is required.
+	// Logger is used to log each write and any public keys that the write removes. It is
+	// required.
 	Logger *slog.Logger
 }
 
 var (
-	// ErrInvalidArgument indicates arguments that conflict or name something nonexistent.
+	// ErrInvalidArgument indicates that arguments conflict or refer to something that does
+	// not exist.
 	ErrInvalidArgument = errors.New("invalid argument")
-	// ErrRejected indicates an unsafe operation, such as applying a blocked plan without
-	// forcing it.
+	// ErrRejected indicates that an operation was rejected as unsafe, for example because
+	// the plan is blocked and was not forced.
 	ErrRejected = errors.New("rejected")
 	// ErrChanged indicates that a keeper or another operator changed the ring after planning.
 	ErrChanged = errors.New("the ring changed after planning; run the command again to review the new plan")
 	// ErrNoToken indicates that no request was sent because there is no Vault token.
 	ErrNoToken = errors.New("no Vault token")
-	// ErrTimeout indicates that the writes did not become visible in time, because the Vault
-	// node lags or someone keeps reverting them.
+	// ErrTimeout indicates that the writes did not become visible in time, because the
+	// Vault node is lagging or someone keeps reverting them.
 	ErrTimeout = errors.New("timed out")
 )
 
@@ -81,7 +86,7 @@ type Operator struct {
 	deriver transit.Deriver
 }
 
-// New returns an Operator without sending any requests.
+// New returns an Operator. It does not send any requests.
 func New(cfg Config) *Operator {
 	cfg.Timeout = cmp.Or(cfg.Timeout, time.Minute)
 	if cfg.Pause == nil {
@@ -128,8 +133,9 @@ func (o *Operator) ring(name string) (*vaultkeys.RingConfig, error) {
 	return nil, fmt.Errorf("%w: unknown ring %q; the configured rings are %q", ErrInvalidArgument, name, names)
 }
 
-// otherVault replaces the timestamp stores if [Config.OtherVault] is set. It fails every
-// operation, because the timestamps in Redis describe the versions in the replicas' Vault.
+// otherVault replaces the timestamp stores if [Config.OtherVault] is set. Every operation
+// fails, because the timestamps in Redis describe key versions in the Vault that the
+// replicas use.
 type otherVault struct{}
 
 var errOtherVault = errors.New("the timestamps in Redis belong to a different Vault")
@@ -144,20 +150,21 @@ func (otherVault) FirstSeen(context.Context, string, int, time.Time) (time.Time,
 	return time.Time{}, errOtherVault
 }
 
-// RevokedList is the revocation list in Redis. Replicas reject tokens with a listed kid,
-// regardless of Vault's state.
+// RevocationList is the list of revoked kids in Redis. Replicas reject any token whose kid
+// is on the list, regardless of Vault's state.
 type RevokedList interface {
 	List(ctx context.Context) (map[string]redisstate.Revocation, error)
 	// Revoke adds kid to the list. An existing entry is left unchanged.
 	Revoke(ctx context.Context, kid string, entry redisstate.Revocation) error
-	// MarkSuccessor records for one minute that a revocation added the given version.
+	// MarkSuccessor records that a revocation added the given version to replace the
+	// revoked ones. The mark expires after one minute.
 	MarkSuccessor(ctx context.Context, ring string, version int) error
 	IsSuccessor(ctx context.Context, ring string, version int) (bool, error)
 }
 
-// KIDUses reads per-kid usage counters from Redis.
+// KIDUsageReader reads per-kid usage counters from Redis.
 type KIDUses interface {
-	// Read returns the counters by kid, omitting kids that were never counted.
+	// Read returns the counters, keyed by kid. It omits kids that have no recorded usage.
 	Read(ctx context.Context, kids ...string) (map[string]redisstate.KIDUse, error)
 }
 
@@ -194,15 +201,17 @@ func parameterText(parameters map[string]string) string {
 	return strings.Join(pairs, " ")
 }
 
-// logPublicKeys logs the keys, so that old signatures can be verified even after a trim.
+// logPublicKeys logs the public keys of the given versions, so that old signatures can
+// still be verified after the versions are trimmed.
 func (o *Operator) logPublicKeys(ring string, versions []vaultkeys.KeyVersion) {
 	for _, v := range versions {
 		o.cfg.Logger.Info("keys: removing version", "ring", ring, "version", v.Version, "kid", v.KID, "created", v.CreatedAt, "public_key", v.PublicKey)
 	}
 }
 
-// isRetryable reports whether a failed request may succeed on retry: Vault was unavailable,
-// or returned 400 because a keeper or operator had just changed the ring.
+// isRetryable reports whether a failed request may succeed on retry. That is the case if
+// Vault was unavailable, or if it returned 400 because a keeper or another operator had
+// just changed the ring.
 func isRetryable(err error) bool {
 	return errors.Is(err, vaultapi.ErrUnavailable) || errors.Is(err, vaultapi.ErrBadRequest)
 }

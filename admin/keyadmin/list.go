@@ -14,8 +14,8 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// List reads the named ring, or all rings if the name is empty. If some rings are unreadable,
-// it returns the others along with the joined errors.
+// List describes the named ring, or all rings if the name is empty. If some rings cannot be
+// read, it returns a listing of the remaining rings along with the joined errors.
 func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 	rings := o.cfg.Rings
 	if ring != "" {
@@ -36,7 +36,7 @@ func (o *Operator) List(ctx context.Context, ring string) (*Listing, error) {
 		}
 		states = append(states, state)
 		out.Rings = append(out.Rings, o.ringListing(ctx, state))
-		out.Notes.addAll(state.notes) // after ringListing, which adds notes
+		out.Notes.addAll(state.notes) // must follow ringListing, which adds notes
 	}
 	revoked := o.readRevoked(ctx, &out.Notes)
 	for _, kid := range revoked.with(nil) {
@@ -64,7 +64,8 @@ func (o *Operator) ringListing(ctx context.Context, state *ringState) RingListin
 	return out
 }
 
-// versionListing returns the row for v. uses is nil if the counters are unknown.
+// versionListing returns the row for v. The uses map is nil if the usage counters are
+// unavailable.
 func versionListing(state *ringState, v *vaultkeys.KeyVersion, uses map[string]redisstate.KIDUse) VersionListing {
 	row := VersionListing{
 		Version: v.Version, KID: v.KID, State: state.versionState(v), CreatedAt: Timestamp{v.CreatedAt}, PublicKey: v.JWK(),
@@ -151,8 +152,8 @@ func (r *revokedList) entry(kid string, states []*ringState) RevokedKID {
 type Listing struct {
 	Rings   []RingListing `json:"rings"`
 	Revoked []RevokedKID  `json:"revoked"`
-	// Complete indicates that all configured rings were read. Otherwise a revoked kid may
-	// still exist in an unread ring.
+	// Complete indicates that all configured rings were read. If it is false, the key for a
+	// revoked kid may still exist in a ring that was not read.
 	Complete bool  `json:"-"`
 	Notes    Notes `json:"notes"`
 }
@@ -172,12 +173,12 @@ type VersionListing struct {
 	Version       int                `json:"version"`
 	KID           string             `json:"kid,omitempty"`
 	State         lifecycle.State    `json:"state"`
-	CreatedAt     Timestamp          `json:"created_at"` // for HS256, when the version was first seen
+	CreatedAt     Timestamp          `json:"created_at"` // for HS256, the time when the version was first seen
 	SignsFrom     Estimate           `json:"signs_from"`
 	SignsUntil    Estimate           `json:"signs_until"`
 	RetiresAt     Estimate           `json:"retires_at"`
 	Age           *Seconds           `json:"age_seconds"`
-	ExceededLimit lifecycle.AgeLimit `json:"over,omitempty"` // only for a current or future signing version
+	ExceededLimit lifecycle.AgeLimit `json:"over,omitempty"` // set only if the version signs or will sign
 	Usage         *Usage             `json:"use"`
 	PublicKey     json.RawMessage    `json:"public_key,omitempty"` // a JWK; empty for HS256
 }
@@ -228,10 +229,11 @@ type RevokedKID struct {
 	Version int       `json:"version,omitempty"`
 	At      Timestamp `json:"at"`
 	Lists   []string  `json:"lists"` // config, redis or both
-	// ListedBy is the ring in which Vault still lists the key, if any. The revocation should
-	// have deleted the key, so replicas raise an alarm.
+	// ListedBy is the ring in which Vault still lists the key, if any. The revocation
+	// should have deleted the key, so replicas raise an alarm if it is still listed.
 	ListedBy string `json:"still_listed_by,omitempty"`
-	// Untrimmed indicates that Vault still stores the unlisted version, so lowering
-	// min_decryption_version would make it verify again.
+	// Untrimmed indicates that Vault still stores the version even though it no longer
+	// lists it. Lowering min_decryption_version would make the version usable for
+	// verification again.
 	Untrimmed bool `json:"-"`
 }

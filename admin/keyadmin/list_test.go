@@ -27,7 +27,8 @@ func findVersion(t *testing.T, listing *keyadmin.Listing, ring string, number in
 	return keyadmin.VersionListing{}
 }
 
-// wantVersion is an expected row. A zero time must be listed with a reason instead.
+// wantVersion is the expected row for a version. Wherever a time is zero, the listing must
+// give a reason instead.
 type wantVersion struct {
 	state                            lifecycle.State
 	signsFrom, signsUntil, retiresAt keyadmin.Estimate
@@ -68,7 +69,7 @@ func TestListAcrossLifecycle(t *testing.T) {
 	f.advance(-time.Minute)
 	f.wantListed(1, wantVersion{state: lifecycle.Active, signsFrom: at(firstCreated), signsUntil: planned(firstCreated.Add(period + delay))})
 
-	// The rotation is overdue, so it is unknown when version 1 stops signing.
+	// The rotation is overdue, so there is no way to tell when version 1 will stop signing.
 	f.advance(time.Minute)
 	f.wantListed(1, wantVersion{state: lifecycle.Active, signsFrom: at(firstCreated)})
 
@@ -79,19 +80,20 @@ func TestListAcrossLifecycle(t *testing.T) {
 	thirdSigns := secondCreated.Add(period + delay)
 	f.advance(time.Minute)
 	f.wantListed(2, wantVersion{state: lifecycle.Published, signsFrom: at(secondSigns), signsUntil: planned(thirdSigns)})
-	deactivationDue := secondSigns.Add(interval + skew) // by then every replica signs with version 2
+	deactivationDue := secondSigns.Add(interval + skew) // by then, every replica signs with version 2
 	f.wantListed(1, wantVersion{
 		state: lifecycle.Active, signsFrom: at(firstCreated), signsUntil: at(secondSigns), retiresAt: planned(deactivationDue.Add(retireWait)),
 	})
 
-	// Version 2 signs. Deactivation is overdue, so version 1's wait starts now at the earliest.
+	// Version 2 is now signing. Version 1's deactivation is overdue, so the wait before its
+	// retirement can start no earlier than now.
 	f.advance(delay)
 	f.wantListed(2, wantVersion{state: lifecycle.Active, signsFrom: at(secondSigns), signsUntil: planned(thirdSigns)})
 	f.wantListed(1, wantVersion{
 		state: lifecycle.Retiring, signsFrom: at(firstCreated), signsUntil: at(secondSigns), retiresAt: planned(f.now.Add(retireWait)),
 	})
 
-	// Deactivation fixes the retirement time.
+	// Once version 1 is deactivated, its retirement time no longer changes.
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	deactivated := f.now.Add(recordDelay)
 	retiring := wantVersion{state: lifecycle.Retiring, signsFrom: at(firstCreated), signsUntil: at(secondSigns), retiresAt: at(deactivated.Add(retireWait))}
@@ -99,7 +101,7 @@ func TestListAcrossLifecycle(t *testing.T) {
 	f.advance(time.Hour)
 	f.wantListed(1, retiring)
 
-	// Retire, then trim.
+	// Retire version 1, then trim it.
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
 	if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Retired || v.KID != "" || !v.SignsFrom.At.IsZero() {
 		t.Errorf("got %+v, want version 1 retired, without a kid or times", v)
@@ -118,7 +120,7 @@ func (f *fixture) trim(minAvailable int) {
 	}
 }
 
-// A ring's only version signs from its creation.
+// A ring's only version starts signing as soon as it is created.
 func TestListFirstVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -132,8 +134,9 @@ func TestListFirstVersion(t *testing.T) {
 	}
 }
 
-// A version promoted by min_encryption_version before its publish_delay signs from that moment,
-// even in later listings.
+// Raising min_encryption_version can make a version start signing before its publish_delay
+// has elapsed. Listings must report that moment as the version's activation time, even
+// after the delay has passed.
 func TestListPromotedVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -148,7 +151,8 @@ func TestListPromotedVersion(t *testing.T) {
 	}
 }
 
-// The first limit is the rotation period plus a keeper interval and 10 minutes of slack.
+// The listing flags a signing version that exceeds an age limit. The lower of the two
+// limits is the rotation period plus one keeper interval and 10 minutes of slack.
 func TestListAges(t *testing.T) {
 	t.Parallel()
 	const rotationLimit = period + interval + 10*time.Minute
@@ -179,7 +183,8 @@ func TestListAges(t *testing.T) {
 	}
 }
 
-// While its successor is published, the signing version is normally older than the rotation period.
+// While the next version is published but not yet signing, it is normal for the signing
+// version to be older than the rotation period. The listing must not flag it.
 func TestListHealthyRotation(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t) // version 1 is one rotation period old
@@ -188,21 +193,22 @@ func TestListHealthyRotation(t *testing.T) {
 	if v := findVersion(t, f.list(), "es", 1); v.State != lifecycle.Active || v.ExceededLimit != lifecycle.NoLimit {
 		t.Errorf("got %+v, want version 1 active with no limit exceeded", v)
 	}
-	f.advance(20 * time.Minute) // version 2 signs, and version 1 is due for deactivation
+	f.advance(20 * time.Minute) // version 2 is now signing, and version 1 is due for deactivation
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	if v := findVersion(t, f.list(), "es", 2); v.State != lifecycle.Active || v.ExceededLimit != lifecycle.NoLimit {
 		t.Errorf("got %+v, want version 2 active with no limit exceeded", v)
 	}
 }
 
-// Version 3 must be active before its publish_delay, because no other version can sign.
+// Versions 1 and 2 are revoked. Because no other version can sign, version 3 must be active
+// even though its publish_delay has not elapsed.
 func TestListRevoked(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	two, one := f.kid("es", 2), f.kid("es", 1)
 	f.cfg.RevokedKIDs = []string{one, unknownKID}
 	f.redis.revoked[two] = redisstate.Revocation{Ring: "es", Version: 2, At: f.now}
-	f.redis.revoked[unknownKID] = redisstate.Revocation{Ring: "\x1b[31mfrom another program"} // an unconfigured ring
+	f.redis.revoked[unknownKID] = redisstate.Revocation{Ring: "\x1b[31mfrom another program"} // not a configured ring
 	listing := f.list()
 	for number, want := range map[int]lifecycle.State{1: lifecycle.Revoked, 2: lifecycle.Revoked, 3: lifecycle.Active} {
 		if v := findVersion(t, listing, "es", number); v.State != want {
@@ -221,14 +227,15 @@ func TestListRevoked(t *testing.T) {
 		delete(want, r.KID)
 	}
 	if len(want) > 0 || len(listing.Revoked) != 3 {
-		t.Errorf("the revocation list lacks %v: %+v", want, listing.Revoked)
+		t.Errorf("the revocation list is missing %v: %+v", want, listing.Revoked)
 	}
-	if newest := listing.Revoked[len(listing.Revoked)-1]; newest.KID != two { // only this entry has a time
-		t.Errorf("got last entry %+v, want that of version 2", newest)
+	if newest := listing.Revoked[len(listing.Revoked)-1]; newest.KID != two { // only this entry has a timestamp
+		t.Errorf("got last entry %+v, want the entry for version 2", newest)
 	}
 }
 
-// Vault has no creation times for HS256 versions, so first-seen times are listed instead.
+// Vault does not report creation times for HS256 versions, so the listing shows the time at
+// which each version was first seen instead.
 func TestListSymmetric(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256))
@@ -240,7 +247,7 @@ func TestListSymmetric(t *testing.T) {
 		t.Errorf("got %+v, want a retiring version with its kid and no public key", v)
 	}
 	if !v.CreatedAt.Equal(first) || !v.SignsUntil.At.Equal(f.now) {
-		t.Errorf("want created at %v and signing until %v, got %+v", first, f.now, v)
+		t.Errorf("want a version that was created at %v and signs until %v, got %+v", first, f.now, v)
 	}
 	if v := findVersion(t, listing, "hs", 2); v.State != lifecycle.Active || !v.SignsFrom.At.Equal(f.now) {
 		t.Errorf("got %+v, want version 2 active since creation", v)
@@ -252,7 +259,8 @@ func TestListSymmetric(t *testing.T) {
 	}
 }
 
-// Values that only Redis has must be omitted, with the reason in the row or a note.
+// Values that are stored only in Redis must be omitted, and either the row or a note must
+// give the reason.
 func TestListWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("es", signer.ES256), ringOf("hs", signer.HS256))
@@ -277,7 +285,7 @@ func TestListWithoutRedis(t *testing.T) {
 		"assuming a token lifetime of 12h", "cannot be recorded",
 	} {
 		if !strings.Contains(notes, want) {
-			t.Errorf("the notes lack %q:\n%s", want, notes)
+			t.Errorf("the notes do not contain %q:\n%s", want, notes)
 		}
 	}
 }
@@ -305,13 +313,14 @@ func TestListOneRing(t *testing.T) {
 	}
 }
 
-// Redis describes the replicas' keys, so listing a different Vault must not write to it.
+// The data in Redis describes the replicas' keys, so listing the rings of a different Vault
+// must not write to Redis.
 func TestListOtherVault(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("es", signer.ES256), ringOf("hs", signer.HS256))
 	f.cfg.OtherVault = true
 
-	// Clear what newFixture recorded, so that new writes are visible.
+	// Clear what newFixture recorded, so that any new writes can be detected.
 	clear(f.redis.firstSeen)
 	clear(f.redis.deactivations)
 	clear(f.redis.kids["hs"])

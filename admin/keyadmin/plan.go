@@ -19,11 +19,12 @@ import (
 type Plan struct {
 	Ring     string
 	Steps    []Step
-	Blockers []string               // reasons why the plan is applied only if forced
+	Blockers []string               // reasons why the plan must not be applied unless it is forced
 	Removed  []vaultkeys.KeyVersion // versions to be retired or trimmed
 	Notes    Notes
-	// RetryAt, if nonzero, is when the command should be rerun to take the next step or get
-	// past a blocker. The time is on Vault's clock.
+	// RetryAt, if nonzero, is the time at which the command should be rerun, because the
+	// next step becomes due or a blocker no longer applies. It is measured on Vault's
+	// clock.
 	RetryAt time.Time
 
 	ring   *vaultkeys.RingConfig
@@ -59,9 +60,10 @@ func (p *Plan) block(format string, args ...any) {
 
 // Apply executes p. If force is set, it ignores the plan's blockers.
 //
-// Others may change the ring, so Apply replans before each step. It returns [ErrChanged] if
-// the new plan differs from p's remaining steps, or is blocked and force is not set.
-// Completed steps need not be rolled back.
+// A keeper or another operator may change the ring at any time, so Apply builds a new plan
+// before each step. It returns [ErrChanged] if the new plan differs from p's remaining
+// steps, or if the new plan is blocked and force is not set. Steps that have already
+// completed do not need to be rolled back.
 func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
 	if len(p.Blockers) > 0 && !force {
 		return fmt.Errorf("%w: %s", ErrRejected, strings.Join(p.Blockers, "; "))
@@ -86,8 +88,8 @@ func (o *Operator) Apply(ctx context.Context, p *Plan, force bool) error {
 	return nil
 }
 
-// applyStep performs the step's write and waits until the change is visible. If Vault's response
-// is lost, the ring's state shows whether Vault applied the write.
+// applyStep performs the step's write and waits until the change is visible. If Vault's
+// response is lost, applyStep reads the ring to find out whether the write took effect.
 func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, step Step) error {
 	ctx, cancel := context.WithTimeout(ctx, o.cfg.Timeout)
 	defer cancel()
@@ -95,7 +97,7 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 	if writeErr != nil && !errors.Is(writeErr, vaultapi.ErrUnavailable) {
 		return writeErr
 	}
-	// Keep polling if a read fails or a Vault node lags.
+	// Keep polling if a read fails or a Vault node is lagging.
 	for written := o.cfg.Now(); ; {
 		// readRing also records in Redis when min_encryption_version reached its current value.
 		state, err := o.readRing(ctx, ring)
@@ -106,7 +108,7 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 			}
 			return nil
 		case err == nil && writeErr != nil && state.ReceivedAt.Sub(written) >= transit.MaxLag:
-			return writeErr // Vault did not apply it
+			return writeErr // the write did not take effect
 		case err != nil && !isRetryable(err):
 			return err
 		}
@@ -116,16 +118,16 @@ func (o *Operator) applyStep(ctx context.Context, ring *vaultkeys.RingConfig, st
 	}
 }
 
-// recordRetirement saves the new min_decryption_version in Redis, so that keepers restore it if
-// it is lowered. Keepers record a retirement too, but only after the retired versions' last
-// token has expired.
+// recordRetirement saves the new min_decryption_version in Redis, so that keepers can
+// restore it if it is later lowered. Keepers also record retirements, but not until the
+// last token signed by the retired versions has expired.
 func (o *Operator) recordRetirement(ctx context.Context, state *ringState) {
 	lowest := state.ListedVersions[0]
 	if o.cfg.OtherVault || lowest.KID == "" {
 		return
 	}
 	if err := o.cfg.Shared.Retirements.Save(ctx, state.Config.Name, lowest.Version, lowest.KID); err != nil {
-		o.cfg.Logger.Warn("keys: cannot record the retirement in Redis; keepers will not yet restore min_decryption_version if it is lowered",
+		o.cfg.Logger.Warn("keys: cannot record the retirement in Redis; if min_decryption_version is lowered before a keeper records the retirement, it will not be restored",
 			"ring", state.Config.Name, "error", err)
 	}
 }
@@ -146,15 +148,16 @@ func actionVisible(d *transit.KeyData, a lifecycle.Action) bool {
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// PlanRotate plans adding a version to a ring. The plan is blocked while another version is
-// waiting to sign, or if the ring would exceed three live versions.
+// PlanRotate returns a plan that adds a version to a ring. The plan is blocked if another
+// version is still waiting to start signing, or if the ring would have more than three live
+// versions.
 func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 	return o.plan(ctx, ring, func(state *ringState, p *Plan) error {
 		next := state.Key.Latest + 1
-		effect := fmt.Sprintf("creates version %d, which is published immediately and signs from %s; no tokens are invalidated",
+		effect := fmt.Sprintf("creates version %d, which is published immediately and starts signing at %s; no tokens are invalidated",
 			next, formatTime(state.Now.Add(state.Policy.PublishDelay)))
 		if state.Config.Algorithm.Symmetric() {
-			effect = fmt.Sprintf("creates version %d, which signs as soon as a replica has read it; no tokens are invalidated", next)
+			effect = fmt.Sprintf("creates version %d, which starts signing as soon as a replica has read it; no tokens are invalidated", next)
 		}
 		p.addAction(o, lifecycle.Action{Kind: lifecycle.Rotate, Version: state.Key.Latest}, effect)
 		for _, v := range state.Versions {
@@ -164,7 +167,7 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 			}
 		}
 		if live := state.Key.NumLive(); live >= lifecycle.MaxScheduledLive {
-			p.block("%d versions are live, and another would bloat the JWKS: retire a version first", live)
+			p.block("%d versions are live, and adding another would bloat the JWKS; retire a version first", live)
 		}
 		return nil
 	})
@@ -174,17 +177,19 @@ func (o *Operator) PlanRotate(ctx context.Context, ring string) (*Plan, error) {
 type RetireOptions struct {
 	Ring string // may be empty if only one ring is configured
 	To   int    // the lowest version to keep; defaults to the signing version
-	// Force plans the retirement in one run, without waiting after min_encryption_version
-	// rises. That invalidates live tokens, so the call to [Operator.Apply] must be forced too.
+	// Force plans the whole retirement as a single run of the command, without the usual
+	// wait after min_encryption_version is raised. Skipping the wait invalidates live
+	// tokens, so the call to [Operator.Apply] must be forced too.
 	Force bool
 }
 
-// PlanRetire plans raising min_decryption_version, so that older versions stop verifying.
+// PlanRetire returns a plan that raises min_decryption_version, so that older versions can
+// no longer be used for verification.
 //
-// Unless opts.Force is set, a retirement takes two runs. The first raises
-// min_encryption_version, so that the older versions stop signing. The second raises
-// min_decryption_version. It is due at [Plan.RetryAt], once the maximum token lifetime plus a
-// margin has passed.
+// Unless opts.Force is set, the command must be run twice. The first run raises
+// min_encryption_version, so that the older versions stop signing. The second run raises
+// min_decryption_version. That run is due at [Plan.RetryAt], once the maximum token
+// lifetime plus a margin has passed.
 func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, error) {
 	return o.plan(ctx, opts.Ring, func(state *ringState, p *Plan) error {
 		signing := state.SigningVersion()
@@ -194,10 +199,12 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 		case opts.To < 0 || opts.To > state.Key.Latest:
 			return fmt.Errorf("%w: ring %q has no version %d; the latest is %d", ErrInvalidArgument, p.Ring, opts.To, state.Key.Latest)
 		case opts.To > signing:
-			return fmt.Errorf("%w: ring %q signs with version %d, and verifiers may not know version %d yet; in an emergency, use `signet keys revoke`",
+			return fmt.Errorf("%w: ring %q signs with version %d, and verifiers may not have fetched version %d yet; in an emergency, use `signet keys revoke`",
 				ErrRejected, p.Ring, signing, opts.To)
 		case opts.To == 0:
-			opts.To = signing // persists in opts, so replanning keeps the target even if the signing version changes
+			// Store the default in opts, so that replanning keeps the same target even if
+			// the signing version changes.
+			opts.To = signing
 		}
 		if opts.To > state.Key.MinLive() {
 			o.retire(state, p, &opts)
@@ -206,7 +213,7 @@ func (o *Operator) PlanRetire(ctx context.Context, opts RetireOptions) (*Plan, e
 		state.notes.add("ring %s: all versions below %d are already retired", p.Ring, opts.To)
 		if next := state.NextVersion(opts.To); next != 0 {
 			if from := state.SignsFrom(next); !from.At.IsZero() {
-				state.notes.add("ring %s: version %d signs from %s; older versions can be retired after that", p.Ring, next, formatTime(from.At))
+				state.notes.add("ring %s: version %d starts signing at %s; older versions can be retired after that", p.Ring, next, formatTime(from.At))
 			}
 		}
 		return nil
@@ -221,29 +228,30 @@ func (o *Operator) retire(state *ringState, p *Plan, opts *RetireOptions) {
 		p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: opts.To}, effect)
 		if !opts.Force { // the first of two runs
 			if !state.deactivationRecorded {
-				p.block("the deactivation time cannot be recorded without Redis, so it will be unknown when %s can be retired", older)
+				p.block("the deactivation time cannot be recorded without Redis, so there will be no way to tell when %s can be retired", older)
 			}
 			p.RetryAt = state.Now.Add(wait)
 			return
 		}
-		p.block("live tokens of %s would be invalidated: a token signed just now is valid for up to %v", older, wait)
+		p.block("live tokens signed by %s would be invalidated: a token signed just now is valid for up to %v", older, wait)
 	} else { // the older versions are already deactivated
 		due := state.RetiresAt(opts.To - 1)
 		if due.At.IsZero() {
-			p.block("live tokens of %s may be invalidated: %s", older, due.Reason)
+			p.block("live tokens signed by %s may be invalidated: %s", older, due.Reason)
 		} else if due.At.After(state.Now) {
-			p.block("live tokens of %s would be invalidated: the last one expires at %s", older, formatTime(due.At))
+			p.block("live tokens signed by %s would be invalidated: the last one expires at %s", older, formatTime(due.At))
 			p.RetryAt = due.At
 		}
 	}
 	p.Removed = state.below(opts.To)
-	effect := fmt.Sprintf("%s: removed from the JWKS, and introspection reports the tokens as inactive; lowering min_decryption_version reverses this", older)
+	effect := fmt.Sprintf("removes %s from the JWKS, and introspection then reports the affected tokens as inactive; lowering min_decryption_version reverses this", older)
 	p.addAction(o, lifecycle.Action{Kind: lifecycle.Retire, Version: opts.To}, effect)
 }
 
-// PlanTrim plans permanently deleting all versions below min_decryption_version. The plan is
-// blocked until those versions have been retired for the maximum token lifetime plus a margin.
-// It is also blocked if the retirement time is unknown.
+// PlanTrim returns a plan that permanently deletes all versions below
+// min_decryption_version. The plan is blocked until those versions have been retired for
+// the maximum token lifetime plus a margin. It is also blocked if the retirement time is
+// unknown.
 func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 	return o.plan(ctx, ring, func(state *ringState, p *Plan) error {
 		if !state.Key.HasRetired() {
@@ -257,17 +265,18 @@ func (o *Operator) PlanTrim(ctx context.Context, ring string) (*Plan, error) {
 			p.block("the retirement time of %s is unknown", older)
 		} else if due.After(state.Now) {
 			p.RetryAt = due
-			p.block("%s: first seen retired at %s; until %s, lowering min_decryption_version could still restore live tokens",
+			p.block("the retirement of %s was first observed at %s; until %s, lowering min_decryption_version could still restore live tokens",
 				older, formatTime(state.RetiredSince), formatTime(due))
 		}
 		for n := oldest; n < lowest; n++ {
 			found := state.byNumber(n)
-			p.Removed = append(p.Removed, found[0]) // if Vault reused the number, only the first key still exists
+			// If Vault reused the version number, only the first key found still exists.
+			p.Removed = append(p.Removed, found[0])
 		}
 		if state.Key.MinEncryption < lowest { // Vault cannot trim above min_encryption_version
 			p.addAction(o, lifecycle.Action{Kind: lifecycle.Deactivate, Version: lowest}, "required before trimming; no listed version is affected")
 		}
-		effect := fmt.Sprintf("%s: permanently deleted; recoverable only from a Vault backup", older)
+		effect := fmt.Sprintf("permanently deletes %s, which can then be recovered only from a Vault backup", older)
 		p.addAction(o, lifecycle.Action{Kind: lifecycle.Trim, Version: lowest}, effect)
 		return nil
 	})

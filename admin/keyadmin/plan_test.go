@@ -17,8 +17,9 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Values for Apply's force argument. RetireOptions.Force is separate: it plans a one-run
-// retirement, which is always blocked and so needs withForce as well.
+// Values for Apply's force argument. RetireOptions.Force is a separate setting, which plans
+// a whole retirement as a single run. Such a plan is always blocked, so it must also be
+// applied with withForce.
 const (
 	withForce    = true
 	withoutForce = false
@@ -51,7 +52,7 @@ func (f *fixture) planTrim() *keyadmin.Plan {
 	return p
 }
 
-// apply applies p without force. Afterward f.steps holds only its writes.
+// apply applies p without forcing it. Afterward, f.steps holds only the writes made for p.
 func (f *fixture) apply(p *keyadmin.Plan) {
 	f.t.Helper()
 	f.steps = nil
@@ -68,8 +69,8 @@ func (f *fixture) applyWithForce(p *keyadmin.Plan) {
 	}
 }
 
-// wantBlockers expects exactly one blocker per text, and that Apply without force rejects p and
-// names them all.
+// wantBlockers checks that p has exactly one blocker for each of the given texts. It also
+// checks that an unforced Apply rejects p with an error that includes every blocker.
 func (f *fixture) wantBlockers(p *keyadmin.Plan, texts ...string) {
 	f.t.Helper()
 	all := strings.Join(p.Blockers, "\n")
@@ -87,7 +88,7 @@ func (f *fixture) wantBlockers(p *keyadmin.Plan, texts ...string) {
 	}
 	for _, blocker := range p.Blockers {
 		if !strings.Contains(err.Error(), blocker) {
-			f.t.Errorf("Apply's error lacks %q: %v", blocker, err)
+			f.t.Errorf("Apply's error does not contain %q: %v", blocker, err)
 		}
 	}
 }
@@ -114,21 +115,22 @@ func TestRotate(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 
-	// With only version 1, a rotation is allowed.
+	// A rotation is allowed while version 1 is the only version.
 	p := f.planRotate()
 	if signs := f.now.Add(delay).Format("2006-01-02 15:04:05"); !strings.Contains(p.Steps[0].Effect, signs) {
-		t.Fatalf("the step lacks the activation time %s: %+v", signs, p)
+		t.Fatalf("the step does not mention the activation time %s: %+v", signs, p)
 	}
 	f.apply(p)
 	f.wantState("es", state{Latest: 2, MinDec: 1})
 
-	// While version 2 waits to sign, a rotation needs force.
+	// While version 2 is waiting to start signing, another rotation must be forced.
 	p = f.planRotate()
 	f.wantBlockers(p, "version 2 is published")
 	f.applyWithForce(p)
 	f.wantState("es", state{Latest: 3, MinDec: 1})
 
-	// No version is waiting, but three are live until version 1 retires.
+	// No version is waiting to sign anymore, but three versions are live, which blocks
+	// rotation until version 1 is retired.
 	f.advance(delay)
 	f.wantBlockers(f.planRotate(), "3 versions are live")
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2})
@@ -145,16 +147,16 @@ func TestRotateSymmetric(t *testing.T) {
 	f.wantState("hs", state{Latest: 3, MinDec: 1})
 }
 
-// A retirement takes two runs. The first deactivates the version, and the second is blocked until
-// max_ttl plus the margin has passed.
+// A retirement requires two runs of the command. The first run deactivates the version, and
+// the second is blocked until max_ttl plus the margin has passed.
 func TestRetire(t *testing.T) {
 	t.Parallel()
 	f := twoVersions(t)
 
-	// A one-run retirement would invalidate live tokens.
-	f.wantBlockers(f.planRetire(keyadmin.RetireOptions{Force: true}), "live tokens of version 1 would be invalidated")
+	// Retiring the version in a single run would invalidate live tokens.
+	f.wantBlockers(f.planRetire(keyadmin.RetireOptions{Force: true}), "live tokens signed by version 1 would be invalidated")
 
-	// The first run.
+	// The first run only deactivates version 1.
 	p := f.planRetire(keyadmin.RetireOptions{})
 	f.wantNoBlockers(p)
 	wantRemoved(t, p)
@@ -163,18 +165,19 @@ func TestRetire(t *testing.T) {
 	}
 	f.apply(p)
 	f.wantState("es", state{Latest: 2, MinDec: 1, MinEnc: 2})
-	// The wait starts at the deactivation time in Redis, which is recordDelay late.
+	// The wait starts at the deactivation time recorded in Redis, which includes
+	// recordDelay.
 	due := f.now.Add(recordDelay + retireWait)
 
-	// The second run is recordDelay too early.
+	// Attempt the second run while the retirement is still recordDelay away from being due.
 	f.advance(retireWait)
 	p = f.planRetire(keyadmin.RetireOptions{})
-	f.wantBlockers(p, "live tokens of version 1 would be invalidated: the last one expires at "+due.Format("2006-01-02 15:04:05"))
+	f.wantBlockers(p, "live tokens signed by version 1 would be invalidated: the last one expires at "+due.Format("2006-01-02 15:04:05"))
 	if !p.RetryAt.Equal(due) {
 		t.Errorf("got RetryAt %v, want %v", p.RetryAt, due)
 	}
 
-	// The second run is on time.
+	// Repeat the second run once the retirement is due.
 	f.advance(recordDelay)
 	kid := f.kid("es", 1)
 	p = f.planRetire(keyadmin.RetireOptions{To: 2})
@@ -197,7 +200,7 @@ func TestRetire(t *testing.T) {
 	}
 }
 
-// forceRetire retires the non-signing versions of ring es in one run.
+// forceRetire retires the non-signing versions of the "es" ring in a single run.
 func (f *fixture) forceRetire() error {
 	p, err := f.operator().PlanRetire(f.t.Context(), keyadmin.RetireOptions{Force: true})
 	if err != nil {
@@ -206,16 +209,17 @@ func (f *fixture) forceRetire() error {
 	return f.operator().Apply(f.t.Context(), p, withForce)
 }
 
-// Redis must record the new min_decryption_version, so that keepers restore it if it is lowered,
-// unless the retirement was in a different Vault.
+// The new min_decryption_version must be recorded in Redis, so that keepers can restore it
+// if it is lowered. The exception is a retirement in a Vault other than the one that the
+// replicas use.
 func TestRetirementIsRecorded(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		prepare     func(f *fixture)
-		recordedMin int    // the min_decryption_version in Redis, if any
-		log         string // expected in the log
+		recordedMin int    // the min_decryption_version expected in Redis, if any
+		log         string // text that the log must contain
 	}{
-		"replicas' Vault": {
+		"same Vault as the replicas": {
 			prepare: func(*fixture) {}, recordedMin: 2, log: "public_key",
 		},
 		"different Vault": {
@@ -241,13 +245,14 @@ func TestRetirementIsRecorded(t *testing.T) {
 				t.Errorf("got recorded kid %q, want %q", kid, f.kid("es", version))
 			}
 			if !strings.Contains(f.log.String(), c.log) {
-				t.Errorf("the log lacks %q:\n%s", c.log, f.log)
+				t.Errorf("the log does not contain %q:\n%s", c.log, f.log)
 			}
 		})
 	}
 }
 
-// twoVersions returns a fixture with version 1 retiring and version 2 active.
+// newTwoVersionFixture returns a fixture in which version 1 is retiring and version 2 is
+// active.
 func twoVersions(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t)
@@ -256,8 +261,9 @@ func twoVersions(t *testing.T) *fixture {
 	return f
 }
 
-// The wait is the margin plus the larger of the reported and configured max_ttl. If no replica
-// has reported a max_ttl, the wait is the margin plus 12 hours.
+// The wait before a retirement is the margin plus either the max_ttl that replicas report
+// or the configured max_ttl, whichever is larger. If no replica has reported a max_ttl, the
+// wait is the margin plus 12 hours.
 func TestRetireWaitsForReportedTTL(t *testing.T) {
 	t.Parallel()
 	const noReport = time.Duration(0)
@@ -271,14 +277,14 @@ func TestRetireWaitsForReportedTTL(t *testing.T) {
 		f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 		f.syncRedis()
 		f.advance(wait + margin)
-		f.wantBlockers(f.planRetire(keyadmin.RetireOptions{}), "live tokens of version 1 would be invalidated")
+		f.wantBlockers(f.planRetire(keyadmin.RetireOptions{}), "live tokens signed by version 1 would be invalidated")
 		f.advance(recordDelay)
 		f.wantNoBlockers(f.planRetire(keyadmin.RetireOptions{}))
 	}
 }
 
-// Even with force, PlanRetire rejects the signing version, nonexistent versions and a fully
-// revoked ring.
+// Even with Force set, PlanRetire refuses to retire the signing version. It also rejects
+// nonexistent versions, and rings in which every version is revoked.
 func TestRetireRejectsInvalidTargets(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -302,7 +308,8 @@ func TestRetireRejectsInvalidTargets(t *testing.T) {
 	}
 }
 
-// Without Redis the deactivation time is unknown, so both runs need force.
+// Without Redis, the deactivation time is unknown, so both runs of the retirement must be
+// forced.
 func TestRetireWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := twoVersions(t)
@@ -310,7 +317,7 @@ func TestRetireWithoutRedis(t *testing.T) {
 	f.wantBlockers(f.planRetire(keyadmin.RetireOptions{}), "cannot be recorded without Redis")
 	f.setMinimums("es", minimums{MinDec: 1, MinEnc: 2})
 	p := f.planRetire(keyadmin.RetireOptions{})
-	f.wantBlockers(p, "live tokens of version 1 may be invalidated: the deactivation time is unknown (redis is down)")
+	f.wantBlockers(p, "live tokens signed by version 1 may be invalidated: the deactivation time is unknown (redis is down)")
 	f.applyWithForce(p)
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2})
 }
@@ -325,18 +332,20 @@ func TestTrim(t *testing.T) {
 	}
 
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 0})
-	// Planning records the retirement time. recordDelay applies only to deactivations.
-	f.wantBlockers(f.planTrim(), "version 1: first seen retired at")
+	// Planning records the retirement time. No recordDelay is added, because that applies
+	// only to deactivations.
+	f.wantBlockers(f.planTrim(), "the retirement of version 1 was first observed at")
 	f.advance(retireWait)
 	p = f.planTrim()
 	f.wantNoBlockers(p)
 	wantRemoved(t, p, 1)
 	f.apply(p)
-	// Vault cannot trim a version that may sign, so min_encryption_version rose too.
+	// Vault cannot trim a version that can still sign, so min_encryption_version was raised
+	// too.
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 }
 
-// Without Redis the retirement time is unknown, so the trim needs force.
+// Without Redis, the retirement time is unknown, so the trim must be forced.
 func TestTrimWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := twoVersions(t)
@@ -348,7 +357,8 @@ func TestTrimWithoutRedis(t *testing.T) {
 	f.wantState("es", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 }
 
-// Vault cannot derive a retired version's kid, so the plan must use the one recorded in Redis.
+// Vault cannot derive the kid of a retired HS256 version, so the plan must use the kid
+// recorded in Redis.
 func TestTrimSymmetric(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256))
@@ -367,13 +377,13 @@ func TestTrimSymmetric(t *testing.T) {
 	f.apply(p)
 }
 
-// If the ring changes between planning and applying, the plan must be applied only if replanning
-// yields the same steps, and a minimum must never be lowered. The plan is unchanged in five of
-// the twelve cases:
+// If the ring changes after a plan is built, the plan must be applied only if replanning
+// yields the same steps. In addition, a minimum version must never be lowered. The plan is
+// unchanged in five of the twelve cases:
 //
-//   - rotate, after version 2 is retired or min_encryption is lowered to 2
+//   - rotate, after version 2 is retired or min_encryption_version is lowered to 2
 //   - retire, after a rotation
-//   - trim, after a rotation or after min_encryption is lowered to 2
+//   - trim, after a rotation or after min_encryption_version is lowered to 2
 func TestApplyAfterConcurrentChange(t *testing.T) {
 	t.Parallel()
 	plans := map[string]func(f *fixture) (*keyadmin.Plan, error){
@@ -384,10 +394,10 @@ func TestApplyAfterConcurrentChange(t *testing.T) {
 		"trim": func(f *fixture) (*keyadmin.Plan, error) { return f.operator().PlanTrim(f.t.Context(), "") },
 	}
 	changes := map[string]func(f *fixture){
-		"rotation":                     func(f *fixture) { f.vault.Rotate("es") },
-		"retiring version 2":           func(f *fixture) { f.setMinimums("es", minimums{MinDec: 3, MinEnc: 3}) },
-		"lowering min_encryption to 2": func(f *fixture) { f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2}) },
-		"lowering both minimums to 1":  func(f *fixture) { f.setMinimums("es", minimums{MinDec: 1, MinEnc: 1}) },
+		"rotation":                             func(f *fixture) { f.vault.Rotate("es") },
+		"retiring version 2":                   func(f *fixture) { f.setMinimums("es", minimums{MinDec: 3, MinEnc: 3}) },
+		"lowering min_encryption_version to 2": func(f *fixture) { f.setMinimums("es", minimums{MinDec: 2, MinEnc: 2}) },
+		"lowering both minimums to 1":          func(f *fixture) { f.setMinimums("es", minimums{MinDec: 1, MinEnc: 1}) },
 	}
 	for command, plan := range plans {
 		for event, change := range changes {
@@ -415,18 +425,18 @@ func TestApplyAfterConcurrentChange(t *testing.T) {
 				}
 				after := f.state("es")
 				if after.MinDec < changed.MinDec || after.MinEnc < changed.MinEnc {
-					t.Errorf("a minimum was lowered: %+v became %+v", changed, after)
+					t.Errorf("a minimum version was lowered: %+v became %+v", changed, after)
 				}
 				if after.MinDec > 3 {
-					t.Errorf("the signing version 3 was retired: %+v", after)
+					t.Errorf("version 3 was retired, but it is the signing version: %+v", after)
 				}
 			})
 		}
 	}
 }
 
-// readyForAnyPlan returns a ring that is ready to rotate, retire and trim: version 1 retired,
-// version 2 retiring and version 3 active.
+// newPlannableFixture returns a fixture whose ring is ready to be rotated, retired and
+// trimmed. Version 1 is retired, version 2 is retiring and version 3 is active.
 func readyForAnyPlan(t *testing.T) *fixture {
 	t.Helper()
 	f := threeVersions(t)
@@ -440,12 +450,12 @@ func readyForAnyPlan(t *testing.T) *fixture {
 	f.setMinimums("es", minimums{MinDec: 2, MinEnc: 3})
 	f.syncRedis()
 
-	// Let the last tokens of versions 1 and 2 expire.
+	// Let the last tokens signed by versions 1 and 2 expire.
 	f.advance(2 * retireWait)
 	return f
 }
 
-// stepsOf formats the steps of p, which may be nil.
+// formatSteps returns the steps of p as a string. p may be nil.
 func stepsOf(p *keyadmin.Plan) string {
 	if p == nil {
 		return ""
@@ -463,7 +473,8 @@ func (f *fixture) recordRetirement() {
 	f.planTrim()
 }
 
-// If any request of a forced retirement fails or loses its response, a rerun must finish the job.
+// If any request fails during a forced retirement, or its response is lost, a rerun must
+// complete the retirement.
 func TestRetireResumesAfterAnyFailure(t *testing.T) {
 	t.Parallel()
 	for _, responseLost := range []bool{false, true} {
@@ -479,8 +490,8 @@ func TestRetireResumesAfterAnyFailure(t *testing.T) {
 	}
 }
 
-// retireWithFailure retires version 1 with the nth request failing, then reruns. It returns false
-// if the first run made fewer than n requests.
+// retireWithFailure attempts to retire version 1 while failing the nth request, and then
+// reruns the retirement. It returns false if the first run made fewer than n requests.
 func retireWithFailure(t *testing.T, n int, responseLost bool, failure error) bool {
 	t.Helper()
 	f := twoVersions(t)
@@ -500,8 +511,9 @@ func retireWithFailure(t *testing.T, n int, responseLost bool, failure error) bo
 	return failed
 }
 
-// A rotation whose response is lost and whose result appears late must not be reported as failed,
-// or a rerun would add another version.
+// The response to a rotation is lost, and a lagging standby does not show the new version
+// at first. The rotation must not be reported as failed, because a rerun would add another
+// version.
 func TestLostResponseWithLaggingStandby(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -514,9 +526,9 @@ func TestLostResponseWithLaggingStandby(t *testing.T) {
 // laggingVault simulates a standby that serves a few stale reads after each write.
 type laggingVault struct {
 	transit.ReadWriter
-	staleReads    int             // stale reads remaining
-	old           transit.KeyData // the key before the last write
-	loseResponses bool            // apply writes but lose their responses
+	staleReads    int             // number of stale reads remaining
+	old           transit.KeyData // the key as it was before the last write
+	loseResponses bool            // whether to apply writes but drop their responses
 }
 
 func (v *laggingVault) Read(ctx context.Context, path string, out any) (vaultapi.Meta, error) {
@@ -533,7 +545,7 @@ func (v *laggingVault) Write(ctx context.Context, path string, in, out any) (vau
 	if _, err := v.ReadWriter.Read(ctx, "transit/keys/es", &v.old); err != nil {
 		return vaultapi.Meta{}, err
 	}
-	v.staleReads = 3 // any count that fits within Config.Timeout
+	v.staleReads = 3 // any number works, provided that the reads finish within Config.Timeout
 	meta, err := v.ReadWriter.Write(ctx, path, in, out)
 	if v.loseResponses {
 		return vaultapi.Meta{}, vaultapi.ErrUnavailable
@@ -541,8 +553,8 @@ func (v *laggingVault) Write(ctx context.Context, path string, in, out any) (vau
 	return meta, err
 }
 
-// Stale reads must not make a rotation or revocation add an extra version. The revocation repeats
-// some writes, but its outcome must list each version once.
+// Stale reads must not cause a rotation or revocation to add an extra version. The
+// revocation repeats some writes, but its outcome must list each removed version only once.
 func TestLaggingStandby(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -558,12 +570,13 @@ func TestLaggingStandby(t *testing.T) {
 	wantOutcomeRemoved(t, out, 1, 2)
 }
 
-// The standby hides the latest version until the revocation has added another. The added version
-// must sign, not the hidden one.
+// A lagging standby does not report the latest version until the revocation has added
+// another version. The newly added version must sign, rather than the one that the standby
+// omitted.
 func TestRevokeWithLaggingStandby(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	lagging := &laggingVault{ReadWriter: f.vault, staleReads: 2} // for the plan and the first step
+	lagging := &laggingVault{ReadWriter: f.vault, staleReads: 2} // one read for planning, one for the first step
 	if _, err := f.vault.Read(t.Context(), "transit/keys/es", &lagging.old); err != nil {
 		t.Fatal(err)
 	}
@@ -577,7 +590,8 @@ func TestRevokeWithLaggingStandby(t *testing.T) {
 	f.wantState("es", state{Latest: 3, MinDec: 3, MinEnc: 3, Avail: 3})
 }
 
-// noContentVault responds to a rotation with 204 and no version number, like Vault before 1.14.
+// noContentVault responds to a rotation with 204 and no version number, as Vault releases
+// before 1.14 do.
 type noContentVault struct{ transit.ReadWriter }
 
 func (v noContentVault) Write(ctx context.Context, path string, in, out any) (vaultapi.Meta, error) {

@@ -19,28 +19,30 @@ type Outcome struct {
 	// Missing holds the kids that could not be added to the revocation list in Redis. Replicas
 	// reject them only if they are in the configuration's revoked_kids.
 	Missing []string
-	// SigningVersions maps each ring whose revocation succeeded in Vault to the version that
-	// signs afterward.
+	// SigningVersions maps the name of each ring to its signing version after the
+	// revocation. It includes only rings for which the revocation succeeded in Vault.
 	SigningVersions map[string]int
-	Removed         map[string][]vaultkeys.KeyVersion // by ring; the versions that Vault stopped listing
-	// Remaining lists, in order, the options for the runs that would finish a failed revocation.
-	// Rerunning with the original options could also select versions that this run added.
+	Removed         map[string][]vaultkeys.KeyVersion // versions that Vault no longer lists, by ring name
+	// Remaining describes how to finish a revocation that failed. Each entry holds the
+	// options for one more run of the command, in the order in which they should be run.
+	// The original options cannot simply be reused, because they could also select versions
+	// that this run added.
 	Remaining []RevokeOptions
-	// Skipped lists the rings left untouched because no other version can sign and Vault
-	// rejected the rotation. Each entry holds the options, with Force set, that would revoke
-	// that ring's keys anyway.
+	// Skipped lists the rings that were left unchanged because no other version can sign
+	// and Vault rejected the rotation. Each entry holds the options, with Force set, that
+	// would revoke that ring's keys anyway.
 	Skipped []RevokeOptions
 }
 
-// Revoke executes p. It adds the kids to the revocation lists, which replicas apply within
-// seconds. It then rotates each ring, raises the ring's minimum versions and trims it until no
-// suspect version remains.
+// Revoke executes p. It first adds the kids to the revocation lists, which take effect on
+// the replicas within seconds. It then rotates each ring, raises the ring's minimum
+// versions and trims the ring until no suspect (possibly compromised) version remains.
 //
-// A ring with no other usable version is rotated before its kids are revoked. If Vault rejects
-// the rotation, revoking the kids would leave the ring unable to issue tokens, so the ring is
-// skipped unless [RevokeOptions.Force] is set.
+// A ring that has no other usable version is rotated before its kids are revoked. If Vault
+// rejects the rotation, revoking the kids would leave the ring unable to issue tokens, so
+// the ring is skipped unless [RevokeOptions.Force] is set.
 //
-// A failed step does not stop the others, and all errors are joined.
+// If a step fails, Revoke continues with the other steps and returns all errors joined.
 func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, error) {
 	out := &Outcome{SigningVersions: map[string]int{}, Removed: map[string][]vaultkeys.KeyVersion{}}
 	revokers := make([]*ringRevoker, 0, len(p.Rings))
@@ -69,7 +71,7 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	}
 	skipped := func(kid string) bool { return slices.Contains(skippedKIDs, kid) }
 
-	if o.cfg.RevokeAtOtherSites != nil { // urgent, so continue even if another site fails
+	if o.cfg.RevokeAtOtherSites != nil { // revocation is urgent, so continue even if this fails
 		errs = append(errs, o.cfg.RevokeAtOtherSites(ctx, slices.DeleteFunc(slices.Clone(p.AllKIDs), skipped)))
 	}
 	kids := slices.DeleteFunc(slices.Clone(p.KIDs), func(k RevokedKID) bool { return skipped(k.KID) })
@@ -93,8 +95,8 @@ func (o *Operator) Revoke(ctx context.Context, p *RevocationPlan) (*Outcome, err
 	return out, err
 }
 
-// listsKIDOf reports whether p adds any of the ring's suspect kids to the revocation list. If it
-// adds none, an earlier run has already added them.
+// addsKIDFrom reports whether p adds any of the ring's suspect kids to the revocation list.
+// A false result means that an earlier run has already added them.
 func (p *RevocationPlan) listsKIDOf(ring *RingRevocation) bool {
 	kids := ring.kids()
 	return slices.ContainsFunc(p.KIDs, func(k RevokedKID) bool { return slices.Contains(kids, k.KID) })
@@ -109,6 +111,8 @@ func (r *RingRevocation) kids() (kids []string) {
 	return kids
 }
 
+// remainingRuns returns the options for the runs that would finish a failed revocation; see
+// [Outcome.Remaining].
 func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []RevokeOptions) {
 	missing := slices.Clone(out.Missing) // kids not yet assigned to a run
 	planned := map[string]bool{}
@@ -140,26 +144,26 @@ func (o *Operator) remaining(p *RevocationPlan, out *Outcome) (runs []RevokeOpti
 			runs = append(runs, RevokeOptions{Ring: name, All: true, Rotate: p.requested.Rotate})
 		}
 	}
-	if len(p.requested.KIDs) > 0 && p.Incomplete != nil { // an unreadable ring may have the requested kids
+	if len(p.requested.KIDs) > 0 && p.Incomplete != nil { // the requested kids may be in an unreadable ring
 		return append(runs, RevokeOptions{KIDs: p.requested.KIDs, Rotate: p.requested.Rotate})
 	}
-	if len(p.requested.KIDs) > 0 && len(missing) > 0 { // no ring has the remaining kids
+	if len(p.requested.KIDs) > 0 && len(missing) > 0 { // the remaining kids are not in any ring
 		runs = append(runs, RevokeOptions{KIDs: missing})
 	}
 	if len(runs) > 0 {
 		return runs
 	}
-	// The only failure was at another site. Every run sends the whole revocation list to the
-	// other sites, so repeating the run for one ring suffices.
+	// The only failure was at another site. Every run sends the whole revocation list to
+	// the other sites, so it is enough to repeat the run for a single ring.
 	if len(p.requested.KIDs) > 0 {
 		return []RevokeOptions{p.requested}
 	}
 	return []RevokeOptions{p.Rings[0].suspects(p.Rings[0].UpTo, p.requested.All)}
 }
 
-// suspects returns the RevokeOptions that select the given version and, if all is set, every
-// earlier version. If this run requires a new signing version, the options let the next run
-// reuse the version that this run added.
+// retryOptions returns RevokeOptions that select the given version and, if the all argument
+// is true, every earlier version. If this run requires a new signing version, the options
+// let the next run reuse the version that this run added.
 func (r *RingRevocation) suspects(version int, all bool) RevokeOptions {
 	return RevokeOptions{Ring: r.Ring, Version: version, All: all, Rotate: r.Above > 0, Above: r.Above}
 }

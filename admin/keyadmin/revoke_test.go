@@ -17,7 +17,7 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// unknownKID is a well-formed kid that no ring has.
+// unknownKID is a well-formed kid that does not belong to any ring.
 const unknownKID = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 
 func (f *fixture) revoke(s keyadmin.RevokeOptions) (*keyadmin.RevocationPlan, *keyadmin.Outcome, error) {
@@ -37,8 +37,8 @@ func TestRevoke(t *testing.T) {
 	for name, c := range map[string]struct {
 		suspects func(f *fixture) keyadmin.RevokeOptions
 		want     state
-		signs    int   // signing version afterward; zero if no ring changes
-		revoked  []int // versions whose kids are revoked; if empty, only the suspects' kids
+		signs    int   // the signing version after the revocation; zero if no ring changes
+		revoked  []int // versions whose kids are revoked; if empty, the requested kids are expected instead
 		affected []int
 		writes   int
 	}{
@@ -130,8 +130,9 @@ func TestRevoke(t *testing.T) {
 				}
 			}
 
-			// Rerun as `signet keys revoke` suggests. A plain --all would revoke the new version and a
-			// plain --rotate could add another, so they get --version and --above respectively.
+			// Rerun the revocation in the way that `signet keys revoke` suggests. On its
+			// own, --all would revoke the new version, so it is combined with --version.
+			// Likewise, --rotate could add another version, so it is combined with --above.
 			if s.Rotate {
 				s.Above = p.Rings[0].Above
 			}
@@ -140,7 +141,7 @@ func TestRevoke(t *testing.T) {
 			}
 			firstRun := f.steps
 			if _, _, err := f.revoke(s); err != nil || len(f.steps) > 0 {
-				t.Errorf("the rerun wrote %v after %v, error %v; want no writes", f.steps, firstRun, err)
+				t.Errorf("the rerun wrote %v (the first run wrote %v) and returned error %v; want no writes and no error", f.steps, firstRun, err)
 			}
 			f.wantState("es", c.want)
 		})
@@ -167,7 +168,8 @@ func wantAffected(t *testing.T, p *keyadmin.RevocationPlan, want []int) {
 	}
 }
 
-// threeVersions returns a fixture with version 1 retiring, 2 active and 3 published.
+// newThreeVersionFixture returns a fixture in which version 1 is retiring, version 2 is
+// active and version 3 is published.
 func threeVersions(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t)
@@ -212,7 +214,8 @@ func TestRevokeInterrupted(t *testing.T) {
 				for revokeInterrupted(t, s, n, responseLost, uninterrupted.state("es")) {
 					n++
 				}
-				// A revocation makes at least two writes, with a read before each and one at the end.
+				// A revocation makes at least two writes, with a read before each write and
+				// a final read at the end.
 				if interrupted := n - 1; interrupted < 5 {
 					t.Errorf("interrupted %d requests, want at least 5", interrupted)
 				}
@@ -230,15 +233,15 @@ func (f *fixture) tryRevoke(s keyadmin.RevokeOptions) error {
 	return err
 }
 
-// revokeInterrupted fails the nth request of a revocation, then reruns it. It returns false if the
-// revocation made fewer than n requests.
+// interruptAndRerun fails the nth request of a revocation, and then reruns the revocation.
+// It returns false if the first run made fewer than n requests.
 func revokeInterrupted(t *testing.T, s keyadmin.RevokeOptions, n int, responseLost bool, want state) bool {
 	t.Helper()
 	f := threeVersions(t)
 	kid := f.kid("es", s.Version)
 	conn := f.failRequest(n, responseLost, vaultapi.ErrPermissionDenied)
 	f.cfg.Vault = conn
-	_ = f.tryRevoke(s) // some failures are harmless
+	_ = f.tryRevoke(s) // the error is ignored because some failures are harmless
 	if conn.Count < n {
 		return false
 	}
@@ -249,7 +252,7 @@ func revokeInterrupted(t *testing.T, s keyadmin.RevokeOptions, n int, responseLo
 		rerun.Above = 3 // keeps the rerun from adding another version
 	}
 	if n%2 == 0 && !s.All {
-		// Alternate with rerunning by kid, which Vault may have stopped listing.
+		// In every other iteration, rerun by kid. Vault may no longer list that kid by now.
 		rerun = keyadmin.RevokeOptions{KIDs: []string{kid}, Rotate: s.Rotate, Above: rerun.Above}
 	}
 	if _, _, err := f.revoke(rerun); err != nil {
@@ -262,8 +265,8 @@ func revokeInterrupted(t *testing.T, s keyadmin.RevokeOptions, n int, responseLo
 	return true
 }
 
-// One run must finish despite a retryable error. Its outcome must list every removed version, even
-// if the response to the removal was lost.
+// A single run must complete the revocation despite a retryable error. Its outcome must
+// list every removed version, even if the response to the write that removed it was lost.
 func TestRevokeRetries(t *testing.T) {
 	t.Parallel()
 	for _, failure := range []error{vaultapi.ErrUnavailable, vaultapi.ErrSealed, vaultapi.ErrBadRequest} {
@@ -282,7 +285,7 @@ func TestRevokeRetries(t *testing.T) {
 				}
 				f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 				wantOutcomeRemoved(t, out, 1, 2, 3)
-				if conn.Count < n { // every request has been tried
+				if conn.Count < n { // each request has now been failed once
 					break
 				}
 			}
@@ -301,7 +304,8 @@ func wantOutcomeRemoved(t *testing.T, out *keyadmin.Outcome, versions ...int) {
 	}
 }
 
-// An undisturbed revocation makes fewer than 8 requests.
+// The ring is changed just before each of a revocation's first 8 requests in turn. That
+// covers every request, because an undisturbed revocation makes fewer than 8.
 func TestRevokeWithConcurrentChanges(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(f *fixture){
@@ -342,7 +346,7 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 				})
 				_, out, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 				if err != nil {
-					t.Fatalf("before request %d: %v", n, err)
+					t.Fatalf("change before request %d: %v", n, err)
 				}
 				if s := f.state("es"); s.Avail < 3 {
 					t.Errorf("change before request %d: got %+v, want version 2 deleted", n, s)
@@ -356,11 +360,12 @@ func TestRevokeWithConcurrentChanges(t *testing.T) {
 	}
 }
 
-// Vault rejects every trim, as it would if someone kept lowering the minimums.
+// Vault rejects every trim, as it would if someone kept lowering the minimum versions. The
+// revocation must time out and report the ring's last known state.
 func TestRevokeTimesOut(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
-	f.cfg.Timeout = 50 * time.Millisecond // real time
+	f.cfg.Timeout = 50 * time.Millisecond // measured on the real clock
 	f.cfg.Vault = &failingVault{ReadWriter: f.vault, suffix: "transit/keys/es/trim", err: vaultapi.ErrBadRequest}
 	_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 2})
 	if !errors.Is(err, keyadmin.ErrTimeout) {
@@ -368,13 +373,13 @@ func TestRevokeTimesOut(t *testing.T) {
 	}
 	for _, want := range []string{"min_available_version 0", `ring "es"`} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("the error lacks %q: %v", want, err)
+			t.Errorf("the error does not contain %q: %v", want, err)
 		}
 	}
 }
 
-// After a rotation to the wrong key type, another rotation would be unusable too, so the ring must
-// be left unchanged.
+// If the key was rotated to the wrong type, another rotation would also create an unusable
+// version. The revocation must therefore leave the ring unchanged.
 func TestRevokeDoesNotAddUnusableVersion(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -407,7 +412,8 @@ func wantNoneMissing(t *testing.T, out *keyadmin.Outcome) {
 	}
 }
 
-// Version 3 could be on the unreadable revocation list, so a new version must sign.
+// Without Redis, the revocation list cannot be read and might include version 3. The
+// revocation must therefore create a new signing version.
 func TestRevokeWithoutRedis(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -432,7 +438,8 @@ func TestRevokeWithoutRedis(t *testing.T) {
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
-// Version 3 was on the revocation list at planning time, so it must not sign.
+// Version 3 was on the revocation list when the plan was built, so it must not become the
+// signing version even though the list can no longer be read.
 func TestRevokeWhenRedisFailsAfterPlanning(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -450,7 +457,8 @@ func TestRevokeWhenRedisFailsAfterPlanning(t *testing.T) {
 	f.wantState("es", state{Latest: 4, MinDec: 4, MinEnc: 4, Avail: 4})
 }
 
-// No new version is needed if the suspect is already retired, or if Above accepts version 3.
+// Even without Redis, no new version is needed if the version to revoke is already retired,
+// or if the Above option allows version 3 to sign.
 func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -459,7 +467,7 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 		want     state
 		signs    int
 	}{
-		"a retired version": {
+		"retired version": {
 			retired: true, suspects: keyadmin.RevokeOptions{Version: 1},
 			want: state{Latest: 3, MinDec: 2, MinEnc: 2, Avail: 2}, signs: 2,
 		},
@@ -481,14 +489,15 @@ func TestRevokeWithoutRedisDoesNotRotate(t *testing.T) {
 			}
 			wantSigningVersion(t, out, "es", c.signs)
 			f.wantState("es", c.want)
-			if notes := strings.Join(p.Notes, "\n"); strings.Contains(notes, "a new version signs next") {
+			if notes := strings.Join(p.Notes, "\n"); strings.Contains(notes, "a new signing version will be created") {
 				t.Errorf("got a note about a new version: %s", notes)
 			}
 		})
 	}
 }
 
-// If Redis recovers during the run, the kid must still reach the revocation list.
+// If Redis recovers during the revocation, the kid must still be added to the revocation
+// list.
 func TestRevokeRetriesRevokedList(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -572,7 +581,7 @@ func TestRevokeSymmetric(t *testing.T) {
 			}
 			const unknown = "the kid of version 1 is unknown, so it cannot be added to the revocation list"
 			if notes := strings.Join(p.Notes, "\n"); !strings.Contains(notes, unknown) {
-				t.Errorf("the notes lack %q: %s", unknown, notes)
+				t.Errorf("the notes do not contain %q: %s", unknown, notes)
 			}
 		})
 	}
@@ -589,7 +598,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 		return newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.EdDSA))
 	}
 
-	// Only ring b has the kid.
+	// The kid belongs to ring "b", so ring "a" is left unchanged.
 	f := twoRings(t)
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{KIDs: []string{f.kid("b", 1)}}); err != nil {
 		t.Fatal(err)
@@ -597,7 +606,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 	f.wantState("a", state{Latest: 1, MinDec: 1})
 	f.wantState("b", state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 
-	// All versions of both rings.
+	// Revoke all versions of both rings.
 	f = twoRings(t)
 	if _, _, err := f.revoke(keyadmin.RevokeOptions{All: true}); err != nil {
 		t.Fatal(err)
@@ -606,7 +615,7 @@ func TestRevokeSeveralRings(t *testing.T) {
 		f.wantState(ring, state{Latest: 2, MinDec: 2, MinEnc: 2, Avail: 2})
 	}
 
-	// Ring a cannot be read.
+	// Ring "a" cannot be read, but ring "b" must still be revoked.
 	for _, suspects := range []func(f *fixture) keyadmin.RevokeOptions{
 		func(*fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{All: true} },
 		func(f *fixture) keyadmin.RevokeOptions { return keyadmin.RevokeOptions{KIDs: []string{f.kid("b", 1)}} },
@@ -622,7 +631,8 @@ func TestRevokeSeveralRings(t *testing.T) {
 	}
 }
 
-// While Vault is sealed, revoking by version number fails, because only Vault knows the kid.
+// While Vault is sealed, a kid can still be added to the revocation list. Revoking by
+// version number fails, because the version's kid has to be read from Vault.
 func TestRevokeWithVaultSealed(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
@@ -664,9 +674,9 @@ func TestInvalidAbove(t *testing.T) {
 	t.Parallel()
 	f := threeVersions(t)
 	for name, s := range map[string]keyadmin.RevokeOptions{
-		"without Rotate":           {Version: 2, Above: 3},
-		"above the latest version": {Version: 2, Rotate: true, Above: 4},
-		"without a ring":           {All: true, Rotate: true, Above: 3},
+		"without Rotate":                  {Version: 2, Above: 3},
+		"greater than the latest version": {Version: 2, Rotate: true, Above: 4},
+		"without a ring":                  {All: true, Rotate: true, Above: 3},
 	} {
 		if _, err := f.operator().PlanRevoke(t.Context(), s); !errors.Is(err, keyadmin.ErrInvalidArgument) {
 			t.Errorf("Above %s: got %v, want %v", name, err, keyadmin.ErrInvalidArgument)
@@ -736,7 +746,8 @@ func TestRevokeRetired(t *testing.T) {
 	}
 }
 
-// The record in Redis must be kept, so that replicas also detect the change.
+// If Vault's key no longer matches the kid recorded in Redis, the record must not be
+// overwritten, so that replicas can also detect the change.
 func TestReplacedKeyKeepsRecord(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("hs", signer.HS256))
@@ -749,11 +760,13 @@ func TestReplacedKeyKeepsRecord(t *testing.T) {
 		t.Errorf("the record in Redis changed to %q", recorded)
 	}
 	if !strings.Contains(strings.Join(listing.Notes, "\n"), "it was replaced") {
-		t.Errorf("got notes %q, want one about the replaced key", listing.Notes)
+		t.Errorf("got notes %q, want a note about the replaced key", listing.Notes)
 	}
 }
 
-// Rerunning Outcome.Remaining must not write to Vault.
+// Several kids are revoked while Redis is unavailable. Once Redis recovers, rerunning with
+// the options in Outcome.Remaining must add the kids to the revocation list without writing
+// to Vault again.
 func TestRevokeSeveralKIDs(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ringOf("a", signer.ES256), ringOf("b", signer.ES256))

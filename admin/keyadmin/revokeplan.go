@@ -14,44 +14,49 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A RevocationPlan is the plan for revoking the keys that [RevokeOptions] selects, across all rings.
+// A RevocationPlan describes how to revoke the keys selected by [RevokeOptions], across all
+// rings. The selected versions are called suspect, because they may be compromised.
 type RevocationPlan struct {
-	KIDs    []RevokedKID // to add to the revocation list in Redis
-	Rings   []RingRevocation
-	AllKIDs []string // the complete revocation list after this plan, to copy into the configuration
+	KIDs  []RevokedKID // kids to add to the revocation list in Redis
+	Rings []RingRevocation
+	// AllKIDs is the complete revocation list as it will be once the plan is applied. The
+	// operator can copy it into the configuration.
+	AllKIDs []string
 	Notes   Notes
 	// Incomplete, if non-nil, describes what the plan omits: unreadable rings and suspect
 	// versions with unknown kids. [Operator.Revoke] includes it in its error.
 	Incomplete error
-	Unlisted   []string // requested kids that no readable ring has
-	// SkippedKIDs are requested kids that the plan does not revoke, because access to Vault was
-	// denied and it is therefore unknown whether another version can sign.
+	Unlisted   []string // requested kids that were not found in any readable ring
+	// SkippedKIDs holds the requested kids that the plan does not revoke because access to
+	// Vault was denied. Without access, there is no way to tell whether another version can
+	// sign.
 	SkippedKIDs []string
 
-	suspectKIDs []string // including those already revoked
+	suspectKIDs []string // includes kids that are already revoked
 	requested   RevokeOptions
 }
 
-// A RingRevocation is the part of a RevocationPlan for one ring.
+// A RingRevocation is the part of a RevocationPlan that applies to one ring.
 type RingRevocation struct {
 	Ring            string
 	SuspectVersions []vaultkeys.KeyVersion // a version's KID is empty if it is unknown
 	// UpTo is the highest suspect version. Vault can trim only the oldest versions, so all older
 	// versions are deleted too.
 	UpTo     int
-	Affected []AffectedVersion // listed versions to delete, invalidating their tokens
-	// Next is the version that is expected to sign after the revocation. Early indicates that
-	// publish_delay will not have elapsed for that version, so some verifiers will not know it yet.
+	Affected []AffectedVersion // listed versions that will be deleted, which invalidates their tokens
+	// Next is the version that is expected to sign after the revocation. Early indicates
+	// that this version will start signing before its publish_delay has elapsed, so some
+	// verifiers will not have its public key yet.
 	Next  int
 	Early bool
 	// NeedsVersion indicates that no other version can sign, so the ring must be rotated first.
 	NeedsVersion bool
 	Steps        []Step
-	// Above, if nonzero, is an additional lower bound for Next, which must then be greater than
-	// both Above and every suspect version.
+	// Above, if nonzero, is an additional lower bound for Next. Next must then be greater
+	// than Above as well as greater than every suspect version.
 	Above int
 
-	state *ringState // at planning time
+	state *ringState // the ring as read during planning
 }
 
 // An AffectedVersion is a version that a revocation deletes.
@@ -61,10 +66,12 @@ type AffectedVersion struct {
 	Suspect bool // false if the version is deleted only because it is older than a suspect one
 }
 
-// PlanRevoke plans a revocation. After an interrupted run, it plans only the remaining steps.
+// PlanRevoke returns a plan for a revocation. If an earlier run of the command was
+// interrupted, the plan contains only the remaining steps.
 func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*RevocationPlan, error) {
 	found, err := o.findSuspects(ctx, opts)
-	// Proceed with whichever rings are readable. A kid can be revoked even if no ring is readable.
+	// Proceed with whichever rings are readable. A kid can be revoked even if no ring can
+	// be read.
 	canRevokeSome := len(found) > 0 || len(opts.KIDs) > 0
 	if err != nil && (errors.Is(err, ErrInvalidArgument) || !canRevokeSome) {
 		return nil, err
@@ -83,33 +90,34 @@ func (o *Operator) PlanRevoke(ctx context.Context, opts RevokeOptions) (*Revocat
 		}
 		if isDenied(err) && !opts.Force {
 			p.SkippedKIDs = append(p.SkippedKIDs, kid)
-			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("kid %s was not revoked, because it may be its ring's only signing key: "+
-				"--force revokes it anyway, and the ring then cannot issue tokens until it has a new version", kid))
+			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("kid %s was not revoked, because it may be its ring's only signing key; "+
+				"use --force to revoke it anyway, which may leave the ring unable to issue tokens until it has a new version", kid))
 			continue
 		}
 		p.addKID(RevokedKID{KID: kid, At: Timestamp{o.cfg.Now().Round(0)}}, &r)
 		p.Unlisted = append(p.Unlisted, kid)
 		if err != nil {
-			p.Notes.add("no readable ring lists kid %s. If it is the signing key, its ring cannot issue tokens until another run adds a version, "+
+			p.Notes.add("kid %s was not found in any readable ring. If it is a signing key, its ring cannot issue tokens until you rerun this command to add a version, "+
 				"even if replicas can still reach Vault", kid)
 			continue
 		}
-		p.Notes.add("no configured ring lists kid %s; if that is unexpected, check it against `signet keys list`. It stays revoked even if a backup restores it. "+
-			"If it belongs to a retired version that is not yet trimmed, specify the ring and version to delete it", kid)
+		p.Notes.add("kid %s was not found in any configured ring; if that is unexpected, check it against `signet keys list`. The kid stays revoked even if its key is restored from a backup. "+
+			"If it belongs to a retired version that is not yet trimmed, specify the ring and version to delete that version", kid)
 	}
 	p.AllKIDs = r.with(p.suspectKIDs)
 	return p, nil
 }
 
-// isDenied reports whether err indicates a missing or rejected Vault token. Such an error does
-// not affect the replicas, which have their own credentials.
+// isDenied reports whether err indicates a missing or rejected Vault token. Such an error
+// does not imply that the replicas have lost access to Vault, because they have their own
+// credentials.
 func isDenied(err error) bool {
 	kinds := []error{ErrNoToken, vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected}
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
 
-// MissingPermissions returns the paths that p must write to but that the Vault token may not
-// write. It returns an error if the token cannot query its capabilities.
+// MissingPermissions returns the paths that p writes to and for which the Vault token lacks
+// write permission. It returns an error if the token cannot query its capabilities.
 func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (paths []string, err error) {
 	for i := range p.Rings {
 		for _, step := range p.Rings[i].Steps {
@@ -126,7 +134,8 @@ func (o *Operator) MissingPermissions(ctx context.Context, p *RevocationPlan) (p
 	return slices.DeleteFunc(paths, canWrite), nil
 }
 
-// planRing completes the plan of a ring whose suspect versions are known.
+// planRing fills in the rest of a ring's plan once its suspect versions have been
+// determined.
 func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedList) {
 	p.Notes.addAll(ring.state.notes)
 	for _, v := range ring.SuspectVersions {
@@ -136,7 +145,7 @@ func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedL
 		}
 		p.Notes.add("ring %s: the kid of version %d is unknown, so it cannot be added to the revocation list; the version is revoked only in Vault",
 			ring.Ring, v.Version)
-		if !r.isKnown() { // Redis may have the kid, so rerun once it recovers
+		if !r.isKnown() { // the kid may be in Redis, so a rerun is needed once Redis recovers
 			p.Incomplete = errors.Join(p.Incomplete, fmt.Errorf("ring %q: %w: the kid of version %d is unknown",
 				ring.Ring, ErrNotListed, v.Version))
 		}
@@ -144,19 +153,22 @@ func (o *Operator) planRing(p *RevocationPlan, ring *RingRevocation, r *revokedL
 	ring.Above = p.above(ring, r)
 	o.addSteps(ring, r.with(p.suspectKIDs))
 	if ring.NeedsVersion && p.requested.Force {
-		p.Notes.add("ring %s: with --force, its key is revoked even if Vault does not create version %d, leaving the ring unable to issue tokens until it has a new version", ring.Ring, ring.Next)
+		p.Notes.add("ring %s: with --force, its key is revoked even if Vault does not create version %d, which would leave the ring unable to issue tokens until it has a new version", ring.Ring, ring.Next)
 	}
 }
 
+// lowerBound returns the version that the ring's next signing version must exceed, or 0 if
+// there is no such requirement. The result is stored in [RingRevocation.Above].
 func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
 	state := ring.state
 	latest := state.Key.Latest
 	if p.requested.Above > 0 {
-		// An explicit Above option takes precedence. Otherwise a rerun while Redis is unavailable
-		// would add a second version.
+		// An explicit Above option takes precedence. Otherwise, a rerun while Redis is
+		// unavailable would add a second version.
 		//
-		// A value beyond the latest version would make the run rotate the ring repeatedly, so cap
-		// it. findInRing rejects such a value, but not when the operator specifies kids.
+		// A value greater than the latest version would cause the ring to be rotated
+		// repeatedly, so cap it. findInRing rejects such a value, except when the operator
+		// specifies kids.
 		return min(p.requested.Above, latest)
 	}
 	if !r.isKnown() {
@@ -164,12 +176,12 @@ func (p *RevocationPlan) above(ring *RingRevocation, r *revokedList) int {
 		// could replace it might be on the revocation list, so require a new version.
 		minimum, _ := ring.newMinimum(state, r.with(p.suspectKIDs)) // ring.Above is still 0
 		if minimum > state.Key.MinLive() {
-			p.Notes.add("ring %s: a new version signs next, because the revocation list is unavailable and could include a published version", ring.Ring)
+			p.Notes.add("ring %s: a new signing version will be created, because the revocation list is unavailable and any published version could be on it", ring.Ring)
 			return latest
 		}
 	}
 	if p.requested.Rotate && p.requested.allVersions() {
-		return ring.UpTo // later versions were just added by another revocation
+		return ring.UpTo // any later versions were just added by another revocation
 	}
 	if p.requested.Rotate {
 		return latest
@@ -204,12 +216,14 @@ func (o *Operator) addSteps(r *RingRevocation, revokedKIDs []string) {
 	}
 }
 
-// newMinimum returns the version to raise the ring's minimums to. This is the lowest listed
-// version that is greater than both r.Above and every revoked version. If there is no such
-// version, it is the number that the next rotation will create.
+// newMinimum returns the version to which the ring's minimum versions must be raised. This
+// is the lowest listed version that is greater than r.Above and greater than every revoked
+// version. If there is no such version, it is the version that the next rotation will
+// create.
 //
-// pending is false once Vault has deleted all suspect and revoked versions. revokedKIDs
-// supplements the revocation list in state, which is incomplete if Redis was unavailable.
+// The pending result is false once Vault has deleted all suspect and revoked versions. The
+// revokedKIDs argument supplements state's copy of the revocation list, which is incomplete
+// if Redis was unavailable.
 func (r *RingRevocation) newMinimum(state *ringState, revokedKIDs []string) (minimum int, pending bool) {
 	highestRevoked := r.UpTo
 	pending = r.UpTo >= state.Key.MinStored()
@@ -228,9 +242,10 @@ func (r *RingRevocation) newMinimum(state *ringState, revokedKIDs []string) (min
 	return state.Key.Latest + 1, pending
 }
 
-// needsVersion reports whether revoking the kids would leave the ring unable to sign. Versions
-// older than a suspect one can sign until they are deleted. If Redis is unavailable they do not
-// count, because they may be on the revocation list too.
+// needsVersion reports whether revoking the kids would leave the ring unable to sign.
+// Versions that are older than a suspect version can still sign until they are deleted. If
+// Redis is unavailable, however, they are not considered usable, because they may be on the
+// revocation list too.
 func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bool {
 	minimum, pending := r.newMinimum(state, revokedKIDs)
 	hasNewer := minimum <= state.Key.Latest
@@ -242,8 +257,8 @@ func (r *RingRevocation) needsVersion(state *ringState, revokedKIDs []string) bo
 	return !state.revoked.isKnown() || after.SigningVersion() == 0
 }
 
-// signingFrom returns the version that would sign once min_encryption_version is raised to v. It
-// returns v if that version does not exist yet.
+// signingVersionAfterRaise returns the version that would sign once min_encryption_version
+// is raised to v. It returns v if that version does not exist yet.
 func (state *ringState) signingFrom(v int) int {
 	raised := state.RingState
 	raised.MinEncryption = max(raised.MinEncryption, v)
@@ -263,8 +278,8 @@ func (o *Operator) revocationSteps(state *ringState, minimum int) (steps []Step)
 	return append(steps, vaultStep(o.paths.Trim(ring), trim, fmt.Sprintf("versions below %d are permanently deleted", minimum)))
 }
 
-// minimums returns the parameters that raise min_encryption_version and min_decryption_version
-// to v in one atomic request.
+// raiseParameters returns the parameters for a request that atomically raises
+// min_encryption_version and min_decryption_version to v.
 func minimums(state *ringState, v int) map[string]string {
 	to := map[string]string{}
 	if state.Key.MinEncryption < v {

@@ -15,12 +15,14 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// successorTimeout bounds the rotation of rings that have no other usable version. It is short
-// because the suspect kids are not revoked until that rotation finishes or times out.
+// successorTimeout limits how long a revocation waits for a successor, which is the new
+// version added to a ring that has no other usable version. The timeout is short because
+// the suspect kids are not revoked until that rotation finishes or times out.
 const successorTimeout = 5 * time.Second
 
 var errNoSuccessor = errors.New("no other version can sign, and none could be added")
 
+// A ringRevoker carries out the Vault steps of a revocation for one ring.
 type ringRevoker struct {
 	o           *Operator
 	plan        RingRevocation
@@ -30,19 +32,19 @@ type ringRevoker struct {
 	latest       int               // latest version before the rotation
 	rotating     *wait.Future[int] // in-flight rotation, if any; yields the new version
 	added        int               // version added by this run, if any
-	freedStorage bool              // this run trimmed retired versions to free storage
+	freedStorage bool              // whether this run trimmed retired versions to free storage
 
-	lastSeen string                 // last ring state read, for errors
+	lastSeen string                 // most recently read ring state, for error messages
 	removed  []vaultkeys.KeyVersion // versions that this run deletes
 	lowest   int
 	signing  int
 }
 
 // ensureSuccessors rotates each ring that would otherwise be unable to sign. It returns one
-// error per ring, which is nil if the ring's keys can be revoked. A timeout also yields nil, so
-// that the kids are still revoked within seconds.
+// error per ring, which is nil if the ring's keys can be revoked. The error is also nil if
+// the rotation times out, so that the kids are still revoked within seconds.
 //
-// The rotations run concurrently, because generating an RSA key takes seconds.
+// The rotations run concurrently, because generating an RSA key takes several seconds.
 func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) []error {
 	ctx, cancel := context.WithTimeout(ctx, min(successorTimeout, o.cfg.Timeout))
 	defer cancel()
@@ -56,8 +58,8 @@ func (o *Operator) ensureSuccessors(ctx context.Context, rings []*ringRevoker) [
 	return errs
 }
 
-// awaitSuccessor retries addSuccessor. err is the result of the first call, which the caller
-// has already made.
+// awaitSuccessor retries addSuccessor until it succeeds, Vault rejects the request or ctx
+// is done. The caller has already made the first attempt, and passes its result as err.
 func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 	for err != nil || r.rotating != nil {
 		if err != nil && (isRejection(err) || r.o.wait(ctx) != nil) {
@@ -77,9 +79,9 @@ func (r *ringRevoker) awaitSuccessor(ctx context.Context, err error) error {
 	return nil
 }
 
-// addSuccessor reads the ring and starts a rotation if no other version can sign. The next call
-// waits for the result. The ring has a successor once addSuccessor returns nil with no rotation
-// in flight.
+// addSuccessor reads the ring and starts a rotation if no other version can sign. The next
+// call waits for that rotation's result. The ring has a successor once addSuccessor returns
+// nil and no rotation is in flight.
 func (r *ringRevoker) addSuccessor(ctx context.Context) error {
 	if r.rotating != nil {
 		return r.awaitVersion(ctx)
@@ -99,7 +101,7 @@ func (r *ringRevoker) addSuccessor(ctx context.Context) error {
 // After any other error, Vault may have applied the request.
 func isRejection(err error) bool {
 	apiErr, ok := errors.AsType[*vaultapi.Error](err)
-	hasReason := ok && apiErr.Status != 0 && len(apiErr.Messages) > 0 // unlike a load balancer's 502
+	hasReason := ok && apiErr.Status != 0 && len(apiErr.Messages) > 0 // false for a load balancer's 502
 	return hasReason || !errors.Is(err, vaultapi.ErrUnavailable)
 }
 
@@ -115,8 +117,8 @@ func (r *ringRevoker) revoke(ctx context.Context, out *Outcome) error {
 	return err
 }
 
-// run repeats rounds until the revocation is complete. Each round rereads the ring, so it
-// tolerates interrupted earlier runs and concurrent changes.
+// run calls round repeatedly until the revocation is complete. Each round rereads the ring,
+// so run tolerates concurrent changes and earlier revocations that were interrupted.
 func (r *ringRevoker) run(ctx context.Context) error {
 	for {
 		done, err := r.round(ctx)
@@ -171,8 +173,9 @@ func (r *ringRevoker) read(ctx context.Context) (*ringState, error) {
 	return state, nil
 }
 
-// addRemoved logs the given versions and adds them to r.removed. Vault stops listing a version
-// as soon as min_decryption_version rises above it, before the version is deleted.
+// addRemoved logs the given versions and adds them to r.removed, skipping any that it
+// already contains. Vault stops listing a version as soon as min_decryption_version is
+// raised above it, which happens before the version is deleted.
 func (r *ringRevoker) addRemoved(versions []vaultkeys.KeyVersion) {
 	seen := func(v vaultkeys.KeyVersion) bool {
 		return slices.ContainsFunc(r.removed, func(other vaultkeys.KeyVersion) bool { return other.Version == v.Version && other.KID == v.KID })
@@ -188,7 +191,7 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 		return transit.ErrStaleRead
 	}
 	if reason := state.Unusable[latest]; reason != nil {
-		return fmt.Errorf("%w: in Vault, rotate the key back to its previous type, then run this again: %w", errWrongType, reason)
+		return fmt.Errorf("%w: in Vault, rotate the key back to its previous type, then run this command again: %w", errWrongType, reason)
 	}
 	r.latest = latest
 	r.rotation = r.o.revocationSteps(state, latest+1)[0]
@@ -203,7 +206,8 @@ func (r *ringRevoker) addVersion(ctx context.Context, state *ringState) error {
 	return nil
 }
 
-// rotate returns the new version number, or 0 for Vault before 1.14, which responds with 204.
+// rotate rotates the key and returns the new version number. It returns 0 if Vault responds
+// with 204 No Content, as releases before 1.14 do.
 func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	var key lifecycle.Ring
 	_, err := o.cfg.Vault.Write(ctx, s.Path, s.parameters, &key)
@@ -215,7 +219,7 @@ func (o *Operator) rotate(ctx context.Context, s Step) (int, error) {
 	return key.Latest, nil
 }
 
-var errWrongType = errors.New("the latest version cannot sign, and a new one would have the same type")
+var errWrongType = errors.New("the latest version cannot sign, and a new version would have the same key type")
 
 func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	number, err := r.rotating.Wait(ctx)
@@ -229,10 +233,11 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	r.o.cfg.OnWrite(r.rotation)
 	r.added = number
 	r.o.markSuccessor(ctx, r.plan.Ring, number)
-	// From here on, only the new version or a concurrent revocation's successor may sign. An
-	// older version may have been revoked since planning, and the next round would miss that if
-	// Redis failed. In addition, a lagging standby may have hidden other versions that are just
-	// as suspect.
+	// From here on, the only versions allowed to sign are the new version and any successor
+	// that a concurrent revocation added. Older versions are excluded for two reasons. One
+	// of them may have been revoked since planning, which the next round would not notice
+	// if Redis failed. In addition, a lagging standby may have failed to report other
+	// versions that are just as suspect.
 	older := number - 1
 	for older > r.latest && r.o.isSuccessor(ctx, r.plan.Ring, older) {
 		older--
@@ -241,8 +246,9 @@ func (r *ringRevoker) awaitVersion(ctx context.Context) error {
 	return nil
 }
 
-// freeStorage trims retired versions, which the revocation deletes anyway, and retries the
-// rotation. Vault stores all versions of a key in one entry, and returns 500 if that entry is full
+// freeStorage trims retired versions, which the revocation would delete anyway, and retries
+// the rotation. This can help because Vault keeps all versions of a key in one storage
+// entry, and returns 500 if that entry is full
 // (https://developer.hashicorp.com/vault/docs/internals/limits).
 func (r *ringRevoker) freeStorage(ctx context.Context, rotationErr error) error {
 	apiErr, ok := errors.AsType[*vaultapi.Error](rotationErr)

@@ -17,17 +17,19 @@ import (
 
 // A ringState combines a ring as read from Vault with its metadata in Redis.
 type ringState struct {
-	*vaultkeys.KeyRead // its Now field comes from Vault's Date header, so it is up to a second behind
+	*vaultkeys.KeyRead // its Now field comes from Vault's Date header, so it can be up to a second behind
 
 	notes Notes
 
 	revoked              revokedList
-	deactivationRecorded bool // Redis has the time when min_encryption_version last rose
-	// recordedKIDs returns the kids that replicas recorded, by version. It queries Redis once.
+	deactivationRecorded bool // whether Redis records when min_encryption_version was last raised
+	// recordedKIDs returns the kids that replicas recorded, keyed by version. It queries
+	// Redis at most once.
 	recordedKIDs func() map[int]string
 }
 
-// Notes are remarks for the operator that accompany a result, such as what could not be read.
+// Notes are messages for the operator that accompany a result. For example, a note may
+// report that some data could not be read.
 type Notes []string
 
 func (n *Notes) add(format string, args ...any) { n.addAll(Notes{fmt.Sprintf(format, args...)}) }
@@ -51,6 +53,7 @@ const (
 	timesUnknown = "the first-seen times of versions are unavailable"
 )
 
+// A revokedSet holds the kids that are revoked in the configuration or in Redis.
 type revokedList struct {
 	config []string
 	redis  map[string]redisstate.Revocation // nil if Redis was unavailable
@@ -63,7 +66,8 @@ func (r *revokedList) has(kid string) bool {
 	return kid != "" && (listed || slices.Contains(r.config, kid))
 }
 
-// with returns the sorted union of the revocation list and kids.
+// union returns the revoked kids together with the given kids, sorted and without
+// duplicates.
 func (r *revokedList) with(kids []string) []string {
 	all := slices.AppendSeq(slices.Concat(kids, r.config), maps.Keys(r.redis))
 	slices.Sort(all)
@@ -81,7 +85,8 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedList {
 	for kid, revocation := range listed {
 		revocation.At = zeroIfImplausible(revocation.At, o.cfg.Now())
 		isRing := func(ring vaultkeys.RingConfig) bool { return ring.Name == revocation.Ring }
-		if !slices.ContainsFunc(o.cfg.Rings, isRing) { // the ring name is untrusted: another program may have written it
+		// The ring name is untrusted, because another program may have written the entry.
+		if !slices.ContainsFunc(o.cfg.Rings, isRing) {
 			revocation.Ring = ""
 		}
 		r.redis[kid] = revocation
@@ -89,8 +94,8 @@ func (o *Operator) readRevoked(ctx context.Context, n *Notes) revokedList {
 	return r
 }
 
-// readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it records the
-// time at which it first sees each version and each new minimum version.
+// readRing reads a ring from Vault and its metadata from Redis. Like a keeper, it records
+// in Redis when it first sees each version and each new minimum version.
 func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
 	read, err := vaultkeys.ReadRing(ctx, o.cfg.Vault, o.paths, ring, o.cfg.Now)
 	if err != nil {
@@ -99,7 +104,7 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	now := read.VaultTime()
 	state := &ringState{KeyRead: read}
 	for _, number := range slices.Sorted(maps.Keys(read.Unusable)) {
-		state.notes.add("%v; Signet does not use it", read.Unusable[number])
+		state.notes.add("%v; Signet does not use this version", read.Unusable[number])
 	}
 	state.revoked = o.readRevoked(ctx, &state.notes)
 	errs := state.SyncShared(ctx, &o.cfg.Shared, now)
@@ -125,8 +130,8 @@ func (o *Operator) readRing(ctx context.Context, ring *vaultkeys.RingConfig) (*r
 	return state, nil
 }
 
-// zeroIfImplausible discards a time from Redis that predates Vault's first release in 2015 or is
-// more than a year ahead.
+// zeroIfImplausible sanitizes a time read from Redis. It returns the zero time if t
+// predates Vault's first release in 2015 or is more than a year in the future.
 func zeroIfImplausible(t, now time.Time) time.Time {
 	if t.Year() < 2015 || t.After(now.AddDate(1, 0, 0)) {
 		return time.Time{}
@@ -155,20 +160,22 @@ func (o *Operator) recordedDeactivation(ctx context.Context, state *ringState, v
 	return lifecycle.Estimate{At: state.notBefore(v, since, lifecycle.MinEncryptionVersion)}
 }
 
-// notBefore returns the recorded time at which a minimum rose to version v, or v's creation time
-// if that is later. A minimum cannot rise to a nonexistent version, so an earlier record is
-// wrong or was forged by someone with write access to Redis.
+// clampToCreation returns the recorded time at which a minimum version was raised to v, or
+// v's creation time if that is later. A minimum cannot be raised to a version that does not
+// exist yet, so an earlier record is either wrong or was forged by someone with write
+// access to Redis.
 //
-// A forged record can thus bring a retirement forward by at most the time between v's creation
-// and the moment the minimum was really raised. An attacker who also forges the replicas' max_ttl
-// reports can shorten the wait further, by as much as a replica's max_ttl exceeds the configured
-// one. For HS256, creation times also come from Redis, so there is no bound.
+// This limits the effect of a forged record. It can make a retirement due early, but by no
+// more than the time between v's creation and the moment when the minimum was actually
+// raised. An attacker who also forges the max_ttl values that replicas report can shorten
+// the wait further, by the amount by which a replica's max_ttl exceeds the configured
+// value. For HS256, creation times also come from Redis, so there is no limit.
 func (state *ringState) notBefore(v int, recorded time.Time, minimum lifecycle.Minimum) time.Time {
 	listed := state.Listed(v)
-	if listed == nil || !recorded.Before(listed.CreatedAt.Truncate(time.Second)) { // Redis has whole seconds
+	if listed == nil || !recorded.Before(listed.CreatedAt.Truncate(time.Second)) { // Redis stores whole seconds
 		return recorded
 	}
-	state.notes.add("ring %s: Redis says that %s rose at %s, before version %d was created; using its creation time, %s",
+	state.notes.add("ring %s: according to Redis, %s was raised at %s, before version %d was created; using the version's creation time, %s, instead",
 		state.Config.Name, minimum, formatTime(recorded), v, formatTime(listed.CreatedAt))
 	return listed.CreatedAt
 }
@@ -194,7 +201,7 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 			return fmt.Errorf("deriving the kid of version %d: %w", v.Version, err)
 		}
 		if computed == "" && recorded == "" {
-			state.notes.add("ring %s: the kid of version %d is unknown: it is not in Redis, and this token cannot derive it in Vault",
+			state.notes.add("ring %s: the kid of version %d is unknown, because it is not in Redis and cannot be derived with this Vault token",
 				state.Config.Name, v.Version)
 			continue
 		}
@@ -208,8 +215,9 @@ func (o *Operator) computeKIDs(ctx context.Context, state *ringState, now time.T
 			state.notes.addUnknown("the kids of HS256 versions cannot be recorded", err)
 		}
 		if recorded != "" && recorded != computed {
-			// Keep the record, so that a starting replica also detects the change.
-			state.notes.add("ring %s: version %d differs from the key that replicas recorded (kid %s): it was replaced", state.Config.Name, v.Version, recorded)
+			// Do not overwrite the recorded kid, so that a replica that starts later also
+			// detects the change.
+			state.notes.add("ring %s: version %d differs from the key that replicas recorded (kid %s), which means that it was replaced", state.Config.Name, v.Version, recorded)
 		}
 	}
 	return nil

@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// A successor is a version added by a revocation. In an emergency, several operators may revoke
-// the same keys concurrently. Each run performs every step itself, because the other runs may
-// fail. However, a run does not revoke a successor that another run has just added, because that
-// version is not suspect and may already have signed tokens.
+// A successor is a version that a revocation adds to replace the revoked ones. In an
+// emergency, several operators may run the revoke command for the same keys concurrently.
+// Each run performs every step itself, because the other runs may fail. However, a run does
+// not revoke a successor that another run has just added, because that version is not
+// suspected of being compromised and may already have signed tokens.
 
-// successorGrace is how long other revocations spare a successor. After that time, a request to
-// revoke all versions is assumed to include the successor.
+// successorGrace is how long a new successor is exempt from other revocations. After that
+// time, a request to revoke all versions is assumed to include the successor.
 const successorGrace = 10 * time.Second
 
 // markSuccessor records in Redis that the given version is a successor. Without that mark,
@@ -22,7 +23,7 @@ func (o *Operator) markSuccessor(ctx context.Context, ring string, version int) 
 		return
 	}
 	if err := o.cfg.Revoked.MarkSuccessor(ctx, ring, version); err != nil {
-		o.cfg.Logger.Warn("keys: cannot mark the new version; a concurrent revocation may delete it", "ring", ring, "version", version, "error", err)
+		o.cfg.Logger.Warn("keys: cannot record in Redis that this revocation added the new version; a concurrent revocation may delete it", "ring", ring, "version", version, "error", err)
 	}
 }
 
@@ -45,8 +46,10 @@ func (o *Operator) isSuccessor(ctx context.Context, ring string, version int) bo
 
 // newestSuspect returns the ring's latest version, excluding recent successors.
 //
-// A mark in Redis could be forged to protect a leaked key, so the version must also have a recent
-// creation time in Vault. Vault reports no creation times for HS256; see awaitOtherPlans.
+// An attacker could forge a successor mark in Redis to protect a leaked key, so a version
+// is excluded only if Vault also reports that it was created recently. Vault does not
+// report creation times for HS256 versions, so they are never excluded; see
+// awaitOtherPlans.
 func (o *Operator) newestSuspect(ctx context.Context, state *ringState) int {
 	ring := state.Config.Name
 	newest := state.Key.Latest
@@ -63,11 +66,12 @@ func (state *ringState) isRecent(version int) bool {
 	return v != nil && !v.Algorithm.Symmetric() && state.Now.Sub(v.CreatedAt) < successorGrace
 }
 
-// planningTime is how long concurrently started runs may take to plan.
+// planningTime is the time allowed for runs that start concurrently to finish planning.
 const planningTime = 2 * time.Second
 
-// awaitOtherPlans gives concurrent runs time to plan before all versions of an HS256 ring are
-// revoked. A run that planned later would have to treat the successor as suspect.
+// awaitOtherPlans gives concurrent runs time to finish planning before all versions of an
+// HS256 ring are revoked. Any run that builds its plan after the successor is added has to
+// treat the successor as suspect.
 func (o *Operator) awaitOtherPlans(ctx context.Context, p *RevocationPlan) {
 	isSymmetric := func(r RingRevocation) bool { return r.state.Config.Algorithm.Symmetric() }
 	if p.requested.allVersions() && slices.ContainsFunc(p.Rings, isSymmetric) {

@@ -16,18 +16,21 @@ type RevokeOptions struct {
 	// Ring and Version select one version. Ring may be empty if only one ring is configured.
 	Ring    string
 	Version int
-	KIDs    []string // in any ring
-	// All selects every version of the named ring, or of all rings if none is named. It spares
-	// the successors that another revocation has just added. If Version is set too, All selects
-	// every version up to that one.
+	KIDs    []string // kids to revoke, which may belong to any ring
+	// All selects every version of the named ring, or of all rings if Ring is empty. It
+	// excludes versions that another revocation has just added. If Version is also set, All
+	// selects every version up to and including that one.
 	All bool
-	// Rotate requires a new signing version, even if an existing one is usable. A version counts
-	// as new if it is greater than the Above field, which defaults to the latest version.
+	// Rotate requires the ring to switch to a new signing version, even if an existing
+	// version is usable. A version is considered new if it is greater than the Above field,
+	// which defaults to the latest version.
 	Rotate bool
-	// Above is the version that was the latest before an earlier run with Rotate set. It makes a
-	// rerun accept the version that the earlier run added.
+	// Above is used when repeating a run that had Rotate set. It holds the ring's latest
+	// version from before that run, so that the version that was added then is accepted as
+	// new.
 	Above int
-	// Force revokes a kid even if Vault rejects the rotation, leaving the ring unable to sign.
+	// Force revokes a kid even if Vault rejects the rotation and the ring will be left
+	// unable to sign.
 	Force bool
 }
 
@@ -38,7 +41,7 @@ func (opts RevokeOptions) validate() error {
 	aboveWithoutRotate := opts.Above != 0 && !opts.Rotate
 	switch {
 	case opts.Version < 0:
-		return fmt.Errorf("%w: version %d", ErrInvalidArgument, opts.Version)
+		return fmt.Errorf("%w: version %d is negative", ErrInvalidArgument, opts.Version)
 	case opts.Above < 0 || aboveWithoutRotate:
 		return fmt.Errorf("%w: --above requires --rotate and a positive version", ErrInvalidArgument)
 	case opts.Above > 0 && opts.All && opts.Ring == "":
@@ -50,17 +53,18 @@ func (opts RevokeOptions) validate() error {
 	}
 	for _, kid := range opts.KIDs {
 		if !signer.IsKID(kid) { // revocation is permanent, so keep typos off the list
-			return fmt.Errorf("%w: %q is not a Signet kid (43 base64url characters, ending in one of AEIMQUYcgkosw048); to revoke a key in keys.former, remove it from that file and restart the replicas", ErrInvalidArgument, kid)
+			return fmt.Errorf("%w: %q is not a Signet kid (43 base64url characters, ending in one of AEIMQUYcgkosw048); to revoke a former issuer's key, remove it from the file named by keys.former.file and restart the replicas", ErrInvalidArgument, kid)
 		}
 	}
 	return nil
 }
 
-// findSuspects returns a RingRevocation, with SuspectVersions and UpTo set, for each ring that
-// has suspect versions. A kid that no ring has is not an error.
+// findSuspects determines which versions are suspect, meaning that opts selects them for
+// revocation. It returns a RingRevocation, with SuspectVersions and UpTo set, for each ring
+// that has such versions. It is not an error if a requested kid is not found in any ring.
 //
-// Revocation is urgent, so if some rings are unreadable it returns the others along with the
-// joined errors.
+// Revocation is urgent, so if some rings cannot be read, findSuspects returns the results
+// for the remaining rings along with the joined errors.
 func (o *Operator) findSuspects(ctx context.Context, opts RevokeOptions) ([]RingRevocation, error) {
 	if err := opts.validate(); err != nil {
 		return nil, err
@@ -99,8 +103,8 @@ func (o *Operator) findSuspects(ctx context.Context, opts RevokeOptions) ([]Ring
 	return slices.DeleteFunc(found, hasNoSuspect), readErr
 }
 
-// findInRing returns the suspect versions of one ring. If opts lists kids, it leaves the UpTo
-// field at 0, because its value depends on which of those kids pass verifyKID.
+// findInRing returns the suspect versions of one ring. If opts lists kids, the UpTo field
+// of the result is left at 0, because it depends on which of those kids pass verifyKID.
 func (o *Operator) findInRing(ctx context.Context, state *ringState, opts RevokeOptions) (RingRevocation, error) {
 	ring := RingRevocation{Ring: state.Config.Name, UpTo: opts.Version, state: state}
 	switch {
@@ -123,9 +127,10 @@ func (o *Operator) findInRing(ctx context.Context, state *ringState, opts Revoke
 	return ring, nil
 }
 
-// byNumber returns the keys with the given version number. If Vault does not list the version,
-// the kid comes from the replicas' records or an earlier revocation. If those sources disagree,
-// Vault reused the number, and both keys are suspect.
+// byNumber returns the keys that have the given version number. If Vault does not list the
+// version, its kid is taken from the replicas' records or from an earlier revocation. If
+// those sources disagree, Vault must have reused the version number, and both keys are
+// suspect.
 func (state *ringState) byNumber(number int) []vaultkeys.KeyVersion {
 	if listed := state.Listed(number); listed != nil {
 		return []vaultkeys.KeyVersion{*listed}
@@ -151,8 +156,9 @@ func unlistedVersion(state *ringState, number int, kid string, source vaultkeys.
 	return vaultkeys.KeyVersion{Key: signer.Key{Ring: state.Config.Name, Version: number, KID: kid}, KIDFrom: source}
 }
 
-// byKID returns the versions that have the given kid. If Vault lists no such version, byKID looks
-// for a retired one in earlier revocations and the replicas' records.
+// byKID returns the versions that have the given kid. If Vault does not list such a
+// version, byKID searches earlier revocations and the replicas' records for a retired
+// version with that kid.
 func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	var out []vaultkeys.KeyVersion
 	for _, v := range state.ListedVersions {
@@ -174,23 +180,25 @@ func (state *ringState) byKID(kid string) []vaultkeys.KeyVersion {
 	return nil
 }
 
-// dropUnverifiedKIDs removes the kids that come only from Redis and could belong to another key,
-// either because another version has the same kid or because a ring is unreadable. An attacker
-// with write access to Redis could otherwise get an uncompromised key permanently revoked.
+// dropUnverifiedKIDs removes any kid that is known only from Redis and could belong to
+// another key, either because another version has the same kid or because a ring is
+// unreadable. Without this check, an attacker with write access to Redis could cause an
+// uncompromised key to be permanently revoked.
 //
-// A version whose kid is removed stays suspect, unless it was selected only by that kid.
+// A version whose kid is removed remains suspect, unless that kid was the only reason it
+// was selected.
 func (o *Operator) dropUnverifiedKIDs(ctx context.Context, ring *RingRevocation, states map[string]*ringState, opts RevokeOptions) error {
 	var errs []error
 	var kept []vaultkeys.KeyVersion
 	for _, v := range ring.SuspectVersions {
 		if v.KIDFrom == vaultkeys.FromRecord && v.KID != "" {
-			err := o.readRemaining(ctx, states) // to compare against all rings
+			err := o.readRemaining(ctx, states) // the kid must be compared against all rings
 			errs = append(errs, err)
 		}
 		fromRedis := v.KIDFrom != vaultkeys.FromVault && v.KID != ""
 		if fromRedis && !ring.state.verifyKID(&v, states, opts) {
 			if len(opts.KIDs) > 0 {
-				continue // selected only by this kid
+				continue // the version was selected only by this kid
 			}
 			v.KID = ""
 		}
@@ -227,12 +235,12 @@ func (opts *RevokeOptions) covers(ring string, version int) bool {
 	return opts.All && isRing && inRange
 }
 
-// verifyKID reports whether a kid known only from Redis is safe to revoke, because no other key
-// can have it.
+// verifyKID reports whether a kid that is known only from Redis is safe to revoke. It is
+// safe if it cannot belong to any other key.
 func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states map[string]*ringState, requested RevokeOptions) bool {
 	ring := state.Config.Name
 	if v.KIDFrom == vaultkeys.FromRevocation {
-		states = nil // already revoked, so there is nothing to protect
+		states = nil // the kid is already revoked, so there is nothing to protect
 	}
 	for name, otherRing := range states {
 		if otherRing == nil {
@@ -245,12 +253,13 @@ func (state *ringState) verifyKID(v *vaultkeys.KeyVersion, states map[string]*ri
 				continue
 			}
 			sameVersion := name == ring && other.Version == v.Version
-			// If two suspect versions share a forged record, revoking the kid harms no uncompromised key.
+			// If a forged record gives two suspect versions the same kid, revoking that kid
+			// does not affect any uncompromised key.
 			alsoSuspect := other.KIDFrom == vaultkeys.FromRecord && requested.covers(name, other.Version)
 			if sameVersion || alsoSuspect {
 				continue
 			}
-			state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault, and also belongs to version %d of ring %s: NOT REVOKED, because it may have been planted to revoke that key; "+
+			state.notes.add("ring %s: kid %s of version %d is from %s, not from Vault, and also belongs to version %d of ring %s. The kid is NOT REVOKED, because it may have been planted to get that other key revoked; "+
 				"if the kid is compromised, revoke it with --kid", ring, v.KID, v.Version, v.KIDFrom, other.Version, name)
 			return false
 		}
