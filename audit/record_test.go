@@ -19,7 +19,7 @@ var noon = time.Date(2026, 11, 27, 12, 0, 0, 123456789, time.UTC)
 
 const hash = "ncHHZb4u-dU2fm0oi4ITH2oU5057bLqP4yvIsOiXdag"
 
-// records has an example of each event, with all its fields set.
+// records holds an example of each event type, with all of that type's fields set.
 var records = []audit.Record{
 	{Event: audit.EventStart, Build: "v1", Torn: 3},
 	{Event: audit.EventStop},
@@ -33,7 +33,7 @@ var records = []audit.Record{
 	{Event: audit.EventBatch, Batch: 4, Items: 2, Outcomes: []audit.Outcome{audit.OutcomeUnknown, audit.OutcomeDiscarded}},
 	{Event: audit.EventDerived, Ring: "r", KeyVersion: 1, RequestID: "q"},
 	{Event: audit.EventUndelivered, JTI: "j", SID: "0123456789012345678901", ClientID: "c", Subject: "s", Reason: "temporarily_unavailable"},
-	{Event: audit.EventRejected, ClientID: "c", Endpoint: "/oauth2/token", Code: "invalid_scope", Reason: "why", Remote: "::1", TraceID: "t"},
+	{Event: audit.EventRejected, ClientID: "c", Endpoint: "/oauth2/token", Code: "invalid_scope", Reason: "scope not allowed", Remote: "::1", TraceID: "t"},
 	{Event: audit.EventAuthenticationFailed, Endpoint: "/oauth2/token", Code: "invalid_client", Count: 9},
 	{Event: audit.EventRevoked, Kind: "sessions", ClientID: "c", Subject: "s", Owner: "o", Count: 2, Reason: "not confirmed"},
 	{Event: audit.EventRefresh, Kind: "reuse", SID: "0123456789012345678901", ClientID: "c", Generation: 3, Presented: 1},
@@ -68,7 +68,7 @@ func TestAppend(t *testing.T) {
 			isNull := bytes.HasSuffix(line, []byte(`,"prev":null}`))
 			wantNull := prev == ""
 			if isNull != wantNull {
-				t.Errorf("with Prev %q, got line %s", prev, line)
+				t.Errorf("Prev = %q: got line %s, want a null prev only if Prev is empty", prev, line)
 			}
 		}
 		seen[r.Event] = true
@@ -102,7 +102,8 @@ func TestAppendRoundTrips(t *testing.T) {
 	})
 }
 
-// The other tests would prove nothing if the schema accepted these lines.
+// The schema must reject invalid records. Otherwise the schema checks in the other tests
+// would prove nothing.
 func TestSchemaRejectsInvalidRecords(t *testing.T) {
 	for name, line := range map[string]string{
 		"empty":           `{}`,

@@ -36,7 +36,7 @@ func TestDryRunShowsChanges(t *testing.T) {
 		t.Errorf("prepared Vault: got %v, want no error and no policy diff:\n%s", err, out)
 	}
 
-	// A new ring adds lines. The lines of existing rings are not printed.
+	// Adding a ring adds lines to the policy. The diff omits the lines for existing rings.
 	out, err := dryRun(func(c *vaultinit.Config) {
 		c.Rings = append([]vaultkeys.RingConfig{{Name: "new", Algorithm: signer.EdDSA}}, c.Rings...)
 	})
@@ -52,7 +52,8 @@ func TestDryRunShowsChanges(t *testing.T) {
 		t.Errorf("the diff includes unchanged lines:\n%s", out)
 	}
 
-	// A line edited in Vault is shown with its block's path.
+	// If a line was edited in Vault, the diff shows it under the path of the enclosing
+	// block.
 	policy := f.stored["sys/policies/acl/signet-issuer"]
 	text, _ := policy["policy"].(string)
 	policy["policy"] = strings.Replace(text, `    "hash_algorithm"       = ["sha2-256"]`, `    "hash_algorithm"       = []`, 1)

@@ -11,17 +11,18 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// fake is an in-memory Vault. A read returns the body last written to the path.
+// fakeVault is an in-memory Vault. A read returns the body that was last written to the
+// path.
 type fake struct {
-	stored      map[string]map[string]any // by path
+	stored      map[string]map[string]any // keyed by path
 	writes      []string                  // paths written by the last run, in order
-	fail        map[string]error          // by request, e.g. "read sys/mounts"
+	fail        map[string]error          // errors to return, keyed by request, e.g. "read sys/mounts"
 	beforeWrite func(path string)         // optional hook
 	secretIDs   []*fakeSecretID           // in order of creation
 
-	// These simulate a lagging standby.
-	lag      int            // how many reads of each new path return 404
-	notFound map[string]int // remaining 404s, by path
+	// These fields simulate a lagging standby.
+	lag      int            // number of reads of each new path that return 404
+	notFound map[string]int // remaining 404 responses, keyed by path
 }
 
 type fakeSecretID struct {
@@ -32,7 +33,7 @@ type fakeSecretID struct {
 	destroyed    bool
 }
 
-// newFake returns an empty Vault.
+// newFakeVault returns an empty Vault.
 func newFake() *fake {
 	return &fake{
 		stored: map[string]map[string]any{
@@ -132,7 +133,8 @@ func (f *fake) createSecretID(role string, body map[string]any, out any) error {
 	return recode(map[string]any{"secret_id": id.secret, "secret_id_accessor": id.Accessor}, out)
 }
 
-// findSecretID returns the SecretID that body names by value or by accessor, or nil.
+// findSecretID returns the SecretID that body identifies by value or by accessor, or nil if
+// there is no match.
 func (f *fake) findSecretID(body map[string]any) *fakeSecretID {
 	for _, id := range f.secretIDs {
 		if !id.destroyed && (id.secret == body["secret_id"] || id.Accessor == body["secret_id_accessor"]) {
@@ -170,7 +172,8 @@ func (f *fake) store(path string, body map[string]any) {
 	}
 }
 
-// storeMount stores an entry of sys/mounts or sys/auth, or its settings if name ends in "/tune".
+// storeMount stores an entry in sys/mounts or sys/auth. If name ends in "/tune", it stores
+// the settings of the existing entry instead.
 func (f *fake) storeMount(table, name string, body map[string]any) {
 	name, isTune := strings.CutSuffix(name, "/tune")
 	if !isTune {
@@ -185,7 +188,7 @@ func (f *fake) storeMount(table, name string, body map[string]any) {
 	mount["config"] = body
 }
 
-// recode copies in to out through JSON.
+// recode copies a value by marshaling it to JSON and unmarshaling the result into out.
 func recode(in, out any) error {
 	text, err := json.Marshal(in)
 	if err != nil {

@@ -60,7 +60,8 @@ var allResources = []string{
 	"sys/auth/approle", "auth/approle/role/signet-issuer", "auth/approle/role/signet-keeper",
 }
 
-// lockoutPath disables AppRole's user lockout. The report has no line for this write.
+// lockoutPath is the path that Run writes to disable AppRole's user lockout. This write
+// does not appear in the report.
 const lockoutPath = "sys/auth/approle/tune"
 
 func TestFirstRunCreatesEverything(t *testing.T) {
@@ -89,7 +90,7 @@ func TestFirstRunCreatesEverything(t *testing.T) {
 	}
 	for _, role := range []string{"signet-issuer", "signet-keeper"} {
 		if got, _ := f.stored["auth/approle/role/"+role]["token_policies"].([]any); !slices.Equal(got, []any{role}) {
-			t.Errorf("%s: got policies %v, want only its own", role, got)
+			t.Errorf("%s: got policies %v, want only the role's own policy", role, got)
 		}
 	}
 	for _, advice := range []string{
@@ -112,13 +113,14 @@ func TestSharingWarningPrecedesPrompt(t *testing.T) {
 	if !errors.Is(err, errDeclined) {
 		t.Errorf("got %v, want %v", err, errDeclined)
 	}
-	if !strings.Contains(out, "run this again with --name NAME") {
+	if !strings.Contains(out, "rerun it with --name NAME") {
 		t.Errorf("no warning about shared keys before the prompt:\n%s", out)
 	}
 	wantWrites(t, f)
 }
 
-// On a host that already has credentials, the advice would only obscure what the run changed.
+// Run omits its setup advice on a host that already has credentials, where the advice would
+// only distract from the list of changes.
 func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 	const advice = "In signet.yaml:"
 	dir := t.TempDir()
@@ -127,7 +129,7 @@ func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 	}
 	f := newFake()
 	if out := mustRun(t, f, named); !strings.Contains(out, advice) {
-		t.Errorf("no advice without credentials:\n%s", out)
+		t.Errorf("the report lacks the advice, although the host has no credentials:\n%s", out)
 	}
 	for _, name := range []string{"role_id", "secret_id"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte("x\n"), 0o600); err != nil {
@@ -139,7 +141,8 @@ func TestAdviceOnlyWithoutCredentials(t *testing.T) {
 	}
 }
 
-// With AppRole's user lockout enabled, one host's failed logins lock out all hosts.
+// Run must disable AppRole's user lockout or explain how to. While the lockout is enabled,
+// failed logins from one host lock out all hosts.
 func TestLockout(t *testing.T) {
 	const command = "`vault auth tune -user-lockout-disable=true approle/`"
 	f := newFake()
@@ -149,7 +152,7 @@ func TestLockout(t *testing.T) {
 		t.Errorf("new auth method: got settings %s, want the lockout disabled", got)
 	}
 	if strings.Contains(out, command) {
-		t.Errorf("got lockout advice although it is disabled:\n%s", out)
+		t.Errorf("got lockout advice, although the lockout is disabled:\n%s", out)
 	}
 
 	f.stored["sys/auth"]["approle/"] = map[string]any{"type": "approle"}
@@ -280,10 +283,10 @@ func TestRepairsDrift(t *testing.T) {
 	for name, c := range map[string]struct {
 		path, field string
 		before      any
-		after       any // nil skips the check
+		after       any // the value expected after the repair; nil skips the check
 		others      map[string]any
-		write       string // the path written; defaults to path
-		report      string // expected in the report
+		write       string // the path that Run should write; defaults to the path field
+		report      string // text expected in the report
 	}{
 		"deletable key": {
 			path: "transit/keys/web", field: "deletion_allowed", before: true, after: false,
@@ -301,7 +304,8 @@ func TestRepairsDrift(t *testing.T) {
 		"token_max_ttl exceeds a day": {path: keeperRole, field: "token_max_ttl", before: 3650 * day, after: day},
 		"token_ttl exceeds a day":     {path: keeperRole, field: "token_ttl", before: 2 * day, after: day},
 		"token_ttl is not set":        {path: issuerRole, field: "token_ttl", before: 0.0, after: 3600.0},
-		// An operator's shorter token_max_ttl is kept, and token_ttl is lowered to match.
+		// Run keeps a shorter token_max_ttl that an operator chose, and lowers token_ttl to
+		// match.
 		"token_max_ttl is below token_ttl": {
 			path: issuerRole, field: "token_max_ttl", before: 600.0, after: 600.0, others: map[string]any{"token_ttl": 600.0},
 		},
@@ -357,7 +361,7 @@ func TestNarrowingPoliciesNeedsFlag(t *testing.T) {
 		c.NarrowPolicies = true
 	})
 	wantWrites(t, f, "sys/policies/acl/signet-issuer", "sys/policies/acl/signet-keeper", "sys/policies/acl/signet-auditor")
-	mustRun(t, f, nil) // restoring paths needs no flag
+	mustRun(t, f, nil) // adding the paths back does not require the flag
 }
 
 func TestMountChange(t *testing.T) {
@@ -387,7 +391,7 @@ func TestMountChange(t *testing.T) {
 			wantErr: []string{move + " (first move or disable the existing mount at signing/)"},
 		},
 		"with --new-keys": {change: func(c *vaultinit.Config) { c.NewKeys = true }, writes: twoRingWrites},
-		"with --new-keys and one ring fewer": {
+		"with --new-keys and one ring removed": {
 			change: func(c *vaultinit.Config) {
 				c.NewKeys = true
 				c.Rings = c.Rings[:1]
@@ -422,7 +426,8 @@ func TestMountChange(t *testing.T) {
 				}
 			}
 			if err != nil {
-				// "would lose" introduces the advice to add the paths to the configuration.
+				// The advice to add the paths to the configuration is recognized by the
+				// phrase "would lose".
 				advisesMove := strings.Contains(err.Error(), move)
 				advisesPaths := strings.Contains(err.Error(), "would lose")
 				if advisesMove && advisesPaths {
@@ -453,7 +458,7 @@ func TestFreshConfiguration(t *testing.T) {
 	}
 }
 
-// Operator-chosen settings must survive, even when Run updates the same role.
+// Settings that an operator chose must be preserved, even when Run updates the same role.
 func TestPreservesOperatorSettings(t *testing.T) {
 	f := newFake()
 	mustRun(t, f, nil)
@@ -475,7 +480,7 @@ func TestPreservesOperatorSettings(t *testing.T) {
 }
 
 // If another program creates the key first, Vault keeps that key and reports success, so
-// Run must validate it.
+// Run must validate the key after creating it.
 func TestKeyCreationRace(t *testing.T) {
 	f := newFake()
 	f.beforeWrite = func(path string) {
@@ -489,7 +494,8 @@ func TestKeyCreationRace(t *testing.T) {
 	}
 }
 
-// Run must retry reads of new paths, but must not wait for a key that has yet to be imported.
+// Run must retry reads of paths that it has just created, but must not wait for a key that
+// has not been imported yet.
 func TestLaggingStandby(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -507,9 +513,9 @@ func TestLaggingStandby(t *testing.T) {
 		if credentialFiles(t, dir)["secret_id"] == "" {
 			t.Error("no SecretID was written")
 		}
-		// Waiting for a missing path would take the full 15-second standby lag.
+		// Waiting for a missing path would take the full maximum standby lag of 15 seconds.
 		if took := time.Since(start); took > 10*time.Second {
-			t.Errorf("the run took %s, so it waited for the imported key", took)
+			t.Errorf("Run took %s, so it must have waited for the key that is not yet imported", took)
 		}
 	})
 }
@@ -535,11 +541,12 @@ func TestResumesAfterFailure(t *testing.T) {
 	}
 }
 
-// In a nonexistent namespace, even the sys paths are not found.
+// In a nonexistent namespace, even reads of the sys/ paths return "not found".
 func TestNoSuchNamespace(t *testing.T) {
 	for _, table := range []string{"sys/mounts", "sys/auth", "sys/policy"} {
 		f := newFake()
-		// Run reads sys/policy only for an existing key that its own policy does not cover.
+		// Run reads sys/policy only if a key exists and the deployment's own policy does
+		// not cover it, so create the keys under another deployment name first.
 		mustRun(t, f, func(c *vaultinit.Config) { c.Name = "shop" })
 		f.fail["read "+table] = vaultapi.ErrNotMounted
 		out, err := run(t, f, func(c *vaultinit.Config) { c.DryRun = true })
@@ -708,26 +715,27 @@ func TestAdviceFollowsConfiguration(t *testing.T) {
 	}
 }
 
-// Package config rejects these names too, but not every caller goes through it.
+// Names that could inject rules into a policy must be rejected. Package config rejects them
+// too, but not every caller goes through that package.
 func TestRejectsPolicyInjection(t *testing.T) {
 	ring := func(name string, alg signer.Algorithm) func(*vaultinit.Config) {
 		return func(c *vaultinit.Config) { c.Rings = []vaultkeys.RingConfig{{Name: name, Algorithm: alg}} }
 	}
 	for name, change := range map[string]func(*vaultinit.Config){
-		"HCL as a ring":    ring(`x" { capabilities = ["sudo"] } path "y`, signer.ES256),
-		"glob in a ring":   ring("*", signer.ES256),
-		"plus as a ring":   ring("+", signer.ES256),
-		"slash in a ring":  ring("a/b", signer.ES256),
-		"template":         ring("{{identity.entity.id}}", signer.ES256),
-		"no algorithm":     ring("web", ""),
-		"none":             ring("web", "none"),
-		"no rings":         func(c *vaultinit.Config) { c.Rings = nil },
-		"each ring twice":  func(c *vaultinit.Config) { c.Rings = slices.Concat(twoRings, twoRings) },
-		"ring and MAC key": func(c *vaultinit.Config) { c.MACKey = "web" },
-		"glob in a mount":  func(c *vaultinit.Config) { c.Mount = "transit/*" },
-		"dots in a mount":  func(c *vaultinit.Config) { c.Mount = "transit/../sys" },
-		"space in a mount": func(c *vaultinit.Config) { c.Issuer.Mount = "a b" },
-		"quote in MAC key": func(c *vaultinit.Config) { c.MACKey = `a"` },
+		"HCL in ring name":       ring(`x" { capabilities = ["sudo"] } path "y`, signer.ES256),
+		"glob in ring name":      ring("*", signer.ES256),
+		"plus sign in ring name": ring("+", signer.ES256),
+		"slash in ring name":     ring("a/b", signer.ES256),
+		"template in ring name":  ring("{{identity.entity.id}}", signer.ES256),
+		"no algorithm":           ring("web", ""),
+		"algorithm none":         ring("web", "none"),
+		"no rings":               func(c *vaultinit.Config) { c.Rings = nil },
+		"duplicate rings":        func(c *vaultinit.Config) { c.Rings = slices.Concat(twoRings, twoRings) },
+		"ring used as MAC key":   func(c *vaultinit.Config) { c.MACKey = "web" },
+		"glob in mount path":     func(c *vaultinit.Config) { c.Mount = "transit/*" },
+		"dot-dot in mount path":  func(c *vaultinit.Config) { c.Mount = "transit/../sys" },
+		"space in mount path":    func(c *vaultinit.Config) { c.Issuer.Mount = "a b" },
+		"quote in MAC key name":  func(c *vaultinit.Config) { c.MACKey = `a"` },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFake()

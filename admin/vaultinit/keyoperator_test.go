@@ -15,20 +15,21 @@ func strictDryRun(c *vaultinit.Config) {
 	c.FailIfIncomplete = true
 }
 
-// Run must not overwrite the key operator policy, but must name the rings that it lacks.
+// Run must not overwrite the key operator policy, but must report the rings that the policy
+// does not cover.
 func TestKeyOperatorPolicy(t *testing.T) {
 	t.Parallel()
 	const web = `path "transit/keys/web" {}
 path "transit/keys/web/*" {}
 `
 	for name, c := range map[string]struct{ policy, wantNote string }{
-		"one ring":  {policy: web, wantNote: "lacks rules for legacy:"},
-		"no HMAC":   {policy: `path "transit/keys/*" {}`, wantNote: "lacks rules for legacy:"},
-		"no trim":   {policy: web + `path "transit/+/legacy" {}` + "\n" + `path "transit/keys/legacy/rotate" {}`, wantNote: "lacks rules for legacy:"},
-		"nothing":   {policy: `path "kv/*" {}`, wantNote: "lacks rules for web, legacy:"},
-		"wildcards": {policy: `path "transit/+/+" {}` + "\n" + `path "transit/keys/+/+" {}`},
-		"all":       {policy: `path "transit/*" {}`},
-		"JSON":      {policy: `{"path": {"transit/*": {"capabilities": ["read", "update"]}}}`},
+		"covers one ring":         {policy: web, wantNote: "lacks rules for legacy:"},
+		"no HMAC rule":            {policy: `path "transit/keys/*" {}`, wantNote: "lacks rules for legacy:"},
+		"no trim rule":            {policy: web + `path "transit/+/legacy" {}` + "\n" + `path "transit/keys/legacy/rotate" {}`, wantNote: "lacks rules for legacy:"},
+		"covers no rings":         {policy: `path "kv/*" {}`, wantNote: "lacks rules for web, legacy:"},
+		"wildcards":               {policy: `path "transit/+/+" {}` + "\n" + `path "transit/keys/+/+" {}`},
+		"covers the whole engine": {policy: `path "transit/*" {}`},
+		"JSON policy":             {policy: `{"path": {"transit/*": {"capabilities": ["read", "update"]}}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -46,7 +47,9 @@ path "transit/keys/web/*" {}
 	}
 }
 
-// The operator.hcl of 0.5.0 cannot write this policy, and others may not even read it.
+// Run must succeed without access to the key operator policy. The operator.hcl from release
+// 0.5.0 does not allow writing that policy, and other tokens might not even be able to read
+// it.
 func TestKeyOperatorPolicyDenied(t *testing.T) {
 	t.Parallel()
 	for _, denied := range []string{"write ", "read "} {

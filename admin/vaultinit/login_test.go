@@ -75,8 +75,9 @@ func TestTwoDeployments(t *testing.T) {
 	}
 }
 
-// Earlier releases' operator policy cannot list policies. Run must still succeed for the
-// default name, the only one that those releases supported.
+// The operator policy from earlier releases does not allow listing policies. Run must still
+// succeed for the default deployment name, which is the only name that those releases
+// supported.
 func TestPolicyListingDenied(t *testing.T) {
 	f := newFake()
 	f.fail["read sys/policy"] = vaultapi.ErrPermissionDenied
@@ -96,10 +97,11 @@ func TestWorkloads(t *testing.T) {
 		config     map[string]any // the auth method's settings, if it needs any
 		role       map[string]any
 		issuer     string
-		keeper     string // the keeper's workload; empty skips that check
+		keeper     string // the keeper's workload; if empty, the keeper's role is not checked
 		tooBroad   string // a binding that matches several workloads, if one exists
 
-		// The commands suggested when the method is not enabled, and when it is not configured.
+		// setupCommands holds the command that Run suggests when the auth method is not
+		// enabled, followed by the one that it suggests when the method is not configured.
 		setupCommands []string
 	}{
 		vaultinit.Kubernetes: {
@@ -150,7 +152,8 @@ func TestWorkloads(t *testing.T) {
 				}
 			}
 
-			// The auth method is not enabled, and then not configured.
+			// Run fails while the auth method is not enabled, and again while it is enabled
+			// but not configured.
 			wantRejected(c.setupCommands[0], withIssuer(c.issuer))
 			f.stored["sys/auth"][method+"/"] = map[string]any{"type": method}
 			if c.config != nil {
@@ -167,7 +170,7 @@ func TestWorkloads(t *testing.T) {
 				cfg.CredentialsDir = t.TempDir()
 			})
 
-			// Only the issuer gets a role, because the keeper has no workload.
+			// Run creates a role only for the issuer, because the keeper has no workload.
 			out := mustRun(t, f, withIssuer(c.issuer))
 			wantRole()
 			role := f.stored[c.rolePrefix+"issuer"]
@@ -179,10 +182,11 @@ func TestWorkloads(t *testing.T) {
 				}
 			}
 			if f.stored[c.rolePrefix+"keeper"] != nil || f.stored["auth/approle/role/signet-keeper"] != nil || strings.Contains(out, "secret_id") {
-				t.Errorf("the keeper got a role without a workload:\n%s", out)
+				t.Errorf("Run created a role for the keeper, which has no workload:\n%s", out)
 			}
 
-			// A later run without a workload keeps the binding, even when it updates the role.
+			// A later run that specifies no workload keeps the existing binding, even when
+			// it updates the role.
 			mustRun(t, f, withIssuer(""))
 			wantWrites(t, f)
 			role["token_no_default_policy"] = false
@@ -206,8 +210,9 @@ func TestWorkloads(t *testing.T) {
 	}
 }
 
-// Given the CA and a client name without wildcards, the role trusts that CA and name, so that
-// renewed certificates work. Otherwise it pins the client certificate.
+// If the file includes the CA certificate and the client has a name without wildcards, the
+// role trusts that CA and name, so that renewed certificates keep working. Otherwise the
+// role pins the client certificate.
 func TestRenewedCertificates(t *testing.T) {
 	ca := newCA(t)
 	uri, err := url.Parse("spiffe://example.com/signet")
@@ -218,8 +223,8 @@ func TestRenewedCertificates(t *testing.T) {
 		client   x509.Certificate
 		caPEM    string // the CA certificate in the file, if any
 		caFirst  bool
-		inferred bool              // sets BoundInferred, with an existing role whose certificate is "old"
-		want     map[string]string // role fields; nil expects the pinned client certificate
+		inferred bool              // sets BoundInferred and adds an existing role whose certificate is "old"
+		want     map[string]string // expected role fields; nil means that the client certificate is pinned
 	}{
 		"several names": {
 			client: x509.Certificate{
@@ -284,7 +289,7 @@ func newCA(t *testing.T) testCert {
 	return certificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "CA"}, IsCA: true, BasicConstraintsValid: true}, nil)
 }
 
-// certificate issues a certificate, which is self-signed if parent is nil.
+// newCertificate issues a certificate, which is self-signed if parent is nil.
 func certificate(t *testing.T, template *x509.Certificate, parent *testCert) testCert {
 	t.Helper()
 	public, key, err := ed25519.GenerateKey(nil)

@@ -11,44 +11,46 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A step is one resource that Signet needs in Vault, such as a key, policy or role, with its
-// state and the write that creates or updates it.
+// A step describes one resource that Signet needs in Vault, such as a key, policy or role.
+// It holds the resource's state and the write that creates or updates it. The state is
+// encoded in three fields:
 //
-//	            missing  differs  apply
+//	state       missing  differs  apply
 //	present     false    false    nil
 //	missing     true     false    nil
 //	to create   false    false    set
 //	to change   false    true     set
 type step struct {
-	kind, name string // for the report, e.g. "key" and "transit/keys/web"
+	kind, name string // shown in the report, e.g. "key" and "transit/keys/web"
 	note       string
 	text       string // the policy or diff that a dry run prints
 
-	// optional marks a resource that Signet works without. A dry run does not count it as
-	// pending, and Run continues if access to it is denied.
+	// optional marks a resource that Signet does not require. A dry run does not count it
+	// as pending, and Run continues if access to it is denied.
 	optional bool
 	denied   bool
 
 	differs bool
-	missing bool // only an operator can create it
+	missing bool // the resource does not exist, and only an operator can create it
 	apply   func(context.Context) error
 }
 
-// A planner compares Vault with the configuration and plans the steps. It does not write.
+// A planner compares Vault with the configuration and plans the steps needed to bring Vault
+// up to date. It does not write to Vault.
 type planner struct {
 	cfg      *Config
 	paths    transit.Paths
 	policies []Policy
 
-	// problems are errors that only an operator can fix. Planning continues past them, so
-	// that they are all reported together.
+	// problems collects the errors that only an operator can fix. Planning continues after
+	// such an error, so that all of them are reported together.
 	problems []error
 
-	sharesKeys     bool   // one of the keys already exists
+	sharesKeys     bool   // at least one configured key already exists in Vault
 	sharingWarning string // set if a new configuration joins an existing deployment
 
-	// keyOwners maps the key paths of other deployments to the issuer policy that covers
-	// them. It is nil until loaded.
+	// keyOwners maps each key path of another deployment to the issuer policy that covers
+	// it. It is nil until readKeyOwners is called.
 	keyOwners map[string]string
 }
 
@@ -72,8 +74,8 @@ func (p *planner) addProblem(format string, args ...any) {
 	p.problems = append(p.problems, fmt.Errorf(format, args...))
 }
 
-// read reads a path that every Vault has. If it is not found, the namespace does not exist
-// and planning cannot continue.
+// read reads a path that exists in every Vault. A not-found error therefore means that the
+// namespace does not exist, and planning cannot continue.
 func (p *planner) read(ctx context.Context, path string, out any) error {
 	if _, err := p.cfg.vault.Read(ctx, path, out); err != nil {
 		return fmt.Errorf("reading %s: %w", path, err)
@@ -81,6 +83,7 @@ func (p *planner) read(ctx context.Context, path string, out any) error {
 	return nil
 }
 
+// find reads a path that may not exist, and reports whether it was found.
 func (p *planner) find(ctx context.Context, path string, out any) (bool, error) {
 	err := p.read(ctx, path, out)
 	if errors.Is(err, vaultapi.ErrNotFound) {
@@ -94,7 +97,7 @@ func (p *planner) write(ctx context.Context, path string, in any) error {
 	return err
 }
 
-// mount is an entry of sys/mounts or sys/auth.
+// A mount is an entry in sys/mounts or sys/auth.
 type mount struct {
 	Type   string `json:"type"`
 	Config struct {
@@ -132,8 +135,9 @@ func (p *planner) engineSteps(ctx context.Context) ([]step, error) {
 	return []step{engine, tuning}, err
 }
 
-// transitEngine returns the step that mounts the engine. A new engine at a non-default path
-// is dedicated to Signet, so its requests are logged unhashed from the start.
+// transitEngineStep returns the step that mounts the transit engine. A new engine at a
+// non-default path is dedicated to Signet, so it is created with [UnhashedRequestKeys]
+// already exempt from hashing in Vault's audit log.
 func (p *planner) transitEngine(ctx context.Context) (step, error) {
 	out := step{kind: "transit engine", name: p.cfg.Mount + "/"}
 	exists, err := p.isMounted(ctx, "sys/mounts", p.cfg.Mount, "transit", "vault.transit_mount")
@@ -149,15 +153,17 @@ func (p *planner) transitEngine(ctx context.Context) (step, error) {
 	return out, nil
 }
 
-// UnhashedRequestKeys are the request fields that Vault logs unhashed on a dedicated mount.
-// "input" is a digest, or the JWS signing input for Ed25519 and HMAC, and "reference" is the
-// token's jti. None of them is a secret or a signature
+// UnhashedRequestKeys lists the request fields that Vault logs unhashed on a dedicated
+// mount
 // (https://developer.hashicorp.com/vault/api-docs/system/mounts#tune-mount-configuration).
+// The "input" field holds a digest or, for Ed25519 and HMAC, the JWS signing input. The
+// "reference" field holds the token's jti. None of the fields contains a secret or a
+// signature.
 var UnhashedRequestKeys = []string{"input", "reference", "key_version"}
 
-// auditTuning returns the step that configures Vault to log [UnhashedRequestKeys] unhashed. The
-// setting affects every key of the engine, including other teams' keys, so the step requires
-// [Config.DedicatedMount].
+// auditTuningStep returns the step that configures Vault to log [UnhashedRequestKeys]
+// unhashed. The setting affects every key in the engine, including other teams' keys, so
+// the step requires [Config.DedicatedMount].
 func (p *planner) auditTuning(ctx context.Context) (step, error) {
 	path := "sys/mounts/" + p.cfg.Mount + "/tune"
 	out := step{kind: "audit log", name: path, note: "unhashed: " + strings.Join(UnhashedRequestKeys, ", ")}

@@ -14,10 +14,10 @@ import (
 // authSteps returns one step for each distinct auth method, followed by the role steps.
 func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 	var methods, roles []step
-	planned := map[string]bool{} // by auth method mount
+	planned := map[string]bool{} // keyed by the auth method's mount path
 	for _, id := range p.cfg.Identities() {
 		if id.Login.Method == "" {
-			continue // the keeper gets no role
+			continue // the keeper has no auth method, so it needs no role
 		}
 		if !planned[id.Login.Mount] {
 			planned[id.Login.Mount] = true
@@ -36,16 +36,16 @@ func (p *planner) authSteps(ctx context.Context) ([]step, error) {
 	return append(methods, roles...), nil
 }
 
-// exampleSettings lists the auth methods that need configuration before they can verify a
-// token, each with an example setting for error messages.
+// exampleSettings lists the auth methods that must be configured before they can verify a
+// token. Each method maps to an example setting for use in error messages.
 var exampleSettings = map[string]string{
 	Kubernetes: "kubernetes_host=https://KUBERNETES:6443", // https://developer.hashicorp.com/vault/docs/auth/kubernetes#configuration
 	JWT:        "jwks_url=https://ISSUER/jwks",            // https://developer.hashicorp.com/vault/docs/auth/jwt#configuration
 }
 
-// authMethod returns the step that enables an auth method. Run enables only AppRole, which
-// needs no settings. For other methods an operator must decide which identities Vault
-// trusts, so a missing or unconfigured method is a problem.
+// authMethodStep returns the step that enables an auth method. Run enables only AppRole,
+// which needs no settings. For the other methods, an operator must decide which identities
+// Vault trusts, so a method that is missing or unconfigured is reported as a problem.
 func (p *planner) authMethod(ctx context.Context, l Login) (step, error) {
 	out := step{kind: "auth method", name: l.Mount + "/"}
 	enabled, err := p.isMounted(ctx, "sys/auth", l.Mount, l.Method, "vault.auth.mount")
@@ -55,14 +55,14 @@ func (p *planner) authMethod(ctx context.Context, l Login) (step, error) {
 	case !enabled && l.Method == AppRole:
 		out.apply = func(ctx context.Context) error { return p.enableAppRole(ctx, l) }
 	case !enabled:
-		p.addProblem("the auth method %s is not enabled at %s/: run %s, then run this again", l.Method, l.Mount, l.enableCommands())
+		p.addProblem("the auth method %s is not enabled at %s/: run %s, then rerun this command", l.Method, l.Mount, l.enableCommands())
 	case exampleSettings[l.Method] != "":
 		configured, err := p.find(ctx, l.Path()+"/config", nil)
 		if err != nil {
 			return out, err
 		}
 		if !configured {
-			p.addProblem("the auth method %s/ is not configured, so every login would fail: run %s, then run this again", l.Mount, l.configureCommand())
+			p.addProblem("the auth method %s/ is not configured, so every login would fail: run %s, then rerun this command", l.Mount, l.configureCommand())
 		}
 	}
 	return out, nil
@@ -81,17 +81,19 @@ func (l Login) configureCommand() string {
 	return fmt.Sprintf("`vault write %s/config %s`", l.Path(), exampleSettings[l.Method])
 }
 
-// enableAppRole enables an AppRole auth method and disables its user lockout. After several
-// failed logins, the lockout would block every host that shares the RoleID. The lockout is also
+// enableAppRole enables an AppRole auth method and disables its user lockout. Otherwise, a
+// few failed logins would lock out every host that shares the RoleID. The lockout is also
 // unnecessary, because SecretIDs cannot be guessed.
 //
-// The operator policy of earlier releases denies the request that disables the lockout. The
-// lockout then stays enabled, and [Login.LockoutAdvice] explains how to disable it.
+// The operator policy that shipped with earlier releases denies the request to disable the
+// lockout. In that case the lockout stays enabled, and [Login.LockoutAdvice] explains how
+// to disable it.
 func (p *planner) enableAppRole(ctx context.Context, l Login) error {
 	if err := p.write(ctx, "sys/"+l.Path(), map[string]string{"type": AppRole, "description": "Signet"}); err != nil {
 		return err
 	}
-	// Vault ignores this setting in the request that enables the method.
+	// A second request is needed because Vault ignores the lockout setting in the request
+	// that enables the method.
 	err := p.write(ctx, "sys/"+l.Path()+"/tune", map[string]any{"user_lockout_config": map[string]bool{"lockout_disable": true}})
 	if errors.Is(err, vaultapi.ErrPermissionDenied) {
 		return nil
@@ -99,8 +101,9 @@ func (p *planner) enableAppRole(ctx context.Context, l Login) error {
 	return err
 }
 
-// LockoutAdvice explains how to disable the user lockout of an AppRole auth method. It
-// returns "" if the lockout is disabled or the setting cannot be read.
+// LockoutAdvice returns a message that explains how to disable the user lockout of an
+// AppRole auth method. It returns "" if the lockout is already disabled or the setting
+// cannot be read.
 func (l Login) LockoutAdvice(ctx context.Context, conn transit.ReadWriter) string {
 	l.setDefaults()
 	if l.Method != AppRole {
@@ -114,16 +117,16 @@ func (l Login) LockoutAdvice(ctx context.Context, conn transit.ReadWriter) strin
 	if !exists || method.Config.Lockout.Disabled {
 		return ""
 	}
-	return fmt.Sprintf("failed logins from one host make Vault lock out every host that shares its AppRole; disable the lockout with `vault auth tune -user-lockout-disable=true %s/`",
+	return fmt.Sprintf("failed logins from one host cause Vault to lock out every host that uses the same AppRole; disable the lockout with `vault auth tune -user-lockout-disable=true %s/`",
 		l.Mount)
 }
 
-// role returns the step that creates id's role, or tightens it if it allows more than
-// docs/vault.md guarantees.
+// roleStep returns the step that creates the role for id. If the role exists but is more
+// permissive than docs/vault.md specifies, the step tightens it.
 func (p *planner) role(ctx context.Context, id Identity) (step, error) {
 	out := step{kind: id.Login.Kind(), name: id.Login.Role(id.Policy)}
 	if configured := id.Login.RoleName; configured != "" && configured != id.Policy {
-		p.addProblem("the configuration uses the role %s, but the policy %s is attached to the role of the same name: set `role: %s`",
+		p.addProblem("the configuration uses the role %s, but Signet attaches its policy to the role %s: set `role: %s`",
 			configured, id.Policy, id.Policy)
 	}
 	stored := map[string]any{}
@@ -150,9 +153,9 @@ func (p *planner) role(ctx context.Context, id Identity) (step, error) {
 	return out, nil
 }
 
-// mergeRole copies the operator's choices from the stored role into the desired one: shorter
-// token lifetimes, and any field that the desired role leaves unset, such as the workload. It
-// reports whether the two roles still differ.
+// mergeRole copies the operator's customizations from the stored role into the desired
+// role. These are shorter token lifetimes and any field that the desired role leaves unset,
+// such as the workload binding. It reports whether the two roles still differ.
 func mergeRole(role, stored map[string]any) (differs bool) {
 	maxTTL := seconds(role["token_max_ttl"])
 	if storedMaxTTL := seconds(stored["token_max_ttl"]); storedMaxTTL != 0 {
@@ -177,7 +180,8 @@ func mergeRole(role, stored map[string]any) (differs bool) {
 	return differs
 }
 
-// seconds converts a lifetime of any numeric type. As in Vault, zero means unset.
+// toSeconds converts a lifetime field of any numeric type to an int64 number of seconds. As
+// in Vault, zero means unset.
 func seconds(field any) int64 {
 	n, _ := strconv.ParseInt(fmt.Sprint(field), 10, 64)
 	return n

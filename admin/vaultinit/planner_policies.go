@@ -13,7 +13,9 @@ import (
 
 func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 	mountChanged, err := p.checkMountChange(ctx)
-	if err != nil || mountChanged { // the mount change explains any lost paths
+	// If the mount changed, that explains any paths that the policies would lose, so do not
+	// report them separately.
+	if err != nil || mountChanged {
 		return nil, err
 	}
 	equivalent, err := render(*p.cfg, equivalentTemplates...)
@@ -35,22 +37,23 @@ func (p *planner) policySteps(ctx context.Context) ([]step, error) {
 			continue
 		}
 		if p.cfg.Fresh {
-			p.addProblem("a deployment named %s already exists in Vault with different rings: to set up a separate service, run this again with --name NAME; to add a host to that deployment, run `signet init --for replica` on one of its hosts",
+			p.addProblem("a deployment named %s already exists in Vault with different rings: to set up a separate service, rerun this command with --name NAME; to add a host to that deployment, run `signet init --for replica` on one of its hosts",
 				p.cfg.Name)
-			return nil, nil // report it once, not per policy
+			return nil, nil // report the conflict once, not for each policy
 		}
 		p.addProblem("policy %s would lose %s, which another configuration or a running replica may need: "+
-			"add the missing rings or `jwts` to this configuration, give a separate deployment its own name (`signet init --name`, or `name` in signet.yaml), or, if the paths are unused, run `signet vault init --narrow-policies`",
+			"add the missing rings or `jwts` to this configuration; if this is a separate deployment, give it a different name (`signet init --name`, or `name` in signet.yaml); if the paths are no longer used, run `signet vault init --narrow-policies`",
 			policy.Name, strings.Join(lost, ", "))
 	}
 	return steps, nil
 }
 
-// checkMountChange reports whether the issuer's stored policy places the deployment's keys
-// in a transit engine other than the configured one, and adds a problem if so.
+// checkMountChange reports whether the deployment's keys are in a different transit engine
+// from the configured one, and adds a problem if so. It finds the keys' location in the
+// issuer policy that is stored in Vault.
 //
-// The check is skipped if [Config.NewKeys] or [Config.Fresh] is set. For a fresh configuration,
-// policySteps reports the conflict instead.
+// The check is skipped if [Config.NewKeys] or [Config.Fresh] is set. For a fresh
+// configuration, policySteps reports the conflict instead.
 func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err error) {
 	if p.cfg.NewKeys || p.cfg.Fresh {
 		return false, nil
@@ -73,7 +76,7 @@ func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err 
 		if _, taken := mounts[p.cfg.Mount+"/"]; taken {
 			hint = fmt.Sprintf(" (first move or disable the existing mount at %s/)", p.cfg.Mount)
 		}
-		p.addProblem("this deployment's keys are at %[1]s/, but vault.transit_mount is %[2]s. Creating keys there would invalidate all sessions, and verifiers would reject the new tokens. "+
+		p.addProblem("this deployment's keys are at %[1]s/, but vault.transit_mount is %[2]s. Creating keys at the new path would invalidate all sessions, and verifiers would reject the new tokens. "+
 			"To move the whole engine, including other teams' keys, run `vault secrets move %[1]s/ %[2]s/`%[3]s, then `signet vault init --narrow-policies`, "+
 			"then restart each replica and keeper with this configuration; signing is unavailable until then. "+
 			"To start over with new keys, or if other teams need the engine at %[1]s/, run `signet vault init --new-keys`", previous, p.cfg.Mount, hint)
@@ -82,7 +85,8 @@ func (p *planner) checkMountChange(ctx context.Context) (mountChanged bool, err 
 	return false, nil
 }
 
-// policy returns the step for a policy, given its text in Vault, which is empty if it is missing.
+// policyStep returns the step that creates or updates a policy. The stored argument is the
+// policy's current text in Vault, or "" if the policy does not exist.
 func (p *planner) policy(policy Policy, stored string) step {
 	out := step{kind: "policy", name: policy.Name}
 	if policy.matches(stored) {
@@ -100,8 +104,9 @@ func (p *planner) policy(policy Policy, stored string) step {
 	return out
 }
 
-// keyOperatorStep returns the step that creates the key operator policy. Once that policy exists,
-// it belongs to the operators, so the step only notes which rings the policy does not cover.
+// keyOperatorStep returns the step that creates the key operator policy. Once that policy
+// exists, operators maintain it themselves, so the step never overwrites it and only notes
+// which rings it does not cover.
 func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
 	policy, err := KeyOperator(*p.cfg)
 	if err != nil {
@@ -126,8 +131,8 @@ func (p *planner) keyOperatorStep(ctx context.Context) ([]step, error) {
 	return []step{out}, nil
 }
 
-// uncoveredRings returns the rings that policy does not fully cover. It returns nil for a
-// policy that is not HCL, whose paths are unknown.
+// uncoveredRings returns the names of the rings that policy does not fully cover. It
+// returns nil if the policy is not written in HCL, because its paths cannot be determined.
 func (p *planner) uncoveredRings(policy string) (uncovered []string) {
 	var granted []*regexp.Regexp
 	for _, pattern := range pathsOf(policy) {
@@ -163,11 +168,11 @@ func pathRegexp(pattern string) *regexp.Regexp {
 	return regexp.MustCompile(expression)
 }
 
-// lostPaths returns the paths that the old policy text (before) has and the new one (after)
-// lacks. It omits the paths that no replica needs:
+// lostPaths returns the paths that appear in oldText, a policy's current text, but not in
+// newText. It omits the paths that no replica needs:
 //
 //   - wildcard paths, which Signet never writes
-//   - with [Config.NewKeys], paths of the previous transit engine
+//   - paths in the previous transit engine, if [Config.NewKeys] is set
 func (p *planner) lostPaths(before, after string) []string {
 	kept := pathsOf(after)
 	return slices.DeleteFunc(pathsOf(before), func(path string) bool {

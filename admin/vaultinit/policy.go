@@ -29,20 +29,22 @@ var policyTemplates = template.Must(template.ParseFS(templates, "templates/*.tmp
 
 var (
 	currentTemplates = []string{"issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl"}
-	// equivalentTemplates are released templates that differ from the current ones only in
-	// comments. Run does not update a policy that was rendered from one of them.
+	// equivalentTemplates are templates from earlier releases that differ from the current
+	// ones only in their comments. Run does not update a policy that was rendered from one
+	// of them.
 	equivalentTemplates = []string{"issuer.1.hcl.tmpl", "keeper.1.hcl.tmpl", "auditor.2.hcl.tmpl"}
-	// outdatedTemplates are released templates with different rules. Run updates their policies.
+	// outdatedTemplates are templates from earlier releases whose rules differ from the
+	// current ones. Run updates any policy that was rendered from one of them.
 	outdatedTemplates = []string{"auditor.1.hcl.tmpl"}
 )
 
 // Policies returns the issuer, keeper and auditor policies, in that order. The files in
-// deploy/vault are its output for one ES256 ring and default settings.
+// deploy/vault contain its output for one ES256 ring and the default settings.
 func Policies(cfg Config) ([]Policy, error) {
 	return render(cfg, currentTemplates...)
 }
 
-// KeyOperator returns the policy for operators who run `signet keys`.
+// KeyOperatorPolicy returns the policy for operators who run `signet keys`.
 func KeyOperator(cfg Config) (Policy, error) {
 	policies, err := render(cfg, "key-operator.hcl.tmpl")
 	if err != nil {
@@ -52,15 +54,16 @@ func KeyOperator(cfg Config) (Policy, error) {
 }
 
 // KnownPolicies returns every policy that `signet vault init` may have written for this
-// deployment. `signet audit reconcile` compares them with the writes in Vault's audit log,
-// which reaches back to the first run. Earlier policies never allow more than [Policies],
-// but may differ in two ways:
+// deployment. `signet audit reconcile` compares them with the policy writes in Vault's
+// audit log, which goes back to the initial setup. Earlier policies never allow more than
+// those that [Policies] returns, but they may differ in two ways:
 //
-//   - They may lack rings and JWT keys that were added later; see earlierLists.
-//   - They may have an earlier release's text. When changing a template, keep the old one
-//     in templates/released.
+//   - They may lack rings and JWT keys that were added later; see [earlierLists].
+//   - They may have the text of an earlier release. When you change a template, keep
+//     the old version in templates/released.
 //
-// The [KeyOperator] policy is excluded, because operators own it once it is created.
+// The result excludes the [KeyOperatorPolicy], because operators maintain that policy
+// themselves once it has been created.
 func KnownPolicies(cfg Config) (all []Policy, err error) {
 	for _, rings := range earlierLists(cfg.Rings) {
 		for _, jwts := range append(earlierLists(cfg.JWTs), nil) {
@@ -77,10 +80,10 @@ func KnownPolicies(cfg Config) (all []Policy, err error) {
 	return all, nil
 }
 
-// earlierLists returns the given list and the nonempty lists that it may have grown from. It
-// assumes that operators added either any number of elements at one end, or a single element in
-// the middle. Trying all subsets would be too costly, because hashing each policy takes a Vault
-// request.
+// earlierLists returns the given list together with the nonempty earlier versions that it
+// may have grown from. It assumes that operators added either any number of elements at one
+// end, or a single element in the middle. Trying all subsets would be too costly, because
+// the auditor needs one Vault request to hash each resulting policy.
 func earlierLists[T any](list []T) (all [][]T) {
 	if len(list) > 0 {
 		all = append(all, list)
@@ -94,7 +97,8 @@ func earlierLists[T any](list []T) (all [][]T) {
 	return all
 }
 
-// render executes the named templates. Each name begins with the policy's role, e.g. "issuer".
+// render executes the named template files. Each file name begins with the role that the
+// policy is for, such as "issuer".
 func render(cfg Config, files ...string) ([]Policy, error) {
 	cfg.setDefaults()
 	if err := cfg.validate(); err != nil {
@@ -119,7 +123,7 @@ type policyData struct {
 	transit.Paths
 }
 
-// A rule allows writes to one path, with only the listed parameters and values.
+// A rule allows writes to one path, and restricts them to the listed parameters and values.
 type rule struct {
 	Path   string
 	Params []param
@@ -127,13 +131,13 @@ type rule struct {
 
 type param struct {
 	name     string
-	values   []string // allowed values; nil allows any
+	values   []string // allowed values; nil allows any value
 	optional bool
 }
 
-// versions matches any version number sent as a string without leading zeros. It must not
-// match "0", which means the latest version. JSON numbers do not match either, because
-// Vault compares numbers only with numbers.
+// versionPatterns matches any version number that is sent as a string without leading
+// zeros. The patterns must not match "0", which selects the latest version. They do not
+// match JSON numbers either, because Vault compares numbers only with other numbers.
 var versions = []string{"1*", "2*", "3*", "4*", "5*", "6*", "7*", "8*", "9*"}
 
 func pinned() param { return param{name: "key_version", values: versions} }
@@ -142,13 +146,13 @@ func label(text string) []string {
 	return []string{base64.StdEncoding.EncodeToString([]byte(text))}
 }
 
-// IssuerRules returns the rules for the requests that signqueue and vaultkeys send to a
-// ring. Every parameter that affects how Vault signs is pinned.
+// IssuerRules returns the rules for the requests that packages signqueue and vaultkeys send
+// to a ring. Every parameter that affects how Vault signs is restricted to fixed values.
 //
-// Signet signs in batches. For asymmetric rings, the rules also allow a request with a single
-// "input", which grants nothing more and lets an operator compare both request forms. For HS256,
-// the only "input" allowed outside a batch is [vaultkeys.KIDLabel], whose HMAC yields a
-// version's kid.
+// Signet signs in batches. For asymmetric rings, the rules also allow a request with a
+// single "input". This grants no additional access, and it lets an operator compare the two
+// request forms. For HS256, the only "input" allowed outside a batch is
+// [vaultkeys.KIDLabel], whose HMAC yields the kid of a key version.
 func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	p := transit.ParamsOf(r.Algorithm, r.RSABits)
 	batch := param{name: "batch_input", optional: true}
@@ -183,13 +187,13 @@ func (d policyData) IssuerRules(r vaultkeys.RingConfig) []rule {
 	return []rule{{Path: d.Sign(r.Name), Params: append(params, batch, param{name: "input", optional: true})}}
 }
 
-// MACRule returns the rule for the refresh token MAC key. It allows only Signet's label,
-// because nothing else should be derived from that key.
+// MACRule returns the rule for the refresh token MAC key. It allows only Signet's key
+// derivation label as input, because nothing else should be derived from that key.
 func (d policyData) MACRule() rule {
 	return rule{Path: d.HMAC(d.Config.MACKey), Params: []param{pinned(), {name: "input", values: label(mackeys.Label)}}}
 }
 
-// KeeperRules returns the keeper's rules for a ring, other than rotation.
+// KeeperRules returns the keeper's rules for a ring, excluding the rule for rotation.
 func (d policyData) KeeperRules(ring string) []rule {
 	return []rule{
 		{Path: d.KeyConfig(ring), Params: []param{
@@ -200,8 +204,9 @@ func (d policyData) KeeperRules(ring string) []rule {
 	}
 }
 
-// KeyOperatorRules returns the rules that `signet keys` needs for a ring, other than
-// rotation: the keeper's, plus kid derivation for HS256.
+// KeyOperatorRules returns the rules that `signet keys` needs for a ring, excluding the
+// rule for rotation. They consist of the keeper's rules and, for HS256, a rule for deriving
+// kids.
 func (d policyData) KeyOperatorRules(r vaultkeys.RingConfig) []rule {
 	rules := d.KeeperRules(r.Name)
 	if r.Algorithm.Symmetric() {
@@ -223,9 +228,10 @@ func (r rule) Required() string {
 
 func (r rule) Allowed() string { return table(r.Params, func(p param) []string { return p.values }) }
 
-// Denied returns the table that denies the empty string for every pinned parameter. The table of
-// allowed values is not enough, because Vault (vault/acl.go) splits a value at commas and finds
-// nothing to reject in an empty value. Transit would then use the parameter's default: the
+// Denied returns the entries of the rule's denied_parameters block, which deny the empty
+// string for every parameter that has fixed values. Listing the allowed values is not
+// enough, because Vault (vault/acl.go) splits a value at commas and checks each part, so an
+// empty value always passes. The transit engine would then use the parameter's default: the
 // latest version, SHA-256, PSS or unhashed input.
 func (r rule) Denied() string {
 	fixed := slices.DeleteFunc(slices.Clone(r.Params), func(p param) bool { return len(p.values) == 0 })

@@ -25,7 +25,8 @@ func TestDeployedPolicies(t *testing.T) {
 	if len(policies) != 3 {
 		t.Fatalf("got %d policies, want 3", len(policies))
 	}
-	// The key operator file also shows the rules for an HS256 ring.
+	// The example key operator policy also includes an HS256 ring, to show the rules for
+	// one.
 	keyOperator, err := vaultinit.KeyOperator(vaultinit.Config{Rings: []vaultkeys.RingConfig{
 		{Name: "signet-es256", Algorithm: signer.ES256}, {Name: "signet-hs256", Algorithm: signer.HS256},
 	}})
@@ -107,8 +108,8 @@ func TestIssuerWritesOnlyToItsRings(t *testing.T) {
 	}
 }
 
-// pathBlocks splits a policy by path. It rejects duplicates, which Vault would merge into a
-// weaker rule.
+// pathBlocks splits a policy into its path blocks. It fails the test if a path appears
+// twice, because Vault would merge the two blocks into a weaker rule.
 func pathBlocks(t *testing.T, text string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -145,7 +146,8 @@ func TestDedicatedMountOnFirstRun(t *testing.T) {
 	}
 }
 
-// A new engine at a custom path logs requests unhashed. An existing one is left unchanged.
+// Run configures a new engine at a custom path to log request fields unhashed, but leaves
+// an existing engine unchanged.
 func TestCustomMount(t *testing.T) {
 	ownMount := func(c *vaultinit.Config) { c.Mount = "signet" }
 	countUnhashed := func(f *fake) int {
@@ -184,12 +186,13 @@ func TestDedicatedMountKeepsExistingFields(t *testing.T) {
 	}
 }
 
-// KnownPolicies must include the policies that earlier releases wrote, or
-// `signet audit reconcile` would report those writes as misuse. When changing a template,
-// keep the old one in templates/released.
+// KnownPolicies must include the policies that earlier releases wrote. Otherwise `signet
+// audit reconcile` would report those writes as misuse. When you change a template, keep
+// the old version in templates/released.
 func TestReleasedPolicies(t *testing.T) {
 	cfg := vaultinit.Config{Rings: []vaultkeys.RingConfig{{Name: "signet-es256", Algorithm: signer.ES256}}}
-	// A ring added since then, at either end, must not matter.
+	// The policies must be included even if a ring has since been added at either end of
+	// the list.
 	added := []vaultkeys.RingConfig{{Name: "added", Algorithm: signer.EdDSA}}
 	wantReleased(t, vaultinit.Config{Rings: slices.Concat(cfg.Rings, added)})
 	wantReleased(t, vaultinit.Config{Rings: slices.Concat(added, cfg.Rings)})
@@ -206,7 +209,7 @@ func wantReleased(t *testing.T, cfg vaultinit.Config) {
 	} {
 		text := filetest.Read(t, "testdata/released/"+file+".hcl")
 		if !slices.Contains(written, vaultinit.Policy{Name: name, Text: string(text)}) {
-			t.Errorf("KnownPolicies lacks a released text of %s", name)
+			t.Errorf("KnownPolicies lacks a version of %s from an earlier release", name)
 		}
 	}
 }

@@ -13,14 +13,17 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A ReadAfterWriteClient retries requests that fail because a standby lacks a recent write,
-// for up to [maxStandbyLag]. Vault Enterprise and OpenBao standbys respond from their local
-// state. A standby that lacks a mount also rejects writes to it, without applying them.
+// A ReadAfterWriteClient retries requests that fail because a standby node has not yet
+// received a recent write. It retries for up to [maxStandbyLag].
+//
+// Such failures occur because Vault Enterprise and OpenBao standbys respond from their
+// local state. Writes can fail as well as reads: a standby that does not yet have a mount
+// rejects writes to that mount without applying them.
 type ReadAfterWriteClient struct {
 	transit.ReadWriter
 
-	// created holds the time at which each path was written. An entry also covers the paths
-	// below it, and the empty path covers all of Vault.
+	// created holds the time at which each path was written. An entry also applies to all
+	// paths below its own, and the entry for the empty path applies to all of Vault.
 	created   map[string]time.Time
 	lastWrite time.Time
 }
@@ -30,8 +33,8 @@ const (
 	retryInterval = 150 * time.Millisecond
 )
 
-// NewReadAfterWriteClient returns a client that treats every path as just written, and its
-// own credentials as just created.
+// NewReadAfterWriteClient returns a client that assumes that every path has just been
+// written and that its own credentials have just been created.
 func NewReadAfterWriteClient(conn transit.ReadWriter) *ReadAfterWriteClient {
 	return &ReadAfterWriteClient{ReadWriter: conn, created: map[string]time.Time{"": time.Now()}}
 }
@@ -60,14 +63,18 @@ func (c *ReadAfterWriteClient) retry(ctx context.Context, path string, send func
 	}
 }
 
-// mayLag reports whether err may come from a standby that lacks a recent write.
+// mayBeLag reports whether err may have come from a standby that has not yet received a
+// recent write.
 func (c *ReadAfterWriteClient) mayLag(path string, err error) bool {
 	switch {
 	case errors.Is(err, vaultapi.ErrNotMounted), hasMessage(err, "no mount entry found"):
-		return c.isNew(path) || time.Since(c.lastWrite) < maxStandbyLag // a mount is created by writing to a different path
+		// A mount is created by writing to a different path from the one requested, so any
+		// recent write could explain the error.
+		return c.isNew(path) || time.Since(c.lastWrite) < maxStandbyLag
 	case errors.Is(err, vaultapi.ErrLoginRejected), errors.Is(err, vaultapi.ErrPermissionDenied):
-		// The standby may lack the SecretID or the new token. Retrying cannot trigger the
-		// AppRole lockout, because the connection sends rejected credentials only twice.
+		// The standby may not yet have the SecretID or the new token. Retrying cannot
+		// trigger the AppRole lockout, because the connection sends rejected credentials
+		// only twice.
 		return path == "auth/token/lookup-self" && c.isNew(path)
 	case errors.Is(err, vaultapi.ErrNotFound), strings.HasPrefix(path, "auth/") && hasMessage(err, "does not exist"):
 		return c.isNew(path)
@@ -81,7 +88,7 @@ func hasMessage(err error, text string) bool {
 	return ok && slices.ContainsFunc(apiErr.Messages, func(m string) bool { return strings.Contains(m, text) })
 }
 
-// isNew reports whether path may be too recent for a standby to have it.
+// isNew reports whether path was written so recently that a standby may not have it yet.
 func (c *ReadAfterWriteClient) isNew(path string) bool {
 	for newPath, createdAt := range c.created {
 		covered := newPath == "" || path == newPath || strings.HasPrefix(path, newPath+"/")
@@ -92,9 +99,10 @@ func (c *ReadAfterWriteClient) isNew(path string) bool {
 	return false
 }
 
-// awaitSecretID waits for up to [maxStandbyLag] until Vault finds a new SecretID. Unlike
-// logins, lookups do not count toward the AppRole lockout. It gives up on any error, because
-// the SecretID is valid regardless.
+// awaitSecretID waits, for at most [maxStandbyLag], until a lookup in Vault finds a newly
+// created SecretID. Unlike logins, lookups do not count toward the AppRole lockout.
+// awaitSecretID stops waiting on any error, because the SecretID is valid whether or not
+// the lookup succeeds.
 func awaitSecretID(ctx context.Context, conn transit.ReadWriter, role, secret string) {
 	for start := time.Now(); time.Since(start) < maxStandbyLag; {
 		accessor, err := secretid.AccessorOf(ctx, conn, role, secret)

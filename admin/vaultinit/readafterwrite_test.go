@@ -10,7 +10,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// Only errors that lag can explain are retried, and only for a limited time.
+// The client retries only errors that standby lag could have caused, and only for a limited
+// time.
 func TestReadAfterWriteRetries(t *testing.T) {
 	t.Parallel()
 	message := func(text string) error { return &vaultapi.Error{Status: 400, Messages: []string{text}} }
@@ -19,14 +20,14 @@ func TestReadAfterWriteRetries(t *testing.T) {
 		err     error
 		retried bool
 	}{
-		"missing mount":        {"transit/keys/a", vaultapi.ErrNotMounted, true},
-		"missing auth method":  {"sys/auth/approle/tune", message(`tune of path "auth/approle/" failed: no mount entry found`), true},
-		"missing role":         {"auth/approle/role/a/secret-id", message(`role "a" does not exist`), true},
-		"unreplicated token":   {"auth/token/lookup-self", vaultapi.ErrPermissionDenied, true},
-		"rejected login":       {"auth/token/lookup-self", vaultapi.ErrLoginRejected, true},
-		"policy denial":        {"transit/sign/a", vaultapi.ErrPermissionDenied, false},
-		"probe of a version":   {"transit/hmac/a", message("key version does not exist"), false},
-		"possibly lost result": {"transit/keys/a", vaultapi.ErrUnavailable, false},
+		"missing mount":       {"transit/keys/a", vaultapi.ErrNotMounted, true},
+		"missing auth method": {"sys/auth/approle/tune", message(`tune of path "auth/approle/" failed: no mount entry found`), true},
+		"missing role":        {"auth/approle/role/a/secret-id", message(`role "a" does not exist`), true},
+		"unreplicated token":  {"auth/token/lookup-self", vaultapi.ErrPermissionDenied, true},
+		"rejected login":      {"auth/token/lookup-self", vaultapi.ErrLoginRejected, true},
+		"policy denial":       {"transit/sign/a", vaultapi.ErrPermissionDenied, false},
+		"missing key version": {"transit/hmac/a", message("key version does not exist"), false},
+		"Vault unavailable":   {"transit/keys/a", vaultapi.ErrUnavailable, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake()
@@ -34,7 +35,7 @@ func TestReadAfterWriteRetries(t *testing.T) {
 			start := time.Now()
 			_, err := vaultinit.NewReadAfterWriteClient(f).Write(t.Context(), c.path, nil, nil)
 			if took := time.Since(start); !errors.Is(err, c.err) || (took > 0) != c.retried || took > 16*time.Second {
-				t.Errorf("%s: got %v after %s, want the same error with retried = %t", name, err, took, c.retried)
+				t.Errorf("%s: got %v after %s, want the original error (retries expected: %t)", name, err, took, c.retried)
 			}
 		})
 	}

@@ -12,8 +12,9 @@ import (
 
 var commentLine = regexp.MustCompile(`(?m)^#.*\n`)
 
-// Run must rewrite a released policy if, and only if, its rules differ from the current
-// ones. Different comments alone must not make a deployment look outdated.
+// Run must rewrite a policy from an earlier release if, and only if, its rules differ from
+// the current rules. A policy that differs only in its comments must not make a deployment
+// look outdated.
 func TestReleasedPoliciesAreUpdatedOnlyIfRulesDiffer(t *testing.T) {
 	t.Parallel()
 	defaultRing := func(c *vaultinit.Config) {

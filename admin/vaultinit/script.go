@@ -5,8 +5,9 @@ import (
 	"unicode/utf8"
 )
 
-// scriptWidth is the maximum line length of a script. Scripts travel by email or ticket, and
-// many mail clients would corrupt them by wrapping at about 76 columns.
+// scriptWidth is the maximum line length of a generated shell script. Scripts are sent by
+// email or pasted into tickets, and many mail clients would corrupt longer lines by
+// wrapping them at about 76 columns.
 const scriptWidth = 72
 
 // crlfGuard aborts a script that was saved with CRLF line endings, which would otherwise
@@ -17,8 +18,8 @@ const scriptWidth = 72
 const crlfGuard = `CR=
 [ -z "$CR" ] || { echo "Save with Unix line endings." >&2; exit 1; } #`
 
-// wrapScript wraps long comments and commands without changing their meaning. text must not
-// contain quotes or consecutive spaces.
+// wrapScript wraps long comments and commands without changing their meaning. The commands
+// must not contain quotes or consecutive spaces.
 func wrapScript(text string) string {
 	var all []string
 	for line := range strings.SplitSeq(text, "\n") {
@@ -32,7 +33,8 @@ func wrapScript(text string) string {
 	return strings.Join(all, "\n")
 }
 
-// wrap breaks text at spaces into lines of at most width. A longer word gets its own line.
+// wrap breaks text at spaces into lines of at most width bytes. A word that is longer than
+// width is placed on a line by itself.
 func wrap(text string, width int) []string {
 	lines := []string{""}
 	for i, word := range strings.Split(text, " ") {
@@ -49,9 +51,9 @@ func wrap(text string, width int) []string {
 	return lines
 }
 
-// hereDocument returns command with text as its here-document. Long lines are continued with
-// a backslash, which requires an unquoted delimiter. That also enables expansion, so "$" and
-// "`" are escaped
+// hereDocument returns command with text attached as a here-document. Long lines are
+// continued with a backslash, which works only if the delimiter is unquoted. An unquoted
+// delimiter also enables expansion, so "$" and "`" are escaped
 // (https://pubs.opengroup.org/onlinepubs/9799919799/utilities/V3_chap02.html#tag_19_07_04).
 func hereDocument(command, text string) string {
 	var b strings.Builder
@@ -69,8 +71,8 @@ func hereDocument(command, text string) string {
 	return b.String()
 }
 
-// breakAt returns where to break a long line: after a space if possible, and never inside a
-// UTF-8 sequence or a backslash escape.
+// breakAt returns the index at which to break a long line. The break comes after a space if
+// possible, and never falls inside a UTF-8 sequence or a backslash escape.
 func breakAt(line string) int {
 	const maxLen = scriptWidth - len(`\`) // hereDocument adds the backslash
 	afterSpace := strings.LastIndexByte(line[:maxLen], ' ') + 1
@@ -83,5 +85,7 @@ func breakAt(line string) int {
 		end--
 	}
 	backslashes := end - len(strings.TrimRight(line[:end], `\`))
-	return end - backslashes%2 // with an odd count, the last one escapes the next character
+	// If the count is odd, the last backslash escapes the next character, so break before
+	// it.
+	return end - backslashes%2
 }

@@ -12,18 +12,19 @@ import (
 	"signet/testutil/filetest"
 )
 
-// runScript runs script with a fake vault command that prints each argument in angle
-// brackets, and echoes stdin if the last one is "-". Policy reads fail unless POLICIES is set.
+// runScript runs script with a fake vault command. The fake prints each argument in angle
+// brackets, and also echoes stdin if the last argument is "-". It fails policy reads unless
+// the POLICIES environment variable is set.
 func runScript(t *testing.T, script string) (dir, out string, code int) {
 	t.Helper()
 	dir = t.TempDir()
-	filetest.Write(t, filepath.Join(dir, "ticket.sh"), script)
+	filetest.Write(t, filepath.Join(dir, "script.sh"), script)
 	program := filepath.Join(dir, "vault")
 	filetest.Write(t, program, "#!/bin/sh\nif [ \"$2\" = read ] && [ -z \"$POLICIES\" ]; then exit 2; fi\nprintf '<%s>' \"$@\"; echo\nfor last; do :; done\nif [ \"$last\" = - ]; then cat; fi\n")
 	if err := os.Chmod(program, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), "sh", "ticket.sh")
+	cmd := exec.CommandContext(t.Context(), "sh", "script.sh")
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
 	text, err := cmd.CombinedOutput()
@@ -39,7 +40,7 @@ func runScript(t *testing.T, script string) (dir, out string, code int) {
 // The script must survive line wrapping and pass shell metacharacters to Vault unchanged.
 func TestScriptSurvivesEmail(t *testing.T) {
 	t.Parallel()
-	const subject = "spiffe://example.com/signet \\ $(touch touched) `touch touched` \"$HOME\" and so much more that no program leaves it all in one line"
+	const subject = "spiffe://example.com/signet \\ $(touch touched) `touch touched` \"$HOME\" followed by enough padding text to force a line break here"
 	script := mustRun(t, newFake(), func(c *vaultinit.Config) {
 		c.Conn = nil // print a script
 		c.DryRun = true
@@ -56,7 +57,7 @@ func TestScriptSurvivesEmail(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "<write><-f><-wrap-ttl=72h><auth/approle/role/signet-keeper/secret-id><metadata=host=app1>") {
 		t.Errorf("got exit code %d and output\n%s\nfrom script\n%s", code, out, script)
 	}
-	unescaped := strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(out) // the subject is in JSON
+	unescaped := strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(out) // the subject is JSON-encoded
 	if !strings.Contains(unescaped, subject) {
 		t.Errorf("vault did not receive the subject %q:\n%s", subject, out)
 	}
@@ -82,10 +83,10 @@ func TestScriptSurvivesEmail(t *testing.T) {
 	}
 	_, outWithPolicies, _ := runScript(t, "export POLICIES=1\n"+script)
 	if strings.Contains(outWithPolicies, writesKeyOperator) || !strings.Contains(outWithPolicies, "<policy><write><signet-keeper>") {
-		t.Errorf("with existing policies: want all but the key operator policy rewritten, got\n%s", outWithPolicies)
+		t.Errorf("with existing policies: want every policy except the key operator policy to be rewritten, got\n%s", outWithPolicies)
 	}
 
-	wrapped, err := exec.CommandContext(t.Context(), "fold", "-s", "-w", "76", filepath.Join(dir, "ticket.sh")).Output()
+	wrapped, err := exec.CommandContext(t.Context(), "fold", "-s", "-w", "76", filepath.Join(dir, "script.sh")).Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,14 +12,14 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// checkSharing keeps a new configuration from joining an existing deployment unnoticed.
-// It returns an error if any of the deployment's SecretIDs records a different issuer, and
-// otherwise sets p.sharingWarning.
+// checkSharing prevents a new configuration from silently joining an existing deployment.
+// It returns an error if the metadata of any of the deployment's SecretIDs records a
+// different issuer URL. Otherwise it sets p.sharingWarning.
 func (p *planner) checkSharing(ctx context.Context) error {
 	if !p.cfg.Fresh || !p.sharesKeys {
 		return nil
 	}
-	evidence := "Its issuer is unknown, because no SecretID that your token can list records one."
+	evidence := "Its issuer is unknown, because none of the SecretIDs visible to your token has an issuer in its metadata."
 	for _, id := range p.cfg.Identities() {
 		recorded, err := p.recordedIssuers(ctx, id)
 		if err != nil {
@@ -28,7 +28,7 @@ func (p *planner) checkSharing(ctx context.Context) error {
 		for _, info := range recorded {
 			if info.Issuer() != p.cfg.IssuerURL {
 				return fmt.Errorf("a deployment named %s already exists in Vault with the issuer %q, not %q (recorded in SecretID accessor %s of %s). "+
-					"To set up a separate service, run this again with --name NAME. "+
+					"To set up a separate service, rerun this command with --name NAME. "+
 					"To add a host to that deployment, run `signet init --for replica` on one of its hosts",
 					p.cfg.Name, info.Issuer(), p.cfg.IssuerURL, info.Accessor, id.Policy)
 			}
@@ -36,17 +36,18 @@ func (p *planner) checkSharing(ctx context.Context) error {
 		}
 	}
 	p.sharingWarning = fmt.Sprintf("Warning: a deployment named %s already exists in Vault. %s\n"+
-		"This configuration shares its keys, refresh tokens and sessions, as expected for a replica or for a retry\n"+
-		"of a failed `signet init`. To set up a separate service, remove any files written here\n"+
-		"and run this again with --name NAME.\n", p.cfg.Name, evidence)
+		"This configuration shares its keys, refresh tokens and sessions. This is expected if you are adding a replica\n"+
+		"or retrying a failed `signet init`. To set up a separate service, remove any files that this command wrote\n"+
+		"and rerun it with --name NAME.\n", p.cfg.Name, evidence)
 	return nil
 }
 
-// recordedIssuers returns the SecretIDs of id's role that record an issuer.
+// recordedIssuers returns the SecretIDs that belong to the role of id and have an issuer
+// URL in their metadata.
 //
 // It omits the SecretID that this host already holds, so that a failed run can be retried
-// with a corrected issuer. It returns nothing if the token may not list SecretIDs, as is the
-// case with early versions of the operator policy.
+// with a corrected issuer URL. It returns nil if the token is not allowed to list
+// SecretIDs, as is the case with early versions of the operator policy.
 func (p *planner) recordedIssuers(ctx context.Context, id Identity) ([]secretid.Info, error) {
 	if id.Login.Method != AppRole {
 		return nil, nil
@@ -69,8 +70,8 @@ func (p *planner) recordedIssuers(ctx context.Context, id Identity) ([]secretid.
 	return slices.DeleteFunc(all, func(info secretid.Info) bool { return info.Issuer() == "" || info.Accessor == own }), nil
 }
 
-// ownAccessor returns the accessor of the SecretID in file, or "" if file does not hold a
-// valid one.
+// ownAccessor returns the accessor of the SecretID stored in file, or "" if the file does
+// not hold a valid SecretID.
 func (p *planner) ownAccessor(ctx context.Context, role, file string) (string, error) {
 	text, _ := os.ReadFile(file) //nolint:gosec // G304: the path comes from the configuration
 	secret := strings.TrimSpace(string(text))

@@ -18,7 +18,8 @@ const (
 	issuerRole   = "auth/approle/role/signet-issuer"
 )
 
-// freshInit configures a run as `signet init` does for a new directory.
+// freshInit returns a function that configures Run as `signet init` does for a new
+// directory.
 func freshInit(dir, issuer string) func(*vaultinit.Config) {
 	return func(c *vaultinit.Config) {
 		c.Fresh, c.IssuerURL, c.CredentialsDir = true, issuer, dir
@@ -30,19 +31,19 @@ func TestJoiningExistingDeployment(t *testing.T) {
 	t.Parallel()
 	const conflict = `with the issuer "` + firstIssuer + `", not "` + secondIssuer + `"`
 	for name, c := range map[string]struct {
-		recorded          []string // the issuers in the existing SecretIDs
-		role              string   // of those SecretIDs
+		recorded          []string // the issuer URLs recorded in the existing SecretIDs
+		role              string   // the role that those SecretIDs belong to
 		listErr           error
 		wantErr, wantWarn string
 	}{
-		"different issuer":        {recorded: []string{firstIssuer}, role: issuerRole, wantErr: conflict},
-		"different keeper issuer": {recorded: []string{firstIssuer}, role: "auth/approle/role/signet-keeper", wantErr: conflict},
-		"one of several differs":  {recorded: []string{secondIssuer, "", firstIssuer}, role: issuerRole, wantErr: conflict},
-		"same issuer":             {recorded: []string{"", secondIssuer}, role: issuerRole, wantWarn: "It has the same issuer"},
-		"no issuer recorded":      {recorded: []string{""}, role: issuerRole, wantWarn: "Its issuer is unknown"},
-		"no SecretIDs":            {wantWarn: "Its issuer is unknown"},
-		"listing denied":          {listErr: vaultapi.ErrPermissionDenied, wantWarn: "Its issuer is unknown"},
-		"listing fails":           {listErr: vaultapi.ErrUnavailable, wantErr: "listing the SecretIDs of signet-issuer"},
+		"different issuer":                    {recorded: []string{firstIssuer}, role: issuerRole, wantErr: conflict},
+		"different issuer in keeper SecretID": {recorded: []string{firstIssuer}, role: "auth/approle/role/signet-keeper", wantErr: conflict},
+		"one of several issuers differs":      {recorded: []string{secondIssuer, "", firstIssuer}, role: issuerRole, wantErr: conflict},
+		"same issuer":                         {recorded: []string{"", secondIssuer}, role: issuerRole, wantWarn: "It has the same issuer"},
+		"no issuer recorded":                  {recorded: []string{""}, role: issuerRole, wantWarn: "Its issuer is unknown"},
+		"no SecretIDs":                        {wantWarn: "Its issuer is unknown"},
+		"listing denied":                      {listErr: vaultapi.ErrPermissionDenied, wantWarn: "Its issuer is unknown"},
+		"listing fails":                       {listErr: vaultapi.ErrUnavailable, wantErr: "listing the SecretIDs of signet-issuer"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -85,7 +86,7 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 			t.Fatalf("got %v, want %v", err, vaultapi.ErrUnavailable)
 		}
 		if _, err := run(t, f, freshInit(t.TempDir(), secondIssuer)); err == nil {
-			t.Error("another directory joined the deployment")
+			t.Error("Run succeeded with a different issuer from another directory, want an error")
 		}
 		mustRun(t, f, freshInit(dir, secondIssuer))
 	})
@@ -96,7 +97,7 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := run(t, f, freshInit(dir, firstIssuer)); err == nil || len(f.secretIDs) != 1 {
-			t.Fatalf("got error %v and %d SecretIDs, want an error and 1", err, len(f.secretIDs))
+			t.Fatalf("got error %v and %d SecretIDs, want an error and 1 SecretID", err, len(f.secretIDs))
 		}
 		mustRun(t, f, freshInit(t.TempDir(), secondIssuer))
 	})

@@ -14,13 +14,14 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// printScript prints a shell script that prepares a Vault for first use, to be sent by email
-// or ticket to the team that administers Vault. It plans and applies the steps as [Run]
-// does, but against a [commandRecorder].
+// printScript prints a shell script that prepares a Vault for first use. The script is
+// meant to be sent to the team that administers Vault, by email or in a ticket. printScript
+// plans and applies the steps as [Run] does, but against a [commandRecorder] instead of a
+// real Vault.
 //
-// It modifies c, which is Run's own copy.
+// It modifies c, which is safe because Run has its own copy of the configuration.
 func (c *Config) printScript(ctx context.Context, policies []Policy) error {
-	// The recorder serves authMethods at sys/auth.
+	// The recorder returns this map for reads of sys/auth.
 	authMethods := map[string]mount{}
 	vault := &commandRecorder{preservedPolicy: c.Name.KeyOperator(), stored: map[string]any{
 		// The planner reads these paths, which exist in every Vault.
@@ -29,16 +30,18 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 		"sys/auth":   authMethods,
 	}}
 	r := &report{out: c.Out}
-	r.script("# Prepares Vault for Signet. Save this as a file and run it with `sh FILE`, using a token with the permissions in " +
-		"deploy/vault/operator.hcl. A \"path is already in use\" error means that the existing mount is left unchanged. " +
+	r.script("# This script prepares Vault for Signet. Save it to a file and run it with `sh FILE`, using a token with the permissions in " +
+		"deploy/vault/operator.hcl. A \"path is already in use\" error means that the mount already exists and was left unchanged. " +
 		"Terraform can read the policy files that the script writes: policy = file(\"" + policies[0].Name + ".hcl\")")
 	r.line("%s", crlfGuard)
 
-	// The planner requires non-AppRole auth methods to be enabled and configured. Without
-	// access to Vault, assume that they are, and say so in a script comment.
+	// The planner requires non-AppRole auth methods to be enabled and configured. That
+	// cannot be checked without access to Vault, so assume that they are, and state the
+	// requirement in a comment in the script.
 	for _, id := range c.Identities() {
 		l := id.Login
-		// The script enables AppRole itself, and both identities may share a method.
+		// Skip AppRole, which the script enables itself, and skip a method that was already
+		// handled for the other identity.
 		if l.Method == "" || l.Method == AppRole || authMethods[l.Mount+"/"].Type != "" {
 			continue
 		}
@@ -69,7 +72,7 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 		if k.Imported {
 			r.script("\n" + k.importCommands(p.paths))
 		} else {
-			r.script("\n# The public key, for the service that verifies its JWTs:\nvault read " + p.paths.Key(k.Name))
+			r.script("\n# Print the public key, for the service that verifies JWTs signed with this key:\nvault read " + p.paths.Key(k.Name))
 		}
 	}
 	for _, id := range c.Identities() {
@@ -80,8 +83,9 @@ func (c *Config) printScript(ctx context.Context, policies []Policy) error {
 	return r.err
 }
 
-// credentialCommands prints the commands that fetch a RoleID and a response-wrapped SecretID,
-// which `signet vault secret-id unwrap` later writes to its file.
+// credentialCommands prints the commands that fetch a RoleID and a response-wrapped
+// SecretID. `signet vault secret-id unwrap` later unwraps the SecretID and writes it to its
+// file.
 func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
 	unwrap := "signet vault secret-id unwrap"
 	if id.Name == "keeper" {
@@ -89,24 +93,26 @@ func (r *report) credentialCommands(id *Identity, owner secretid.Owner) {
 	}
 	roleIDFile, secretIDFile := id.files()
 	role := id.Login.Role(id.Policy)
-	r.script(fmt.Sprintf("\n# Credentials of the %s, for the team that runs Signet. Put the role_id in %q. "+
-		"The wrapping_token can be unwrapped once, within three days. Its SecretID belongs in %q, where `%s` writes it.\n"+
+	r.script(fmt.Sprintf("\n# Send these credentials for the %s to the team that runs Signet. The role_id belongs in %q. "+
+		"The wrapping_token is valid for three days and can be used only once. To unwrap it and write the SecretID to %q, run `%s`.\n"+
 		"vault read %s/role-id\n%s", id.Name, roleIDFile, secretIDFile, unwrap, role, SecretIDRequest(role, owner)))
 }
 
 func (r *report) script(text string) { r.line("%s", wrapScript(text)) }
 
-// HostName matches the host names that need no shell quoting.
+// HostNamePattern matches host names that need no shell quoting.
 var HostName = regexp.MustCompile(`^[\w.-]+$`)
 
-// plainIssuer matches the issuer URLs that need no shell quoting and survive Vault's
+// plainIssuer matches issuer URLs that need no shell quoting and are not altered by Vault's
 // key=value metadata syntax, which lowercases its input.
 var plainIssuer = regexp.MustCompile(`^[a-z0-9_.:/-]+$`)
 
-// SecretIDRequest returns the command that creates a SecretID for owner under the AppRole at
-// path role. The command prints a single-use wrapping token that is valid for three days.
+// SecretIDRequest returns the command that creates a SecretID for owner. The role argument
+// is the path of the AppRole. The command prints a single-use wrapping token that is valid
+// for three days.
 //
-// The issuer is not recorded if it does not match plainIssuer or does not fit on a script line.
+// The issuer URL is left out of the SecretID's metadata if it does not match plainIssuer or
+// does not fit on one line of the script.
 func SecretIDRequest(role string, owner secretid.Owner) string {
 	command := "vault write -f -wrap-ttl=72h " + role + "/secret-id"
 	var pairs []string
@@ -129,7 +135,7 @@ type commandRecorder struct {
 	stored   map[string]any
 	commands []string
 
-	preservedPolicy string // the policy that must not be overwritten
+	preservedPolicy string // name of the policy that the script must not overwrite
 }
 
 func (rec *commandRecorder) Read(_ context.Context, path string, out any) (meta vaultapi.Meta, err error) {
@@ -144,11 +150,12 @@ func (rec *commandRecorder) Read(_ context.Context, path string, out any) (meta 
 	return meta, json.Unmarshal(text, out)
 }
 
-// plainValue matches JSON values that can be passed as NAME=VALUE because they contain
-// nothing special to the shell or to `vault write`, such as 5, true, "text" and ["text"].
+// plainValue matches JSON values that can be passed as NAME=VALUE, such as 5, true, "text"
+// and ["text"]. They contain no characters that are special to the shell or to `vault
+// write`.
 var plainValue = regexp.MustCompile(`^(\w[\w.:/-]*|\[?"\w[\w.:/-]*"\]?)$`)
 
-// Write records one of three commands:
+// Write records the write as one of three commands:
 //
 //   - for a policy, `vault policy write` with a file that the script creates
 //   - for a body of plain values, `vault write PATH NAME=VALUE ...`
@@ -178,7 +185,7 @@ func (rec *commandRecorder) Write(_ context.Context, path string, in, _ any) (me
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		value := string(fields[name])
 		if value == `""` || value == "[]" {
-			continue // empty is Vault's default
+			continue // Vault defaults to the empty value
 		}
 		if !plainValue.MatchString(value) { // send the whole body on stdin
 			rec.commands = append(rec.commands, hereDocument("vault write "+path+" -", string(text)))

@@ -11,33 +11,35 @@ import (
 	"signet/audit"
 )
 
-// maxBuffered caps the events held while writes are failing. It applies separately to
-// Journal.queue and the eventBuffer. Outcomes need no cap: signing stops during an outage,
-// so they come only from requests already in flight.
+// maxBuffered limits the number of events that are held in memory while writes are failing.
+// It applies separately to Journal.queue and to the eventBuffer. Outcome records need no
+// limit, because signing stops during an outage and only requests that were already in
+// flight can add more.
 const maxBuffered = 1024
 
 // Anyone can trigger failed authentications, and any client can trigger rejections. To keep
-// these from filling the disk, events above this rate are summarized; see [Journal.Emit].
+// a flood of these events from filling the disk, the journal summarizes those that exceed
+// this rate limit; see [Journal.Emit].
 const (
-	floodRate  = 20 // records per second, for each of the two events
+	floodRate  = 20 // records per second, for each of the two event types
 	floodBurst = 100
 )
 
-// A floodKey groups rate-limited events into one summary record. It excludes
-// caller-controlled values such as the client ID, which keeps the number of summaries
-// small.
+// A floodKey identifies the rate-limited events that share one summary record. To keep the
+// number of summaries small, it excludes values that the caller controls, such as the
+// client ID.
 type floodKey struct {
 	event          audit.Event
 	endpoint, code string
 }
 
-// Emit records an event other than an intent or outcome. The caller sets the event's own
-// fields, and the journal sets the common ones. Emit does not block; Run or the next
-// RecordIntent writes the record.
+// Emit records an event other than an intent or an outcome. The caller sets the
+// event-specific fields, and the journal sets the common ones. Emit does not block; the
+// record is written later by Run or by the next call to RecordIntent.
 //
-// While writes are failing, events beyond maxBuffered are dropped and their number is
-// recorded later. Excess rejections and failed authentications are summarized once a
-// second.
+// While writes are failing, events in excess of maxBuffered are dropped, and the number of
+// dropped events is recorded later. Rejections and failed authentications that exceed the
+// rate limit are counted and written as summary records once a second.
 func (j *Journal) Emit(r audit.Record) {
 	r.Time = j.cfg.Now()
 	j.events.add(r)
@@ -52,8 +54,8 @@ type eventBuffer struct {
 	mu      sync.Mutex // guards the fields below
 	records []audit.Record
 	lost    int                           // number of events dropped since the last call to moveTo
-	limits  map[audit.Event]*rate.Limiter // events with no limiter are never summarized
-	floods  map[floodKey]int              // events rate-limited since the last call to summarize
+	limits  map[audit.Event]*rate.Limiter // event types without a limiter are never summarized
+	floods  map[floodKey]int              // counts of events rate-limited since the last call to summarize
 }
 
 func newEventBuffer(registerer prometheus.Registerer) *eventBuffer {
@@ -70,7 +72,7 @@ func newEventBuffer(registerer prometheus.Registerer) *eventBuffer {
 	}
 }
 
-// add buffers r, or just counts it if its event is over the rate limit.
+// add buffers r. If r's event type has exceeded its rate limit, add only counts the record.
 func (b *eventBuffer) add(r audit.Record) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -82,7 +84,8 @@ func (b *eventBuffer) add(r audit.Record) {
 	b.push(r)
 }
 
-// summarize buffers one record per floodKey with the number of rate-limited events.
+// summarize buffers one summary record for each floodKey. The record holds the number of
+// events that were rate-limited.
 func (b *eventBuffer) summarize(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -94,9 +97,9 @@ func (b *eventBuffer) summarize(now time.Time) {
 
 // push buffers r, or drops it if the buffer is full. b.mu must be held.
 //
-// Derivation records are never dropped, because an auditor would treat a derivation that
-// appears only in Vault's audit log as an attack. They are rare, occurring only after
-// authenticating to Vault or rotating a key.
+// Records of key derivations are never dropped, because an auditor would treat a derivation
+// that appears only in Vault's audit log as an attack. Such records are rare: they occur
+// only after Signet authenticates to Vault or after a key is rotated.
 func (b *eventBuffer) push(r audit.Record) {
 	if len(b.records) >= maxBuffered && r.Event != audit.EventDerived {
 		b.lost++
@@ -110,8 +113,8 @@ func (b *eventBuffer) push(r audit.Record) {
 	}
 }
 
-// moveTo drains the buffer onto queue, followed by a count of any dropped events, and
-// returns the result.
+// moveTo moves the buffered events to the end of queue and returns the extended slice. If
+// any events were dropped, it also appends a record of how many.
 func (b *eventBuffer) moveTo(queue []audit.Record, now time.Time) []audit.Record {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -18,38 +18,41 @@ import (
 	"signet/audit"
 )
 
-// Fsync selects when records are synced to disk. The values match Redis's appendfsync.
+// Fsync selects when records are synced to disk. The values match those of the Redis
+// appendfsync setting.
 type Fsync string
 
-// A process crash loses no records under any policy. If the host crashes, unsynced records
-// are lost, and `signet audit reconcile` reports their signatures as undeclared_signature.
+// Fsync policies. Under every policy, all records survive a process crash. If the host
+// crashes, unsynced records are lost, and `signet audit reconcile` reports their signatures
+// as undeclared_signature.
 const (
 	Always      Fsync = "always"   // before signing; concurrent batches share an fsync
 	EverySecond Fsync = "everysec" // within a second
 	Never       Fsync = "no"       // left to the operating system
 )
 
-// A file appends records to the file at path. If that file is renamed, writing moves to a
-// new file at path within a second. Write must be called from a single goroutine.
+// A file appends records to the file at a given path. If that file is renamed, Write
+// switches to a new file at the original path within a second. Write must be called from a
+// single goroutine.
 type file struct {
 	path string
 	now  func() time.Time
 	log  func(msg string, args ...any)
 
-	inRecord bool        // the last write stopped mid-record
+	inRecord bool        // the last write stopped partway through a record
 	checked  time.Time   // when Write last checked for a rename
 	checkNow atomic.Bool // forces that check on the next Write
 
-	f       *os.File     // replaced after a rename, with the syncing mutex held
+	f       *os.File     // replaced after a rename, while syncMu is held
 	written atomic.Int64 // total bytes written, across all files
 
-	// syncing is held during an fsync and guards the fields below.
+	// syncMu is held during an fsync and guards the fields below.
 	syncing sync.Mutex
-	// synced is the byte count (see written) at the last successful fsync. The bytes
-	// between the offsets suspect and synced are on disk.
+	// synced is the value of the written counter at the last successful fsync. The bytes
+	// after failedUpTo and up to this offset are known to be on disk.
 	synced int64
-	// suspect is the byte count at the last failed fsync. The bytes up to that offset may
-	// not be on disk, even if a later fsync succeeds.
+	// failedUpTo is the value of the written counter at the last failed fsync. The bytes up
+	// to this offset may not be on disk, even if a later fsync succeeds.
 	suspect int64
 }
 
@@ -58,8 +61,8 @@ var errLocked = errors.New("locked by another process; give each replica its own
 // openFile opens or creates the file and finds its last record.
 func openFile(cfg Config) (*file, tail, error) {
 	f, err := openLocked(cfg.File)
-	// A killed process may still hold the lock when its supervisor starts the next one, so
-	// retry, for 3 seconds by default.
+	// A killed process may still hold the lock when its supervisor starts the replacement,
+	// so keep retrying for a short time (3 seconds by default).
 	deadline := time.Now().Add(3 * cfg.WriteTimeout)
 	for errors.Is(err, errLocked) && time.Now().Before(deadline) {
 		time.Sleep(min(50*time.Millisecond, cfg.WriteTimeout))
@@ -75,13 +78,15 @@ func openFile(cfg Config) (*file, tail, error) {
 	return &file{path: cfg.File, now: cfg.Now, log: cfg.Logger.Warn, checked: cfg.Now(), f: f}, last, nil
 }
 
-// ErrNotRegular indicates that the path is a device, pipe, socket or directory, from which
-// the last record cannot be read back.
+// ErrNotRegular indicates that the path refers to a device, pipe, socket or directory. The
+// journal requires a regular file so that it can read back the last record.
 var ErrNotRegular = errors.New("not a regular file")
 
 // openRegular opens path, or returns ErrNotRegular if it exists but is not a regular file.
 func openRegular(path string, flags int) (*os.File, error) {
-	info, err := os.Stat(path) // a missing file may be created; OpenFile reports any other error
+	// Ignore errors from Stat: OpenFile may create a missing file, and it reports any other
+	// error itself.
+	info, err := os.Stat(path)
 	if err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s: %w", path, ErrNotRegular)
 	}
@@ -100,8 +105,9 @@ func openLocked(path string) (*os.File, error) {
 	return f, nil
 }
 
-// Write appends b, first checking for a rename. It skips the check after a partial write,
-// as on a full disk, so that a record is never split across files.
+// Write checks whether the file has been renamed, then appends b. It skips the check after
+// a partial write, which can happen on a full disk, so that a record is never split across
+// files.
 func (f *file) Write(b []byte) (int, error) {
 	if !f.inRecord {
 		if err := f.checkPath(); err != nil {
@@ -128,9 +134,9 @@ func (f *file) checkPath() error {
 	return nil
 }
 
-// followPath reopens the path if it no longer names the open file. If that fails, writing
-// continues to the old file, unless it was deleted, in which case records would be lost and
-// followPath fails.
+// followPath reopens the path if it no longer refers to the open file. If reopening fails,
+// the journal keeps writing to the old file. The exception is an old file that has been
+// deleted: records written to it would be lost, so followPath returns an error.
 func (f *file) followPath() error {
 	current, err := f.f.Stat()
 	if err != nil {
@@ -147,13 +153,13 @@ func (f *file) followPath() error {
 	stat, ok := current.Sys().(*syscall.Stat_t)
 	deleted := ok && stat.Nlink == 0
 	if deleted {
-		return fmt.Errorf("the file was deleted: %w", err)
+		return fmt.Errorf("the file was deleted and cannot be recreated: %w", err)
 	}
 	f.log("cannot open a new issuance record file after a rename; still writing to the old file", "error", err)
 	return nil
 }
 
-// reopen switches to the file now at the path, then syncs and closes the old one.
+// reopen switches to the file that is now at the path, then syncs and closes the old file.
 func (f *file) reopen() error {
 	next, err := openLocked(f.path)
 	if err != nil {
@@ -171,16 +177,18 @@ func (f *file) reopen() error {
 	return nil
 }
 
-// sync ensures that the first upTo bytes are on disk. Concurrent callers share an fsync,
-// and must all see its failure. Retrying would not be safe: the kernel reports an error
-// only once, so the next fsync would succeed even though the data was lost.
+// sync ensures that the first upTo bytes are on disk. Concurrent callers share a single
+// fsync, and if it fails, all of them must get an error. Retrying the fsync would not be
+// safe, because the kernel reports an error only once. The next fsync would succeed even
+// though the data was lost.
 func (f *file) sync(upTo int64) error {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()
 	if upTo <= f.suspect {
-		return notOnDisk(errors.New("a shared fsync failed"))
+		return notOnDisk(errors.New("an earlier fsync that covered this record failed"))
 	}
-	written := f.written.Load()         // before the fsync, which may miss concurrent writes
+	// Load the count before the fsync, which may not cover concurrent writes.
+	written := f.written.Load()
 	if f.synced >= min(upTo, written) { // upTo may be syncAll
 		return nil
 	}
@@ -192,11 +200,12 @@ func (f *file) sync(upTo int64) error {
 	return nil
 }
 
-// syncAll tells [file.sync] to sync everything written so far. It also retries after a
-// failure, though only later writes are then known to be on disk.
+// syncAll is passed to [file.sync] to sync everything written so far. Unlike a specific
+// offset, it triggers a new fsync even after a failure. In that case, success guarantees
+// only that the writes made since the failure are on disk.
 const syncAll = math.MaxInt64
 
-func notOnDisk(err error) error { return fmt.Errorf("%w: not on disk: %w", ErrNotWritten, err) }
+func notOnDisk(err error) error { return fmt.Errorf("%w: syncing to disk: %w", ErrNotWritten, err) }
 
 func (f *file) close() error {
 	err := f.sync(syncAll)
@@ -207,36 +216,37 @@ func (f *file) close() error {
 
 // A tail describes the end of a record file.
 type tail struct {
-	seq          uint64     // of the last record, or 0 if there is none
-	hash         audit.Hash // of the last record
+	seq          uint64     // sequence number of the last record, or 0 if there are no records
+	hash         audit.Hash // hash of the last record
 	torn         int        // length of a trailing partial record, if any
 	unterminated bool       // the last line, complete or not, has no newline
 }
 
-// maxLine exceeds the length of any record. The largest inputs are about 8 KiB: up to 4 KiB
-// of custom claims, base64-encoded twice.
+// maxLine is an upper bound on the length of a record. The largest Input fields are about 8
+// KiB, because they hold up to 4 KiB of custom claims that have been base64-encoded twice.
 const maxLine = 1 << 20
 
 // ErrNotJournal indicates that the file belongs to another program and must not be written to.
 var ErrNotJournal = errors.New("the file does not end in an issuance record; move it or configure a different file")
 
-// CheckFile returns [ErrNotRegular] or [ErrNotJournal] if [Open] would reject path for its
-// type or contents. Any other error means that it could not be read. CheckFile is read-only
-// and safe to call while a replica is writing.
+// CheckFile returns [ErrNotRegular] or [ErrNotJournal] if [Open] would reject the file at
+// path because of its type or contents. Any other error means that the file could not be
+// read. CheckFile does not modify the file, and is safe to call while a replica is writing
+// to it.
 func CheckFile(path string) error {
 	f, err := openRegular(path, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // read-only
+	defer func() { _ = f.Close() }() // the file was only read
 	if _, err := readTail(f); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
 }
 
-// readTail finds the last record in f. A partial record left by a crash may follow it. If f
-// ends in anything else, readTail returns ErrNotJournal.
+// readTail finds the last complete record in f, which may be followed by a partial record
+// left by a crash. If f ends in anything else, readTail returns ErrNotJournal.
 func readTail(f *os.File) (tail, error) {
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {
@@ -249,11 +259,11 @@ func readTail(f *os.File) (tail, error) {
 	}
 	lastLineStart := bytes.LastIndexByte(b, '\n') + 1
 	lines, rest := b[:lastLineStart], b[lastLineStart:]
-	if t, err := tailOf(rest); err == nil { // complete except for its newline
+	if t, err := tailOf(rest); err == nil { // the last record is complete except for its newline
 		t.unterminated = true
 		return t, nil
 	}
-	if len(lines) == 0 { // a single line, or a last line longer than any record
+	if len(lines) == 0 { // the file has only one line, or its last line is longer than any record
 		tooLong := from > 0
 		if tooLong || !isPartial(rest) {
 			return tail{}, ErrNotJournal
@@ -282,15 +292,15 @@ func lastRecord(b []byte) (tail, error) {
 	return tail{}, nil
 }
 
-// isPartial reports whether line could be a truncated record. A run of NUL bytes also
-// counts: a power loss leaves them in space that the file system had allocated but not yet
-// written.
+// isPartial reports whether line could be a truncated record. That includes a line of NUL
+// bytes, which a power loss can leave in space that the file system had allocated but not
+// yet written.
 func isPartial(line []byte) bool {
 	return bytes.HasPrefix(line, []byte(`{"v":`)) || len(bytes.Trim(line, "\x00")) == 0
 }
 
-// tailOf returns the tail of a file that ends with line, or ErrNotJournal if line is not a
-// record.
+// parseTail returns the tail of a file that ends with the given line. It returns
+// ErrNotJournal if the line is not a record.
 func tailOf(line []byte) (tail, error) {
 	var r audit.Record
 	if err := json.Unmarshal(line, &r); err != nil || r.V != audit.Version || r.Seq == 0 {

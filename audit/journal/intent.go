@@ -11,12 +11,12 @@ import (
 )
 
 // RecordIntent writes an intent record for each signature in a batch. It returns the batch
-// ID and the reference to send to Vault with each signature. If it fails, the batch must
-// not be sent.
+// ID and, for each signature, the "reference" value to send to Vault. If RecordIntent
+// fails, the batch must not be sent.
 //
 // Vault copies the references to its audit log. A token's reference is its jti. A canary's
-// reference is the hash of the preceding record, which anchors the chain in Vault's log:
-// if an earlier record is altered, the chain stops matching the hash that Vault logged.
+// reference is the hash of the preceding record, which ties the hash chain to Vault's log:
+// if an earlier record is altered, the chain no longer matches the hash that Vault logged.
 func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references []string, err error) {
 	id, references, upTo, err := j.writeIntents(batch)
 	// Only the Always policy requires the records to be on disk before signing.
@@ -24,19 +24,23 @@ func (j *Journal) RecordIntent(batch []*signer.Request) (id uint64, references [
 		return id, references, err
 	}
 	if err := j.file.sync(upTo); err != nil {
-		// The intent records are in the chain but will not be signed, so they need an outcome.
+		// The intent records are already in the chain, so they need an outcome even though
+		// the batch will not be signed.
 		j.RecordOutcome(id, "", discarded(len(batch)))
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		j.report(err) // after RecordOutcome, whose write may have reported success
+		// Report the error last, because the write in RecordOutcome may have reported
+		// success.
+		j.report(err)
 		return 0, nil, err
 	}
 	return id, references, nil
 }
 
-// writeIntents writes a batch's intent records. upTo is the number of bytes that must be
-// synced before signing. It is read while j.mu is held so that it excludes the bytes of
-// later batches. Otherwise [file.sync] could miss a failed fsync of this batch.
+// writeIntents writes a batch's intent records. The upTo result is the number of bytes that
+// must be synced before signing. It is read while j.mu is held, so that it excludes the
+// bytes of later batches. Otherwise [file.sync] could overlook a failed fsync that covered
+// this batch.
 func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references []string, upTo int64, err error) {
 	now := j.cfg.Now()
 	j.mu.Lock()
@@ -71,14 +75,14 @@ func (j *Journal) writeIntents(batch []*signer.Request) (id uint64, references [
 	return first, references, upTo, nil
 }
 
-// RecordOutcome records one outcome per intent record in a batch, in order. requestID is
-// Vault's request ID, or empty if Vault did not respond.
+// RecordOutcome records the outcomes of a batch, one for each intent record and in the same
+// order. requestID is Vault's request ID, or empty if Vault did not respond.
 func (j *Journal) RecordOutcome(batch uint64, requestID string, outcomes []audit.Outcome) {
 	r := outcomeRecord(batch, requestID, outcomes, j.cfg.Now())
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.queue = append(j.queue, r) // stays queued until it can be written
-	_ = j.write(nil)             // already logged and counted
+	_ = j.write(nil)             // write logs and counts any error
 }
 
 // outcomeRecord builds a batch's outcome record. It sets Outcome if all outcomes are equal, and
@@ -93,7 +97,8 @@ func outcomeRecord(batch uint64, requestID string, outcomes []audit.Outcome, now
 	return r
 }
 
-// discarded returns the outcomes for n intent records that were never sent to Vault.
+// discardedOutcomes returns the outcomes for a batch of n signatures that was never sent to
+// Vault.
 func discarded(n int) []audit.Outcome {
 	return slices.Repeat([]audit.Outcome{audit.OutcomeDiscarded}, n)
 }

@@ -7,34 +7,36 @@ import (
 	"time"
 )
 
-// errBlocked indicates a write timeout, as when a pipe's reader stalls or a file server
-// hangs. The journal prefixes it with the sink's name.
+// errBlocked indicates that a write timed out, for example because a pipe's reader stalled
+// or a file server hung. The journal prefixes the error with the sink's name.
 var errBlocked = errors.New("write timed out")
 
-// A sink delivers every record to the file or to standard output. Writes can block forever,
-// so a goroutine performs them one at a time while the caller waits for at most timeout.
+// A sink delivers every record to the file or to standard output. Because writes can block
+// forever, a separate goroutine performs them one at a time, and the caller waits only
+// until the sink's timeout expires.
 type sink struct {
 	name    string
 	timeout time.Duration
 
-	writes  chan []byte      // to the goroutine
-	results chan writeResult // from the goroutine
+	writes  chan []byte      // sends buffers to the goroutine
+	results chan writeResult // receives results from the goroutine
 	blocked bool             // the last write is still running, so its buffer must not be modified
 
-	// backlog holds bytes that are in the hash chain but not yet written. They must be
-	// written before anything else. It is empty while a write is blocked, because the
-	// remainder is unknown until that write returns; the journal adds no records in the
-	// meantime.
+	// backlog holds bytes that are in the hash chain but have not been written yet. They
+	// must be written before anything else. The backlog is empty while a write is blocked,
+	// because the unwritten remainder is not known until that write returns. The journal
+	// does not add records in the meantime.
 	backlog []byte
 }
 
-// A writeResult holds the unwritten remainder of a write, if any, and the reason for it.
+// A writeResult holds the bytes that a write left unwritten, if any, and the error that
+// stopped it.
 type writeResult struct {
 	rest []byte
 	err  error
 }
 
-// newSink starts a sink for w. Close its writes channel to stop it.
+// newSink starts a sink that writes to w. To stop the sink, close its writes channel.
 func newSink(name string, w io.Writer, timeout time.Duration) *sink {
 	s := &sink{name: name, timeout: timeout, writes: make(chan []byte), results: make(chan writeResult, 1)}
 	go func() {
@@ -58,7 +60,7 @@ func newSink(name string, w io.Writer, timeout time.Duration) *sink {
 func (s *sink) writeBacklog() error {
 	if s.blocked {
 		select {
-		case result := <-s.results: // ignore its error, since the remainder is retried
+		case result := <-s.results: // ignore result.err, because the remainder is retried below
 			s.blocked = false
 			s.backlog = result.rest
 		default:
@@ -73,8 +75,9 @@ func (s *sink) writeBacklog() error {
 	return s.write(backlog)
 }
 
-// write writes b and saves any remainder as the backlog, which must be empty on entry.
-// After errBlocked the caller must not modify b, which the goroutine may still be using.
+// write writes b and saves any unwritten bytes as the backlog. The backlog must be empty
+// when write is called. If write returns errBlocked, the caller must not modify b, because
+// the goroutine may still be using it.
 func (s *sink) write(b []byte) error {
 	s.writes <- b
 	timer := time.NewTimer(s.timeout)
