@@ -8,12 +8,14 @@ import (
 	"signet/admin/auditor/reconcile"
 )
 
-// readState adds a read of a key whose state has the given extra members.
+// readState adds a request that reads a key. The response includes the given extra JSON
+// members.
 func (w *world) readState(key, members string) {
 	w.request("read", "transit/keys/"+key).response = []byte(`{"latest_version":1,"min_decryption_version":1,` + members + `}`)
 }
 
-// A key exposed before the log starts is reported on every run until accepted.
+// A key that was exposed before the start of the audit log is reported on every run until
+// an operator accepts the finding.
 func TestExposedKey(t *testing.T) {
 	for state, want := range map[string]reconcile.Kind{
 		`"imported_key":true`:           reconcile.Import,
@@ -54,7 +56,8 @@ func TestExposureWithLoggedCause(t *testing.T) {
 	compare(t, cfg, t.TempDir()).wantKinds(t, "configured as imported")
 }
 
-// log_raw was enabled before the log starts.
+// Unhashed client tokens reveal that log_raw is enabled, even if it was enabled before the
+// start of the audit log.
 func TestRawLog(t *testing.T) {
 	w := worldWith(unhashedLog, nothing)
 	for token, want := range map[string]kinds{"hvs.CAESIJ": {reconcile.AuditDeviceChanged}, "[REDACTED]": nil} {

@@ -14,11 +14,13 @@ import (
 	"signet/vaultkeys/mackeys"
 )
 
-// legitimate holds events from normal operation.
+// legitimateEvents lists events that occur in normal operation. None of them may be
+// reported as a finding.
 var legitimate = map[string]func(w *world){
-	"nothing": nothing,
+	"no event": nothing,
 
-	// After a lost request or response, a replica records the same input again.
+	// Retries. If a request or its response is lost, the replica writes a second intent
+	// record for the same input.
 
 	"response lost, signed again": func(w *world) { w.issueAfterLostResponse(w.newToken(ring)) },
 	"canary response lost":        func(w *world) { w.issueAfterLostResponse(w.newCanary(ring)) },
@@ -32,7 +34,7 @@ var legitimate = map[string]func(w *world){
 		w.sign(b).responded = false
 		w.outcome(b, audit.OutcomeUnknown)
 	},
-	// The retry names version 2 in the token header, which changes the input.
+	// The retried token has key version 2 in its header, so its signing input is different.
 	"version rejected, header rebuilt": func(w *world) {
 		token := w.newToken(ring)
 		b := w.recordIntents("r1", token)
@@ -42,26 +44,27 @@ var legitimate = map[string]func(w *world){
 		token.KeyVersion = 2
 		w.issueAll("r1", token)
 	},
-	"discarded": func(w *world) {
+	"batch with discarded signatures": func(w *world) {
 		b := w.recordIntents("r1", w.newToken(ring), w.newToken(ring), w.newToken(ring))
 		w.sign(b)
 		w.outcome(b, audit.OutcomeIssued, audit.OutcomeDiscarded, audit.OutcomeUnknown)
 	},
-	// Signet 0.2.0 and 0.3.0 rewrite a record if the disk fills up partway through.
+	// Signet 0.2.0 and 0.3.0 write a record a second time if the disk fills up during the
+	// first attempt.
 	"outcome recorded twice": func(w *world) {
 		b := w.issueTokens("r1", ring, 3)
 		w.outcome(b, audit.OutcomeIssued)
 	},
-	"killed before the outcome": func(w *world) {
+	"replica killed before recording the outcome": func(w *world) {
 		w.sign(w.recordIntents("r1", w.newToken(ring)))
 		w.start("r1")
 	},
-	"killed before the request": func(w *world) {
+	"replica killed before sending the request": func(w *world) {
 		w.recordIntents("r1", w.newToken(ring))
 		w.startWithoutFile("r1")
 	},
 
-	// Signatures well before or after their intent record.
+	// Signatures that are logged well before or after their intent records.
 
 	"clock skew": func(w *world) { // within the 10-second margin
 		token := w.newToken(ring)
@@ -85,13 +88,13 @@ var legitimate = map[string]func(w *world){
 		}
 	},
 
-	// Tokens of revoked sessions.
+	// Tokens issued around the time that a session is revoked.
 
 	"session revoked during a refresh": func(w *world) {
 		w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1"})
 		w.refresh("s1", "user:alice")
 	},
-	"token of a revoked session undelivered": func(w *world) {
+	"token for a revoked session, never delivered": func(w *world) {
 		w.write("r1", audit.Record{Event: audit.EventRevoked, SID: "s1"})
 		w.advance(time.Minute)
 		token := w.refresh("s1", "user:alice")
@@ -102,7 +105,7 @@ var legitimate = map[string]func(w *world){
 		w.advance(time.Minute)
 		w.refresh("s1", "user:alice")
 	},
-	"a user's sessions revoked, then a new one": func(w *world) {
+	"a user's sessions revoked, then a new session": func(w *world) {
 		w.write("r1", audit.Record{Event: audit.EventRevoked, Subject: "user:bob"})
 		w.advance(time.Minute)
 		w.issueForSession("issue", "s1", "user:bob")
@@ -117,10 +120,10 @@ var legitimate = map[string]func(w *world){
 		w.refresh("s1", "okta:bob")
 	},
 
-	// Signet's commands and operators.
+	// Requests made by Signet's commands, its replicas and its operators.
 
-	// The command signs a probe with each ring, and tests the policies with requests that Vault
-	// rejects.
+	// This command signs a probe with each key ring. It also tests the policies by sending
+	// requests that Vault is expected to reject.
 	"signet vault check": func(w *world) {
 		for _, r := range rings {
 			w.signOne(r.Name, item{input: vaultcheck.ProbeInput(r.Algorithm), reference: vaultcheck.ProbeReference, version: 1})
@@ -150,7 +153,7 @@ var legitimate = map[string]func(w *world){
 	"derivations with a record": func(w *world) {
 		w.recordDerived(macKey, w.derive(macKey, mackeys.Label))
 		w.recordDerived(hmacRing, w.derive(hmacRing, vaultkeys.KIDLabel))
-		w.recordDerived(macKey, "of another Vault")
+		w.recordDerived(macKey, "request-to-another-vault")
 	},
 	"derivation with a lost response": func(w *world) {
 		w.derive(macKey, mackeys.Label)
@@ -174,7 +177,7 @@ var legitimate = map[string]func(w *world){
 		w.requestWith("update", "transit/keys/"+ring+"/trim", map[string]any{"min_available_version": "2"}).showState(keyState{minDecryption: 2, minEncryption: 2})
 		w.version = 2
 	},
-	"minimum raised, no response": func(w *world) {
+	"minimum version raised, no response": func(w *world) {
 		w.requestWith("update", "transit/keys/"+ring+"/config", map[string]any{"min_decryption_version": "2"}).responded = false
 	},
 	"deletion disallowed": func(w *world) {
@@ -189,7 +192,7 @@ var legitimate = map[string]func(w *world){
 		w.submitKeyShare(map[string]any{"started": true, "complete": false})
 		w.request("delete", "sys/generate-root/attempt")
 	},
-	"key share rejected": func(w *world) { // the endpoint is unauthenticated
+	"key share rejected": func(w *world) { // anyone can call this endpoint without authenticating
 		w.submitKeyShare(map[string]any{"errors": []string{"no root generation in progress"}})
 		w.submitKeyShare(map[string]any{"errors": []string{}})
 	},
@@ -204,7 +207,8 @@ var legitimate = map[string]func(w *world){
 		w.request("list", "transit/keys/")
 		w.request("list", "sys/raw/logical")
 	},
-	// signet-key-operator belongs to the operators; `signet vault init` only creates it.
+	// The signet-key-operator policy is included because operators are free to edit it.
+	// `signet vault init` creates the policy but never overwrites it.
 	"changes to other teams' keys, policies, roles and mounts": func(w *world) {
 		for _, path := range []string{
 			"transit/sign/billing", "transit/encrypt/billing", "transit/datakey/plaintext/billing", "transit/random/32", "transit/hash/sha2-256",

@@ -14,8 +14,10 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The second of three days is audited. An attack on the first day is only a note. A second attack
-// has a misdated entry at varying positions.
+// The logs span three days, and the audit period is the second day. An attack on the first
+// day is outside the period, so it only produces a note. A second attack is logged with the
+// wrong timestamp, and each case places it at a different position in the file. That attack
+// is a finding if its position shows that it belongs to the audit period.
 func TestMisdatedLine(t *testing.T) {
 	const day = 24 * time.Hour
 	asWritten := func([]string) {}
@@ -28,7 +30,9 @@ func TestMisdatedLine(t *testing.T) {
 	}
 	found := kinds{reconcile.UndeclaredSignature}
 	for name, c := range map[string]struct {
-		after   int // position among the 20 requests of the audited day and the 20 of the next
+		// The attack follows this many legitimate requests. The first 20 are on the audited
+		// day, and the next 20 are on the following day.
+		after   int
 		shift   time.Duration
 		reorder func(rows []string)
 		want    kinds
@@ -37,7 +41,7 @@ func TestMisdatedLine(t *testing.T) {
 		"a week late, within the period":      {after: 10, shift: 7 * day, reorder: asWritten, want: found},
 		"a day early, just after the period":  {after: 20, shift: -day, reorder: asWritten, want: found},
 		"two days early, within the next day": {after: 30, shift: -2 * day, reorder: asWritten},
-		"export with the newest first":        {after: 10, shift: -day, reorder: slices.Reverse[[]string]},
+		"export sorted newest first":          {after: 10, shift: -day, reorder: slices.Reverse[[]string]},
 		"rotated files, oldest last":          {after: 30, shift: -2 * day, reorder: oldestFileLast},
 		"unordered export":                    {after: 10, shift: -day, reorder: shuffle},
 	} {
@@ -74,7 +78,8 @@ func TestMisdatedLine(t *testing.T) {
 	}
 }
 
-// The files include the log of a test Vault with the same mount and key names.
+// The input includes the audit log of a second Vault, used for testing, that has the same
+// mount and key names. Its entries must not be attributed to Signet's Vault.
 func TestOtherVault(t *testing.T) {
 	other := newWorld(unhashedLog)
 	other.advance(40 * time.Second)
@@ -92,7 +97,7 @@ func TestOtherVault(t *testing.T) {
 	}{
 		"in a separate file": {event: nothing},
 		"in the same file":   {event: nothing, sameFile: true},
-		"Signet's mount was moved to make room": {
+		"in the same file, after a remount": {
 			event: oneRequest("update", "sys/remount", nil), sameFile: true,
 			want: kinds{reconcile.MountChanged, reconcile.UndeclaredSignature, reconcile.UndeclaredSignature, reconcile.KeyConfig, reconcile.Restore},
 		},
@@ -119,15 +124,16 @@ func TestOtherVault(t *testing.T) {
 	}
 }
 
-// For two minutes, the audit log has none of Signet's signatures.
+// The audit log contains none of Signet's signatures for two minutes, although a replica
+// keeps writing intent records.
 func TestSilence(t *testing.T) {
 	for name, c := range map[string]struct {
 		issues, otherTraffic bool
 		want                 kinds
 	}{
-		"another node was active":    {issues: true, want: kinds{reconcile.NotEvaluated}},
-		"Vault was down":             {},
-		"other requests were logged": {issues: true, otherTraffic: true, want: slices.Repeat(kinds{reconcile.UnsignedRecord}, 12)},
+		"another Vault node was active": {issues: true, want: kinds{reconcile.NotEvaluated}},
+		"Vault was down":                {},
+		"other requests were logged":    {issues: true, otherTraffic: true, want: slices.Repeat(kinds{reconcile.UnsignedRecord}, 12)},
 	} {
 		w := worldWith(unhashedLog, func(w *world) {
 			for range 12 {
@@ -150,7 +156,8 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// A shipper dropped the responses, which showed that Vault rejected two requests.
+// A log shipper has dropped all responses, so the audit log no longer shows that Vault
+// rejected two suspicious requests. Neither request can be evaluated.
 func TestOnlyRequests(t *testing.T) {
 	w := worldWith(unhashedLog, func(w *world) {
 		w.signUndeclared(ring).err = "permission denied"
@@ -164,7 +171,8 @@ func TestOnlyRequests(t *testing.T) {
 	got.wantNote(t, "only requests", "contains only requests")
 }
 
-// Signet moves from AppRole to Kubernetes auth. The new role may be written until it first signs.
+// Signet migrates from AppRole to Kubernetes auth. Writing the new role is legitimate until
+// the role is first used to sign. After that, it is a finding.
 func TestAuthMethodMigration(t *testing.T) {
 	setup := vaultinit.Config{Issuer: vaultinit.Login{Method: vaultinit.Kubernetes}}
 	role := vaultinit.Roles(vaultinit.Config{Issuer: vaultinit.Login{Method: vaultinit.Kubernetes, Bound: "signet/signet", Audience: "vault"}})[0]
@@ -189,18 +197,20 @@ func TestAuthMethodMigration(t *testing.T) {
 
 	w.requestWith("update", role.Path, role.Body).sender = admin
 	w.logIn("auth/jwt/login", vaultlogtest.Identity{DisplayName: "jwt-me", Address: insiderAddress})
-	compareNow().wantKinds(t, "another workload, and a third method", reconcile.RoleChanged, reconcile.OtherLogin)
+	compareNow().wantKinds(t, "role changed after first use, and a login with a third auth method", reconcile.RoleChanged, reconcile.OtherLogin)
 }
 
-// issueWithOwnSecretID has a replica issue a token with its own SecretID.
+// issueWithOwnSecretID simulates a replica that authenticates with a per-host SecretID and
+// issues one token.
 func (w *world) issueWithOwnSecretID(replica string) {
 	b := w.recordIntents(replica, w.newToken(ring))
 	w.sign(b).sender = vaultlogtest.Identity{Accessor: replica, SecretID: replica, Host: replica}
 	w.outcome(b, audit.OutcomeIssued)
 }
 
-// An attacker signs with the SecretID of a decommissioned replica. After an hour, late records
-// cannot explain that.
+// An attacker signs with the SecretID of a decommissioned replica. The result is
+// inconclusive at first, because the replica may have restarted and its new records may not
+// have arrived yet. After an hour, the signature is reported.
 func TestRetiredReplica(t *testing.T) {
 	w := newWorld(unhashedLog)
 	w.start("r1")
@@ -217,8 +227,9 @@ func TestRetiredReplica(t *testing.T) {
 	w.compare(t).wantKinds(t, "later", reconcile.UndeclaredSignature)
 }
 
-// A finding names a host if that host's SecretID signed, but not if an insider put the host's name
-// on their own SecretID.
+// A finding names a host only if the signature was requested with that host's SecretID. It
+// does not name the host if an insider merely labeled their own SecretID with the host's
+// name.
 func TestSpoofedHost(t *testing.T) {
 	for secretID, want := range map[string]string{"r1": "r1", "insider's": ""} {
 		w := newWorld(unhashedLog)
@@ -239,9 +250,10 @@ func TestSpoofedHost(t *testing.T) {
 	}
 }
 
-// After the audit device is re-enabled, Vault cannot compute its older hashes. A single signature
-// could come from `signet vault check`. Two signatures with distinct inputs could not, but they
-// implicate only the identity that requested them.
+// Re-enabling the audit device changes its salt, so Vault can no longer reproduce the older
+// hashes. A single unexplained signature is then inconclusive, because it could be the
+// probe from `signet vault check`. Two signatures with different inputs cannot both be
+// probes, so they are reported, but only for the identity that requested them.
 func TestOlderSalt(t *testing.T) {
 	w := worldWith(hashedLog, func(w *world) {
 		w.signUndeclared(ring).sender = vaultlogtest.Identity{Accessor: "check"}

@@ -9,30 +9,30 @@ import (
 	"signet/config"
 )
 
-// Roles are returned in lowercase, with their auth methods.
+// OwnRolesOf returns each role's name in lowercase, along with its auth method.
 func TestOwnRoles(t *testing.T) {
 	created := []vaultinit.Role{{Name: "signet-issuer", Path: "auth/kubernetes/role/Shop"}}
 	for name, c := range map[string]struct {
 		auth     config.Auth
 		provided []string
-		want     []reconcile.OwnRole // nil if unknown
+		want     []reconcile.OwnRole // nil if the roles cannot be determined
 	}{
-		"an AppRole": {
+		"AppRole": {
 			auth: config.Auth{Method: config.AuthAppRole},
 			want: []reconcile.OwnRole{{Name: "signet-issuer", Method: "kubernetes"}, {Name: "shop", Method: "kubernetes"}},
 		},
-		"configured role and an extra one": {
+		"configured role and an additional role": {
 			auth:     config.Auth{Method: config.AuthKubernetes, Mount: "k8s/prod", Role: "Billing"},
 			provided: []string{"nightly"},
 			want: []reconcile.OwnRole{
 				{Name: "billing", Method: "k8s/prod"}, {Name: "nightly"}, {Name: "signet-issuer", Method: "kubernetes"}, {Name: "shop", Method: "kubernetes"},
 			},
 		},
-		"another program's token": {
+		"token file": {
 			auth: config.Auth{Method: config.AuthTokenFile},
 			want: nil,
 		},
-		"another program's token and an extra role": {
+		"token file and an additional role": {
 			auth:     config.Auth{Method: config.AuthTokenFile},
 			provided: []string{"agent"},
 			want:     []reconcile.OwnRole{{Name: "agent"}, {Name: "signet-issuer"}, {Name: "shop"}},

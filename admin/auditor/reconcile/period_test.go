@@ -10,13 +10,14 @@ import (
 	"signet/audit"
 )
 
-// An event occurs on the first day and optionally on the second, which is audited. An aggregate
-// finding counts only the second day.
+// A finding that aggregates several events counts only those in the audit period. In each
+// case, an event occurs on the first day and may be repeated on the second. Only the second
+// day is audited.
 func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 	refreshRevoked := func(w *world) { w.refresh("s1", "user:alice") }
 	for name, c := range map[string]struct {
-		before func(w *world) // once, on the first day
-		act    func(w *world) // on the first day, and optionally the second
+		before func(w *world) // runs once, on the first day
+		act    func(w *world) // runs on the first day, and optionally again on the second
 		want   reconcile.Kind
 	}{
 		"revoked session restored": {
@@ -27,12 +28,12 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 			act:  refreshRevoked,
 			want: reconcile.EndedSession,
 		},
-		"a restored key signs": {
+		"signature by a restored key": {
 			before: func(w *world) { w.request("update", "transit/restore/innocent") },
 			act:    func(w *world) { w.signUndeclared("innocent") },
 			want:   reconcile.UndeclaredSignature,
 		},
-		"another version signs, in a hashed log": {
+		"wrong key version in a hashed log": {
 			before: nothing,
 			act: func(w *world) {
 				w.form = hashedLog
@@ -42,7 +43,7 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 			},
 			want: reconcile.WrongVersion,
 		},
-		"another identity": {
+		"signature by another identity": {
 			before: nothing,
 			act: func(w *world) {
 				b := w.recordIntents("r1", w.newToken(ring))
@@ -79,7 +80,8 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 	}
 }
 
-// A truncated line affects only its own day, even if the file spans both.
+// A truncated line is reported only when the day that contains it is audited, even if the
+// file spans two days.
 func TestDamageOutsideAuditPeriod(t *testing.T) {
 	w := worldWith(unhashedLog, nothing)
 	firstDay := w.now
@@ -114,7 +116,7 @@ func TestCountsCoverOnlyAuditPeriod(t *testing.T) {
 		b := w.recordIntents("r1", w.newToken(ring))
 		w.sign(b)
 		w.outcome(b, audit.OutcomeDiscarded)
-		w.recordIntents("r1", w.newToken(ring)) // without an outcome
+		w.recordIntents("r1", w.newToken(ring)) // no outcome is recorded
 	})
 	w.advance(24 * time.Hour)
 	midnight := w.now

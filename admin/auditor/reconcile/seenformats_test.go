@@ -12,8 +12,9 @@ import (
 // seenKID is a key ID of realistic length.
 const seenKID = "xW0nTRaA3kq0c1TtqdM5aDkRzAKA-k6wFJaLM9C3DLq"
 
-// reconcileSeen reconciles a clean world, in which jti-1 to jti-3 were issued and seenKID
-// is one of Signet's keys, against the given API logs.
+// reconcileSeen runs a reconciliation with the given API logs as Config.Seen. The simulated
+// deployment has no misuse. Its issued tokens include jti-1, jti-20 and jti-30, and seenKID
+// is one of its key IDs.
 func reconcileSeen(t *testing.T, logs ...string) *comparison {
 	t.Helper()
 	cfg := worldWith(unhashedLog, func(w *world) {
@@ -28,9 +29,10 @@ func reconcileSeen(t *testing.T, logs ...string) *comparison {
 	return compare(t, cfg, t.TempDir())
 }
 
-// Each line follows the format that its product documents, with the token's jti and kid
-// added in the way that the product supports. The caller sends a URL and a User-Agent that
-// try to implicate another token, exempt the caller's own token, and backdate the line.
+// Each log line follows the product's documented format, with the token's jti and kid added
+// in a way that the product supports. The URL and the User-Agent come from a malicious
+// caller. They are crafted to implicate another token, to exempt the caller's own token
+// from the check, and to backdate the line.
 func TestGatewayLogFormats(t *testing.T) {
 	const (
 		hostileURL  = "/orders/2020-01-01T00:00:00Z?jti=framed&kid=other"
@@ -43,12 +45,12 @@ func TestGatewayLogFormats(t *testing.T) {
 		"Caddy with log_append": `{"level":"info","ts":1795780850.52,"logger":"http.log.access","msg":"handled request",` +
 			`"request":{"remote_ip":"192.0.2.7","proto":"HTTP/2.0","method":"GET","host":"api.example.com","uri":"$URL",` +
 			`"headers":{"User-Agent":["$UA"],"Authorization":["REDACTED"]}},"status":200,"resp_headers":{},"jti":"$JTI","kid":"$KID"}`,
-		"Traefik JSON with kept headers": `{"ClientHost":"192.0.2.7","DownstreamStatus":200,"RequestMethod":"GET","RequestPath":"$URL",` +
+		"Traefik JSON with request headers": `{"ClientHost":"192.0.2.7","DownstreamStatus":200,"RequestMethod":"GET","RequestPath":"$URL",` +
 			`"StartUTC":"2026-11-27T12:00:50.189830187Z","level":"info","msg":"","request_User-Agent":"$UA",` +
 			`"request_X-Jwt-Jti":"$JTI","request_X-Jwt-Kid":"$KID","time":"2026-11-27T12:00:50Z"}`,
 		"Apache combined with a claims header": `192.0.2.7 - - [27/Nov/2026:13:00:50 +0100] "GET $URL HTTP/1.1" 200 512 "-" "$UA" ` +
 			`"{\"iss\":\"https:\\/\\/signet.example.com\",\"jti\":\"$JTI\"}"`,
-		// Envoy's default format has the User-Agent in an unnamed position.
+		// In Envoy's default format, the User-Agent is a positional field with no name.
 		"Envoy default with metadata": `[2026-11-27T12:00:50.310Z] "GET $URL HTTP/2" 200 - 0 512 12 11 "192.0.2.7" "` + exemptingUA + `" ` +
 			`"cc21d9b0-cf5c-432b-8c7e-98aeb7988cd2" "api.example.com" "10.0.2.1:80" {"iss":"https://signet.example.com","jti":"$JTI"}`,
 		"HAProxy HTTP with variables": `<134>1 2026-11-27T14:00:50.817934+02:00 - haproxy 2669 - - 192.0.2.7:50516 [27/Nov/2026:14:00:50.766] ` +
@@ -83,7 +85,8 @@ func TestGatewayLogFormats(t *testing.T) {
 	}
 }
 
-// A readable log must not mask another log whose format was not recognized.
+// An API log in an unrecognized format must be reported even if another API log is
+// readable.
 func TestSecondSeenFile(t *testing.T) {
 	const at = "2026-11-27T12:00:50Z "
 	inconclusive, unknown := kinds{reconcile.NotEvaluated}, kinds{reconcile.UnknownToken}

@@ -39,7 +39,8 @@ func TestImplausibleTimestampDoesNotHideSignature(t *testing.T) {
 			undeclared = append(undeclared, e.requestID)
 		}
 	})
-	// Logs are sorted only if their first megabyte is out of order.
+	// A log is sorted before reading only if its first megabyte is out of order. The
+	// padding fills that megabyte, so that the test also covers logs that are not sorted.
 	padding := strings.Repeat(strings.Repeat("#", 1023)+"\n", 1025)
 	for _, at := range implausibleTimes {
 		for name, logs := range map[string][2]string{

@@ -8,20 +8,21 @@ import (
 	"signet/audit"
 )
 
-// Batches holds intent records until their outcome is read. Signet writes an intent record
-// for each signature before sending a batch to Vault, and one outcome record for the batch
-// afterward.
+// Batches holds each batch of intent records until the batch's outcome record is read.
+// Signet writes an intent record for each signature before it sends a batch to Vault.
+// Afterward, it writes one outcome record for the whole batch.
 //
-// B is the caller's state for a batch. Records must be passed in chronological order. The
-// zero value is ready to use.
+// The type parameter B is the state that the caller keeps for each batch. Records must be
+// added in chronological order. The zero value is ready to use.
 type Batches[B any] struct {
 	open logscan.Queue[batchID, openBatch[B]]
 }
 
-// A batchID includes the chain because sequence numbers restart at 1 in each chain.
+// A batchID identifies a batch. It includes the chain because sequence numbers restart at 1
+// in each chain.
 type batchID struct {
 	chain int    // see [Record.Chain]
-	first uint64 // Seq of the batch's first record, which the others carry in Batch
+	first uint64 // Seq of the batch's first record; the other records store it in their Batch field
 }
 
 type openBatch[B any] struct {
@@ -29,16 +30,20 @@ type openBatch[B any] struct {
 	state   B
 }
 
-// Forever is later than any timestamp in a log, because RFC 3339 years have four digits.
+// Forever is a time later than any timestamp in a log. Its year has five digits, whereas
+// RFC 3339 allows only four.
 var Forever = time.Date(99_999, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const (
-	// maxWait is the longest delay between an intent record and its outcome.
+	// maxWait is the longest expected delay between an intent record and its outcome
+	// record.
 	maxWait = 5 * time.Minute
+	// maxOpen limits the number of batches that are waiting for an outcome.
 	maxOpen = 8192
 )
 
-// AddIntent returns the state of an intent record's batch, for the caller to update.
+// AddIntent looks up the batch that an intent record belongs to, creating the batch if
+// necessary. It returns the batch's state for the caller to update.
 func (bs *Batches[B]) AddIntent(chain int, first uint64, at time.Time) (state *B, isNew bool) {
 	id := batchID{chain: chain, first: first}
 	if b := bs.open.Get(id); b != nil {
@@ -49,7 +54,8 @@ func (bs *Batches[B]) AddIntent(chain int, first uint64, at time.Time) (state *B
 	return &b.state, true
 }
 
-// Settle removes and returns a batch whose outcome was read. ok is false if no such batch is pending.
+// Settle removes a batch and returns its state. Call it when the batch's outcome record is
+// read. It returns false if no such batch is pending.
 func (bs *Batches[B]) Settle(chain int, first uint64) (state B, ok bool) {
 	id := batchID{chain: chain, first: first}
 	b := bs.open.Get(id)
@@ -59,8 +65,10 @@ func (bs *Batches[B]) Settle(chain int, first uint64) (state B, ok bool) {
 	return bs.take(id, b), true
 }
 
-// Expire removes and yields the batches whose process died before writing an outcome. Call
-// it with each intent record's time before adding the record, and finally with [Forever].
+// Expire removes and yields the batches that have waited too long for an outcome, as
+// happens when a process crashes before writing one. It also evicts the oldest batches if
+// too many are pending. Call it with the time of each intent record before adding that
+// record, and call it with [Forever] after the last record.
 func (bs *Batches[B]) Expire(now time.Time) iter.Seq[B] {
 	return func(yield func(B) bool) {
 		for id, oldest := bs.open.Oldest(); oldest != nil; id, oldest = bs.open.Oldest() {
@@ -77,13 +85,14 @@ func (bs *Batches[B]) Expire(now time.Time) iter.Seq[B] {
 
 func (bs *Batches[B]) take(id batchID, b *openBatch[B]) B {
 	state := b.state
-	*b = openBatch[B]{} // the queue retains this element
+	*b = openBatch[B]{} // release the state, because the queue keeps this element
 	bs.open.Delete(id)
 	return state
 }
 
-// OutcomeOf returns the outcome of the intent record at a zero-based index in its batch.
-// The arguments all and each are the Outcome and Outcomes fields of the batch's outcome record.
+// OutcomeOf returns the outcome of the intent record at the given zero-based index in its
+// batch. The first two arguments are the Outcome and Outcomes fields of the batch's outcome
+// record.
 func OutcomeOf(all audit.Outcome, each []audit.Outcome, index uint64) audit.Outcome {
 	switch {
 	case len(each) == 0:

@@ -11,8 +11,8 @@ import (
 	"signet/audit"
 )
 
-// decode decodes a whole record. It tolerates shippers that write integers as strings or
-// floats, and lists as comma-separated strings.
+// decode decodes every field of a record. Some log shippers rewrite integers as strings or
+// floats, and lists as comma-separated strings, so decode accepts those forms too.
 func decode(text []byte) (audit.Record, error) {
 	var full audit.Record
 	err := json.Unmarshal(text, &full)

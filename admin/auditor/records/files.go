@@ -10,8 +10,9 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// Files returns the record files of one replica, given the path in its audit.file setting. They
-// are the file at that path, if it exists, its rotated files, and the file that commands write to.
+// Files returns the record files of one replica, given the path in its audit.file setting.
+// The result includes the file at that path if it exists, any rotated files, and the file
+// that CLI commands write their records to.
 func Files(path string) (found []string) {
 	dir := filepath.Dir(path)
 	entries, err := os.ReadDir(dir)
@@ -26,7 +27,8 @@ func Files(path string) (found []string) {
 	return found
 }
 
-// IsFileOf reports whether [Files](auditFile) would include the given path if a file existed there.
+// IsFileOf reports whether path names one of the record files that [Files] would return for
+// auditFile. The file at path does not have to exist yet.
 func IsFileOf(auditFile, path string) bool {
 	if auditFile == "" || !matchesName(auditFile, path) {
 		return false
@@ -36,8 +38,8 @@ func IsFileOf(auditFile, path string) bool {
 	return errA == nil && errB == nil && os.SameFile(a, b)
 }
 
-// matchesName reports whether path has the base name of auditFile, optionally with a
-// suffix such as .1, -20261127.gz or .commands.
+// matchesName reports whether path has the same base name as auditFile, optionally followed
+// by a suffix such as .1, -20261127.gz or .commands.
 func matchesName(auditFile, path string) bool {
 	suffix, ok := strings.CutPrefix(filepath.Base(path), filepath.Base(auditFile))
 	return ok && (suffix == "" || suffix[0] == '.' || suffix[0] == '-')
