@@ -6,7 +6,7 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// One Delete must remove a key that was set twice.
+// Setting a key twice replaces its value, so a single Delete removes the key.
 func TestQueueSet(t *testing.T) {
 	t.Parallel()
 	var q logscan.Queue[int, string]

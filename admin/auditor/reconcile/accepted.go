@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// acceptedBy matches the comment that names who accepted the IDs that follow it.
+// acceptedBy matches an "# accepted by NAME" comment, which applies to the IDs that follow
+// it.
 var acceptedBy = regexp.MustCompile(`(?i)^accepted by\b:?\s*(.*)$`)
 
 const cellSeparators = ",;\t"
 
-// ParseAccepted parses a list of accepted findings for [Config.Accepted]. Each row holds
-// an ID, optionally followed by a comma, semicolon, tab or "#" and a reason. Cells may be
-// quoted, as spreadsheets save them.
+// ParseAccepted parses a list of accepted findings for [Config.Accepted]. Each row holds an
+// ID and an optional reason, separated by a comma, semicolon, tab or "#". Cells may be
+// quoted, as they are in files saved from a spreadsheet.
 func ParseAccepted(text string) map[string]Acceptance {
 	accepted, by := map[string]Acceptance{}, ""
 	for text = strings.TrimPrefix(text, "\ufeff"); text != ""; { // some editors write a byte order mark
@@ -29,7 +30,8 @@ func ParseAccepted(text string) map[string]Acceptance {
 	return accepted
 }
 
-// cutAcceptedRow parses the first row of text. The ID of a comment is empty.
+// cutAcceptedRow parses the first row of text and returns the remaining text. If the row is
+// a comment, the returned ID is empty.
 func cutAcceptedRow(text string) (id, reason, rest string) {
 	row, rest, _ := strings.Cut(text, "\n")
 	if cells, n := quotedRow(text, row); len(cells) > 0 {
@@ -45,9 +47,10 @@ func cutAcceptedRow(text string) (id, reason, rest string) {
 	return strings.TrimSpace(row), reason, rest
 }
 
-// quotedRow parses the start of text as a CSV row, which may span lines. It returns the row's
-// cells, minus trailing empty ones, and its length in bytes. It returns zero values if the
-// first line has no quotes or the row is free text rather than CSV.
+// parseQuotedRow parses the start of text as a CSV row, which may span lines. It returns
+// the row's cells, omitting any empty cells after the first, and the row's length in bytes.
+// It returns zero values if the first line has no quotes or if the row is free text rather
+// than CSV.
 func quotedRow(text, firstLine string) (cells []string, n int) {
 	if !strings.Contains(firstLine, `"`) {
 		return nil, 0

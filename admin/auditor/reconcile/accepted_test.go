@@ -40,7 +40,7 @@ func FuzzParseAccepted(f *testing.F) {
 	f.Add("# accepted by Ann\n\"a\";\"b\nc\"\nd # e")
 	f.Fuzz(func(t *testing.T, text string) {
 		for id := range reconcile.ParseAccepted(text) {
-			// An empty ID would accept every finding that has none.
+			// An empty ID would accept every finding that does not have an ID.
 			if strings.TrimSpace(id) == "" || strings.HasPrefix(id, "#") {
 				t.Errorf("got invalid ID %q", id)
 			}

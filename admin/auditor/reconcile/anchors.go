@@ -7,13 +7,17 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// anchors verifies that each canary in the audit log carries the hash of the preceding record.
-// That detects edits even if the rest of the chain was recomputed.
+// anchors verifies the anchors in Vault's audit log. An anchor is the hash of the record
+// that precedes a canary, which the replica sends to Vault as the canary's reference.
+// Checking anchors detects edited records even if the rest of the hash chain was
+// recomputed.
 type anchors struct {
 	*shared
 
-	hashed     logscan.Queue[uint64, anchoredRequest] // by signRequest.id
-	unverified int                                    // canaries whose hashes Vault could not compute
+	// hashed holds the requests whose references were logged as hashes, keyed by
+	// signRequest.id. Checking them requires a call to Vault.
+	hashed     logscan.Queue[uint64, anchoredRequest]
+	unverified int // canaries whose hashes Vault could not compute
 }
 
 type anchoredRequest struct {
@@ -41,28 +45,30 @@ func (a *anchors) check(r *signRequest, b *batch) {
 	}
 }
 
-// compare reports a canary whose logged reference is not the expected hash. The finding points to
-// the canary's record, because a mismatch means that earlier records were altered, not that the
-// signing identity is at fault.
+// compare reports a finding if the canary's logged reference is not the expected hash. The
+// finding points to the canary's record, because a mismatch means that earlier records were
+// altered, not that the signing identity is at fault.
 func (a *anchors) compare(r *signRequest, rep *replica, canary *anchor, references []string, want string) {
 	if canary.item >= len(references) || references[canary.item] == want {
 		return
 	}
-	f := newSignatureFinding(r, canary.item, BrokenAnchor, "earlier records were altered and the chain recomputed, because this canary's reference in the audit log is not the hash of the preceding record")
+	f := newSignatureFinding(r, canary.item, BrokenAnchor, "this canary's reference in the audit log is not the hash of the preceding record, so earlier records were altered and the hash chain was recomputed")
 	f.Record = canary.location.String()
 	f.Replica = rep.name
 	f.Seq = canary.seq
 	a.findings.add(f)
 }
 
-// addValues adds a request's values as another audit device logged them.
+// addValues adds the values that another audit device logged for a queued request.
 func (a *anchors) addValues(requestID uint64, values loggedValues) {
 	if request := a.hashed.Get(requestID); request != nil {
 		request.logged = append(request.logged, values)
 	}
 }
 
-// flush checks the hashed canaries signed before the given time, once enough have accumulated.
+// flush checks the queued canaries that were signed before the given time. It does nothing
+// until anchorBatchSize requests have accumulated. If final is true, it checks all canaries
+// regardless.
 func (a *anchors) flush(ctx context.Context, before time.Time, final bool) {
 	if a.hashed.Len() < anchorBatchSize && !final {
 		return

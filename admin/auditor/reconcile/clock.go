@@ -2,11 +2,13 @@ package reconcile
 
 import "time"
 
-// A clock tracks the skew between a replica and Vault. Each pair of an intent record and its
-// signature measures the skew to within Vault's latency. Either side's clock may be stepped or
-// suspended at any time.
+// A clock tracks the clock skew between a replica and Vault. An intent record and its
+// signature form a pair, and the difference between their timestamps measures the skew to
+// within Vault's latency. Either clock may be stepped or suspended at any time.
 type clock struct {
-	ahead time.Duration // replica minus Vault, from the latest corroborated pair
+	// ahead is how far the replica's clock is ahead of Vault's. It comes from the latest
+	// pair, except that a skew beyond [Config.Margin] must be confirmed by other pairs.
+	ahead time.Duration
 	// offsets groups the pairs whose skew exceeds the margin. The key is the skew divided by
 	// the margin.
 	offsets map[int64]offset
@@ -14,7 +16,7 @@ type clock struct {
 
 type offset struct {
 	pairs int
-	late  *Finding // for the first pair, if it was recorded after signing
+	late  *Finding // finding for the first pair, if it was recorded after signing
 }
 
 // minDelayedPairs is the number of signatures that must lag their records by the same amount to
@@ -22,8 +24,9 @@ type offset struct {
 // skew in the opposite direction, because signing never happens before the record is written.
 const minDelayedPairs = 10
 
-// compare adds the times of an intent record and its signature. If the record is newer than the
-// signature and skew does not explain that, finish reports the given finding.
+// compare measures the skew from the timestamps of an intent record and its signature. If
+// the record is newer than the signature and clock skew does not explain the difference,
+// [clock.finish] reports the given finding.
 func (c *clock) compare(recorded, signed time.Time, margin time.Duration, late *Finding) {
 	ahead := recorded.Sub(signed)
 	if ahead.Abs() <= margin {
@@ -59,7 +62,8 @@ func (c *clock) maxSkew(margin time.Duration) (skew time.Duration) {
 	return skew
 }
 
-// finish reports the late records whose offset no other pair shares.
+// finish reports each record that was written after its signature, unless another pair has
+// a similar offset, which would indicate clock skew.
 func (c *clock) finish(found *findings) {
 	for key, entry := range c.offsets {
 		if entry.late != nil && c.pairsNear(key) == 1 {

@@ -10,7 +10,7 @@ import (
 	"signet/audit"
 )
 
-// A skewed or stepped replica clock causes no findings and hides none.
+// A skewed or stepped replica clock must not cause false findings or hide real ones.
 func TestClockSkew(t *testing.T) {
 	for name, c := range map[string]struct{ before, after time.Duration }{ // how far the replica's clock is ahead
 		"in sync":             {},
@@ -59,18 +59,19 @@ func (w *world) issueWithClock(ahead time.Duration) {
 	w.now = now.Add(3 * time.Millisecond)
 }
 
-// r2's last records have not arrived. Signatures made with its credentials in the following hour
-// are not evaluated. Later signatures, and those made with other credentials, are findings.
+// In this test, the latest records of replica r2 have not arrived. Signatures made with its
+// credentials within an hour of its last record are reported as not evaluated. Later
+// signatures, and signatures made with other credentials, are reported as undeclared.
 func TestLateRecords(t *testing.T) {
 	identityOf := func(replica string) vaultlogtest.Identity {
 		return vaultlogtest.Identity{Accessor: replica, SecretID: replica}
 	}
 	for name, c := range map[string]struct {
-		after time.Duration // from r2's last record to the signatures
+		after time.Duration // time between r2's last record and the signatures
 		by    vaultlogtest.Identity
 		want  kinds
 	}{
-		"with its credentials":        {after: 30 * time.Second, by: identityOf("r2"), want: kinds{reconcile.NotEvaluated}},
+		"with r2's credentials":       {after: 30 * time.Second, by: identityOf("r2"), want: kinds{reconcile.NotEvaluated}},
 		"immediately after a restart": {after: 5 * time.Second, by: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},
 		"after a restart":             {after: 2 * time.Minute, by: vaultlogtest.Identity{Accessor: "new", SecretID: "r2"}, want: kinds{reconcile.NotEvaluated}},
 		"an hour later":               {after: 61 * time.Minute, by: identityOf("r2"), want: slices.Repeat(kinds{reconcile.UndeclaredSignature}, 3)},

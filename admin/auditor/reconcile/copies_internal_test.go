@@ -8,7 +8,8 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// Without a public key to compare, as for an HMAC key, the result is unknown.
+// If there is no public key to compare, as with an HMAC key, isCopy's result is
+// inconclusive.
 func TestIsCopy(t *testing.T) {
 	t.Parallel()
 	vault := vaulttest.New(time.Now)

@@ -11,7 +11,8 @@ import (
 	"signet/internal/grouped"
 )
 
-// checkNotEmpty keeps a run on the wrong files from looking clean.
+// checkNotEmpty returns an error if either input has no entries. Otherwise, a run on the
+// wrong files would appear to be clean.
 func (r *run) checkNotEmpty() error {
 	if r.recordStats.Records == 0 && len(r.summary.Findings) == 0 {
 		return emptyInputError("issuance record", r.cfg.Records.Paths, nil)
@@ -54,7 +55,7 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 	}
 	if more := log.Damaged - len(log.FirstDamaged); more > 0 && len(gaps) > 0 {
 		if len(damage) == 0 {
-			damage = append(damage, &Finding{Kind: DamagedLog, Description: "damaged lines"})
+			damage = append(damage, &Finding{Kind: DamagedLog, Description: "the audit log has damaged lines"})
 		}
 		damage[0].Description += fmt.Sprintf(" (and %s, not listed)", grouped.Plural(more, "more location", "more locations"))
 	}
@@ -63,8 +64,8 @@ func (r *run) addDamage(gaps vaultlog.Gaps) {
 	}
 }
 
-// recordedPeriod returns the period for which the records are complete, as far as the audit log
-// shows. From is zero if they start with Signet's first signature.
+// recordedPeriod returns the period for which the records are complete, as far as the audit
+// log shows. The period has a zero From if the records go back to Signet's first signature.
 func (r *run) recordedPeriod() logscan.Span {
 	span := logscan.Span{From: r.summary.Coverage.Records.From, To: records.Forever}
 	firstStart := r.logStats.From.Before(span.From) && !r.firstSigned().Before(span.From) && r.replicas.older() == ""
@@ -78,7 +79,7 @@ func (r *run) recordedPeriod() logscan.Span {
 	}
 	logEnd := r.logStats.To
 	if silences := r.logStats.Silences.In(logscan.Span{From: span.To}); len(silences) > 0 {
-		logEnd = silences[0].From // another node may have signed after this
+		logEnd = silences[0].From // another Vault node may have signed after this time
 	}
 	span.To = later(span.To, logEnd)
 	return span

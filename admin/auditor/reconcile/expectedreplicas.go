@@ -4,9 +4,11 @@ import (
 	"slices"
 )
 
-// evaluateChains reports each hash chain whose time span lies entirely within that of another
-// chain of the same replica, if its records explain any requests or tokens. Chains may overlap
-// during a restart, but never nest. Commands are exempt, because they can run concurrently.
+// evaluateChains reports nested hash chains. A chain is nested if its time span lies
+// entirely within the span of another chain from the same replica. Legitimate chains can
+// overlap during a restart, but they never nest. A nested chain is reported only if its
+// records explain some requests or tokens. Records written by CLI commands are exempt,
+// because commands can run concurrently.
 func (rs *replicas) evaluateChains() {
 	for _, rep := range rs.byName {
 		if rep.isCommand() {
@@ -24,7 +26,7 @@ func (rs *replicas) evaluateChains() {
 			}
 			rs.findings.add(&Finding{
 				Kind: BrokenChain, Time: c.explains.From, Last: c.explains.To, Count: c.intents, Record: c.location.String(), Replica: rep.name, Seq: c.seq,
-				Description: "a second chain of records " + verb + " in the name of " + rep.name + ", whose own chain continued; it is forged, or two replicas share a name",
+				Description: "a second chain of records " + verb + " in the name of " + rep.name + " while that replica's own chain was still active; either the second chain is forged or two replicas share a name",
 			})
 		}
 	}
@@ -41,20 +43,20 @@ func (rs *replicas) evaluateNames() {
 	for _, name := range rs.notProvided() {
 		rs.findings.add(&Finding{
 			Kind: NotEvaluated, Replica: name,
-			Description: "--replicas lists " + name + ", which has no records in the audit period; include its records, or remove it if it did not run",
+			Description: "--replicas lists " + name + ", which has no records in the audit period; provide its records, or remove it from the list if it did not run",
 		})
 	}
 	for _, name := range seen {
 		if !slices.Contains(rs.cfg.Replicas, name) {
 			rs.findings.add(&Finding{
 				Kind: NotEvaluated, Replica: name,
-				Description: "found records of " + name + ", which --replicas does not list; add it if it is yours, otherwise the records are forged",
+				Description: "found records from " + name + ", which --replicas does not list; if the replica is yours, add it to the list; if not, the records are forged",
 			})
 		}
 	}
 }
 
-// seen returns the replicas that wrote records in the audit period.
+// activeNames returns the names of the replicas that wrote records in the audit period.
 func (rs *replicas) seen() (names []string) {
 	for _, rep := range rs.sorted() {
 		if !rep.isCommand() && rs.cfg.overlapsPeriod(rep.begin(), rep.end()) {
@@ -64,15 +66,16 @@ func (rs *replicas) seen() (names []string) {
 	return names
 }
 
-// notProvided returns the names in [Config.Replicas] without records in the audit period.
+// notProvided returns the replicas in [Config.Replicas] that have no records in the audit
+// period.
 func (rs *replicas) notProvided() []string {
 	seen := rs.seen()
 	return slices.DeleteFunc(slices.Clone(rs.cfg.Replicas), func(name string) bool { return slices.Contains(seen, name) })
 }
 
-// evaluateOtherRings handles intent records for rings not in the configuration. If the replica
-// also uses Signet's keys, the ring was removed from the configuration. Otherwise the replica may
-// belong to another deployment.
+// evaluateOtherRings handles intent records for key rings that are not in the
+// configuration. If the replica also signed with Signet's keys, the ring must have been
+// removed from the configuration. Otherwise the replica may belong to another deployment.
 func (rs *replicas) evaluateOtherRings() {
 	foreignIntents := 0
 	for _, rep := range rs.sorted() {
@@ -83,7 +86,7 @@ func (rs *replicas) evaluateOtherRings() {
 		default:
 			rs.findings.add(&Finding{
 				Kind: NotEvaluated, Count: rep.otherRings, Replica: rep.name,
-				Description: "signatures use rings that are not in signet.yaml, such as " + rep.otherRing + "; reconcile this period with the signet.yaml in effect then",
+				Description: "signatures use rings that are not in signet.yaml, such as " + rep.otherRing + "; reconcile this period with the signet.yaml that was in effect at the time",
 			})
 		}
 	}

@@ -10,15 +10,16 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// An Exposure describes how a key has existed, or could exist, outside Vault, where its use is
-// not logged.
+// An Exposure describes a way in which a key has existed, or could exist, outside Vault,
+// where its use is not logged.
 type Exposure struct {
 	Kind        Kind
-	Description string // a verb phrase
+	Description string // a verb phrase, such as "was exported in a backup"
 }
 
-// Exposures returns the exposures that the key's state reveals. Vault records them permanently,
-// so they are found even if they happened long ago or under another key name.
+// Exposures returns the exposures that the key's state reveals. Vault records these facts
+// permanently, so an exposure is detected even if it happened long ago or while the key had
+// another name.
 func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 	if state.Imported && !k.Imported {
 		all = append(all, Exposure{Import, "was generated outside Vault"})
@@ -35,15 +36,17 @@ func (k *Key) Exposures(state *transit.KeyData) (all []Exposure) {
 	return all
 }
 
-// exposures detects lasting conditions: exposed keys, and audit devices that log secrets. Every
-// run reports them, under stable IDs such as import:signet-es256, until they are accepted. The
-// findings name no identity, because the requests that reveal them are only reads.
+// exposures detects persistent conditions: exposed keys and audit devices that log secrets.
+// Every run reports these conditions, under stable IDs such as import:signet-es256, until
+// an auditor accepts them. The findings do not name an identity, because the requests that
+// reveal the conditions are only reads.
 type exposures struct {
 	*shared
 
 	byID map[string]*Finding
-	// caused holds the IDs of exposures that need no finding of their own, because another
-	// finding already reports the request that caused them and names its sender.
+	// alreadyReported holds the IDs of exposures that do not need a separate finding,
+	// because another finding reports the request that caused them and identifies its
+	// sender.
 	caused map[string]bool
 }
 
@@ -51,7 +54,8 @@ const logRawID = "log_raw"
 
 func exposureID(kind Kind, key string) string { return string(kind) + ":" + key }
 
-// addState adds the state of one of Signet's keys, from a response.
+// addState checks the state of one of Signet's keys, as shown in a logged response, for
+// exposures.
 func (x *exposures) addState(e *vaultlog.Entry, key *Key, state *transit.KeyData) {
 	for _, exposure := range key.Exposures(state) {
 		x.add(e, Finding{Kind: exposure.Kind, RequestID: exposureID(exposure.Kind, key.Name), Key: key.Name, Description: "the key " + key.Name + " " + exposure.Description})
@@ -67,7 +71,7 @@ func (x *exposures) addCause(f *Finding) {
 
 func (x *exposures) evaluateEntry(e *vaultlog.Entry) {
 	if e.HasRawToken {
-		x.add(e, Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "the audit device of " + e.File + " " + logsSecrets})
+		x.add(e, Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "the audit device that wrote " + e.File + " " + logsSecrets})
 	}
 }
 
@@ -82,7 +86,8 @@ func (x *exposures) add(e *vaultlog.Entry, f Finding) {
 	x.byID[f.RequestID] = new(f)
 }
 
-// checkDevices finds audit devices with log_raw whose logs were not provided
+// checkDevices asks Vault whether any audit device has log_raw enabled. This catches
+// devices whose logs were not provided
 // (https://developer.hashicorp.com/vault/api-docs/system/audit#list-enabled-audit-devices).
 func (x *exposures) checkDevices(ctx context.Context) error {
 	var devices map[string]struct {

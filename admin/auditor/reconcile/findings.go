@@ -12,8 +12,9 @@ import (
 	"signet/internal/shellword"
 )
 
-// maxFindings limits the findings kept per kind and the requests listed per finding, because
-// anyone who can sign can generate an unlimited number of them. The rest are only counted.
+// maxFindings limits the findings kept per kind and the requests listed per finding,
+// because anyone who can sign can generate an unlimited number of them. Anything beyond the
+// limit is counted but not listed.
 const maxFindings = 100_000
 
 type findings struct {
@@ -31,8 +32,8 @@ type aggregateKey struct {
 	role, displayName, address, description string
 }
 
-// add adds a finding. One outside the audit period is deferred to recheckOutOfPeriod, because
-// later entries may show that it is misdated.
+// add adds a finding. A finding outside the audit period is deferred to recheckOutOfPeriod,
+// because later entries may show that its timestamp is wrong.
 func (fs *findings) add(f *Finding) {
 	switch {
 	case fs.cfg.inPeriod(f.Time):
@@ -57,8 +58,8 @@ func (fs *findings) recheckOutOfPeriod() {
 	fs.noteOutOfPeriod()
 }
 
-// noteOutOfPeriod reports findings outside the audit period as notes. Log files span several
-// days, and one old incident must not fail every run.
+// noteOutOfPeriod reports findings outside the audit period as notes. Log files span
+// several days, and a single old incident must not cause every run to fail.
 func (fs *findings) noteOutOfPeriod() {
 	for i := range fs.outOfPeriod {
 		fs.replicas.dropSpoofedHost(&fs.outOfPeriod[i].Principal)
@@ -75,12 +76,14 @@ func (fs *findings) noteOutOfPeriod() {
 	fs.notes.addCount("%s outside the audit period; omit --since and --until to see all events", len(rows)-maxListed, "more event is", "more events are")
 }
 
-// keep counts a finding unless it is accepted. A finding based only on a record cannot be
-// accepted, because anyone who can write records can choose its request ID.
+// keep adds a finding to the result, listing it separately if an auditor accepted it. A
+// finding that is based only on a record cannot be accepted, because anyone who can write
+// records can choose its request ID.
 func (fs *findings) keep(f *Finding) {
 	f.Time = f.Time.UTC()
-	if f.noResponse && !fs.profile.hasResponses { // such requests are read last, so hasResponses is final
-		f.Kind = NotEvaluated // Vault may have rejected it
+	// Requests without a response are read last, so hasResponses is final by now.
+	if f.noResponse && !fs.profile.hasResponses {
+		f.Kind = NotEvaluated // Vault may have rejected the request
 	}
 	recordOnly := f.Record != "" && f.Log == ""
 	if !recordOnly && fs.cfg.isAccepted(f.RequestID) {
@@ -106,12 +109,14 @@ func (fs *findings) accept(f *Finding) {
 	}
 }
 
-// recordedKinds are the kinds of findings about requests that a replica recorded inaccurately.
-// Because the replica did record the request, they do not implicate its credentials.
+// recordedKinds lists the finding kinds for requests that a replica recorded, but recorded
+// inaccurately. Because a record exists, these findings do not suggest that the replica's
+// credentials were stolen.
 var recordedKinds = []Kind{ExtraItem, WrongVersion, DeclaredLate, BrokenAnchor}
 
-// revokeCommand returns the command that revokes the SecretID behind f. It returns "" if no
-// revocation is needed or the audit log does not name the SecretID's host.
+// revokeCommand returns the command that revokes the SecretID used in the finding's
+// request. It returns "" if no revocation is needed or if the audit log does not name the
+// SecretID's host.
 func (c *Config) revokeCommand(f *Finding) string {
 	implicated := f.Kind.IndicatesMisuse() && !slices.Contains(recordedKinds, f.Kind)
 	if !implicated || f.Principal.Host == "" || !c.isOwn(&f.Principal) {
@@ -127,7 +132,8 @@ func (c *Config) revokeCommand(f *Finding) string {
 	return command
 }
 
-// aggregate adds n signatures or requests to the finding for one identity and address.
+// aggregate adds n signatures or requests to a combined finding. Requests are combined if
+// they have the same kind, description, identity and address.
 func (fs *findings) aggregate(kind Kind, e *vaultlog.Entry, n int, description string) {
 	if !fs.cfg.inPeriod(e.Time) || fs.cfg.isAccepted(e.ID) {
 		f := newFinding(kind, e, description)
@@ -172,7 +178,7 @@ func (fs *findings) addUnsigned(b *batch, n int) {
 		fs.add(&Finding{
 			Kind: UnsignedRecord, Time: b.at, Key: b.key, KeyVersion: b.version, RequestID: b.requestID,
 			Record: in.location.String(), Replica: b.replica.name, Seq: in.seq, JTI: in.jti, ClientID: in.clientID,
-			Description: "token recorded as issued has no signature in Vault's audit log",
+			Description: "a token that was recorded as issued has no signature in Vault's audit log",
 		})
 	}
 }
@@ -205,8 +211,8 @@ func (fs *findings) all() []Finding {
 	return all
 }
 
-// encodable returns a copy of f without the timestamps that RFC 3339 cannot express. One
-// such timestamp would make the whole result fail to encode.
+// encodable returns a copy of f in which any timestamp that RFC 3339 cannot express is
+// cleared. Such a timestamp would cause JSON encoding of the whole result to fail.
 func (f *Finding) encodable() Finding {
 	out := *f
 	for _, at := range []*time.Time{&out.Time, &out.Last} {

@@ -11,12 +11,13 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
+// A hashCache caches the audit log hashes that Vault computes for plaintext values.
 type hashCache struct {
 	cfg       *Config
-	known     map[string]string // by value
+	known     map[string]string // plaintext value to hash
 	requested int               // number of values sent to Vault
 
-	// The first and latest salt marker of each audit log file.
+	// The first and the most recent salt marker in each audit log file; see [salt].
 	first, latest map[string]string
 
 	// vaultErr, once set, stops further calls to Vault. The run continues, and anything that
@@ -49,7 +50,7 @@ func (h *hashCache) fetch(ctx context.Context, values []string) {
 	}
 }
 
-// hashOf returns "" if Vault is unavailable.
+// hashOf returns the audit log hash of value, or "" if Vault is unavailable.
 func (h *hashCache) hashOf(ctx context.Context, value string) string {
 	h.fetch(ctx, []string{value})
 	return h.known[value]
@@ -61,15 +62,16 @@ func (h *hashCache) forget(values []string) {
 	}
 }
 
-// A salt identifies the salt that an entry was hashed with. Each audit device has its own salt,
-// and gets a new one when it is re-enabled. Vault computes hashes for Signet only with the current
-// salt of one device.
+// A salt identifies the salt that an audit log entry was hashed with. Each audit device has
+// its own salt, which changes when the device is re-enabled. Signet can request hashes from
+// Vault only for the current salt of a single device.
 //
-// The hash of marshaling_algorithm serves as a marker: nearly every signing request has that
-// parameter, it is always hashed, and it has two possible values.
+// The hash of the marshaling_algorithm parameter serves as a marker for the salt. Nearly
+// every signing request has that parameter, it is always hashed, and it has only two
+// possible values.
 type salt struct {
 	file       string
-	marshaling string // empty until an entry of the file has one
+	marshaling string // the marker; empty until an entry in the file has one
 }
 
 var marshalingAlgorithms = []string{"jws", "asn1"}
@@ -92,7 +94,8 @@ func (h *hashCache) canResolve(ctx context.Context, s salt) bool {
 	return hash != "" && slices.ContainsFunc(marshalingAlgorithms, func(value string) bool { return h.hashOf(ctx, value) == hash })
 }
 
-// firstResolvable returns the first logged values of r whose hashes Vault can compute, or nil.
+// firstResolvable returns the request's values as logged by the first audit device whose
+// hashes Vault can compute. It returns nil if there is no such device.
 func (h *hashCache) firstResolvable(ctx context.Context, r *signRequest) *loggedValues {
 	for i := range r.logged {
 		if h.canResolve(ctx, r.logged[i].salt) {
@@ -102,7 +105,8 @@ func (h *hashCache) firstResolvable(ctx context.Context, r *signRequest) *logged
 	return nil
 }
 
-// parseJSON returns nil for invalid JSON. Numbers keep their spelling, which is what Vault hashes.
+// parseJSON decodes text, or returns nil if it is not valid JSON. Numbers keep their
+// original text, because that is what Vault hashes.
 func parseJSON(text []byte) (value any) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
@@ -112,10 +116,10 @@ func parseJSON(text []byte) (value any) {
 	return value
 }
 
-// matches reports whether a logged JSON value (got) is known to equal an expected value (want).
-// The expected value is a string, number, bool, []string, or a map[string]any of these. It may
-// also be nil for a setting that the configuration leaves open, and then matches anything, even a
-// missing value.
+// matches reports whether a logged JSON value (got) is known to equal an expected value
+// (want). The expected value is a string, number, bool, []string, or a map[string]any of
+// these types. A nil expected value represents a setting that the configuration does not
+// specify, and it matches anything, even a missing value.
 func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	switch want := want.(type) {
 	case nil:
@@ -133,7 +137,7 @@ func (h *hashCache) matches(ctx context.Context, got, want any) bool {
 	text := fmt.Sprint(got)
 	wanted := fmt.Sprint(want)
 	if vaultlog.Hashed([]byte(text)) {
-		wanted = h.hashOf(ctx, wanted) // "" matches nothing
+		wanted = h.hashOf(ctx, wanted) // "" if Vault is unavailable, which never matches
 	}
 	return text == wanted
 }

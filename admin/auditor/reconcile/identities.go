@@ -9,21 +9,26 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// identities checks who holds Signet's permissions. It uses the token policies in each audit log
-// entry, so it does not matter how a token was obtained. Signet's own roles may authenticate
-// from any address, because their signatures still need records.
+// identities checks who holds Signet's permissions. It looks at the token policies in each
+// audit log entry, so it does not matter how a token was obtained. Signet's own roles are
+// allowed to authenticate from any address, because their signatures must still have
+// records.
 type identities struct {
 	*shared
 
-	issuers map[origin]*Finding // first authentication as Signet's issuer from each origin, for the notes
+	// issuers holds the first login with Signet's issuer policy from each address and
+	// identity. It is used only for notes.
+	issuers map[origin]*Finding
 }
 
-// evaluateTokens checks the token that sent a request, and any token in the response.
+// evaluateTokens checks the Vault token that authenticated a request, and any token in the
+// response.
 func (ids *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	if e.Duplicate {
 		return
 	}
-	// If Signet is configured with a bare token, an operator has to create that token.
+	// If Signet is configured with a Vault token instead of a role, an operator has to
+	// create that token, so creating one is not a finding.
 	created := strings.HasPrefix(path, "auth/token/create") && ids.cfg.OwnRoles != nil
 	switch {
 	case slices.Contains(e.Granted, "root"):
@@ -41,10 +46,10 @@ func (ids *identities) evaluateTokens(e *vaultlog.Entry, path string) {
 	}
 }
 
-const foreignIdentity = "a token with Signet's permissions was created other than through Signet's roles"
+const foreignIdentity = "a token with Signet's permissions was created without using Signet's roles"
 
-// evaluateHolder reports a finding that covers n signatures or requests, unless the Vault token
-// in e belongs to one of Signet's identities.
+// evaluateHolder reports a finding that covers n signatures or requests, unless the Vault
+// token in e belongs to one of Signet's identities.
 func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description string) {
 	if ids.cfg.isOwn(&e.Principal) {
 		return
@@ -55,7 +60,8 @@ func (ids *identities) evaluateHolder(e *vaultlog.Entry, n int, description stri
 	ids.findings.aggregate(OtherLogin, e, n, description)
 }
 
-// finish notes authentications as Signet's issuer from addresses where no replica signed.
+// finish adds a note about issuer logins that came from an address that no replica signed
+// from.
 func (ids *identities) finish() {
 	var elsewhere []string
 	for from, identity := range ids.issuers {
@@ -65,5 +71,5 @@ func (ids *identities) finish() {
 		}
 	}
 	slices.Sort(elsewhere)
-	ids.notes.addList("Signet's role was used from an address with no known replica, which may be `signet vault check`, a replica whose records are missing, or a stolen SecretID: %s", elsewhere)
+	ids.notes.addList("Signet's role was used from an address with no known replica; the cause may be `signet vault check`, a replica whose records are missing, or a stolen SecretID: %s", elsewhere)
 }

@@ -7,20 +7,20 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// A logProfile accumulates what no single audit log entry shows: which entries are misdated,
-// which belong to another Vault, and how Signet first authenticated. It is final only after
-// the last entry.
+// A logProfile accumulates facts that no single audit log entry reveals: which entries have
+// the wrong timestamp, which belong to another Vault, and how Signet first authenticated.
+// It is complete only after the last entry has been read.
 type logProfile struct {
 	cfg   *Config
 	files map[string]*logFile
 
-	hasResponses bool // false if a shipper kept only requests
+	hasResponses bool // false if a log shipper kept only the requests
 
 	signingMounts map[string]bool // accessors of the mounts that made recorded signatures
-	remounted     bool            // if set, another mount at Signet's path may belong to the same Vault
+	remounted     bool            // if true, a second mount at Signet's path may belong to the same Vault
 
-	firstSigner *vaultlog.Principal // of the first recorded signature, or nil
-	firstByOwn  time.Time           // first recorded signature by a configured identity, or zero
+	firstSigner *vaultlog.Principal // sender of the first recorded signature, or nil
+	firstByOwn  time.Time           // time of the first recorded signature by a configured identity, or zero
 }
 
 func (p *logProfile) add(e *vaultlog.Entry, path string) {
@@ -61,10 +61,10 @@ func (p *logProfile) addRecorded(r *signRequest) {
 	}
 }
 
-// isMisdated reports whether an entry dated outside the audit period really belongs to the period.
-// That is so if the entry lies among the period's entries in the file, or follows them but has an
-// earlier time. Such an entry results from clock skew or late delivery, and the run that audits
-// the entry's stated date might never see it.
+// isMisdated reports whether an entry dated outside the audit period actually belongs to
+// the period. This is the case if the entry lies between the period's entries in the file,
+// or if it follows them but has an earlier timestamp. Clock skew and late delivery produce
+// such entries, and a run that audits the entry's stated date might never see them.
 func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
 	file := p.files[location.File]
 	nearBoundary := p.cfg.inPeriod(at.Add(p.cfg.Margin)) || p.cfg.inPeriod(at.Add(-p.cfg.Margin)) // concurrent requests are logged out of order
@@ -82,15 +82,18 @@ func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
 type logFile struct {
 	mounts map[string]bool // accessors of the mounts at Signet's path
 
-	// first and last are the numbers of the first and last line in the audit period. end is the
-	// number of the next line that is dated after the period. Each is zero if there is no such line.
+	// first and last are the line numbers of the first and last entries in the audit
+	// period. end is the number of the next line that is dated after the period. Each field
+	// is zero if there is no such line.
 	first, last, end int
 
-	// Entries are read in time order, so the direction of their line numbers shows whether a
-	// log store reordered them.
+	// Entries are read in time order. forwards and backwards count how often the line
+	// number increased or decreased from the previous entry, which shows whether a log
+	// store reordered the lines.
 	previous, forwards, backwards int
 
-	// The last lines dated before and after the audit period, or zero.
+	// lastEarlier is the last line dated before the audit period, and lastLater is the last
+	// line dated after it. Each is zero if there is no such line.
 	lastEarlier, lastLater int
 }
 
@@ -118,10 +121,12 @@ func (f *logFile) addLater(line int) {
 	}
 }
 
-// inWriteOrder reports whether the lines are in the order Vault wrote them. Otherwise their
-// position is meaningless.
+// inWriteOrder reports whether the lines are in the order in which Vault wrote them. If
+// they are not, a line's position in the file is meaningless.
 func (f *logFile) inWriteOrder() bool {
-	const minRatio = 3                                                            // allows for concurrent requests
-	endsWithOldest := f.lastLater > 0 && f.lastEarlier > max(f.last, f.lastLater) // as produced by cat audit.log*
+	// Concurrent requests cause a few lines to be out of order.
+	const minRatio = 3
+	// Running `cat audit.log*` puts the oldest entries at the end.
+	endsWithOldest := f.lastLater > 0 && f.lastEarlier > max(f.last, f.lastLater)
 	return f.forwards > minRatio*f.backwards && !endsWithOldest
 }

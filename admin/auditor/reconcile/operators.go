@@ -11,12 +11,13 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// operatorActions collects legitimate changes to Signet's keys and permissions, for the notes.
+// operatorActions collects legitimate changes to Signet's keys and permissions, which are
+// reported as notes.
 type operatorActions struct {
 	*shared
 
 	all         []operatorAction
-	outOfPeriod []operatorAction // later entries may show that one is misdated
+	outOfPeriod []operatorAction // kept because later entries may show that they are misdated
 }
 
 type operatorAction struct {
@@ -24,13 +25,14 @@ type operatorAction struct {
 	description string
 	count       int
 
-	// The first such request.
+	// Details of the first request that performed the action.
 	requestID string
 	at        time.Time
 	location  logscan.Location
 }
 
-// add adds a request. description is a verb phrase, such as "rotated the key es".
+// add records an operator's request. The description is a verb phrase, such as "imported
+// the key github-app".
 func (o *operatorActions) add(e *vaultlog.Entry, description string) {
 	action := operatorAction{principal: e.Principal, description: description, requestID: e.ID, at: e.Time, location: e.Location}
 	switch {

@@ -16,11 +16,12 @@ type OwnRole struct {
 	Method string // auth method path, such as "approle"; empty if unknown
 }
 
-// OwnRolesOf returns Signet's roles: those in cfg, those that `signet vault init` creates, and
-// the extra ones that the auditor names.
+// OwnRolesOf returns Signet's roles: the roles in cfg, the roles that `signet vault init`
+// creates, and any extra roles that the auditor names.
 //
-// If cfg has only a Vault token, another program such as Vault Agent authenticates with an
-// unknown role. In that case OwnRolesOf returns nil unless extra roles are given.
+// If cfg specifies only a Vault token, then another program, such as Vault Agent,
+// authenticates on Signet's behalf with an unknown role. In that case OwnRolesOf returns
+// nil unless extra roles are given.
 func OwnRolesOf(cfg *config.Config, created []vaultinit.Role, extra []string) (all []OwnRole) {
 	readsToken := cfg.Vault.Auth.Method == config.AuthTokenFile || cfg.Vault.Auth.Method == config.AuthToken
 	if readsToken && len(extra) == 0 {
@@ -28,7 +29,7 @@ func OwnRolesOf(cfg *config.Config, created []vaultinit.Role, extra []string) (a
 	}
 	add := func(name, method string) {
 		if readsToken {
-			method = "" // the other program chooses it
+			method = "" // the other program chooses the auth method
 		}
 		if name != "" {
 			all = append(all, OwnRole{Name: strings.ToLower(name), Method: method}) // role names are case-insensitive
@@ -52,7 +53,7 @@ func OwnRolesOf(cfg *config.Config, created []vaultinit.Role, extra []string) (a
 	return all
 }
 
-// methodOf returns the METHOD of auth/METHOD/role/NAME.
+// methodOf returns the METHOD part of a role's path, auth/METHOD/role/NAME.
 func methodOf(role vaultinit.Role) string {
 	return strings.TrimPrefix(path.Dir(path.Dir(role.Path)), "auth/")
 }
@@ -67,8 +68,9 @@ func (c *Config) otherRolesOf(principal *vaultlog.Principal) []vaultinit.Role {
 	return roles
 }
 
-// isOwn reports whether the principal may be one of Signet's identities. It checks the auth method
-// too, because a user or a role of another auth method can have the same name as Signet's role.
+// isOwn reports whether the principal may be one of Signet's identities. It checks the auth
+// method as well as the role name, because a user or role in another auth method can have
+// the same name as Signet's role.
 func (c *Config) isOwn(principal *vaultlog.Principal) bool {
 	inNamespace := strings.Trim(c.Filter.Namespace, "/") + "/auth/"
 	matchesRole := func(own OwnRole) bool {

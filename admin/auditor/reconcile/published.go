@@ -9,14 +9,15 @@ import (
 	"signet/audit"
 )
 
-// publishedKeys determines which keys verifiers trusted in the audit period. A replica's JWKS
-// record applies until the replica's next JWKS record or, if there is none, until its last record.
+// publishedKeys determines which keys were trusted by verifiers during the audit period.
+// Each JWKS record lists the keys that a replica published. It remains in effect until the
+// replica's next JWKS record or, if there is none, until the replica's last record.
 type publishedKeys struct {
 	*shared
 
-	current map[string]audit.Record // by replica
+	current map[string]audit.Record // latest JWKS record of each replica
 	kids    map[string]bool
-	former  map[string]bool // keys from outside Vault, with the publishing replica
+	former  map[string]bool // keys from outside Vault, each labeled with the replica that published it
 }
 
 func (p *publishedKeys) add(r *audit.Record) {
@@ -37,7 +38,7 @@ func (p *publishedKeys) end(replica string, at time.Time) {
 	}
 }
 
-// finish is called after the last record.
+// finish adds the notes. It must be called after the last record has been read.
 func (p *publishedKeys) finish() {
 	for replica := range p.current {
 		p.end(replica, p.replicas.byName[replica].last)

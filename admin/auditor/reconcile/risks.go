@@ -8,18 +8,19 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// A risk describes a Vault request that Signet and its operators never make. The tables in
-// this file serve all `signet audit` commands.
+// A risk describes a Vault request that Signet and its operators never make. All `signet
+// audit` commands share the tables in this file.
 type risk struct {
 	kind        Kind
 	description string
-	// bypassesLog means that tokens can be signed without an audit log entry after the request.
-	// For a request that enabled an audit device, this applies to the time before the request.
+	// bypassesLog is true if, after the request, tokens can be signed without leaving an
+	// audit log entry. If the request enabled an audit device, that was possible before the
+	// request instead.
 	bypassesLog bool
 }
 
-// keyRisks classifies transit key requests. Some also depend on the key's state; see
-// [keychange.Kind.Suspicious].
+// keyRisks classifies transit key requests. For some actions, whether the request is a
+// finding also depends on the key's state; see [keychange.Kind.Suspicious].
 var keyRisks = map[keychange.Action]risk{
 	keychange.Create:    {kind: KeyCreated, description: "a key was re-created"},
 	keychange.Configure: {kind: KeyConfig, description: "a key's settings were weakened"},
@@ -32,15 +33,16 @@ var keyRisks = map[keychange.Action]risk{
 
 // A systemRule classifies requests outside the transit mounts.
 type systemRule struct {
-	path       string   // prefix
+	path       string   // path prefix to match
 	operations []string // nil matches all writes
 	risk                // zero if harmless
 	// note describes a request that could give access to Signet's keys but that operators
-	// also make. It is a verb phrase.
+	// also make legitimately. It is a verb phrase, such as "saved a snapshot".
 	note string
 }
 
-// systemRules covers https://developer.hashicorp.com/vault/api-docs/system. The first match wins.
+// systemRules covers Vault's system endpoints
+// (https://developer.hashicorp.com/vault/api-docs/system). The first matching rule wins.
 var systemRules = []systemRule{
 	{path: "sys/raw", operations: []string{"read"}, risk: risk{Export, "Vault's raw storage was read, which exposes every key in plaintext", true}},
 	{path: "sys/raw", risk: risk{Restore, "Vault's raw storage was written, which bypasses all checks", true}},
@@ -50,17 +52,18 @@ var systemRules = []systemRule{
 	{path: "sys/storage/raft/snapshot", risk: risk{Restore, "Vault was rolled back to a snapshot, including its keys and revoked tokens", true}},
 	{path: "sys/storage/raft/bootstrap/answer", note: "added a node to the Vault cluster (which receives a copy of its storage)"},
 	{path: "sys/replication/", note: "changed Vault's replication (which copies the keys to other clusters)"},
-	{path: "sys/audit/", operations: []string{"delete"}, risk: risk{AuditDeviceChanged, "an audit device was disabled, and signatures are not logged while none is enabled", true}},
-	{path: "sys/audit/", risk: risk{AuditDeviceChanged, "an audit device was enabled, and signatures made while none was enabled were not logged", true}},
+	{path: "sys/audit/", operations: []string{"delete"}, risk: risk{AuditDeviceChanged, "an audit device was disabled; signatures are not logged while no device is enabled", true}},
+	{path: "sys/audit/", risk: risk{AuditDeviceChanged, "an audit device was enabled; any signatures made while no device was enabled were not logged", true}},
 	{path: "sys/config/auditing", risk: risk{AuditDeviceChanged, "Vault's audit configuration was changed", false}},
-	{path: "sys/remount", risk: risk{MountChanged, "a mount was moved, possibly to or from Signet's path, along with the permissions to use it", false}},
+	{path: "sys/remount", risk: risk{MountChanged, "a mount was moved, possibly to or from Signet's path, which changes who has permission to use it", false}},
 	{path: "sys/generate-root/update", risk: rootGenerated},
 	{path: "sys/generate-root-token/update", risk: rootGenerated}, // OpenBao 2.6
 }
 
 var rootGenerated = risk{kind: RootTokenCreated, description: "a new Vault root token was generated, with full access to Signet's keys"}
 
-// systemRuleOf returns the zero rule if none matches. path is relative to Signet's namespace.
+// systemRuleOf returns the first rule that matches a request, or the zero rule if none
+// does. The path is relative to Signet's namespace.
 func systemRuleOf(e *vaultlog.Entry, path string) systemRule {
 	for _, rule := range systemRules {
 		matchesOperation := slices.Contains(rule.operations, e.Operation) || rule.operations == nil && !isRead(e)
@@ -75,8 +78,8 @@ var reads = []string{"read", "list", "help", "header"}
 
 func isRead(e *vaultlog.Entry) bool { return slices.Contains(reads, e.Operation) }
 
-// LogBypass reports whether a request allows signing without an audit log entry, and
-// describes how.
+// LogBypass reports whether a request makes it possible to sign without leaving an audit
+// log entry. If so, it also returns a description of the request.
 func LogBypass(e *vaultlog.Entry) (description string, ok bool) {
 	if e.Error != "" {
 		return "", false
@@ -99,7 +102,8 @@ var bypassPaths = func() []string {
 	return parts
 }()
 
-// MayBypassLog is a fast check of whether [LogBypass] can return true for path.
+// MayBypassLog reports whether [LogBypass] can return true for path. It is a fast
+// preliminary check.
 func MayBypassLog(path string) bool {
 	for _, part := range bypassPaths {
 		if strings.Contains(path, part) {

@@ -14,14 +14,16 @@ import (
 // secondPass holds facts from the first pass that change how earlier entries are evaluated. If
 // there are any, the logs are read again.
 type secondPass struct {
-	// A mount at Signet's path that never signed for Signet belongs to another Vault, such as
-	// a test instance. So does a file with only such mounts.
+	// otherMounts and otherFiles hold the mounts and log files that belong to another
+	// Vault, such as a test instance. A mount belongs to another Vault if it is at Signet's
+	// path but never signed for Signet. A file belongs to another Vault if it contains only
+	// such mounts.
 	otherMounts, otherFiles map[string]bool
 
 	// formerRoles belong to the auth method that Signet used before the configured one. They
 	// remain valid after the switch, because replicas are updated one at a time.
 	formerRoles []vaultinit.Role
-	switched    time.Time // zero if the switch has not happened
+	switched    time.Time // time of the switch; zero if it has not happened
 }
 
 func (p *logProfile) secondPass() secondPass {
@@ -56,7 +58,8 @@ func (s *secondPass) isFromOtherVault(e *vaultlog.Entry) bool {
 	return s.otherFiles[e.File] || isAtOwnMount(e) && s.otherMounts[e.MountAccessor]
 }
 
-// isBeforeSwitch reports whether Signet was still signing only with its former auth method.
+// isBeforeSwitch reports whether, at the given time, Signet was still using only its former
+// auth method.
 func (s *secondPass) isBeforeSwitch(at time.Time) bool {
 	return len(s.formerRoles) > 0 && (s.switched.IsZero() || at.Before(s.switched))
 }
@@ -64,7 +67,7 @@ func (s *secondPass) isBeforeSwitch(at time.Time) bool {
 func (r *run) noteSecondPass() {
 	s := &r.secondPass
 	others := slices.Concat(slices.Sorted(maps.Keys(s.otherFiles)), slices.Sorted(maps.Keys(s.otherMounts)))
-	r.notes.addList("skipped these files and mounts, which belong to another Vault because they signed nothing for the provided records: %s", others)
+	r.notes.addList("skipped files and mounts that have no signatures matching the provided records and therefore belong to another Vault: %s", others)
 	if len(s.formerRoles) > 0 {
 		until := "the end of the log"
 		if !s.switched.IsZero() {

@@ -12,14 +12,14 @@ type Row struct {
 	Kind        Kind      `json:"kind"`
 	First       time.Time `json:"first,omitzero"`
 	Last        time.Time `json:"last,omitzero"`
-	Count       int       `json:"count"` // signatures, tokens or requests
+	Count       int       `json:"count"` // number of signatures, tokens or requests
 	Identity    string    `json:"login,omitempty"`
 	Address     string    `json:"address,omitempty"`
-	Replica     string    `json:"replica,omitempty"` // whose records are the evidence
+	Replica     string    `json:"replica,omitempty"` // replica whose records are the evidence
 	Request     string    `json:"request,omitempty"` // operation and path
 	Description string    `json:"what"`
-	Command     string    `json:"command,omitempty"` // revokes the credentials
-	Reason      string    `json:"reason,omitempty"`  // why it was accepted
+	Command     string    `json:"command,omitempty"` // command that revokes the credentials
+	Reason      string    `json:"reason,omitempty"`  // why the finding was accepted
 	AcceptedBy  string    `json:"accepted_by,omitempty"`
 }
 
@@ -57,7 +57,7 @@ func (r *Row) add(f *Finding) {
 	r.Count += max(1, f.Count)
 }
 
-// RevokeCommands returns the distinct revocation commands in the rows of a kind.
+// RevokeCommands returns the distinct revocation commands in the rows of the given kind.
 func RevokeCommands(rows []Row, kind Kind) (all []string) {
 	for i := range rows {
 		if r := &rows[i]; r.Kind == kind && r.Command != "" && !slices.Contains(all, r.Command) {

@@ -6,29 +6,31 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// unmatched holds requests and batches until their counterpart arrives. Normally that takes
-// milliseconds.
+// unmatchedEntries holds Vault requests and batches of intent records until their
+// counterpart arrives from the other log. Normally that takes milliseconds.
 type unmatched struct {
 	cfg      *Config
 	requests logscan.Queue[uint64, signRequest] // by hash of the request ID
 	batches  logscan.Queue[uint64, batch]       // by hash of the request ID
 
-	// Entries that waited longer than matchWindow are paired at the end.
+	// Entries that have waited longer than matchWindow are paired at the end of the run.
 	oldRequests []signRequest
 	oldBatches  logscan.Queue[uint64, batch] // oldest first
-	oldIssued   int                          // issued tokens and canaries ever added to oldBatches
-	lost        []batch                      // have no request ID, because the response was lost
-	overflow    int                          // signatures in requests over the limit
-	dropped     int                          // issued tokens in batches over the limit
+	oldIssued   int                          // total issued tokens and canaries ever added to oldBatches
+	lost        []batch                      // batches with no request ID, because the response was lost
+	overflow    int                          // signatures in requests dropped because of Config.MaxUnmatched
+	dropped     int                          // issued tokens in batches dropped for the same reason
 	lastDropped time.Time                    // time of the last dropped batch
 }
 
-// matchWindow is how long a request and its batch wait for each other. It far exceeds normal
-// clock skew.
+// matchWindow is how long a request or batch is held while waiting for its counterpart. It
+// is much longer than normal clock skew.
 const matchWindow = 10 * time.Minute
 
 func (u *unmatched) keepBatch(id uint64, b *batch) {
-	for u.batches.Get(id) != nil { // another batch claims the same request, so use an ID that matches none
+	// If another batch claims the same request, store this one under an ID that does not
+	// match any request.
+	for u.batches.Get(id) != nil {
 		id++
 	}
 	*u.batches.Add(id) = *b
@@ -42,7 +44,7 @@ func (u *unmatched) keepLost(b *batch) {
 
 // expire moves entries that are older than the given time out of the queues.
 func (u *unmatched) expire(before time.Time) {
-	// An entry from the far future would block its queue.
+	// Also expire entries dated far in the future, because they would block the queue.
 	expired := func(at time.Time) bool { return at.Before(before) || !logscan.Plausible(at) }
 	for id, r := u.requests.Oldest(); r != nil && expired(r.Time); id, r = u.requests.Oldest() {
 		if len(u.oldRequests) < u.cfg.MaxUnmatched {

@@ -17,8 +17,9 @@ import (
 // A Form is a storage or export format for a JSON Lines log.
 type Form struct {
 	Name string
-	// Convert converts a plain log. If chained is true, as for issuance records, it
-	// preserves each record's bytes; otherwise it may reorder members.
+	// Convert converts a plain log to this form. If chained is true, the log is
+	// hash-chained, as issuance records are, and Convert preserves each record's bytes.
+	// Otherwise it may reorder JSON members.
 	Convert func(log []byte, chained bool) []byte
 }
 
@@ -187,8 +188,9 @@ var Forms = []Form{
 	{"NUL tail", func(log []byte, _ bool) []byte { return append(bytes.Clone(log), make([]byte, 3000)...) }},
 }
 
-// convertLines calls appendLine for each line of log, without its newline, and returns the
-// result. at is a container runtime timestamp.
+// convertLines calls appendLine for each line of log and returns the accumulated output. It
+// passes the line without its newline, along with a timestamp in the format that container
+// runtimes use.
 func convertLines(log []byte, appendLine func(b []byte, line []byte, at string) []byte) (out []byte) {
 	for line := range bytes.Lines(log) {
 		out = appendLine(out, bytes.TrimSuffix(line, []byte{'\n'}), "2026-11-27T12:00:00.000000001Z")
@@ -196,7 +198,8 @@ func convertLines(log []byte, appendLine func(b []byte, line []byte, at string) 
 	return out
 }
 
-// fragments splits text at rune boundaries, as Docker does.
+// splitLine splits text into fragments of at most fragmentLen bytes. Like Docker, it splits
+// only at rune boundaries.
 func fragments(text []byte) (all [][]byte) {
 	for len(text) > fragmentLen {
 		n := fragmentLen
@@ -209,7 +212,8 @@ func fragments(text []byte) (all [][]byte) {
 	return append(all, text)
 }
 
-// shipped returns a [Form.Convert] that substitutes each line, as a JSON string, into format.
+// wrapEach returns a [Form.Convert] function that encodes each line as a JSON string and
+// substitutes it into format.
 func shipped(format string) func([]byte, bool) []byte {
 	return func(log []byte, _ bool) []byte {
 		return convertLines(log, func(b []byte, line []byte, _ string) []byte {
@@ -218,7 +222,8 @@ func shipped(format string) func([]byte, bool) []byte {
 	}
 }
 
-// inOneValue is like shipped but joins the lines into one JSON value between begin and end.
+// wrapAll is like wrapEach, but it joins the wrapped lines into a single JSON value that
+// starts with begin and finishes with end.
 func inOneValue(begin, format, end string) func([]byte, bool) []byte {
 	return func(log []byte, chained bool) []byte {
 		lines := bytes.TrimSuffix(shipped(format)(log, chained), []byte{'\n'})
@@ -226,7 +231,7 @@ func inOneValue(begin, format, end string) func([]byte, bool) []byte {
 	}
 }
 
-// indented returns a [Form.Convert] that pretty-prints the output of convert.
+// withIndent returns a [Form.Convert] function that pretty-prints the output of convert.
 func indented(convert func([]byte, bool) []byte) func([]byte, bool) []byte {
 	return func(log []byte, chained bool) []byte {
 		var b bytes.Buffer
@@ -241,8 +246,9 @@ func prefixed(log []byte, prefix string) []byte {
 	})
 }
 
-// ReverseMembers sorts the members of each object in reverse order. Vault writes "time" and
-// "type" last, whereas OpenBao writes them first.
+// ReverseMembers sorts the members of each JSON object by name, in reverse order. Member
+// order varies in practice: Vault writes "time" and "type" last, whereas OpenBao writes
+// them first.
 func ReverseMembers(raw []byte) []byte {
 	switch {
 	case bytes.HasPrefix(raw, []byte{'['}):
