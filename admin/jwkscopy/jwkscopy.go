@@ -22,8 +22,9 @@ import (
 	"signet/vaultkeys"
 )
 
-// Read returns the issuer from a discovery document and the keys from a JWKS. If one of them
-// is unreadable, it returns the other's contents along with the error.
+// Read loads a mirror's two files by calling the given function. It returns the issuer from
+// the discovery document and the keys from the JWKS. If only one of the files is readable,
+// Read returns that file's contents along with the error.
 func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONWebKeySet, err error) {
 	var discovery struct{ Issuer string }
 	readInto := func(name string, document any) error {
@@ -41,11 +42,12 @@ func Read(read func(name string) ([]byte, error)) (issuer string, set jose.JSONW
 	return discovery.Issuer, set, errors.Join(discoveryErr, setErr)
 }
 
-// Keys returns the keys in set. If the algorithm named by the only parameter is not empty,
-// keys with other algorithms are omitted.
+// Keys returns the keys in set. If alg is not empty, it returns only the keys for that
+// algorithm.
 //
 // The keys are sorted by algorithm, so that the output does not depend on the order of the
-// rings. The sort is stable, because each algorithm's first key is the signing key.
+// key rings. The sort is stable, because the first key for each algorithm is the signing
+// key and must stay first.
 func Keys(set jose.JSONWebKeySet, only signer.Algorithm) (keys []signer.Key) {
 	for _, k := range set.Keys {
 		algorithm := signer.Algorithm(k.Algorithm)
@@ -60,7 +62,8 @@ func Keys(set jose.JSONWebKeySet, only signer.Algorithm) (keys []signer.Key) {
 	return keys
 }
 
-// Directory returns the .well-known directory under out that mirrors the issuer's URL path.
+// Directory returns the .well-known directory for the given issuer. Its location under
+// outDir mirrors the path of the issuer's URL.
 func Directory(out, issuer string) (string, error) {
 	u, err := url.Parse(issuer)
 	if err != nil {
@@ -72,8 +75,9 @@ func Directory(out, issuer string) (string, error) {
 // ErrOtherIssuer indicates that a directory holds another issuer's documents.
 var ErrOtherIssuer = errors.New("nothing was written")
 
-// Write writes the issuer's documents to dir and returns the previous JWKS. keys must come
-// from [Keys]. All checks run before the first file is written.
+// Write writes the issuer's discovery document and JWKS to dir, and returns the JWKS that
+// was there before. The keys must come from [Keys]. Write completes all its checks before
+// it writes the first file.
 func Write(dir, issuer string, keys []signer.Key) (previous jose.JSONWebKeySet, err error) {
 	set, _, err := vaultkeys.MarshalJWKS(keys)
 	if err != nil {
@@ -85,7 +89,8 @@ func Write(dir, issuer string, keys []signer.Key) (previous jose.JSONWebKeySet, 
 	}
 	readFile := func(name string) ([]byte, error) { return regularfile.Read(filepath.Join(dir, name), 1<<20) }
 	previousIssuer, previous, err := Read(readFile)
-	// A missing or corrupt JWKS does not matter, because it is replaced.
+	// It does not matter if the existing JWKS is missing or corrupt, because it is about to
+	// be replaced.
 	isNew := previousIssuer == "" && errors.Is(err, fs.ErrNotExist)
 	if previousIssuer != issuer && !isNew {
 		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q; %w", dir, previousIssuer, issuer, ErrOtherIssuer)
@@ -93,15 +98,17 @@ func Write(dir, issuer string, keys []signer.Key) (previous jose.JSONWebKeySet, 
 	if err := mkdirPublic(dir); err != nil {
 		return previous, fmt.Errorf("creating the directory: %w", err)
 	}
-	// Write the JWKS first, so that discovery never announces an algorithm without keys.
+	// Write the JWKS first, so that the discovery document never advertises an algorithm
+	// for which there are no keys.
 	if err := replacePublic(dir+"/jwks.json", set); err != nil {
 		return previous, err
 	}
 	return previous, replacePublic(dir+"/openid-configuration", discovery)
 }
 
-// discoveryDocument returns the members required by OpenID Connect Discovery section 3,
-// except the endpoints, which cloud providers do not need. keys must be sorted by algorithm.
+// discoveryDocument returns a document with the members that OpenID Connect Discovery
+// section 3 requires. It omits the endpoints, because cloud providers do not need them. The
+// keys must be sorted by algorithm.
 func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
 	var algorithms []signer.Algorithm
 	for _, k := range keys {
@@ -116,8 +123,9 @@ func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
 	})
 }
 
-// mkdirPublic creates dir and its parents. It sets their mode in a separate call, because the
-// umask of a hardened host would keep a web server from reading the directories.
+// mkdirPublic creates dir and its parents, and makes them world-readable. It sets the mode
+// in a separate call, because the umask on a hardened host would otherwise prevent a web
+// server from reading the directories.
 func mkdirPublic(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -131,8 +139,8 @@ func mkdirPublic(dir string) error {
 	return os.Chmod(dir, 0o755) //nolint:gosec // G302: the contents are public
 }
 
-// replacePublic writes a world-readable file. It leaves an unchanged file untouched, because
-// upload tools detect changes by modification time.
+// replacePublic writes a world-readable file. If the contents have not changed, it leaves
+// the file untouched, because upload tools use the modification time to detect changes.
 func replacePublic(path string, content []byte) error {
 	if old, err := os.ReadFile(path); err == nil && string(old) == string(content) { //nolint:gosec // G304: the operator chooses the directory
 		return nil

@@ -15,7 +15,7 @@ import (
 	"signet/signer"
 )
 
-// Each algorithm's first key is the signing key, so it must stay first.
+// The first key for each algorithm is the signing key, so sorting must keep it first.
 func TestKeysOrder(t *testing.T) {
 	t.Parallel()
 	served := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{
@@ -36,7 +36,8 @@ func TestKeysOrder(t *testing.T) {
 	}
 }
 
-// If the JWKS cannot be written, the discovery document must not announce its keys.
+// If the JWKS cannot be written, the discovery document must not be written either, because
+// it would advertise keys that are not available.
 func TestCannotWriteJWKS(t *testing.T) {
 	t.Parallel()
 	public, _, err := ed25519.GenerateKey(nil)
@@ -44,14 +45,14 @@ func TestCannotWriteJWKS(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "jwks.json", "in the way"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, "jwks.json", "subdir"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	keys := []signer.Key{{KID: "ed", Algorithm: signer.EdDSA, Public: public}}
 	if _, err := jwkscopy.Write(dir, "https://tokens.example.com", keys); err == nil {
-		t.Error("got no error")
+		t.Error("Write succeeded, want an error")
 	}
 	if _, err := os.Stat(filepath.Join(dir, "openid-configuration")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("discovery document: got %v, want it not to exist", err)
+		t.Errorf("Stat of the discovery document returned %v, want fs.ErrNotExist", err)
 	}
 }

@@ -11,22 +11,25 @@ import (
 	"signet/admin/auditor/vaultlog"
 )
 
-// A Bypass is a logged request that could have allowed signing without an audit log entry.
+// A Bypass is a logged Vault request, such as a key export, that could have allowed a token
+// to be signed without leaving an entry in Vault's audit log.
 type Bypass struct {
 	Time        time.Time `json:"time"`
-	Description string    `json:"what"`          // no final period
-	Key         string    `json:"key,omitempty"` // empty for all keys
+	Description string    `json:"what"`          // has no trailing period
+	Key         string    `json:"key,omitempty"` // empty if all keys are affected
 	RequestID   string    `json:"request_id"`
 	vaultlog.Principal
 	logscan.Location
 
-	// deviceEnabled is set if the request enabled an audit device, so logging may have been off.
+	// deviceEnabled is set if the request enabled an audit device. Audit logging may have
+	// been disabled before such a request.
 	deviceEnabled bool
 }
 
 const maxBypasses = 10_000
 
-// mayBeBypass cheaply reports whether a raw line has the path of a [Bypass].
+// mayBeBypass reports whether a raw log line contains a request path that could belong to a
+// [Bypass]. It is cheap because it does not parse the line.
 func mayBeBypass(line []byte) bool {
 	for {
 		_, rest, found := bytes.Cut(line, []byte(`"path":`))
@@ -41,7 +44,7 @@ func mayBeBypass(line []byte) bool {
 	}
 }
 
-// keepBypass records e if it is a Bypass.
+// collectBypass adds e to the search results if it is a [Bypass].
 func (s *logSearch) keepBypass(e *vaultlog.Entry) {
 	description, ok := reconcile.LogBypass(e)
 	if !ok || e.Duplicate || len(s.bypasses) >= maxBypasses {
@@ -55,9 +58,9 @@ func (s *logSearch) keepBypass(e *vaultlog.Entry) {
 	s.bypasses = append(s.bypasses, b)
 }
 
-// bypassesOf returns the bypasses up to issuedAt, or all of them if issuedAt is zero. It also
-// includes the first later request that enabled an audit device, because logging may have been
-// off until then.
+// bypassesUntil returns the bypasses that occurred up to issuedAt, or all bypasses if
+// issuedAt is zero. It also includes the first request after issuedAt that enabled an audit
+// device, because audit logging may have been disabled until that request.
 func (s *logSearch) bypassesOf(issuedAt time.Time) []Bypass {
 	slices.SortStableFunc(s.bypasses, func(a, b Bypass) int { return a.Time.Compare(b.Time) })
 	if issuedAt.IsZero() {

@@ -18,8 +18,9 @@ import (
 	"signet/vaultkeys"
 )
 
-// A token issued at noon has no logged signature, so the report must list requests that could
-// explain it. A later request qualifies only if it enabled an audit device.
+// The token was issued at noon, but its signature is not in the audit log. The report must
+// list the requests that could have allowed signing without a log entry. A request made
+// after noon qualifies only if it enabled an audit device.
 func TestBypasses(t *testing.T) {
 	beforeToken, afterToken := noon.Add(-time.Minute), noon.Add(time.Hour)
 	for name, c := range map[string]struct {
@@ -32,13 +33,13 @@ func TestBypasses(t *testing.T) {
 		"key restored":         {"update", "transit/restore/signet-es256", beforeToken, "was restored"},
 		"raw storage read":     {"read", "sys/raw/logical/x", beforeToken, "raw storage was read"},
 		"device disabled":      {"delete", "sys/audit/file", beforeToken, "an audit device was disabled"},
-		"device reenabled":     {"update", "sys/audit/file", afterToken, "an audit device was enabled"},
+		"device re-enabled":    {"update", "sys/audit/file", afterToken, "an audit device was enabled"},
 		"key exported later":   {"read", "transit/export/signing-key/signet-es256", afterToken, ""},
 		"public key exported":  {"read", "transit/export/public-key/signet-es256", beforeToken, ""},
 		"mounts read":          {"read", "sys/mounts", beforeToken, ""},
-		"hash of a value read": {"update", "sys/audit-hash/file", beforeToken, ""},
+		"audit hash requested": {"update", "sys/audit-hash/file", beforeToken, ""},
 	} {
-		// Other signatures before and after noon make the log cover it.
+		// Log unrelated signatures before and after noon, so that the log covers that time.
 		f := newFixture(t, true)
 		f.sign(noon.Add(-time.Hour), batchWith("b3RoZXI=", "jti-2"))
 		admin := vaultlogtest.Identity{Role: "admin", Address: "10.0.0.5"}
@@ -69,7 +70,8 @@ func TestBypasses(t *testing.T) {
 
 func TestSignatureCheck(t *testing.T) {
 	own, other := newKey(t), newKey(t)
-	// Simulate replacing a signature made by the other key.
+	// Sign the token with signingKey, but give it the kid of otherKey. This simulates a
+	// token from otherKey whose signature has been replaced.
 	kid, err := vaultkeys.Thumbprint(other.Public())
 	if err != nil {
 		t.Fatal(err)
@@ -90,22 +92,22 @@ func TestSignatureCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A trace needs a log.
+	// Run requires an audit log, even though its contents do not matter here.
 	f := newFixture(t, true)
 	f.sign(noon, batchWith("b3RoZXI=", "jti-2"))
 	log := logscan.Source{Paths: []string{filetest.New(t, "audit.log", f.logText.Bytes())}}
 	for name, c := range map[string]struct {
-		keys []jose.JSONWebKey // nil for no key source
+		keys []jose.JSONWebKey // nil means that there is no key source
 		want trace.CheckResult
 	}{
-		"its key":                  {[]jose.JSONWebKey{{Key: own.Public(), KeyID: kid}}, trace.SignatureValid},
-		"another key with its kid": {[]jose.JSONWebKey{{Key: other.Public(), KeyID: kid}}, trace.SignatureInvalid},
-		// Keys from PEM have no kid.
-		"its key, from PEM":            {[]jose.JSONWebKey{{Key: own.Public()}}, trace.SignatureValid},
-		"the key of its kid, from PEM": {[]jose.JSONWebKey{{Key: other.Public()}}, trace.SignatureInvalid},
-		"any other key, from PEM":      {[]jose.JSONWebKey{{Key: newKey(t).Public()}}, trace.SignatureNotChecked},
-		"another kid":                  {[]jose.JSONWebKey{{Key: other.Public(), KeyID: "k2"}}, trace.SignatureNotChecked},
-		"no keys":                      {nil, trace.SignatureNotChecked},
+		"signing key":                 {[]jose.JSONWebKey{{Key: own.Public(), KeyID: kid}}, trace.SignatureValid},
+		"wrong key with matching kid": {[]jose.JSONWebKey{{Key: other.Public(), KeyID: kid}}, trace.SignatureInvalid},
+		// Keys loaded from PEM files have no kid, so they are matched by thumbprint.
+		"signing key from PEM":                        {[]jose.JSONWebKey{{Key: own.Public()}}, trace.SignatureValid},
+		"wrong key from PEM with matching thumbprint": {[]jose.JSONWebKey{{Key: other.Public()}}, trace.SignatureInvalid},
+		"unrelated key from PEM":                      {[]jose.JSONWebKey{{Key: newKey(t).Public()}}, trace.SignatureNotChecked},
+		"different kid":                               {[]jose.JSONWebKey{{Key: other.Public(), KeyID: "k2"}}, trace.SignatureNotChecked},
+		"no keys":                                     {nil, trace.SignatureNotChecked},
 	} {
 		cfg := trace.Config{Log: log}
 		if c.keys != nil {

@@ -17,8 +17,9 @@ import (
 
 const maxRecords = 10_000
 
-// searchRecords finds the intent records of the subject and its session, their outcomes, and
-// the revocations that affect them.
+// searchRecords searches the issuance records for the [Subject], which is the token or jti
+// being traced. It finds the intent records of the subject and of the other tokens in its
+// session, the outcomes of those records, and any revocations that affect the tokens.
 func (r *Report) searchRecords(ctx context.Context, source logscan.Source) error {
 	if len(source.Paths) == 0 {
 		return nil
@@ -37,24 +38,26 @@ func (r *Report) searchRecords(ctx context.Context, source logscan.Source) error
 	return r.collectRecords(ctx, files, sid)
 }
 
-// findSession looks up the subject's sid in the records, for a subject without a sid claim. It
-// returns "" if there is no session.
+// findSession looks up the subject's session ID in the records. It is used when the subject
+// has no sid claim, and returns "" if the records do not name a session either.
 func (r *Report) findSession(ctx context.Context, files *logscan.Files) (sid string, err error) {
 	s := &r.Subject
 	err = r.eachRecord(ctx, files, quoted(s.JTI, s.input), func(record *Record) {
 		if record.Event == audit.EventToken && s.isMentionedIn(record) {
-			sid = cmp.Or(sid, record.SID) // the first one wins
+			sid = cmp.Or(sid, record.SID) // keep the first match
 		}
 	})
 	return sid, err
 }
 
-// collectRecords fills in Records, Lineage and Events. sid is empty if the subject has no session.
+// collectRecords fills in r.Records, r.Lineage and r.Events. sid is empty if the subject
+// has no session.
 func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid string) error {
 	s := &r.Subject
 	var open records.Batches[[]*Record]
 	var keyRevocations []*Record
-	// Outcomes and bulk revocations can affect the subject without naming its jti or sid.
+	// Batch outcomes and bulk revocations can affect the subject without mentioning its jti
+	// or sid, so select those records by event type.
 	texts := [][]byte{[]byte(`"event":"batch"`), []byte(`"event":"revoked"`), []byte(`"event":"command"`)}
 	texts = append(texts, quoted(s.JTI, s.input, sid)...)
 	err := r.eachRecord(ctx, files, texts, func(record *Record) {
@@ -89,15 +92,17 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 	}
 	r.addKeyRevocations(keyRevocations)
 	slices.SortStableFunc(r.Events, func(a, b *Record) int { return a.Time.Compare(b.Time) })
-	// Sort by time first, because a retried refresh yields several tokens of one generation.
+	// Sort by time first, because a retried refresh yields several tokens with the same
+	// generation.
 	slices.SortStableFunc(r.Lineage, func(a, b Step) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Generation, b.Generation))
 	})
 	return nil
 }
 
-// addKeyRevocations must run after all records are read, because only the outcomes show which
-// intent record produced the issued token.
+// addKeyRevocations adds to r.Events the revocations that cover the key that signed the
+// subject. It must run after all records have been read, because only the batch outcomes
+// show which intent record produced the issued token.
 func (r *Report) addKeyRevocations(revocations []*Record) {
 	for _, revocation := range revocations {
 		isRevoked := func(intent *Record) bool {
@@ -109,10 +114,10 @@ func (r *Report) addKeyRevocations(revocations []*Record) {
 	}
 }
 
-// eachRecord calls fn for each record that contains one of the given texts. It also tracks
-// unreadable records and chain breaks.
+// eachRecord calls fn for each record that contains one of the given substrings. It also
+// counts unreadable records and notes any break in the hash chain.
 func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][]byte, fn func(*Record)) error {
-	r.unreadable = 0 // the files may have been read before
+	r.unreadable = 0 // reset the count, because the files may be read twice
 	in := records.NewReader(ctx, files, func(p records.Problem) {
 		r.broken = true
 		if p.Kind == records.BadRecord {
@@ -126,7 +131,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 			if !truncated {
 				break
 			}
-			r.broken = true // corrupt gzip file; continue with the others
+			r.broken = true // corrupt gzip file; continue with the remaining files
 			r.unreadable++
 			continue
 		}
@@ -135,7 +140,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 			continue
 		}
 		full, err := record.Full()
-		if err != nil { // a member has an unexpected type
+		if err != nil { // a JSON member has an unexpected type
 			r.broken = true
 			r.unreadable++
 			continue
@@ -143,7 +148,9 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, texts [][
 		fn(&Record{Record: full, Location: record.Location, chain: record.Chain})
 	}
 	summary := in.Finish()
-	// CLI commands issue no tokens, so their records cannot hold a missing intent record.
+	// CLI commands write their records under their own replica names. They never issue
+	// tokens, so a missing intent record cannot be among their records. Leave them out of
+	// the list.
 	r.replicas = slices.DeleteFunc(summary.Replicas, func(replica records.Replica) bool {
 		return strings.HasSuffix(replica.Name, audit.CommandsSuffix)
 	})
@@ -165,14 +172,15 @@ func (r *Report) keepIntent(record *Record, mentioned, inSession bool) {
 	r.Lineage = append(r.Lineage, Step{Record: record})
 }
 
-// isMentionedIn reports whether r has the subject's jti or input. If only the jti matches, r may
-// describe another token, whose jti the subject copied.
+// isMentionedIn reports whether r has the subject's jti or signing input. If only the jti
+// matches, r may describe a different token from which the subject's jti was copied.
 func (s *Subject) isMentionedIn(r *Record) bool {
 	return s.JTI != "" && r.JTI == s.JTI || s.input != "" && r.Input == s.input
 }
 
-// wasIssuedBy reports whether an intent record produced the issued token. If Vault rejects a
-// signing request, Signet records the token again with another key.
+// wasIssuedBy reports whether the given intent record is the one that produced the issued
+// token. A token can have several intent records, because if Vault rejects a signing
+// request, Signet writes a new record and retries with another key.
 func (s *Subject) wasIssuedBy(intent *Record) bool {
 	if s.input != "" {
 		return intent.Input == s.input
@@ -181,8 +189,9 @@ func (s *Subject) wasIssuedBy(intent *Record) bool {
 	return intent.BatchOutcome == audit.OutcomeIssued || intent.BatchOutcome == ""
 }
 
-// revokesKeyOf reports whether a `signet keys revoke` covers an intent record's key. --version
-// revokes that version and all earlier ones.
+// revokesKeyOf reports whether revocation, the record of a `signet keys revoke` command,
+// covers the key named in the intent record. The --version flag revokes the given version
+// and all earlier versions.
 func revokesKeyOf(revocation, intent *Record) bool {
 	if revocation.Time.Before(intent.Time) {
 		return false
@@ -204,8 +213,9 @@ func revokesKeyOf(revocation, intent *Record) bool {
 	return flags["--all"] == "true"
 }
 
-// isRevokedBy reports whether a revocation by user (Subject) or client (Owner) covers the
-// traced token or another token of its session.
+// isRevokedBy reports whether a bulk revocation covers the traced token or another token in
+// its session. A bulk revocation selects tokens by user (its Subject field), by client (its
+// Owner field) or both.
 func (r *Report) isRevokedBy(revocation *Record) bool {
 	targeted := revocation.JTI != "" || revocation.SID != ""
 	if targeted || revocation.Subject+revocation.Owner == "" {
@@ -219,6 +229,8 @@ func (r *Report) isRevokedBy(revocation *Record) bool {
 	return slices.ContainsFunc(r.Records, covers) || slices.ContainsFunc(r.Lineage, func(s Step) bool { return covers(s.Record) })
 }
 
+// quoteAll encodes each nonempty argument as a JSON string, which is how it appears in a
+// record.
 func quoted(texts ...string) (all [][]byte) {
 	for _, text := range texts {
 		if text != "" {

@@ -13,36 +13,42 @@ import (
 	"signet/internal/logsafe"
 )
 
-// A Report is the result of tracing a token or jti. A token's input is the string or digest
-// that Vault signs, and appears in both the issuance record and Vault's audit log.
+// A Report is the result of tracing a [Subject], which is a token or a jti.
+//
+// In this package, a token's "input" is the string or digest that Vault signs. The input
+// appears both in the issuance record and in Vault's audit log.
 type Report struct {
 	Subject Subject `json:"subject"`
 	Verdict Verdict `json:"verdict"`
 	// Caveat describes missing or modified records that could explain an [Unrecorded]
-	// verdict. It is empty for other verdicts, and if Signet cannot have requested any of
-	// the signatures (see [Signature.Outside]).
+	// verdict. It is empty for all other verdicts. It is also empty if every signature is
+	// known to have been requested outside Signet (see [Signature.OutsideReason]).
 	Caveat string `json:"doubt,omitempty"`
-	// Found is set if the audit log has a signature for the subject, or a request for one.
+	// Found is set if the audit log shows that Vault signed the subject, or that it
+	// received a request to do so and may have signed it.
 	Found      bool        `json:"found"`
-	Signatures []Signature `json:"signatures"`        // matching the input or jti, in chronological order
+	Signatures []Signature `json:"signatures"`        // signatures matching the input or jti, oldest first
 	Records    []*Record   `json:"records"`           // intent records matching the input or jti
 	Lineage    []Step      `json:"lineage,omitempty"` // the session's tokens, starting at login
-	Claims     []Claim     `json:"claims,omitempty"`  // compared with the token's record
-	// Events are the other records for this jti and session, such as a revocation.
+	Claims     []Claim     `json:"claims,omitempty"`  // the token's claims, paired with the recorded values
+	// Events holds the other records that concern this jti or its session, such as
+	// revocations.
 	Events []*Record `json:"events,omitempty"`
-	// Bypasses are ways in which the token could have been signed without being logged.
+	// Bypasses lists the requests that could have allowed the token to be signed without an
+	// audit log entry.
 	Bypasses []Bypass `json:"ways,omitempty"`
-	// Check is nil for a jti.
+	// Check is the result of verifying the token's signature. It is nil if only a jti was
+	// traced.
 	Check *Check         `json:"signature_check,omitempty"`
 	Log   LogSummary     `json:"log"`
-	Notes []string       `json:"notes,omitempty"` // qualify or explain the verdict
+	Notes []string       `json:"notes,omitempty"` // remarks that qualify or explain the verdict
 	Rules logmerge.Rules `json:"rules"`           // set by the caller of Run
 
 	Covered logmerge.Coverage `json:"-"`
 
 	replicas   []records.Replica // replicas whose records were provided, excluding CLI commands
-	broken     bool              // a chain is broken or records are unreadable
-	unreadable int               // unreadable record lines
+	broken     bool              // a hash chain is broken, or some records are unreadable
+	unreadable int               // number of record lines that could not be read
 	truncated  bool              // the session has more than maxRecords tokens
 }
 
@@ -53,14 +59,15 @@ type Verdict string
 const (
 	Signed         Verdict = "signed"
 	ClaimsMismatch Verdict = "not_as_declared" // signed, but the record has different claims
-	Unrecorded     Verdict = "undeclared"      // signed, but no provided record explains it
+	Unrecorded     Verdict = "undeclared"      // signed, but no matching record was provided
 	NotGenuine     Verdict = "not_genuine"     // header and claims were signed, but this signature is invalid
-	PossiblySigned Verdict = "perhaps_signed"  // a request was logged without a response
+	PossiblySigned Verdict = "perhaps_signed"  // the log has a signing request but no response
 	AnotherToken   Verdict = "another_token"   // a different token with the same jti was signed
 	NotFound       Verdict = "not_found"
 )
 
-// A Claim pairs a token's claim with the recorded value.
+// A Claim pairs the value of one of the token's claims with the value in its issuance
+// record.
 type Claim struct {
 	Name   string `json:"name"`
 	Token  string `json:"token"` // empty if the token does not have the claim
@@ -71,7 +78,7 @@ type Claim struct {
 	isOptional bool
 }
 
-// Differs reports whether the token contradicts its record.
+// Differs reports whether the token's value for the claim contradicts the recorded value.
 func (c Claim) Differs() bool {
 	omitted := c.Token == "" && c.isOptional
 	return c.Token != c.Record && !omitted
@@ -83,14 +90,15 @@ type LogSummary struct {
 	Last          time.Time          `json:"last,omitzero"`
 	Lines         int                `json:"lines"`
 	Hashed        bool               `json:"hashed"`
-	Problems      int                `json:"problems"` // unreadable lines
+	Problems      int                `json:"problems"` // number of unreadable lines
 	FirstProblems []vaultlog.Problem `json:"problem_lines,omitempty"`
 }
 
-// Values of [Signature.By].
+// Values of [Signature.FoundBy], which indicates how a signature was matched to the
+// subject.
 const (
-	ByInput     = "input"     // the signed input
-	ByReference = "reference" // the jti, which Signet sends to Vault with each input
+	ByInput     = "input"     // matched by the input that Vault signed
+	ByReference = "reference" // matched by the jti, which Signet sends to Vault with each input
 	ByBoth      = "input and reference"
 )
 
@@ -112,11 +120,12 @@ type Signature struct {
 	Key        string    `json:"key"`
 	KeyVersion int       `json:"key_version,omitempty"` // zero if not logged
 	Result     Result    `json:"result"`
-	Error      string    `json:"error,omitempty"` // of the request; may be hashed
-	Item       int       `json:"item"`            // 1-based
-	Items      int       `json:"items"`           // in the request
+	Error      string    `json:"error,omitempty"` // the error for the whole request; may be hashed
+	Item       int       `json:"item"`            // position in the request, starting at 1
+	Items      int       `json:"items"`           // number of items in the request
 	By         string    `json:"found_by"`
-	// Outside, if not empty, explains why Signet cannot have requested the signature.
+	// OutsideReason explains why the signature must have been requested outside Signet. It
+	// is empty if Signet may have requested the signature.
 	Outside string `json:"outside,omitempty"`
 
 	Role        string   `json:"role"` // see [vaultlog.Principal.Name]
@@ -133,15 +142,17 @@ type Signature struct {
 type Record struct {
 	audit.Record
 	logscan.Location
-	// BatchOutcome is an intent record's outcome, or empty if none was recorded.
+	// BatchOutcome is set for an intent record, and holds the outcome of signing its token.
+	// It is empty if no outcome was recorded.
 	BatchOutcome audit.Outcome `json:"batch_outcome,omitempty"`
-	// BatchRequestID is Vault's request ID, from the outcome record.
+	// BatchRequestID is Vault's request ID, taken from the record of the batch's outcome.
 	BatchRequestID string `json:"batch_request_id,omitempty"`
 
 	chain int // see [records.Record.Chain]
 }
 
-// A Step is one token of a session, with its logged signatures.
+// A Step is one of the tokens issued in a session, together with its signatures in Vault's
+// audit log.
 type Step struct {
 	*Record
 	Signatures []Signature `json:"signatures"`
@@ -165,7 +176,8 @@ func (s *Subject) compareClaims(r *Record) []Claim {
 		{Name: "expires", Token: rfc3339(s.Exp), Record: rfc3339(expiryInRecord)},
 	}
 	for i := range all {
-		// The journal sanitizes records, so compare both sides in that form.
+		// Values are sanitized before they are written to a record, so compare both sides
+		// in sanitized form.
 		all[i].Token, all[i].Record = logsafe.Text(all[i].Token), logsafe.Text(all[i].Record)
 		all[i].isOptional = r.Profile != "" // only JWTs for third-party services have a profile
 	}

@@ -12,31 +12,35 @@ import (
 	"signet/internal/deployment"
 )
 
-// A logSearch finds the signatures of several tokens in one pass over Vault's audit log, by
-// input and by reference (the jti). When it first encounters a hashed value in the log, it asks
-// Vault for the hashes of the values that it is searching for.
+// A logSearch finds the signatures of several tokens in one pass over Vault's audit log. It
+// matches each item of a signing request by its input or by its reference, which Signet
+// sets to the jti. The first time it encounters a hashed value in the log, it asks Vault to
+// hash the search values, and from then on it searches for those hashes too.
 type logSearch struct {
 	hasher vaultlog.Hasher
 	values []string
-	// nameKnown is set if the deployment name, and hence its policy names, are known.
+	// nameKnown is set if the deployment name is known. The names of Signet's Vault
+	// policies are derived from it.
 	nameKnown bool
-	// valueOf maps each value and its hash to the value.
+	// valueOf maps each form in which a search value may be logged, plain or hashed, back
+	// to the value itself.
 	valueOf map[string]string
-	// lines is read concurrently. If it is nil, every line is parsed.
+	// filter selects the lines to parse. If it is nil, every line is parsed. It is atomic
+	// because prefilter reads it concurrently.
 	lines atomic.Pointer[lineFilter]
 
-	hashed  bool  // hashes have been requested
-	hashErr error // from that request
+	hashed  bool  // set once Vault has been asked for the hashes
+	hashErr error // the error from the hash request, if any
 
-	found    map[string][]Signature // by value
+	found    map[string][]Signature // keyed by search value
 	bypasses []Bypass
 }
 
 // A lineFilter selects the lines to parse.
 type lineFilter struct {
-	texts [][]byte // substrings to match
-	// anyHashed also selects lines with a hashed input or reference, until the first such
-	// line has triggered the request for hashes.
+	texts [][]byte // a line is selected if it contains any of these
+	// includeHashed also selects lines that have a hashed input or reference. It is needed
+	// only until the first such line triggers the request for hashes.
 	anyHashed bool
 }
 
@@ -46,7 +50,9 @@ func newLogSearch(values []string, hasher vaultlog.Hasher) *logSearch {
 	return s
 }
 
-// prefilter implements [vaultlog.Filter.Prefilter]. A substring search is much faster than parsing.
+// prefilter reports whether a line is worth parsing. It implements
+// [vaultlog.Filter.Prefilter], and saves time because a substring search is much faster
+// than parsing.
 func (s *logSearch) prefilter(line []byte) bool {
 	filter := s.lines.Load()
 	if filter == nil {
@@ -62,20 +68,23 @@ func containsAny(line []byte, texts [][]byte) bool {
 	return slices.ContainsFunc(texts, func(text []byte) bool { return bytes.Contains(line, text) })
 }
 
-// Prefixes of a hashed input and reference, as written by Vault and by log shippers.
+// Prefixes of a hashed input and a hashed reference. Each is listed as Vault writes it and
+// as log shippers reformat it.
 var (
 	hashedInput     = [][]byte{[]byte(`"input":"hmac-`), []byte(`"input": "hmac-`)}
 	hashedReference = [][]byte{[]byte(`"reference":"hmac-`), []byte(`"reference": "hmac-`)}
 )
 
-// hasHashedValue ignores references in the response, which Vault always hashes.
+// hasHashedValue reports whether line has a hashed input or reference. It ignores
+// references in the response, because Vault always hashes them.
 func hasHashedValue(line []byte) bool {
 	request, _, _ := bytes.Cut(line, []byte(`"response":`))
 	return containsAny(line, hashedInput) || containsAny(request, hashedReference)
 }
 
-// searchFor adds inLog[i] as a logged form of s.values[i]. If a form contains a character
-// that JSON may escape, a substring search could miss it, so every line is parsed.
+// searchFor adds each loggedForms[i] to the search, as a form in which s.values[i] may be
+// logged. If any form contains a character that JSON may escape, a substring search could
+// miss it, so searchFor disables the filter and every line is parsed.
 func (s *logSearch) searchFor(inLog []string) {
 	for i, text := range inLog {
 		s.valueOf[text] = s.values[i]
@@ -97,19 +106,21 @@ func mayBeEscaped(r rune) bool {
 	return !isPrintableASCII || strings.ContainsRune(`"\<>&`, r)
 }
 
-// searchForHashes adds the hashes of the values to the search. It fails only if ctx is done,
-// because even without hashes the values may appear unhashed on other lines.
+// searchForHashes adds the hashes of the search values to the search. It returns an error
+// only if ctx is done. Any other failure is saved in s.hashErr and the search continues,
+// because the values may still appear unhashed on other lines.
 func (s *logSearch) searchForHashes(ctx context.Context) error {
 	s.hashed = true
 	hashes, err := s.hasher.All(ctx, s.values)
 	if err != nil {
 		s.hashErr = fmt.Errorf("values in Vault's audit log are hashed: %w", err)
 	}
-	s.searchFor(hashes) // even if empty, to clear anyHashed
+	s.searchFor(hashes) // call this even if there are no hashes, to clear includeHashed
 	return ctx.Err()
 }
 
-// entry records e's matching signatures, and e itself if it is a [Bypass].
+// processEntry collects the signatures in e that match the search. It also collects e
+// itself if it is a [Bypass].
 func (s *logSearch) entry(ctx context.Context, e *vaultlog.Entry) error {
 	s.keepBypass(e)
 	for i := range e.Items {
@@ -135,7 +146,8 @@ func (s *logSearch) entry(ctx context.Context, e *vaultlog.Entry) error {
 	return nil
 }
 
-// add records a signature for value, ignoring copies from another audit device.
+// add records a signature for the given search value. It ignores duplicates that were
+// logged by another audit device.
 func (s *logSearch) add(value string, sig Signature) {
 	isCopy := func(other Signature) bool {
 		return other.RequestID == sig.RequestID && other.Item == sig.Item && other.Result == sig.Result
@@ -145,7 +157,8 @@ func (s *logSearch) add(value string, sig Signature) {
 	}
 }
 
-// signatureOf converts item i of e. foundBy is ByInput, ByReference or ByBoth.
+// signatureOf returns the Signature for item i of e. foundBy is ByInput, ByReference or
+// ByBoth.
 func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signature {
 	it := &e.Items[i]
 	result := ResultRejected
@@ -157,15 +170,16 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 	}
 	return Signature{
 		Time: e.Time, RequestID: e.ID, Path: e.Path, Key: e.Key, KeyVersion: it.KeyVersion, Result: result,
-		Error: strings.Join(strings.Fields(e.Error), " "), // on one line
+		Error: strings.Join(strings.Fields(e.Error), " "), // collapse to one line
 		Item:  i + 1, Items: len(e.Items), By: foundBy, Outside: s.outside(e),
 		Role: e.Name(), Accessor: e.Accessor, EntityID: e.EntityID, DisplayName: e.DisplayName, Policies: e.Policies,
 		RemoteAddr: e.RemoteAddress, RemotePort: e.RemotePort, Location: e.Location,
 	}
 }
 
-// outside explains why Signet cannot have made a request, based on the logged policies of the
-// Vault token. It returns "" if Signet may have made the request.
+// outsideReason explains why the request in e must have come from outside Signet, based on
+// the policies of the requester's Vault token. It returns "" if Signet may have made the
+// request.
 func (s *logSearch) outside(e *vaultlog.Entry) string {
 	fromSignet := e.HasSignetPolicy
 	if !s.nameKnown { // unknown deployment name, so match any deployment's policies by suffix

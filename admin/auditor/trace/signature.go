@@ -11,7 +11,8 @@ import (
 	"signet/vaultkeys"
 )
 
-// A KeySource returns the candidate public keys and a description of their source.
+// A KeySource returns the public keys that may verify a token, along with a description of
+// where they came from.
 type KeySource func(ctx context.Context) (keys []jose.JSONWebKey, from string, err error)
 
 // A Check is the result of verifying a token's signature.
@@ -30,7 +31,7 @@ const (
 	SignatureNotChecked CheckResult = "not_checked"
 )
 
-// check verifies the token's signature with the keys from source.
+// verifySignature verifies the token's signature with the keys that source provides.
 func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 	notChecked := func(format string, args ...any) *Check {
 		return &Check{Result: SignatureNotChecked, Detail: fmt.Sprintf(format, args...)}
@@ -43,14 +44,15 @@ func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 		return &Check{Result: SignatureInvalid, Detail: "malformed JWT: " + err.Error()}
 	}
 	if source == nil {
-		return notChecked("no public key is available; pass --jwks FILE, or a configuration and a Vault token")
+		return notChecked("no public key is available; pass --jwks FILE, or provide a configuration file and a Vault token")
 	}
 	keys, from, err := source(ctx)
 	if err != nil {
 		return notChecked("%v; pass --jwks FILE", err)
 	}
 	for i := range keys {
-		// Keys from PEM have no kid. Signet uses the key's thumbprint as the kid.
+		// Keys loaded from PEM files have no kid. Signet uses a key's thumbprint as its
+		// kid, so match such keys by thumbprint.
 		thumbprint, err := vaultkeys.Thumbprint(keys[i].Key)
 		if keys[i].KeyID == "" && err == nil && thumbprint == token.KeyID {
 			keys[i].KeyID = thumbprint
@@ -58,15 +60,17 @@ func (s *Subject) check(ctx context.Context, source KeySource) *Check {
 	}
 	candidates, isNamed := token.CandidateKeys(keys)
 	if len(candidates) == 0 {
-		return notChecked("%s has no key %q for %s; pass a JWKS that contains it with --jwks FILE", from, token.KeyID, token.Algorithm)
+		return notChecked("%s has no key %q for %s; use --jwks FILE to provide a JWKS that contains the key", from, token.KeyID, token.Algorithm)
 	}
 	for _, key := range candidates {
 		if err = token.Verify(key); err == nil {
 			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("verified with key %s from %s", key.KeyID, from)}
 		}
 	}
-	if !isNamed { // a JWT for a third-party service may lack a kid and use another key
-		return notChecked("no key from %s verifies the token, and no kid identifies its key", from)
+	// A JWT for a third-party service may have no kid and may have been signed with a key
+	// that is not among the candidates, so the result is inconclusive.
+	if !isNamed {
+		return notChecked("none of the keys from %s verifies the token, and its signing key could not be identified by kid", from)
 	}
 	return &Check{Result: SignatureInvalid, Detail: fmt.Sprintf("checked with key %q from %s: %v", token.KeyID, from, err)}
 }

@@ -17,7 +17,7 @@ import (
 
 // A Subject is the token or jti to trace.
 type Subject struct {
-	Token bool      `json:"token"` // false for a bare jti
+	Token bool      `json:"token"` // false if only a jti was given
 	JTI   string    `json:"jti,omitempty"`
 	SID   string    `json:"sid,omitempty"`
 	KID   string    `json:"kid,omitempty"`
@@ -25,13 +25,13 @@ type Subject struct {
 	Iat   time.Time `json:"iat,omitzero"`
 	Exp   time.Time `json:"exp,omitzero"`
 
-	// Empty for a jti.
+	// The remaining fields are empty if only a jti was given.
 	compact string
-	input   string // base64 input that Signet sends to Vault
-	// text is the signing input in base64. It is set only if Signet sends Vault a digest instead.
-	// Another caller could have Vault sign the text directly, because Vault computes the digest
-	// itself unless "prehashed" is set
-	// (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
+	input   string // the base64-encoded input that Signet sends to Vault
+	// rawInput is the JWS signing input, in base64. It is set only for algorithms for which
+	// Signet sends Vault a digest instead. Another caller could produce the same token by
+	// sending the raw input, because Vault computes the digest itself unless "prehashed" is
+	// set (https://developer.hashicorp.com/vault/api-docs/secret/transit#sign-data).
 	text   string
 	claims claims
 }
@@ -47,13 +47,14 @@ type claims struct {
 	EXP    float64 `json:"exp"`
 }
 
-// Find extracts the tokens from pasted text, such as an email, header or HTTP response. Text
-// without a token is treated as a jti. Errors never include the text, which may be secret.
+// Find extracts the tokens from pasted text, such as an email, a header or an HTTP
+// response. If the text does not contain a token, Find treats it as a jti. Errors never
+// include the text, because it may be secret.
 func Find(text string) (all []*Subject, err error) {
 	for _, token := range jws.Find(text) {
 		s, parseErr := Parse(token)
 		if parseErr != nil {
-			err = parseErr // reported only if no token parses
+			err = parseErr // reported only if none of the tokens can be parsed
 			continue
 		}
 		all = append(all, s)
@@ -71,8 +72,9 @@ func Find(text string) (all []*Subject, err error) {
 	return []*Subject{s}, nil
 }
 
-// extractJTI returns the jti in text such as `"jti": "..."`. Unless exactly one word has the form
-// of a Signet jti, it returns the whole text, trimmed.
+// extractJTI returns the jti from text such as `"jti": "..."`. It looks for a word that has
+// the form of a Signet jti. If there is no such word, or more than one, it returns the
+// whole text with surrounding whitespace and punctuation removed.
 func extractJTI(text string) string {
 	isOther := func(c rune) bool {
 		return c > unicode.MaxASCII || !unicode.IsLetter(c) && !unicode.IsDigit(c) && c != '-' && c != '_'
@@ -87,25 +89,26 @@ func extractJTI(text string) string {
 const (
 	// jtiLen is the length of Signet's jti values.
 	jtiLen = 22
-	// maxJTI rejects only strings that clearly are not a jti.
+	// maxJTILen is a generous limit, meant to reject only strings that are clearly not a
+	// jti.
 	maxJTI = 256
 )
 
-// Parse parses a compact JWS (RFC 7515 section 3.1) or a jti. Errors never include the text,
-// which may be secret.
+// Parse parses text as a compact JWS (RFC 7515 section 3.1) or a jti. Errors never include
+// the text, because it may be secret.
 func Parse(text string) (*Subject, error) {
 	text = strings.TrimSpace(text)
 	const jsonPrefix = "eyJ" // {" in base64
-	// A jti may by chance start with the prefix of a refresh token or client secret, but it is
-	// shorter than either.
+	// A jti can happen to start with the prefix of a refresh token or client secret. The
+	// length tells them apart, because both kinds of secret are longer than a jti.
 	hasSecretPrefix := strings.HasPrefix(text, "sgr_") || strings.HasPrefix(text, "sgc_")
 	switch {
 	case text == "":
-		return nil, errors.New("input is empty; want a token or a jti")
+		return nil, errors.New("input is empty; provide a token or a jti")
 	case strings.Count(text, ".") == 2 || strings.HasPrefix(text, jsonPrefix):
 		return parseToken(text)
 	case hasSecretPrefix && len(text) > jtiLen:
-		return nil, errors.New("this is a refresh token or a client secret, which are never logged; provide an access token or its jti")
+		return nil, errors.New("the input is a refresh token or a client secret, which cannot be traced because it is never logged; provide an access token or its jti")
 	case len(text) > maxJTI || strings.ContainsAny(text, " \t\r\n"):
 		return nil, fmt.Errorf("the %d-byte input is neither a token nor a jti", len(text))
 	}
@@ -120,18 +123,18 @@ func parseToken(text string) (*Subject, error) {
 	var c claims
 	parts := strings.Split(text, ".")
 	if len(parts) != 3 || decode(parts[0], &header) != nil || decode(parts[1], &c) != nil {
-		return nil, errors.New("malformed token: want three dot-separated base64url parts with a JSON header and payload; check whether it was truncated")
+		return nil, errors.New("malformed token: expected three dot-separated base64url parts with a JSON header and payload; check whether the token was truncated")
 	}
 	params := transit.ParamsOf(header.Alg, 0)
 	if params.KeyType == "" {
-		return nil, fmt.Errorf("unsupported alg %.20q: Signet does not sign with it", string(header.Alg))
+		return nil, fmt.Errorf("unsupported alg %.20q: Signet does not sign with this algorithm", string(header.Alg))
 	}
 	s := &Subject{
 		Token: true, JTI: c.JTI, SID: c.SID, KID: header.KID, Alg: string(header.Alg), Iat: seconds(c.IAT), Exp: seconds(c.EXP),
 		compact: text, claims: c,
 	}
-	// Signet sends Vault the digest of the signing input (RFC 7515 section 5.1), or the
-	// input itself for algorithms that Vault hashes.
+	// Signet normally sends Vault the digest of the signing input (RFC 7515 section 5.1).
+	// For algorithms where Vault does the hashing, it sends the signing input itself.
 	signed := []byte(parts[0] + "." + parts[1])
 	s.input = base64.StdEncoding.EncodeToString(signed)
 	if params.Prehashed {
@@ -149,7 +152,8 @@ func decode(part string, into any) error {
 	return json.Unmarshal(raw, into)
 }
 
-// seconds converts a NumericDate claim. It returns the zero time if it is missing or out of range.
+// parseNumericDate converts a NumericDate claim to a time. It returns the zero time if the
+// claim is missing or out of range.
 func seconds(claim float64) time.Time {
 	if claim <= 0 || claim > 1e11 { // 1e11 seconds is after the year 5000
 		return time.Time{}

@@ -20,12 +20,12 @@ func TestFind(t *testing.T) {
 	} {
 		got, err := trace.Find(text)
 		if err != nil || len(got) != 1 || got[0].JTI != want {
-			t.Errorf("%q: got %+v, want %s (error: %v)", text, got, want, err)
+			t.Errorf("Find(%q) = %+v, want jti %s (error: %v)", text, got, want, err)
 		}
 	}
 	for text, want := range map[string]string{"eyJ.a.b": "malformed token", "Bearer " + foreign: "does not sign with"} {
 		if _, err := trace.Find(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: got %v, want %s", text, err, want)
+			t.Errorf("Find(%q) error = %v, want an error containing %s", text, err, want)
 		}
 	}
 }

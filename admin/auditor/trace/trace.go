@@ -1,9 +1,10 @@
-// Package trace establishes the provenance of one token: who requested its signature, when,
-// and with which key version; what its issuance record says; and which login started its
-// session.
+// Package trace establishes the provenance of a single token. It reports who requested the
+// token's signature, when it was signed and with which key version, what its issuance
+// record contains, and which login started its session.
 //
-// Tokens are matched by signing input, because anyone can copy claims. The claims are then
-// compared with the record. Expired tokens can be traced. Reports never include the token.
+// Tokens are matched by their signing input rather than their claims, because anyone can
+// copy claims. The claims are then compared with the issuance record. Expired tokens can be
+// traced too. Reports never include the token itself.
 package trace
 
 import (
@@ -20,14 +21,16 @@ import (
 	"signet/internal/grouped"
 )
 
-// Config holds the inputs of [Run].
+// Config holds the inputs to [Run].
 type Config struct {
 	Log logscan.Source
-	// Filter identifies Signet's mount, namespace and deployment. Its Keys must be empty,
-	// because a foreign key may have signed the token. Run overwrites its Prefilter.
+	// Filter identifies Signet's mount, namespace and deployment. Filter.Keys must be
+	// empty, because the token may have been signed with a key that does not belong to
+	// Signet. Run overwrites Filter.Prefilter.
 	Filter vaultlog.Filter
-	// Records holds the issuance records of all replicas, if available. Run may read them
-	// twice, so TempDir is required for a pipe or standard input.
+	// Records holds the issuance records of all replicas, if they are available. Run may
+	// read them twice, so Records.TempDir must be set if they come from a pipe or standard
+	// input.
 	Records logscan.Source
 	// Hasher is used only if the audit log has hashed values.
 	Hasher vaultlog.Hasher
@@ -35,8 +38,8 @@ type Config struct {
 	Keys KeySource
 }
 
-// Run traces a token or jti. If the logs lack it, Run returns a report with that verdict, not an
-// error.
+// Run traces a token or jti. It is not an error if the token is missing from the logs; the
+// report's verdict indicates that instead.
 func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	r := &Report{Subject: *s, Signatures: []Signature{}, Records: []*Record{}}
 	if err := r.searchRecords(ctx, cfg.Records); err != nil {
@@ -55,7 +58,9 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	r.Verdict = r.logVerdict()
 	r.Found = r.Verdict == Signed || r.Verdict == PossiblySigned
 	if search.hashErr != nil && !r.Found {
-		return nil, search.hashErr // a hashed line may have the signature, so "not found" would be a guess
+		// The signature may be on a hashed line, so a "not found" verdict would be
+		// unreliable.
+		return nil, search.hashErr
 	}
 	if r.Verdict == Signed && r.hasRecords() {
 		r.Verdict = r.recordsVerdict()
@@ -75,7 +80,7 @@ func Run(ctx context.Context, cfg Config, s *Subject) (*Report, error) {
 	return r, nil
 }
 
-// hasRecords reports whether any replica's records were provided.
+// hasRecords reports whether the records of at least one replica were provided.
 func (r *Report) hasRecords() bool { return len(r.replicas) > 0 }
 
 // removeInputs redacts the signing inputs, because for EdDSA and HS256 the input is the whole
@@ -89,7 +94,7 @@ func (r *Report) removeInputs() {
 	}
 }
 
-// values returns the strings to search for in the audit log.
+// searchValues returns the strings to search for in the audit log.
 func (r *Report) values() []string {
 	all := []string{r.Subject.input, r.Subject.text, r.Subject.JTI}
 	for _, record := range r.Records {
@@ -115,8 +120,9 @@ func (r *Report) addSignatures(search *logSearch) {
 		if slices.ContainsFunc(r.Signatures, isListed) {
 			continue
 		}
-		// Only the jti matches. The search may say ByBoth because it included the inputs of all
-		// records with this jti, but the subject could be a forgery with a copied jti.
+		// Only the jti matches the subject. The search may have reported ByBoth, because it
+		// also looked for the inputs of all records with this jti. That match does not
+		// apply to the subject, which could be a forgery with a copied jti.
 		sig.By = ByReference
 		r.Signatures = append(r.Signatures, sig)
 	}
@@ -126,8 +132,9 @@ func (r *Report) addSignatures(search *logSearch) {
 	}
 }
 
-// ownInputs returns the subject's signing inputs. For a token, it returns only the token's
-// input, because the jti may have been copied. For a jti, it returns the records' inputs.
+// ownInputs returns the subject's signing inputs. If the subject is a token, that is only
+// the token's own input, because its jti may have been copied from another token. If the
+// subject is a jti, the inputs come from the records with that jti.
 func (r *Report) ownInputs() []string {
 	if r.Subject.Token {
 		return []string{r.Subject.input}
@@ -137,21 +144,23 @@ func (r *Report) ownInputs() []string {
 		inputs = append(inputs, record.Input)
 	}
 	slices.Sort(inputs)
-	return slices.Compact(inputs) // a retry repeats the input
+	return slices.Compact(inputs) // a retry records the same input again
 }
 
 func (r *Report) isOtherToken(sig Signature) bool {
 	return r.Subject.Token && sig.By == ByReference
 }
 
-// OwnSignatures returns the signatures with the given result, excluding other tokens with the same jti.
+// OwnSignatures returns the subject's signatures that have the given result. It excludes
+// the signatures of other tokens with the same jti.
 func (r *Report) OwnSignatures(result Result) []Signature {
 	return slices.DeleteFunc(slices.Clone(r.Signatures), func(sig Signature) bool {
 		return sig.Result != result || r.isOtherToken(sig)
 	})
 }
 
-// logVerdict returns the verdict from the audit log alone, based on the strongest evidence.
+// logVerdict returns a verdict based on Vault's audit log alone. If several signatures
+// match, the strongest evidence determines the verdict.
 func (r *Report) logVerdict() Verdict {
 	mayBeSigned := func(sig Signature) bool { return sig.Result != ResultRejected }
 	switch {
@@ -165,26 +174,30 @@ func (r *Report) logVerdict() Verdict {
 	return NotFound
 }
 
-// ownRecords returns the subject's records, excluding other tokens with the same jti.
+// ownRecords returns the subject's records. It excludes the records of other tokens with
+// the same jti.
 func (r *Report) ownRecords() []*Record {
 	return slices.DeleteFunc(slices.Clone(r.Records), func(record *Record) bool {
 		return r.Subject.Token && record.Input != r.Subject.input
 	})
 }
 
-// mayBeFromSignet reports whether sig is a signature of the subject that Signet may have requested.
+// mayBeFromSignet reports whether sig is a successful signature of the subject and could
+// have been requested by Signet.
 func (r *Report) mayBeFromSignet(sig Signature) bool {
 	return sig.Result == ResultSigned && sig.Outside == "" && !r.isOtherToken(sig)
 }
 
-// recordsVerdict refines a Signed verdict to ClaimsMismatch if the record has different
-// claims, or to Unrecorded if no record explains the signature. It sets Claims and Caveat.
+// recordsVerdict checks a Signed verdict against the issuance records. It returns
+// ClaimsMismatch if the token's record has different claims, Unrecorded if no record
+// accounts for the signature, and Signed otherwise. It also sets r.Claims and r.Caveat.
 func (r *Report) recordsVerdict() Verdict {
 	own := r.ownRecords()
 	if len(own) > 0 {
 		r.Claims = r.Subject.compareClaims(own[0])
 	}
-	// Anyone who can write records could forge one for another identity's signature.
+	// If Signet did not request the signature, a matching record proves nothing, because
+	// anyone with write access to the records could have forged it.
 	if !slices.ContainsFunc(r.Signatures, r.mayBeFromSignet) {
 		return Unrecorded
 	}
@@ -196,14 +209,16 @@ func (r *Report) recordsVerdict() Verdict {
 	}
 	signedAt, isCovered := r.lastCoveredSignature()
 	if !isCovered {
-		return Signed // the records do not cover that time, so absence proves nothing
+		// The records do not cover the time of signing, so a missing record proves nothing.
+		return Signed
 	}
 	r.Caveat = r.recordsCaveat(signedAt)
 	return Unrecorded
 }
 
-// recordsCaveat describes missing records that could explain a signature at signedAt. The
-// caveat does not change the verdict, because an attacker may have removed the records.
+// recordsCaveat describes the missing records that could account for a signature made at
+// signedAt. The caveat does not change the verdict, because an attacker may have removed
+// those records.
 func (r *Report) recordsCaveat(signedAt time.Time) string {
 	if r.broken {
 		return "the hash chain of the records is broken; run signet audit reconcile for details"
@@ -217,12 +232,14 @@ func (r *Report) recordsCaveat(signedAt time.Time) string {
 			provided = append(provided, replica.Name)
 		}
 	}
-	// The records do not list all replicas, so another may have issued the token.
-	return "records for that time were provided from " + cmp.Or(strings.Join(provided, ", "), "no replica") + "; provide those of all other replicas before drawing conclusions"
+	// The records do not include a list of all replicas, so the token may have been issued
+	// by a replica whose records were not provided.
+	return "records for that time were provided from " + cmp.Or(strings.Join(provided, ", "), "no replica") + "; provide the records of all other replicas before drawing conclusions"
 }
 
-// lastCoveredSignature returns the time of the subject's last signature in the period that the
-// records cover. That signature is the most conclusive, because only older records can be missing.
+// lastCoveredSignature returns the time of the subject's last signature within the period
+// that the records cover. The last signature is the most conclusive, because only older
+// records can be missing.
 func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 	for _, sig := range slices.Backward(r.OwnSignatures(ResultSigned)) {
 		if len(r.missingAt(sig.Time, 0)) == 0 {
@@ -232,12 +249,14 @@ func (r *Report) lastCoveredSignature() (at time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// missingAt describes each log that starts after the given time by more than the tolerance.
+// missingAt returns a message for each log that does not cover the given time, allowing for
+// the given tolerance.
 func (r *Report) missingAt(at time.Time, tolerance time.Duration) []string {
-	return r.Covered.Missing(logscan.Span{From: at}, tolerance) // with no end, only the start is checked
+	return r.Covered.Missing(logscan.Span{From: at}, tolerance) // the span is a single point, so To is left unset
 }
 
-// slack allows for clock skew and reordered lines when comparing times across the two logs.
+// timeTolerance allows for clock skew and reordered lines when times from the two logs are
+// compared.
 const slack = 10 * time.Second
 
 func (r *Report) addNotes(search *logSearch) {
@@ -248,7 +267,7 @@ func (r *Report) addNotes(search *logSearch) {
 	if search.hashErr != nil {
 		r.note("%v; only unhashed values were compared", search.hashErr)
 	} else if search.hashed && len(r.Signatures) == 0 {
-		r.note("values in this log are hashed, so only entries from the audit device named by --audit-device can be found. If that device was disabled and reenabled, its earlier entries cannot be found either")
+		r.note("values in Vault's audit log are hashed, so the search covers only entries from the audit device named by --audit-device. If that device was disabled and re-enabled, the search also misses the entries from before it was re-enabled")
 	}
 	if r.Log.Problems > 0 {
 		r.note("%s of Vault's audit log could not be read, starting at %v", grouped.Plural(r.Log.Problems, "line", "lines"), r.Log.FirstProblems[0])
@@ -270,7 +289,7 @@ func (r *Report) note(format string, args ...any) {
 
 func (r *Report) noteSignatures() {
 	for _, sig := range r.OwnSignatures(ResultNoResponse) {
-		r.note("request %s has no response in Vault's audit log, so Vault may or may not have signed", sig.RequestID)
+		r.note("request %s has no response in Vault's audit log, so Vault may or may not have signed the token", sig.RequestID)
 	}
 	if signed := len(r.OwnSignatures(ResultSigned)); signed > 1 {
 		r.noteRepetition(signed)
@@ -284,15 +303,16 @@ func (r *Report) noteSignatures() {
 	}
 }
 
-// noteRepetition explains multiple signatures. Signet retries if a response is late, lost or
-// invalid, and writes a new intent record each time.
+// noteMultipleSignatures adds a note that explains why the token was signed more than once.
+// Signet retries if a response is late, lost or invalid, and writes a new intent record
+// each time.
 func (r *Report) noteRepetition(signed int) {
 	recorded := len(r.ownRecords())
 	switch {
 	case !r.hasRecords():
-		r.note("the token was signed %d times, either because Signet retried after a lost response or because another program also requested it; provide the issuance records to find out", signed)
+		r.note("the token was signed %d times, either because Signet retried after a lost response or because another program also requested a signature; provide the issuance records to find out which", signed)
 	case signed > recorded:
-		r.note("the token was signed %d times, but the records account for %d; another program may have requested it, or records are missing; run signet audit reconcile", signed, recorded)
+		r.note("the token was signed %d times, but the records account for %d; either another program requested a signature or some records are missing; run signet audit reconcile for details", signed, recorded)
 	default:
 		r.note("the token was signed %d times and each signature has a record; Signet retried after a late, lost or invalid response", signed)
 	}
@@ -307,14 +327,15 @@ func (r *Report) noteForeignKeys() {
 			return record.Ring == sig.Key && (sig.KeyVersion == 0 || record.KeyVersion == sig.KeyVersion)
 		}
 		if sig.Result == ResultSigned && sig.Key != "" && !slices.ContainsFunc(r.Records, namesKey) {
-			r.note("request %s signed with %s, version %d, which appears in no record of this token; run signet audit reconcile", sig.RequestID, sig.Key, sig.KeyVersion)
+			r.note("request %s used key %s version %d, which does not appear in any record of this token; run signet audit reconcile for details", sig.RequestID, sig.Key, sig.KeyVersion)
 		}
 	}
 }
 
-// noteOtherAddress flags signatures requested from an address that the replica did not use for
-// the session's other tokens. The verdict is unaffected, because replicas move and Vault may
-// see several proxies.
+// noteOtherAddress adds a note if a signature was requested from an address that the
+// replica did not use for the session's other tokens. This does not affect the verdict,
+// because a replica's address can change and requests may reach Vault through several
+// proxies.
 func (r *Report) noteOtherAddress() {
 	own := r.ownRecords()
 	if len(own) == 0 {
@@ -332,15 +353,16 @@ func (r *Report) noteOtherAddress() {
 	}
 	for _, sig := range r.Signatures {
 		if r.mayBeFromSignet(sig) && len(known) > 0 && !slices.Contains(known, sig.RemoteAddr) {
-			r.note("request %s came from %s, but %s requested the session's other tokens from %s; unless %s has moved, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, known[len(known)-1], replica)
+			r.note("request %s came from %s, but %s requested the session's other tokens from %s; unless the address of %s has changed, an attacker may have used its Vault credentials", sig.RequestID, sig.RemoteAddr, replica, known[len(known)-1], replica)
 		}
 	}
 }
 
-// noteCoverage explains a missing signature by stating whether the logs cover the time of
-// issuance, because the signature may be in another file.
+// noteCoverage adds a note if no signature was found. The note states whether the logs
+// cover the time at which the token was issued, because the signature may be in a file that
+// was not provided.
 func (r *Report) noteCoverage() {
-	at := r.Subject.Iat // zero for a jti
+	at := r.Subject.Iat // zero if only a jti was given
 	if len(r.Records) > 0 {
 		at = r.Records[0].Time
 	}
@@ -352,9 +374,9 @@ func (r *Report) noteCoverage() {
 	case len(missing) > 0:
 		r.note("the token was issued at %s, and %s", rfc3339(at), missing[0])
 	case len(r.Bypasses) > 0:
-		r.note("Vault's audit log covers the time of issuance (%s) but lacks the signature; the requests noted in this report could have allowed signing without an audit log entry", rfc3339(at))
+		r.note("Vault's audit log covers the time of issuance (%s) but does not contain the signature; the requests listed in this report could have allowed signing without an audit log entry", rfc3339(at))
 	default:
-		r.note("Vault's audit log covers the time of issuance (%s), so either the token was not signed by this Vault, or a node's log or an intermediate file is missing", rfc3339(at))
+		r.note("Vault's audit log covers the time of issuance (%s), so either the token was not signed by this Vault, or the provided logs omit a Vault node or one of the rotated files", rfc3339(at))
 	}
 }
 
@@ -365,14 +387,14 @@ func (r *Report) noteLineage() {
 	case len(r.Records) == 0:
 		r.note("the token has no issuance record; either it was signed outside Signet, or you need to provide the records of all replicas")
 	case len(r.ownRecords()) == 0:
-		r.note("the records with this jti have a different input; either this token reuses another token's jti, or it was modified")
+		r.note("the records with this jti have a different input than the token; either this token reuses another token's jti, or it was modified")
 	}
 	if len(r.Lineage) == 0 {
 		return
 	}
 	oldest := r.Lineage[0]
-	if oldest.Generation != 0 { // the login's token has generation 0
-		r.note("the records do not reach back to this session's login; the oldest is generation %d (%s); provide the older files too", oldest.Generation, oldest.Location)
+	if oldest.Generation != 0 { // the token issued at login has generation 0
+		r.note("the records do not go back to the login that started this session; the oldest token found has generation %d (%s); provide the older record files too", oldest.Generation, oldest.Location)
 	}
 	if missing := r.missingAt(oldest.Time, slack); len(missing) > 0 {
 		r.note("the oldest token of this session was issued at %s, and %s", rfc3339(oldest.Time), missing[0])

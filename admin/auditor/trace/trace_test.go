@@ -29,7 +29,7 @@ import (
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// token returns a compact JWS issued at noon, with an invalid signature.
+// newToken returns a compact JWS that was issued at noon and has an invalid signature.
 func token(alg, jti, sid string) string {
 	header := fmt.Sprintf(`{"alg":%q,"kid":"k1","typ":"at+jwt"}`, alg)
 	claims := fmt.Sprintf(`{"jti":%q,"sid":%q,"iat":%d,"exp":%d}`, jti, sid, noon.Unix(), noon.Add(time.Hour).Unix())
@@ -41,8 +41,8 @@ func compact(header, claims string) string {
 	return encode(header) + "." + encode(claims) + "." + encode("sig")
 }
 
-// input returns what Signet sends to Vault: the signing input (RFC 7515 section 5.1), or its
-// digest if hash is nonzero.
+// vaultInput returns what Signet sends to Vault for the given token. That is the signing
+// input (RFC 7515 section 5.1) or, if hash is nonzero, its digest.
 func input(tb testing.TB, token string, hash crypto.Hash) string {
 	tb.Helper()
 	sent := []byte(token[:strings.LastIndexByte(token, '.')])
@@ -54,24 +54,25 @@ func input(tb testing.TB, token string, hash crypto.Hash) string {
 	return base64.StdEncoding.EncodeToString(sent)
 }
 
-// unhashedKeys are the parameters left unhashed in a readable log.
+// unhashedKeys lists the request parameters that Vault leaves unhashed in a readable log.
 var unhashedKeys = []string{"input", "reference", "key_version"}
 
-// fixture holds Vault's audit log and the issuance records of replica signet-1.
+// A fixture holds Vault's audit log and the issuance records of replica signet-1.
 type fixture struct {
 	t       *testing.T
 	cfg     vaultlogtest.Config
 	log     *vaultlogtest.Log
-	logText bytes.Buffer // written by log
+	logText bytes.Buffer // the output of log
 
 	records []audit.Record
-	seq     uint64 // of the last record; zero starts a new chain
+	seq     uint64 // sequence number of the last record; reset it to start a new chain
 	// hasOtherReplica adds a replica whose older records are missing.
 	hasOtherReplica bool
-	deployment      deployment.Name // empty if unknown to the trace
+	deployment      deployment.Name // empty if the trace does not know the deployment name
 }
 
-// newFixture returns empty logs. Unless readable is set, inputs and references are hashed.
+// newFixture returns a fixture with empty logs. Unless readable is set, the audit log
+// hashes inputs and references.
 func newFixture(t *testing.T, readable bool) *fixture {
 	f := &fixture{t: t}
 	if readable {
@@ -93,9 +94,10 @@ func (f *fixture) sign(at time.Time, b vaultlogtest.Batch) {
 	}
 }
 
-// addBatch adds a batch's intent records and outcome.
+// addBatch adds an intent record for each token, followed by the record of the batch's
+// outcome.
 func (f *fixture) addBatch(at time.Time, outcome audit.Outcome, tokens ...audit.Record) {
-	batch := f.seq + 1 // Seq of the batch's first record
+	batch := f.seq + 1 // sequence number of the batch's first record
 	for _, r := range tokens {
 		r.Event, r.Batch, r.Ring, r.KeyVersion = audit.EventToken, batch, "signet-es256", 3
 		f.record(at, r)
@@ -118,7 +120,9 @@ func (f *fixture) All(_ context.Context, values []string) ([]string, error) {
 	return all, nil
 }
 
-// run traces text against rotated record files, the older one gzipped. A nil hasher always fails.
+// run traces text, which is a token or a jti. It splits the records across two files and
+// gzips the older file, as log rotation would. If hasher is nil, every request for hashes
+// fails.
 func (f *fixture) run(text string, hasher vaultlog.Hasher) (*trace.Report, error) {
 	f.t.Helper()
 	subject, err := trace.Parse(text)
@@ -126,7 +130,7 @@ func (f *fixture) run(text string, hasher vaultlog.Hasher) (*trace.Report, error
 		f.t.Fatal(err)
 	}
 	for i := 1; i < len(f.records); i++ {
-		if f.records[i].Seq > 1 { // not the first of a chain
+		if f.records[i].Seq > 1 { // the first record of a chain has no predecessor
 			f.records[i].Prev = audit.Hash(sha256.Sum256(f.records[i-1].Append(nil))).String()
 		}
 	}
@@ -142,7 +146,7 @@ func (f *fixture) run(text string, hasher vaultlog.Hasher) (*trace.Report, error
 		}
 	}
 	if f.hasOtherReplica {
-		const seq = 3131 // above 1, so older records exist
+		const seq = 3131 // greater than 1, which implies that older records exist
 		r := audit.Record{V: audit.Version, Seq: seq, Time: noon.Add(time.Minute), Replica: "signet-9", Event: audit.EventKeys, Prev: audit.Hash{1}.String()}
 		cfg.Records.Paths = append(cfg.Records.Paths, filetest.New(f.t, "other-replica", encodeRecords([]audit.Record{r})))
 	}
@@ -165,8 +169,8 @@ func encodeRecords(records []audit.Record) (b []byte) {
 	return b
 }
 
-// batchWith returns a three-item batch whose second item has the given input and jti. Any
-// base64 input will do when tracing a jti.
+// batchWith returns a three-item batch whose second item has the given input and jti. Tests
+// that trace a jti rather than a token can pass any base64 string as the input.
 func batchWith(input, jti string) vaultlogtest.Batch {
 	return vaultlogtest.Batch{Items: []vaultlogtest.Item{
 		{Input: "YQ==", Reference: "other-1"}, {Input: input, Reference: jti}, {Input: "Yg==", Reference: "other-2"},
@@ -184,7 +188,7 @@ func wantNote(t *testing.T, r *trace.Report, part string) {
 	}
 }
 
-// Covers every algorithm, with readable and hashed logs.
+// A token must be found for every algorithm, whether the log is readable or hashed.
 func TestByToken(t *testing.T) {
 	for _, c := range []struct {
 		alg  string
@@ -219,7 +223,8 @@ func TestByToken(t *testing.T) {
 				if got.EntityID == "" {
 					t.Error("EntityID is empty")
 				}
-				// Ignore the entity ID, port and file.
+				// Copy the entity ID, port and file name from got, because their values do
+				// not matter.
 				want := trace.Signature{
 					Time: noon.Add(time.Millisecond), RequestID: "request-1", Path: "transit/" + c.verb + "/signet-es256", Key: "signet-es256", KeyVersion: 3,
 					Result: trace.ResultSigned, Item: 2, Items: 3, By: trace.ByBoth,
@@ -228,7 +233,7 @@ func TestByToken(t *testing.T) {
 					Location: logscan.Location{File: got.File, Line: 4}, // response to the second request
 				}
 				if c.verb == "hmac" {
-					want.KeyVersion = 0 // HMAC responses omit it
+					want.KeyVersion = 0 // HMAC responses omit the key version
 				}
 				if !reflect.DeepEqual(got, want) {
 					t.Errorf("got  %+v\nwant %+v", got, want)
@@ -241,10 +246,11 @@ func TestByToken(t *testing.T) {
 	}
 }
 
-// root is the logged identity of Vault's root token.
+// rootIdentity is how Vault's root token appears in the audit log.
 var root = vaultlogtest.Identity{Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}, Address: "10.0.0.9"}
 
-// A token must be found if its raw signing input was signed instead of the digest.
+// A token must be found even if Vault was given its raw signing input instead of the
+// digest.
 func TestRawInputSigned(t *testing.T) {
 	for _, alg := range []string{"ES256", "ES384", "ES512", "RS256", "PS512"} {
 		for _, readable := range []bool{true, false} {
@@ -260,7 +266,8 @@ func TestRawInputSigned(t *testing.T) {
 	}
 }
 
-// A jti is found by its reference and, if it has a record, also by the recorded input.
+// Signet sends the jti to Vault as the item's reference, so a jti can be found by that
+// reference. If the jti has a record, it is also found by the recorded input.
 func TestByJTI(t *testing.T) {
 	for _, readable := range []bool{true, false} {
 		f := newFixture(t, readable)
@@ -275,20 +282,21 @@ func TestByJTI(t *testing.T) {
 			audit.Record{JTI: "jti-1", Input: "aW4=", ClientID: "shop", Subject: "alice", Grant: "client_credentials"})
 		r = f.mustRun("jti-1")
 		if !r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByBoth || len(r.Records) != 1 {
-			t.Fatalf("readable %v, with records: got %+v, want one record and one signature found by both", readable, r)
+			t.Fatalf("readable %v, with records: got %+v, want one record and one signature found by input and reference", readable, r)
 		}
 		record := r.Records[0]
 		if record.ClientID != "shop" || record.BatchOutcome != audit.OutcomeIssued || record.BatchRequestID != "vault-request" || record.Line == 0 {
 			t.Errorf("got record %+v, want shop's issued token with its request ID and location", record)
 		}
-		if record.Input != "" { // it may be the token without its signature
+		if record.Input != "" { // the input can be the whole token minus its signature
 			t.Errorf("report leaks the input %s", record.Input)
 		}
 	}
 }
 
-// The first response was lost, so there are two intent records. The audit log has three
-// requests, the first without a response, and the report must explain all three.
+// Signet retried because the first response was lost, so there are two intent records. The
+// audit log has three signing requests, and the first has no response. The report must
+// account for all three.
 func TestRetries(t *testing.T) {
 	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
@@ -312,8 +320,9 @@ func TestRetries(t *testing.T) {
 	wantNote(t, r, "lost has no response")
 }
 
-// Two successive processes on standard output both have a batch 2. The first crashes before
-// writing its outcome and must not be credited with the second's.
+// Two processes write their records to standard output, one after the other, and each has a
+// batch numbered 2. The first process crashes before it records the outcome of its batch.
+// That batch must not be given the outcome that the second process records.
 func TestOutcomeOfNextProcess(t *testing.T) {
 	f := newFixture(t, true)
 	f.record(noon, audit.Record{Event: audit.EventStart})
@@ -329,7 +338,7 @@ func TestOutcomeOfNextProcess(t *testing.T) {
 	}
 }
 
-// An unrecorded extra signature must be flagged rather than attributed to a retry.
+// An extra signature that has no record must be flagged rather than attributed to a retry.
 func TestMoreSignaturesThanRecords(t *testing.T) {
 	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
@@ -347,7 +356,8 @@ func TestMoreSignaturesThanRecords(t *testing.T) {
 	wantNote(t, f.mustRun("jti-1"), "signed 2 times, but the records account for 1")
 }
 
-// wantEvents traces jti-1, which must be signed, and checks whether it has events.
+// wantEvents traces jti-1 and checks that the verdict is Signed. It also checks that the
+// report lists events if want is true, and no events otherwise.
 func wantEvents(t *testing.T, f *fixture, want bool) {
 	t.Helper()
 	r := f.mustRun("jti-1")
@@ -359,22 +369,23 @@ func wantEvents(t *testing.T, f *fixture, want bool) {
 	}
 }
 
-// The token belongs to alice at client shop. Revocations target a subject, a client or both.
+// The token was issued to the client "shop" for the user "alice". A bulk revocation selects
+// tokens by subject, by client or by both.
 func TestBulkRevocation(t *testing.T) {
 	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
 	for name, c := range map[string]struct {
 		at      time.Time
 		event   audit.Record // Subject and Owner select the tokens
-		revokes bool         // covers the traced token
+		revokes bool         // whether the event revokes the traced token
 	}{
-		"its subject":          {after, audit.Record{Event: audit.EventRevoked, Subject: "alice"}, true},
-		"its client":           {after, audit.Record{Event: audit.EventRevoked, Owner: "shop"}, true},
-		"both, by a command":   {after, audit.Record{Event: audit.EventCommand, Subject: "alice", Owner: "shop"}, true},
-		"before it was issued": {before, audit.Record{Event: audit.EventRevoked, Subject: "alice"}, false},
-		"another subject":      {after, audit.Record{Event: audit.EventRevoked, Subject: "bob"}, false},
-		"at another client":    {after, audit.Record{Event: audit.EventRevoked, Subject: "alice", Owner: "desk"}, false},
-		"one other token":      {after, audit.Record{Event: audit.EventRevoked, Subject: "alice", JTI: "jti-2"}, false},
-		"another command":      {after, audit.Record{Event: audit.EventCommand, Ring: "es"}, false},
+		"same subject":                          {after, audit.Record{Event: audit.EventRevoked, Subject: "alice"}, true},
+		"same client":                           {after, audit.Record{Event: audit.EventRevoked, Owner: "shop"}, true},
+		"same subject and client, from the CLI": {after, audit.Record{Event: audit.EventCommand, Subject: "alice", Owner: "shop"}, true},
+		"revoked before issuance":               {before, audit.Record{Event: audit.EventRevoked, Subject: "alice"}, false},
+		"different subject":                     {after, audit.Record{Event: audit.EventRevoked, Subject: "bob"}, false},
+		"same subject, different client":        {after, audit.Record{Event: audit.EventRevoked, Subject: "alice", Owner: "desk"}, false},
+		"different jti":                         {after, audit.Record{Event: audit.EventRevoked, Subject: "alice", JTI: "jti-2"}, false},
+		"unrelated command":                     {after, audit.Record{Event: audit.EventCommand, Ring: "es"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, true)
@@ -386,7 +397,8 @@ func TestBulkRevocation(t *testing.T) {
 	}
 }
 
-// The token was signed by signet-es256 version 3, kid k1. --version also revokes earlier versions.
+// The token was signed by version 3 of signet-es256, whose kid is k1. The --version flag
+// also revokes all earlier versions.
 func TestKeyRevoked(t *testing.T) {
 	before, after := noon.Add(-time.Minute), noon.Add(time.Minute)
 	for name, c := range map[string]struct {
@@ -394,19 +406,19 @@ func TestKeyRevoked(t *testing.T) {
 		flags   string
 		revokes bool
 	}{
-		"its version":                   {after, "--ring=signet-es256 --version=3 --yes=true", true},
-		"its version, without ring":     {after, "--version=3", true},
-		"a later version":               {after, "--ring=signet-es256 --version=4", true},
-		"an earlier version":            {after, "--ring=signet-es256 --version=2", false},
-		"another ring":                  {after, "--ring=signet-hs256 --version=3", false},
-		"its kid":                       {after, "--kid=k1", true},
-		"another kid":                   {after, "--kid=k2", false},
-		"all":                           {after, "--all=true", true},
-		"all of its ring":               {after, "--ring=signet-es256 --all=true", true},
-		"all of another ring":           {after, "--ring=signet-hs256 --all=true", false},
-		"all, up to an earlier version": {after, "--ring=signet-es256 --all=true --version=2", false},
-		"all, before it was issued":     {before, "--all=true", false},
-		"no flags":                      {after, "", false},
+		"same version":                      {after, "--ring=signet-es256 --version=3 --yes=true", true},
+		"same version, no ring":             {after, "--version=3", true},
+		"later version":                     {after, "--ring=signet-es256 --version=4", true},
+		"earlier version":                   {after, "--ring=signet-es256 --version=2", false},
+		"different ring":                    {after, "--ring=signet-hs256 --version=3", false},
+		"same kid":                          {after, "--kid=k1", true},
+		"different kid":                     {after, "--kid=k2", false},
+		"all versions":                      {after, "--all=true", true},
+		"all versions of the same ring":     {after, "--ring=signet-es256 --all=true", true},
+		"all versions of a different ring":  {after, "--ring=signet-hs256 --all=true", false},
+		"all versions up to an earlier one": {after, "--ring=signet-es256 --all=true --version=2", false},
+		"all versions, before issuance":     {before, "--all=true", false},
+		"no flags":                          {after, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, true)
@@ -418,16 +430,17 @@ func TestKeyRevoked(t *testing.T) {
 	}
 }
 
-// Version 3 is revoked during signing and the token is issued with version 4, so the report
-// must not list the revocation.
+// Version 3 is revoked while the token is being signed, and the token is issued with
+// version 4 instead. The revocation does not affect the issued token, so the report must
+// not list it.
 func TestKeyRevokedWhileSigning(t *testing.T) {
-	const oldInput, newInput = "b2xk", "aW4=" // the kid is in the token's header
+	const oldInput, newInput = "b2xk", "aW4=" // the inputs differ because the header contains the kid
 	f := newFixture(t, true)
 	f.addBatch(noon, audit.OutcomeDiscarded, audit.Record{JTI: "jti-1", Input: oldInput})
 	f.record(noon.Add(time.Second), audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke, Flags: []string{"--version=3"}})
 	secondIntent := len(f.records)
 	f.addBatch(noon.Add(2*time.Second), audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: newInput})
-	f.records[secondIntent].KeyVersion = 4 // addBatch sets 3
+	f.records[secondIntent].KeyVersion = 4 // addBatch always uses version 3
 	f.sign(noon.Add(2*time.Second), batchWith(newInput, "jti-1"))
 
 	r := f.mustRun("jti-1")
@@ -439,7 +452,8 @@ func TestKeyRevokedWhileSigning(t *testing.T) {
 	}
 }
 
-// A forgery with a copied jti must not be credited with the original's signature or record.
+// If a forged token copies the jti of a genuine token, the report must not attribute the
+// genuine token's signature or record to the forgery.
 func TestForgedToken(t *testing.T) {
 	for _, readable := range []bool{true, false} {
 		t.Run(fmt.Sprint("readable ", readable), func(t *testing.T) {
@@ -455,7 +469,7 @@ func TestForgedToken(t *testing.T) {
 
 			f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
 			if r := f.mustRun(genuine); !r.Found || r.Signatures[0].By != trace.ByBoth || len(r.Notes) != 0 {
-				t.Errorf("genuine: got %+v, want a signature found by both, and no note", r)
+				t.Errorf("genuine: got %+v, want a signature found by input and reference, and no notes", r)
 			}
 			r = f.mustRun(forged)
 			if r.Found || len(r.Signatures) != 1 || r.Signatures[0].By != trace.ByReference || len(r.Records) != 1 {
@@ -467,7 +481,7 @@ func TestForgedToken(t *testing.T) {
 	}
 }
 
-// A rejected item is listed but does not count as signed.
+// An item that Vault rejected is listed in the report, but is not treated as signed.
 func TestRejectedItemIsNotSigned(t *testing.T) {
 	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
@@ -480,7 +494,7 @@ func TestRejectedItemIsNotSigned(t *testing.T) {
 	}
 }
 
-// The token is recorded with Signet's key but signed with another.
+// The token's record names Signet's key, but Vault signed the token with a different key.
 func TestAnotherKey(t *testing.T) {
 	f := newFixture(t, true)
 	text := token("ES256", "jti-1", "")
@@ -491,14 +505,15 @@ func TestAnotherKey(t *testing.T) {
 	f.addBatch(noon, audit.OutcomeIssued, audit.Record{JTI: "jti-1", Input: in})
 	r := f.mustRun(text)
 	if !r.Found || r.Signatures[0].Key != "rogue" || r.Signatures[0].Path != "transit/sign/rogue/sha2-256" {
-		t.Errorf("got %+v, want a signature by the key rogue", r)
+		t.Errorf("got %+v, want a signature made with key \"rogue\"", r)
 	}
-	wantNote(t, r, "which appears in no record of this token")
+	wantNote(t, r, "which does not appear in any record of this token")
 }
 
-// Traces the third of a session's four tokens. The second's signature is not in the log.
+// The session has four tokens, and the test traces the third. The signature of the second
+// token is missing from the audit log.
 func TestLineage(t *testing.T) {
-	// Generations count the refreshes.
+	// A token's generation is the number of refreshes since login.
 	const traced, unsigned = 2, 1
 	f := newFixture(t, false)
 	text := token("ES256", "jti-2", "sid-1")
@@ -518,7 +533,7 @@ func TestLineage(t *testing.T) {
 			f.sign(at, batchWith(in, jti))
 		}
 	}
-	// Another session has an event too.
+	// Add two events for this session, and one for another session that must be ignored.
 	f.record(noon.Add(time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-1", Kind: "reuse", ClientID: "shop"})
 	f.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRevoked, JTI: "jti-2", ClientID: "shop"})
 	f.record(noon.Add(2*time.Hour), audit.Record{Event: audit.EventRefresh, SID: "sid-2", Kind: "reuse"})
@@ -547,18 +562,18 @@ func TestLineage(t *testing.T) {
 
 	const perLogin = 3 // two intent records and an outcome
 	f.records = f.records[perLogin:]
-	wantNote(t, f.mustRun(text), "do not reach back to this session's login")
+	wantNote(t, f.mustRun(text), "do not go back to the login that started this session")
 }
 
-// The notes must state whether the log covers noon, when the token was issued.
+// The notes must state whether the audit log covers noon, when the token was issued.
 func TestCoverage(t *testing.T) {
 	for name, c := range map[string]struct {
 		from, to time.Duration // log span, relative to noon
 		want     string
 	}{
-		"log begins later": {time.Hour, 2 * time.Hour, "include the older files"},
-		"log ends before":  {-2 * time.Hour, -time.Hour, "include the newer files"},
-		"log covers noon":  {-time.Hour, time.Hour, "was not signed by this Vault"},
+		"log begins after noon": {time.Hour, 2 * time.Hour, "include the older files"},
+		"log ends before noon":  {-2 * time.Hour, -time.Hour, "include the newer files"},
+		"log covers noon":       {-time.Hour, time.Hour, "was not signed by this Vault"},
 	} {
 		f := newFixture(t, true)
 		f.sign(noon.Add(c.from), otherBatch())
@@ -577,7 +592,7 @@ func TestNotFound(t *testing.T) {
 	wantNote(t, f.mustRun("jti-1"), "neither the records nor Vault's audit log")
 
 	f = newFixture(t, true)
-	f.logText.WriteString("nothing of Vault\n")
+	f.logText.WriteString("not an audit entry\n")
 	r := f.mustRun("jti-1")
 	wantNote(t, r, "contains no audit entries")
 	wantNote(t, r, "1 line of Vault's audit log could not be read")
@@ -602,7 +617,7 @@ func TestHashedWithoutVault(t *testing.T) {
 		t.Errorf("with permission denied: got %v, want the hasher's error", err)
 	}
 
-	// The mount is then tuned to log inputs unhashed.
+	// Now simulate tuning the mount so that Vault logs inputs unhashed.
 	f.cfg.Unhashed = unhashedKeys
 	f.log = vaultlogtest.New(&f.logText, f.cfg)
 	f.sign(noon, batchWith(in, "jti-1"))
@@ -629,7 +644,8 @@ func TestHashedReferences(t *testing.T) {
 	}
 }
 
-// For EdDSA and HS256 the input is the token minus its signature. The report must contain neither.
+// For EdDSA and HS256, the input is the whole token minus its signature. The report must
+// contain neither the token nor its input.
 func TestReportOmitsToken(t *testing.T) {
 	for alg, hash := range map[string]crypto.Hash{"EdDSA": 0, "HS256": 0, "ES256": crypto.SHA256} {
 		f := newFixture(t, true)
@@ -664,25 +680,25 @@ func TestComparisonWithRecords(t *testing.T) {
 	bobRecord, otherToken := genuine, genuine
 	bobRecord.Subject = "user:bob"
 	otherToken.Input = "b3RoZXI="
-	const onlyFirstReplica = "records for that time were provided from signet-1; provide those of all other replicas"
+	const onlyFirstReplica = "records for that time were provided from signet-1; provide the records of all other replicas"
 	for name, c := range map[string]struct {
 		record *audit.Record // nil if the token has no record
-		// The records begin after the signature.
+		// startLater makes the records begin after the time of the signature.
 		startLater bool
-		// Another replica's missing records may explain the token.
+		// hasOtherReplica adds a replica whose missing records could account for the token.
 		hasOtherReplica bool
 		verdict         trace.Verdict
-		differs         string // claim name
-		caveat          string // expected prefix
+		differs         string // name of the claim that should differ, if any
+		caveat          string // expected prefix of the caveat
 	}{
-		"claims match":                     {record: &genuine, verdict: trace.Signed},
-		"another subject":                  {record: &bobRecord, verdict: trace.ClaimsMismatch, differs: "subject"},
-		"another token with its jti":       {record: &otherToken, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
-		"no record":                        {verdict: trace.Unrecorded, caveat: onlyFirstReplica},
-		"no record, older records missing": {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9: records before number 3131 were not provided"},
-		"no record, records start later":   {startLater: true, verdict: trace.Signed},
+		"claims match":                      {record: &genuine, verdict: trace.Signed},
+		"different subject":                 {record: &bobRecord, verdict: trace.ClaimsMismatch, differs: "subject"},
+		"different token with the same jti": {record: &otherToken, verdict: trace.Unrecorded, caveat: onlyFirstReplica},
+		"no record":                         {verdict: trace.Unrecorded, caveat: onlyFirstReplica},
+		"no record, older records missing":  {hasOtherReplica: true, verdict: trace.Unrecorded, caveat: "replica signet-9: records before number 3131 were not provided"},
+		"no record, records start later":    {startLater: true, verdict: trace.Signed},
 	} {
-		for _, devices := range []int{1, 2} { // duplicate entries must count once
+		for _, devices := range []int{1, 2} { // entries logged by both audit devices must be counted once
 			f := newFixture(t, true)
 			f.sign(noon, batchWith(genuine.Input, "jti-1"))
 			f.logText.Write(bytes.Repeat(f.logText.Bytes(), devices-1))
@@ -693,11 +709,11 @@ func TestComparisonWithRecords(t *testing.T) {
 			if c.record != nil {
 				f.addBatch(noon, audit.OutcomeIssued, *c.record)
 			}
-			// The records extend past noon.
+			// Add a record so that the records extend past noon.
 			f.record(noon.Add(time.Minute), audit.Record{Event: audit.EventStart})
 
 			r := f.mustRun(text)
-			differs := "" // claim names
+			differs := "" // the names of the claims that differ
 			for _, claim := range r.Claims {
 				if claim.Differs() {
 					differs += claim.Name
@@ -717,8 +733,8 @@ func TestComparisonWithRecords(t *testing.T) {
 	}
 }
 
-// A record explains a signature only if it was requested with Signet's policies and in the way
-// that Signet requests it.
+// A record accounts for a signature only if the requester had Signet's policies and sent
+// the input in the same form that Signet does.
 func TestForgedRecord(t *testing.T) {
 	text := token("ES256", "jti-1", "sid-1")
 	digest := vaultlogtest.Item{Input: input(t, text, crypto.SHA256), Reference: "jti-1"}
@@ -727,7 +743,7 @@ func TestForgedRecord(t *testing.T) {
 	otherSession, withoutSession := genuine, genuine
 	otherSession.SID = "sid-2"
 	withoutSession.SID = ""
-	withClient := genuine // plus a client that the token does not name
+	withClient := genuine // this record names a client, but the token does not
 	withClient.ClientID = "shop"
 	withProfile := withClient
 	withProfile.Profile = "github"
@@ -740,18 +756,18 @@ func TestForgedRecord(t *testing.T) {
 		verdict    trace.Verdict
 		outside    string
 	}{
-		"by Signet":                      {"signet", digest, vaultlogtest.Identity{}, genuine, trace.Signed, ""},
-		"by a custom role":               {"signet", digest, vaultlogtest.Identity{Role: "ours", Policies: []string{"default", "signet-issuer"}}, genuine, trace.Signed, ""},
-		"by an unknown deployment":       {"", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Signed, ""},
-		"by another deployment":          {"signet", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Unrecorded, noPolicy},
-		"by root":                        {"signet", digest, root, genuine, trace.Unrecorded, noPolicy},
-		"by root, unknown deployment":    {"", digest, root, genuine, trace.Unrecorded, noPolicy},
-		"by root, raw input":             {"signet", rawInput, root, genuine, trace.Unrecorded, noPolicy},
-		"by an attacker, raw input":      {"signet", rawInput, vaultlogtest.Identity{}, genuine, trace.Unrecorded, "the raw signing input was signed"},
-		"the record has another session": {"signet", digest, vaultlogtest.Identity{}, otherSession, trace.ClaimsMismatch, ""},
-		"the record has no session":      {"signet", digest, vaultlogtest.Identity{}, withoutSession, trace.ClaimsMismatch, ""},
-		"the record has a client":        {"signet", digest, vaultlogtest.Identity{}, withClient, trace.ClaimsMismatch, ""},
-		"JWT for a third-party service":  {"signet", digest, vaultlogtest.Identity{}, withProfile, trace.Signed, ""},
+		"requested by Signet":                 {"signet", digest, vaultlogtest.Identity{}, genuine, trace.Signed, ""},
+		"custom role":                         {"signet", digest, vaultlogtest.Identity{Role: "ours", Policies: []string{"default", "signet-issuer"}}, genuine, trace.Signed, ""},
+		"deployment name unknown":             {"", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Signed, ""},
+		"different deployment":                {"signet", digest, vaultlogtest.Identity{Role: "shop-issuer", Policies: []string{"shop-issuer"}}, genuine, trace.Unrecorded, noPolicy},
+		"root token":                          {"signet", digest, root, genuine, trace.Unrecorded, noPolicy},
+		"root token, deployment name unknown": {"", digest, root, genuine, trace.Unrecorded, noPolicy},
+		"root token, raw input":               {"signet", rawInput, root, genuine, trace.Unrecorded, noPolicy},
+		"Signet's role, raw input":            {"signet", rawInput, vaultlogtest.Identity{}, genuine, trace.Unrecorded, "the raw signing input was signed"},
+		"record has a different session":      {"signet", digest, vaultlogtest.Identity{}, otherSession, trace.ClaimsMismatch, ""},
+		"record has no session":               {"signet", digest, vaultlogtest.Identity{}, withoutSession, trace.ClaimsMismatch, ""},
+		"record has an extra client":          {"signet", digest, vaultlogtest.Identity{}, withClient, trace.ClaimsMismatch, ""},
+		"JWT for a third-party service":       {"signet", digest, vaultlogtest.Identity{}, withProfile, trace.Signed, ""},
 	} {
 		for _, readable := range []bool{true, false} {
 			f := newFixture(t, readable)
@@ -764,13 +780,14 @@ func TestForgedRecord(t *testing.T) {
 				continue
 			}
 			if got := r.Signatures[0].Outside; !strings.HasPrefix(got, c.outside) || c.outside == "" && got != "" {
-				t.Errorf("%s, readable %v: Outside = %q, want %q", name, readable, got, c.outside)
+				t.Errorf("%s, readable %v: OutsideReason = %q, want %q", name, readable, got, c.outside)
 			}
 		}
 	}
 }
 
-// Traces a session's second token. The same replica requested the first from 127.0.0.1.
+// The test traces the second token of a session. The same replica requested the first token
+// from 127.0.0.1, so a request from any other address must produce a note.
 func TestOtherAddress(t *testing.T) {
 	for address, wantsNote := range map[string]bool{"127.0.0.1": false, "10.0.0.66": true} {
 		f := newFixture(t, true)
@@ -809,8 +826,8 @@ func TestCaveatListsCoveredReplicas(t *testing.T) {
 	}
 }
 
-// The token was signed an hour before the first record. A later, recorded token with the same
-// jti must not affect the verdict.
+// The token was signed an hour before the first record. A later token has the same jti and
+// does have a record, but it must not affect the verdict.
 func TestSignedBeforeFirstRecord(t *testing.T) {
 	f := newFixture(t, true)
 	traced, another := token("ES256", "jti-1", ""), token("ES256", "jti-1", "sid-1")
@@ -824,7 +841,8 @@ func TestSignedBeforeFirstRecord(t *testing.T) {
 	}
 }
 
-// A file that cannot be opened is an error; unreadable lines only produce a note.
+// A record file that cannot be opened causes an error, but unreadable lines only produce a
+// note.
 func TestBadRecordFiles(t *testing.T) {
 	f := newFixture(t, true)
 	f.sign(noon, batchWith("aW4=", "jti-1"))
@@ -853,7 +871,7 @@ func TestBadRecordFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantNote(t, r, "3 lines of the issuance records") // excluding other programs' lines
+	wantNote(t, r, "3 lines of the issuance records") // lines from other programs are not counted
 }
 
 // Errors must not include the input.
@@ -897,7 +915,8 @@ func TestParseSubject(t *testing.T) {
 	}
 }
 
-// Errors must not include the input.
+// Parse must not panic or return an empty subject, and its errors must not include the
+// input.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{token("ES256", "j", "s"), token("EdDSA", "", ""), "jti", "", "a.b.c", "eyJ"} {
 		f.Add(s)

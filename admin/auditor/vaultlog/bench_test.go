@@ -16,10 +16,12 @@ import (
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 )
 
-// unhashedKeys are the parameters left unhashed when Signet has a dedicated transit mount.
+// unhashedKeys lists the request parameters that Vault leaves unhashed when Signet has a
+// dedicated transit mount.
 var unhashedKeys = []string{"input", "reference", "key_version"}
 
-// fill writes a log of at least size bytes and returns the number of signatures in it.
+// writeLog writes a log of at least size bytes to w, and returns the number of signatures
+// in the log.
 func fill(tb testing.TB, w io.Writer, cfg vaultlogtest.Config, perBatch int, size int64) (signatures int) {
 	tb.Helper()
 	buf := bufio.NewWriterSize(w, 1<<20)
@@ -88,7 +90,7 @@ func BenchmarkScan(b *testing.B) {
 	}
 }
 
-// benchLog writes a 128 MiB log and reports its size to b.
+// createBenchLog writes a 128 MiB log to a temporary file and reports its size to b.
 func benchLog(b *testing.B, cfg vaultlogtest.Config, perBatch int) (path string, signatures int) {
 	b.Helper()
 	path = filepath.Join(b.TempDir(), "audit.log")

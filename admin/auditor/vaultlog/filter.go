@@ -11,31 +11,34 @@ import (
 // A Filter selects the requests that a scan returns. Requests made with Signet's issuer or
 // keeper policy always match.
 type Filter struct {
-	// Mount is Signet's transit mount, "transit" by default. Requests to it match if they
-	// name one of Keys or no key. Requests for other keys or transit mounts match only if
-	// they import, restore or sign, because the key may be a copy of one of Signet's.
+	// Mount is Signet's transit mount. The default is "transit". A request to this mount
+	// matches if it names one of the keys in Keys, or if it does not name a key at all. A
+	// request for another key or transit mount matches only if it imports a key, restores a
+	// key or signs, because that key could be a copy of a Signet key.
 	Mount string
 	Keys  []string // nil selects all keys
 	// Namespace is Signet's Vault Enterprise namespace, or empty for the root namespace.
 	Namespace string
-	// Name is the deployment name that prefixes policies and roles, "signet" by default.
+	// Name is the deployment name, which is the prefix of Signet's policy and role names.
+	// The default is "signet".
 	Name deployment.Name
-	// Prefilter, if not nil, reports whether a raw line needs parsing. It must be safe for
-	// concurrent use.
+	// Prefilter, if not nil, reports whether a raw line needs to be parsed. It must be safe
+	// for concurrent use.
 	Prefilter func(line []byte) bool
 }
 
-// keyPosition maps transit verbs to the number of path segments before the key name: 0 in
-// sign/KEY, 1 in export/signing-key/KEY. Requests with other verbs always match.
-// https://developer.hashicorp.com/vault/api-docs/secret/transit
+// keyPosition maps each transit verb to the number of path segments between the verb and
+// the key name. For example, the number is 0 for sign/KEY and 1 for export/signing-key/KEY.
+// Requests with any other verb always match the filter. See
+// https://developer.hashicorp.com/vault/api-docs/secret/transit.
 var keyPosition = map[string]int{
 	"keys": 0, "sign": 0, "verify": 0, "hmac": 0, "encrypt": 0, "decrypt": 0, "rewrap": 0, "backup": 0, "restore": 0,
 	"datakey": 1, "export": 1,
 }
 
-// systemPaths are the non-transit path prefixes that can affect keys, key permissions or
-// audit logging. sys/audit-hash is excluded because it changes nothing and auditors call it
-// for every hashed value.
+// systemPaths lists the path prefixes of the non-transit requests that can affect keys, key
+// permissions or audit logging. It omits sys/audit-hash, which is read-only and which
+// auditors call once for every hashed value.
 var systemPaths = []string{
 	"sys/audit/", "sys/mounts", "sys/auth/", "sys/remount", "sys/plugins/catalog/", "sys/storage/raft/snapshot",
 	"sys/storage/raft/bootstrap/answer", "sys/replication/", "sys/raw", "sys/config/auditing", "sys/generate-root/update",
@@ -46,11 +49,11 @@ const root = "root"
 
 // A matcher is a normalized Filter.
 type matcher struct {
-	Filter                           // Mount ends in a slash; Namespace has no outer slashes
-	systemPaths    []string          // including the deployment's policies
+	Filter                           // Mount ends in a slash; Namespace has its slashes trimmed
+	systemPaths    []string          // also includes the paths of the deployment's policies
 	rolePaths      []string          // substrings of the deployment's role paths
 	signetPolicies []string          // policies that grant use of Signet's keys
-	roleTitles     map[string]string // such as "the issuer", by role
+	roleTitles     map[string]string // maps a role to a title such as "the issuer"
 }
 
 func newMatcher(in Filter) *matcher {
@@ -67,7 +70,8 @@ func newMatcher(in Filter) *matcher {
 	}
 }
 
-// classify sets e's path parts and role title, and reports whether e matches.
+// classify reports whether e matches the filter. It also fills in the parts of e's path and
+// the title of its role.
 func (m *matcher) classify(e *Entry) bool {
 	hasSignetPolicy := func(policies []string) bool {
 		return slices.ContainsFunc(policies, func(policy string) bool { return slices.Contains(m.signetPolicies, policy) })
@@ -76,8 +80,9 @@ func (m *matcher) classify(e *Entry) bool {
 		e.title = m.roleTitles[strings.ToLower(e.Role)]
 	}
 	path, inNamespace, visible := m.relative(strings.Trim(e.Namespace, "/"), e.Path)
-	e.HasSignetPolicy = inNamespace && hasSignetPolicy(e.Policies) // policy names are per namespace
-	if inNamespace {                                               // so are mounts
+	e.HasSignetPolicy = inNamespace && hasSignetPolicy(e.Policies) // policy names are scoped to a namespace
+	// Mounts are also scoped to a namespace.
+	if inNamespace {
 		if subpath, ok := strings.CutPrefix(path, m.Mount); ok {
 			e.Verb, e.Key, e.Rest = splitPath(subpath)
 			concernsKeys := len(m.Keys) == 0 || e.Key == "" || slices.Contains(m.Keys, e.Key)
@@ -96,7 +101,8 @@ func (m *matcher) classify(e *Entry) bool {
 	return visible && (e.Granted != nil || e.HasSignetPolicy || m.matchSystemPath(path))
 }
 
-// mayUseCopy reports whether e imports, restores or signs with a possible copy of a Signet key.
+// mayUseCopiedKey reports whether e imports, restores or signs with a key. Any such key
+// could be a copy of a Signet key.
 func (e *Entry) mayUseCopy() bool {
 	switch e.Verb {
 	case "restore", "sign", "hmac":
@@ -107,25 +113,29 @@ func (e *Entry) mayUseCopy() bool {
 	return false
 }
 
-// relative returns a request path relative to Signet's namespace. A path may include part of
-// the namespace: in namespace "team", a/transit/sign/KEY addresses "team/a".
+// relativePath returns a request's path relative to Signet's namespace. The path may
+// include part of the namespace. For example, a request for a/transit/sign/KEY in the
+// namespace "team" addresses the namespace "team/a".
 //
-// inNamespace reports whether the path addresses Signet's namespace. visible reports whether the
-// request was sent to that namespace or to an ancestor, where audit devices are configured.
+// The inNamespace result reports whether the path addresses Signet's namespace. The visible
+// result reports whether the request was sent to Signet's namespace or to one of its
+// ancestors. Ancestors matter because audit devices are configured there.
 func (m *matcher) relative(namespace, path string) (rel string, inNamespace, visible bool) {
 	path = trimDir(path, namespace)
 	if namespace == m.Namespace {
 		return path, true, true
 	}
-	// down is the path from the request's namespace to Signet's. It equals m.Namespace if
-	// the request's namespace is the root or is not an ancestor.
+	// pathToSignet leads from the request's namespace down to Signet's namespace. It equals
+	// m.Namespace if the request's namespace is the root, or is not an ancestor of Signet's
+	// namespace.
 	down := trimDir(m.Namespace, namespace)
 	ancestor := down != "" && (namespace == "" || down != m.Namespace)
 	if !ancestor {
 		return "", false, false
 	}
 	rel = trimDir(path, down)
-	return rel, rel != path, true // in the namespace if path starts with down
+	// The request addresses Signet's namespace only if its path starts with pathToSignet.
+	return rel, rel != path, true
 }
 
 func trimDir(path, dir string) string {
@@ -148,8 +158,9 @@ func (m *matcher) matchSystemPath(path string) bool {
 	return path == "sys/audit" || slices.ContainsFunc(m.systemPaths, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 }
 
-// splitPath splits a path below a transit mount. A segment that precedes the key name is returned
-// as part of rest, so export/signing-key/KEY yields "export", "KEY" and "signing-key".
+// splitPath splits a path that is relative to a transit mount into the verb, the key name
+// and the remaining segments. A segment between the verb and the key name becomes part of
+// the remainder, so export/signing-key/KEY yields "export", "KEY" and "signing-key".
 func splitPath(subpath string) (verb, key, rest string) {
 	verb, rest, _ = strings.Cut(subpath, "/")
 	position, known := keyPosition[verb]

@@ -8,12 +8,13 @@ import (
 	"signet/admin/auditor/logscan"
 )
 
-// A parsedLine is the output of parse. It is reused for later lines.
+// A parsedLine is the result of [matcher.parse]. The same value is reused for later lines.
 type parsedLine struct {
 	kind  lineKind
-	entry Entry  // only the location is set if the line is unreadable
-	text  []byte // requests only
-	// problem is also set for a readable line that contains NUL bytes.
+	entry Entry  // if the line is unreadable, only the location is set
+	text  []byte // the raw line; set only for requests
+	// problem describes what is wrong with an unreadable line. It is also set for a
+	// readable line that contains NUL bytes.
 	problem Problem
 }
 
@@ -21,21 +22,21 @@ type lineKind int
 
 const (
 	unreadable lineKind = iota
-	unmatched           // kept only because it contains NUL bytes
+	unmatched           // does not match the filter; kept only if it contains NUL bytes
 	request
 	response
 )
 
-// isAuditLine reports whether object is an audit device line, even if a shipper has reordered
-// or added members.
+// isAuditLine reports whether object was written by an audit device. It recognizes such a
+// line even if a log shipper has reordered or added members.
 func isAuditLine(object []byte) bool {
-	if bytes.HasPrefix(object, []byte(`{"auth":{`)) { // how nearly all of Vault's lines start
+	if bytes.HasPrefix(object, []byte(`{"auth":{`)) { // nearly all of Vault's lines start this way
 		return true
 	}
-	hasPart, hasType := false, object[len(object)-1] != '}' // a truncated line may lack its type
+	hasPart, hasType := false, object[len(object)-1] != '}' // a truncated line may have lost its type
 	for name, value := range logscan.Members(object) {
 		switch name {
-		case "auth", "request": // either may be truncated
+		case "auth", "request": // the value may be truncated
 			hasPart = hasPart || value[0] == '{'
 		case "type":
 			hasType = bytes.HasPrefix(value, []byte(`"request"`)) || bytes.HasPrefix(value, []byte(`"response"`))
@@ -47,12 +48,13 @@ func isAuditLine(object []byte) bool {
 	return false
 }
 
-// deviceTest is the path of Vault's probe of a new audit device, which has no logged response.
+// deviceTestPath is the path of the request with which Vault tests a new audit device.
+// Vault does not log a response to it.
 const deviceTest = "sys/audit/test"
 
 // parse implements [logscan.Parser]. It is safe for concurrent use.
 func (m *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep bool) {
-	intact := line.Text != nil && line.Gap == logscan.NoGap // gaps must be reported
+	intact := line.Text != nil && line.Gap == logscan.NoGap // never skip a line with NUL bytes, which must be reported
 	skipped := intact && m.Prefilter != nil && !m.Prefilter(line.Text)
 	if skipped {
 		at = quickTime(line.Text)
@@ -87,15 +89,17 @@ func (m *matcher) parse(line *logscan.Line, to *parsedLine) (at time.Time, keep 
 	case e.HasResponse:
 		to.kind = response
 		e.readData()
-	default: // the response repeats the data, so leave parsing to nextPending
+	// This is a request line. Its response will repeat the data, so the data is not parsed
+	// here. If no response arrives, nextPending parses it.
+	default:
 		to.kind = request
 		to.text = line.Text
 	}
 	return e.Time, true
 }
 
-// quickTime extracts the timestamp from either end of a line without parsing it. It returns
-// the zero time if there is none.
+// peekTime looks for a timestamp near the start or end of a line, without parsing the line.
+// It returns the zero time if it does not find one.
 func quickTime(line []byte) time.Time {
 	const window = 128
 	if !bytes.Contains(line, []byte(`"type":"re`)) { // "request" or "response"
@@ -111,10 +115,11 @@ func quickTime(line []byte) time.Time {
 	return time.Time{}
 }
 
-const zerosProblem = "NUL bytes, typical of a power failure"
+const zerosProblem = "found NUL bytes, which are typically left by a power failure"
 
-// check parses the line into e and describes any problem. The second result reports whether a
-// line written by an audit device was lost.
+// decodeAndCheck parses the line into e. It returns a description of what is wrong with the
+// line, or "" if the line is readable. The damaged result reports whether data written by
+// an audit device was lost.
 func (e *Entry) check(line *logscan.Line) (problem string, damaged bool) {
 	switch {
 	case line.State == logscan.TooLong:
@@ -124,16 +129,16 @@ func (e *Entry) check(line *logscan.Line) (problem string, damaged bool) {
 	case line.Loss != "":
 		return line.Loss, true
 	case line.Text == nil:
-		return "not JSON", false
+		return "the line is not JSON", false
 	}
 	isJSON, fromDevice := e.read(line.Text)
 	switch {
 	case isJSON && fromDevice:
 		return "", false
 	case isJSON:
-		return "JSON, but not a Vault audit log entry", false
+		return "the line is valid JSON, but not a Vault audit log entry", false
 	case !bytes.HasPrefix(line.Text, []byte(`{"`)):
-		return "not JSON", false
+		return "the line is not JSON", false
 	}
-	return "torn line: incomplete JSON", line.State != logscan.Unterminated
+	return "the line is incomplete JSON, because of a torn write or later truncation", line.State != logscan.Unterminated
 }

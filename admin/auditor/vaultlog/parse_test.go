@@ -15,8 +15,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// realLines returns two logs from a real Vault 1.21.2: signing requests from [realLog], then
-// operator requests such as rotations and policy changes.
+// realLines returns the lines of two logs that were captured from a real Vault 1.21.2. The
+// signing requests in [realLog] come first, followed by operator requests such as key
+// rotations and policy changes.
 func realLines(tb testing.TB) [][]byte {
 	tb.Helper()
 	gzipped := filetest.Read(tb, "testdata/vault-1.21.2.log.gz")
@@ -46,7 +47,8 @@ type decodedLine struct {
 	}
 }
 
-// compareWithEncodingJSON checks each entry against encoding/json and returns their number.
+// compareWithEncodingJSON scans line and checks each resulting entry against the output of
+// encoding/json. It returns the number of entries that it compared.
 func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
 	tb.Helper()
 	all, _ := scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: bytes.NewReader(line)}, vaultlog.Filter{})
@@ -57,10 +59,10 @@ func compareWithEncodingJSON(tb testing.TB, line []byte) (compared int) {
 			continue // the fuzzer produced several lines, or JSON that Vault would not write
 		}
 		if e.ID != want.Request.ID || e.Path != want.Request.Path || e.Operation != want.Request.Operation {
-			tb.Errorf("%q:\n%+v, encoding/json: %+v", line, e.Entry, want.Request)
+			tb.Errorf("%q:\ngot %+v, but encoding/json decoded %+v", line, e.Entry, want.Request)
 		}
-		if want.Error != "" && e.Error != want.Error { // otherwise e.Error may come from the response data
-			tb.Errorf("%q: error %q, encoding/json: %q", line, e.Error, want.Error)
+		if want.Error != "" && e.Error != want.Error { // if the line has no error, e.Error may come from the response data
+			tb.Errorf("%q: got error %q, but encoding/json decoded %q", line, e.Error, want.Error)
 		}
 		check(tb, "has response", e.HasResponse, want.Type == "response")
 		batch, _ := want.Request.Data["batch_input"].([]any)
@@ -85,7 +87,7 @@ func TestParseMatchesEncodingJSON(t *testing.T) {
 	}
 }
 
-// Reversing the member order of every object must not change the result.
+// Reversing the order of the members in every JSON object must not change the result.
 func TestMembersInAnyOrder(t *testing.T) {
 	var log, reversed []byte
 	for _, line := range realLines(t) {
@@ -115,8 +117,9 @@ func scanLine(tb testing.TB, line string) ([]entry, vaultlog.Stats) {
 	return scan(tb, logscan.Source{Paths: []string{logscan.Stdin}, Stdin: strings.NewReader(line + "\n")}, vaultlog.Filter{})
 }
 
-// Values of unexpected types are treated as missing or kept as raw JSON, but every batch
-// element must yield an item. The responses look wrapped, so all items count as signed.
+// A value of an unexpected type is either treated as missing or kept as raw JSON, but every
+// element of a batch must still yield an item. The responses here are empty, so they look
+// like wrapped responses and all items are treated as signed.
 func TestUnexpectedValues(t *testing.T) {
 	for request, want := range map[string][]item{
 		`{"batch_input":[{"reference":"r","input":"i"},{},null,7,{"input":null,"x":{"input":"no"}}]}`: {
@@ -151,16 +154,17 @@ func TestInvalidLines(t *testing.T) {
 
 func FuzzLog(f *testing.F) {
 	for i, line := range realLines(f) {
-		if i%8 < 2 { // a quarter of the requests and their responses
+		if i%8 < 2 { // use one in four request/response pairs as a seed
 			f.Add(line)
 		}
 	}
-	// Container runtime framing: CRI in two fragments, and Docker.
+	// Add lines as container runtimes frame them: a CRI line that is split into two
+	// fragments, and a Docker line.
 	f.Add([]byte("2026-03-01T12:00:00.1Z stdout P {\"request\":{\"id\"\n2026-03-01T12:00:00.1Z stdout F :\"x\"}}\n"))
 	f.Add([]byte(`{"log":"{\"request\":{}}\n","stream":"stdout","time":"t"}`))
 	f.Fuzz(func(t *testing.T, log []byte) {
 		isGzip := bytes.HasPrefix(log, []byte{0x1f, 0x8b})
-		if !isGzip { // a corrupt gzip header is an expected error
+		if !isGzip { // Scan is expected to fail on a corrupt gzip header
 			compareWithEncodingJSON(t, log)
 		}
 	})

@@ -1,11 +1,12 @@
-// Package vaultlog reads the output of Vault's file audit device, which logs one JSON line
-// for each request and one for its response, linked by the request ID.
+// Package vaultlog reads the output of Vault's file audit device. The device logs one JSON
+// line for each request and another for its response, and both lines carry the request ID.
 //
-// [Scan] and [Reader] pair matching requests with their responses. They use bounded memory
-// and are several times faster than a JSON decoder.
+// [Scan] and [Reader] select the requests that match a [Filter] and pair them with their
+// responses. They use a bounded amount of memory and are several times faster than a JSON
+// decoder.
 //
-// The package neither evaluates requests nor calls Vault. Package audithash computes the
-// hashes of known values.
+// This package does not evaluate the requests, and it never calls Vault. To compute the
+// hashes of known values, use package audithash.
 package vaultlog
 
 import (
@@ -41,38 +42,40 @@ func Open(source logscan.Source, filter Filter) (*Log, error) {
 	return &Log{Files: files, filter: newMatcher(filter)}, nil
 }
 
-// A Reader returns requests in response order. Requests without a response come last.
+// A Reader returns requests in the order in which their responses were logged. Requests
+// that have no response come last.
 type Reader struct {
 	filter *matcher
 	in     *logscan.Reader[parsedLine]
 	stats  Stats
 
 	entry *Entry
-	at    time.Time // of the last response
-	ended bool      // all files were read
+	at    time.Time
+	ended bool // all files have been read
 	err   error
 
-	// Requests awaiting a response, by ID.
+	// pending holds the requests that are awaiting a response, keyed by request ID.
 	pending      logscan.Queue[string, pendingRequest]
-	pendingBytes int          // total size of pending
-	responded    logscan.Seen // keyed by hashOf(ID)
+	pendingBytes int          // total size of the pending requests
+	responded    logscan.Seen // requests whose response has been read, keyed by hashOf(ID)
 	seed         maphash.Seed
 	emptyHash    emptyHash
 
-	trailingZeros []Problem // at the ends of files
+	trailingZeros []Problem // NUL bytes found at the ends of files
 	gapOpen       bool      // the last gap extends to the next readable line
 	suspects      []suspectLine
-	closed        int // suspects already followed by a readable line
+	closed        int // number of suspects that are already followed by a readable line
 }
 
 type pendingRequest struct {
 	logscan.Location
 	requested time.Time
-	text      []byte // parsed again if there is no response
+	text      []byte // the request line, which is parsed again if no response is found
 }
 
-// maxPending bounds the total size of pending requests, in bytes. Vault's few hundred concurrent
-// requests need far less, so the limit is reached only if responses are missing.
+// maxPending limits the total size of the pending requests, in bytes. Vault handles a few
+// hundred requests concurrently, which take up far less space, so the limit is reached only
+// if responses are missing from the log.
 const maxPending = 32 << 20
 
 // Read returns a Reader positioned at the start of the log.
@@ -83,7 +86,8 @@ func (l *Log) Read(ctx context.Context) *Reader {
 // Close stops the Reader.
 func (r *Reader) Close() { r.in.Close() }
 
-// More advances to the next request. It returns false at the end or on error.
+// More advances to the next request. It returns false at the end of the log or if an error
+// occurs.
 func (r *Reader) More() bool {
 	for !r.ended && r.pendingBytes <= maxPending {
 		if r.in.More() {
@@ -100,7 +104,7 @@ func (r *Reader) More() bool {
 			r.stats.Silences = r.in.Silences()
 		case errors.As(err, &truncated): // continue with the other files
 			r.addProblem(Problem{
-				File: truncated.File, Line: truncated.Line + 1, What: fmt.Sprintf("gzip file is truncated or corrupt (%v); the rest was not read", truncated.Err),
+				File: truncated.File, Line: truncated.Line + 1, What: fmt.Sprintf("gzip file is truncated or corrupt (%v); the rest of the file was not read", truncated.Err),
 				damaged: true, toEnd: true,
 			})
 		default:
@@ -108,11 +112,12 @@ func (r *Reader) More() bool {
 			return false
 		}
 	}
-	// All files were read, or too many requests are pending.
+	// Either all files have been read, or too many requests are pending.
 	return r.nextPending()
 }
 
-// take processes a line. For a response, it sets the current entry and returns true.
+// processLine handles one parsed line. If the line is a response, processLine makes it the
+// current entry and returns true.
 func (r *Reader) take(line *parsedLine) (isResponse bool) {
 	e := &line.entry
 	if line.problem.What != "" {
@@ -136,8 +141,9 @@ func (r *Reader) take(line *parsedLine) (isResponse bool) {
 	return true
 }
 
-// addPending buffers a request until its response is read. A second audit device's copy
-// replaces a pending request, or is dropped if the response was already read.
+// addPending buffers a request until its response is read. A second audit device may log
+// the same request again. That copy replaces the pending request, or is dropped if the
+// response has already been read.
 func (r *Reader) addPending(e *Entry, text []byte) {
 	r.removePending(e.ID)
 	if r.hasResponse(e) {
@@ -149,7 +155,8 @@ func (r *Reader) addPending(e *Entry, text []byte) {
 	r.pendingBytes += len(p.text)
 }
 
-// removePending removes a request and returns its time, or the zero time if it is not pending.
+// removePending removes the request with the given ID from the pending queue and returns
+// its timestamp. It returns the zero time if the request is not pending.
 func (r *Reader) removePending(id string) (requested time.Time) {
 	p := r.pending.Get(id)
 	if p == nil {
@@ -165,7 +172,8 @@ func (r *Reader) hashOf(id string) uint64 { return maphash.String(r.seed, id) }
 
 func (r *Reader) hasResponse(e *Entry) bool { return r.responded.Has(r.hashOf(e.ID)) }
 
-// nextPending makes the oldest pending request current. It returns false if there is none.
+// nextPending makes the oldest pending request the current entry. It returns false if no
+// requests are pending.
 func (r *Reader) nextPending() bool {
 	id, p := r.pending.Oldest()
 	if p == nil {
@@ -186,13 +194,13 @@ func (r *Reader) nextPending() bool {
 // Entry returns the current request, which is valid until the next call to More.
 func (r *Reader) Entry() *Entry { return r.entry }
 
-// At returns the time of the last response read.
+// At returns the time of the last response that was read.
 func (r *Reader) At() time.Time { return r.at }
 
 // Err returns the error that stopped More, or nil at the end of the log.
 func (r *Reader) Err() error { return r.err }
 
-// Stats returns the statistics so far.
+// Stats returns the statistics collected so far.
 func (r *Reader) Stats() Stats {
 	r.stats.Span, r.stats.Lines = r.in.Span()
 	return r.stats

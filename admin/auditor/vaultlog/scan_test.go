@@ -27,7 +27,8 @@ type item struct {
 	signed           bool
 }
 
-// entry is a deep copy of a [vaultlog.Entry], which the scan reuses.
+// An entry is a deep copy of a [vaultlog.Entry]. The copy is needed because Scan reuses the
+// original.
 type entry struct {
 	vaultlog.Entry
 	items []item
@@ -70,9 +71,9 @@ func check[T comparable](tb testing.TB, what string, got, want T) {
 	}
 }
 
-// batches returns a log of n requests a second apart, numbered starting at from. Each has two
-// items, of which only the first is signed. The request's number appears in its ID and in that
-// item's input and reference.
+// batchLog returns a log of n signing requests, one second apart and numbered consecutively
+// from the given number. Each request has two items, and only the first item is signed. The
+// request's number appears in its ID and in the input and reference of the signed item.
 func batches(tb testing.TB, cfg vaultlogtest.Config, from, n int) []byte {
 	tb.Helper()
 	var b bytes.Buffer
@@ -102,7 +103,7 @@ func oneRequest(tb testing.TB, cfg vaultlogtest.Config, r vaultlogtest.Request) 
 	return b.Bytes()
 }
 
-// numbers returns the requests' numbers, in hexadecimal.
+// requestNumbers returns the number that [batchLog] gave each request, in hexadecimal.
 func numbers(all []entry) (out []string) {
 	for i := range all { // number 3c has ID 00000000-0000-0000-0000-00000000003c
 		out = append(out, strings.TrimLeft(all[i].ID, "0-"))
@@ -112,7 +113,7 @@ func numbers(all []entry) (out []string) {
 
 func lacksResponse(e entry) bool { return !e.HasResponse }
 
-// sameEntry compares entries, ignoring RequestData and ResponseData.
+// sameEntry reports whether a and b are equal, ignoring RequestData and ResponseData.
 func sameEntry(a, b entry) bool {
 	return a.ID == b.ID && a.Line == b.Line && a.Time.Equal(b.Time) && a.Path == b.Path && a.Error == b.Error &&
 		a.Accessor == b.Accessor && slices.Equal(a.items, b.items)
@@ -165,8 +166,9 @@ func TestEntry(t *testing.T) {
 
 const realLog = "vaultlogtest/testdata/vault-1.21.2.log"
 
-// The fixture is a real Vault's log of every request form, sent to two mounts: "clear" logs
-// inputs unhashed, and "transit" hashes them.
+// The fixture is a log from a real Vault. It contains every form of signing request, each
+// sent to two mounts. The "clear" mount logs inputs unhashed, and the "transit" mount
+// hashes them.
 func TestRealLog(t *testing.T) {
 	entriesFor := func(mount string) []entry {
 		all, stats := scan(t, logscan.Source{Paths: []string{realLog}}, vaultlog.Filter{Mount: mount})
@@ -225,13 +227,14 @@ func TestRealLog(t *testing.T) {
 	}
 }
 
-// The log is scanned with four filters. Each path lists the scans that must return it.
+// The log is scanned once with each of four filters. For each path, a bit mask lists the
+// scans that must return it.
 func TestFilter(t *testing.T) {
 	const (
-		allKeys    = 1 << iota // of the mount "transit"
-		oneKey                 // "signet-es256" of that mount
-		otherMount             // "transit2"
-		namespace              // "team", which has its own transit mounts
+		allKeys    = 1 << iota // all keys in the "transit" mount
+		oneKey                 // only the key "signet-es256" in that mount
+		otherMount             // the "transit2" mount
+		namespace              // the "team" namespace, which has its own transit mounts
 
 		none = 0
 		all  = allKeys | oneKey | otherMount | namespace
@@ -240,7 +243,8 @@ func TestFilter(t *testing.T) {
 		path  string
 		scans int
 	}{
-		// Signing, importing and restoring match for any key or mount, as the key may be a copy.
+		// Requests that sign, import or restore match for any key or mount, because the key
+		// could be a copy of a Signet key.
 		{"transit/sign/signet-es256", allKeys | oneKey | otherMount},
 		{"transit/sign/signet-es256/sha2-512", allKeys | oneKey | otherMount},
 		{"transit/sign/other", allKeys | oneKey | otherMount},
@@ -249,7 +253,7 @@ func TestFilter(t *testing.T) {
 		{"transit/restore/other", allKeys | oneKey | otherMount},
 		{"transit2/sign/signet-es256", allKeys | oneKey | otherMount},
 
-		// Other requests for Signet's key, or for no key.
+		// Other requests that name Signet's key, or that do not name a key.
 		{"transit/keys/signet-es256", allKeys | oneKey},
 		{"transit/keys/signet-es256/rotate", allKeys | oneKey},
 		{"transit/keys/signet-es256/config", allKeys | oneKey},
@@ -260,7 +264,7 @@ func TestFilter(t *testing.T) {
 		{"transit/random", allKeys | oneKey},
 		{"transit/cache-config", allKeys | oneKey},
 
-		// Other requests for another key.
+		// Other requests that name a different key.
 		{"transit/keys/other", allKeys},
 		{"transit/verify/other", allKeys},
 		{"transit/export/signing-key/other", allKeys},
@@ -352,8 +356,9 @@ func TestPathParts(t *testing.T) {
 	}
 }
 
-// Each namespace has its own transit mounts. A request to an ancestor namespace may still
-// address Signet's through its path, or configure audit devices in the root namespace.
+// Each namespace has its own transit mounts. A request to an ancestor namespace can still
+// matter, because its path may address Signet's namespace, or it may configure audit
+// devices in the root namespace.
 func TestNamespaces(t *testing.T) {
 	for _, c := range []struct {
 		requestNamespace, path, signetNamespace string
@@ -383,8 +388,8 @@ func TestNamespaces(t *testing.T) {
 	}
 }
 
-// Request 10 is moved to the start of the log, far from its response and possibly to another
-// file. Request 141 has no response and must come last.
+// Request 10 is moved to the start of the log, so it is far from its response and may even
+// be in a different file. Request 141 has no response and must be returned last.
 func TestMissingResponse(t *testing.T) {
 	const n, moved, noResponse = 400, 10, 141
 	rows := bytes.SplitAfter(batches(t, vaultlogtest.Config{Unhashed: unhashedKeys}, 1, n), []byte("\n"))
@@ -405,12 +410,12 @@ func TestMissingResponse(t *testing.T) {
 		t.Fatalf("the log has only %d bytes", len(full))
 	}
 
-	middle := bytes.IndexByte(full[len(full)/2:], '\n') + len(full)/2 + 1 // the second half
+	middle := bytes.IndexByte(full[len(full)/2:], '\n') + len(full)/2 + 1 // start of the first line in the second half
 	path, first, second := filetest.New(t, "all", full), filetest.New(t, "first", full[:middle]), filetest.New(t, "second", full[middle:])
 	for name, files := range map[string][]string{"one file": {path}, "two files": {first, second}, "two files, reversed": {second, first}} {
 		all, stats := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		if len(all) != n || slices.IndexFunc(all, lacksResponse) != n-1 || stats.Overflow != 0 {
-			t.Fatalf("%s: got %d entries and %+v, want all requests, with the one that lacks a response last", name, len(all), stats)
+			t.Fatalf("%s: got %d entries and %+v, want all requests, ending with the one that has no response", name, len(all), stats)
 		}
 		last := all[n-1]
 		check(t, name+": last ID", last.ID, vaultlogtest.ID(noResponse))
@@ -421,7 +426,7 @@ func TestMissingResponse(t *testing.T) {
 			t.Errorf("%s: incomplete location %s:%d", name, last.File, last.Line)
 		}
 		if !slices.IsSortedFunc(all[:n-1], func(a, b entry) int { return a.Time.Compare(b.Time) }) {
-			t.Errorf("%s: out of order", name)
+			t.Errorf("%s: entries are out of order", name)
 		}
 	}
 }
@@ -429,7 +434,7 @@ func TestMissingResponse(t *testing.T) {
 // When too many requests are pending, the oldest are returned early to bound memory.
 func TestPendingRequestsAreBounded(t *testing.T) {
 	const requestLen = 1 << 20
-	const tooMany = 8 // beyond the limit
+	const tooMany = 8 // number of requests beyond the limit
 	const n = vaultlog.MaxPending/requestLen + tooMany
 	var b bytes.Buffer
 	log := vaultlogtest.New(&b, vaultlogtest.Config{})
@@ -442,19 +447,20 @@ func TestPendingRequestsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	userAgent := []byte("Go-http-client/1.1") // in every line
+	userAgent := []byte("Go-http-client/1.1") // appears in every line
 	padded := bytes.ReplaceAll(b.Bytes(), userAgent, bytes.Repeat([]byte("a"), requestLen))
 	all, stats := scanText(t, padded, vaultlog.Filter{})
 	if len(all) != n || !lacksResponse(all[0]) || !lacksResponse(all[n-1]) {
 		t.Errorf("got %d entries, want %d without responses", len(all), n)
 	}
-	// Each line is a little longer than requestLen.
+	// Each line is a little longer than requestLen, so slightly more requests may overflow.
 	if stats.Overflow < tooMany || stats.Overflow > tooMany+2 {
 		t.Errorf("Overflow = %d, want %d or slightly more", stats.Overflow, tooMany)
 	}
 }
 
-// Most cases add a torn or foreign line to a log of three requests.
+// Most cases start with a log of three requests, and either truncate a line or add a line
+// from another program.
 func TestProblems(t *testing.T) {
 	good := batches(t, vaultlogtest.Config{}, 1, 3)
 	rows := bytes.SplitAfter(good, []byte("\n"))
@@ -462,8 +468,8 @@ func TestProblems(t *testing.T) {
 	for name, c := range map[string]struct {
 		log     []byte
 		entries int
-		line    int    // of the problem
-		problem string // empty if none
+		line    int    // line number of the problem
+		problem string // empty if no problem is expected
 		damaged bool   // see [vaultlog.Stats]
 	}{
 		"no newline at the end": {log: bytes.TrimSuffix(good, []byte("\n")), entries: 3},
@@ -473,18 +479,19 @@ func TestProblems(t *testing.T) {
 			log: slices.Concat(rows[0], rows[1][:500], []byte("\n"), rows[2], rows[3]), entries: 2,
 			line: 2, problem: "torn", damaged: true,
 		},
-		"text":            {log: slices.Concat([]byte("hello\n\n"), good), entries: 3, line: 1, problem: "not JSON"},
-		"prefix":          {log: slices.Concat([]byte("vault: "), good), entries: 3},
-		"another program": {log: slices.Concat([]byte("{\"level\":\"info\"}\n"), good), entries: 3, line: 1, problem: "not a Vault audit log entry"},
-		"NULs":            {log: slices.Concat(make([]byte, 600<<10), []byte("\n"), good), entries: 3, line: 1, problem: "NUL bytes"},
-		"empty lines":     {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\n\n")), entries: 3},
-		"CRLF":            {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), entries: 3},
-		"empty":           {},
+		"plain text":                {log: slices.Concat([]byte("hello\n\n"), good), entries: 3, line: 1, problem: "not JSON"},
+		"line with a prefix":        {log: slices.Concat([]byte("vault: "), good), entries: 3},
+		"line from another program": {log: slices.Concat([]byte("{\"level\":\"info\"}\n"), good), entries: 3, line: 1, problem: "not a Vault audit log entry"},
+		"NULs":                      {log: slices.Concat(make([]byte, 600<<10), []byte("\n"), good), entries: 3, line: 1, problem: "NUL bytes"},
+		"empty lines":               {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\n\n")), entries: 3},
+		"CRLF":                      {log: bytes.ReplaceAll(good, []byte("\n"), []byte("\r\n")), entries: 3},
+		"empty":                     {},
 		"too long": {
 			log: slices.Concat(rows[0], rows[1], []byte(`{"a":"`), tooLong, []byte("\"}\n"), rows[2], rows[3]), entries: 2,
 			line: 3, problem: "32 MiB", damaged: true,
 		},
-		// Unlike a torn last line, an oversized one cannot become valid.
+		// Unlike a torn last line, an oversized last line cannot become valid when Vault
+		// writes more.
 		"too long, at the end": {log: slices.Concat(rows[0], rows[1], tooLong), entries: 1, line: 3, problem: "32 MiB", damaged: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -506,7 +513,7 @@ func TestProblems(t *testing.T) {
 			check(t, "len(FirstDamaged)", len(stats.FirstDamaged), stats.Damaged)
 		})
 	}
-	t.Run("many", func(t *testing.T) { // only the first 20 are listed
+	t.Run("many problems", func(t *testing.T) { // only the first 20 are listed
 		_, stats := scanText(t, bytes.Repeat([]byte("x\n"), 5_000), vaultlog.Filter{})
 		if stats.Problems != 5_000 || len(stats.FirstProblems) != 20 || stats.FirstProblems[19].Line != 20 {
 			t.Errorf("got %d problems, listing %v; want 5000, listing the first 20", stats.Problems, stats.FirstProblems)
@@ -514,7 +521,8 @@ func TestProblems(t *testing.T) {
 	})
 }
 
-// An omitted message counts as damage if it comes from Vault's unit or an unknown one.
+// A log shipper may deliver an entry without its message. This is treated as damage if the
+// entry comes from Vault's systemd unit, or if the unit is unknown.
 func TestOmittedMessage(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	for name, c := range map[string]struct {
@@ -547,13 +555,14 @@ func TestOmittedMessage(t *testing.T) {
 				t.Errorf("%s, %s: got %d requests and %d damaged lines, want 3 and %d: %v", name, unit, len(all), stats.Damaged, want, stats.FirstProblems)
 			}
 			if want == 1 && !strings.Contains(fmt.Sprint(stats.FirstDamaged), "journalctl --all") {
-				t.Errorf("%s: problem lacks a remedy: %v", name, stats.FirstDamaged)
+				t.Errorf("%s: the problem description does not suggest a fix: %v", name, stats.FirstDamaged)
 			}
 		}
 	}
 }
 
-// A journald notice counts as damage only if it replaces one of Vault's lines.
+// journald writes a notice in place of messages that it drops or cannot print. The notice
+// is treated as damage only if it replaces one of Vault's lines.
 func TestNotices(t *testing.T) {
 	const (
 		short   = "Dec 18 15:21:04 host %s[12]: %s"
@@ -563,10 +572,10 @@ func TestNotices(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	for name, c := range map[string]struct {
 		format         string
-		program, other string // authors of the notices
+		program, other string // the programs that write notice and otherNotice
 		notice         string
 		otherNotice    string
-		want           string // expected remedy
+		want           string // the fix that the problem should suggest
 	}{
 		"not printable": {short, "vault", "backup", "[4.2K blob data]", "[4.2K blob data]", "journalctl --all"},
 		"dropped": {
@@ -598,7 +607,8 @@ func TestNotices(t *testing.T) {
 	}
 }
 
-// A truncated line is damage even if the prefilter rejects it, because the lost part may match.
+// A truncated line is treated as damage even if the prefilter rejects it, because the lost
+// part might have matched.
 func TestTruncatedLineBypassesPrefilter(t *testing.T) {
 	rows := strings.SplitAfter(string(batches(t, vaultlogtest.Config{}, 1, 3)), "\n")
 	rows[2] = rows[2][:len(rows[2])/2] + "\n"
@@ -608,7 +618,7 @@ func TestTruncatedLineBypassesPrefilter(t *testing.T) {
 	}
 }
 
-// A line truncated by a shipper must be detected at any offset.
+// A line that a log shipper has truncated must be detected, wherever it was cut.
 func TestTruncatedLines(t *testing.T) {
 	rows := strings.Split(strings.TrimSpace(string(batches(t, vaultlogtest.Config{}, 1, 3))), "\n")
 	timeFirst := func(row string) string { // OpenBao's member order
@@ -617,7 +627,7 @@ func TestTruncatedLines(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		wrap func(text string) string
-		mark string // replaces the truncated part
+		mark string // text that the shipper puts in place of the truncated part
 	}{
 		"plain":   {wrap: func(text string) string { return text }},
 		"rsyslog": {wrap: func(text string) string { return "<134>Dec 18 15:21:04 host vault[12]: " + text }},
@@ -657,7 +667,7 @@ func TestTruncatedLines(t *testing.T) {
 	}
 }
 
-// The line is just under the 32 MiB limit.
+// A line that is just under the 32 MiB limit must still be read.
 func TestLongLine(t *testing.T) {
 	good := batches(t, vaultlogtest.Config{}, 1, 2)
 	long := bytes.Replace(good, []byte("Go-http-client/1.1"), bytes.Repeat([]byte("a"), logscan.MaxLine-10_000), 1)
@@ -675,10 +685,10 @@ func TestCorruptGzip(t *testing.T) {
 	const goodNumber = 60
 	good := filetest.New(t, "good", batches(t, vaultlogtest.Config{}, goodNumber, 1))
 	for name, content := range map[string][]byte{
-		"truncated": gzipped[:len(gzipped)-20],
-		"corrupt":   corrupt,
-		"checksum":  slices.Concat(gzipped[:len(gzipped)-8], make([]byte, 8)),
-		"trailing":  slices.Concat(gzipped, []byte("not gzip")),
+		"truncated":     gzipped[:len(gzipped)-20],
+		"corrupt":       corrupt,
+		"bad checksum":  slices.Concat(gzipped[:len(gzipped)-8], make([]byte, 8)),
+		"trailing data": slices.Concat(gzipped, []byte("not gzip")),
 	} {
 		all, stats := scan(t, logscan.Source{Paths: []string{filetest.New(t, "damaged", content), good}}, vaultlog.Filter{})
 		if problems := fmt.Sprint(stats.FirstProblems); !strings.Contains(problems, "truncated or corrupt") {
@@ -690,7 +700,8 @@ func TestCorruptGzip(t *testing.T) {
 	}
 }
 
-// In a hashed log, every HMAC counts as signed until the empty string's hash is known.
+// In a hashed log, a failed HMAC can be recognized only by the hash of the empty string.
+// Until that hash has been learned from the log, every HMAC is treated as signed.
 func TestHashedHMACs(t *testing.T) {
 	good, failed := vaultlogtest.Item{Input: "i"}, vaultlogtest.Item{Input: "j", Error: "no"}
 	signature := vaultlogtest.Batch{Key: "k", Version: 1, Items: []vaultlogtest.Item{good}}
@@ -701,10 +712,10 @@ func TestHashedHMACs(t *testing.T) {
 		batches []vaultlogtest.Batch
 		signed  []bool
 	}{
-		"hash not known":          {batches: []vaultlogtest.Batch{hmacs(failed)}, signed: []bool{true}},
-		"from a signature":        {batches: []vaultlogtest.Batch{signature, hmacs(failed), hmacs(good)}, signed: []bool{true, false, true}},
-		"from the same request":   {batches: []vaultlogtest.Batch{hmacs(good, failed)}, signed: []bool{true, false}},
-		"from an earlier request": {batches: []vaultlogtest.Batch{hmacs(failed, failed, good), hmacs(failed)}, signed: []bool{false, false, true, false}},
+		"hash not known":                       {batches: []vaultlogtest.Batch{hmacs(failed)}, signed: []bool{true}},
+		"hash learned from a signature":        {batches: []vaultlogtest.Batch{signature, hmacs(failed), hmacs(good)}, signed: []bool{true, false, true}},
+		"hash learned from the same request":   {batches: []vaultlogtest.Batch{hmacs(good, failed)}, signed: []bool{true, false}},
+		"hash learned from an earlier request": {batches: []vaultlogtest.Batch{hmacs(failed, failed, good), hmacs(failed)}, signed: []bool{false, false, true, false}},
 	} {
 		var b bytes.Buffer
 		log := vaultlogtest.New(&b, vaultlogtest.Config{})
@@ -736,8 +747,9 @@ func onlyEntry(t *testing.T, line string) entry {
 	return all[0]
 }
 
-// Unpaired inputs and results each yield an item, so that no signature is missed. An input
-// without a result counts as signed unless there is an error.
+// An input without a result yields an item, and so does a result without an input, so that
+// no signature is missed. An input without a result is treated as signed unless there is an
+// error.
 func TestUnevenResults(t *testing.T) {
 	for name, c := range map[string]struct {
 		request, response string // the "data" members
@@ -754,12 +766,12 @@ func TestUnevenResults(t *testing.T) {
 			response: `{"batch_results":[{"key_version":1}]}`,
 			items:    []item{{input: "a", version: 1, signed: true}, {input: "b", signed: true}},
 		},
-		"input in another case": { // names are case-sensitive
+		"capitalized input member": { // names are case-sensitive
 			request:  `{"batch_input":[{"input":"a"},{"Input":"b"}]}`,
 			response: `{"batch_results":[{"key_version":1}]}`,
 			items:    []item{{input: "a", version: 1, signed: true}, {signed: true}},
 		},
-		"batch_input in another case": { // a single request without an input
+		"capitalized batch_input member": { // treated as a non-batch request without an input
 			request:  `{"Batch_Input":[{"input":"a"}]}`,
 			response: `{"key_version":1,"signature":"s"}`,
 			items:    []item{{version: 1, signed: true}},
@@ -780,8 +792,9 @@ func TestUnevenResults(t *testing.T) {
 	}
 }
 
-// A wrapped response (X-Vault-Wrap-TTL) has no logged result but counts as signed unless it
-// has an error. The lines follow Vault 1.21.2.
+// Vault does not log the result of a wrapped response (X-Vault-Wrap-TTL), so the request is
+// treated as signed unless it has an error. The test's lines are modeled on the output of
+// Vault 1.21.2.
 func TestWrapped(t *testing.T) {
 	const (
 		wrapped  = `"response":{"mount_point":"transit/","mount_type":"transit","wrap_info":{"creation_path":"transit/sign/k","ttl":60}}`
@@ -842,13 +855,13 @@ func TestDuplicate(t *testing.T) {
 	path := filetest.New(t, "a", log)
 	pathAnd := func(content []byte) []string { return []string{path, filetest.New(t, "b", content)} }
 	for name, files := range map[string][]string{
-		"the file twice": {path, path},
-		"a copy":         pathAnd(log),
-		"gzipped copy":   pathAnd(logscantest.Gzip(log)),
-		"the beginning":  pathAnd(log[:len(log)/2]),
-		"the end":        pathAnd(log[bytes.IndexByte(log, '\n')+1:]),
-		"another device": pathAnd(otherDevice),
-		"concatenated":   {filetest.New(t, "b", slices.Concat(log, log))},
+		"same file twice":             {path, path},
+		"full copy":                   pathAnd(log),
+		"gzipped copy":                pathAnd(logscantest.Gzip(log)),
+		"copy of the first half":      pathAnd(log[:len(log)/2]),
+		"copy without the first line": pathAnd(log[bytes.IndexByte(log, '\n')+1:]),
+		"second audit device":         pathAnd(otherDevice),
+		"concatenated":                {filetest.New(t, "b", slices.Concat(log, log))},
 	} {
 		all, _ := scan(t, logscan.Source{Paths: files}, vaultlog.Filter{})
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Duplicate })
@@ -863,7 +876,7 @@ func TestScanStopsOnError(t *testing.T) {
 	const n = 400
 	source := logscan.Source{Paths: []string{filetest.New(t, "audit.log", batches(t, vaultlogtest.Config{}, 1, n))}}
 	t.Run("callback error", func(t *testing.T) {
-		errStop := errors.New("enough")
+		errStop := errors.New("stop")
 		calls := 0
 		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Filter{}, func(*vaultlog.Entry) error {
 			calls++
@@ -889,7 +902,7 @@ func TestScanStopsOnError(t *testing.T) {
 		}
 	})
 	t.Run("read error", func(t *testing.T) {
-		broken := errors.New("broken")
+		broken := errors.New("read failed")
 		source := logscan.Source{Paths: []string{logscan.Stdin}, Stdin: &failingReader{content: []byte("{}\n"), err: broken}}
 		_, err := vaultlog.Scan(t.Context(), source, vaultlog.Filter{}, nil)
 		if !errors.Is(err, broken) {
@@ -930,12 +943,12 @@ func TestHashed(t *testing.T) {
 	}
 }
 
-// Only the roles of this deployment, "shop", get a title.
+// The deployment is named "shop", so only its roles are given a title such as "the issuer".
 func TestNames(t *testing.T) {
 	for role, want := range map[string]string{
 		"shop-issuer": "the issuer (shop-issuer)", "shop-keeper": "the keeper (shop-keeper)", "Shop-Issuer": "the issuer (Shop-Issuer)",
 		"nightly-issuer": "nightly-issuer", "signet-issuer": "signet-issuer",
-		vaultlogtest.NoRole: "approle", // the display name
+		vaultlogtest.NoRole: "approle", // falls back to the display name
 	} {
 		request := vaultlogtest.Request{Path: "transit/sign/k", By: vaultlogtest.Identity{Role: role}}
 		all, _ := scanText(t, oneRequest(t, vaultlogtest.Config{}, request), vaultlog.Filter{Name: "shop"})
@@ -946,7 +959,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// The creator of a manual token controls its metadata, so the metadata must be ignored.
+// Anyone who creates a token manually controls its metadata, so the metadata must be
+// ignored.
 func TestManualToken(t *testing.T) {
 	for want, by := range map[string]vaultlogtest.Identity{
 		"the issuer (signet-issuer) of app1": {Host: "app1"},

@@ -31,7 +31,8 @@ func TestPageInBrowser(t *testing.T) {
 	)
 }
 
-// withFindings returns a report with a key backup and two of its ten findings listed.
+// reportWithFindings returns a report in which a key was backed up. The report counts ten
+// findings and lists two of them.
 func withFindings(t *testing.T) *report.Report {
 	t.Helper()
 	const key, requestID = "signet-es256", "8d5b3a52-2f7e-4a35-9d51-d8ab3c1f5a11"
@@ -52,13 +53,13 @@ func withFindings(t *testing.T) *report.Report {
 func TestRules(t *testing.T) {
 	r := withFindings(t)
 	r.Rules = logmerge.Rules{Signet: "0.6.0", Config: &logmerge.File{File: "signet.yaml", SHA256: "00fe"}, Accepted: &logmerge.File{File: "accepted.txt", SHA256: "00fd"}}
-	r.Comparison.Accepted = []reconcile.Row{{Kind: reconcile.Restore, First: begin, Last: begin, Count: 1, Identity: "root", Description: "a key was restored", Reason: "<the move>", AcceptedBy: "Ada"}}
+	r.Comparison.Accepted = []reconcile.Row{{Kind: reconcile.Restore, First: begin, Last: begin, Count: 1, Identity: "root", Description: "a key was restored", Reason: "<planned migration>", AcceptedBy: "Ada"}}
 	r.Sources.Command = "signet audit report --since=yesterday"
-	r.Comparison.Notes = []string{"the records are those of app1"}
+	r.Comparison.Notes = []string{"only records from app1 were read"}
 	page := string(render(t, r))
-	for _, want := range []string{"0.6.0", "signet.yaml", "00fe", "accepted.txt", "00fd", "a key was restored", "&lt;the move&gt;", ">Ada<", "--since=yesterday", "the records are those of app1"} {
+	for _, want := range []string{"0.6.0", "signet.yaml", "00fe", "accepted.txt", "00fd", "a key was restored", "&lt;planned migration&gt;", ">Ada<", "--since=yesterday", "only records from app1 were read"} {
 		if !strings.Contains(page, want) {
-			t.Errorf("page lacks %q", want)
+			t.Errorf("page does not contain %q", want)
 		}
 	}
 }

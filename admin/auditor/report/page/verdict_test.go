@@ -20,13 +20,15 @@ import (
 
 const revokedKID = "PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE"
 
-// oneToken returns a history in which version 1 of the first ring signed a token.
+// oneTokenHistory returns a history in which version 1 of the first ring signed one token.
 func oneToken() *history {
 	h := newHistory(begin.Add(hour), lifecycle.RingConfig{Name: rings[0], Policy: policy})
 	h.sign(begin, "signet-0", audit.Record{Event: audit.EventToken, ClientID: "orders", Ring: rings[0], KeyVersion: 1, KID: revokedKID}, audit.OutcomeIssued)
 	return h
 }
 
+// reportWithVerdict finishes h and returns its report, with the given reconciliation
+// verdict.
 func compared(h *history, verdict reconcile.Verdict) *report.Report {
 	h.Finish(&vaultlog.Stats{Span: logscan.Span{From: begin, To: begin.Add(hour)}}, &records.Summary{})
 	r := h.Report()
@@ -34,7 +36,8 @@ func compared(h *history, verdict reconcile.Verdict) *report.Report {
 	return r
 }
 
-// afterRevocation returns the report of an emergency revocation in which the logs agree.
+// revocationReport returns a report that covers an emergency key revocation. The issuance
+// records agree with Vault's audit log.
 func afterRevocation() *report.Report {
 	h, at := oneToken(), begin.Add(time.Minute)
 	state := transit.KeyData{Ring: lifecycle.Ring{Latest: 2, MinDecryption: 1}, Keys: versions{"1": {CreationTime: begin}, "2": {CreationTime: at}}}
@@ -91,7 +94,7 @@ func TestRevocationComesFirst(t *testing.T) {
 	first, _, _ = strings.Cut(first, "</section>")
 	for _, want := range []string{"signet-es256 v1", revokedKID, "signet keys revoke", "&lt;script&gt;"} {
 		if !strings.Contains(first, want) {
-			t.Errorf("first section lacks %q", want)
+			t.Errorf("first section does not contain %q", want)
 		}
 	}
 	_, ages, _ := strings.Cut(page, "<caption>Key versions")

@@ -11,13 +11,15 @@ import (
 	"signet/testutil/filetest"
 )
 
-// recording is testdata/vault-1.21.2.json, which holds requests to a real Vault 1.21.2 and
-// its responses. testdata/vault-1.21.2.log is the corresponding audit log.
+// A recording is the contents of testdata/vault-1.21.2.json. That file holds requests that
+// were sent to a real Vault 1.21.2, along with Vault's responses. The corresponding audit
+// log is testdata/vault-1.21.2.log.
 type recording struct {
 	EntityID string    `json:"entity_id"`
 	Issued   time.Time `json:"issued"`
-	// Hashes come from sys/audit-hash, except that of the empty string, which Vault rejects.
-	// It was taken from the error of a signed item in the log.
+	// Hashes maps each value to its hash, as returned by sys/audit-hash. That endpoint
+	// rejects the empty string, so its hash was copied from the error field of a signed
+	// item in the log.
 	Hashes map[string]string `json:"hashes"`
 	Cases  []recordedCase    `json:"cases"`
 }
@@ -40,7 +42,7 @@ type recordedCase struct {
 		HMAC      string `json:"hmac"`
 		Error     string `json:"error"`
 	} `json:"results"`
-	Errors []string `json:"errors"` // of the whole request
+	Errors []string `json:"errors"` // errors for the request as a whole
 }
 
 type loggedLine struct {
@@ -92,7 +94,7 @@ func configOf(t *testing.T, rec *recording, c *recordedCase, request *loggedLine
 			return h
 		},
 	}
-	if c.Mount == "clear" { // the mount's audit_non_hmac_request_keys
+	if c.Mount == "clear" { // this mount has audit_non_hmac_request_keys set
 		cfg.Unhashed = []string{"input", "reference", "key_version"}
 	}
 	return cfg
@@ -104,7 +106,8 @@ func batchOf(c *recordedCase, request, response *loggedLine) vaultlogtest.Batch 
 		Verb: c.Verb, Key: c.Key, Hash: strings.TrimPrefix(c.Rest, "/"), Version: c.Version, Params: c.Params,
 		Single: c.Single,
 		// For a rejected request, Vault logs a generic error such as "invalid request" in
-		// plaintext, and the hash of the reason that it returned to the caller.
+		// plaintext. The specific reason that it returned to the caller is logged only as a
+		// hash.
 		Error:    response.Error,
 		Rejected: strings.Join(c.Errors, ""),
 	}
@@ -120,7 +123,7 @@ func batchOf(c *recordedCase, request, response *loggedLine) vaultlogtest.Batch 
 	return b
 }
 
-// Checks the documented defaults of Config, Batch and Request.
+// Config, Batch and Request must apply their documented defaults.
 func TestDefaults(t *testing.T) {
 	var got bytes.Buffer
 	log := vaultlogtest.New(&got, vaultlogtest.Config{})
@@ -141,7 +144,7 @@ func TestDefaults(t *testing.T) {
 		`"mount_type":"system"`,
 	} {
 		if !json.Valid([]byte(lines[i])) || !strings.Contains(lines[i], want) {
-			t.Errorf("line %d lacks %s: %s", i, want, lines[i])
+			t.Errorf("line %d is not valid JSON or does not contain %s: %s", i, want, lines[i])
 		}
 	}
 	const hashLen = len("hmac-sha256:") + 64
