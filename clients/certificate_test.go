@@ -20,8 +20,9 @@ const (
 	ordersRule = `{ca_cert: ca.pem, uri: "` + ordersURI + `"}`
 )
 
-// certificateResult returns the ID of the client that c authenticates, or else the HTTP
-// status that the caller would receive.
+// certificateResult returns the ID of the client that certificate c authenticates. If
+// authentication fails, it returns "ambiguous" or the HTTP status that the caller would
+// receive.
 func certificateResult(r *clients.Registry, id string, c *clients.Certificate, now time.Time) string {
 	match, err := r.AuthenticateCertificate(id, c, now)
 	switch {
@@ -38,7 +39,7 @@ func certificateResult(r *clients.Registry, id string, c *clients.Certificate, n
 func TestAuthenticateCertificate(t *testing.T) {
 	t.Parallel()
 	ca, other := pemtest.NewCA(t), pemtest.NewCA(t)
-	selfSigned := pemtest.NewCA(t).Issue(t, ordersURI) // trusted below by listing the leaf itself
+	selfSigned := pemtest.NewCA(t).Issue(t, ordersURI) // the leaf itself is listed in ca.pem below
 	r := prepare(t, newDir(t, files{"ca.pem": "\ufeff" + ca.PEM() + selfSigned.PEM(), "other.pem": other.PEM(), "a.yaml": `clients:
   - {id: orders, certificates: [` + ordersRule + `, {ca_cert: ca.pem, dns: orders.example.com}]}
   - {id: partner, certificates: [{ca_cert: other.pem, uri: "spiffe://partner.example/x"}]}
@@ -58,30 +59,30 @@ func TestAuthenticateCertificate(t *testing.T) {
 		certificate *pemtest.Certificate
 		want        string
 	}{
-		"URI":                       {"orders", ca.Issue(t, ordersURI), "orders"},
-		"DNS name":                  {"orders", ca.Issue(t, "orders.example.com"), "orders"},
-		"intermediate":              {"orders", ca.Intermediate(t).Issue(t, ordersURI), "orders"},
-		"no extended key usage":     {"orders", ca.Issue(t, ordersURI, usage()), "orders"},
-		"no ID":                     {"", ca.Issue(t, ordersURI), "orders"},
-		"no ID, two rules":          {"", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.DNSNames = []string{"orders.example.com"} }), "orders"},
-		"no ID, two clients":        {"", ca.Issue(t, "twin"), "ambiguous"},
-		"ID selects one of two":     {"twin2", ca.Issue(t, "twin"), "twin2"},
-		"another client's ID":       {"partner", ca.Issue(t, ordersURI), "401"},
-		"unknown ID":                {"nobody", ca.Issue(t, ordersURI), "401"},
-		"another client's CA":       {"orders", other.Issue(t, ordersURI), "401"},
-		"root sent in the chain":    {"orders", withOwnRoot, "401"},
-		"leaf in the CA file":       {"orders", selfSigned, "401"},
-		"signed by a leaf":          {"orders", ca.Issue(t, "twin").Issue(t, ordersURI), "401"},
-		"missing intermediate":      {"orders", withoutIntermediate, "401"},
-		"expired":                   {"orders", ca.Issue(t, ordersURI, pemtest.ExpiresIn(-time.Minute)), "401"},
-		"server certificate":        {"orders", ca.Issue(t, ordersURI, usage(x509.ExtKeyUsageServerAuth)), "401"},
-		"server-only intermediate":  {"orders", ca.Intermediate(t, usage(x509.ExtKeyUsageServerAuth)).Issue(t, ordersURI), "401"},
-		"key not for signatures":    {"orders", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageKeyAgreement }), "401"},
-		"longer URI":                {"orders", ca.Issue(t, ordersURI+"/v2"), "401"},
-		"URI equal once normalized": {"orders", ca.Issue(t, ordersURI+"#"), "401"},
-		"wildcard":                  {"orders", ca.Issue(t, "*.example.com"), "401"},
-		"name only in the subject":  {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.Subject.CommonName = "orders.example.com" }), "401"},
-		"URI in a DNS SAN":          {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.DNSNames = []string{ordersURI} }), "401"},
+		"URI":                        {"orders", ca.Issue(t, ordersURI), "orders"},
+		"DNS name":                   {"orders", ca.Issue(t, "orders.example.com"), "orders"},
+		"intermediate":               {"orders", ca.Intermediate(t).Issue(t, ordersURI), "orders"},
+		"no extended key usage":      {"orders", ca.Issue(t, ordersURI, usage()), "orders"},
+		"no ID":                      {"", ca.Issue(t, ordersURI), "orders"},
+		"no ID, two rules match":     {"", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.DNSNames = []string{"orders.example.com"} }), "orders"},
+		"no ID, two clients match":   {"", ca.Issue(t, "twin"), "ambiguous"},
+		"ID selects between clients": {"twin2", ca.Issue(t, "twin"), "twin2"},
+		"another client's ID":        {"partner", ca.Issue(t, ordersURI), "401"},
+		"unknown ID":                 {"unknown", ca.Issue(t, ordersURI), "401"},
+		"another client's CA":        {"orders", other.Issue(t, ordersURI), "401"},
+		"root sent in the chain":     {"orders", withOwnRoot, "401"},
+		"leaf in the CA file":        {"orders", selfSigned, "401"},
+		"signed by a leaf":           {"orders", ca.Issue(t, "twin").Issue(t, ordersURI), "401"},
+		"missing intermediate":       {"orders", withoutIntermediate, "401"},
+		"expired":                    {"orders", ca.Issue(t, ordersURI, pemtest.ExpiresIn(-time.Minute)), "401"},
+		"server certificate":         {"orders", ca.Issue(t, ordersURI, usage(x509.ExtKeyUsageServerAuth)), "401"},
+		"server-only intermediate":   {"orders", ca.Intermediate(t, usage(x509.ExtKeyUsageServerAuth)).Issue(t, ordersURI), "401"},
+		"key usage forbids signing":  {"orders", ca.Issue(t, ordersURI, func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageKeyAgreement }), "401"},
+		"longer URI":                 {"orders", ca.Issue(t, ordersURI+"/v2"), "401"},
+		"URI equal once normalized":  {"orders", ca.Issue(t, ordersURI+"#"), "401"},
+		"wildcard":                   {"orders", ca.Issue(t, "*.example.com"), "401"},
+		"name only in the subject":   {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.Subject.CommonName = "orders.example.com" }), "401"},
+		"URI in a DNS SAN":           {"orders", ca.Issue(t, "x", func(c *x509.Certificate) { c.DNSNames = []string{ordersURI} }), "401"},
 	} {
 		if got := certificateResult(r, c.id, clients.NewCertificate(c.certificate.Chain), time.Now()); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -105,7 +106,8 @@ func TestCachedVerificationExpiresWithTheChain(t *testing.T) {
 	}
 }
 
-// Each case edits a file while connections with the old and the new certificate are open.
+// Each case edits a file while two connections are open, one with the old certificate and
+// one with the new certificate.
 func TestCertificatesAfterEdit(t *testing.T) {
 	t.Parallel()
 	ca, next := pemtest.NewCA(t), pemtest.NewCA(t)
@@ -116,21 +118,21 @@ func TestCertificatesAfterEdit(t *testing.T) {
 		typo    = "    scope: [x]\n"
 	)
 	for name, c := range map[string]struct {
-		file, text       string // an empty text removes the file
+		file, text       string // empty text means that the file is removed
 		wantOld, wantNew string
 		inFlightFails    bool
 	}{
 		"rule added":                  {"a.yaml", valid + "      - " + newRule + "\n", "a", "a", true},
 		"rule removed":                {"a.yaml", head, "401", "401", true},
 		"typo":                        {"a.yaml", valid + typo, "a", "401", false},
-		"typo in the setting":         {"a.yaml", strings.Replace(valid, "certificates", "certificate", 1), "a", "401", false},
+		"typo in the setting name":    {"a.yaml", strings.Replace(valid, "certificates", "certificate", 1), "a", "401", false},
 		"typo in the ID":              {"a.yaml", strings.Replace(valid, "id: a", `id: "a:"`, 1), "a", "401", false},
-		"rule added with a typo":      {"a.yaml", valid + "      - " + newRule + "\n" + typo, "a", "503", false},
+		"rule added, typo":            {"a.yaml", valid + "      - " + newRule + "\n" + typo, "a", "503", false},
 		"rule added, invalid YAML":    {"a.yaml", valid + "      - " + newRule + "\n\tx\n", "a", "503", false},
-		"rule replaced with a typo":   {"a.yaml", head + "    certificates: [" + newRule + "]\n" + typo, "401", "503", true},
-		"rule in a comment, typo":     {"a.yaml", head + "    # certificates: [" + ordersRule + "]\n" + typo, "401", "401", true},
+		"rule replaced, typo":         {"a.yaml", head + "    certificates: [" + newRule + "]\n" + typo, "401", "503", true},
+		"rule commented out, typo":    {"a.yaml", head + "    # certificates: [" + ordersRule + "]\n" + typo, "401", "401", true},
 		"rule moved, error elsewhere": {"a.yaml", strings.Replace(valid, "id: a", "id: b", 1) + "  - {id: c, ttl: 1}\n", "401", "401", true},
-		"CA path changed with a typo": {"a.yaml", strings.Replace(valid, "ca.pem", "next.pem", 1) + typo, "503", "401", true},
+		"CA path changed, typo":       {"a.yaml", strings.Replace(valid, "ca.pem", "next.pem", 1) + typo, "503", "401", true},
 		"CA added":                    {"ca.pem", next.PEM() + ca.PEM(), "a", "401", false},
 		"CA replaced":                 {"ca.pem", "# renewed\n" + next.PEM() + next.PEM(), "401", "401", true},
 		"CA file invalid":             {"ca.pem", "garbage", "503", "401", true},
@@ -154,10 +156,10 @@ func TestCertificatesAfterEdit(t *testing.T) {
 			} else if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
-			_ = r.Reload() // many edits are invalid
+			_ = r.Reload() // many of the edits are deliberately invalid
 			check(c.wantOld, c.wantNew)
 			if fails := !r.IsUnchanged(inFlight); fails != c.inFlightFails {
-				t.Errorf("in-flight request fails: got %t, want %t", fails, c.inFlightFails)
+				t.Errorf("in-flight request failed = %t, want %t", fails, c.inFlightFails)
 			}
 		})
 	}
@@ -170,7 +172,8 @@ func TestCertificateSettings(t *testing.T) {
 		bound = "certificate_bound: true, audiences: [api], "
 		rules = "certificates: [" + ordersRule + "], "
 	)
-	for settings, want := range map[string]string{ // want is part of the error, or empty
+	// Each value is a substring of the expected error, or empty if the settings are valid.
+	for settings, want := range map[string]string{
 		bound + rules + "grants: [client_credentials, token_exchange], exchanges: [api]": "",
 		bound + "introspect: true, dpop: true":                                           "",
 		rules + "grants: [issue, refresh_token], audiences: [api], dpop: true":           "",
@@ -203,7 +206,7 @@ func TestCertificateSettings(t *testing.T) {
 func TestMalformedCABundle(t *testing.T) {
 	t.Parallel()
 	a, b := pemtest.NewCA(t).PEM(), pemtest.NewCA(t).PEM()
-	for name, c := range map[string]struct{ bundle, want string }{ // want is part of the error, or empty
+	for name, c := range map[string]struct{ bundle, want string }{ // want is an error substring, or empty for no error
 		"CRLF":            {strings.ReplaceAll(a+b, "\n", "\r\n"), ""},
 		"commented out":   {a + "# " + strings.ReplaceAll(b, "\n", "\n# "), ""},
 		"missing newline": {strings.TrimSpace(a) + b + a, "cannot decode 2 of 3 certificates"},
@@ -227,19 +230,19 @@ func TestCertificatesWithoutListener(t *testing.T) {
 			t.Fatal(err)
 		}
 		if warnings := r.Warnings(); (len(warnings) == 0) != cfg.MutualTLS {
-			t.Errorf("listener %t: got warnings %q", cfg.MutualTLS, warnings)
+			t.Errorf("MutualTLS = %t: got warnings %q", cfg.MutualTLS, warnings)
 		}
 	}
 }
 
-// Replicas with the same rules must agree on the fingerprint, and others must not.
+// Replicas must have equal fingerprints exactly when they have the same certificate rules.
 func TestCertificateFingerprintAndCredentials(t *testing.T) {
 	t.Parallel()
 	caFile := filetest.New(t, "ca.pem", pemtest.NewCA(t).PEM())
 	text := `clients: [{id: a, certificates: [{ca_cert: "` + caFile + `", dns: one}]}]`
 	first := fingerprint(t, text)
 	if fingerprint(t, text) != first || fingerprint(t, strings.Replace(text, "dns: one", "dns: two", 1)) == first {
-		t.Error("want equal fingerprints for equal rules, and different ones otherwise")
+		t.Error("fingerprints must be equal for identical rules and differ for different rules")
 	}
 	client, _ := mustOpen(t, text).Lookup("a")
 	if got, want := client.Credentials(), []clients.Credential{{Name: "certificate one"}}; !slices.Equal(got, want) {

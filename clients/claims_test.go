@@ -30,27 +30,27 @@ func TestNestedClaims(t *testing.T) {
 		claims, token string
 		want          bool
 	}{
-		"namespace":                   {"{k8s.io: {ns: batch}}", `"k8s.io": {"pod": {}, "ns": "batch"}`, true},
-		"another namespace":           {"{k8s.io: {ns: batch}}", `"k8s.io": {"ns": "shop"}`, false},
-		"array element":               {"{realm: {roles: clerk}}", `"realm": {"roles": ["a", "clerk"]}`, true},
-		"three levels":                {"{a: {b: {c: x}}}", `"a": {"b": {"c": "x"}}`, true},
-		"unquoted colon":              {"{a: {b: refs:main}}", `"a": {"b": "refs:main"}`, true},
-		"boolean":                     {`{a: {b: "true"}}`, `"a": {"b": true}`, true},
-		"registered name when nested": {"{act: {sub: x}}", `"act": {"sub": "x"}`, true},
-		"all leaves match":            {"{a: {b: x, c: z}, d: x}", `"a": {"b": "x", "c": "z"}, "d": "x"`, true},
-		"one leaf differs":            {"{a: {b: x, c: z}, d: x}", `"a": {"b": "x", "c": "x"}, "d": "x"`, false},
-		"leaf at the top level":       {"{a: {b: x}}", `"a": {}, "b": "x"`, false},
-		"leaf under another parent":   {"{a: {b: x}}", `"c": {"b": "x"}`, false},
-		"leaf too deep":               {"{a: {b: x}}", `"c": {"a": {"b": "x"}}`, false},
-		"object in an array":          {"{a: {b: x}}", `"a": [{"b": "x"}]`, false},
-		"object in a string":          {"{a: {b: x}}", `"a": "{\"b\":\"x\"}"`, false},
-		"flat rule, nested token":     {"{b: x}", `"a": {"b": "x"}`, false},
-		"dotted name":                 {"{a.b: x}", `"a.b": "x"`, true},
-		"dotted rule, nested token":   {"{a.b: x}", `"a": {"b": "x"}`, false},
-		"nested rule, dotted token":   {"{a: {b: x}}", `"a.b": "x", "a/b": "x", "a > b": "x"`, false},
-		"separator in a token's name": {"{a: {b: x}}", `"a\u00ffb": "x", "a\u0000b": "x", "a\ufffdb": "x"`, false},
-		"separator in a rule's name":  {`{"a\xffb": x}`, `"a": {"b": "x"}`, false},
-		"parent with an empty name":   {"{b: x}", `"": {"b": "x"}`, false},
+		"namespace":                  {"{k8s.io: {ns: batch}}", `"k8s.io": {"pod": {}, "ns": "batch"}`, true},
+		"another namespace":          {"{k8s.io: {ns: batch}}", `"k8s.io": {"ns": "shop"}`, false},
+		"array element":              {"{realm: {roles: clerk}}", `"realm": {"roles": ["a", "clerk"]}`, true},
+		"three levels":               {"{a: {b: {c: x}}}", `"a": {"b": {"c": "x"}}`, true},
+		"unquoted colon":             {"{a: {b: refs:main}}", `"a": {"b": "refs:main"}`, true},
+		"boolean":                    {`{a: {b: "true"}}`, `"a": {"b": true}`, true},
+		"nested registered claim":    {"{act: {sub: x}}", `"act": {"sub": "x"}`, true},
+		"all leaves match":           {"{a: {b: x, c: z}, d: x}", `"a": {"b": "x", "c": "z"}, "d": "x"`, true},
+		"one leaf differs":           {"{a: {b: x, c: z}, d: x}", `"a": {"b": "x", "c": "x"}, "d": "x"`, false},
+		"leaf at the top level":      {"{a: {b: x}}", `"a": {}, "b": "x"`, false},
+		"leaf under another parent":  {"{a: {b: x}}", `"c": {"b": "x"}`, false},
+		"leaf too deep":              {"{a: {b: x}}", `"c": {"a": {"b": "x"}}`, false},
+		"object in an array":         {"{a: {b: x}}", `"a": [{"b": "x"}]`, false},
+		"object in a string":         {"{a: {b: x}}", `"a": "{\"b\":\"x\"}"`, false},
+		"flat rule, nested token":    {"{b: x}", `"a": {"b": "x"}`, false},
+		"dotted name":                {"{a.b: x}", `"a.b": "x"`, true},
+		"dotted rule, nested token":  {"{a.b: x}", `"a": {"b": "x"}`, false},
+		"nested rule, dotted token":  {"{a: {b: x}}", `"a.b": "x", "a/b": "x", "a > b": "x"`, false},
+		"separator in a token claim": {"{a: {b: x}}", `"a\u00ffb": "x", "a\u0000b": "x", "a\ufffdb": "x"`, false},
+		"separator in a rule claim":  {`{"a\xffb": x}`, `"a": {"b": "x"}`, false},
+		"parent with an empty name":  {"{b: x}", `"": {"b": "x"}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -58,12 +58,12 @@ func TestNestedClaims(t *testing.T) {
 				"  - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: ci, audience: app, claims: "+c.claims+"}]}")
 			token := `{"sub": "s", ` + c.token + "}"
 			if got := authenticates(t, r, token); got != c.want {
-				t.Errorf("assertions rule matched = %t, want %t", got, c.want)
+				t.Errorf("assertion rule matched = %t, want %t", got, c.want)
 			}
 			portal, _ := r.Lookup("portal")
 			subject, missing := portal.UserRules("https://ci")[0].Subject(parseClaims(t, token))
 			if (subject != "") != c.want || strings.ToValidUTF8(missing, "") != missing {
-				t.Errorf("users rule: got subject %q, missing %q, want a match: %t", subject, missing, c.want)
+				t.Errorf("users rule: got subject %q and missing claim %q, want match = %t", subject, missing, c.want)
 			}
 		})
 	}
@@ -105,8 +105,8 @@ func TestFingerprintCoversNesting(t *testing.T) {
 	}
 }
 
-// Each case edits a rule while the file has an error. The old rule must survive only if the
-// edit leaves its text intact.
+// Each case edits a rule and introduces an error elsewhere in the file. The old rule must
+// stay active only if the edit leaves its text intact.
 func TestClaimsAfterRejectedEdit(t *testing.T) {
 	t.Parallel()
 	const token = `{"k8s.io": {"ns": "batch", "sa": {"name": "run #1"}}}`
@@ -140,7 +140,7 @@ func TestClaimsAfterRejectedEdit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			valid := ciIssuer + "\nclients:\n  - id: a\n    assertions:\n      - issuer: ci\n        claims: " + c.claims + "\n"
-			for _, invalid := range []string{"    ttl: 1\n", "\tx\n"} { // rejects the entry, or the file
+			for _, invalid := range []string{"    ttl: 1\n", "\tx\n"} { // an invalid entry, then invalid YAML
 				f := prepare(t, filetest.New(t, "clients.yaml", valid))
 				if !authenticates(t, f.Registry, token) {
 					t.Fatal("the valid rule does not match")

@@ -7,8 +7,8 @@ import (
 	"signet/clients"
 )
 
-// The expected fingerprint comes from release 0.4.0. If it changed, SignetClientsDiffer would
-// fire during every upgrade.
+// The expected fingerprint comes from release 0.4.0. If the fingerprint changed between
+// releases, the SignetClientsDiffer alert would fire during every upgrade.
 func TestFingerprintIsStableAcrossReleases(t *testing.T) {
 	t.Parallel()
 	const text = `issuers:
@@ -41,7 +41,8 @@ clients:
 	}
 }
 
-// dpop_urls without dpop is only a warning, so that a one-line edit can disable DPoP.
+// Setting dpop_urls without dpop causes only a warning, so that an operator can disable
+// DPoP with a one-line edit.
 func TestDPoPURLsWithoutDPoP(t *testing.T) {
 	t.Parallel()
 	const urls = `dpop_urls: ["https://login.example.com/refresh"]`

@@ -15,7 +15,8 @@ import (
 	"signet/clients"
 )
 
-// No string may inject a setting or another client.
+// Any valid entry must load with its values unchanged. No string value may inject a setting
+// or another client.
 func TestEntryRoundTrips(t *testing.T) {
 	t.Parallel()
 	name := rapid.OneOf(
@@ -34,7 +35,7 @@ func TestEntryRoundTrips(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		e := clients.Entry{ID: "x"}
 		var secrets []string
-		// Randomize one field only. With two, nearly every entry would be invalid.
+		// Randomize only one field, because nearly every entry would be invalid otherwise.
 		switch rapid.IntRange(0, 6).Draw(rt, "field") {
 		case 0:
 			e.ID = name.Draw(rt, "id")
@@ -62,7 +63,7 @@ func TestEntryRoundTrips(t *testing.T) {
 		item, err := e.YAML()
 		if err != nil {
 			if _, ok := errors.AsType[*clients.Error](err); !ok || item != "" {
-				rt.Fatalf("got %q and %v, want no text and a *clients.Error", item, err)
+				rt.Fatalf("got %q and %v, want empty output and a *clients.Error", item, err)
 			}
 			return
 		}
@@ -84,7 +85,7 @@ func TestEntryRoundTrips(t *testing.T) {
 			}
 		}
 	})
-	if accepted < drawn/5 { // the generators produce too many invalid entries
+	if accepted < drawn/5 { // guard against generating mostly invalid entries
 		t.Errorf("only %d of %d entries were accepted", accepted, drawn)
 	}
 }
@@ -107,13 +108,13 @@ func requireEqual(t *rapid.T, c *clients.Client, e clients.Entry) {
 	if got != want {
 		t.Fatalf("got %+v, want %+v", got, want)
 	}
-	// A pattern does not match its own text.
+	// Skip patterns, because a subject that contains a star is never allowed.
 	for _, s := range e.Subjects {
 		if !strings.Contains(s, "*") && !c.AllowsSubject(s) {
 			t.Fatalf("subject %q was lost", s)
 		}
 	}
-	// An empty request is granted every scope without a star.
+	// A request without scopes is granted every listed scope that is not a pattern.
 	var plain []string
 	for _, s := range e.Scopes {
 		if !strings.Contains(s, "*") {
@@ -159,14 +160,15 @@ func TestEntryYAML(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !c.Allows(clients.GrantIssue) || c.Allows(clients.GrantClientCredentials) {
-		t.Errorf("grants differ from the entry's: %+v", c)
+		t.Errorf("the client's grants do not match the entry: %+v", c)
 	}
 	if !c.AllowsSubject("user:a") {
 		t.Error("AllowsSubject(user:a) = false, want true")
 	}
 }
 
-// Mappings must keep their values and must not inject other settings.
+// Settings given as YAML mappings must keep their values and must not inject other
+// settings.
 func TestEntryWithMappings(t *testing.T) {
 	t.Parallel()
 	e := clients.Entry{
@@ -200,21 +202,21 @@ func TestEntryErrors(t *testing.T) {
 		entry clients.Entry
 		want  string // a substring of the error
 	}{
-		"no id":                {clients.Entry{}, "clients[0].id: is missing"},
-		"id with a colon":      {clients.Entry{ID: "a:b"}, "no colon"},
-		"second client in id":  {clients.Entry{ID: "a\n  - id: b"}, "is not a valid client ID"},
-		"registered claim":     {clients.Entry{ID: "a", Claims: []string{"exp"}}, "registered claim"},
-		"unknown grant":        {clients.Entry{ID: "a", Grants: []string{"password"}}, "is not a supported grant"},
-		"secret, not its hash": {clients.Entry{ID: "a", Secrets: []string{"hunter2"}}, "is not sha256:"},
-		"short ttl":            {clients.Entry{ID: "a", TTL: time.Millisecond}, "1ms is out of range"},
-		"no audience":          {clients.Entry{ID: "a", Grants: []string{"issue"}}, "audiences: is missing"},
+		"no id":               {clients.Entry{}, "clients[0].id: is missing"},
+		"id with a colon":     {clients.Entry{ID: "a:b"}, "no colon"},
+		"second client in id": {clients.Entry{ID: "a\n  - id: b"}, "is not a valid client ID"},
+		"registered claim":    {clients.Entry{ID: "a", Claims: []string{"exp"}}, "registered claim"},
+		"unknown grant":       {clients.Entry{ID: "a", Grants: []string{"password"}}, "is not a supported grant"},
+		"plaintext secret":    {clients.Entry{ID: "a", Secrets: []string{"hunter2"}}, "is not sha256:"},
+		"short ttl":           {clients.Entry{ID: "a", TTL: time.Millisecond}, "1ms is out of range"},
+		"no audience":         {clients.Entry{ID: "a", Grants: []string{"issue"}}, "audiences: is missing"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			got, err := c.entry.YAML()
 			if err == nil || got != "" || !strings.Contains(err.Error(), c.want) {
-				t.Fatalf("got %q and error %v, want no text and an error with %q", got, err, c.want)
+				t.Fatalf("got %q and error %v, want empty output and an error containing %q", got, err, c.want)
 			}
 		})
 	}
@@ -230,14 +232,15 @@ func TestEntryCannotInjectSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c, ok := r.Lookup("a"); !ok || c.Ring != e.Ring || c.Introspect {
-		t.Errorf("got %+v, want ring %q and no introspect", c, e.Ring)
+		t.Errorf("got %+v, want ring %q and Introspect = false", c, e.Ring)
 	}
 }
 
-// `signet client new` does not read signet.yaml, so it validates without MaxTTLs.
+// `signet client new` does not read signet.yaml, so it has no MaxTTLs and must accept any
+// ring and TTL.
 func TestUncheckedRings(t *testing.T) {
 	t.Parallel()
-	c := config(t, "clients:\n  - id: a\n    ring: whatever\n    ttl: 9000h\n")
+	c := config(t, "clients:\n  - id: a\n    ring: unknown\n    ttl: 9000h\n")
 	c.MaxTTLs = nil
 	if _, err := openWith(c); err != nil {
 		t.Fatal(err)
@@ -256,12 +259,12 @@ func TestAddTo(t *testing.T) {
 	for name, c := range map[string]struct{ file, want string }{
 		"empty file":                         {"", "clients:\n" + added},
 		"only a byte order mark":             {"\ufeff", "\ufeffclients:\n" + added},
-		"only a comment":                     {"# ours", "# ours\nclients:\n" + added},
-		"empty list":                         {"# ours\nclients: [ ]  # none yet\n", "# ours\nclients:  # none yet\n" + added},
+		"only a comment":                     {"# comment", "# comment\nclients:\n" + added},
+		"empty list":                         {"# comment\nclients: [ ]  # none yet\n", "# comment\nclients:  # none yet\n" + added},
 		"empty list after a byte order mark": {"\ufeffclients: []\n", "\ufeffclients:\n" + added},
 		"one client":                         {"clients:\n  - id: old\n", "clients:\n  - id: old\n" + added},
-		"no newline at the end":              {"clients:\n  - id: old", "clients:\n  - id: old\n" + added},
-		"comment at the end":                 {"clients:\n  - id: old\n# the end\n", "clients:\n  - id: old\n# the end\n" + added},
+		"no trailing newline":                {"clients:\n  - id: old", "clients:\n  - id: old\n" + added},
+		"comment at the end":                 {"clients:\n  - id: old\n# end of file\n", "clients:\n  - id: old\n# end of file\n" + added},
 		"issuers after clients":              {"clients:\n  - id: old\n" + issuers, "clients:\n  - id: old\n" + added + issuers},
 		"issuers before clients":             {issuers + "clients:\n  - id: old\n", issuers + "clients:\n  - id: old\n" + added},
 		"issuers and no clients":             {issuers, issuers + "clients:\n" + added},
@@ -275,8 +278,8 @@ func TestAddTo(t *testing.T) {
 			"clients:\r\n  - id: old\r\n    audiences: [a]\r\n",
 			"clients:\r\n  - id: old\r\n    audiences: [a]\r\n" + addedCRLF,
 		},
-		"CRLF, without clients":            {"# ours\r\n", "# ours\r\nclients:\r\n" + addedCRLF},
-		"CRLF, without newline at the end": {"clients:\r\n  - id: old", "clients:\r\n  - id: old\r\n" + addedCRLF},
+		"CRLF, without clients":     {"# comment\r\n", "# comment\r\nclients:\r\n" + addedCRLF},
+		"CRLF, no trailing newline": {"clients:\r\n  - id: old", "clients:\r\n  - id: old\r\n" + addedCRLF},
 	} {
 		got, err := entry.AddTo("clients.yaml", c.file)
 		if err != nil || got != c.want {
@@ -293,7 +296,7 @@ func TestAddTo(t *testing.T) {
 			t.Errorf("%s: got %d active clients, want %d\n%s", name, registry.Len(), wantClients, got)
 		}
 		if client, ok := registry.Lookup("new"); !ok || !client.Introspect {
-			t.Errorf("%s: got new client %+v, want it with introspect", name, client)
+			t.Errorf("%s: got new client %+v, want Introspect = true", name, client)
 		}
 	}
 }
@@ -302,9 +305,9 @@ func TestAddToErrors(t *testing.T) {
 	t.Parallel()
 	entry := clients.Entry{ID: "new"}
 	for name, file := range map[string]string{
-		"duplicate ID":        "clients:\n  - id: new\n",
-		"clients in brackets": "clients: [{id: old}]\n",
-		"invalid file":        "clients:\n  - id: old\n    grant: x\n",
+		"duplicate ID":    "clients:\n  - id: new\n",
+		"flow-style list": "clients: [{id: old}]\n",
+		"invalid file":    "clients:\n  - id: old\n    grant: x\n",
 	} {
 		if got, err := entry.AddTo("clients.yaml", file); err == nil {
 			t.Errorf("%s: got no error:\n%s", name, got)
@@ -312,7 +315,8 @@ func TestAddToErrors(t *testing.T) {
 	}
 }
 
-// An operator may append the whole output of `signet client new` to the file.
+// An operator might append the entire output of `signet client new`, including the
+// plaintext secret, to the file. The error must give the line without revealing the secret.
 func TestPrintedSecret(t *testing.T) {
 	t.Parallel()
 	secret, _ := clients.NewSecret()
@@ -320,8 +324,8 @@ func TestPrintedSecret(t *testing.T) {
 		before, after string
 		line          int
 	}{
-		"the whole output":           {before: "clients:\n  - id: a\nClient secret (shown only once):\n\n  ", after: "\n\n  - id: b\n", line: 5},
-		"the whole output, Windows":  {before: "clients:\r\n  - id: a\r\nClient secret (shown only once):\r\n\r\n  ", after: "\r\n\r\n  - id: b\r\n", line: 5},
+		"entire output":              {before: "clients:\n  - id: a\nClient secret (shown only once):\n\n  ", after: "\n\n  - id: b\n", line: 5},
+		"entire output, CRLF":        {before: "clients:\r\n  - id: a\r\nClient secret (shown only once):\r\n\r\n  ", after: "\r\n\r\n  - id: b\r\n", line: 5},
 		"on the first line":          {after: "\nclients: []\n", line: 1},
 		"before several empty lines": {before: "clients:\n  - id: a\n", after: "\n\n\n\n  - id: b\n", line: 3},
 		"after several empty lines":  {before: "clients:\n  - id: a\n\n\n\n", after: "\n  - id: b\n", line: 6},
@@ -330,7 +334,7 @@ func TestPrintedSecret(t *testing.T) {
 		_, err := openWith(config(t, c.before+secret+c.after))
 		want := fmt.Sprintf(":%d: found a plaintext client secret", c.line)
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want an error with %q", name, err, want)
+			t.Errorf("%s: got %v, want an error containing %q", name, err, want)
 		}
 		if strings.Contains(fmt.Sprint(err), secret) {
 			t.Errorf("%s: the error leaks the secret: %v", name, err)

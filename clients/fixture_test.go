@@ -20,8 +20,8 @@ import (
 	"signet/testutil/polltest"
 )
 
-// Common clients files. bad is rejected as a whole for its unknown top-level key, and also has
-// an invalid client ID.
+// Clients files used by many tests. invalidFile is rejected as a whole because of its
+// unknown top-level key. It also contains an invalid client ID.
 const (
 	goodA = "clients:\n  - id: a\n"
 	goodB = "clients:\n  - id: b\n"
@@ -37,7 +37,8 @@ type fixture struct {
 	log     *logtest.Buffer
 }
 
-// prepare opens a registry at path, after applying edits to its Config. It does not call Run.
+// newFixture opens a registry at path after applying opts to its Config. It does not call
+// Run.
 func prepare(t *testing.T, path string, edits ...func(*clients.Config)) *fixture {
 	t.Helper()
 	f := &fixture{t: t, path: path, metrics: prometheus.NewRegistry(), log: &logtest.Buffer{}}
@@ -54,8 +55,8 @@ func prepare(t *testing.T, path string, edits ...func(*clients.Config)) *fixture
 	return f
 }
 
-// run starts Run until the test ends or stop is called. Run polls once a second, so tests
-// that wait for it should use synctest.
+// run calls Run in the background until the test ends or stop is called. Run polls once a
+// second, so tests that wait for a reload should use synctest.
 func (f *fixture) run() (stop func()) {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	done := make(chan error, 1)
@@ -75,7 +76,8 @@ func (f *fixture) run() (stop func()) {
 	return stop
 }
 
-// watch opens a registry like prepare, and calls Run in the background until the test ends.
+// newRunningFixture is like newFixture but also calls Run in the background until the test
+// ends.
 func watch(t *testing.T, path string) *fixture {
 	t.Helper()
 	f := prepare(t, path)
@@ -83,18 +85,19 @@ func watch(t *testing.T, path string) *fixture {
 	return f
 }
 
-// until waits for condition, and fails the test after 20 seconds.
+// waitFor waits until condition is true. It fails the test after 20 seconds.
 func (f *fixture) until(what string, condition func() bool) {
 	f.t.Helper()
 	polltest.Until(f.t, 20*time.Second, what, condition, f.log)
 }
 
-// has returns a condition that holds if the client is active.
+// hasClient returns a function that reports whether the given client is active.
 func (f *fixture) has(id string) func() bool {
 	return func() bool { return slices.Contains(f.IDs(), id) }
 }
 
-// counts returns a condition that holds if exactly n reloads had the given result.
+// hasReloadCount returns a function that reports whether exactly n reloads had the given
+// result.
 func (f *fixture) counts(result string, n float64) func() bool {
 	return func() bool { return metrictest.Sum(f.t, f.metrics, "signet_clients_reloads_total", result) == n }
 }
@@ -104,12 +107,12 @@ func (f *fixture) isStale() bool {
 	return metrictest.Sum(f.t, f.metrics, "signet_clients_stale") == 1
 }
 
-// untilRejected waits for n failed reloads and a logged error containing text, then checks
-// that client a from the last valid file is still active.
+// waitForRejection waits until n reloads have failed and an error containing text has been
+// logged. It then checks that client "a" from the last valid file is still active.
 func (f *fixture) untilRejected(n float64, text string) {
 	f.t.Helper()
-	f.until("the invalid file is counted", f.counts("error", n))
-	f.until("the invalid file is logged", func() bool {
+	f.until("the failed reload is counted", f.counts("error", n))
+	f.until("the error is logged", func() bool {
 		log := f.log.String()
 		return strings.Contains(log, "level=ERROR") && strings.Contains(log, text)
 	})
@@ -117,14 +120,15 @@ func (f *fixture) untilRejected(n float64, text string) {
 		f.t.Error("signet_clients_stale is not 1")
 	}
 	if !f.has("a")() {
-		f.t.Error("client a from the last valid file is not active")
+		f.t.Error(`client "a" from the last valid file is not active`)
 	}
 	if f.has("c:d")() {
-		f.t.Error("the invalid file's client is active")
+		f.t.Error("the client from the invalid file is active")
 	}
 }
 
-// replace replaces a file by renaming, as editors and Vault Agent do.
+// replaceFile replaces a file by renaming a new file over it, as editors and Vault Agent
+// do.
 func replace(t testing.TB, path, text string) {
 	t.Helper()
 	filetest.Write(t, path+".new", text)
@@ -133,7 +137,7 @@ func replace(t testing.TB, path, text string) {
 	}
 }
 
-// startFile writes goodA to a new clients file and returns its path.
+// newClientsFile writes validFileA to a temporary file and returns its path.
 func startFile(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "clients.yaml")

@@ -50,12 +50,13 @@ func FuzzOpen(f *testing.F) {
 			t.Error("client has no audience, but one of its grants requires one")
 		}
 		if _, err := r.Authenticate("x", ""); err == nil {
-			t.Error("the empty secret authenticates")
+			t.Error("an empty secret was accepted")
 		}
 	})
 }
 
-// A successful AddSecret may only insert text: the input must be a subsequence of the output.
+// When AddSecret succeeds, it must only insert text, so the input must be a subsequence of
+// the output.
 func FuzzAddSecret(f *testing.F) {
 	_, hash := clients.NewSecret()
 	old := clients.Hash("old")
@@ -78,7 +79,7 @@ func FuzzAddSecret(f *testing.F) {
 			}
 		}
 		if rest != "" {
-			t.Errorf("lost %q from\n%s\nin\n%s", rest, text, changed)
+			t.Errorf("AddSecret lost %q; input:\n%s\noutput:\n%s", rest, text, changed)
 		}
 		cfg := config(t, changed)
 		cfg.MaxTTLs = nil // allow any ring and ttl
@@ -94,13 +95,13 @@ func checkRejection(t *testing.T, text string, err error) {
 	t.Helper()
 	list := violations(t, err)
 	if len(list) == 0 {
-		t.Fatal("rejected without a violation")
+		t.Fatal("the file was rejected, but no violation was reported")
 	}
 	lines := strings.Count(text, "\n") + 1
-	lastLine := lines + 1 // a violation at EOF may be on the next line
+	lastLine := lines + 1 // a violation at EOF may be reported one line past the end
 	for _, v := range list {
 		if v.Problem == "" || v.Remedy == "" {
-			t.Errorf("incomplete: %+v", v)
+			t.Errorf("violation is missing its problem or remedy: %+v", v)
 		}
 		if v.Line < 0 || v.Line > lastLine {
 			t.Errorf("line out of range: %+v", v)

@@ -29,7 +29,8 @@ func matches(pattern, s string) bool {
 	return false
 }
 
-// matchesAny reports whether a policy should allow value. A value with a star is never allowed.
+// matchesAny reports whether a policy with the given patterns should allow s. A string that
+// contains a star is never allowed.
 func matchesAny(patterns []string, value string) bool {
 	if strings.Contains(value, "*") {
 		return false
@@ -37,21 +38,22 @@ func matchesAny(patterns []string, value string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, value) })
 }
 
-// patterns generates short patterns over a small alphabet weighted toward a and *, so that
-// values often match. It excludes "x", the test client's ID, which cannot be a subject.
+// patterns generates short patterns from a small alphabet. The alphabet is weighted toward
+// "a" and "*" so that values often match. The test client's ID, "x", is excluded because it
+// cannot be a subject.
 func patterns() *rapid.Generator[[]string] {
 	pattern := rapid.StringOfN(rapid.SampledFrom([]rune("aab:/**")), 1, 10, -1).
 		Filter(func(s string) bool { return !strings.Contains(s, "**") && s != "x" })
 	return rapid.SliceOfNDistinct(pattern, 1, 3, rapid.ID)
 }
 
-// value draws a random string, or one of the patterns with its stars filled in.
+// drawValue draws either a random string or one of the patterns with its stars filled in.
 func value(t *rapid.T, patterns []string) string {
-	if rapid.Bool().Draw(t, "anything") {
+	if rapid.Bool().Draw(t, "random") {
 		return rapid.StringOfN(rapid.SampledFrom([]rune("aab:/*")), 0, 12, -1).Draw(t, "value")
 	}
 	var b strings.Builder
-	for _, r := range rapid.SampledFrom(patterns).Draw(t, "filled") {
+	for _, r := range rapid.SampledFrom(patterns).Draw(t, "pattern") {
 		if r == '*' {
 			b.WriteString(rapid.StringOfN(rapid.SampledFrom([]rune("aaab:")), 0, 4, -1).Draw(t, "star"))
 			continue
@@ -72,17 +74,17 @@ func TestGlobsMatchTheReference(t *testing.T) {
 			want := matchesAny(list, s)
 			results[want]++
 			if got := c.AllowsSubject(s); got != want {
-				rt.Fatalf("subject %q of %q: got %v, want %v", s, list, got, want)
+				rt.Fatalf("subject %q, patterns %q: got %v, want %v", s, list, got, want)
 			}
 			if s == "" {
 				continue // an empty scope is always allowed
 			}
 			if _, err := c.Scope(s); (err == nil) != want {
-				rt.Fatalf("scope %q of %q: got %v, want %v", s, list, err, want)
+				rt.Fatalf("scope %q, patterns %q: got error %v, want allowed = %v", s, list, err, want)
 			}
 		}
 	})
-	const enough = 20 // out of thousands
+	const enough = 20 // out of thousands of values
 	if results[true] < enough || results[false] < enough {
 		t.Errorf("too few matching or non-matching values: %v", results)
 	}
@@ -113,7 +115,8 @@ func FuzzSubject(f *testing.F) {
 	})
 }
 
-// A naive matcher would take exponential time on 100 stars and a near miss.
+// A naive matcher would take exponential time on a pattern with 100 stars and a value that
+// almost matches.
 func TestGlobsTakeBoundedTime(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clients.Entry{Subjects: []string{strings.Repeat("a*", 100) + "b"}})

@@ -18,7 +18,7 @@ func open(t testing.TB, text string) (*clients.Registry, error) {
 	return openWith(config(t, text))
 }
 
-// openWith is like clients.Open but also fails if any entry is rejected.
+// openStrict is like clients.Open but also returns an error if any entry is rejected.
 func openWith(c clients.Config) (*clients.Registry, error) {
 	r, err := clients.Open(c)
 	if err == nil {
@@ -68,7 +68,7 @@ func newClient(t testing.TB, e clients.Entry) *clients.Client {
 	e.ID = "x"
 	c, ok := mustOpen(t, fileOf(t, e)).Lookup("x")
 	if !ok {
-		t.Fatal("x not found")
+		t.Fatal("client x not found")
 	}
 	return c
 }

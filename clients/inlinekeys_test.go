@@ -12,8 +12,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// keyLayouts returns the ways to write a list of keys, by name. Each renders the value of
-// a setting that is indented by four spaces.
+// keyLayouts returns one render function for each way to write a list of keys in YAML. The
+// output is the value of a setting that is indented by four spaces.
 func keyLayouts(t *testing.T) map[string]func(seeds []byte) string {
 	t.Helper()
 	join := func(seeds []byte, separator string, render func(seed byte) string) string {
@@ -43,7 +43,7 @@ func keyLayouts(t *testing.T) map[string]func(seeds []byte) string {
 	}
 }
 
-// seedsOf returns the seeds of the keys in source.
+// seedsOf returns the seeds from which publicKey generated the keys in source.
 func seedsOf(t *testing.T, source clients.KeySource) (seeds []byte) {
 	t.Helper()
 	if source == (clients.KeySource{}) {

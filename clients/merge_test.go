@@ -20,7 +20,7 @@ import (
 // files maps file names to contents.
 type files map[string]string
 
-// newDir writes files to a temporary directory and returns its path.
+// newDir writes the given files to a temporary directory and returns its path.
 func newDir(t *testing.T, all files) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -30,14 +30,14 @@ func newDir(t *testing.T, all files) string {
 	return dir
 }
 
-// TestDirectoryMerge checks the rules in merge.go. Each case starts with client a in a.yaml
-// and client b in b.YAML (extensions are case-insensitive), then writes or removes files step
-// by step. "grant: x" is an unknown key, so it rejects its entry.
+// TestDirectoryMerge checks the rules in merge.go. Each case starts with client "a" in
+// a.yaml and client "b" in b.YAML (extensions are case-insensitive), then writes or removes
+// files step by step. The unknown key in "grant: x" makes an entry invalid.
 func TestDirectoryMerge(t *testing.T) {
 	t.Parallel()
 	_, hash := clients.NewSecret()
 	withSecret := func(id string) string { return fileOf(t, clients.Entry{ID: id, Secrets: []string{hash}}) }
-	const removed = "" // as contents, deletes the file
+	const removed = "" // file contents that mean "delete the file"
 	type step struct {
 		name     string
 		write    files
@@ -46,17 +46,17 @@ func TestDirectoryMerge(t *testing.T) {
 	}
 	for name, steps := range map[string][]step{
 		"valid changes": {
-			{name: "a new file", write: files{"c.yml": "clients: [{id: c}]"}, clients: "a b c"},
+			{name: "a file is added", write: files{"c.yml": "clients: [{id: c}]"}, clients: "a b c"},
 			{name: "a file loses its clients", write: files{"c.yml": "clients: []"}, clients: "a b"},
 			{name: "a file is removed", write: files{"b.YAML": removed}, clients: "a"},
-			{name: "unrelated files", write: files{".d.yaml": bad, "d.yaml~": bad, "README.md": "x"}, clients: "a"},
+			{name: "unrelated files are ignored", write: files{".d.yaml": bad, "d.yaml~": bad, "README.md": "x"}, clients: "a"},
 		},
 		"invalid file keeps its clients": {
 			{name: "one file is invalid", write: files{"a.yaml": bad}, clients: "a b", rejected: "a.yaml"},
 			{name: "another file changes", write: files{"b.YAML": "clients: [{id: e}]"}, clients: "a e", rejected: "a.yaml"},
-			{name: "both are invalid", write: files{"b.YAML": "clients"}, clients: "a e", rejected: "a.yaml b.YAML"},
-			{name: "the first is fixed", write: files{"a.yaml": "clients: [{id: f}]"}, clients: "e f", rejected: "b.YAML"},
-			{name: "the second is removed", write: files{"b.YAML": removed}, clients: "f"},
+			{name: "both files are invalid", write: files{"b.YAML": "clients"}, clients: "a e", rejected: "a.yaml b.YAML"},
+			{name: "the first file is fixed", write: files{"a.yaml": "clients: [{id: f}]"}, clients: "e f", rejected: "b.YAML"},
+			{name: "the second file is removed", write: files{"b.YAML": removed}, clients: "f"},
 		},
 		"issuer in another file": {
 			{
@@ -68,7 +68,7 @@ func TestDirectoryMerge(t *testing.T) {
 				clients: "b",
 			},
 			{
-				name:    "b references an unknown issuer and keeps its last valid entry",
+				name:    "client b references an unknown issuer and keeps its last valid entry",
 				write:   files{"b.YAML": "clients: [{id: b, assertions: [{issuer: cd, subject: s}]}, {id: c}]"},
 				clients: "b c", rejected: "b.YAML",
 			},
@@ -83,25 +83,25 @@ func TestDirectoryMerge(t *testing.T) {
 				clients: "c d",
 			},
 			{
-				name:    "a conflicting issuer cd in a new file loses",
+				name:    "a conflicting definition of issuer cd in a new file is ignored",
 				write:   files{"e.yaml": `issuers: [{name: cd, issuer: "https://other"}]`},
 				clients: "c d",
 			},
 			{
-				name:    "both issuers cd are removed, and client d stays",
+				name:    "both definitions of issuer cd are removed, and client d stays active",
 				write:   files{"a.yaml": "clients: []", "e.yaml": removed},
 				clients: "c d", rejected: "b.YAML",
 			},
 		},
 		"a client moves to another file": {
-			{name: "to the first", write: files{"a.yaml": "clients: [{id: a}, {id: b}]", "b.YAML": "clients: []"}, clients: "a b"},
-			{name: "to the last", write: files{"a.yaml": "clients: [{id: a}]", "b.YAML": "clients: [{id: b}]"}, clients: "a b"},
+			{name: "moved to the first file", write: files{"a.yaml": "clients: [{id: a}, {id: b}]", "b.YAML": "clients: []"}, clients: "a b"},
+			{name: "moved to the last file", write: files{"a.yaml": "clients: [{id: a}]", "b.YAML": "clients: [{id: b}]"}, clients: "a b"},
 			{name: "the files swap clients", write: files{"a.yaml": "clients: [{id: b}]", "b.YAML": "clients: [{id: a}]"}, clients: "a b"},
 		},
 		"two files have the same client": {
 			{name: "identical entries", write: files{"c.yaml": "clients: [{id: b}, {id: x}]"}, clients: "a b x"},
-			{name: "the new entry of b changes, and wins", write: files{"c.yaml": "clients: [{id: b, introspect: true}, {id: x}]"}, clients: "a b x", rejected: "b.YAML"},
-			{name: "the old entry of b is removed", write: files{"b.YAML": "clients: []"}, clients: "a b x"},
+			{name: "the new entry for b is edited and wins the conflict", write: files{"c.yaml": "clients: [{id: b, introspect: true}, {id: x}]"}, clients: "a b x", rejected: "b.YAML"},
+			{name: "the old entry for b is removed", write: files{"b.YAML": "clients: []"}, clients: "a b x"},
 			{
 				name:    "two new entries for y conflict, and both are rejected",
 				write:   files{"b.YAML": "clients: [{id: y}]", "a.yaml": "clients: [{id: y, introspect: true}]"},
@@ -120,13 +120,13 @@ func TestDirectoryMerge(t *testing.T) {
 		},
 		"an invalid entry moves to another file": {
 			{name: "the entry becomes invalid", write: files{"b.YAML": "clients: [{id: b, grant: x}]"}, clients: "a b", rejected: "b.YAML"},
-			{name: "the entry moves, and has no valid version there", write: files{"b.YAML": removed, "c.yaml": "clients: [{id: b, grant: x}]"}, clients: "a", rejected: "c.yaml"},
+			{name: "the entry moves to a file where it was never valid", write: files{"b.YAML": removed, "c.yaml": "clients: [{id: b, grant: x}]"}, clients: "a", rejected: "c.yaml"},
 			{name: "the entry is removed", write: files{"c.yaml": "clients: []"}, clients: "a"},
-			{name: "the entry comes back, and counts as a new client", write: files{"c.yaml": "clients: [{id: b, grant: x}]"}, clients: "a", rejected: "c.yaml"},
+			{name: "the entry is restored and treated as a new client", write: files{"c.yaml": "clients: [{id: b, grant: x}]"}, clients: "a", rejected: "c.yaml"},
 		},
 		"all files disappear, as with an unmounted volume": {
-			{name: "the clients stay", write: files{"a.yaml": removed, "b.YAML": removed}, clients: "a b", rejected: "a.yaml b.YAML"},
-			{name: "only one file comes back", write: files{"a.yaml": goodA}, clients: "a"},
+			{name: "the clients stay active", write: files{"a.yaml": removed, "b.YAML": removed}, clients: "a b", rejected: "a.yaml b.YAML"},
+			{name: "only one file reappears", write: files{"a.yaml": goodA}, clients: "a"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestDirectoryMerge(t *testing.T) {
 						filetest.Write(t, filepath.Join(dir, file), text)
 					}
 				}
-				_ = f.Reload() // checked by checkRejected
+				_ = f.Reload() // checkRejected checks the errors
 				if got := strings.Join(f.IDs(), " "); got != s.clients {
 					t.Errorf("%s: got clients %q, want %q", s.name, got, s.clients)
 				}
@@ -151,8 +151,8 @@ func TestDirectoryMerge(t *testing.T) {
 	}
 }
 
-// checkRejected checks that the registry's errors and metrics name exactly the files in want,
-// which is space-separated.
+// checkRejected checks that the registry's errors and metrics name exactly the files in the
+// space-separated list want.
 func (f *fixture) checkRejected(step, want string) {
 	f.t.Helper()
 	var rejected []string
@@ -179,8 +179,8 @@ func remove(t *testing.T, path string) {
 	}
 }
 
-// At startup, one team's errors must not affect another team's clients. Only d, which has
-// conflicting entries, and the invalid file's client are inactive.
+// At startup, one team's errors must not affect another team's clients. The only inactive
+// clients are "d", which has conflicting entries, and the client in the invalid file.
 func TestOpenDirectory(t *testing.T) {
 	t.Parallel()
 	f := prepare(t, newDir(t, files{
@@ -194,10 +194,10 @@ func TestOpenDirectory(t *testing.T) {
 		t.Errorf("got clients %q, want a and e", ids)
 	}
 	f.checkRejected("at startup", "b.yaml d.yaml e.yaml")
-	// d must be known, so that no other client can use it as a subject.
+	// Lookup must still find "d", so that no other client can use that ID as a subject.
 	c, known := f.Lookup("d")
 	if !known {
-		t.Fatal("rejected client d is unknown")
+		t.Fatal("Lookup did not find rejected client d")
 	}
 	if c.Introspect || c.Allows(clients.GrantClientCredentials) {
 		t.Errorf("rejected client d has permissions: %+v", c)
@@ -223,20 +223,21 @@ func TestOpenDirectoryErrors(t *testing.T) {
 	}
 }
 
-// A leaked secret is replaced while the directory holds a stale copy of the file. The edited
-// file must win, whichever it is and whenever the copy appeared. After a restart the registry
-// cannot tell which file is right, so it must accept neither secret.
+// A leaked secret is replaced while the directory holds a stale copy of the file. The
+// edited file must win, whether it is the original or the copy, and regardless of when the
+// copy appeared. After a restart, the registry cannot determine which file is newer, so it
+// must reject both secrets.
 func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 	t.Parallel()
 	const original = "orders.yaml"
-	const copied = "orders - Kopie.yaml" // as German Windows names a copy
+	const copied = "orders - Kopie.yaml" // the name that German Windows gives a copy
 	for name, c := range map[string]struct {
 		copyAtStart        bool
 		changed, unchanged string
 	}{
-		"copy exists at startup":           {copyAtStart: true, changed: original, unchanged: copied},
-		"copy made later":                  {changed: original, unchanged: copied},
-		"copy made later, and then edited": {changed: copied, unchanged: original},
+		"copy exists at startup":     {copyAtStart: true, changed: original, unchanged: copied},
+		"copy created after startup": {changed: original, unchanged: copied},
+		"copy created, then edited":  {changed: copied, unchanged: original},
 	} {
 		leaked, leakedHash := clients.NewSecret()
 		fresh, freshHash := clients.NewSecret()
@@ -276,7 +277,7 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 			t.Errorf("%s: a secret was accepted after a restart", name)
 		}
 		if !restarted.has("others")() {
-			t.Errorf("%s: after a restart, got clients %q, want others", name, restarted.IDs())
+			t.Errorf("%s: after a restart, got clients %q, want the unedited client to be active", name, restarted.IDs())
 		}
 		if errs := restarted.Errors(); len(errs) != 2 {
 			t.Errorf("%s: after a restart, got %d rejected files, want 2: %v", name, len(errs), errs)
@@ -284,8 +285,8 @@ func TestEditedFileWinsOverStaleCopy(t *testing.T) {
 	}
 }
 
-// An edit replaces a leaked secret but also invalidates the entry. The leaked secret must stop
-// working immediately, and the new secret must wait for the fix.
+// An edit replaces a leaked secret but also makes the entry invalid. The leaked secret must
+// stop working immediately, and the new secret must not work until the entry is fixed.
 func TestSecretReplacedInRejectedEntry(t *testing.T) {
 	t.Parallel()
 	leaked, leakedHash := clients.NewSecret()
@@ -318,7 +319,6 @@ func TestSecretReplacedInRejectedEntry(t *testing.T) {
 	}
 }
 
-// Run must notice added and removed files.
 func TestRunWatchesDirectory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -331,19 +331,20 @@ func TestRunWatchesDirectory(t *testing.T) {
 	})
 }
 
-// Each case looks for client a in files other than new.yaml.
+// Each case searches for client "a" in files other than new.yaml.
 func TestFindDuplicate(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		files files
 		want  string
 	}{
-		"another file has it":         {files{"a.yaml": goodA, "b.yml": goodB, "bad.yaml": "{"}, "a.yaml"},
-		"no file has it":              {files{"b.yaml": goodB}, ""},
-		"only new.yaml has it":        {files{"new.yaml": goodA}, ""},
-		"only ignored files have it":  {files{"a.yaml.old": goodA, ".a.yaml": goodA}, ""},
+		"ID in another file":          {files{"a.yaml": goodA, "b.yml": goodB, "bad.yaml": "{"}, "a.yaml"},
+		"ID not in any file":          {files{"b.yaml": goodB}, ""},
+		"ID only in new.yaml":         {files{"new.yaml": goodA}, ""},
+		"ID only in ignored files":    {files{"a.yaml.old": goodA, ".a.yaml": goodA}, ""},
 		"one file lists only issuers": {files{"a.yaml": goodA, "ci.yaml": "issuers: [{name: ci, issuer: \"https://ci\"}]"}, "a.yaml"},
-		// A directory that holds signet.yaml is never loaded as a whole.
+		// A directory that contains signet.yaml is never loaded as a whole, so it is not
+		// searched.
 		"next to signet.yaml":              {files{"a.yaml": goodA, "signet.yaml": "issuer: https://t"}, ""},
 		"next to signet.yaml with clients": {files{"a.yaml": goodA, "signet.yaml": "clients: {file: new.yaml}"}, ""},
 	} {

@@ -19,7 +19,7 @@ func TestOverlapWarning(t *testing.T) {
 		want              bool
 	}{
 		"default audiences":        {"{issuer: idp}", "{issuer: idp, claims: {groups: ops}}", true},
-		"explicit own issuer":      {`{issuer: idp, audience: "https://signet/"}`, "{issuer: idp, subject: job}", true},
+		"audience is Signet's URL": {`{issuer: idp, audience: "https://signet/"}`, "{issuer: idp, subject: job}", true},
 		"issuer under two names":   {"{issuer: alias}", "{issuer: idp, subject: job}", true},
 		"audience from the issuer": {"{issuer: idp, audience: app}", "{issuer: apps, subject: job}", true},
 		"different claim values":   {"{issuer: idp, claims: {groups: staff}}", "{issuer: idp, claims: {groups: ops}}", true},
@@ -41,7 +41,7 @@ func TestOverlapWarning(t *testing.T) {
 			const problem = "users rule of client portal, so a user's token could authenticate as deploy"
 			warned := len(got) == 1 && strings.HasPrefix(got[0], "deploy.yaml:1: clients[deploy].assertions: ") && strings.Contains(got[0], problem)
 			if warned != c.want || !c.want && len(got) > 0 {
-				t.Errorf("got warnings %q, want an overlap warning: %t", got, c.want)
+				t.Errorf("got warnings %q, want overlap warning = %t", got, c.want)
 			}
 			if logged := strings.Contains(f.log.String(), problem); logged != c.want {
 				t.Errorf("logged = %t, want %t:\n%s", logged, c.want, f.log)

@@ -12,10 +12,10 @@ func TestOwnClaims(t *testing.T) {
 		"strings, numbers and lists": {settings: services + "own_claims: {tenant: acme, roles: [reader], level: 3, nested: {a: true}}"},
 		"without client_credentials": {settings: "grants: [issue], own_claims: {tenant: acme}", wantErr: "own_claims: applies only to the client's own tokens"},
 		"registered claim":           {settings: services + "own_claims: {sub: admin}", wantErr: "own_claims.sub: is a registered claim"},
-		"without a value":            {settings: services + "own_claims: {tenant: null}", wantErr: "own_claims.tenant: has no value"},
-		"an octal number":            {settings: services + "own_claims: {branch: 0123}", wantErr: "own_claims: 0123 would become 83 in the token"},
+		"null value":                 {settings: services + "own_claims: {tenant: null}", wantErr: "own_claims.tenant: has no value"},
+		"octal number":               {settings: services + "own_claims: {branch: 0123}", wantErr: "own_claims: 0123 would become 83 in the token"},
 		"too large":                  {settings: services + "own_claims: {a: " + strings.Repeat("x", 5000) + "}", wantErr: "own_claims: is larger than 4096 bytes"},
-		"too deep":                   {settings: services + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), wantErr: "own_claims: is nested too deeply"},
+		"nested too deeply":          {settings: services + "own_claims: " + strings.Repeat("{a: ", 17) + "1" + strings.Repeat("}", 17), wantErr: "own_claims: is nested too deeply"},
 		"not a mapping":              {settings: services + "own_claims: acme", wantErr: "own_claims: expected a mapping, got a string"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -32,7 +32,7 @@ func TestOwnClaims(t *testing.T) {
 			}
 			client, _ := registry.Lookup("x")
 			if len(client.OwnClaims) != 4 || string(client.OwnClaims["roles"]) != `["reader"]` || string(client.OwnClaims["level"]) != "3" {
-				t.Errorf("got %s", client.OwnClaims)
+				t.Errorf("unexpected OwnClaims: %s", client.OwnClaims)
 			}
 		})
 	}

@@ -12,8 +12,9 @@ import (
 	"signet/testutil/polltest"
 )
 
-// newPausable opens a registry with a secret and an assertion rule. pause removes both and
-// advances the registry's clock as a paused process would see it.
+// newPausableFixture opens a registry whose client has a secret and an assertion rule. The
+// returned function simulates a process pause by advancing the registry's clock. It also
+// removes both credentials from the file.
 func newPausable(t *testing.T) (f *fixture, pause func()) {
 	t.Helper()
 	var paused atomic.Int64
@@ -42,11 +43,11 @@ func TestReloadAfterPause(t *testing.T) {
 				synctest.Wait()
 				client, _ := f.Lookup("a")
 				if !accepts(f, client) {
-					t.Fatal("rejected before the pause")
+					t.Fatal("the caller was rejected before the pause")
 				}
 				pause()
 				if accepts(f, client) {
-					t.Error("accepted after the pause")
+					t.Error("the caller was still accepted after the pause")
 				}
 			})
 		})
@@ -60,7 +61,7 @@ func TestConcurrentLookupsWaitForReloadAfterPause(t *testing.T) {
 	f, pause := newPausable(t)
 	f.run()
 	text := string(filetest.Read(t, f.path))
-	filetest.Write(t, f.path, text+"\n# Run is active once it has loaded this comment.")
+	filetest.Write(t, f.path, text+"\n# This comment triggers a reload, which shows that Run has started.")
 	polltest.Until(t, 20*time.Second, "the first reload", f.counts("ok", 1), f.log)
 	pause()
 	var callers sync.WaitGroup

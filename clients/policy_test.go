@@ -43,13 +43,13 @@ func TestAllowsSubject(t *testing.T) {
 		"star matching nothing":     {[]string{"user:*"}, "user:", false},
 		"star across a colon":       {[]string{"user:*"}, "user:a:b", false},
 		"star across a slash":       {[]string{"user:*"}, "user:a/b", false},
-		"star at a final slash":     {[]string{"user:*"}, "user:a/", false},
+		"trailing slash":            {[]string{"user:*"}, "user:a/", false},
 		"star matching non-ASCII":   {[]string{"user:*"}, "user:zoë", true},
 		"text before the pattern":   {[]string{"user:*"}, "super-user:a", false},
 		"text after the pattern":    {[]string{"*:user"}, "a:user2", false},
 		"star alone":                {[]string{"*"}, "anybody", true},
-		"lone star against a colon": {[]string{"*"}, "user:a", false},
-		"lone star against a slash": {[]string{"*"}, "/", false},
+		"lone star, colon in value": {[]string{"*"}, "user:a", false},
+		"lone star, slash in value": {[]string{"*"}, "/", false},
 		"two stars":                 {[]string{"*:*"}, "user:a", true},
 		"two stars, three parts":    {[]string{"*:*"}, "user:a:b", false},
 		"three stars":               {[]string{"*:*/*"}, "a:b/c", true},
@@ -61,7 +61,7 @@ func TestAllowsSubject(t *testing.T) {
 		"brackets are not special":     {[]string{"user:[ab]"}, "user:a", false},
 		"second pattern":               {[]string{"a", "b:*"}, "b:c", true},
 		"no pattern":                   {nil, "alice", false},
-		"value with a star":            {[]string{"user:*"}, "user:*", false},
+		"value equal to the pattern":   {[]string{"user:*"}, "user:*", false},
 		"value containing a star":      {[]string{"user:*"}, "user:a*", false},
 		"empty":                        {[]string{"*"}, "", false},
 		"newline":                      {[]string{"user:*"}, "user:a\n", false},
@@ -98,7 +98,7 @@ func TestAllowsClaim(t *testing.T) {
 		}
 	}
 	if newClient(t, clients.Entry{}).AllowsClaim("tenant") {
-		t.Error("a client without claims was allowed to set one")
+		t.Error("a client with no allowed claims was able to set a claim")
 	}
 }
 
@@ -119,15 +119,15 @@ func TestAudience(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, clients.Entry{Audiences: []string{"https://a", "https://b", "https://c", "https://d/", "https://e", "https://e/", "https://f/api"}})
 	for name, audiences := range map[string]struct{ requested, want []string }{
-		"none defaults to the first": {nil, []string{"https://a"}},
-		"empty list":                 {[]string{}, []string{"https://a"}},
-		"one":                        {[]string{"https://b"}, []string{"https://b"}},
-		"request order":              {[]string{"https://c", "https://a"}, []string{"https://c", "https://a"}},
-		"repeated":                   {[]string{"https://b", "https://b"}, []string{"https://b"}},
-		"extra slash":                {[]string{"https://a/"}, []string{"https://a"}},
-		"missing slash":              {[]string{"https://d"}, []string{"https://d/"}},
-		"with and without a slash":   {[]string{"https://b/", "https://b"}, []string{"https://b"}},
-		"the policy has both":        {[]string{"https://e/", "https://e"}, []string{"https://e/", "https://e"}},
+		"defaults to the first":    {nil, []string{"https://a"}},
+		"empty list":               {[]string{}, []string{"https://a"}},
+		"single audience":          {[]string{"https://b"}, []string{"https://b"}},
+		"request order is kept":    {[]string{"https://c", "https://a"}, []string{"https://c", "https://a"}},
+		"repeated":                 {[]string{"https://b", "https://b"}, []string{"https://b"}},
+		"extra slash":              {[]string{"https://a/"}, []string{"https://a"}},
+		"missing slash":            {[]string{"https://d"}, []string{"https://d/"}},
+		"with and without a slash": {[]string{"https://b/", "https://b"}, []string{"https://b"}},
+		"policy lists both forms":  {[]string{"https://e/", "https://e"}, []string{"https://e/", "https://e"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -142,8 +142,8 @@ func TestAudience(t *testing.T) {
 		"one of two is unknown": {"https://a", "https://x"},
 		"different case":        {"https://A"},
 		"two extra slashes":     {"https://a//"},
-		"a slash after a path":  {"https://f/api/"},
-		"a slash after a query": {"https://a?b=/"},
+		"slash after a path":    {"https://f/api/"},
+		"slash after a query":   {"https://a?b=/"},
 		"empty":                 {""},
 		"star":                  {"*"},
 		"two in one string":     {"https://a https://b"},
@@ -161,7 +161,7 @@ func TestAudience(t *testing.T) {
 		})
 	}
 	if got, err := newClient(t, clients.Entry{}).Audience(nil); got != nil || !errors.Is(err, clients.ErrTarget) {
-		t.Errorf("without audiences: got %q, %v", got, err)
+		t.Errorf("client without audiences: got %q, %v, want ErrTarget", got, err)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestAudienceReturnsCopy(t *testing.T) {
 		got[0] = "mallory"
 	}
 	if got, err := c.Audience(nil); err != nil || got[0] != "a" {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("got %q, %v after modifying a result, want the original audience", got, err)
 	}
 }
 

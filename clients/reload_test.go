@@ -11,24 +11,25 @@ import (
 	"signet/testutil/filetest"
 )
 
-// checkReloads runs three rounds, because a registry that watched the wrong file would still
-// notice the first change.
+// checkReloads checks that the registry picks up the changes made by write. It runs three
+// rounds, because a registry that watched the wrong file would still notice the first
+// change.
 func (f *fixture) checkReloads(write func(text string)) {
 	f.t.Helper()
 	for range 3 {
 		write(goodB)
-		f.until("b has replaced a", func() bool { return f.has("b")() && !f.has("a")() })
+		f.until("client b has replaced client a", func() bool { return f.has("b")() && !f.has("a")() })
 		write(goodA)
-		f.until("a has replaced b", func() bool { return f.has("a")() && !f.has("b")() })
+		f.until("client a has replaced client b", func() bool { return f.has("a")() && !f.has("b")() })
 	}
 }
 
 func TestReloadWriteMethods(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(t testing.TB, path, text string){
-		"by renaming a new file": replace,
-		"in place":               filetest.Write[string],
-		"by removing it first": func(t testing.TB, path, text string) {
+		"rename":             replace,
+		"overwrite in place": filetest.Write[string],
+		"remove and recreate": func(t testing.TB, path, text string) {
 			if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
@@ -111,7 +112,7 @@ func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 		"truncated":    {replaceWith("clients:"), "expected a list, got no value"},
 		"removed":      {remove, "no such file"},
 	} {
-		for next, good := range map[string]string{"the old one again": goodA, "a new one": withNewClient} {
+		for next, good := range map[string]string{"the original file": goodA, "a new valid file": withNewClient} {
 			t.Run(name+", then "+next, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
@@ -124,11 +125,11 @@ func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 					f.untilRejected(1, c.want)
 
 					replace(t, f.path, good)
-					f.until("the valid file is counted", f.counts("ok", 1))
+					f.until("the successful reload is counted", f.counts("ok", 1))
 					f.until("the registry is no longer stale", func() bool { return !f.isStale() })
 					wantNew := good == withNewClient
 					if !f.has("a")() || f.has("new")() != wantNew {
-						t.Errorf("got clients %q, want a, and new = %t", f.IDs(), wantNew)
+						t.Errorf("got clients %q, want client a to be active and new client active = %t", f.IDs(), wantNew)
 					}
 				})
 			})
@@ -155,10 +156,10 @@ func TestReloadWithKeys(t *testing.T) {
 			t.Error("client k was dropped when its key file was removed")
 		}
 
-		// A restart forgets the last valid entries.
+		// The last valid entries do not survive a restart.
 		restarted := prepare(t, f.path)
 		if restarted.has("k")() || !restarted.has("a")() || !restarted.isStale() {
-			t.Errorf("after a restart: clients %q, stale: %t", restarted.IDs(), restarted.isStale())
+			t.Errorf("after a restart: got clients %q and stale = %t, want only client a and stale = true", restarted.IDs(), restarted.isStale())
 		}
 	})
 }

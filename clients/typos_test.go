@@ -17,7 +17,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// baseFile is valid. Its clients have distinct permissions, so that any mix-up shows.
+// baseFile is a valid clients file. Its clients have distinct permissions, so that the
+// tests can detect any mix-up.
 var baseFile = withCredentials(`issuers:
   - name: ci
     issuer: https://ci
@@ -75,7 +76,7 @@ func withCredentials(text string) string {
 	return text
 }
 
-// edit applies a random intentional change.
+// randomEdit applies a random intentional change to text.
 func edit(random *rand.Rand, text string) string {
 	replace := func(from, to string) string {
 		return strings.Replace(text, withCredentials(from), withCredentials(to), 1)
@@ -94,7 +95,7 @@ func edit(random *rand.Rand, text string) string {
 	}[random.IntN(10)]
 }
 
-// typo applies a random accidental change.
+// randomTypo applies a random accidental change to text.
 func typo(random *rand.Rand, text string) string {
 	if len(text) < 2 {
 		return text
@@ -127,10 +128,12 @@ func typo(random *rand.Rand, text string) string {
 	return strings.Join(lines, "")
 }
 
-// An access is one permission that a credential grants when used as a given client.
+// An access is one permission that a credential grants when it is used with a given client
+// ID.
 type access struct{ credential, id, permission string }
 
-// accessOf tries every credential with every client.
+// collectAccess tries every credential with every client and returns the permissions
+// granted.
 func accessOf(r *clients.Registry) map[access]bool {
 	all := map[access]bool{}
 	add := func(credential string, c *clients.Client) {
@@ -179,11 +182,12 @@ func accessOf(r *clients.Registry) map[access]bool {
 	return all
 }
 
-// otherFile lets a replica start even if the file under test is rejected. Its issuer signs
-// nothing, but keeps references to ci valid if a typo destroys that name.
+// otherFile lets a replica start even if the file under test is rejected. No test token
+// comes from its issuer, which only keeps references to "ci" valid if a typo damages that
+// name.
 const otherFile = `issuers: [{name: ci, issuer: "https://elsewhere"}]`
 
-// replica reads a directory with the file under test and otherFile.
+// A replica is a registry whose directory contains the file under test and otherFile.
 type replica struct {
 	*clients.Registry
 	t   *testing.T
@@ -205,8 +209,9 @@ func (r replica) rejects(text string) bool {
 	return r.Reload() != nil
 }
 
-// After a rejected edit, a running replica may allow only what it allowed before, plus what
-// the valid entries allow on a new replica. Each seed saves two versions in a row.
+// After a rejected edit, a running replica must allow only what it allowed before, plus
+// what the file's valid entries allow on a newly started replica. For each seed, the test
+// saves two successive versions of the file.
 func TestTyposGrantNothing(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})
@@ -279,13 +284,14 @@ func TestRemovedCredentialStopsWorking(t *testing.T) {
 		valid := accessOf(startReplica(t, dir, text).Registry)
 		for a := range gained {
 			if a.credential == removal.credential && !valid[a] {
-				t.Fatalf("seed %d: %v survives its removal in\n%s", seed, a, text)
+				t.Fatalf("seed %d: %v still works after the credential was removed from\n%s", seed, a, text)
 			}
 		}
 	}
 }
 
-// credentialTexts maps each credential that accessOf names to its text in baseFile.
+// credentialTexts maps the credential names used by collectAccess to their text in
+// baseFile.
 var credentialTexts = map[string]string{
 	"secret0": clients.Hash("secret0"), "secret1": clients.Hash("secret1"), "secret2": clients.Hash("secret2"), "secret3": clients.Hash("secret3"),
 	"key0": withCredentials("KEY0"), "key1": withCredentials("KEY1"), "key2": withCredentials("KEY2"), "key5": withCredentials("KEY5"),
@@ -302,8 +308,8 @@ func isIntact(credential, text string) bool {
 	return strings.Contains(withoutSpace(code.String()), withoutSpace(credentialTexts[credential]))
 }
 
-// After a rejected typo, a running replica must keep all access, unless a valid entry changed
-// it or the typo damaged the credential itself.
+// After a typo causes a rejection, a running replica must keep every permission, unless a
+// valid entry changed that permission or the typo damaged the credential itself.
 func TestTyposCauseNoLockout(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"z.yaml": otherFile})

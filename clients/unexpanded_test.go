@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// An audience that contains ${NAME} must not lock out a client that works.
+// An unexpanded ${NAME} in an audience must not lock out an otherwise working client.
 func TestUnexpandedAudienceOnlyWarns(t *testing.T) {
 	t.Parallel()
 	text := `clients: [{id: app, secrets: ["sha256:` + strings.Repeat("A", 43) + `"], grants: [client_credentials], audiences: ["${API}"]}]`
