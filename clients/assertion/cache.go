@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// maxCached limits the cache of accepted workload tokens, which saves signature checks.
+// maxCachedTokens limits the size of the cache of accepted workload tokens. The cache
+// avoids repeated signature verification.
 const maxCached = 10_000
 
 // A tokenHash identifies a token without keeping the credential itself in memory.
 type tokenHash [sha256.Size]byte
 
-// hashOf hashes a token or jti together with a client ID. A token may match several clients,
-// in which case the request's client_id selects one.
+// hashOf hashes a token or jti together with a client ID. The client ID is included because
+// a token may match several clients, in which case the request's client_id selects one.
 func hashOf(text, clientID string) tokenHash { return sha256.Sum256([]byte(clientID + "\x00" + text)) }
 
 // A cachedToken holds the result for an accepted workload token, and the state that the
@@ -25,7 +26,7 @@ type cachedToken struct {
 	expiry time.Time
 }
 
-// cached returns the result for a previously accepted token, evicting it if it is outdated.
+// lookupCache returns the result for a previously accepted token. It evicts stale entries.
 func (v *Verifier) cached(ctx context.Context, hash tokenHash) (AuthResult, bool) {
 	v.mu.Lock()
 	token, ok := v.cache[hash]
@@ -42,8 +43,8 @@ func (v *Verifier) cached(ctx context.Context, hash tokenHash) (AuthResult, bool
 	return token.result, true
 }
 
-// isCurrent reports whether token is unexpired and its client and keys are unchanged. A change
-// to an issuer's settings counts as a change to its clients.
+// isCurrent reports whether token is unexpired and its client and keys are unchanged.
+// Changing an issuer's settings also changes every client that uses the issuer.
 func (v *Verifier) isCurrent(ctx context.Context, token cachedToken) bool {
 	if !v.cfg.Clients.IsUnchanged(token.result.Client) {
 		return false
@@ -51,7 +52,8 @@ func (v *Verifier) isCurrent(ctx context.Context, token cachedToken) bool {
 	if token.set.latest(ctx) != token.keys {
 		return false
 	}
-	// A token that expired within the clock skew is still valid, but must be verified again.
+	// A token that has just expired may still be valid within the clock skew tolerance, but
+	// it must be verified again.
 	err := v.cfg.ClockCheck.Evaluate(ctx, v.cfg.Now(), func(now time.Time) error {
 		if !now.Before(token.expiry) {
 			return errExpired

@@ -6,8 +6,8 @@ import (
 	"signet/internal/logsafe"
 )
 
-// withDetail returns err with detail prepended to its Detail, if err is a ValidationError.
-// It copies the error, because some are shared.
+// withDetail returns err with detail prepended to its Detail field, if err is a
+// ValidationError. It returns a copy, because some errors are shared package variables.
 func withDetail(err error, detail string) error {
 	invalid, ok := errors.AsType[*ValidationError](err)
 	if !ok {
@@ -19,8 +19,9 @@ func withDetail(err error, detail string) error {
 	return &ValidationError{Reason: invalid.Reason, Detail: detail}
 }
 
-// unknownIssuer returns the rejection for an iss that matches no issuer. The detail names any
-// configured issuer that differs only in spelling.
+// unknownIssuerError returns the error for an iss claim that matches no configured issuer.
+// If an issuer's URL differs from iss only in spelling, the error's Detail names that
+// issuer.
 func (v *Verifier) unknownIssuer(iss string) error {
 	err := reject("iss is neither a configured issuer nor a client with keys")
 	if similar := v.cfg.Clients.Issuers(iss); len(similar) > 0 {

@@ -118,7 +118,7 @@ func (c claims) with(changes claims) claims {
 	return changed
 }
 
-// serviceAccount returns the claims of a Kubernetes service account token.
+// serviceAccountClaims returns the claims of a Kubernetes service account token.
 func serviceAccount(now time.Time) claims {
 	return claims{
 		"iss": clusterURL, "sub": ordersAccount, "aud": []string{signetURL}, "jti": "3a1b8a5e",
@@ -127,7 +127,7 @@ func serviceAccount(now time.Time) claims {
 	}
 }
 
-// ownClaims returns the claims of a private_key_jwt from client billing.
+// privateKeyJWTClaims returns the claims of a private_key_jwt from the client "billing".
 func ownClaims(now time.Time, jti string) claims {
 	return claims{"iss": "billing", "sub": "billing", "aud": signetURL, "exp": now.Add(time.Minute).Unix(), "iat": now.Unix(), "jti": jti}
 }
@@ -155,14 +155,15 @@ func (u *usedIDs) release(id string) {
 	delete(u.used, id)
 }
 
-// newVerifier returns a Verifier for clientsYAML. edit, if not nil, modifies its Config.
+// newVerifier returns a Verifier for clientsYAML. If edit is not nil, it is called to
+// modify the Config first.
 func newVerifier(t testing.TB, clientsYAML string, edit func(*assertion.Config)) *assertion.Verifier {
 	t.Helper()
 	v, _ := newReloadableVerifier(t, clientsYAML, edit)
 	return v
 }
 
-// newReloadableVerifier is like newVerifier, and also returns a function that replaces and
+// newReloadableVerifier is like newVerifier, but also returns a function that replaces and
 // reloads the clients file.
 func newReloadableVerifier(t testing.TB, clientsYAML string, edit func(*assertion.Config)) (v *assertion.Verifier, reload func(clientsYAML string)) {
 	t.Helper()
@@ -212,7 +213,7 @@ clients:
 `, clusterURL, workloadKeys, githubURL, workloadKeys, ordersAccount, twinAccount, twinAccount, billingKeys)
 }
 
-// wantRejected checks that err is a ValidationError whose reason contains reason.
+// wantRejected checks that err is a ValidationError whose Reason contains the given text.
 func wantRejected(t *testing.T, err error, reason string) {
 	t.Helper()
 	invalid, ok := errors.AsType[*assertion.ValidationError](err)

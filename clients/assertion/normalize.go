@@ -11,12 +11,12 @@ import (
 	"signet/internal/strictjson"
 )
 
-// parseExternal parses an external issuer's token and normalizes its claims. Half of the large
-// issuers deviate from the RFCs in some claim.
+// parseExternal parses a token from an external issuer and normalizes its claims, because
+// half of the major identity providers deviate from the RFCs in at least one claim.
 func parseExternal(rawToken string) (*jws.Token, error) {
 	token, err := jws.Parse(rawToken)
 	if err != nil {
-		return nil, reject("not a JWT of at most %d bytes: if the issuer's access tokens are opaque, like Google's, send the ID token", jws.MaxSize)
+		return nil, reject("not a JWT of at most %d bytes: if the issuer uses opaque access tokens, as Google does, send the ID token instead", jws.MaxSize)
 	}
 	if !jws.Accepts(token.Algorithm) {
 		return nil, reject("alg must be one of %s", strings.Join(jws.Algorithms, ", "))
@@ -47,8 +47,8 @@ func normalizeClaims(claims []strictjson.Member) (normalized []strictjson.Member
 	return normalized
 }
 
-// toDate converts a date string to a NumericDate. Some issuers quote the seconds, and ADFS
-// writes auth_time in RFC 3339.
+// toDate converts a date string to a NumericDate. Some issuers send the number of seconds
+// as a string, and ADFS sends auth_time in RFC 3339 format.
 func toDate(m strictjson.Member) json.RawMessage {
 	text := ""
 	if !m.Decode(&text) {

@@ -29,7 +29,8 @@ func testClient(audience string) string {
 `, audience)
 }
 
-// clientsFile returns the clients file to give signet. jwksURL is signet's own JWKS.
+// clientsFile returns the contents of the clients file to pass to signet. jwksURL is the
+// URL of signet's own JWKS.
 func (s settings) clientsFile(jwksURL string) (string, error) {
 	if s.clients == "" {
 		return s.withIDsAsSecrets("clients.yaml", []byte(testClient(s.audience)), jwksURL)
@@ -42,10 +43,12 @@ func (s settings) clientsFile(jwksURL string) (string, error) {
 }
 
 // withIDsAsSecrets rewrites a clients file so that each client authenticates with its ID as
-// the secret instead of its production credentials. Of the file's issuers, it keeps only those
-// of federated users. It points them at jwksURL, so that signet contacts no external host.
+// the secret instead of with its production credentials. It keeps only the issuers that
+// users rules refer to, and points them at jwksURL so that signet does not contact external
+// hosts.
 //
-// Each client stays on its original line, so signet's messages match the file at path.
+// Each client stays on its original line, so that the line numbers in signet's messages
+// match the file at path.
 func (s settings) withIDsAsSecrets(path string, text []byte, jwksURL string) (string, error) {
 	doc := strictyaml.Parse(text)
 	issuers := doc.Root().Maps("issuers")
@@ -64,7 +67,7 @@ func (s settings) withIDsAsSecrets(path string, text []byte, jwksURL string) (st
 			delete(client, key)
 		}
 		client["secrets"] = []string{clients.Hash(id)}
-		startLine := m.At("").Line // a missing key yields the client's own line
+		startLine := m.At("").Line // for a missing key, At returns the line where the client starts
 		b.WriteString(strings.Repeat("\n", startLine-line))
 		line = startLine
 		b.WriteString(flowItem(client))
@@ -117,8 +120,8 @@ func (s settings) checkRing(client *strictyaml.Map) {
 		fmt.Sprintf("add it with the algorithm from your signet.yaml: %s=%s,%s=ALGORITHM", ringsVariable.name, strings.Join(all, ","), name))
 }
 
-// openClients loads the clients file. It fails if any client is invalid, whereas signet would
-// skip that client.
+// openClients loads the clients file. It fails if any client is invalid, whereas signet
+// itself would only skip that client.
 func (s settings) openClients(cfg *config.Config) (*clients.Registry, error) {
 	registry, err := clients.Open(clients.Config{
 		Path:        cfg.Clients.File,
@@ -135,7 +138,7 @@ func (s settings) openClients(cfg *config.Config) (*clients.Registry, error) {
 	if !ok {
 		return registry, err
 	}
-	if s.clients == "" { // only the audience of the built-in client can be invalid
+	if s.clients == "" { // in the built-in client, only the audience can be invalid
 		first := invalid.Violations[0]
 		return nil, fmt.Errorf("%s=%s: %s; %s", audienceVariable.name, s.audience, first.Problem, first.Remedy)
 	}

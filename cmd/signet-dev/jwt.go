@@ -22,7 +22,8 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// jwtHandler serves POST /dev/jwt, which signs any header and claims with signet's keys.
+// jwtHandler serves POST /dev/jwt, which signs arbitrary headers and claims with signet's
+// keys.
 type jwtHandler struct {
 	issuer, audience string
 	registry         *clients.Registry
@@ -66,13 +67,13 @@ func newJWTHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fak
 	return h, nil
 }
 
-// A jwtRequest overrides the header and claims of a valid token; null removes a member. The
-// token is an ID token if iss names an issuer of federated users, and otherwise an access
-// token.
+// A jwtRequest overrides parts of the header and claims of an otherwise valid token. A null
+// value removes the member. The result is an ID token if iss names an external identity
+// provider from the clients file, and an access token otherwise.
 type jwtRequest struct {
 	Header, Claims map[string]json.RawMessage
 	Ring           string
-	// WrongKey signs with a key other than the one named in the header.
+	// WrongKey requests a signature from a key other than the one named in the header.
 	WrongKey bool `json:"wrong_key"`
 }
 
@@ -88,7 +89,7 @@ func (h *jwtHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
 	body.DisallowUnknownFields()
 	if err := body.Decode(&req); err != nil && !errors.Is(err, io.EOF) { // an empty body requests a valid access token
-		http.Error(w, `expected {"claims": {...}, "header": {...}, "ring": "...", "wrong_key": true}, all optional: `+err.Error(), http.StatusBadRequest)
+		http.Error(w, `expected {"claims": {...}, "header": {...}, "ring": "...", "wrong_key": true}, where every field is optional: `+err.Error(), http.StatusBadRequest)
 		return
 	}
 	key, ok := h.keys[req.Ring]
@@ -127,8 +128,8 @@ func (h *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (
 	return input + "." + base64.RawURLEncoding.EncodeToString(signature), nil
 }
 
-// validToken returns the default header and claims of a token from the issuer iss, which is a
-// JSON value. If iss is nil, the issuer is Signet.
+// validToken returns the default header and claims for a token from the issuer iss, which
+// is given as raw JSON. If iss is nil, the issuer is Signet.
 func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, claims map[string]any) {
 	now := time.Now()
 	header = map[string]any{"alg": key.Algorithm, "kid": key.KID, "typ": "at+jwt"}
@@ -155,11 +156,11 @@ func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, cl
 	for _, rule := range rules {
 		audiences = append(audiences, cmp.Or(rule.Audience, h.issuer))
 	}
-	claims["aud"] = audiences // so that any of these clients can exchange it
+	claims["aud"] = audiences // lets every client with a rule for this issuer exchange the token
 	return header, claims
 }
 
-// newKey creates a key that signet does not know.
+// newKey creates a key that does not belong to any of signet's rings.
 func (h *jwtHandler) newKey(algorithm signer.Algorithm) signer.Key {
 	r := ring{name: "wrong-" + rand.Text(), algorithm: algorithm}
 	h.vault.CreateKey(r.name, r.keyType())

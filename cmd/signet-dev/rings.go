@@ -16,7 +16,7 @@ import (
 type ring struct {
 	name      string
 	algorithm signer.Algorithm
-	rsaBits   int // zero selects the default of signet.yaml
+	rsaBits   int // zero selects the same default as in signet.yaml
 }
 
 // keyType returns the ring's transit key type, or "" if the algorithm is unknown.
@@ -41,7 +41,7 @@ func readRings(getenv func(string) string) ([]ring, error) {
 		return rings, err
 	}
 	if !slices.ContainsFunc(rings, func(r ring) bool { return r.algorithm.RSA() }) {
-		return nil, fmt.Errorf("%s is set, but %s has no RS or PS algorithm", rsaBitsVariable.name, ringsVariable.name)
+		return nil, fmt.Errorf("%s is set, but %s contains no RS or PS algorithm", rsaBitsVariable.name, ringsVariable.name)
 	}
 	for i, r := range rings {
 		if !r.algorithm.RSA() {

@@ -20,8 +20,8 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// serve serves Signet's API and POST /dev/jwt until ctx is done or a component fails. The
-// port opens immediately, and early requests wait until signet can sign.
+// serve serves Signet's API and POST /dev/jwt until ctx is done or a component fails. It
+// starts listening immediately, and any early requests wait until signet is ready to sign.
 func (p program) serve(ctx context.Context, s settings) error {
 	_, _ = fmt.Fprintln(p.stdout, "signet-dev is for tests only: never trust its keys; each client's secret is its ID")
 	public, err := listenPublic(ctx, s.addresses)
@@ -72,7 +72,8 @@ func (p program) serve(ctx context.Context, s settings) error {
 	return nil // stopped by a signal
 }
 
-// publicHandler returns the public port's handler once signet can sign.
+// publicHandler waits until signet is ready to sign, then returns the handler for the
+// public port.
 func (p program) publicHandler(ctx context.Context, cfg *config.Config, vault *vaulttest.Fake, s settings) (http.Handler, error) {
 	registry, err := s.openClients(cfg)
 	if err != nil {
@@ -105,7 +106,8 @@ func newVault(rings []ring) *vaulttest.Fake {
 	return vault
 }
 
-// expireKeys advances miniredis's clock until ctx is done. Its keys never expire otherwise.
+// expireKeys keeps advancing miniredis's clock until ctx is done. Without this, keys in
+// miniredis would never expire.
 func expireKeys(ctx context.Context, redis *miniredis.Miniredis) {
 	last := time.Now()
 	for wait.Sleep(ctx, 100*time.Millisecond) {
@@ -122,8 +124,8 @@ func listen(ctx context.Context, address string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 }
 
-// listenPublic listens on addresses. Only the first must be available: the second is ::1,
-// which requires IPv6.
+// listenPublic listens on the given addresses. Only the first must be available, because
+// the second is ::1, which requires IPv6.
 func listenPublic(ctx context.Context, addresses []string) (listeners []net.Listener, err error) {
 	for i, address := range addresses {
 		l, err := listen(ctx, address)
@@ -167,8 +169,8 @@ func waitUntilOK(ctx context.Context, url string) {
 	}
 }
 
-// directClient ignores HTTP_PROXY, which Docker may set in every container. A proxy cannot
-// reach these addresses.
+// directClient ignores HTTP_PROXY, which Docker may set in every container, because a proxy
+// cannot reach the local addresses that signet-dev connects to.
 var directClient = &http.Client{Transport: &http.Transport{}, Timeout: 5 * time.Second}
 
 func getOK(ctx context.Context, url string) error {

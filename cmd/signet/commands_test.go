@@ -24,7 +24,7 @@ func TestTypoSuggestions(t *testing.T) {
 	}
 }
 
-// Audit records name a command by its path, so an alias must not change it.
+// Audit records identify a command by its path, so using an alias must not change the path.
 func TestAliases(t *testing.T) {
 	t.Parallel()
 	for alias, name := range map[string]string{"clients": "client", "key": "keys", "session": "sessions"} {
@@ -46,7 +46,8 @@ func TestHelpGroupsCommands(t *testing.T) {
 	}
 }
 
-// Help texts are raw strings, so indenting them like the surrounding code shows in the output.
+// Help texts are raw string literals, so if they are indented to match the surrounding
+// code, the tabs appear in the output.
 func TestHelpHasNoTabs(t *testing.T) {
 	t.Parallel()
 	for queue := []*cobra.Command{newRootCommand()}; len(queue) > 0; queue = queue[1:] {

@@ -11,8 +11,9 @@ import (
 	"signet/testutil/realtest"
 )
 
-// Commands fall back to /etc/signet/signet.yaml, but services do not. Each case runs in a
-// mount namespace with its own /etc.
+// Administrative commands fall back to /etc/signet/signet.yaml, but the long-running
+// services (serve and keeper) do not. Each case runs in a mount namespace with its own
+// /etc.
 func TestFindsInstalledConfig(t *testing.T) {
 	t.Parallel()
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")

@@ -28,7 +28,7 @@ func TestCommandReference(t *testing.T) {
 	before, rest, hasBegin := strings.Cut(string(filetest.Read(t, page)), begin)
 	got, after, hasEnd := strings.Cut(rest, end)
 	if !hasBegin || !hasEnd {
-		t.Fatalf("%s lacks the comments around the generated table", page)
+		t.Fatalf("%s is missing the marker comments around the generated table", page)
 	}
 	want := "\n| Command | Purpose | Flags |\n|---|---|---|\n" + commandRows(newRootCommand()) + "\n"
 	if *update {
@@ -77,15 +77,16 @@ func TestClientsPage(t *testing.T) {
 		hashes = append(hashes, fmt.Sprint(strings.Count(string(filetest.Read(t, "clients.yaml")), "sha256:")))
 	}
 	if got, want := strings.Join(hashes, " "), "1 1 2 2 1 1"; got != want {
-		t.Errorf("got %s secrets after the commands, want %s", got, want)
+		t.Errorf("secret counts after each command: got %s, want %s", got, want)
 	}
 }
 
-// TestClientsPageViolation checks the output that docs/clients.md quotes for a pull request.
+// TestClientsPageViolation checks that the validation error quoted in the pull request
+// example of docs/clients.md matches the real output.
 func TestClientsPageViolation(t *testing.T) {
 	quoted := regexp.MustCompile(`(?m)^shop\.yaml:\d+(: .*)$`).FindSubmatch(filetest.Read(t, "../../docs/clients.md"))
 	if quoted == nil {
-		t.Fatal("docs/clients.md quotes no violation")
+		t.Fatal("docs/clients.md does not quote a validation error")
 	}
 	dir := clitest.NewDir(t, map[string]string{
 		"signet.yaml": clitest.ValidConfig + "clients: {file: shop.yaml}\n",

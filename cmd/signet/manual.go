@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra/doc"
 )
 
-// init writes the man pages and shell completions to the directory in the first argument, laid
-// out like /usr/share, and exits.
+// init writes the man pages and shell completions to the directory named by the first
+// command-line argument, and then exits. The directory has the same layout as /usr/share.
 //
-// Only `make install` sets the manual build tag, which keeps cobra/doc and its dependencies out
-// of the service.
+// Only `make install` sets the "manual" build tag. This keeps cobra/doc and its
+// dependencies out of the production binary.
 func init() {
 	if err := writeManual(os.Args[1]); err != nil {
 		fmt.Fprintln(os.Stderr, "signet:", err)
@@ -26,7 +26,7 @@ func init() {
 func writeManual(share string) error {
 	root := newRootCommand()
 	root.DisableAutoGenTag = true
-	writers := map[string]func(path string) error{ // keyed by path relative to share
+	writers := map[string]func(path string) error{ // keyed by path relative to the share directory
 		"man/man1/signet.1": func(path string) error {
 			return doc.GenManTree(root, &doc.GenManHeader{Source: "signet " + version, Manual: "Signet"}, filepath.Dir(path))
 		},
