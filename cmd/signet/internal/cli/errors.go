@@ -25,11 +25,12 @@ func WithoutLineNumbers(err error) error {
 	return errors.Join(errs...)
 }
 
-// ErrFound yields exit code 3. Return it as is after printing the findings, or wrap it to
-// have [Run] print the error.
+// ErrFound indicates that a check found problems, and makes [Run] return exit code 3.
+// Return it unwrapped if the command has already printed its findings, or wrap it to have
+// Run print the error.
 var ErrFound = errors.New("violations found")
 
-// errUsage yields exit code 2.
+// errUsage makes [Run] return exit code 2.
 var errUsage = errors.New("usage error")
 
 // Usagef returns a usage error.
@@ -37,8 +38,8 @@ func Usagef(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", errUsage, fmt.Errorf(format, args...))
 }
 
-// MarkViolations wraps validation errors in [ErrFound]. Other errors, such as an unreadable
-// file, mean that the check itself failed and are returned unchanged.
+// MarkViolations wraps validation errors in [ErrFound]. Any other error, such as an
+// unreadable file, means that the check could not be completed and is returned unchanged.
 func MarkViolations(err error) error {
 	if violations, ok := errors.AsType[*strictyaml.Error](err); ok {
 		return fmt.Errorf("%w:\n%w", ErrFound, violations)

@@ -9,7 +9,7 @@ import (
 	"signet/server/connect"
 )
 
-// ReadClients loads the clients once, without logging.
+// ReadClients loads the client registry once, with logging disabled.
 func ReadClients(cfg *config.Config) (*clients.Registry, error) {
 	c := connect.ClientsConfig(cfg)
 	c.Logger = slog.New(slog.DiscardHandler)

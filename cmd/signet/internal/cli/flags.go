@@ -9,15 +9,18 @@ import (
 	"signet/internal/shellword"
 )
 
-// emptyValues maps each selector flag to the value it gets from an unset shell variable, as in
-// --ring="$RING". Treating that as an omitted flag would select every ring, version or session.
+// emptyValues lists the selector flags, which narrow down what a command acts on. It maps
+// each flag to the value that results from passing an unset shell variable, as in
+// --ring="$RING". If such a flag were treated as omitted, the command could act on every
+// ring, version or session.
 var emptyValues = map[string]string{
-	"ring": "", "kid": "[]", "version": "0", "above": "0", // keys
-	"subject": "", "client": "", "sid": "[]", // sessions
-	"file": "", "id": "", // client secret
+	"ring": "", "kid": "[]", "version": "0", "above": "0", // signet keys
+	"subject": "", "client": "", "sid": "[]", // signet sessions
+	"file": "", "id": "", // signet client secret
 }
 
-// CheckSelectors rejects empty selector flags; see emptyValues.
+// CheckSelectors returns a usage error if a flag listed in emptyValues was set to an empty
+// value.
 func CheckSelectors(cmd *cobra.Command, _ []string) error {
 	for name, empty := range emptyValues {
 		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == empty {
@@ -55,7 +58,7 @@ func RequireFlags(cmd *cobra.Command, flags ...string) {
 	}
 }
 
-// A givenFlag is one value of a flag that was set on the command line.
+// An explicitFlag is a flag that was set on the command line, with one of its values.
 type givenFlag struct{ name, value string }
 
 func givenFlags(cmd *cobra.Command) (all []givenFlag) {

@@ -17,8 +17,8 @@ func KeyVersion(n int) string {
 	return strconv.Itoa(n)
 }
 
-// FormatDuration formats d in its two largest adjacent units, such as 12d3h or 1h30m. It
-// rounds down and omits the second unit if that is zero.
+// FormatDuration formats d using its largest nonzero unit and the next smaller one, as in
+// 12d3h or 1h30m. It rounds down, and omits the smaller unit if its value is zero.
 func FormatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	parts := []string{
@@ -40,7 +40,8 @@ func FormatDuration(d time.Duration) string {
 	return "0s"
 }
 
-// Plural returns a number and its noun, such as "1 finding" or "2 findings".
+// Plural formats a count with the singular or plural of noun, as in "1 finding" or "2
+// findings".
 func Plural[N int | uint64](n N, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -48,10 +49,10 @@ func Plural[N int | uint64](n N, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// None marks a value that is unknown or not applicable.
+// None is the placeholder printed for a value that is unknown or not applicable.
 const None = "-"
 
-// OrNone returns text, or [None] if it is empty.
+// OrNone returns text, or [None] if text is empty.
 func OrNone(text string) string { return cmp.Or(text, None) }
 
 // UTC formats t in UTC, or returns [None] for the zero time.

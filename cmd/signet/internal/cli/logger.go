@@ -12,9 +12,9 @@ import (
 	"signet/internal/logsafe"
 )
 
-// NewLogger returns a logger for an interactive command. It prints each record at or above
-// level like the command's own notes, as in "warning: MESSAGE (KEY=VALUE)", with secrets
-// masked and control characters removed.
+// NewLogger returns a logger for an interactive command. Records at or above the given
+// level are printed in the same style as the command's other notes and warnings, as in
+// "warning: MESSAGE (KEY=VALUE)". Secrets are masked and control characters are removed.
 func NewLogger(out io.Writer, level slog.Level) *slog.Logger {
 	output := &noteOutput{out: out}
 	onlyFields := func(_ []string, a slog.Attr) slog.Attr {
@@ -26,7 +26,7 @@ func NewLogger(out io.Writer, level slog.Level) *slog.Logger {
 	return slog.New(noteHandler{slog.NewTextHandler(&output.fields, &slog.HandlerOptions{Level: level, ReplaceAttr: onlyFields}), output})
 }
 
-// A noteOutput is shared by a logger and those derived from it.
+// A noteOutput holds the state shared by a logger and all loggers derived from it.
 type noteOutput struct {
 	mu     sync.Mutex
 	fields bytes.Buffer // fields of the record being printed

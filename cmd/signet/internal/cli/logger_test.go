@@ -12,10 +12,10 @@ func TestLoggerPrintsSanitizedNotes(t *testing.T) {
 	logger := NewLogger(&out, slog.LevelInfo)
 	logger.Debug("hidden")
 	logger.Info("plain")
-	logger.With("ring", "es").WithGroup("old").Warn("cannot mark", "version", 2)
+	logger.With("ring", "es").WithGroup("old").Warn("update failed", "version", 2)
 	logger.Error("red \x1b[31m\u202e", "value", "sgc_"+strings.Repeat("a", 43), "line", "a\nb")
 	const want = `note: plain
-warning: cannot mark (ring=es old.version=2)
+warning: update failed (ring=es old.version=2)
 warning: red ?[31m\u202e (value=sgc_... line="a\nb")
 `
 	if got := out.String(); got != want {

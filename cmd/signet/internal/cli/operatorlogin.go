@@ -26,7 +26,7 @@ import (
 type OperatorLogin struct {
 	Cmd    *cobra.Command
 	Config *config.Config
-	Vault  config.Vault   // the Vault that receives the token
+	Vault  config.Vault   // the Vault server that the token is sent to
 	Conn   *vaultapi.Conn // nil until Connect finds a token
 }
 
@@ -40,14 +40,15 @@ func AsOperator(cmd *cobra.Command, cfg *config.Config) *OperatorLogin {
 	return AsOperatorAt(cmd, cfg, v)
 }
 
-// AsOperatorAt is like [AsOperator] but ignores those three variables. `signet init` needs
-// this, because it must create credentials in the Vault that Signet will log in to.
+// AsOperatorAt is like [AsOperator] but uses the given Vault settings, ignoring VAULT_ADDR,
+// VAULT_NAMESPACE and VAULT_CACERT. `signet init` needs this because it must create
+// credentials on the Vault server that Signet will authenticate to.
 func AsOperatorAt(cmd *cobra.Command, cfg *config.Config, vault config.Vault) *OperatorLogin {
 	return &OperatorLogin{Cmd: cmd, Config: cfg, Vault: vault}
 }
 
-// AddressOverridden reports whether the Vault address differs from the configured one, as
-// happens when VAULT_ADDR is left over from other work.
+// AddressOverridden reports whether the Vault address differs from the configured one,
+// which can happen when VAULT_ADDR is still set from an unrelated task.
 func (l *OperatorLogin) AddressOverridden() bool {
 	return strings.TrimRight(l.Vault.Address, "/") != strings.TrimRight(l.Config.Vault.Address, "/")
 }
@@ -114,7 +115,8 @@ func (l *OperatorLogin) Connect(ctx context.Context, timeout time.Duration) erro
 	}
 }
 
-// Hint adds the required policy to a permission error. Other errors are returned unchanged.
+// Hint annotates a permission error with the Vault policy that the operator needs. Other
+// errors are returned unchanged.
 func (l *OperatorLogin) Hint(err error) error {
 	if !errors.Is(err, vaultapi.ErrPermissionDenied) {
 		return err
@@ -122,11 +124,11 @@ func (l *OperatorLogin) Hint(err error) error {
 	if l.Config.Name == deployment.Default {
 		return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl", err)
 	}
-	return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl, with the names adjusted: sed s/%s-/%s-/g", err, deployment.Default, l.Config.Name)
+	return fmt.Errorf("%w; your token needs the permissions in deploy/vault/operator.hcl, after adapting its names to this deployment with sed s/%s-/%s-/g", err, deployment.Default, l.Config.Name)
 }
 
-// Record calls [WriteAuditRecord] with the token's display name added. It looks up the name
-// even after Ctrl-C, because interrupted work is recorded too.
+// Record adds the token's display name to r and passes it to [WriteAuditRecord]. It looks
+// up the name even after Ctrl-C, because interrupted commands are also recorded.
 func (l *OperatorLogin) Record(r audit.Record, cmdErr error) {
 	if l.Conn != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(l.Cmd.Context()), 5*time.Second)
@@ -146,11 +148,12 @@ func diagnose(err error) string {
 	case errors.Is(err, vaultapi.ErrSealed):
 		return "sealed (run `vault operator unseal`)"
 	case errors.Is(err, vaultapi.ErrLoginRejected):
-		_, source, _ := OperatorToken() // cannot fail: Connect found the token
+		_, source, _ := OperatorToken() // cannot fail because Connect already found the token
 		return "the token from " + source + " was rejected"
 	case vaultapi.CertificateRequired(err):
 		return "a client certificate is required (to use your own, set VAULT_CLIENT_CERT and VAULT_CLIENT_KEY)"
-	case strings.Contains(err.Error(), "failed to verify certificate"): // from crypto/tls, whose error type is lost in transit
+	// Match on the message, because the crypto/tls error type is not preserved.
+	case strings.Contains(err.Error(), "failed to verify certificate"):
 		return "untrusted certificate: " + tlsutil.Remedy(err, "set VAULT_CACERT or vault.ca_cert to the PEM file of its CA")
 	}
 	return "no response (check that Vault is running and that VAULT_ADDR or vault.address is correct)"

@@ -8,9 +8,10 @@ import (
 	"signet/config"
 )
 
-// operatorTLS applies the Vault CLI's TLS variables to the configured settings. The result is
-// only for connections that carry the operator's token, so that a check of Signet's own
-// credentials cannot pass by using the operator's certificate.
+// operatorTLS overrides the configured TLS settings with the Vault CLI's environment
+// variables. Use the result only for connections that carry the operator's token.
+// Otherwise, a check of Signet's own credentials could succeed because of the
+// operator's certificate.
 func operatorTLS(t config.VaultTLS) (config.VaultTLS, error) {
 	t.ServerName = cmp.Or(os.Getenv("VAULT_TLS_SERVER_NAME"), t.ServerName)
 	cert, key := os.Getenv("VAULT_CLIENT_CERT"), os.Getenv("VAULT_CLIENT_KEY")

@@ -25,8 +25,9 @@ func (o *checkedOutput) Write(text []byte) (int, error) {
 	return n, err
 }
 
-// OutputError returns the first error from writing to out. Commands check it before making
-// changes, because a full disk could otherwise swallow the plan or a one-time secret.
+// OutputError returns the first error that occurred while writing to out. Commands check it
+// before making changes, because the plan or a one-time secret could otherwise be lost
+// unnoticed, for example when the disk is full.
 func OutputError(out io.Writer) error {
 	if checked, ok := out.(*checkedOutput); ok {
 		return checked.err
@@ -42,7 +43,8 @@ func Stdout(cmd *cobra.Command) io.Writer {
 	return cmd.OutOrStdout()
 }
 
-// Progress reports on a long task. Tasks shorter than two seconds print nothing.
+// Progress prints progress updates for a long-running task. It prints nothing during the
+// first two seconds.
 type Progress struct {
 	Out  io.Writer
 	last time.Time // when the last line was printed, or when Printf was first called
@@ -76,7 +78,7 @@ const (
 	FormatJSON  Format = "json"
 )
 
-// AddFlags adds --output.
+// AddFlags adds the --output flag to cmd.
 func (f *Format) AddFlags(cmd *cobra.Command) {
 	*f = FormatTable
 	cmd.Flags().VarP(f, "output", "o", "output format: table or json")

@@ -19,7 +19,7 @@ import (
 // PlanOptions holds the flags of commands that print a plan and ask for confirmation.
 type PlanOptions struct{ DryRun, Yes bool }
 
-// AddFlags adds --dry-run and --yes.
+// AddFlags adds the --dry-run and --yes flags to cmd.
 func (o *PlanOptions) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print the plan without applying it")
 	cmd.Flags().BoolVarP(&o.Yes, "yes", "y", false, "do not prompt for confirmation")
@@ -41,13 +41,14 @@ func IsTerminal(stream any) bool {
 
 var errNotConfirmed = errors.New("not confirmed; no changes were made")
 
-// IgnoreBrokenPipe lets a command finish after its reader has exited, as with `| head -1`.
-// SIGPIPE could otherwise kill it between two steps, such as revoking all keys and creating
-// a new one.
+// IgnoreBrokenPipe lets a command run to completion after the process reading its output
+// has exited, as with `| head -1`. Otherwise, SIGPIPE could kill the command between two
+// steps, such as after revoking all keys but before creating a new one.
 func IgnoreBrokenPipe() { signal.Ignore(syscall.SIGPIPE) }
 
-// Confirm prompts the user to type the word given as want, and fails on any other input. With
-// --yes, it does not prompt. It also calls [IgnoreBrokenPipe] to protect the work that follows.
+// Confirm prints the question and prompts the user to type a confirmation word, the want
+// argument. It returns an error on any other input. With --yes, it does not prompt. It also
+// calls [IgnoreBrokenPipe] so that SIGPIPE cannot interrupt the changes that follow.
 func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, question, want string) error {
 	IgnoreBrokenPipe()
 	if err := OutputError(out); err != nil { // the plan never reached the user
@@ -74,7 +75,7 @@ func (o *PlanOptions) Confirm(ctx context.Context, in io.Reader, out io.Writer, 
 // that may outlive the call.
 func ReadLine(ctx context.Context, in *bufio.Reader) (string, error) {
 	text, err := wait.Start(func() (string, error) { return in.ReadString('\n') }).Wait(ctx)
-	if ctx.Err() != nil { // nothing may start after Ctrl-C, even if a line was read
+	if ctx.Err() != nil { // never proceed after Ctrl-C, even if a line was read
 		return "", errNotConfirmed
 	}
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -31,7 +31,8 @@ func TestConfirm(t *testing.T) {
 	}
 }
 
-// After Ctrl-C, Confirm must fail immediately, even if the right word is waiting to be read.
+// After Ctrl-C, Confirm must fail immediately, even if the confirmation word has already
+// been typed.
 func TestConfirmCanceled(t *testing.T) {
 	pr, pw := io.Pipe()
 	defer func() { _ = pw.Close() }()
@@ -44,7 +45,8 @@ func TestConfirmCanceled(t *testing.T) {
 	}
 }
 
-// /dev/zero stands in for a terminal, because tests may not have a real one.
+// /dev/zero is used in place of a terminal, because tests might not have access to a real
+// one.
 func TestIsTerminal(t *testing.T) {
 	for path, want := range map[string]bool{
 		os.DevNull:  false,

@@ -21,14 +21,14 @@ serves the JWKS, and stores refresh tokens in Redis.`,
 	root.AddCommand(newVersionCommand())
 	root.Version = version
 	root.SetVersionTemplate(versionLine(version))
-	root.Flags().Bool("version", false, "print the version") // cobra's default flag would also take -v
+	root.Flags().Bool("version", false, "print the version") // cobra's default flag would also claim the -v shorthand
 	groupCommands(root)
 	applyDefaults(root)
 	return root
 }
 
 // noArgs rejects positional arguments, so that a typo such as "config FILE" for
-// "--config FILE" does not silently select the default.
+// "--config FILE" does not silently select the default file.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return Usagef("unknown argument %q; see %s --help", args[0], cmd.CommandPath())
@@ -36,10 +36,10 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// applyDefaults sets up the behavior shared by cmd and its descendants. Command groups print
-// their help. Every other command rejects positional arguments unless it sets Args. It also
-// reports missing flags as usage errors, locates its configuration and offers completions for
-// --ring.
+// applyDefaults sets up the behavior shared by cmd and its descendants. Command groups
+// print their help. Every other command rejects positional arguments (unless it sets Args),
+// reports missing required flags as usage errors, locates its configuration file, and
+// offers completions for --ring.
 func applyDefaults(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
 		applyDefaults(child)

@@ -20,10 +20,10 @@ const (
 	exitFound  = 3 // a check completed and found problems
 )
 
-// SignalContext returns a context that is canceled by the first SIGINT or SIGTERM. The handler
-// is removed before the cancellation, so a second signal kills the process.
-// signal.NotifyContext would swallow a second signal that arrives before its stop function is
-// called.
+// SignalContext returns a context that is canceled by the first SIGINT or SIGTERM. The
+// signal handler is removed before the context is canceled, so a second signal kills the
+// process. By contrast, [signal.NotifyContext] ignores further signals until its stop
+// function is called.
 func SignalContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)

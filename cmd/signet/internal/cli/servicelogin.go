@@ -13,8 +13,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// CheckTimeout bounds a command's Vault requests. It is longer than in `signet serve`, where a
-// client is waiting for a token.
+// CheckTimeout is the timeout for a command's Vault requests. It is longer than the timeout
+// in `signet serve`, where a client is waiting for a token.
 const CheckTimeout = 10 * time.Second
 
 // ServiceLogins lets a command test Signet's own Vault credentials. The open function returns a

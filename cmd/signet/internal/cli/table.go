@@ -26,8 +26,8 @@ func (t Table) Cells(texts []string) {
 	_, _ = fmt.Fprintln(t, strings.Join(texts, "\t"))
 }
 
-// FormatCells formats values for a table, with times in UTC and [None] for empty values. It
-// sanitizes them because they may be untrusted.
+// FormatCells formats values as table cells, with times in UTC and [None] for empty values.
+// The values may be untrusted, so they are also sanitized.
 func FormatCells(values ...any) (texts []string) {
 	for _, value := range values {
 		if at, ok := value.(time.Time); ok {
@@ -51,9 +51,9 @@ func TerminalWidth(out io.Writer) int {
 	return int(size.Col)
 }
 
-// FitTable drops columns from the right until the table fits width, and returns the headers of
-// the dropped columns. rows[0] is the header. The first column is always kept, and a width of
-// zero keeps all columns.
+// FitTable drops columns from the right until the table fits within the given width, and
+// returns the narrowed rows and the headers of the dropped columns. The header is rows[0].
+// The first column is always kept, and a width of zero keeps all columns.
 func FitTable(rows [][]string, width int) (kept [][]string, dropped []string) {
 	const gap = 2 // padding used by NewTable
 	names := rows[0]

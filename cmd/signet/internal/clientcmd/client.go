@@ -40,16 +40,17 @@ func newCreateCommand() *cobra.Command {
 
 The secret is printed once and never stored; the entry holds only its hash. With
 --file, the entry is added to that clients file, and every replica picks it up.
-Without --file, the entry is only printed. A new file can be read by everyone who can
-list its directory.
+Without --file, the entry is only printed. If the file does not exist, it is created
+and made readable by everyone who can list its directory.
 
-A client with --assertion or --certificate authenticates that way and gets no secret.
-A relative ca_cert path is resolved against the directory of --file.
+With --assertion or --certificate, the client authenticates with a workload JWT or a
+certificate, and no secret is generated. A relative ca_cert path is resolved against
+the directory of --file.
 
 If replicas would reject the entry, the command adds it anyway and prints a warning.
-For this check it looks for a signet.yaml that refers to the file: in the file's
-directory, its parent, the current directory, or at ` + cli.InstalledConfig + `.
-It also warns if it finds none.
+This check needs a signet.yaml that refers to the clients file. The command looks for
+one in the clients file's directory, in its parent, in the current directory, and at
+` + cli.InstalledConfig + `. It prints a warning if none is found.
 
 To rotate an existing client's secret, use "signet client secret".`,
 		Example: `  signet client new --file clients.yaml --id orders --grant client_credentials \
@@ -91,8 +92,8 @@ To rotate an existing client's secret, use "signet client secret".`,
 	flags.StringArrayVar(&entry.Scopes, "scope", nil, "scope the client may request, such as profile or 'orders:*'; 'read:\\*' matches a literal * (repeatable)")
 	flags.StringArrayVar(&entry.Subjects, "subject", nil, "subject the client may issue tokens for, such as 'user:*' (repeatable)")
 	flags.StringArrayVar(&entry.Claims, "claim", nil, "custom claim the client may set (repeatable)")
-	flags.StringArrayVar(&entry.Exchanges, "exchange", nil, "audience that identifies the client itself; it may exchange tokens issued for that audience (repeatable)")
-	flags.StringArrayVar(&entry.JWTs, "jwt", nil, "JWT profile from jwts that the client may request (repeatable)")
+	flags.StringArrayVar(&entry.Exchanges, "exchange", nil, "audience that identifies the client itself, allowing it to exchange tokens issued for that audience (repeatable)")
+	flags.StringArrayVar(&entry.JWTs, "jwt", nil, "JWT profile that the client may request, as defined under jwts in signet.yaml (repeatable)")
 	flags.StringArrayVar(&entry.Users, "users", nil, "federated users whose tokens the client may exchange, such as '{issuer: okta, audience: 0oa1}' (repeatable)")
 	flags.StringVar(&entry.OwnClaims, "own-claims", "", "claims added to the client's own tokens, such as '{tenant: acme}'")
 	flags.DurationVar(&entry.TTL, "ttl", time.Duration(0), "token lifetime, such as 5m (default: tokens.ttl)")
@@ -109,9 +110,9 @@ To rotate an existing client's secret, use "signet client secret".`,
 	return cmd
 }
 
-// createClient prints the client's entry and, unless the client has another credential, a new
-// secret. If a file is given, the entry is first added to that file, so that no secret is printed
-// if the write fails.
+// createClient prints the client's entry, along with a new secret unless the client uses
+// another type of credential. If a file is given, createClient adds the entry to it before
+// printing anything, so that no secret is printed if the write fails.
 func createClient(cmd *cobra.Command, entry clients.Entry, file string, format cli.Format) error {
 	var secret, hash, header string
 	if len(entry.Assertions)+len(entry.Certificates) == 0 {
@@ -132,7 +133,7 @@ func createClient(cmd *cobra.Command, entry clients.Entry, file string, format c
 				return "", err
 			}
 			if otherFile != "" {
-				cmd.PrintErrf("note: %s also defines client %s; replicas reject the duplicate if clients.file is this directory\n", otherFile, entry.ID)
+				cmd.PrintErrf("note: %s also defines client %s; replicas will reject the duplicate if clients.file points to this directory\n", otherFile, entry.ID)
 			}
 			text, err = entry.AddTo(path, text)
 			if err != nil {
@@ -158,13 +159,14 @@ func createClient(cmd *cobra.Command, entry clients.Entry, file string, format c
 // secretOutput is the JSON output of `signet client new` and `signet client secret`.
 type secretOutput struct {
 	ID     string `json:"id"`
-	Secret string `json:"secret,omitempty"` // empty for a client with another credential
+	Secret string `json:"secret,omitempty"` // empty if the client uses another type of credential
 	Hash   string `json:"hash,omitempty"`
 	Entry  string `json:"entry,omitempty"` // YAML for the clients file; new clients only
 }
 
-// editClients edits or creates the clients file at path; see [clients.EditFile]. If path is a
-// directory, the error suggests a file for client id.
+// editClients edits or creates the clients file at path; see [clients.EditFile]. If path is
+// a directory, it returns an error that suggests a file name for the client with the given
+// ID.
 func editClients(path, id string, edit func(path, text string) (string, error)) error {
 	path = regularfile.FollowLinks(path)
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -177,13 +179,15 @@ func editClients(path, id string, edit func(path, text string) (string, error)) 
 	return clients.EditFile(path, edit)
 }
 
-// findConfigFor returns the configuration that refers to a clients file, or nil if none loads.
-// It does not require the service's environment variables, which an operator's shell may lack.
+// findConfigFor returns the configuration that refers to the given clients file, or nil if
+// no such configuration can be loaded. It does not require the service's environment
+// variables, which might not be set in an operator's shell.
 func findConfigFor(file string) *config.Config {
 	dir := filepath.Dir(file)
 	for _, path := range []string{filepath.Join(dir, cli.LocalConfig), filepath.Join(dir, "..", cli.LocalConfig), cli.LocalConfig, cli.InstalledConfig} {
-		// In a shared directory such as /tmp, another user could plant a configuration
-		// that sends any file to their Redis as the password.
+		// Skip shared directories such as /tmp. Another user could plant a configuration
+		// there that names their own Redis server and uses an arbitrary file as the
+		// password, which would leak that file.
 		if info, err := os.Stat(filepath.Dir(path)); err != nil || info.Mode()&os.ModeSticky != 0 {
 			continue
 		}
@@ -195,11 +199,12 @@ func findConfigFor(file string) *config.Config {
 	return nil
 }
 
-// warnIfUnusable warns if replicas will not load a new entry, or cannot authenticate it.
+// warnIfUnusable prints a warning if replicas will not load the new entry, or will be
+// unable to authenticate the client.
 func warnIfUnusable(cmd *cobra.Command, file string, entry *clients.Entry) {
 	cfg := findConfigFor(file)
 	if cfg == nil {
-		cmd.PrintErrf("warning: found no %s that reads %s; replicas load the client only if clients.file names this file or its directory\n", cli.LocalConfig, file)
+		cmd.PrintErrf("warning: could not find a %s that refers to %s; replicas will load the client only if clients.file points to this file or its directory\n", cli.LocalConfig, file)
 		return
 	}
 	warnIfRejected(cmd, cfg, file, entry.ID)
@@ -208,14 +213,15 @@ func warnIfUnusable(cmd *cobra.Command, file string, entry *clients.Entry) {
 	}
 }
 
-// warnIfRejected prints the errors that replicas will log for a client. They are only warnings,
-// because a script may be about to add the missing issuer.
+// warnIfRejected prints the errors that replicas will log for a client. It reports them as
+// warnings instead of failing, because a script might be about to add something that the
+// entry depends on, such as an issuer.
 func warnIfRejected(cmd *cobra.Command, cfg *config.Config, file, id string) {
 	registry, err := cli.ReadClients(cfg)
 	errs := []error{err}
 	if err == nil {
 		if _, ok := registry.Lookup(id); !ok {
-			cmd.PrintErrf("warning: replicas will not find the client in %s: they only read .yaml and .yml files\n", file)
+			cmd.PrintErrf("warning: replicas will not find the client in %s because they only read .yaml and .yml files\n", file)
 		}
 		errs = registry.Errors()
 	}
@@ -232,8 +238,8 @@ func warnIfRejected(cmd *cobra.Command, cfg *config.Config, file, id string) {
 	}
 }
 
-// lintEntry returns a note for each part of e that has no effect. These are not errors, because
-// the operator may complete the entry later.
+// lintEntry returns a note for each part of e that has no effect. These are not errors,
+// because the operator might complete the entry later.
 func lintEntry(e clients.Entry) (notes []string) {
 	noSessions := e.Sessions == "" || e.Sessions == string(clients.SessionsNone)
 	if len(e.Grants) == 0 && len(e.JWTs) == 0 && !e.Introspect && noSessions {
@@ -243,7 +249,7 @@ func lintEntry(e clients.Entry) (notes []string) {
 		notes = append(notes, "without --subject, the client cannot issue tokens for any subject")
 	}
 	if len(e.Audiences) == 0 && (len(e.Grants) > 0 || e.Introspect) {
-		notes = append(notes, "without --audience, the client cannot get tokens or introspect those of other clients")
+		notes = append(notes, "without --audience, the client cannot obtain tokens or introspect other clients' tokens")
 	}
 	if len(e.DPoPURLs) > 0 && !e.DPoP {
 		notes = append(notes, "--dpop-url has no effect without --dpop")

@@ -32,7 +32,8 @@ func TestNewFileFollowsDirectoryMode(t *testing.T) {
 	}
 }
 
-// useUnsetIssuer makes the configuration read its issuer from a variable that is not set.
+// useUnsetIssuer makes the configuration read its issuer from an unset environment
+// variable.
 func (f clientsFixture) useUnsetIssuer(t *testing.T) {
 	t.Helper()
 	path := filepath.Join(f.dir, "signet.yaml")
@@ -73,7 +74,7 @@ func TestNewClientWithoutSecret(t *testing.T) {
 	text := string(filetest.Read(t, f.file("shop.yaml")))
 	clitest.WantContains(t, text, "assertions: [{issuer: ci, subject: deploy}]", `certificates: [{ca_cert: "ca.pem", uri: "`+san+`"}]`, "certificate_bound: true")
 	if strings.Contains(text, "secrets") {
-		t.Errorf("the file has a secret:\n%s", text)
+		t.Errorf("the file unexpectedly contains a secret:\n%s", text)
 	}
 
 	for want, flags := range map[string][]string{

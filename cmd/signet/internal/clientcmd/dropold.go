@@ -17,13 +17,15 @@ import (
 )
 
 const (
-	// recentUse is how long a secret counts as in use after its last request.
+	// recentUse is how long a secret is considered active after it was last used.
 	recentUse = 7 * 24 * time.Hour
-	// promptLookupTimeout bounds the delay that Redis can add before a leaked secret is removed.
+	// promptLookupTimeout limits the Redis lookup that precedes the prompt, so that a slow
+	// Redis cannot hold up the removal of a leaked secret for long.
 	promptLookupTimeout = 3 * time.Second
 )
 
-// A secretRemoval is a run of `signet client secret --drop-old`.
+// A secretRemoval holds the options for one invocation of `signet client secret
+// --drop-old`.
 type secretRemoval struct {
 	cli.PlanOptions
 
@@ -31,8 +33,9 @@ type secretRemoval struct {
 	format   cli.Format
 }
 
-// run removes all but the client's newest secret. When not interactive, it queries Redis only
-// after the removal, so that an outage cannot keep a leaked secret valid.
+// run removes all but the client's newest secret. In non-interactive use, it queries Redis
+// for usage data only after the removal, so that a Redis outage cannot delay revoking a
+// leaked secret.
 func (r *secretRemoval) run(cmd *cobra.Command) error {
 	var reviewed *secretUses
 	if r.mayPrompt(cmd) {
@@ -57,7 +60,7 @@ func (r *secretRemoval) run(cmd *cobra.Command) error {
 	if !r.DryRun {
 		cmd.PrintErrf("\nTo undo this, restore this line in the entry for %s:\n\n  secrets: [\"%s\"]\n", r.id, strings.Join(before, `", "`))
 		if cfg := findConfigFor(r.file); cfg != nil {
-			warnIfRejected(cmd, cfg, r.file, r.id) // for example, a duplicate entry in another file
+			warnIfRejected(cmd, cfg, r.file, r.id) // for example, if another file has a duplicate entry
 		}
 	}
 	return err
@@ -69,9 +72,9 @@ func (r *secretRemoval) mayPrompt(cmd *cobra.Command) bool {
 	return onTerminal && !r.Yes && !r.DryRun && r.format != cli.FormatJSON
 }
 
-// review prints the secrets' last uses, and asks for confirmation if the client seems to
-// depend on an old secret. It returns nil if there is no old secret. The file is not locked
-// during the prompt.
+// review prints when each secret was last used, and asks for confirmation if the client
+// appears to depend on an old secret. It returns nil if the client has no old secrets. The
+// clients file is not locked during the prompt.
 func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 	const dryRun = true
 	hashes, err := r.edit(dryRun, nil)
@@ -81,12 +84,12 @@ func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), redisstate.UseDelay+promptLookupTimeout)
 	defer cancel()
 	uses := r.readUses(ctx, hashes)
-	if err := cmd.Context().Err(); err != nil { // Ctrl-C must not count as a Redis outage
+	if err := cmd.Context().Err(); err != nil { // do not mistake Ctrl-C for a Redis outage
 		return nil, fmt.Errorf("interrupted; %s was not changed: %w", r.file, err)
 	}
 	uses.print(cmd)
 	if uses.onlyOldInUse(time.Now()) {
-		question := fmt.Sprintf("Client %s still seems to use an old secret, and will be locked out.", r.id)
+		question := fmt.Sprintf("Client %s still appears to be using an old secret and will be locked out if you remove it.", r.id)
 		if err := r.Confirm(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), question, "yes"); err != nil {
 			return nil, err
 		}
@@ -95,14 +98,14 @@ func (r *secretRemoval) review(cmd *cobra.Command) (*secretUses, error) {
 	return uses, nil
 }
 
-// edit removes the old secrets from the file and returns the hashes that it held before, newest
-// last. If the user has reviewed the secrets (reviewed is not nil), edit fails unless the file
-// still holds the same hashes.
+// edit removes the old secrets from the file and returns the hashes that the client had
+// before the edit, oldest first. If reviewed is not nil, edit fails unless the file still
+// contains exactly the hashes that the user reviewed.
 func (r *secretRemoval) edit(dryRun bool, reviewed *secretUses) (before []string, err error) {
 	err = editClients(r.file, r.id, func(path, text string) (changed string, err error) {
 		changed, before, err = clients.DropOldSecrets(path, text, r.id)
 		if err == nil && reviewed != nil && !slices.Equal(before, reviewed.hashes) {
-			return "", errors.New("the client's secrets changed in the meantime: run the command again")
+			return "", errors.New("the client's secrets were modified while this command was running, so none were removed; run the command again")
 		}
 		if dryRun {
 			return text, err
@@ -125,15 +128,15 @@ func (r *secretRemoval) printResult(cmd *cobra.Command, dropped []string) error 
 	case r.DryRun:
 		cmd.Printf("Dry run: %s is unchanged. Would remove:\n\n  %s\n", r.file, strings.Join(dropped, "\n  "))
 	default:
-		cmd.Printf("Updated %s: %s keeps only its newest secret. Removed:\n\n  %s\n", r.file, r.id, strings.Join(dropped, "\n  "))
+		cmd.Printf("Updated %s: %s now has only its newest secret. Removed:\n\n  %s\n", r.file, r.id, strings.Join(dropped, "\n  "))
 	}
 	return nil
 }
 
-// secretUses holds the last uses of one client's secrets.
+// secretUses records when each of a client's secrets was last used.
 type secretUses struct {
-	hashes  []string           // the newest last
-	secrets []listedCredential // parallels hashes
+	hashes  []string           // oldest first
+	secrets []listedCredential // in the same order as hashes
 	tracked bool               // whether Redis has usage data
 	caveat  string
 }
@@ -144,9 +147,11 @@ func (r *secretRemoval) readUses(ctx context.Context, hashes []string) *secretUs
 		client.Credentials = append(client.Credentials, listedCredential{Credential: clients.Credential{Name: clients.SecretName(hash)}})
 	}
 	list := clientList{Clients: []listedClient{client}}
-	err := errors.New("no signet.yaml refers to this file; use `signet client list --config FILE`")
+	err := errors.New("could not find a signet.yaml that refers to this clients file; run `signet client list --config FILE` to see usage")
 	if cfg := findConfigFor(r.file); cfg != nil {
-		wait.Sleep(ctx, redisstate.UseDelay) // otherwise a secret that was just used could look unused
+		// Wait for replicas to report recent uses. Otherwise, a secret that was just used
+		// could appear unused.
+		wait.Sleep(ctx, redisstate.UseDelay)
 		err = list.readUses(ctx, cfg)
 	}
 	return &secretUses{hashes: hashes, secrets: list.Clients[0].Credentials, tracked: !list.UsesSince.IsZero(), caveat: list.usageCaveat(err)}

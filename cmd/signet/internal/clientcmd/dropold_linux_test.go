@@ -58,7 +58,7 @@ func TestDropOldPrompt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			// The error in bank's entry must not block the removal.
+			// The entry for the "bank" client is invalid, which must not block the removal.
 			f := newClientsFixture(t, map[string]string{"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + old + `", "` + fresh + "\"]\n  - id: bank\n    ttl: 300\n"})
 			f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
 			if c.newUsed {
@@ -83,7 +83,7 @@ func TestDropOldPrompt(t *testing.T) {
 			args := append([]string{"client", "secret", "--file", f.file("shop.yaml"), "--id", "orders", "--drop-old"}, strings.Fields(c.flags)...)
 			code := cli.Run(t.Context(), root, args, stdout, program)
 			_ = program.Close()
-			screen, _ := io.ReadAll(user) // ends with EIO
+			screen, _ := io.ReadAll(user) // the read always ends with EIO
 
 			prompted := strings.Contains(string(screen), "Type yes to continue")
 			kept := strings.Contains(string(filetest.Read(t, f.file("shop.yaml"))), old)
@@ -99,11 +99,12 @@ func TestOldUseIsNotRecent(t *testing.T) {
 	now := time.Now()
 	uses := secretUses{secrets: []listedCredential{{LastUsedAt: now}, {}}}
 	if !uses.onlyOldInUse(now.Add(recentUse-time.Minute)) || uses.onlyOldInUse(now.Add(recentUse)) {
-		t.Errorf("a use must count for exactly %v", recentUse)
+		t.Errorf("a secret should be considered active for exactly %v after its last use", recentUse)
 	}
 }
 
-// A secret that is added during the prompt must not displace the one that the user chose to keep.
+// If a secret is added while the prompt is open, it must not replace the secret that the
+// user chose to keep.
 func TestDropOldRejectsUnreviewedSecrets(t *testing.T) {
 	t.Parallel()
 	hashes := []string{clients.Hash("a"), clients.Hash("b"), clients.Hash("c")}

@@ -28,7 +28,8 @@ with no recorded use shows "not since" and the time at which tracking began.
 
 Any request with a valid credential counts as a use, including introspection. Replicas
 record uses in Redis within a minute. If Redis is unavailable, the clients are still
-listed, but the JSON has no uses_since and does not show which of them are unused.
+listed, but without usage data. In that case, the JSON output omits uses_since and
+cannot be used to identify unused clients.
 
 Secrets are identified by a prefix of their hash, keys by a prefix of their thumbprint,
 and certificates by the SAN that their rule matches. For every request, replicas log
@@ -58,7 +59,7 @@ type listedClient struct {
 	ID          string             `json:"id"`
 	File        string             `json:"file"`
 	Line        int                `json:"line"`
-	Rejected    bool               `json:"refused"` // a replica starting with these files would reject it
+	Rejected    bool               `json:"refused"` // whether a newly started replica would reject the client
 	Credentials []listedCredential `json:"credentials"`
 }
 
@@ -93,7 +94,7 @@ func listClients(cmd *cobra.Command, cfg *config.Config, format cli.Format) erro
 	return nil
 }
 
-// readUses fills in the last uses from Redis.
+// readUses queries Redis and fills in when each credential was last used.
 func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 	logger := slog.New(slog.DiscardHandler)
 	redis, err := connect.Redis(cfg.Redis, logger)
@@ -123,15 +124,16 @@ func (l *clientList) readUses(ctx context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// usageCaveat describes the limits of the usage data. err is the result of readUses.
+// usageCaveat returns a note on the limitations of the usage data, given the error that
+// readUses returned.
 func (l *clientList) usageCaveat(err error) string {
 	switch {
 	case err != nil:
 		return fmt.Sprintf("warning: usage data is unavailable: %v", err)
 	case l.UsesSince.IsZero():
-		return "warning: usage data is unavailable: no replica of 0.7.0 or later has used this Redis"
+		return "warning: usage data is unavailable: no replica running 0.7.0 or later has used this Redis instance"
 	}
-	return "note: usage is tracked since " + cli.UTC(l.UsesSince) + " UTC, lags by up to a minute, and excludes replicas older than 0.7.0"
+	return "note: usage has been tracked since " + cli.UTC(l.UsesSince) + " UTC; the data lags by up to a minute and excludes replicas older than 0.7.0"
 }
 
 func (l *clientList) fill(t cli.Table) {
@@ -142,7 +144,9 @@ func (l *clientList) fill(t cli.Table) {
 			location += " (rejected)"
 		}
 		if len(client.Credentials) == 0 {
-			t.Row(client.ID, location, cli.None, cli.None, cli.None) // do not report it as unused: its credentials may be misspelled but still in use
+			// Do not report the client as unused, because its credentials might be
+			// misspelled in the file and still be in use.
+			t.Row(client.ID, location, cli.None, cli.None, cli.None)
 		}
 		for _, c := range client.Credentials {
 			t.Row(client.ID, location, strings.TrimSpace(fmt.Sprintf("%s %.40s", c.Name, c.KID)), l.lastUse(c), c.From)

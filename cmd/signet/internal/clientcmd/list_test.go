@@ -17,7 +17,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// clientsFixture is a signet.yaml, a directory of clients files and a Redis.
+// clientsFixture provides a signet.yaml, a directory of clients files and a fake Redis
+// server.
 type clientsFixture struct {
 	dir   string
 	redis *miniredis.Miniredis
@@ -39,7 +40,8 @@ func newClientsFixture(t *testing.T, files map[string]string) clientsFixture {
 
 func (f clientsFixture) file(name string) string { return filepath.Join(f.dir, "clients", name) }
 
-// recordUse stores a use from two hours ago, in the format that replicas write.
+// recordUse records that a credential was used two hours ago, in the format that replicas
+// write.
 func (f clientsFixture) recordUse(t *testing.T, client, credential, from string) {
 	t.Helper()
 	at := time.Now().Add(-2 * time.Hour).UnixMilli()
@@ -55,7 +57,7 @@ func TestClientList(t *testing.T) {
 	old, fresh := clients.Hash("old"), clients.Hash("new")
 	f := newClientsFixture(t, map[string]string{
 		"shop.yaml": "clients:\n  - id: orders\n    secrets: [\"" + old + "\", \"" + fresh + "\"]\n  - {id: dead}\n",
-		// RFC 8037 appendix A.3 has the thumbprint of this key.
+		// This key's thumbprint is given in RFC 8037, appendix A.3.
 		"bank.yaml": `clients:
   - {id: pay, keys: {url: "https://pay.example.com/jwks"}, ttl: 9h}
   - id: cards
@@ -66,12 +68,12 @@ issuers: [{name: ci, issuer: "https://ci.example.com"}]
 	})
 	list := []string{"client", "list", "--config", filepath.Join(f.dir, "signet.yaml")}
 	stdout, stderr := signet.Run(t, clitest.ExitOK, list...)
-	clitest.WantContains(t, stdout+stderr, "unknown", "no replica of 0.7.0 or later has used")
+	clitest.WantContains(t, stdout+stderr, "unknown", "no replica running 0.7.0 or later has used")
 
 	f.recordUse(t, "orders", clients.SecretName(old), "10.0.3.7")
 	f.recordUse(t, "cards", "key kPrK_qmx", "\x1b[2J")
 	stdout, stderr = signet.Run(t, clitest.ExitOK, list...)
-	clitest.WantContains(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage is tracked since 20")
+	clitest.WantContains(t, stderr, "bank.yaml:2: clients[pay].ttl: 9h is longer than max_ttl", "usage has been tracked since 20")
 	got := regexp.MustCompile(`  +`).ReplaceAllString(regexp.MustCompile(`20\S+ \d\S+`).ReplaceAllString(stdout, "TIME"), "|")
 	want := `CLIENT|FILE|CREDENTIAL|LAST USED|FROM
 pay|bank.yaml:2 (rejected)|-|-|-
@@ -139,5 +141,5 @@ func TestClientNewWarns(t *testing.T) {
 	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
 	clitest.WantContains(t, stderr, "replicas will not find the client")
 	_, stderr = signet.Run(t, clitest.ExitOK, "client", "new", "--file", filepath.Join(f.dir, "other.yaml"), "--id", "elsewhere")
-	clitest.WantContains(t, stderr, "warning: found no signet.yaml that reads "+filepath.Join(f.dir, "other.yaml"))
+	clitest.WantContains(t, stderr, "warning: could not find a signet.yaml that refers to "+filepath.Join(f.dir, "other.yaml"))
 }

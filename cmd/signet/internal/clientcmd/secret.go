@@ -55,7 +55,7 @@ The rest of the file is left unchanged. Every replica picks up the change.`,
 	flags.StringVar(&file, "file", "", "clients file (required)")
 	flags.StringVar(&id, "id", "", "client ID (required)")
 	flags.BoolVar(&dropOld, "drop-old", false, "remove all but the newest secret instead of adding one")
-	flags.BoolVar(&plan.DryRun, "dry-run", false, "with --drop-old, report when the old secrets were last used without removing them")
+	flags.BoolVar(&plan.DryRun, "dry-run", false, "with --drop-old, report when the old secrets were last used, but do not remove them")
 	flags.BoolVarP(&plan.Yes, "yes", "y", false, "with --drop-old, do not prompt even if an old secret is still in use")
 	format.AddFlags(cmd)
 	cli.RequireFlags(cmd, "file", "id")

@@ -16,7 +16,7 @@ import (
 // its other contents must be preserved.
 func TestClientSecret(t *testing.T) {
 	t.Parallel()
-	const before = "# ours\nclients:\n- id: orders # Bob's\n  secrets: [OLD]\n"
+	const before = "# team clients\nclients:\n- id: orders # owner: Bob\n  secrets: [OLD]\n"
 	old := clients.Hash("old")
 	dir := clitest.NewDir(t, map[string]string{"clients.yaml": strings.Replace(before, "OLD", old, 1)})
 	file, link := filepath.Join(dir, "clients.yaml"), filepath.Join(dir, "link")
@@ -29,7 +29,7 @@ func TestClientSecret(t *testing.T) {
 	run := func(flags ...string) string {
 		t.Helper()
 		stdout, stderr := signet.Run(t, clitest.ExitOK, append([]string{"client", "secret", "--file", link, "--id", "orders"}, flags...)...)
-		if stderr != "" && !strings.Contains(stderr, "usage data is unavailable: no signet.yaml") {
+		if stderr != "" && !strings.Contains(stderr, "usage data is unavailable: could not find a signet.yaml") {
 			t.Errorf("unexpected stderr: %s", stderr)
 		}
 		return stdout
@@ -72,7 +72,7 @@ func TestClientSecret(t *testing.T) {
 	}
 }
 
-// On failure, the file must be unchanged and no secret may be printed.
+// On failure, the command must leave the file unchanged and must not print a secret.
 func TestClientSecretErrors(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"clients.yaml": "clients: [{id: orders}]\n", "wrong.yaml": "clients: [{id: orders, grant: x}]\n"})

@@ -20,8 +20,8 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// ValidConfig is a valid signet.yaml. It expects the files token and clients.yaml in the
-// same directory.
+// ValidConfig is a valid signet.yaml. It expects files named "token" and "clients.yaml" in
+// the same directory.
 const ValidConfig = `issuer: https://tokens.example.com
 listen: {address: "127.0.0.1:0"}
 vault: {address: "https://vault.example.com:8200", auth: {method: token, token: {file: token}}}
@@ -42,7 +42,7 @@ func ClearVaultToken(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 }
 
-// FakeTransit serves a fake transit engine that has the keys a replica needs.
+// FakeTransit starts a fake transit engine that contains the keys that a replica needs.
 func FakeTransit(t *testing.T) (fake *vaulttest.Fake, address string) {
 	t.Helper()
 	fake = vaulttest.New(nil)
@@ -53,7 +53,8 @@ func FakeTransit(t *testing.T) (fake *vaulttest.Fake, address string) {
 	return fake, server.URL
 }
 
-// A Deployment is a fake Vault and Redis with a configuration for the single ring "es".
+// A Deployment consists of a fake Vault, a fake Redis and a configuration that defines a
+// single ring, "es".
 type Deployment struct {
 	Vault  *vaulttest.Fake
 	Redis  *miniredis.Miniredis
@@ -83,8 +84,8 @@ redis: {addresses: ["`+d.Redis.Addr()+`"], insecure: true}
 	return d
 }
 
-// ReadCommandRecords checks that the file at path holds one intact chain of command
-// records, and returns the records of the given event.
+// ReadCommandRecords checks that the file at path holds a single intact chain of the audit
+// records that commands write. It returns the records with the given event type.
 func ReadCommandRecords(t *testing.T, path string, event audit.Event) (found []audit.Record) {
 	t.Helper()
 	schematest.Check(t, filetest.Read(t, path))

@@ -13,7 +13,7 @@ import (
 	"signet/testutil/filetest"
 )
 
-// WantContains reports an error for each part that text does not contain.
+// WantContains fails the test unless text contains all of the given substrings.
 func WantContains(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
@@ -41,15 +41,15 @@ func Respond(status int, body string) http.HandlerFunc {
 	}
 }
 
-// FakeVault starts a fake Vault with no mounts. It reports being sealed for the given number of
-// requests, and then accepts the token "operators" in the namespace "team".
+// FakeVault starts a fake Vault with no mounts. It reports that it is sealed for the first
+// sealedFor requests, and then accepts the token "operators" in the namespace "team".
 func FakeVault(t *testing.T, sealedFor int32) (address string, requests *atomic.Int32) {
 	t.Helper()
 	requests = &atomic.Int32{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		namespace := "team"
 		if r.URL.Path == "/v1/sys/health" {
-			namespace = "" // exists only in the root namespace
+			namespace = "" // this endpoint exists only in the root namespace
 		}
 		allowed := r.Header.Get("X-Vault-Token") == "operators" && r.Header.Get("X-Vault-Namespace") == namespace
 		missing := strings.HasPrefix(r.URL.Path, "/v1/transit/keys/") || strings.Contains(r.URL.Path, "/role/") || strings.HasPrefix(r.URL.Path, "/v1/sys/policies/")

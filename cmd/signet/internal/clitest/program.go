@@ -12,7 +12,8 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// The documented exit codes. They are spelled out here so that tests catch a change.
+// These are the documented exit codes. They are duplicated here so that tests fail if the
+// values in package cli change.
 const (
 	ExitOK     = 0
 	ExitFailed = 1

@@ -32,12 +32,13 @@ func New() *cobra.Command {
 These commands use your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
 signet-key-operator policy that "signet vault init" creates. VAULT_ADDR, VAULT_NAMESPACE
 and VAULT_CACERT override the configuration. The rings and the Redis settings always come
-from the configuration. The exception is "publish", which needs no Vault token or Redis.
+from the configuration. The "publish" command does not need a Vault token or Redis.
 
-Commands that make changes print a plan, one step per write, and ask for confirmation.
---dry-run stops after the plan and --yes skips the prompt; one of them is required if
-stdin is not a terminal. If a keeper or another operator changes the ring so that the
-plan is out of date, the command stops and you can run it again.
+Commands that make changes print a plan that lists every write, and then ask for
+confirmation. Use --dry-run to print only the plan, or --yes to skip the prompt. One of
+these flags is required if stdin is not a terminal. If a keeper or another operator
+changes the ring and makes the plan out of date, the command stops. You can then run it
+again.
 
 Redis stores the usage counters, the times at which minimum versions were raised, and
 the replicas' largest max_ttl. If Redis is unavailable, "list" shows - for these values,
@@ -62,7 +63,7 @@ type keysOptions struct {
 	ring       string
 	force      bool
 
-	deletes bool // not a flag: deletion is permanent, so the user must type the ring's name
+	deletes bool // set by trim, which is irreversible: the user must type the ring's name
 }
 
 func (o *keysOptions) addCommonFlags(cmd *cobra.Command) {
@@ -77,14 +78,15 @@ func (o *keysOptions) addChangeFlags(cmd *cobra.Command, forceHelp string) {
 	cmd.Flags().BoolVar(&o.force, "force", false, forceHelp)
 }
 
-// keys holds the state shared by the `signet keys` subcommands.
+// A keysSession holds the connections and state that a `signet keys` subcommand uses while
+// it runs.
 type keys struct {
 	cmd      *cobra.Command
 	cfg      *config.Config
 	login    *cli.OperatorLogin
 	vaultErr error // set if Vault is unusable
 	operator *keyadmin.Operator
-	derived  []audit.Record // kid derivations that Vault performed for this command
+	derived  []audit.Record // records of the kids that Vault derived for this command
 	redis    redisstate.Client
 }
 
@@ -93,17 +95,19 @@ func (k *keys) command(args string) string {
 	return "signet keys " + args + " --config " + shellword.Quote(k.cfg.Path())
 }
 
-// close records the kid derivations and disconnects from Redis.
+// close writes the audit records for derived kids and disconnects from Redis.
 func (k *keys) close() {
 	cli.WriteDerivedRecords(k.cmd, k.cfg.Audit, k.derived)
 	_ = k.redis.Close()
 }
 
-// openKeys connects to Vault with the operator's token and sets up the Redis client. otherSites
-// are the configurations of sites that share this Vault but have their own Redis.
+// openSession connects to Vault with the operator's token and sets up the Redis client. The
+// otherSites argument lists the configuration files of sites that share this Vault but have
+// their own Redis.
 //
-// A missing token or an unreachable Vault only sets vaultErr, which the caller must check,
-// because `signet keys revoke` can still add a kid to the revocation list in Redis.
+// If there is no token or Vault is unreachable, openSession still succeeds and sets
+// vaultErr, which the caller must check. This allows `signet keys revoke` to add a kid to
+// the revocation list in Redis even without Vault.
 func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*keys, error) {
 	cfg, err := config.Load(configPath)
 	if err != nil {
@@ -111,13 +115,13 @@ func openKeys(cmd *cobra.Command, configPath string, otherSites ...string) (*key
 	}
 	k := &keys{cmd: cmd, cfg: cfg, login: cli.AsOperator(cmd, cfg)}
 	k.vaultErr = k.login.Connect(cmd.Context(), 0)
-	var vault transit.ReadWriter = k.login.Conn // an unreachable Vault may still recover
+	var vault transit.ReadWriter = k.login.Conn // even if Vault is unreachable, since it might recover
 	if k.login.Conn == nil {                    // no token
-		vault = noVault{keyadmin.ErrNoToken} // the caller reports vaultErr, which has the remedy
+		vault = noVault{keyadmin.ErrNoToken} // the caller reports vaultErr, which explains the fix
 	}
 	if k.login.AddressOverridden() {
-		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s: its state is not recorded in Redis, and the times in Redis are ignored; "+
-			"if both are the same Vault, use the configured address", k.login.Vault.Address, cfg.Vault.Address)
+		k.note("using the Vault at %s (VAULT_ADDR) instead of the configured %s, so its state will not be recorded in Redis and the timestamps in Redis will be ignored; "+
+			"if both addresses refer to the same Vault, use the configured one", k.login.Vault.Address, cfg.Vault.Address)
 	}
 	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelInfo)
 	client, err := connect.Redis(cfg.Redis, logger)
@@ -167,8 +171,8 @@ func (k *keys) notes(all []string) {
 	}
 }
 
-// explain turns an invalid ring or version into a usage error, and adds the required policy
-// to a permission error.
+// explain converts an error about an invalid ring or version into a usage error, and
+// annotates a permission error with the required policy.
 func (k *keys) explain(err error) error {
 	switch {
 	case errors.Is(err, keyadmin.ErrInvalidArgument):
@@ -179,16 +183,17 @@ func (k *keys) explain(err error) error {
 	return err
 }
 
-// policy describes the Vault policy that `signet keys` needs. It mentions every ring because
-// a handwritten policy may omit one.
+// requiredPolicy describes the Vault policy that `signet keys` needs. The description
+// points out that the policy must cover every ring, because a handwritten policy might omit
+// one.
 func (k *keys) policy() string {
 	return fmt.Sprintf("the %s policy, with rules for every ring (`signet vault init` creates it; see deploy/vault/key-operator.hcl)", k.cfg.Name.KeyOperator())
 }
 
 type planFunc func(context.Context, *keyadmin.Operator) (*keyadmin.Plan, error)
 
-// change prints a plan, asks for confirmation, applies the plan and prints the ring. A plan
-// that fails a safety check requires --force.
+// runChange prints a plan, asks for confirmation, applies the plan and prints the updated
+// ring. A plan that fails a safety check is applied only with --force.
 func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
 	ctx := cmd.Context()
 	k, err := openKeys(cmd, o.configPath)
@@ -233,25 +238,25 @@ func (o *keysOptions) change(cmd *cobra.Command, makePlan planFunc) error {
 	k.printRemoved(plan.Ring, plan.Removed)
 	incomplete := len(plan.Removed) == 0 && !plan.RetryAt.IsZero()
 	if incomplete {
-		// So far, `signet keys retire` has only raised min_encryption_version, because the old
-		// versions' tokens must expire first. Plan again to learn the retirement time,
-		// which depends on when the minimum was raised.
+		// So far, `signet keys retire` has only raised min_encryption_version, because the
+		// old versions' tokens must expire first. Build a new plan to find out when the
+		// versions can be retired, since that depends on when the minimum was raised.
 		next, err := makePlan(ctx, k.operator)
 		if err != nil {
 			return k.explain(err)
 		}
-		k.cmd.Printf("\nNot retired yet%s.\n", retryHint(next))
+		k.cmd.Printf("\nThe versions have not been retired yet%s.\n", retryHint(next))
 	}
 	return k.printRing(ctx, plan.Ring)
 }
 
-// retryHint returns a clause that says when to run the command again, or "" if there is no
-// need.
+// retryHint returns a clause that tells the user when to run the command again, or "" if no
+// retry is needed.
 func retryHint(p *keyadmin.Plan) string {
 	if p.RetryAt.IsZero() {
 		return ""
 	}
-	return "; run it again after " + cli.UTC(p.RetryAt) + " UTC"
+	return "; run the command again after " + cli.UTC(p.RetryAt) + " UTC"
 }
 
 func (k *keys) printPlan(p *keyadmin.Plan) {
@@ -275,7 +280,7 @@ func (k *keys) printSteps(ring string, steps []keyadmin.Step) {
 // but they are needed to verify old tokens, for example in an audit.
 func (k *keys) printRemoved(ring string, removed []vaultkeys.KeyVersion) {
 	for _, v := range removed {
-		publicKey := cmp.Or(string(v.JWK()), "no public key (HS256 keys have none; for a version retired earlier, see the log of the keeper or command that retired it)")
+		publicKey := cmp.Or(string(v.JWK()), "no public key is available (HS256 keys do not have one; if this version was retired earlier, see the log of the keeper or command that retired it)")
 		k.cmd.Printf("\nRing %s, version %d, kid %s, created %s:\n%s\n", ring, v.Version, cli.OrNone(v.KID), cli.UTC(v.CreatedAt), publicKey)
 	}
 }
@@ -324,15 +329,17 @@ func newRetireCommand() *cobra.Command {
 		Short:       "Retire old key versions",
 		Long: `Retire old key versions by raising min_decryption_version. Retired versions are removed
 from the JWKS, and introspection reports their tokens as inactive. Lowering the minimum
-restores versions that were not trimmed, but the next keeper run retires them again.
+restores versions that were not trimmed, but the keeper's next run retires them again.
 
 To keep live tokens valid, a version is retired only after it has been below
 min_encryption_version for max_ttl plus retire_margin. Until then, the command only
-raises min_encryption_version and tells you when to run it again, unless a keeper
-retires the version first. --force retires the versions immediately. It is required if
-Redis is unavailable, because Redis records when each version stopped signing.
+raises min_encryption_version and prints the time at which to run it again. You do not
+need to do so if a keeper retires the version first. Use --force to retire the versions
+immediately. This flag is required if Redis is unavailable, because Redis records when
+each version stopped signing.
 
-The public keys of the retired versions are printed and logged. Keep them.`,
+The public keys of the retired versions are printed and logged. Save them, because you
+will need them to verify old tokens, for example in an audit.`,
 		Example: `  signet keys retire --config signet.yaml --dry-run
   signet keys retire --config signet.yaml --ring signet-es256 --to 3`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -359,11 +366,11 @@ func newTrimCommand() *cobra.Command {
 can restore them.
 
 --force is required until the versions have been retired for max_ttl plus retire_margin,
-counted from when Signet first saw them retired. Without --yes, you must type the ring's
+measured from when Signet first saw them retired. Without --yes, you must type the ring's
 name to confirm.
 
 Vault does not list retired versions, so this command cannot print their public keys.
-"signet keys retire" prints and logs them, and the keeper logs them.`,
+Instead, the keys are logged at retirement, by "signet keys retire" or by the keeper.`,
 		Example: `  signet keys trim --config signet.yaml --dry-run
   signet keys trim --config signet.yaml --ring signet-es256`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -27,8 +27,8 @@ func newKeysFixture(t *testing.T) *keysFixture {
 	return &keysFixture{clitest.NewDeployment(t)}
 }
 
-// keys runs a `signet keys` subcommand, and checks its exit code and that its output contains
-// each of texts.
+// runKeys runs a `signet keys` subcommand. It checks the exit code, and verifies that the
+// output contains each of the given strings.
 func (f *keysFixture) keys(t *testing.T, wantCode int, args []string, texts ...string) (stdout, stderr string) {
 	t.Helper()
 	args = append([]string{"keys"}, args...)
@@ -94,7 +94,8 @@ func TestKeysListNamesConfig(t *testing.T) {
 	f.keys(t, clitest.ExitOK, []string{"list"}, "STILL LISTED by es: signet keys revoke --kid "+kid+" --config "+f.Config+"\n")
 }
 
-// The revoked kids cover versions that are trimmed, only retired, and still listed.
+// The three revoked kids belong to a trimmed version, a version that is retired but not
+// trimmed, and a version that Vault still lists.
 func TestKeysListRevoked(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Rotate("es")
@@ -132,7 +133,8 @@ func TestKeysList(t *testing.T) {
 	if strings.Contains(stdout, "REVOKED") {
 		t.Errorf("unexpected revoked kids:\n%s", stdout)
 	}
-	// No replica has reported its max_ttl, so a note about assuming 12h is expected.
+	// No replica has reported its max_ttl, so the command may print a note that it assumes
+	// 12h.
 	if strings.Contains(stderr, "note") && !strings.Contains(stderr, "12h") {
 		t.Errorf("unexpected notes: %s", stderr)
 	}
@@ -163,8 +165,8 @@ func TestKeysList(t *testing.T) {
 	clitest.WantContains(t, withoutIndent, `"reason": "no newer version may sign"`) // the reason for retires_at
 }
 
-// Each kid that Vault derives for a command is recorded if audit.file is set, and silently
-// skipped otherwise.
+// If audit.file is set, the command writes an audit record for each kid that Vault derives.
+// Otherwise, it silently skips these records.
 func TestKeysRecordsDerivations(t *testing.T) {
 	f := newKeysFixture(t)
 	f.addRing(t, "hs", "HS256", "hmac")
@@ -243,7 +245,7 @@ func TestKeysDryRun(t *testing.T) {
 
 	for _, path := range []string{"/rotate", "/config", "/trim"} {
 		if f.Vault.Calls("write", "transit/keys/es"+path) > 0 {
-			t.Errorf("a dry run wrote %s", path)
+			t.Errorf("a dry run wrote to %s", path)
 		}
 	}
 	if f.Redis.Exists("signet:revoked") {
@@ -251,8 +253,9 @@ func TestKeysDryRun(t *testing.T) {
 	}
 }
 
-// While Vault is sealed, --kid still updates the revocation list and the error explains how to
-// finish. --version fails, because only Vault knows the version's kid.
+// While Vault is sealed, revoking with --kid still updates the revocation list, and the
+// error explains how to finish the revocation. Revoking with --version fails, because the
+// version's kid has to be looked up in Vault.
 func TestKeysRevokeWithoutVault(t *testing.T) {
 	f := newKeysFixture(t)
 	f.Vault.Seal(true)
@@ -290,9 +293,10 @@ func TestKeysRevokeWithoutToken(t *testing.T) {
 	}
 }
 
-// The token cannot rotate, like the one used for `signet init`, and the ring has one version.
-// --dry-run must name the missing permission, a real run must change nothing, and the suggested
-// --force command must quote the configuration path. A fully authorized run finishes the job.
+// The ring has only one version, and the operator's token lacks permission to rotate it,
+// like the token used for `signet init`. A dry run must name the missing permission, a real
+// run must not change anything, and the suggested --force command must quote the
+// configuration path. A final run with full permissions completes the revocation.
 func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f := newKeysFixture(t)
 	kid := f.kids(t)["es"][1]
@@ -310,7 +314,7 @@ func TestKeysRevokeWithoutPermission(t *testing.T) {
 	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--ring", "es", "--version", "1", "--force"}, "with --force, its key is revoked", "cannot issue tokens")
 	f.wantRevoked(t, kid, true)
 	f.Vault.Fail(nil)
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--ring", "es", "--version", "1"}, "Version 2 signs now")
+	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--ring", "es", "--version", "1"}, "Version 2 is now the signing version")
 
 	f.Vault.Fail(func(_, path string) error {
 		if path == "sys/capabilities-self" {
@@ -334,19 +338,19 @@ func runPrintedCommands(t *testing.T, stderr string) (commands, stdout string) {
 	return commands, stdout
 }
 
-// After a partial failure of Redis or Vault, the printed commands alone must finish the
-// revocation: every suspect kid ends up on the revocation list and in the revoked_kids snippet,
-// and no ring gains more than one version.
+// After a partial failure of Redis or Vault, running the printed commands must be enough to
+// finish the revocation. Every compromised kid must end up on the revocation list and in
+// the revoked_kids snippet, and no ring may gain more than one version.
 //
-// Both rings have versions 1 and 2. Version 1 of hs is deactivated, so Vault cannot derive its
-// kid and only Redis knows it.
+// Both rings start with versions 1 and 2. Version 1 of the "hs" ring is deactivated, so
+// Vault cannot derive its kid, which is available only from Redis.
 func TestKeysRevokeRetry(t *testing.T) {
 	redisDown := func(f *keysFixture) { f.Redis.SetError("LOADING Redis is loading the dataset in memory") }
 	for name, c := range map[string]struct {
 		args   []string
 		fail   func(f *keysFixture)
 		want   map[string][]int // revoked versions by ring
-		latest map[string]int   // final latest version by ring
+		latest map[string]int   // expected latest version of each ring
 	}{
 		"all, Redis down": {
 			args: []string{"--all"}, fail: redisDown,
@@ -382,7 +386,7 @@ func TestKeysRevokeRetry(t *testing.T) {
 			f.addRing(t, "hs", "HS256", "hmac")
 			f.Vault.Rotate("es")
 			f.Vault.Rotate("hs")
-			kids := f.kids(t) // listing also stores the kids of hs in Redis
+			kids := f.kids(t) // listing also stores the "hs" ring's kids in Redis
 			f.Vault.Deactivate("hs", 2)
 
 			c.fail(f)
@@ -409,12 +413,12 @@ func TestKeysRevokeRetry(t *testing.T) {
 	}
 }
 
-// The second site's Redis is down. The first run deletes the versions in Vault, so the later
-// runs find nothing there, yet the commands that each run prints must update the second
-// site.
+// The second site's Redis is down during three revocation attempts. The first attempt
+// deletes the versions in Vault, so the later attempts no longer find them. Even so, the
+// retry commands that each attempt prints must update the second site.
 //
-// The first site's revocation list contains a shell injection, which must not reach those
-// commands.
+// The first site's revocation list also contains a shell injection payload, which must not
+// appear in those commands.
 func TestKeysRevokeRetryMultiSite(t *testing.T) {
 	const forged = "x; reboot"
 	f := newKeysFixture(t) // provides the second site's Redis
@@ -439,14 +443,14 @@ func TestKeysRevokeRetryMultiSite(t *testing.T) {
 		f.Redis.Del("signet:revoked")
 		commands, _ := runPrintedCommands(t, stderr)
 		if f.Redis.HGet("signet:revoked", kid) == "" || strings.Contains(commands, forged) {
-			t.Errorf("want the kid on the second site's list and no injection in the commands:%s", commands)
+			t.Errorf("the kid is missing from the second site's revocation list, or the commands contain the injection payload:%s", commands)
 		}
 	}
 }
 
-// A leftover VAULT_ADDR points at another Vault. The signing kid lands on the configured
-// revocation list without a replacement version, so the command must fail and print the command
-// to run against the configured Vault.
+// A stale VAULT_ADDR points to a different Vault. The signing kid is added to the
+// revocation list in the configured Redis, but no replacement version is created. The
+// command must therefore fail and print the command to run against the configured Vault.
 func TestKeysRevokeAtAnotherVault(t *testing.T) {
 	f := newKeysFixture(t)
 	signing := f.kids(t)["es"][1]
@@ -457,11 +461,11 @@ func TestKeysRevokeAtAnotherVault(t *testing.T) {
 	f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", signing}, "the Vault at "+address, "VAULT_ADDR= signet keys revoke --config "+f.Config+" --kid "+signing+" --yes")
 	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", f.kids(t)["es"][1]}) // this kid is in the other Vault
 	t.Setenv("VAULT_ADDR", "")
-	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signing}, "Version 2 signs now")
+	f.keys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid", signing}, "Version 2 is now the signing version")
 }
 
-// Operators paste the output of a failed revocation, so a shell injection stored as a kid in
-// Redis must not be printed.
+// Operators paste the output of a failed revocation into a shell, so an injection payload
+// that is stored as a kid in Redis must not be printed.
 func TestKeysRevokeForgedKID(t *testing.T) {
 	const forged = "x; reboot"
 	f := newKeysFixture(t)

@@ -24,11 +24,11 @@ func newListCommand() *cobra.Command {
 Columns for key versions (omitted if they do not fit the terminal):
 
   SIGNS FROM, UNTIL  the period in which the version signs new tokens
-  RETIRES AT         when its last token expires and it can be retired
+  RETIRES AT         when its last token expires, after which it can be retired
   AGE                its age, and the ring's rotation period
-  ISSUED             tokens it has signed
-  INTROSPECTED       introspections of those tokens
-  JWKS FETCHES       JWKS responses that included its public key
+  ISSUED             the number of tokens it has signed
+  INTROSPECTED       the number of times those tokens were introspected
+  JWKS FETCHES       the number of JWKS responses that included its public key
   LAST ISSUED        when it last signed a token
 
 Columns for revoked kids:
@@ -39,17 +39,17 @@ Columns for revoked kids:
 Markers:
 
   ~                  a planned time that depends on a future step
-  !                  the version signs, or will sign, although rotation is overdue
+  !                  rotation is overdue, but the version is signing or will sign
   !!                 the version is more than two years old
   -                  unknown or not applicable; -o json gives the reason
 
 Times are in UTC, according to Vault's clock. The counters and some times come from Redis.
 
 In the JSON output, "state" is published, active, retiring, retired, trimmed or revoked
-(on a revocation list but still in Vault). If a version is too old but signs or will sign,
-"over" names the limit it exceeds: rotation_period or cryptoperiod (two years).
-"still_listed_by" names the ring that still has a revoked version. null means unknown or
-not applicable.`,
+(on a revocation list but still in Vault). If a current or future signing version is too
+old, the "over" field names the limit that it exceeds: rotation_period or cryptoperiod
+(two years). The "still_listed_by" field names the ring that still contains a revoked
+version. A null value means that the field is unknown or not applicable.`,
 		Example: `  signet keys list --config signet.yaml
   signet keys list --config signet.yaml --ring signet-es256 -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -65,7 +65,8 @@ not applicable.`,
 			if listing == nil {
 				return k.explain(err)
 			}
-			// If only some rings could be read, print them as well as the error.
+			// If only some rings could be read, print those rings and then return the
+			// error.
 			if format == cli.FormatJSON {
 				return k.explain(errors.Join(err, cli.EncodeJSON(cmd.OutOrStdout(), listing)))
 			}
@@ -111,8 +112,9 @@ func (k *keys) revokedRows(t cli.Table, l *keyadmin.Listing) {
 	}
 }
 
-// vaultStatus describes whether Vault still has a revoked version. "Listed" refers to Vault's
-// listing of the ring, not to the revocation list.
+// vaultStatus describes whether Vault still has a revoked version. In the result, "STILL
+// LISTED" means that the version appears in Vault's listing of the ring. It does not refer
+// to the revocation list.
 func (k *keys) vaultStatus(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	switch {
 	case r.ListedBy != "":
@@ -125,7 +127,7 @@ func (k *keys) vaultStatus(r *keyadmin.RevokedKID, l *keyadmin.Listing) string {
 	return cli.None
 }
 
-// formatTime marks planned times with ~.
+// formatTime formats e in UTC, with a ~ prefix if the time is only planned.
 func formatTime(e keyadmin.Estimate) string {
 	if e.At.IsZero() || !e.Planned {
 		return cli.UTC(e.At)
@@ -148,7 +150,7 @@ func formatAge(v *keyadmin.VersionListing, period keyadmin.Seconds) string {
 	return text
 }
 
-// usageCells formats a kid's usage counters. u is nil if they are unknown.
+// usageCells formats a kid's usage counters. A nil u means that the counters are unknown.
 func usageCells(u *keyadmin.Usage) []string {
 	if u == nil {
 		return []string{cli.None, cli.None, cli.None, cli.None}

@@ -10,7 +10,7 @@ import (
 func TestKeysPrintNoJSONLog(t *testing.T) {
 	f := newKeysFixture(t)
 	if _, stderr := f.keys(t, clitest.ExitOK, []string{"rotate", "--yes"}, "done: "); strings.Contains(stderr, `{"time"`) || strings.Contains(stderr, "/rotate") {
-		t.Errorf("rotate logged its write: %s", stderr)
+		t.Errorf("rotate printed a log line for its Vault write: %s", stderr)
 	}
 	// The public key is printed before Vault drops it, in case the command is interrupted.
 	_, stderr := f.keys(t, clitest.ExitOK, []string{"revoke", "--all", "--yes"}, "note: keys: removing version (ring=es version=1 kid=", "BEGIN PUBLIC KEY")
@@ -24,6 +24,6 @@ func TestRevokeReportsMissingTokenOnce(t *testing.T) {
 	clitest.ClearVaultToken(t)
 	_, stderr := f.keys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", strings.Repeat("A", 43)}, "no Vault token")
 	if n := strings.Count(stderr, "no Vault token:"); n != 1 {
-		t.Errorf("got the advice %d times, want once:\n%s", n, stderr)
+		t.Errorf("got the missing-token message %d times, want once:\n%s", n, stderr)
 	}
 }

@@ -26,7 +26,7 @@ func newPublishCommand() *cobra.Command {
 		Short: "Export the JWKS and discovery document as static files",
 		Long: `Write a running replica's discovery document and JWKS to DIR, for cloud providers that
 cannot reach Signet. Paths under DIR mirror the paths under the issuer URL. Upload DIR to
-the public server for the issuer's host name; see docs/recipes/clouds.md.
+the public web server that serves the issuer's host name; see docs/recipes/clouds.md.
 
 Run the command every hour. It does not need Vault credentials. Keys that the replica has
 stopped serving are removed, because they may have been revoked. Files are replaced
@@ -54,7 +54,7 @@ type publishOptions struct{ from, out, ring, config, caCert string }
 
 func (o *publishOptions) run(cmd *cobra.Command) error {
 	if !clients.IsSecureURL(o.from) || strings.Contains(o.from, "?") {
-		return cli.Usagef("--from must be an https URL, such as https://signet.internal: an attacker who can replace a key in transit can forge tokens")
+		return cli.Usagef("--from must be an https URL, such as https://signet.internal, because an attacker who replaced a key in transit could forge tokens")
 	}
 	if o.out == "" { // an empty path would resolve to the root directory
 		return cli.Usagef("--out is empty: specify a directory, such as public")
@@ -83,8 +83,9 @@ func (o *publishOptions) run(cmd *cobra.Command) error {
 	return nil
 }
 
-// fetch downloads the discovery document and the JWKS from --from. It ignores the document's
-// jwks_uri, which may point at the mirror instead of the replica.
+// fetch downloads the discovery document and the JWKS from the --from URL. It ignores the
+// document's jwks_uri, which might point to the published copy of the JWKS instead of the
+// replica.
 func (o *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSONWebKeySet, err error) {
 	issuer, set, err = jwkscopy.Read(func(name string) ([]byte, error) {
 		// The documents are public, so no bearer token is needed.
@@ -97,7 +98,7 @@ func (o *publishOptions) fetch(ctx context.Context) (issuer string, set jose.JSO
 		return "", set, err
 	}
 	if !clients.IsSecureURL(issuer) { // also catches a missing issuer
-		return "", set, errors.New("--from must point to Signet")
+		return "", set, errors.New("the discovery document has no valid issuer URL; --from must point to Signet")
 	}
 	return issuer, set, nil
 }
@@ -115,9 +116,10 @@ func printKeyChanges(cmd *cobra.Command, before jose.JSONWebKeySet, keys []signe
 	}
 }
 
-// selectKeys returns the served keys, filtered by the algorithm of --ring if that is set.
+// selectKeys returns the keys that the replica serves. If --ring is set, it returns only
+// the keys with that ring's algorithm.
 func (o *publishOptions) selectKeys(served jose.JSONWebKeySet) ([]signer.Key, error) {
-	algorithm := signer.Algorithm("") // any
+	algorithm := signer.Algorithm("") // empty matches any algorithm
 	if o.ring != "" {
 		cfg, err := config.Load(o.config)
 		if err != nil {

@@ -22,7 +22,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// publisher is a fake replica and the directory that mirrors its documents.
+// A publishFixture holds a fake replica and the directory to which its documents are
+// published.
 type publisher struct {
 	issuer string
 	set    jose.JSONWebKeySet
@@ -31,9 +32,9 @@ type publisher struct {
 	out    string // value of --out
 }
 
-// newPublisher starts a server with the given keys. In-process tests may change p.set later.
-// Tests that run signet as a subprocess must pass the keys here, to avoid a data race with
-// the server.
+// newPublishFixture starts a server with the given keys. In-process tests may change p.set
+// later. Tests that run signet as a subprocess must pass the keys here instead, to avoid a
+// data race with the server.
 func newPublisher(t *testing.T, keys ...jose.JSONWebKey) *publisher {
 	t.Helper()
 	p := &publisher{issuer: "https://tokens.example.com/eu", status: http.StatusOK, out: t.TempDir(), set: jose.JSONWebKeySet{Keys: keys}}
@@ -57,8 +58,8 @@ func newPublisher(t *testing.T, keys ...jose.JSONWebKey) *publisher {
 	return p
 }
 
-// publish runs `signet keys publish`, and checks its exit code and that its output contains
-// each of texts.
+// publish runs `signet keys publish`. It checks the exit code, and verifies that the output
+// contains each of the given strings.
 func (p *publisher) publish(t *testing.T, wantCode int, flags []string, texts ...string) (stdout string) {
 	t.Helper()
 	args := []string{"keys", "publish", "--from", p.url + "/eu/", "--out", p.out}
@@ -114,7 +115,7 @@ func TestKeysPublish(t *testing.T) {
 	}
 	slices.Reverse(p.set.Keys)
 	stdout = p.publish(t, clitest.ExitOK, nil)
-	if strings.Count(stdout, "\n") != 1 { // the summary line, plus one line per change
+	if strings.Count(stdout, "\n") != 1 { // with no changes, only the summary line is printed
 		t.Errorf("unexpected changes:\n%s", stdout)
 	}
 	if p.read(t, "jwks.json") != before {
@@ -196,7 +197,8 @@ func TestKeysPublishErrors(t *testing.T) {
 			wantError: "--from must point to Signet",
 		},
 		"plain HTTP": {
-			change:    func(p *publisher) { p.url = strings.Replace(p.url, "127.0.0.1", "[::ffff:127.0.0.1]", 1) }, // the same server, under a name that is not recognized as loopback
+			// Address the same server by a name that is not recognized as loopback.
+			change:    func(p *publisher) { p.url = strings.Replace(p.url, "127.0.0.1", "[::ffff:127.0.0.1]", 1) },
 			code:      clitest.ExitUsage,
 			wantError: "--from must be an https URL",
 		},

@@ -40,24 +40,27 @@ func newRevokeCommand() *cobra.Command {
 Raising the minimums also revokes all older versions; the plan lists them.
 
 If Vault denies step 1, the ring is left unchanged, because revoking the key would leave it
-unable to issue tokens. The command exits with code 1 and names the policy it needs. --force
-revokes the key anyway, and --dry-run lists the permissions that your token lacks.
+unable to issue tokens. The command exits with code 1 and names the policy it needs. Use
+--force to revoke the key anyway, or --dry-run to list the permissions your token lacks.
 
 If Redis is unavailable, the command still completes the steps in Vault and exits with
-code 1. If Vault is unavailable, the kid is added to the revocation list after 5 seconds;
---kid works without Vault. The ring then cannot issue tokens until it has a new version.
+code 1. If Vault is unavailable, use --kid, which works without Vault. The kid is added to
+the revocation list after 5 seconds, and the ring then cannot issue tokens until it has a
+new version.
 
 After a failure, finish the revocation with the commands printed at the end. Repeating
-the original command may not be enough: once Vault has deleted a version, only --kid is
-certain to add its kid to the revocation list.
+the original command may not be enough. Once Vault has deleted a version, --kid is the only
+reliable way to add that version's kid to the revocation list.
 
 --all revokes every existing version. Use it if keys may have been copied or misused and
-you do not know which. If an operator has left and there is no sign of misuse, "signet
-keys rotate" is enough. Adding --ring and --version limits --all to that version and
-older ones; use this to repeat a revocation without affecting the versions created since.
-Several operators can run --all concurrently, because it skips a version that another
-revocation created in the last 10 seconds. This requires Redis. For an HS256 ring, the
-runs must start within 2 seconds of each other, and each run waits that long.
+you do not know which ones. If an operator has left the team and there is no sign of
+misuse, "signet keys rotate" is enough. Adding --ring and --version limits --all to that
+version and older ones. Use this to repeat a revocation without affecting newer versions.
+
+Several operators can run the command with --all at the same time, because it skips any
+version that another revocation created in the last 10 seconds. This requires Redis. For an
+HS256 ring, the commands must start within 2 seconds of each other, and each command
+waits for 2 seconds.
 
 Sites that share a Vault may each have their own Redis and revocation list. Pass --config
 once per site to update every list. A site with its own Vault has its own keys, so run
@@ -83,7 +86,7 @@ configuration, and deal with verifiers that have cached the key.`,
 	flags.BoolVar(&target.All, "all", false, "revoke every existing version of --ring, or of all rings")
 	flags.BoolVar(&target.Rotate, "rotate", false, "create a new signing version even if an uncompromised one is already published")
 	flags.BoolVar(&target.Force, "force", false, "revoke even if Vault denies the rotation, leaving the ring unable to issue tokens until it is rotated")
-	flags.IntVar(&target.Above, "above", 0, "with --rotate, treat versions above this one as replacements; the printed retry commands set this flag (default: the latest version)")
+	flags.IntVar(&target.Above, "above", 0, "with --rotate, create a new version only if none is newer than this version; used by the retry commands that are printed after a failure (default: the latest version)")
 	return cmd
 }
 
@@ -123,9 +126,10 @@ func runRevoke(cmd *cobra.Command, o *cli.PlanOptions, target keyadmin.RevokeOpt
 	return k.revoke(cmd, plan, &target, sites)
 }
 
-// noteMissingPermissions prints the steps that Vault would deny to the operator's token.
+// noteMissingPermissions prints a note for each step of the plan that the operator's token
+// is not permitted to perform.
 func (k *keys) noteMissingPermissions(ctx context.Context, plan *keyadmin.RevocationPlan) {
-	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // do not delay an emergency
+	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout) // do not delay an emergency revocation
 	defer cancel()
 	missing, err := k.operator.MissingPermissions(ctx, plan)
 	if err != nil {
@@ -146,13 +150,14 @@ func (k *keys) noteMissingPermissions(ctx context.Context, plan *keyadmin.Revoca
 func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, target *keyadmin.RevokeOptions, sites []string) error {
 	ctx := cmd.Context()
 	result, err := k.operator.Revoke(ctx, plan)
-	defer func() { // last, so that the remaining steps are printed first
+	// Write the audit record last, so that the remaining steps are printed first.
+	defer func() {
 		k.login.Record(audit.Record{Ring: target.Ring}, err)
 	}()
 	for _, r := range plan.Rings {
 		k.printRemoved(r.Ring, result.Removed[r.Ring])
 		if version := result.SigningVersions[r.Ring]; version > 0 {
-			k.cmd.Printf("\nRing %s: the revoked versions are deleted from Vault. Version %d signs now.\n", r.Ring, version)
+			k.cmd.Printf("\nRing %s: the revoked versions have been deleted from Vault. Version %d is now the signing version.\n", r.Ring, version)
 		}
 	}
 	if err == nil {
@@ -160,7 +165,7 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, target 
 		return errors.Join(printErr, k.checkUnlisted(plan, sites))
 	}
 	if len(result.Missing) > 0 { // without Redis, only the configuration can revoke these kids
-		k.cmd.PrintErrf("\n*** NOT ON THE REVOCATION LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart them:\n%s\n", revokedKIDsYAML(result.Missing))
+		k.cmd.PrintErrf("\n*** NOT ON THE REVOCATION LIST: cannot write to Redis. Add this to every replica's configuration NOW and restart the replicas:\n%s\n", revokedKIDsYAML(result.Missing))
 	}
 	failure := k.explain(err)
 	inUnreadRing := plan.Incomplete != nil && len(plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
@@ -168,21 +173,22 @@ func (k *keys) revoke(cmd *cobra.Command, plan *keyadmin.RevocationPlan, target 
 		failure = fmt.Errorf("%w\nuntil the revocation is complete in Vault, a ring with no other signing version cannot issue tokens", failure)
 	}
 	if len(result.Skipped) > 0 {
-		// Omit --yes, so that each command prompts even if the whole output is pasted.
+		// Omit --yes, so that each command asks for confirmation even if the user pastes
+		// the whole output into a shell.
 		failure = fmt.Errorf("%w\nto revoke the key anyway, leaving its ring unable to issue tokens until it has a new version:%s", failure, retryCommands("", sites, result.Skipped, ""))
 	}
 	return fmt.Errorf("%w\nto finish the revocation, run:%s", failure, retryCommands("", sites, result.Remaining, " --yes"))
 }
 
-// checkUnlisted fails if VAULT_ADDR overrides the configured Vault and one of the revoked
-// kids was not found there. That kid may be the signing key in the configured Vault, where
-// no replacement was created.
+// checkUnlisted returns an error if VAULT_ADDR points to a Vault other than the configured
+// one and a revoked kid was not found there. That kid might belong to the signing key in
+// the configured Vault, where no replacement version was created.
 func (k *keys) checkUnlisted(plan *keyadmin.RevocationPlan, sites []string) error {
 	kids := plan.Unlisted
 	if len(kids) == 0 || !k.login.AddressOverridden() {
 		return nil
 	}
-	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revocation list. If the configured Vault has it, its ring may be unable to issue tokens until you run:%s",
+	return fmt.Errorf("the Vault at %s (VAULT_ADDR) does not have kid %s, which is now on the revocation list. If that key is in the configured Vault, its ring may be unable to issue tokens until you run:%s",
 		k.login.Vault.Address, strings.Join(kids, ", "),
 		retryCommands("VAULT_ADDR= ", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, " --yes"))
 }
@@ -207,7 +213,7 @@ func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) e
 		}
 		k.cmd.Printf("done: updated the revocation list of %s\n", path)
 		if cfg.Vault.Address != k.cfg.Vault.Address {
-			k.note("%s uses another Vault, at %s, whose keys were not changed: to revoke them, run the command with only that configuration", path, cfg.Vault.Address)
+			k.note("%s uses a different Vault (%s), whose keys were not changed; to revoke them, run the command with only that configuration", path, cfg.Vault.Address)
 		}
 		return nil
 	})
@@ -218,7 +224,7 @@ func (k *keys) revokeAtOtherSites(ctx context.Context, kids, configs []string) e
 func (k *keys) printRevocation(p *keyadmin.RevocationPlan) {
 	k.notes(p.Notes)
 	if len(p.KIDs) > 0 {
-		k.cmd.Println("Add to the revocation list (replicas stop publishing, signing with and accepting these kids, regardless of Vault):")
+		k.cmd.Println("Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
 	}
 	for _, kid := range p.KIDs {
 		k.cmd.Printf("  %s\n", kid.KID)
@@ -234,15 +240,15 @@ func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 		return
 	}
 	for _, v := range r.Affected {
-		outcome := "is also deleted, invalidating its live tokens"
+		outcome := "will also be deleted, invalidating its live tokens"
 		if v.Suspect {
-			outcome = "is revoked, invalidating its live tokens"
+			outcome = "will be revoked, invalidating its live tokens"
 		}
 		k.cmd.Printf("Ring %s: version %d (%s, kid %s) %s.\n", r.Ring, v.Version, v.State, cli.OrNone(v.KID), outcome)
 	}
 	early := ""
 	if r.Early {
-		early = " before its publish_delay has passed; verifiers reject its tokens until they refresh the JWKS"
+		early = " before its publish_delay has passed; verifiers will reject its tokens until they refresh the JWKS"
 	}
 	k.cmd.Printf("Ring %s: version %d will take over signing%s.\n", r.Ring, r.Next, early)
 	k.printSteps(r.Ring, r.Steps)
@@ -253,9 +259,9 @@ func (k *keys) printRingRevocation(r *keyadmin.RingRevocation) {
 func (k *keys) printNextSteps(ctx context.Context, p *keyadmin.RevocationPlan) (err error) {
 	c := k.cfg.Keys
 	if len(p.AllKIDs) > 0 {
-		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation also holds without Redis:\n%s", revokedKIDsYAML(p.AllKIDs))
+		k.cmd.Printf("\nAdd this to every replica's configuration and do a rolling restart, so that the revocation stays in effect even without Redis:\n%s", revokedKIDsYAML(p.AllKIDs))
 	}
-	duration := strictyaml.FormatDuration // as in signet.yaml
+	duration := strictyaml.FormatDuration // the format used in signet.yaml
 	k.cmd.Printf(`
 Remaining exposure:
   replicas                              up to %s (refresh_interval)
@@ -269,7 +275,7 @@ Remaining exposure:
 		k.cmd.Println("  verifiers of a mirror (keys.copies)   until you run signet keys publish and upload the result")
 	}
 	for _, r := range p.Rings {
-		err = errors.Join(err, k.printRing(ctx, r.Ring)) // an unreadable ring does not hide the others
+		err = errors.Join(err, k.printRing(ctx, r.Ring)) // keep going if a ring cannot be read
 	}
 	return err
 }
@@ -279,11 +285,12 @@ func revokedKIDsYAML(kids []string) string {
 	return "  keys:\n    revoked_kids:\n      - " + strings.Join(kids, "\n      - ") + "\n"
 }
 
-// retryCommands returns the commands that finish a revocation, one per line, each prefixed with
-// the shell variable assignments in env.
+// retryCommands returns the commands that finish a revocation, one per line, each prefixed
+// with the shell variable assignments in env.
 //
-// yesFlag is " --yes" if the user has already confirmed. Without that flag, the first of several
-// pasted commands would prompt and consume the second as its input.
+// Pass " --yes" as yesFlag if the user has already confirmed the revocation. Without that
+// flag, if the user pasted several commands at once, the first would prompt and read the
+// second as its answer.
 func retryCommands(env string, sites []string, remaining []keyadmin.RevokeOptions, yesFlag string) string {
 	var configs strings.Builder
 	for _, site := range sites {
@@ -293,7 +300,7 @@ func retryCommands(env string, sites []string, remaining []keyadmin.RevokeOption
 	for _, target := range remaining {
 		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s", env, configs.String(), selectorFlags(&target), yesFlag))
 	}
-	return strings.Join(slices.Compact(lines), "") // a ring and its version may yield the same command
+	return strings.Join(slices.Compact(lines), "") // the entries for a ring and for one of its versions can yield the same command
 }
 
 // selectorFlags returns the `signet keys revoke` flags that select target.

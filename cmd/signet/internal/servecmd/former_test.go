@@ -18,13 +18,15 @@ import (
 	"signet/vaultkeys"
 )
 
-// TestFormerIssuer checks that a replica publishes a former issuer's key, with its certificate
-// thumbprints, alongside its own key, and records the published keys.
+// TestFormerIssuer checks that a replica publishes the key of a former issuer (the service
+// that Signet replaced) alongside its own key, including the certificate thumbprints. The
+// replica must also write a record of the published keys.
 //
-// It then uses the published JWKS as the former issuer's file, as if an operator had
-// downloaded it after the address already pointed to Signet. Each key must still be
-// published once, even while Vault is sealed. The replica must warn about its own key and
-// drop it when it is revoked.
+// The test then uses the published JWKS as the former issuer's key file, as if an operator
+// had downloaded the file after the issuer's address had already been switched to Signet.
+// Each key must still be published exactly once, even while Vault is sealed. The replica
+// must warn that the file contains its own key, and must stop publishing that key once it
+// is revoked.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	_, former := clitest.NewJWKs(t)
@@ -88,7 +90,8 @@ func TestFormerIssuer(t *testing.T) {
 	}
 }
 
-// mirrorJWKS runs `signet keys publish` against r and returns the kids and the JWKS it wrote.
+// mirrorJWKS runs `signet keys publish` against r, and returns the kids and text of the
+// resulting JWKS.
 func mirrorJWKS(t *testing.T, r *runningReplica) (kids []string, text string) {
 	t.Helper()
 	r.waitListening()

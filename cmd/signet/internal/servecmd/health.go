@@ -60,15 +60,15 @@ The command reads only ops.address from the configuration, and needs no secrets.
 	return cmd
 }
 
-// readinessURL returns the URL of /readyz on a local listener. A wildcard host becomes
-// 127.0.0.1, which also works for [::] because Go listens on both address families.
+// readinessURL returns the URL of /readyz on a local listener. A wildcard host is replaced
+// with 127.0.0.1, which also works for [::] because Go listens on both address families.
 func readinessURL(listenAddress string) (string, error) {
 	host, port, err := net.SplitHostPort(listenAddress)
 	if err != nil {
-		return "", cli.Usagef("--ops-address %q: use host:port", listenAddress) // ops.address is already validated
+		return "", cli.Usagef("--ops-address %q: use host:port", listenAddress) // ops.address was validated when it was loaded
 	}
 	if port == "0" {
-		return "", fmt.Errorf("cannot probe %s, because port 0 is assigned at startup; pass the actual port with --ops-address", listenAddress)
+		return "", fmt.Errorf("cannot probe %s, because port 0 means that a port is chosen at startup; pass the actual port with --ops-address", listenAddress)
 	}
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"

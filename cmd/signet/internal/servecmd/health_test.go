@@ -13,14 +13,15 @@ import (
 
 var health = clitest.New(NewHealth)
 
-// fakeOps starts an ops listener whose /readyz responds with status, and returns its port.
+// fakeOps starts a fake ops listener whose /readyz endpoint responds with the given status.
+// It returns the listener's port and a function that stops it.
 func fakeOps(t *testing.T, status int) (port string, stop func()) {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Location", "/livez")
-		http.Error(w, "the reason", status)
+		http.Error(w, "keys not loaded", status)
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
@@ -40,7 +41,7 @@ func TestHealth(t *testing.T) {
 		{"IPv4 wildcard", `ops: {address: "0.0.0.0:PORT"}`, 200, clitest.ExitOK, "ready\n"},
 		{"IPv6 wildcard", `ops: {address: "[::]:PORT"}`, 200, clitest.ExitOK, "ready\n"},
 		{"other sections are invalid", "ops: {address: \":PORT\"}\nissuer: 1\nopsx: 2", 200, clitest.ExitOK, "ready\n"},
-		{"not ready", `ops: {address: ":PORT"}`, 503, clitest.ExitFailed, "503 Service Unavailable: the reason"},
+		{"not ready", `ops: {address: ":PORT"}`, 503, clitest.ExitFailed, "503 Service Unavailable: keys not loaded"},
 		{"redirect", `ops: {address: ":PORT"}`, 302, clitest.ExitFailed, "302 Found"},
 		{"ephemeral port", `ops: {address: ":0"}`, 200, clitest.ExitFailed, "--ops-address"},
 		{"unknown key", `ops: {address: ":PORT", port: 1}`, 200, clitest.ExitFailed, "ops.port: unknown key"},

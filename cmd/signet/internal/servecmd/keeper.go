@@ -21,7 +21,7 @@ keeper if the configuration has a keeper section. This command does not serve to
 so it can run on a host that has no permission to sign.
 
 A ring is rotated when its newest version reaches rotation_period. The previous version
-keeps signing for publish_delay, and keeps verifying until its last token expires. It
+keeps signing for publish_delay, and remains valid until its last token expires. It
 is safe to run several keepers and to kill any of them at any time.
 
 The keeper authenticates to Vault with keeper.vault.auth. Create these credentials with
@@ -54,7 +54,7 @@ the replicas. Health checks and metrics are served at ops.address.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&path, "config", cli.LocalConfig, "configuration file")
-	flags.StringVar(&ops, "ops-address", "", "host:port for health checks and metrics, overriding ops.address; needed when a replica shares the host")
+	flags.StringVar(&ops, "ops-address", "", "host:port for health checks and metrics, overriding ops.address; needed if a replica runs on the same host")
 	flags.StringVar(&level, "log-level", "info", "log level: debug, info, warn or error")
 	return cmd
 }

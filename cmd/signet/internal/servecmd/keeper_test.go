@@ -9,8 +9,8 @@ import (
 	"signet/cmd/signet/internal/clitest"
 )
 
-// A standalone keeper becomes ready once it has read the rings, and serves no keys. Rotation
-// and retirement are tested in package keeper.
+// A standalone keeper becomes ready once it has read the rings. It does not serve the JWKS.
+// Rotation and retirement are tested in package keeper.
 func TestKeeper(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
@@ -18,8 +18,8 @@ func TestKeeper(t *testing.T) {
 	files, _ := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
 	files["signet.yaml"] += keeperSection + "keys: {refresh_interval: 50ms}\n"
 	files["keeper-token"] = "hvs.KEEPER"
-	delete(files, "token")        // a keeper needs no signing credentials
-	delete(files, "clients.yaml") // or clients
+	delete(files, "token")        // a keeper does not need signing credentials
+	delete(files, "clients.yaml") // or a clients file
 	r := startCommand(t, "", "keeper", "--config", clitest.WriteConfig(t, files), "--ops-address", "127.0.0.1:0")
 	r.waitListening()
 	r.waitUntil("the keeper reports a failure", func() bool { return strings.Contains(r.log.String(), "keeper: operation failed") })

@@ -73,7 +73,8 @@ code 3 if there are any. In a CI pipeline that has no secrets, add --without-sec
 	return cmd
 }
 
-// logFlushInterval is how long request log lines may be buffered to batch their writes.
+// logFlushInterval is the maximum time that request log lines are buffered so that they can
+// be written in batches.
 const logFlushInterval = 10 * time.Millisecond
 
 // newLogger returns a buffered JSON logger. The caller must call flush before exiting.
@@ -88,8 +89,9 @@ func newLogger(w io.Writer, levelName string) (logger *slog.Logger, flush func()
 
 // checkConfig implements `signet serve --check`, which needs neither Vault nor Redis.
 //
-// withoutSecrets skips everything that exists only on the service's host: secrets,
-// certificates, CAs, environment variables, users and the directory of the issuance records.
+// If withoutSecrets is true, it skips everything that exists only on the service's host:
+// secrets, certificates, CAs, environment variables, user accounts and the directory for
+// issuance records.
 func checkConfig(cmd *cobra.Command, path string, withoutSecrets bool) error {
 	cfg, registry, err := validate(path, withoutSecrets)
 	lacksSecrets := cfg != nil && !withoutSecrets && checkHost(cfg) != nil
@@ -118,21 +120,21 @@ func checkConfig(cmd *cobra.Command, path string, withoutSecrets bool) error {
 	return nil
 }
 
-// checkAsService repeats the check as the owner of the configuration directory, because root
-// can read files that the service cannot. Problems are reported only as notes, since the
-// service may run as a different user than the owner.
+// checkAsService repeats the check as the owner of the configuration directory, because
+// root can read files that the service cannot. Problems are reported only as notes, since
+// the service does not necessarily run as that owner.
 func checkAsService(cmd *cobra.Command, path string, cfg *config.Config) {
 	dir := filepath.Dir(cfg.Path())
 	user := "the current user"
-	// Become is irreversible, so the remaining checks also run as the owner.
+	// Switching users is irreversible, so the remaining checks also run as the owner.
 	if owner, ok := setup.OwnerOf(dir); ok && owner.Become() == nil {
 		user = "user " + owner.Name
 		if _, _, err := validate(path, false); err != nil {
-			cmd.PrintErrf("note: %s owns %s, but `signet serve` would fail as that user; `chown` the files that root created there:\n%v\n", owner.Name, dir, err)
+			cmd.PrintErrf("note: %s owns %s, but `signet serve` would fail as that user; run `chown` on any files that root created there:\n%v\n", owner.Name, dir, err)
 		}
 	}
 	if err := checkWritable(cfg.Audit.File); err != nil {
-		cmd.PrintErrf("note: audit.file is not writable by %s: %v; `signet serve` exits if it cannot write the file\n", user, err)
+		cmd.PrintErrf("note: audit.file is not writable by %s: %v; `signet serve` will exit if it cannot write to the file\n", user, err)
 	}
 }
 
@@ -154,12 +156,14 @@ func checkWritable(path string) error {
 	}
 }
 
-// checkHost checks the environment variables and files that only the service's host has.
+// checkHost checks the environment variables and files that exist only on the service's
+// host.
 func checkHost(cfg *config.Config) error {
 	return errors.Join(cli.MarkViolations(cfg.RequireVariables()), cli.MarkViolations(cfg.CheckFiles()))
 }
 
-// validate loads the configuration and the files it refers to, and joins all violations.
+// validate loads the configuration and the files that it refers to, and returns all
+// violations as a single error.
 func validate(path string, withoutSecrets bool) (*config.Config, *clients.Registry, error) {
 	cfg, err := config.LoadForCheck(path)
 	if err != nil {
@@ -180,7 +184,8 @@ func validate(path string, withoutSecrets bool) (*config.Config, *clients.Regist
 			problems = append(problems, cli.MarkViolations(rejected))
 		}
 	}
-	// Catch an audit.file that points at another file, such as the clients file or signet.yaml.
+	// Detect an audit.file setting that mistakenly points to an unrelated file, such as the
+	// clients file or signet.yaml.
 	err = journal.CheckFile(cfg.Audit.File)
 	if errors.Is(err, journal.ErrNotJournal) || errors.Is(err, journal.ErrNotRegular) {
 		problems = append(problems, fmt.Errorf("%w: %w", cli.ErrFound, server.AuditFileError(cfg.Audit.File, err)))

@@ -13,8 +13,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// When root runs --check in a directory owned by the service's user, files that only root can
-// access produce a note, not a violation.
+// When root runs --check in a directory owned by the service's user, any file that only
+// root can access must be reported as a note, not as a violation.
 func TestCheckAsRoot(t *testing.T) {
 	t.Parallel()
 	realtest.Need(t, os.Geteuid() == 0, "root, to become another user")
@@ -29,7 +29,8 @@ func TestCheckAsRoot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			etc, err := os.MkdirTemp("/srv", "signet") // only root can enter the parent of t.TempDir
+			// t.TempDir cannot be used, because only root can access its parent directory.
+			etc, err := os.MkdirTemp("/srv", "signet")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -190,8 +191,9 @@ func TestServeCheck(t *testing.T) {
 	}
 }
 
-// YAML converts some numbers, such as an ID with leading zeros, which it reads as octal.
-// That is only a warning, because an existing installation may rely on the converted value.
+// The YAML parser converts some numbers. For example, it reads an ID with leading zeros as
+// octal. This causes only a warning, because an existing installation might rely on the
+// converted value.
 func TestCheckWarnsAboutConvertedNumbers(t *testing.T) {
 	t.Parallel()
 	for claims, wantWarning := range map[string]string{
@@ -218,9 +220,9 @@ func TestCheckWarnsAboutConvertedNumbers(t *testing.T) {
 	}
 }
 
-// Many verifiers cache a JWKS for 15 minutes. A shorter publish_delay is only a warning,
-// because existing installations use such values. HS256 rings are exempt, as they publish no
-// keys.
+// Many verifiers cache a JWKS for 15 minutes. A shorter publish_delay causes only a
+// warning, because existing installations use such values. HS256 rings are exempt, because
+// their keys are not published.
 func TestCheckWarnsAboutShortPublishDelay(t *testing.T) {
 	t.Parallel()
 	// These settings make a publish_delay of 10s valid.
