@@ -89,9 +89,9 @@ func TestEverySecretAuthenticates(t *testing.T) {
 	}
 }
 
-// A rejection must take as long for an unknown ID or a client without secrets as for a real
-// client, or timing would reveal which IDs exist. The wrong secret is 8 MiB, so that hashing
-// it dominates.
+// Rejecting an unknown ID or a client without secrets must take as long as rejecting a
+// client that has a secret. Otherwise, the timing would reveal which IDs exist. The test
+// uses an 8 MiB wrong secret, so that hashing it dominates the measured time.
 func TestAuthenticateTimingIsUniform(t *testing.T) {
 	secret, hash := clients.NewSecret()
 	r := mustOpen(t, fileOf(t, clients.Entry{ID: "x", Secrets: []string{hash}}, clients.Entry{ID: "none"}))
@@ -104,8 +104,8 @@ func TestAuthenticateTimingIsUniform(t *testing.T) {
 		return time.Since(start)
 	}
 	for _, id := range []string{"unknown", "none"} {
-		// The machine may be busy, so interleave the cases, take the fastest of 15 runs, and
-		// retry if they differ.
+		// The machine may be busy, so interleave the two cases and take the fastest of 15
+		// runs of each. Retry if the timings still differ significantly.
 		known, other := time.Hour, time.Hour
 		muchFaster := true
 		for attempt := 0; muchFaster && attempt < 10; attempt++ {
@@ -116,7 +116,7 @@ func TestAuthenticateTimingIsUniform(t *testing.T) {
 			muchFaster = other < known/4
 		}
 		if muchFaster {
-			t.Errorf("rejecting %s took %s, want about %s as for a client with a secret", id, other, known)
+			t.Errorf("rejecting %s took %s, want about %s (the time to reject a client that has a secret)", id, other, known)
 		}
 	}
 }
@@ -156,12 +156,12 @@ func TestNewSecret(t *testing.T) {
 	secretForm := regexp.MustCompile(`^sgc_[A-Za-z0-9_-]{43}$`)
 	hashForm := regexp.MustCompile(`^sha256:[A-Za-z0-9_-]{43}$`)
 	seen := map[string]bool{}
-	ones := make([]int, 256) // per bit
+	ones := make([]int, 256) // for each bit position, the number of secrets in which it is set
 	const n = 1000
 	for range n {
 		secret, hash := clients.NewSecret()
 		if !secretForm.MatchString(secret) || !hashForm.MatchString(hash) {
-			t.Fatalf("got secret %q and hash %q, want sgc_ and sha256:, each with 43 characters of base64url", secret, hash)
+			t.Fatalf("got secret %q and hash %q, want the prefixes sgc_ and sha256:, each followed by 43 base64url characters", secret, hash)
 		}
 		encoded := strings.TrimPrefix(secret, "sgc_")
 		if strings.Contains(hash, encoded) {
@@ -193,6 +193,6 @@ func TestPlaintextSecretName(t *testing.T) {
 	t.Parallel()
 	secret, hash := clients.NewSecret()
 	if name := clients.PlaintextSecretName(secret); name != clients.SecretName(hash) || name != hash[:len("sha256:abc")] {
-		t.Errorf("hash %s: got name %s, want its prefix", hash, name)
+		t.Errorf("hash %s: got name %s, want a prefix of the hash", hash, name)
 	}
 }

@@ -13,10 +13,11 @@ import (
 )
 
 // ErrAmbiguousCertificate means that a certificate matches several clients and the request
-// names none of them.
+// does not specify a client ID.
 var ErrAmbiguousCertificate = errors.New("the certificate matches more than one client")
 
-// Thumbprint returns the x5t#S256 of a DER certificate (RFC 8705 section 3.1).
+// Thumbprint returns the SHA-256 thumbprint (x5t#S256) of a DER-encoded certificate (RFC
+// 8705 section 3.1).
 func Thumbprint(der []byte) string {
 	sum := sha256.Sum256(der)
 	return base64.RawURLEncoding.EncodeToString(sum[:])
@@ -34,7 +35,8 @@ type Certificate struct {
 	verified atomic.Pointer[verification]
 }
 
-// maxChainLength bounds the signature checks that an unauthenticated caller can cause.
+// maxChainLength limits the number of signature checks that an unauthenticated caller can
+// trigger.
 const maxChainLength = 8
 
 // NewCertificate returns the Certificate for a peer's chain, which must not be empty. The
@@ -47,8 +49,8 @@ func NewCertificate(chain []*x509.Certificate) *Certificate {
 	}
 }
 
-// sansOf returns the URI and DNS names of c byte for byte. It avoids c.URIs, because parsing
-// normalizes them.
+// sansOf returns the URI and DNS subject alternative names of c, exactly as they are
+// encoded. It does not use c.URIs, because crypto/x509 normalizes URIs when it parses them.
 func sansOf(c *x509.Certificate) (sans []SAN) {
 	types := map[int]string{2: "dns", 6: "uri"} // by GeneralName tag (RFC 5280 section 4.2.1.6)
 	for _, extension := range c.Extensions {
@@ -80,8 +82,8 @@ func (c *Certificate) CheckDates(now time.Time) error {
 	return nil
 }
 
-// verify verifies c for client authentication under roots, and returns the time at which
-// the first certificate in the verified chain expires.
+// verify checks that c chains to one of the roots and is valid for client authentication.
+// It returns the earliest expiration time of any certificate in the verified chain.
 func (c *Certificate) verify(roots *x509.CertPool, now time.Time) (until time.Time, err error) {
 	leaf := c.chain[0]
 	if leaf.KeyUsage != 0 && leaf.KeyUsage&x509.KeyUsageDigitalSignature == 0 { // crypto/x509 does not check this
@@ -103,17 +105,19 @@ func (c *Certificate) verify(roots *x509.CertPool, now time.Time) (until time.Ti
 	return slices.MinFunc(chains[0], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter, nil
 }
 
-// A CertificateMatch is a client and the rule by which a certificate authenticates it.
+// A CertificateMatch pairs a client with the rule that allows a certificate to authenticate
+// as that client.
 type CertificateMatch struct {
 	Client     *Client
 	Rule       CertificateRule
 	Credential string // Rule.Name(), precomputed for the hot path
 }
 
-// A verification is the result of matching a certificate against one snapshot's rules.
+// A verification is the cached result of matching a certificate against the rules in one
+// snapshot of the registry.
 type verification struct {
 	generation  uint64
-	from, until time.Time // the period during which matches may be reused
+	from, until time.Time // the period during which this result may be reused
 	matches     []CertificateMatch
 	failure     error // error from the last rule that matched a SAN but failed verification
 }
@@ -123,7 +127,7 @@ func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
 		return v
 	}
 	v := &verification{generation: x.generation, from: now, until: c.NotAfter}
-	results := map[string]error{} // by CA file
+	results := map[string]error{} // verification results, keyed by CA file
 	for _, san := range c.sans {
 		for _, m := range x.rules[san] {
 			err, done := results[m.Rule.CACert]
@@ -135,7 +139,7 @@ func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
 				results[m.Rule.CACert] = err
 			}
 			if err != nil {
-				v.failure = fmt.Errorf("verifying %s for client %s under %s: %w", san.Value, m.Client.ID, m.Rule.CACert, err)
+				v.failure = fmt.Errorf("verifying %s for client %s against %s: %w", san.Value, m.Client.ID, m.Rule.CACert, err)
 			} else {
 				v.matches = append(v.matches, m)
 			}
@@ -145,13 +149,15 @@ func (x *certificateIndex) match(c *Certificate, now time.Time) *verification {
 	return v
 }
 
-// AuthenticateCertificate returns the client that c authenticates under the current rules at
-// the given time. If id is empty, c must match exactly one client. If no rule matches but
-// one of c's SANs appears in a rejected entry or file, the result is a Rejected placeholder,
-// as in [Registry.Authenticate].
+// AuthenticateCertificate returns the client that c authenticates, according to the current
+// rules and the given time. If id is empty, c must match exactly one client. If no rule
+// matches, but one of the certificate's SANs appears in a client entry or file that was
+// rejected as invalid, the result is a placeholder client with Rejected set, as in
+// [Registry.Authenticate].
 //
-// The error is ErrAmbiguousCertificate or wraps ErrAuthentication. In the latter case it
-// describes the rules, so it may be logged but must not be sent to the caller.
+// Any error either is ErrAmbiguousCertificate or wraps ErrAuthentication. An error that
+// wraps ErrAuthentication reveals details of the rules, so it may be logged but must not be
+// sent to the caller.
 func (r *Registry) AuthenticateCertificate(id string, c *Certificate, now time.Time) (CertificateMatch, error) {
 	current := r.fresh()
 	v := current.certificates.match(c, now)
@@ -178,5 +184,5 @@ func (r *Registry) AuthenticateCertificate(id string, c *Certificate, now time.T
 	for _, san := range c.sans[:min(len(c.sans), maxLogged)] {
 		names = append(names, san.Value)
 	}
-	return CertificateMatch{}, fmt.Errorf("%w: no rule of the client has one of the certificate's SANs: %.200q", ErrAuthentication, names)
+	return CertificateMatch{}, fmt.Errorf("%w: the client has no rule that matches any of the certificate's SANs: %.200q", ErrAuthentication, names)
 }

@@ -20,14 +20,16 @@ type SAN struct {
 	Value string
 }
 
-// A CertificateRule is an item of a client's certificates setting. It matches certificates
-// that have the SAN and chain to a CA in the CACert file (RFC 8705 section 2.1).
+// A CertificateRule is one item in a client's certificates setting. It matches any
+// certificate that contains the given SAN and chains to a CA in the CACert file (RFC 8705
+// section 2.1).
 type CertificateRule struct {
 	CACert string
 	SAN    SAN
 }
 
-// Name returns the rule's credential name. Rules that differ only in their CA share it.
+// Name returns the rule's credential name. Rules that differ only in their CA have the same
+// name.
 func (r CertificateRule) Name() string { return "certificate " + r.SAN.Value }
 
 func (p *parser) certificates(m *strictyaml.Map, entry *fileEntry) (rules []CertificateRule) {
@@ -41,14 +43,15 @@ func (p *parser) certificates(m *strictyaml.Map, entry *fileEntry) (rules []Cert
 	return rules
 }
 
-// caCert returns the path of a rule's CA bundle. It reads each bundle only once, because
-// thousands of clients may share it.
+// caCert returns the path of a rule's CA bundle, after checking that the bundle is valid.
+// It reads each bundle only once, because thousands of clients may share it.
 func (p *parser) caCert(item *strictyaml.Map) string {
 	path := regularfile.Resolve(p.path, item.Required("ca_cert", "pki-ca.pem"))
 	if path == "" {
 		return ""
 	}
-	if strings.Contains(path, "\n") { // may be a private key, so do not quote it
+	// The value might be a private key, so the error must not quote it.
+	if strings.Contains(path, "\n") {
 		item.Reject("ca_cert", "must be a file path, but has several lines", "put the CA certificates in a file")
 		return ""
 	}
@@ -76,7 +79,7 @@ func (p *parser) san(item *strictyaml.Map) SAN {
 	case dns != "" && !dnsNamePattern.MatchString(dns):
 		item.Reject("dns", strictyaml.Quote(dns)+" is not a DNS name", "use one exact name from the certificate, without wildcards")
 	case uri != "" && !isExactURI(uri):
-		item.Reject("uri", strictyaml.Quote(uri)+" is not an absolute URI without wildcards", "use one exact URI from the certificate")
+		item.Reject("uri", strictyaml.Quote(uri)+" is not an absolute URI, or contains a wildcard", "use one exact URI from the certificate")
 	}
 	if dns != "" {
 		return SAN{Type: "dns", Value: dns}
@@ -90,9 +93,10 @@ func isExactURI(text string) bool {
 	return err == nil && u.IsAbs() && !strings.ContainsFunc(text, forbidden)
 }
 
-// checkCertificateBound rejects settings that would give a client with certificate_bound
-// anything but certificate-bound access tokens. A client that only introspects needs no
-// certificate, and may accept DPoP-bound tokens too.
+// checkCertificateBound rejects settings that would let a client with certificate_bound
+// obtain anything other than certificate-bound access tokens. A client that only
+// introspects tokens is an exception: it does not need a certificate, and it may also
+// accept DPoP-bound tokens.
 func (p *parser) checkCertificateBound(m *strictyaml.Map, c *Client) {
 	const key = "certificate_bound"
 	switch {
@@ -100,12 +104,12 @@ func (p *parser) checkCertificateBound(m *strictyaml.Map, c *Client) {
 	case c.Allows(GrantIssue) || c.Allows(GrantRefreshToken):
 		m.Reject(key, "cannot be combined with the issue or refresh_token grant", "use only client_credentials and token_exchange, or add a second client")
 	case len(c.JWTs) > 0:
-		m.Reject(key, "cannot be combined with jwts, which are never bound", "add a second client for the JWTs")
+		m.Reject(key, "cannot be combined with jwts, because those JWTs are never bound to a certificate", "add a second client for the JWTs")
 	case len(c.grants) == 0:
 	case c.DPoP:
-		m.Reject(key, "cannot be combined with dpop, because a token has only one binding", "remove one of them")
+		m.Reject(key, "cannot be combined with dpop, because a token can have only one binding", "remove one of them")
 	case len(c.Certificates) == 0:
-		m.Reject(key, "requires certificates, because the client gets tokens only over mutual TLS", "set `certificates: [{ca_cert: PATH, uri: URI}]`")
+		m.Reject(key, "requires certificates, because the client can obtain tokens only over mutual TLS", "set `certificates: [{ca_cert: PATH, uri: URI}]`")
 	}
 }
 
@@ -125,9 +129,10 @@ func readCAs(path string) (cas []*x509.Certificate, err error) {
 		}
 		cas = append(cas, ca)
 	}
-	// pem.Decode skips malformed blocks. A block that is commented out does not count.
+	// pem.Decode silently skips malformed blocks, so detect them by counting the BEGIN
+	// lines. Blocks that are commented out are not counted.
 	if blocks := strings.Count(withoutComments(string(text)), "-----BEGIN CERTIFICATE-----"); len(cas) < blocks {
-		return nil, fmt.Errorf("%s: cannot decode %d of %d certificates (each must be complete, with BEGIN and END on unindented lines of their own)", path, blocks-len(cas), blocks)
+		return nil, fmt.Errorf("%s: cannot decode %d of %d certificates (each must be complete, with its BEGIN and END markers on separate, unindented lines)", path, blocks-len(cas), blocks)
 	}
 	if len(cas) == 0 {
 		return nil, fmt.Errorf("no certificate in %s", path)
@@ -135,11 +140,12 @@ func readCAs(path string) (cas []*x509.Certificate, err error) {
 	return cas, nil
 }
 
-// A certificateIndex holds the certificate rules of a snapshot and the CAs they trust.
+// A certificateIndex holds the certificate rules in a snapshot of the registry, along with
+// the CAs that those rules trust.
 type certificateIndex struct {
 	generation uint64 // increases with each snapshot
 	rules      map[SAN][]CertificateMatch
-	bundles    map[string]caBundle // by path
+	bundles    map[string]caBundle // keyed by path
 }
 
 // A caBundle is the contents of a ca_cert file. If the file is unreadable, the bundle is
@@ -149,8 +155,8 @@ type caBundle struct {
 	pool *x509.CertPool // never nil, because a nil pool selects the system roots
 }
 
-// loadBundles reads the clients' CA files, including those of clients that fell back to their
-// last valid entry.
+// loadBundles reads the CA files of all clients. This includes clients whose current entry
+// is invalid and whose last valid entry is still in use.
 func loadBundles(clients map[string]*Client) map[string]caBundle {
 	bundles := map[string]caBundle{}
 	for _, c := range clients {
@@ -170,8 +176,8 @@ func loadBundles(clients map[string]*Client) map[string]caBundle {
 }
 
 // lostCA reports whether a CA that the client trusted in the previous index is missing from
-// x. Merely rewriting a bundle or adding a CA to it is not a loss, so such edits do not make
-// in-flight requests fail.
+// x. It returns false if a bundle was merely rewritten or had a CA added, so such edits do
+// not cause in-flight requests to fail.
 func (x *certificateIndex) lostCA(prev *certificateIndex, c *Client) bool {
 	return slices.ContainsFunc(c.Certificates, func(rule CertificateRule) bool {
 		removed := func(ca *x509.Certificate) bool { return !slices.ContainsFunc(x.bundles[rule.CACert].cas, ca.Equal) }

@@ -9,22 +9,24 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// A claim is a name and value that a rule requires or that a token contains. A nested claim's
-// name is its path, joined with pathSeparator. The registry's fingerprint covers this struct,
-// so fields must not be added to it.
+// A claim is a name-value pair that a rule requires or that a token contains. The name of a
+// nested claim is its path, with the elements joined by pathSeparator. Do not add fields to
+// this struct, because the registry's fingerprint is computed over them.
 type claim struct{ name, value string }
 
-// pathSeparator is invalid UTF-8, which neither tokens nor clients files can contain, so a
-// top-level name can never be mistaken for a path.
+// pathSeparator separates the elements of a nested claim's path. It is invalid UTF-8, which
+// cannot appear in a token or a clients file, so a top-level name can never be mistaken for
+// a path.
 const pathSeparator = "\xff"
 
-// path returns the claim's name for messages, such as "kubernetes.io > namespace".
+// path returns the claim's name as it is shown in messages, such as "kubernetes.io >
+// namespace".
 func (c claim) path() string { return strings.ReplaceAll(c.name, pathSeparator, " > ") }
 
 func compareClaims(a, b claim) int { return strings.Compare(a.name, b.name) }
 
-// allMembers yields a token's members and those of its nested objects, each named by its
-// path. It does not descend into arrays.
+// allMembers yields the JSON members of a token, including the members of nested objects.
+// Each member is named by its path. Objects inside arrays are not visited.
 func allMembers(token []strictjson.Member) iter.Seq[strictjson.Member] {
 	return func(yield func(strictjson.Member) bool) {
 		for _, m := range token {
@@ -34,7 +36,7 @@ func allMembers(token []strictjson.Member) iter.Seq[strictjson.Member] {
 			if len(m.Value) == 0 || m.Value[0] != '{' {
 				continue
 			}
-			members, _ := strictjson.Split(m.Value) // validated with the token
+			members, _ := strictjson.Split(m.Value) // already validated as part of the token
 			for nested := range allMembers(members) {
 				nested.Name = m.Name + pathSeparator + nested.Name
 				if !yield(nested) {
@@ -45,7 +47,7 @@ func allMembers(token []strictjson.Member) iter.Seq[strictjson.Member] {
 	}
 }
 
-// claimsOf returns every name and value in the token that a rule could match. A rule can
+// claimsOf returns every name-value pair in the token that a rule could match. A rule can
 // match a string claim or any element of a string array. For claims other than sub, it can
 // also match the raw JSON value, such as true or 17.
 func claimsOf(token []strictjson.Member) map[claim]bool {
@@ -68,15 +70,15 @@ func claimsOf(token []strictjson.Member) map[claim]bool {
 	return set
 }
 
-// claimsSetting parses a rule's claims setting. remedy is the advice to give if the setting
-// lists a registered claim.
+// claimsSetting parses a rule's claims setting. The remedy argument is the advice to
+// include in the error if the setting lists a registered claim, such as iss or sub.
 func claimsSetting(item *strictyaml.Map, remedy string) []claim {
 	var required []claim
 	for path, value := range item.Map("claims").NestedStrings() {
 		c := claim{strings.Join(path, pathSeparator), value}
 		required = append(required, c)
 		if strings.Contains(value, "*") {
-			item.Reject("claims", c.path()+" contains *, but wildcards are not supported here", "use the exact value, or another claim that the tokens share")
+			item.Reject("claims", c.path()+" contains *, but wildcards are not supported here", "use the exact value, or match on another claim that all of the tokens have in common")
 		}
 		if slices.Contains([]string{"iss", "sub", "aud", "exp", "nbf", "iat", "jti"}, path[0]) {
 			item.Reject("claims", path[0]+" is validated separately and cannot be listed here", remedy)

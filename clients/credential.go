@@ -12,8 +12,8 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// A Credential is a secret, key, workload issuer or certificate rule with which a client
-// can authenticate.
+// A Credential is a secret, key, workload identity issuer or certificate rule that a client
+// can use to authenticate.
 type Credential struct {
 	// Name is unique within the client, and appears in logs and in Redis.
 	Name string `json:"name"`
@@ -22,12 +22,14 @@ type Credential struct {
 }
 
 // SecretName returns a secret's name, which is a prefix of its hash. Secrets migrated from
-// another issuer may be weak, so the name reveals only 18 bits, too few to confirm a guess.
+// another issuer may be weak, so the name reveals only 18 bits of the hash, which is too
+// few to confirm a guess.
 func SecretName(hash string) string { return hash[:len(hashPrefix)+nameLength] }
 
-const nameLength = 3 // base64 characters
+const nameLength = 3 // in base64 characters
 
-// PlaintextSecretName is SecretName(Hash(secret)) with one allocation, for the hot path.
+// PlaintextSecretName is equivalent to SecretName(Hash(secret)), but allocates only once
+// because it is on the hot path.
 func PlaintextSecretName(secret string) string {
 	sum := sumOf(secret)
 	var encoded [4]byte // 3 bytes in base64
@@ -35,11 +37,12 @@ func PlaintextSecretName(secret string) string {
 	return hashPrefix + string(encoded[:nameLength])
 }
 
-// WorkloadName returns the credential name for a client's assertions from issuer.
+// WorkloadName returns the credential name for the workload assertions that a client
+// obtains from the given issuer.
 func WorkloadName(issuer string) string { return "workload of " + issuer }
 
-// keysAtURL is the single credential name for all keys at a URL. They are not named
-// individually, because they change independently of the clients file.
+// keysAtURL is the credential name shared by all keys that are fetched from a URL. These
+// keys are not named individually because they change independently of the clients file.
 const keysAtURL = "keys at url"
 
 // KeyName returns a key's credential name. It uses the thumbprint (RFC 7638) because a kid
@@ -52,7 +55,7 @@ func (s KeySource) KeyName(key jose.JSONWebKey) string {
 	return "key " + base64.RawURLEncoding.EncodeToString(thumbprint[:6])
 }
 
-// read returns the keys of an inline or file source.
+// read returns the source's keys, which must be inline or in a file.
 func (s KeySource) read() ([]jose.JSONWebKey, error) {
 	if s.File == "" {
 		return jws.ParseKeys([]byte(s.Set))
@@ -77,8 +80,8 @@ func (s KeySource) credentials() (all []Credential) {
 	return all
 }
 
-// Credentials returns the client's secrets, keys, workload issuers and certificate rules,
-// each in file order.
+// Credentials returns the client's secrets, keys, workload identity issuers and certificate
+// rules. Credentials of the same kind are listed in file order.
 func (c *Client) Credentials() (all []Credential) {
 	for _, sum := range c.secrets.all() {
 		all = append(all, Credential{Name: SecretName(hashOf(sum))})

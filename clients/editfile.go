@@ -14,16 +14,17 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// EditFile applies edit to the clients file at path, creating the file if necessary; see
-// [regularfile.CreateReadable]. It replaces the file atomically, and leaves it unchanged if
-// edit fails.
+// EditFile applies the edit function to the clients file at path. It replaces the file
+// atomically, and leaves it unchanged if the edit fails. If the file does not exist, it is
+// created with [regularfile.CreateReadable].
 func EditFile(path string, edit func(path, text string) (string, error)) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return fmt.Errorf("writing the clients file: %w", err)
 	}
 	defer func() { _ = dir.Close() }() // releases the lock
-	// Lock the directory: a lock on the file would be lost when the file is replaced.
+	// Lock the directory, because a lock on the file would be lost when the file is
+	// replaced.
 	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("writing the clients file: %w", err)
 	}
@@ -51,10 +52,10 @@ func EditFile(path string, edit func(path, text string) (string, error)) error {
 	return nil
 }
 
-// FindDuplicate looks for another clients file that is in the same directory as the given
-// file and defines a client with the given ID. It returns that file's path, or "" if there is
-// none. A directory that holds other YAML files, such as signet.yaml, is never loaded as a
-// whole, so it has no duplicates.
+// FindDuplicate searches the directory that contains path for another clients file that
+// defines a client with the given ID. It returns that file's path, or "" if there is no
+// such file. It also returns "" if the directory contains other kinds of YAML files, such
+// as signet.yaml, because such a directory is never loaded as a clients directory.
 func FindDuplicate(path, id string) (string, error) {
 	dir := filepath.Dir(path)
 	entries, err := os.ReadDir(dir)
@@ -69,7 +70,7 @@ func FindDuplicate(path, id string) (string, error) {
 		}
 		data, err := read(other)
 		if err != nil {
-			continue // the service reports the error
+			continue // the server reports this error when it loads the file
 		}
 		doc := strictyaml.Parse(data)
 		if !doc.Parsed() {

@@ -10,8 +10,8 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// A keyCredential is one independently removable part of a keys or jwks setting: a
-// single inline key, or the whole setting if it names a file or URL.
+// A keyCredential is a part of a keys or jwks setting that can be removed on its own. It is
+// either a single inline key or, if the setting refers to a file or URL, the whole setting.
 type keyCredential struct {
 	text string // see [credentialText]
 	key  string // the JWK or PEM block; empty if text covers the whole setting
@@ -19,12 +19,12 @@ type keyCredential struct {
 
 var pemBlock = regexp.MustCompile(`(?s)-----BEGIN .*?-----END [^-]*-----`)
 
-// quoteEscaper escapes a value as a double-quoted YAML or JSON string does.
+// quoteEscaper escapes a value for use in a double-quoted YAML or JSON string.
 var quoteEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
 
-// keyCredentials splits a key setting into credentials. set is the setting's
-// KeySource.Set. If any key cannot be located in the file, the whole setting is a single
-// credential.
+// keyCredentials splits a keys or jwks setting into credentials. The set argument holds the
+// setting's inline keys (KeySource.Set). If any key cannot be located in the text of the
+// file, the whole setting is treated as a single credential.
 func keyCredentials(m *strictyaml.Map, setting, set string) []keyCredential {
 	whole := []keyCredential{{text: credentialText(m.Source(setting))}}
 	keys := splitKeys(set)
@@ -52,7 +52,8 @@ func keyCredentials(m *strictyaml.Map, setting, set string) []keyCredential {
 	return credentials
 }
 
-// splitKeys returns the JWKs or PEM blocks in set. It returns nil if set is invalid.
+// splitKeys returns the individual JWKs or PEM blocks in a key set. It returns nil if the
+// set is invalid.
 func splitKeys(set string) (keys []string) {
 	if _, err := jws.ParseKeys([]byte(set)); err != nil {
 		return nil

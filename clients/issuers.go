@@ -13,25 +13,28 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// A KeySource locates the public keys of a client or issuer. At most one of File, URL,
-// Discovery and Set is non-empty.
+// A KeySource specifies where to find the public keys of a client or issuer. At most one of
+// File, URL, Discovery and Set is non-empty.
 type KeySource struct {
 	// File is the path of a JWKS or PEM file.
 	File string
 	// URL is a JWKS URL. Discovery is an issuer URL for OpenID Connect discovery.
 	URL, Discovery string
-	// CACert and TokenFile are optional paths of a CA bundle and a bearer token for fetching.
+	// CACert is the path of a CA bundle, and TokenFile is the path of a file that contains
+	// a bearer token. Both are optional and are used when fetching the keys.
 	CACert, TokenFile string
-	// Set is an inline JWKS or PEM.
+	// Set holds inline keys, as a JWKS or in PEM format.
 	Set string
 }
 
 // An Issuer is an external token issuer, such as a Kubernetes cluster or an identity
-// provider. Its tokens authenticate workloads as clients, or are exchanged for users.
+// provider. Its tokens either authenticate workloads as clients or are exchanged for Signet
+// tokens on behalf of users.
 type Issuer struct {
 	// Name is unique within a file. The assertions and users settings refer to it.
 	Name string
-	// URL is the iss claim. Issuers may share a URL, as Kubernetes clusters do by default.
+	// URL is the iss claim of the issuer's tokens. Several issuers may have the same URL,
+	// as Kubernetes clusters do by default.
 	URL string
 	// Audience is the required aud claim. It defaults to Signet's issuer URL.
 	Audience string
@@ -42,7 +45,7 @@ type Issuer struct {
 // assertions setting, or part of a [UserRule].
 type tokenRule struct {
 	name   string              // the issuer's name
-	at     strictyaml.Position // of name; cleared by Registry.resolve
+	at     strictyaml.Position // where the name appears in the file; cleared by Registry.resolve
 	issuer Issuer              // set by Registry.resolve
 	claims []claim             // required claims, including sub, sorted by name
 }
@@ -50,9 +53,9 @@ type tokenRule struct {
 // Issuers returns the issuers that match iss according to [IsSameIssuer].
 func (r *Registry) Issuers(iss string) []Issuer { return r.fresh().issuers[issuerKey(iss)] }
 
-// IsSameIssuer reports whether a and b name the same issuer. It ignores a trailing slash and
-// the discovery path, which operators often add. It also ignores the https:// prefix, which
-// Google sometimes omits.
+// IsSameIssuer reports whether a and b identify the same issuer. It ignores a trailing
+// slash and the OpenID Connect discovery path, both of which operators often add. It also
+// ignores the https:// prefix, which Google sometimes omits.
 func IsSameIssuer(a, b string) bool { return issuerKey(a) == issuerKey(b) }
 
 func issuerKey(iss string) string {
@@ -66,11 +69,13 @@ func DiscoveryURL(issuer string) string {
 	return strings.TrimSuffix(base, "/") + path
 }
 
-// A ruleIndex holds one issuer's assertion rules. There may be thousands, too many to scan
-// for each token, so each rule is indexed by the rarest claim that it requires.
+// A ruleIndex holds one issuer's assertion rules. There may be thousands of rules, which is
+// too many to scan for every token, so each rule is indexed by the rarest claim that it
+// requires.
 type ruleIndex map[claim][]rule
 
-// A rule authenticates the bearer of a token that has the given claims as the given client.
+// A rule allows the bearer of a token to authenticate as a client, provided that the token
+// has all of the required claims.
 type rule struct {
 	client *Client
 	claims []claim
@@ -98,8 +103,8 @@ func indexRules(clients map[string]*Client) map[Issuer]ruleIndex {
 	return byIssuer
 }
 
-// MatchAssertions returns the client of each assertion rule that matches token, so a client
-// may appear more than once. The caller must have verified the token's signature.
+// MatchAssertions returns one client for each assertion rule that matches the token, so a
+// client may appear more than once. The caller must have verified the token's signature.
 func (r *Registry) MatchAssertions(issuer Issuer, token []strictjson.Member) (found []*Client) {
 	tokenClaims := claimsOf(token)
 	missing := func(required claim) bool { return !tokenClaims[required] }
@@ -125,17 +130,19 @@ func (p *parser) issuers(root *strictyaml.Map) {
 			Audience: m.String("audience", ""),
 		}
 		if issuer.Name != "" && !issuerNamePattern.MatchString(issuer.Name) {
-			m.Reject("name", strictyaml.Quote(issuer.Name)+" is not a valid issuer name", "use 1 to 64 letters, digits and . _ -")
+			m.Reject("name", strictyaml.Quote(issuer.Name)+" is not a valid issuer name", "use 1 to 64 characters, limited to letters, digits and . _ -")
 		}
 		if issuer.URL != "" && IsSameIssuer(issuer.URL, p.cfg.Issuer) {
-			m.Reject("issuer", "is Signet's own issuer URL", "remove it, or a client could use its access token to get new tokens indefinitely")
+			m.Reject("issuer", "is Signet's own issuer URL", "remove it, because a client could otherwise use its access token to obtain new tokens indefinitely")
 		}
 		if m.Has("jwks") {
 			issuer.Keys = p.keySource(m, "jwks", issuer.URL)
 			entry.keys = keyCredentials(m, "jwks", issuer.Keys.Set)
 		} else {
 			issuer.Keys.Discovery = issuer.URL
-			entry.keys = []keyCredential{{text: credentialText(m.Source("issuer"))}} // the URL leads to the keys
+			// The keys are discovered through the issuer URL, so that URL acts as the
+			// credential.
+			entry.keys = []keyCredential{{text: credentialText(m.Source("issuer"))}}
 		}
 		if issuer.Keys.Discovery != "" && !IsSecureURL(issuer.URL) {
 			m.Reject("issuer", strictyaml.Quote(issuer.URL)+" is not an https URL, so its keys cannot be discovered", "set jwks: {file: PATH} or jwks: {url: URL}")
@@ -144,7 +151,8 @@ func (p *parser) issuers(root *strictyaml.Map) {
 	}
 }
 
-// IsSecureURL reports whether keys may be fetched from a URL: HTTPS, or HTTP on loopback.
+// IsSecureURL reports whether a URL is safe to fetch keys from. It must use HTTPS, or HTTP
+// with a loopback host.
 func IsSecureURL(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil || u.Fragment != "" {
@@ -159,9 +167,9 @@ func IsSecureURL(text string) bool {
 	return false
 }
 
-// keySource parses a keys or jwks setting. If the setting has only ca_cert, the keys are found
-// by OpenID discovery. The discovery argument is the issuer URL to use for that, and is empty
-// for a client's keys.
+// keySource parses a keys or jwks setting. If the setting contains only ca_cert, the keys
+// are located through OpenID Connect discovery. The discovery argument is the issuer URL to
+// use in that case. It is empty when parsing a client's keys, which cannot be discovered.
 func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 	if m.IsString(key) {
 		return inlineKeySource(m, key, m.String(key, ""))
@@ -183,13 +191,14 @@ func (p *parser) keySource(m *strictyaml.Map, key, discovery string) KeySource {
 			s.Discovery = discovery
 			return s
 		}
-		if valid() { // otherwise a violation already explains it
+		if valid() { // skip if a violation has already been reported for this setting
 			m.Reject(key, "has no key source", "set `"+key+": {file: PATH}`, or provide the keys inline")
 		}
 		return KeySource{}
 	}
 	switch {
-	case strings.Contains(s.File, "\n"): // may be a private key, so do not quote it
+	// The value might be a private key, so the error must not quote it.
+	case strings.Contains(s.File, "\n"):
 		source.Reject("file", "must be a file path, but has several lines", "put inline public keys under `"+key+": |`")
 	case s.File != "" && (s.CACert != "" || s.TokenFile != ""):
 		source.Reject("file", "cannot be combined with ca_cert or token_file", "remove them, or use url instead of file")

@@ -12,12 +12,13 @@ import (
 // A nearMiss measures how close a token comes to matching an assertion rule.
 type nearMiss struct {
 	clientID        string
-	matched, missed int   // number of claims
-	firstMissed     claim // the first missed claim
-	prefix          int   // length of the prefix that firstMissed.value shares with the token's value
+	matched, missed int   // the number of required claims that did and did not match
+	firstMissed     claim // the first required claim that did not match
+	prefix          int   // length of the common prefix of firstMissed.value and the token's value
 }
 
-// compare orders the closer miss first. Names break ties, so that the result is stable.
+// compare orders near misses so that the closest comes first. Ties are broken by client ID
+// and then by claim, so that the result is deterministic.
 func (a nearMiss) compare(b nearMiss) int {
 	return cmp.Or(
 		b.matched-a.matched, a.missed-b.missed, b.prefix-a.prefix,
@@ -25,12 +26,13 @@ func (a nearMiss) compare(b nearMiss) int {
 	)
 }
 
-// ExplainMismatch names the assertion rule that comes closest to matching the token, and one of
-// its claims that does not match. It considers the rules for the given issuers and, if
-// clientID is not empty, only those of that client.
+// ExplainMismatch describes the assertion rule that comes closest to matching the token,
+// including one required claim that does not match. It considers the rules for the given
+// issuers. If clientID is not empty, it considers only that client's rules.
 //
-// The result reveals the rule, so it is for the log only. ExplainMismatch scans every rule of
-// the issuers, so the caller must have verified the token's signature.
+// The result reveals the contents of the rule, so it may be logged but must not be sent to
+// the client. ExplainMismatch scans every rule for the given issuers, so the caller must
+// verify the token's signature first.
 func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, clientID string) string {
 	tokenClaims, values := claimsOf(token), valuesOf(token)
 	var closest nearMiss
@@ -48,7 +50,7 @@ func (r *Registry) ExplainMismatch(issuers []Issuer, token []strictjson.Member, 
 	}
 	switch {
 	case closest.missed == 0 && clientID != "":
-		return "client_id names no client with an assertion rule for this issuer"
+		return "client_id does not identify a client that has an assertion rule for this issuer"
 	case closest.missed == 0:
 		return "no client has an assertion rule for this issuer"
 	}
@@ -75,7 +77,8 @@ func (r rule) measure(tokenClaims map[claim]bool, values map[string]string) near
 	return miss
 }
 
-// valuesOf returns a token's claims by path. Values other than strings stay JSON.
+// valuesOf returns a token's claim values, keyed by path. Strings are decoded, and all
+// other values are left as raw JSON.
 func valuesOf(token []strictjson.Member) map[string]string {
 	values := map[string]string{}
 	for m := range allMembers(token) {

@@ -10,10 +10,10 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// overlapWarnings warns about each client with an assertions rule whose issuer and
-// audience are also those of a users rule, because a user's token could then authenticate
-// as that client. Required claims do not separate the rules: a claim may be an array that
-// satisfies both.
+// overlapWarnings warns about each client that has an assertions rule with the same issuer
+// and audience as some users rule. A user's token could then be used to authenticate as
+// that client. Requiring different claim values does not prevent this, because a claim may
+// be an array that satisfies both rules.
 func (r *Registry) overlapWarnings(clients map[string]*Client) map[*file][]finding.Finding {
 	type userRule struct{ clientID, audience string }
 	byIssuer := map[string][]userRule{}

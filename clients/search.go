@@ -7,10 +7,11 @@ import (
 
 func withoutSpace(text string) string { return strings.Join(strings.Fields(text), "") }
 
-// credentialText returns the search string for a credential; see [newCredentialSearcher].
-// Comments have already been removed from source, so anything that looks like one is part of a
-// value, as in "deploy #1". In that case the whitespace is kept, because it marks where the
-// apparent comment begins.
+// credentialText returns the string to search for when checking whether a credential is
+// still in a clients file; see [newCredentialSearcher]. The source argument is the
+// credential's YAML text with its comments already removed, so anything in it that looks
+// like a comment is part of a value, as in "deploy #1". In that case the whitespace is
+// kept, because it marks where the apparent comment begins.
 func credentialText(source string) string {
 	if commentPattern.MatchString(source) {
 		return source
@@ -19,11 +20,11 @@ func credentialText(source string) string {
 }
 
 // newCredentialSearcher returns a function that reports whether a credential's text appears
-// in a file outside comments. It builds its indexes on first use.
+// in a file outside comments. The function builds its indexes on first use.
 //
-// In a malformed file, quotes do not reliably show whether a # is part of a value or starts a
-// comment. A credential that contains a # therefore matches only if its beginning appears
-// outside comments and its full text appears somewhere in the file.
+// In a malformed file, quotes do not reliably show whether a # is part of a value or starts
+// a comment. A credential that contains a # therefore matches only if the part before the #
+// appears outside comments and the full text appears somewhere in the file.
 func newCredentialSearcher(file, uncommented string) func(credential string) bool {
 	outsideComments := sync.OnceValue(func() func(string) bool { return newSearcher(uncommented) })
 	anywhere := sync.OnceValue(func() func(string) bool { return newSearcher(strings.ReplaceAll(file, "\x00", "")) })

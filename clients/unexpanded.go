@@ -5,17 +5,19 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// warnUnexpanded warns if audience contains ${NAME}, which would reach tokens as written.
-// Claims are not checked, because their consumers may give that syntax a meaning.
+// warnUnexpanded warns if an audience contains ${NAME}, because variables are not expanded
+// and the text would appear in tokens literally. Claims are not checked, because that
+// syntax may be meaningful to the services that consume them.
 func (p *parser) warnUnexpanded(audience strictyaml.StringItem) {
 	if _, problem := strictyaml.CheckUnexpanded(audience.Value); problem != "" {
-		const remedy = "write the audience itself, or render the file with a tool such as envsubst"
+		const remedy = "write out the actual audience, or render the file with a tool such as envsubst"
 		p.contents.unexpanded = append(p.contents.unexpanded, audience.At.Finding(finding.Warn, problem, remedy))
 	}
 }
 
 // Unexpanded returns a [*strictyaml.Error] for each file in which an audience contains
-// ${NAME}. Those clients still work, and the registry logs a warning when it loads them.
+// ${NAME}. The affected clients still work, but the registry logs a warning when it loads
+// them.
 func (r *Registry) Unexpanded() (errs []error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,6 +15,6 @@ func TestRecordsAreSanitized(t *testing.T) {
 	}
 	got := readRecords(t, j.path)[1] // also verifies the hash chain
 	if got.Subject != `user:\u202eecila\u009b` || got.Scope != "read sgr_..." {
-		t.Errorf("got subject %q and scope %q, want controls escaped and the token masked", got.Subject, got.Scope)
+		t.Errorf("got subject %q and scope %q, want control characters to be escaped and the token to be masked", got.Subject, got.Scope)
 	}
 }

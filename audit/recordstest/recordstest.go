@@ -13,13 +13,14 @@ import (
 // A Chain is one replica's hash chain of records. To start one, set only Replica.
 type Chain struct {
 	Replica string
-	Seq     uint64 // of the last record
+	Seq     uint64 // sequence number of the last record
 	Lines   []string
 
 	lastHash string
 }
 
-// Add fills in r's common fields as a journal would, appends it to the chain and returns it.
+// Add fills in the common fields of r, as a journal would. It then appends the record to
+// the chain and returns it.
 func (c *Chain) Add(at time.Time, r audit.Record) audit.Record {
 	c.Seq++
 	r.V, r.Seq, r.Time, r.Replica, r.Prev = audit.Version, c.Seq, at, c.Replica, c.lastHash

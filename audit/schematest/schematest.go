@@ -13,7 +13,7 @@ import (
 	"signet/docs"
 )
 
-// schema returns the compiled docs/audit-record.v1.schema.json.
+// schema returns the compiled form of docs/audit-record.v1.schema.json.
 var schema = sync.OnceValues(func() (*jsonschema.Schema, error) {
 	text, err := jsonschema.UnmarshalJSON(bytes.NewReader(docs.AuditRecord))
 	if err != nil {
@@ -26,7 +26,7 @@ var schema = sync.OnceValues(func() (*jsonschema.Schema, error) {
 	return c.Compile("audit-record.v1.schema.json")
 })
 
-// Check reports an error for each line that violates the schema.
+// Check reports a test error for each line that violates the schema.
 func Check(t testing.TB, lines []byte) {
 	t.Helper()
 	s, err := schema()
@@ -45,7 +45,7 @@ func Check(t testing.TB, lines []byte) {
 	}
 }
 
-// A Recorder is an in-memory fake for a journal.
+// A Recorder is a fake journal that keeps records in memory.
 type Recorder struct {
 	mu      sync.Mutex
 	records []audit.Record
@@ -58,8 +58,8 @@ func (rec *Recorder) Emit(r audit.Record) {
 	rec.records = append(rec.records, r)
 }
 
-// Take returns the records emitted since the last call. It validates each against the
-// schema, after adding the fields that a journal would.
+// Take returns the records emitted since the last call. It also validates a copy of each
+// record against the schema, after filling in the fields that a journal would add.
 func (rec *Recorder) Take(t testing.TB) []audit.Record {
 	t.Helper()
 	rec.mu.Lock()
