@@ -16,15 +16,16 @@ import (
 	"signet/internal/wait"
 )
 
-// certificateFiles locates a certificate that Signet presents to its peers.
+// certificateFiles holds the file paths of a certificate that Signet presents to its peers,
+// along with the position of that setting in the configuration.
 type certificateFiles struct {
 	at        strictyaml.Position
 	cert, key string
 }
 
-// CertificatesToRenew returns a warning for each of Signet's certificates that is invalid or
-// about to expire at the given time. It skips unreadable files, which [Config.CheckFiles]
-// reports.
+// CertificatesToRenew returns a warning for each of Signet's certificates that is invalid
+// or about to expire at the given time. It skips unreadable files, because
+// [Config.CheckFiles] reports those.
 func (c *Config) CertificatesToRenew(now time.Time) (found []finding.Finding) {
 	for _, files := range c.certificates {
 		pair, err := tlsutil.LoadPair(files.cert, files.key)
@@ -38,9 +39,9 @@ func (c *Config) CertificatesToRenew(now time.Time) (found []finding.Finding) {
 	return found
 }
 
-// validityProblem describes why c needs renewal, or returns "". Renewal is due once less than a
-// tenth of the certificate's lifetime and less than a week remain. ACME clients renew much
-// earlier.
+// validityProblem describes why c needs renewal, or returns "" if it does not. Renewal is
+// due when the remaining time is less than both a week and a tenth of the certificate's
+// lifetime. ACME clients normally renew much earlier than that.
 func validityProblem(c *x509.Certificate, now time.Time) string {
 	tenth := c.NotAfter.Sub(c.NotBefore) / 10
 	switch {
@@ -54,8 +55,8 @@ func validityProblem(c *x509.Certificate, now time.Time) string {
 	return ""
 }
 
-// A CertificateMonitor reports certificates that are due for renewal, in the log and in a
-// metric that /status also shows.
+// A CertificateMonitor reports certificates that are due for renewal. It logs them and sets
+// a metric, which is also shown on the /status page.
 type CertificateMonitor struct {
 	cfg    *Config
 	logger *slog.Logger
@@ -66,7 +67,7 @@ type CertificateMonitor struct {
 func NewCertificateMonitor(c *Config, logger *slog.Logger, metrics prometheus.Registerer) *CertificateMonitor {
 	return &CertificateMonitor{cfg: c, logger: logger, due: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{
 		Name: "signet_certificate_renewal_due",
-		Help: "1 if one of this process's certificates has expired or has less than a tenth of its lifetime (at most a week) left. The log names the certificate.",
+		Help: "1 if one of this process's certificates has expired or will expire within a week or a tenth of its lifetime, whichever is shorter. The log names the certificate.",
 	})}
 }
 
@@ -74,7 +75,7 @@ func NewCertificateMonitor(c *Config, logger *slog.Logger, metrics prometheus.Re
 func (m *CertificateMonitor) Run(ctx context.Context) error {
 	outage := wait.Outage{
 		FailureMessage:  "certificate renewal is overdue",
-		RecoveryMessage: "all certificates are renewed",
+		RecoveryMessage: "all certificates have been renewed",
 		Severe:          true,
 	}
 	for {
@@ -84,7 +85,9 @@ func (m *CertificateMonitor) Run(ctx context.Context) error {
 			due = 1
 		}
 		m.due.Set(due)
-		outage.LogCause(m.logger, err, fmt.Sprint(err)) // logs again on expiry, when the text changes
+		// The error text changes when a certificate expires, so using it as the cause logs
+		// the problem again at that point.
+		outage.LogCause(m.logger, err, fmt.Sprint(err))
 		if !wait.Sleep(ctx, time.Minute) {
 			return nil
 		}

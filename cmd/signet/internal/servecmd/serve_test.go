@@ -61,8 +61,9 @@ func (l *logBuffer) addresses() (public, ops string, ok bool) {
 	return "", "", false
 }
 
-// replicaFiles returns a replica's files, keyed by name, and the secret of its only client,
-// "orders". listen is extra YAML for the listen section, such as "drain: 0s".
+// replicaFiles returns a replica's configuration files, keyed by name, and the secret of
+// its only client, "orders". The listen argument is extra YAML for the listen section, such
+// as "drain: 0s".
 func replicaFiles(t *testing.T, vault, redis, listen string) (files map[string]string, secret string) {
 	t.Helper()
 	secret, hash := clients.NewSecret()
@@ -84,7 +85,8 @@ func startServe(t *testing.T, config, secret string) *runningReplica {
 	return startCommand(t, secret, "serve", "--config", config)
 }
 
-// startCommand runs a command until the test ends. secret belongs to client "orders".
+// startCommand runs a command in the background until the test ends. The secret argument is
+// the secret of client "orders".
 func startCommand(t *testing.T, secret string, args ...string) *runningReplica {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
@@ -142,10 +144,10 @@ func (r *runningReplica) probe(path string) int {
 	return code
 }
 
-// page is like get, for a path on the ops listener.
+// page is like get, but takes a path on the ops listener.
 func (r *runningReplica) page(path string) string { return r.get("http://" + r.ops + path) }
 
-// get returns the body at address, or "" if the request fails.
+// get returns the response body for the given URL, or "" if the request fails.
 func (r *runningReplica) get(address string) string {
 	response, err := r.client.Get(address) //nolint:noctx // the client has a timeout
 	if err != nil {
@@ -168,8 +170,8 @@ func (r *runningReplica) token() (code int, err error) {
 	return r.do(http.MethodPost, "http://"+r.public+"/oauth2/token", url.Values{"grant_type": {"client_credentials"}})
 }
 
-// do sends a request and returns the status code. Form requests authenticate as client
-// "orders".
+// do sends a request and returns the status code. If form is not nil, the request
+// authenticates as client "orders".
 func (r *runningReplica) do(method, target string, form url.Values) (code int, err error) {
 	request, err := http.NewRequestWithContext(context.Background(), method, target, strings.NewReader(form.Encode()))
 	if err != nil {
@@ -187,9 +189,9 @@ func (r *runningReplica) do(method, target string, form url.Values) (code int, e
 	return response.StatusCode, errors.Join(err, response.Body.Close())
 }
 
-// TestServe stops a replica while a request is waiting for Vault. The replica must keep serving
-// for listen.drain so that load balancers notice, then reject new requests and complete the one
-// in flight.
+// TestServe stops a replica while a request is waiting for Vault. The replica must keep
+// serving for the duration of listen.drain, so that load balancers have time to notice. It
+// must then reject new requests and complete the one in flight.
 func TestServe(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
@@ -254,8 +256,8 @@ func TestServe(t *testing.T) {
 	}
 }
 
-// blockSigning blocks Vault's sign requests until release is called. The first such request
-// closes started.
+// blockSigning blocks Vault's sign requests until release is called. The started channel is
+// closed when the first such request arrives.
 func blockSigning(fake *vaulttest.Fake) (started <-chan struct{}, release func()) {
 	first := make(chan struct{})
 	proceed := make(chan struct{})
@@ -273,8 +275,8 @@ func blockSigning(fake *vaulttest.Fake) (started <-chan struct{}, release func()
 	return first, func() { close(proceed) }
 }
 
-// If ca_cert does not match Vault's certificate, the log names the setting, and replacing
-// the file fixes the replica without a restart.
+// If ca_cert does not match Vault's certificate, the replica logs which setting to fix.
+// Once the file is replaced, the replica recovers without a restart.
 func TestServeReloadsVaultCA(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)
@@ -298,14 +300,15 @@ func TestServeReloadsVaultCA(t *testing.T) {
 	r.waitUntil("the replica is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
 }
 
-// A replica waits for a sealed Vault, because it needs the keys, but signs without Redis.
+// A replica waits for Vault to be unsealed, because it needs the keys. It does not wait for
+// Redis, because it can sign without it.
 func TestServeWaitsForVault(t *testing.T) {
 	t.Parallel()
 	fake, vault := clitest.FakeTransit(t)
 	fake.Seal(true)
 	files, secret := replicaFiles(t, vault, clitest.ClosedAddr(t), "drain: 0s")
-	// A 10m publish_delay triggers a warning. It is valid only with a short stale_if_error,
-	// because it must exceed the time for which verifiers may cache the JWKS.
+	// A publish_delay of 10m triggers a warning. The delay must exceed the time for which
+	// verifiers may cache the JWKS, so 10m is valid only with a short stale_if_error.
 	shortDelay := strings.Replace(files["signet.yaml"], "algorithm: ES256}", "publish_delay: 10m}", 1)
 	files["signet.yaml"] = shortDelay + "keys: {stale_if_error: 1m}\n"
 	r := startServe(t, clitest.WriteConfig(t, files), secret)
@@ -343,10 +346,12 @@ func TestServeFatalErrors(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = taken.Close() })
 	takenAddress := fmt.Sprintf("%q", taken.Addr().String())
-	// The long drain time fails the test if the replica drains before exiting.
+	// The drain time is long enough that the test times out if the replica drains before
+	// exiting.
 	good, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 5m")
 	good["signet.yaml"] += "audit: {file: records.jsonl}\n"
-	// replace returns a copy of the files with old replaced in each.
+	// replace returns a copy of the files, with the first occurrence of old replaced in
+	// each file.
 	replace := func(old, replacement string) map[string]string {
 		changed := map[string]string{}
 		for name, content := range good {
@@ -354,7 +359,9 @@ func TestServeFatalErrors(t *testing.T) {
 		}
 		return changed
 	}
-	fake.CreateKey("signet-es256", "ed25519") // does not match ES256; only the first case reads the key
+	// The key type does not match ES256. Only the "wrong key type" case gets far enough to
+	// read the key.
+	fake.CreateKey("signet-es256", "ed25519")
 	for name, c := range map[string]struct {
 		files     map[string]string
 		wantError string
@@ -454,7 +461,7 @@ func TestSecondSignal(t *testing.T) {
 	case err := <-exited:
 		status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus)
 		if !ok || !status.Signaled() {
-			t.Errorf("got %v, %v, want death by signal", cmd.ProcessState, err)
+			t.Errorf("got %v, %v, want the process to be killed by the signal", cmd.ProcessState, err)
 		}
 	case <-time.After(10 * time.Second):
 		_ = cmd.Process.Kill()
@@ -487,7 +494,8 @@ func TestServeLogsOutageOnce(t *testing.T) {
 	}
 }
 
-// signet_clients_fingerprint is equal on two replicas exactly when their clients are the same.
+// Two replicas report the same signet_clients_fingerprint if and only if they have the same
+// clients.
 func TestClientsFingerprint(t *testing.T) {
 	t.Parallel()
 	_, vault := clitest.FakeTransit(t)

@@ -15,15 +15,15 @@ import (
 	"signet/server/connect"
 )
 
-// A client's session settings apply up to the limits in the refresh section of signet.yaml. A
-// larger value is capped with a warning. LostAfter is set only if the client sets grace and the
-// effective value exceeds 30s.
+// A client's session settings apply up to the limits in the refresh section of signet.yaml.
+// A larger value is capped with a warning. LostAfter is set only if the client has its own
+// grace setting and the effective grace period exceeds 30s.
 func TestSessionPolicy(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	const defaultIdle, defaultGrace = 7 * day, 30 * time.Second
 	for _, c := range []struct {
-		refresh, entry string // from signet.yaml and clients.yaml
+		refresh, entry string // YAML for signet.yaml and clients.yaml, respectively
 		want           refresh.SessionPolicy
 		wantWarning    string
 	}{

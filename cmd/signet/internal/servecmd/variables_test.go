@@ -19,8 +19,9 @@ redis: {addresses: [{env: T_REDIS}], insecure: true}
 audit: {replica: {env: T_REPLICA}}
 `
 
-// writeWithVariables writes a configuration and one client with the given settings, and sets
-// every variable. The servers' names never resolve.
+// writeWithVariables writes a configuration file and a clients file that defines one client
+// with the given settings. It also sets every environment variable that the configuration
+// uses. The Vault and Redis host names never resolve.
 func writeWithVariables(t *testing.T, config, client string) (path string) {
 	t.Helper()
 	for name, value := range map[string]string{

@@ -32,13 +32,13 @@ func newRevokeCommand() *cobra.Command {
 with --sid, or all sessions that match --subject, --client or both.
 
 --subject and --client also revoke previously issued access tokens that have no session,
-such as a client's own tokens. They cover every session started so far, even if a Redis
-failover restores its record. A server that only verifies signatures still accepts an
-access token until it expires.
+such as a client's own tokens. With these flags, every matching session started so far
+stays revoked, even if a Redis failover restores its record. A server that only verifies
+signatures still accepts a revoked access token until it expires.
 
-A revoked session cannot be restored; the user must log in again. If the command exits
-with code 1, it is safe to run it again. It also exits with code 1 if fewer than
-refresh.replicas_ack Redis replicas acknowledged the change.
+A revoked session cannot be restored; the user must log in again. The command exits with
+code 1 if it fails, or if fewer Redis replicas acknowledge the change than
+refresh.replicas_ack requires. In both cases, it is safe to run the command again.
 
 Sites with their own Redis do not share sessions, so pass --config once per site. If one
 site is unreachable, the sessions at the other sites are still revoked.`,
@@ -52,7 +52,7 @@ site is unreachable, the sessions at the other sites are still revoked.`,
 			}
 			for _, sid := range o.sids {
 				if !refresh.IsSID(sid) {
-					return cli.Usagef("--sid %q is not a valid session ID: want 22 letters, digits, - or _, as in `signet sessions list` and the sid claim", sid)
+					return cli.Usagef("--sid %q is not a valid session ID: want 22 characters (letters, digits, - or _), as shown by `signet sessions list` and in the sid claim", sid)
 				}
 			}
 			if len(o.sites) == 1 {
@@ -75,7 +75,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 		return err
 	}
 	defer s.redis.Close() //nolint:errcheck // write errors were already reported
-	var plan, word string // word is what the user must type to confirm
+	var plan, word string // word is the text that the user must type to confirm
 	if len(o.sids) > 0 {
 		plan = "This revokes the following sessions, if they are active: " + strings.Join(o.sids, ", ")
 		word = o.sids[0]
@@ -91,7 +91,7 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 		plan = configPath + ": " + plan
 	}
 	cmd.Println(plan)
-	registry, err := cli.ReadClients(s.cfg) // only needed for the note
+	registry, err := cli.ReadClients(s.cfg) // only needed to warn about an unknown client
 	if err == nil && o.owner.ClientID != "" {
 		if _, known := registry.Lookup(o.owner.ClientID); !known {
 			cmd.PrintErrf("note: client %q is not in %s\n", o.owner.ClientID, s.cfg.Clients.File)
@@ -111,21 +111,23 @@ func runRevoke(cmd *cobra.Command, configPath string, o *revokeOptions) error {
 	if len(o.sids) == 0 {
 		cli.WriteAuditRecord(cmd, s.cfg.Audit, audit.Record{Subject: o.owner.Subject, Owner: o.owner.ClientID, Count: n}, err)
 	}
-	for _, sid := range o.sids { // one record each, so that `signet audit trace` can find it by sid
+	// Write one record per session, so that `signet audit trace` can find the revocation by
+	// session ID.
+	for _, sid := range o.sids {
 		cli.WriteAuditRecord(cmd, s.cfg.Audit, audit.Record{SID: sid}, err)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; it is safe to run the command again", s.explain(err))
 	}
 	if more {
-		cmd.PrintErrln("note: more sessions were revoked than could be counted")
+		cmd.PrintErrln("note: all matching sessions were revoked, but counting stopped early, so the reported number may be too low")
 	}
 	cmd.Printf("Sessions revoked: %d.\n", n)
 	return nil
 }
 
-// revoke revokes the selected sessions and returns their number. If more is true, that number is
-// incomplete.
+// revoke revokes the selected sessions and returns how many it revoked. If more is true,
+// counting stopped early, and n is a lower bound.
 func (s *sessions) revoke(ctx context.Context, o *revokeOptions) (n int, more bool, err error) {
 	if len(o.sids) == 0 {
 		return s.store.RevokeAll(ctx, o.owner)

@@ -27,8 +27,8 @@ func New() *cobra.Command {
 		Long: `Count, list and revoke refresh token sessions.
 
 These commands need only Redis, so they work while Vault is sealed. Anyone with the Redis
-password can therefore revoke sessions. The commands show session records as stored and
-do not verify their MACs, which Signet does each time a session is used.
+password can therefore revoke sessions. The commands show session records as stored,
+without verifying their MACs. The server verifies the MAC each time a session is used.
 
 Tables and JSON go to stdout; notes and errors go to stderr. Times are in UTC.
 Exit codes: 0 success or nothing to do, 1 failure, 2 usage error. An unknown subject,
@@ -61,8 +61,8 @@ func openSessions(configPath string, cmd *cobra.Command) (*sessions, error) {
 		return nil, err
 	}
 	logger := cli.NewLogger(cmd.ErrOrStderr(), slog.LevelWarn)
-	// A command may read a million sessions in a thousand requests, so one slow response must
-	// not abort it.
+	// A command may need a thousand requests to read a million sessions. Raise the timeout
+	// so that one slow response does not abort the whole command.
 	cfg.Redis.Timeout = max(cfg.Redis.Timeout, 10*time.Second)
 	client, err := connect.Redis(cfg.Redis, logger)
 	if err != nil {
@@ -115,15 +115,16 @@ func newListCommand() *cobra.Command {
 	limit := refresh.DefaultLimit
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "Count sessions per client, or list those of a subject or client",
+		Short: "Count sessions per client, or list sessions by subject or client",
 		Long: `Count the active sessions of each client in the clients file. With --subject, --client
 or both, list the matching sessions instead, newest first.
 
-Use --client to see the sessions of a client that was removed from the file. They are
-unusable, because that client cannot authenticate, but stay in Redis until they expire.
+Use --client to see the sessions of a client that was removed from the file. Those
+sessions cannot be used, because the client can no longer authenticate, but they stay in
+Redis until they expire.
 
 In the JSON output, a session has the same members as in GET /v1/sessions, plus
-"generation", the number of its newest refresh token.`,
+"generation", which is the sequence number of its newest refresh token.`,
 		Example: `  signet sessions list --config signet.yaml
   signet sessions list --config signet.yaml --subject user:alice -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -152,11 +153,13 @@ In the JSON output, a session has the same members as in GET /v1/sessions, plus
 	return cmd
 }
 
-// A clientCount is one row of `signet sessions list` without selectors.
+// A clientCount is one row of the table that `signet sessions list` prints when it is run
+// without --subject or --client.
 type clientCount struct {
 	ClientID string `json:"client_id"`
 	Sessions int    `json:"sessions"`
-	// LastUsedAt is the most recent use of any session, or zero if there are no sessions.
+	// LastUsedAt is when any of the client's sessions was last used. It is zero if the
+	// client has no sessions.
 	LastUsedAt time.Time `json:"last_used_at,omitzero"`
 }
 
@@ -184,7 +187,8 @@ func (s *sessions) count(ctx context.Context, format cli.Format) error {
 	})
 }
 
-// countOwner returns the number of an owner's sessions and their most recent use, if any.
+// countOwner returns the number of sessions that an owner has and the time when any of them
+// was last used. The time is zero if there are no sessions.
 func (s *sessions) countOwner(ctx context.Context, o refresh.Owner) (n int, last time.Time, err error) {
 	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
 	err = s.eachPage(ctx, o, func(page []refresh.Session) bool {

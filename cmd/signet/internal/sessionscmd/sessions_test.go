@@ -24,16 +24,18 @@ import (
 	"signet/testutil/filetest"
 )
 
-// sessionsFixture is a Redis and a configuration with the clients "login" and "orders".
+// sessionsFixture provides a Redis server and a configuration that defines the clients
+// "login" and "orders".
 type sessionsFixture struct {
 	t      *testing.T
 	redis  *miniredis.Miniredis
 	config string
 	store  *refresh.Store
-	logins byte // sessions created so far; doubles as the family ID
+	logins byte // number of sessions created so far; also used as the family ID
 }
 
-// newSessionsFixture starts an empty Redis. The session commands do not need Vault.
+// newSessionsFixture starts an empty Redis server. It does not start Vault, because the
+// session commands do not need it.
 func newSessionsFixture(t *testing.T) *sessionsFixture {
 	t.Helper()
 	f := &sessionsFixture{t: t, redis: miniredis.RunT(t)}
@@ -156,13 +158,13 @@ func TestSessionsList(t *testing.T) {
 		t.Fatalf("parsing output: %v\n%s", err, stdout)
 	}
 	if len(counts.Clients) != 2 || counts.Clients[0].Sessions != 2 || counts.Clients[0].LastUsedAt.IsZero() {
-		t.Errorf("got %+v, want two clients, the first with 2 sessions and a last use", counts.Clients)
+		t.Errorf("got %+v, want two clients, the first with 2 sessions and a nonzero LastUsedAt", counts.Clients)
 	}
 }
 
-// Every revocation except a dry run appends to an intact hash chain in audit.file +
-// ".commands". If that file is not writable, the command still succeeds and prints the
-// record.
+// Every revocation except a dry run appends a record to the file named audit.file +
+// ".commands", and keeps that file's hash chain intact. If the file is not writable, the
+// command still succeeds and prints the record instead.
 func TestRevokeWritesAuditRecords(t *testing.T) {
 	f := newSessionsFixture(t)
 	dir := filepath.Join(t.TempDir(), "records")
@@ -185,7 +187,7 @@ func TestRevokeWritesAuditRecords(t *testing.T) {
 		t.Fatalf("got %d command records, want 2: %+v", len(records), records)
 	}
 	if r := records[0]; r.Kind != "sessions revoke" || r.SID != sid || r.User == "" || !slices.Contains(r.Flags, "--sid="+sid) {
-		t.Errorf("got %+v, want the command, its user and sid %s", r, sid)
+		t.Errorf("got %+v, want a record of the command with its user and sid %s", r, sid)
 	}
 	if r := records[1]; r.Subject != "user:bob" || r.Count != 1 || r.Reason != "" {
 		t.Errorf("got %+v, want one session for user:bob and no error", r)

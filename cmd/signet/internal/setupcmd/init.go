@@ -36,9 +36,9 @@ type initOptions struct {
 	otherHost string // --host
 
 	dryRun bool
-	ticket bool // print a script for the team that runs Vault
+	ticket bool // --ticket: print a script for the team that runs Vault
 
-	// answers reads the user's input from the terminal. It is nil unless the user was prompted
+	// terminal reads the user's answers to prompts. It is nil unless the user was prompted
 	// for a setting, in which case the user must also confirm the Vault plan.
 	answers *bufio.Reader
 }
@@ -51,34 +51,35 @@ func NewInit() *cobra.Command {
 		Short: "Set up Signet for an existing Vault and Redis",
 		Long: `Set up Signet for an existing Vault and Redis. The command:
 
-  1. Writes signet.yaml, and clients.yaml with a first client.
+  1. Writes signet.yaml and a clients.yaml that defines your first client.
   2. Configures Vault, like "signet vault init", and saves Signet's credentials.
   3. Checks the result, like "signet vault check".
   4. Prints the commands that start the service and request a token.
 
-It uses your own Vault token (VAULT_TOKEN or ~/.vault-token); docs/vault.md lists the
-required policy. On a terminal, it prompts for missing settings and then asks you to
-confirm the plan. It is safe to run again: existing files and correct Vault settings are
-left unchanged.
+The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token); docs/vault.md lists
+the required policy. On a terminal, it prompts for missing settings and then asks you to
+confirm the plan. It is safe to run the command again, because existing files and correct
+Vault settings are left unchanged.
 
 If Vault already has a deployment with the same --name and a different issuer, the
 command stops before changing Vault. If it cannot determine that deployment's issuer, it
 warns and continues.
 
 When it creates signet.yaml, the command also saves the values of REDIS_PASSWORD,
-VAULT_NAMESPACE, VAULT_CACERT and VAULT_TLS_SERVER_NAME in the output directory, but
-never your VAULT_CLIENT_KEY. When run as root, it creates the files as the directory's
-owner, which for /etc/signet is the service's user.
+VAULT_NAMESPACE, VAULT_CACERT and VAULT_TLS_SERVER_NAME in the output directory. It never
+saves your VAULT_CLIENT_KEY. When run as root, it creates the files as the user who owns
+the directory. For /etc/signet, that is the user that the service runs as.
 
-If another team runs Vault, use --ticket, which needs no Vault token. It writes the
-directory and prints a shell script. That team runs the script and sends back Signet's
-credentials.
+If another team runs Vault, use --ticket, which does not require a Vault token. The
+command then writes the configuration files and, instead of configuring Vault, prints a
+shell script that you can attach to a ticket for that team. They run the script and send
+you Signet's Vault credentials.
 
-With --for, the command writes a directory for another host to stdout as a tar archive.
-That host is either a replica, which signs tokens, or a keeper, which rotates keys; the
-first host does both. Treat the archive like a password, because it contains an AppRole
-SecretID. With --ticket, the archive has no SecretID, and the command that requests one
-is printed to stderr.`,
+With --for, the command packs the configuration for another host into a tar archive and
+writes it to stdout. That host is either a replica, which signs tokens, or a keeper, which
+rotates keys; the first host that you set up does both. Treat the archive like a password,
+because it contains an AppRole SecretID. If you also pass --ticket, the archive does not
+contain a SecretID. Instead, the Vault command that creates one is printed to stderr.`,
 		Example: `  signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis rediss://redis.example.com:6379
   signet init --issuer http://127.0.0.1:8080 --vault http://127.0.0.1:8200 --redis 127.0.0.1:6379 --dry-run
   signet init --issuer https://tokens.example.com --vault https://vault.example.com:8200 --redis redis.example.com:6379 --ticket > ticket.sh
@@ -96,16 +97,16 @@ is printed to stderr.`,
 	flags.StringVar(&o.client, "client", "app", "ID of the first client")
 	flags.StringVar(&o.audience, "audience", "api", "audience of the first client's tokens")
 	flags.StringVar(&o.Dir, "dir", ".", "output directory")
-	flags.StringVar(&o.otherRole, "for", "", "write an archive for another host to stdout: replica or keeper")
+	flags.StringVar(&o.otherRole, "for", "", "write a configuration archive to stdout for another host with this role: replica or keeper")
 	cli.Complete(cmd, "for", roleReplica, roleKeeper)
 	flags.StringVar(&o.otherHost, "host", "", "with --for, the host name to record with the SecretID")
-	flags.BoolVar(&o.ticket, "ticket", false, "write the directory and print a script for the team that runs Vault")
+	flags.BoolVar(&o.ticket, "ticket", false, "instead of configuring Vault, print a setup script for the team that runs it")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "print the files and the Vault plan without changing anything")
 	return cmd
 }
 
-// runInit validates the flags and dispatches on --for, --dry-run and --ticket. Without
-// those, it installs Signet.
+// runInit validates the flags and runs the mode selected by --for, --dry-run or --ticket.
+// If none of these flags is set, it installs Signet.
 func runInit(cmd *cobra.Command, o *initOptions) error {
 	if cmd.Flags().Changed("name") && o.Name == "" {
 		return cli.Usagef("--name is empty: omit it to use the default, %s", deployment.Default)
@@ -134,7 +135,7 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 			path, shellword.Quote(path))
 	}
 	if _, err := setup.FirstClient(o.client, o.audience).YAML(); err != nil { // validate before writing anything
-		return cli.Usagef("--client, --audience: %w", cli.WithoutLineNumbers(err))
+		return cli.Usagef("invalid --client or --audience: %w", cli.WithoutLineNumbers(err))
 	}
 	if note := cfg.PlainHTTPWarning(); note != "" {
 		cmd.PrintErrf("note: %s\n", note)
@@ -156,9 +157,9 @@ func runInit(cmd *cobra.Command, o *initOptions) error {
 	return o.install(cmd, cfg, newFiles)
 }
 
-// loadOrGenerate loads the signet.yaml at path. If there is none, it generates a
-// configuration and returns the files to write. Here and below, newFiles is nil if
-// signet.yaml already existed.
+// loadOrGenerate loads the signet.yaml at path. If that file does not exist, it generates a
+// configuration and returns the files to write as newFiles. Throughout this file, a nil
+// newFiles means that signet.yaml already existed.
 func (o *initOptions) loadOrGenerate(cmd *cobra.Command, path string) (cfg *config.Config, newFiles setup.Files, err error) {
 	_, err = os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -172,13 +173,13 @@ func (o *initOptions) loadOrGenerate(cmd *cobra.Command, path string) (cfg *conf
 		return nil, nil, err
 	}
 	if ignored := o.ignoredSettings(cmd, cfg); len(ignored) > 0 {
-		cmd.PrintErrf("note: %s already exists and is left unchanged. Ignored: %s. Edit the file, or remove it to start over\n", path, strings.Join(ignored, ", "))
+		cmd.PrintErrf("note: %s already exists and is left unchanged. Ignored: %s. To change these settings, edit the file, or remove it and start over\n", path, strings.Join(ignored, ", "))
 	}
 	return cfg, nil, nil
 }
 
-// ignoredSettings returns the flags and variables that have no effect because signet.yaml
-// already exists.
+// ignoredSettings returns the flags and environment variables that have no effect because
+// signet.yaml already exists.
 func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (ignored []string) {
 	for _, s := range o.settings() {
 		if cmd.Flags().Changed(s.flag) {
@@ -194,8 +195,8 @@ func (o *initOptions) ignoredSettings(cmd *cobra.Command, cfg *config.Config) (i
 	return ignored
 }
 
-// generateConfig builds a configuration from the flags, the environment and, on a terminal,
-// prompts.
+// generateConfig builds a configuration from the flags and the environment. On a terminal,
+// it prompts for missing settings.
 func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.Config, setup.Files, error) {
 	o.Vault = cmp.Or(o.Vault, os.Getenv("VAULT_ADDR"))
 	if stdin := cmd.InOrStdin(); cli.IsTerminal(stdin) {
@@ -224,9 +225,9 @@ func (o *initOptions) generateConfig(cmd *cobra.Command, path string) (*config.C
 	return cfg, newFiles, nil
 }
 
-// checkRedisPassword fails if Redis rejects REDIS_PASSWORD. It runs before signet.yaml is
-// written, because the next run would keep that file and ignore the variable. Other Redis
-// problems are left for the final check to report.
+// checkRedisPassword returns an error if Redis rejects REDIS_PASSWORD. It runs before
+// signet.yaml is written, because otherwise a second attempt would keep that file and
+// ignore the corrected variable. Other Redis problems are left for checkResult to report.
 func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config) error {
 	r := cfg.Redis
 	r.Password = config.Secret{}
@@ -240,7 +241,7 @@ func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config
 	}
 	client, err := connect.Redis(r, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return nil // reported by the final check
+		return nil // checkResult reports this error
 	}
 	defer client.Close() //nolint:errcheck // nothing was written
 	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
@@ -255,8 +256,8 @@ func (o *initOptions) checkRedisPassword(ctx context.Context, cfg *config.Config
 	return fmt.Errorf("redis at %s rejected REDIS_PASSWORD; nothing was written: correct the password, or set the user with --redis USER@HOST:PORT: %w", r.Addresses[0], err)
 }
 
-// prepareProcess checks for the operator's Vault token and, when running as root, switches
-// to the directory's owner.
+// prepareProcess verifies that the operator has a Vault token. When running as root, it
+// then switches to the user who owns the output directory.
 func (o *initOptions) prepareProcess() error {
 	token, _, err := cli.OperatorToken()
 	if err != nil && !o.ticket { // --ticket does not contact Vault
@@ -265,9 +266,12 @@ func (o *initOptions) prepareProcess() error {
 		}
 		return err
 	}
-	// The service's user owns /etc/signet and must be able to read the new files.
+	// The user that the service runs as owns /etc/signet and must be able to read the new
+	// files.
 	owner, ok := setup.OwnerOf(o.Dir)
-	if !ok || !setup.ServiceCanAccess(o.Dir) { // not running as root, or the directory is root's or under /home
+	// Keep the current user if the process is not running as root, or if the directory
+	// belongs to root or is under /home.
+	if !ok || !setup.ServiceCanAccess(o.Dir) {
 		return nil
 	}
 	if token != "" { // the owner cannot read root's ~/.vault-token
@@ -290,9 +294,9 @@ func (o *initOptions) preview(cmd *cobra.Command, cfg *config.Config, newFiles s
 	return o.prepareVault(cmd, cfg, newFiles)
 }
 
-// writeTicket writes the directory without Vault credentials and prints the script that
-// creates them. All other output goes to stderr, so that stdout can be sent to the team that
-// runs Vault.
+// writeTicket implements --ticket. It writes the configuration files without Vault
+// credentials and prints a script that creates the credentials. All other output goes to
+// stderr, so that stdout can be sent to the team that runs Vault.
 func (o *initOptions) writeTicket(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	script := cmd.OutOrStdout()
 	cmd.SetOut(cmd.ErrOrStderr())
@@ -308,7 +312,7 @@ func (o *initOptions) writeTicket(cmd *cobra.Command, cfg *config.Config, newFil
 		return err
 	}
 	cmd.Printf(`
-Send the script to the team that runs Vault. It prints a role_id and a wrapping_token for each of the two roles. Save each role_id in the file named in the script's comments. Then run these commands; the first two prompt for the wrapping tokens:
+Send the script to the team that runs Vault. The script prints a role_id and a wrapping_token for both the issuer role and the keeper role. Save each role_id in the file named in the script's comments. Then run these commands; the first two prompt for the wrapping tokens:
 
   signet vault secret-id unwrap --config %s
   signet vault secret-id unwrap --config %[1]s --keeper
@@ -363,7 +367,7 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 
 // printListeners reports listen addresses that are in use or differ from the defaults.
 func printListeners(cmd *cobra.Command, cfg *config.Config) {
-	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // the issuer URL fixes the port
+	localTrial := strings.HasPrefix(cfg.Issuer, "http:") // for a local trial, the port must match the issuer URL
 	if localTrial && !setup.IsFree(cmd.Context(), cfg.Listen.Address) {
 		cli.PrintStatus(cmd, "IN USE", "listen.address", cfg.Listen.Address+": stop the process that listens there, or set another port in `issuer` and `listen`")
 	}
@@ -375,8 +379,8 @@ func printListeners(cmd *cobra.Command, cfg *config.Config) {
 	}
 }
 
-// removeConfiguration removes newFiles after a failure in Vault. Otherwise the next run
-// would keep this signet.yaml and ignore corrected flags.
+// removeConfiguration removes newFiles after the Vault setup has failed. Otherwise the next
+// run would keep this signet.yaml and ignore any corrected flags.
 func (o *initOptions) removeConfiguration(cmd *cobra.Command, path string, newFiles setup.Files) error {
 	if newFiles == nil {
 		return nil
@@ -395,8 +399,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// writeFirstClient creates the clients file with one client, and prints and returns its
-// secret. It returns "" if the file already exists.
+// writeFirstClient creates the clients file with one client. It prints the client's secret
+// and returns it, or returns "" if the file already exists.
 func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (secret string, err error) {
 	file := cfg.Clients.File
 	if exists(file) {
@@ -418,8 +422,8 @@ func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (
 	return secret, err
 }
 
-// printNextSteps prints the commands that start Signet, request a token and add a host.
-// secret is empty if the clients file already existed.
+// printNextSteps prints the commands that start Signet, request a token and add a host. The
+// secret argument is the first client's secret, or "" if the clients file already existed.
 func (o *initOptions) printNextSteps(cmd *cobra.Command, cfg *config.Config, secret string) {
 	_, port, _ := net.SplitHostPort(cfg.Listen.Address) // validated by package config
 	credentials := "ID:SECRET"
@@ -441,7 +445,7 @@ Request a token from another terminal:
 
   curl -fsS -u %s http://127.0.0.1:%s/oauth2/token -d grant_type=client_credentials
 
-To add a replica that signs but does not rotate keys, run this here:
+To add a replica that signs but does not rotate keys, run this command on this host:
 
   %ssignet init --dir %s --for replica --host HOST | ssh HOST sudo tar -xm -C %[5]s
 `, serve, shellword.Quote(credentials), port, sudo, shellword.Quote(o.Dir))

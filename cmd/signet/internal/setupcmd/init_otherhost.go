@@ -21,13 +21,13 @@ const (
 	roleKeeper  = "keeper"
 )
 
-// packOtherHost writes a tar archive for another host to stdout. It contains the signet.yaml
-// at path, the files that it refers to, and a new SecretID. With --ticket, it prints how to
-// request the SecretID instead.
+// packOtherHost writes a tar archive for another host to stdout. The archive contains the
+// signet.yaml at path, the files that it refers to, and a new SecretID. With --ticket, the
+// SecretID is omitted, and packOtherHost prints instructions for requesting one.
 func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 	out := cmd.OutOrStdout()
 	if o.dryRun || cli.IsTerminal(cli.Stdout(cmd)) {
-		return cli.Usagef("--for creates a SecretID and writes a tar archive: omit --dry-run, and add `| ssh HOST sudo tar -xm -C /etc/signet` or `> FILE`")
+		return cli.Usagef("--for creates a SecretID and writes a tar archive, so it cannot be used with --dry-run or write to a terminal: redirect the output with `| ssh HOST sudo tar -xm -C /etc/signet` or `> FILE`")
 	}
 	if o.otherHost != "" && !vaultinit.HostName.MatchString(o.otherHost) {
 		return cli.Usagef("--host %q: use only letters, digits, '.', '-' and '_'", o.otherHost)
@@ -54,7 +54,7 @@ func (o *initOptions) packOtherHost(cmd *cobra.Command, path string) error {
 		return err
 	}
 	if o.ticket {
-		cmd.PrintErrf(`The archive has no SecretID. Ask the team that runs Vault to run this command and send you the wrapping_token:
+		cmd.PrintErrf(`The archive does not contain a SecretID. Ask the team that runs Vault to run this command and send you the wrapping_token:
 
   %s
 
@@ -70,12 +70,12 @@ On the other host, pass the token to `+"`signet vault secret-id unwrap --config 
 	return files.WriteArchive(out)
 }
 
-// otherHostConfig adapts the signet.yaml at path for the other host. It removes the keeper
-// section for a replica, and requires that section for a keeper.
+// otherHostConfig adapts the signet.yaml at path for the other host. For a replica, it
+// removes the keeper section. For a keeper, it requires that section to be present.
 func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []byte, err error) {
 	text, err = os.ReadFile(path) //nolint:gosec // G304: the operator chooses the path
 	if err != nil {
-		return nil, nil, cli.Usagef("--for copies this host's directory, given by --dir: %w", err)
+		return nil, nil, cli.Usagef("--for requires this host's existing configuration in the directory given by --dir: %w", err)
 	}
 	if o.otherRole != roleKeeper {
 		text = setup.WithoutKeeper(text)
@@ -86,15 +86,17 @@ func (o *initOptions) otherHostConfig(path string) (cfg *config.Config, text []b
 	}
 	known := o.otherRole == roleReplica || o.otherRole == roleKeeper
 	wantsKeeper := o.otherRole == roleKeeper
-	hasKeeper := cfg.Keeper != nil // also true for a replica if WithoutKeeper did not recognize the section
+	// A replica's configuration can still have a keeper section here if WithoutKeeper did
+	// not recognize the section.
+	hasKeeper := cfg.Keeper != nil
 	if !known || wantsKeeper != hasKeeper {
-		return nil, nil, cli.Usagef("--for %s: use replica or keeper; keeper requires a keeper section in %s, and that section must be in block style", o.otherRole, path)
+		return nil, nil, cli.Usagef("--for %s: the value must be replica or keeper; for a keeper, %s must have a keeper section, and for a replica, any keeper section must be in YAML block style so that it can be removed", o.otherRole, path)
 	}
 	return cfg, text, nil
 }
 
-// filesForOtherHost returns signet.yaml and the files it refers to. A replica also gets the
-// clients file and its key files.
+// filesForOtherHost returns signet.yaml and the files that it refers to. For a replica, the
+// result also includes the clients file and the clients' key files.
 func filesForOtherHost(role *appRole, text []byte) (setup.Files, error) {
 	if role.cfg.Keeper != nil {
 		return setup.ForOtherHost(role.cfg, role.auth, text, nil)
@@ -106,7 +108,8 @@ func filesForOtherHost(role *appRole, text []byte) (setup.Files, error) {
 	return setup.ForOtherHost(role.cfg, role.auth, text, registry.KeyFiles())
 }
 
-// createSecretID creates a SecretID for the other host and records the attempt.
+// createSecretID creates a SecretID for the other host and writes an audit record of the
+// attempt.
 func (o *initOptions) createSecretID(cmd *cobra.Command, role *appRole) (string, error) {
 	login := cli.AsOperatorAt(cmd, role.cfg, role.cfg.Vault)
 	if err := login.Connect(cmd.Context(), 0); err != nil {

@@ -19,17 +19,19 @@ import (
 //     TestConfiguration.
 //   - If it has a question, update TestInitPrompts and TestInitPromptsOnlyForMissingSettings.
 //
-// A setting with a question is required, so `signet init` fails without it when there is no
-// terminal. Add its flag to every command line that has --redis: in NewInit, cli.NewRoot,
-// README.md, docs and the integration tests.
+// A setting that has a question is required, so `signet init` fails if the setting is missing
+// and there is no terminal. Add the flag for such a setting to every command line that
+// contains --redis. These appear in NewInit, cli.NewRoot, README.md, the docs and the
+// integration tests.
 //
-// The first client's flags have defaults and no questions; see NewInit.
+// The flags for the first client are not settings. They have defaults and are never prompted
+// for; see NewInit.
 type initSetting struct {
 	value    *string // points into setup.Options
 	flag     string  // without dashes
 	help     string
 	defValue string // flag default
-	question string // without the colon; empty for an optional setting
+	question string // prompt text, without the colon; empty for an optional setting
 }
 
 // settings returns the settings in prompt order.
@@ -38,7 +40,7 @@ func (o *initOptions) settings() []initSetting {
 		{
 			value:    (*string)(&o.Name),
 			flag:     "name",
-			help:     "deployment name, which separates deployments that share a Vault and Redis",
+			help:     "deployment name, which keeps deployments apart when they share Vault and Redis",
 			defValue: string(deployment.Default),
 		},
 		{
@@ -56,7 +58,7 @@ func (o *initOptions) settings() []initSetting {
 		{
 			value:    &o.Redis,
 			flag:     "redis",
-			help:     "Redis [USER@]HOST[:PORT] or URL; prefix rediss:// for TLS or redis:// for plaintext (default: TLS unless Redis is local)",
+			help:     "Redis [USER@]HOST[:PORT] or URL; use rediss:// for TLS or redis:// for plaintext (default: TLS unless Redis is local)",
 			question: "Redis host:port",
 		},
 		{
@@ -95,7 +97,7 @@ func (o *initOptions) prompt(ctx context.Context, terminal *bufio.Reader, out io
 	return nil
 }
 
-// unanswered returns the flags of the required settings that are still empty.
+// missingFlags returns the flags of the required settings that are still empty.
 func (o *initOptions) unanswered() (flags []string) {
 	for _, s := range o.settings() {
 		if s.question != "" && *s.value == "" {

@@ -30,8 +30,8 @@ func TestInitWithoutTerminal(t *testing.T) {
 	}
 }
 
-// With an existing signet.yaml, init must report an ignored REDIS_PASSWORD unless the
-// configuration resolves to the same password.
+// If signet.yaml already exists, init must report that it ignores REDIS_PASSWORD, unless
+// the configuration resolves to the same password.
 func TestInitIgnoresRedisPassword(t *testing.T) {
 	for name, c := range map[string]struct {
 		redis       string // redis section of signet.yaml
@@ -58,8 +58,8 @@ func TestInitIgnoresRedisPassword(t *testing.T) {
 	}
 }
 
-// If Redis rejects the password, init must name REDIS_PASSWORD and write nothing, so that
-// the next run picks up the variable.
+// If Redis rejects the password, the error must mention REDIS_PASSWORD. No files may be
+// written, so that the next run picks up the corrected variable.
 func TestInitRedisPasswordErrors(t *testing.T) {
 	unreachable := "http://" + clitest.ClosedAddr(t)
 	clearInitEnvironment(t)
@@ -81,8 +81,8 @@ func TestInitRedisPasswordErrors(t *testing.T) {
 	}
 }
 
-// Like a real run, a dry run must use the Vault and namespace in signet.yaml, not the
-// environment's.
+// Like a real run, a dry run must use the Vault address and namespace from signet.yaml
+// rather than those from the environment.
 func TestInitDryRunUsesConfiguredVault(t *testing.T) {
 	clearInitEnvironment(t)
 	address, _ := clitest.FakeVault(t, 0) // namespace "team"
@@ -160,7 +160,8 @@ func TestInitPrompts(t *testing.T) {
 	}
 }
 
-// An empty line does not count as an answer.
+// Only missing settings are prompted for. A setting is still missing if the user answers
+// with an empty line.
 func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
 	t.Parallel()
 	o := initOptions{Options: setup.Options{Issuer: "https://t", Redis: "r:1"}}
@@ -172,6 +173,6 @@ func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
 		t.Errorf("got prompts %q, want only the Vault URL", &prompts)
 	}
 	if got := strings.Join(o.unanswered(), " "); got != "--vault" {
-		t.Errorf("unanswered() = %s, want --vault", got)
+		t.Errorf("missingFlags() = %s, want --vault", got)
 	}
 }

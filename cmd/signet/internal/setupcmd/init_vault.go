@@ -20,13 +20,14 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// prepareVault runs the equivalent of `signet vault init` and saves Signet's credentials at the
-// configured paths, keeping existing ones that still work. Interactive users confirm the plan.
+// prepareVault runs the equivalent of `signet vault init` and saves Signet's credentials at
+// the configured paths. Existing credentials are kept if they still work. If the user was
+// prompted for settings, they must also confirm the plan.
 func (o *initOptions) prepareVault(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	ctx := cmd.Context()
 	v := vaultinit.Config{
 		DryRun: o.dryRun,
-		Brief:  true,            // printNextSteps gives the advice
+		Brief:  true,            // printNextSteps tells the user what to do next
 		Fresh:  newFiles != nil, // a new configuration's keys should not exist yet
 		Host:   hostName(),
 		Confirm: func() error {
@@ -80,7 +81,8 @@ func (o *initOptions) checkResult(cmd *cobra.Command, cfg *config.Config) error 
 	return nil
 }
 
-// redisFindings reports an unreachable Redis, or settings that put sessions at risk.
+// redisFindings returns findings if Redis is unreachable or has settings that put sessions
+// at risk.
 func redisFindings(ctx context.Context, cfg *config.Config) []finding.Finding {
 	client, err := connect.Redis(cfg.Redis, slog.New(slog.DiscardHandler))
 	if err != nil {

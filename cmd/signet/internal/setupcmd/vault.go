@@ -42,30 +42,31 @@ func newVaultInitCommand() *cobra.Command {
 		Long: `Create what Signet needs in Vault:
 
   - the transit engine
-  - a key for each ring and each profile under jwts, and the refresh token MAC key
+  - a key for each ring and for each profile under jwts, plus the refresh token MAC key
   - the policies signet-issuer, signet-keeper and signet-auditor
   - the policy signet-key-operator for key administrators, unless it already exists
   - the issuer and keeper roles
 
-If the deployment has a name other than signet, that name prefixes the policies, the
-roles and the MAC key. The command is safe to run at any time: it leaves correct settings
-and key versions unchanged, and deletes nothing.
+If the deployment has a name other than signet, that name is used as the prefix for the
+policies, the roles and the MAC key. The command is safe to run at any time. It leaves
+correct settings and key versions unchanged, and never deletes anything.
 
-For each key under jwts, it prints the public key as PEM and JWK for the service that
-verifies those JWTs. For a key with "imported: true", it prints the import command for
-you to run.
+For each key under jwts, the command prints the public key in PEM and JWK format, so that
+you can give it to the service that verifies those JWTs. For a key with "imported: true",
+it prints the import command for you to run.
 
 Before writing, the command reports every problem that it cannot fix: another engine at
 the mount path, a key of the wrong type, a key that can be extracted from Vault, or a key
 that belongs to another deployment.
 
 The roles are AppRoles, unless the configuration uses the kubernetes, jwt or cert auth
-method, which must already be enabled and configured. For a new role of those types,
---bound-to and --keeper-bound-to set who can log in.
+method, which must already be enabled and configured. When creating a role for one of
+those methods, use --bound-to and --keeper-bound-to to specify who can log in.
 
---dry-run prints what is missing and which policy lines would change. Add --exit-code in
-a pipeline to exit with code 3 if anything but signet-key-operator needs to change.
-Without a Vault token, --dry-run prints a script for a Vault administrator to run.
+--dry-run prints what is missing and which policy lines would change. In a pipeline, add
+--exit-code to exit with code 3 if anything other than the signet-key-operator policy
+needs to change. Without a Vault token, --dry-run prints a script for a Vault
+administrator to run.
 
 The command uses your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs the
 policy in deploy/vault/operator.hcl. VAULT_ADDR, VAULT_NAMESPACE and VAULT_CACERT override
@@ -102,22 +103,22 @@ the configuration.`,
 	cli.AddConfigFlag(flags, &path)
 	flags.BoolVar(&o.DryRun, "dry-run", false, "print the plan and the policy changes without applying them")
 	flags.BoolVar(&o.FailIfIncomplete, "exit-code", false, "with --dry-run, exit with code 3 if changes are needed")
-	flags.BoolVar(&o.NarrowPolicies, "narrow-policies", false, "allow removing paths from the policies, such as those of a removed ring")
+	flags.BoolVar(&o.NarrowPolicies, "narrow-policies", false, "allow removing paths from the policies, for example after a key ring is removed")
 	flags.BoolVar(&o.NewKeys, "new-keys", false, "create new keys after a switch to another transit engine; this invalidates all sessions")
-	flags.BoolVar(&o.DedicatedMount, "dedicated-mount", false, "the transit engine is used only by Signet: log the signing input, jti and key version unhashed in Vault's audit log")
+	flags.BoolVar(&o.DedicatedMount, "dedicated-mount", false, "log the signing input, jti and key version unhashed in Vault's audit log; use only if the transit engine is dedicated to Signet")
 	flags.DurationVar(&wait, "wait", 0, "how long to wait for Vault to be up and unsealed, such as 60s")
 	flags.StringVar(&o.CredentialsDir, "credentials-dir", "", "write the issuer's role_id and a new secret_id to this directory")
 	flags.StringVar(&o.KeeperCredentialsDir, "keeper-credentials-dir", "", "write the keeper's role_id and a new secret_id to this directory, for a host that does not serve tokens")
 	flags.StringVar(&workloads.issuer, "bound-to", "", "identity that can log in as the issuer: a service account's NAMESPACE/NAME (kubernetes), a subject (jwt) or a PEM file (cert; default: the configured certificate)")
 	flags.StringVar(&workloads.keeper, "keeper-bound-to", "", "identity that can log in as the keeper; must differ from --bound-to")
-	flags.StringVar(&workloads.audience, "bound-audience", "", "audience required in the login tokens (kubernetes, jwt)")
+	flags.StringVar(&workloads.audience, "bound-audience", "", "audience that login tokens must have (kubernetes and jwt auth methods only)")
 	return cmd
 }
 
 // workloadFlags holds the flags that bind the issuer and keeper roles to workloads.
 type workloadFlags struct{ issuer, keeper, audience string }
 
-// apply copies the bindings into o.
+// apply copies the role bindings from the flags into o.
 func (f workloadFlags) apply(o *vaultinit.Config, cfg *config.Config) error {
 	keeper := config.Auth{Method: cfg.Vault.Auth.Method} // without a keeper section, assume the issuer's auth method
 	if cfg.Keeper != nil {
@@ -131,7 +132,8 @@ func (f workloadFlags) apply(o *vaultinit.Config, cfg *config.Config) error {
 	return setWorkload(&o.Keeper, f.keeper, &keeper)
 }
 
-// setWorkload binds a role to boundTo, the value of --bound-to or --keeper-bound-to.
+// setWorkload binds a role to boundTo, which is the value of --bound-to or
+// --keeper-bound-to.
 //
 // For cert auth, boundTo is the path of a certificate. It defaults to the configured
 // certificate if that file exists on this host. The default applies only to a new role; an
@@ -153,9 +155,9 @@ func setWorkload(l *vaultinit.Login, boundTo string, a *config.Auth) error {
 	return nil
 }
 
-// vaultInit implements `signet vault init` and records the attempt, unless it is a dry run.
-// A dry run prints a script instead of a plan if the token is missing, if Vault denies it access,
-// or if Vault is unavailable.
+// vaultInit implements `signet vault init`. Except in a dry run, it writes an audit record
+// of the attempt. A dry run prints a script instead of a plan if the operator has no Vault
+// token, if Vault denies access, or if Vault is unavailable.
 func vaultInit(login *cli.OperatorLogin, o vaultinit.Config, wait time.Duration) error {
 	ctx := login.Cmd.Context()
 	o.Out = login.Cmd.OutOrStdout()

@@ -27,14 +27,14 @@ func newVaultCheckCommand() *cobra.Command {
 		Long: `Verify that Vault is configured correctly for Signet:
 
   - keys match the configuration and cannot be extracted from Vault
-  - the issuer can sign with a pinned version and do nothing else
+  - the issuer can sign with a pinned key version and cannot do anything else
   - the keeper can rotate keys but cannot sign
-  - the clocks agree
+  - this host's clock agrees with Vault's
   - the audit log is enabled and contains no secrets
 
 The command logs in with the configured issuer and keeper credentials. It exercises each
-permission that is harmless to try, for example by signing a string that is not a token,
-and queries sys/capabilities-self for the rest. It changes nothing.
+permission that is harmless to try, for example by signing a string that is not a token.
+For the other permissions, it queries sys/capabilities-self. It does not change anything.
 
 Each finding is printed on one line, with a suggested fix:
 
@@ -52,8 +52,9 @@ which is sent to VAULT_ADDR if that is set. Without a token, the devices are rep
   signet vault check --config signet.yaml -o json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, checkErr := vaultCheck(cmd, path)
-			// If the check failed midway, print any findings so far. Print nothing if there are
-			// none, because "0 checks passed" would look like a result.
+			// If the check failed midway, print the findings collected so far. If there are
+			// none, print nothing, because "0 checks passed" would suggest that the check
+			// had completed.
 			if checkErr == nil || len(report.Findings) > 0 {
 				if err := printFindings(cmd, report, format); err != nil {
 					return err
@@ -73,15 +74,15 @@ which is sent to VAULT_ADDR if that is set. Without a token, the devices are rep
 	return cmd
 }
 
-// vaultCheck checks the configuration, the files it refers to, and Vault, stopping at the first
-// stage that fails.
+// vaultCheck checks the configuration, then the files that it refers to, and then Vault. It
+// stops at the first stage that fails.
 func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 	cfg, err := config.Load(path)
 	if err != nil {
-		return reportViolations(err, "not checked, because the configuration is invalid", "fix it and run the check again")
+		return reportViolations(err, "not checked, because the configuration is invalid", "fix the configuration and run the check again")
 	}
 	if err := cfg.CheckFiles(); err != nil {
-		return reportViolations(err, "not checked, because required files are unusable", "provide them and run the check again")
+		return reportViolations(err, "not checked, because required files are unusable", "fix or create those files and run the check again")
 	}
 	login := cli.AsOperator(cmd, cfg)
 	login.WarnIfOverridden()
@@ -92,9 +93,10 @@ func vaultCheck(cmd *cobra.Command, path string) (vaultcheck.Report, error) {
 	return report, err
 }
 
-// reportViolations turns the violations in err into findings, since a configuration error is
-// not a failure of the command. It adds one more finding, with the given problem and remedy, to
-// say that Vault was not checked. Any other error is returned unchanged.
+// reportViolations converts the configuration violations in err into findings, because an
+// invalid configuration is a result of the check rather than a failure of the command. It
+// appends a finding with the given problem and remedy to indicate that Vault was not
+// checked. Any other error is returned unchanged.
 func reportViolations(err error, problem, remedy string) (vaultcheck.Report, error) {
 	invalid, ok := errors.AsType[*strictyaml.Error](err)
 	if !ok {
@@ -104,8 +106,9 @@ func reportViolations(err error, problem, remedy string) (vaultcheck.Report, err
 	return vaultcheck.Report{Findings: append(invalid.Findings(), vaultSkipped)}, nil
 }
 
-// justPrepared reports whether this process has just configured Vault. Standby nodes may not
-// have the new keys and credentials yet, so the check then retries when something is missing.
+// standbyLag indicates whether Vault's standby nodes may be lagging, which is the case when
+// this process has just configured Vault. The standbys may not have the new keys and
+// credentials yet, so the check retries when something is missing.
 type justPrepared bool
 
 func (p justPrepared) wrap(conn transit.ReadWriter) transit.ReadWriter {
@@ -115,9 +118,10 @@ func (p justPrepared) wrap(conn transit.ReadWriter) transit.ReadWriter {
 	return conn
 }
 
-// checkVault checks Vault with Signet's credentials and then revokes the resulting tokens.
-// With an operator's token it also runs the checks that need one. The report's notes give
-// Vault's version and advice on user lockout, which should be disabled for AppRoles.
+// checkVault checks Vault using Signet's credentials, and then revokes the Vault tokens
+// that it obtained. If the operator's own Vault token is available, it also runs the checks
+// that require it. The report's notes include Vault's version and advice on Vault's user
+// lockout feature, which should be disabled for AppRoles.
 func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultcheck.Report, err error) {
 	ctx, cfg := login.Cmd.Context(), login.Config
 	open, cleanup := cli.ServiceLogins(login.Cmd, cfg.Vault)
@@ -174,9 +178,9 @@ func checkVault(login *cli.OperatorLogin, mayLag justPrepared) (report vaultchec
 	return report, nil
 }
 
-// secretIDExpiryNotes returns a note if the SecretID under the given configuration setting expires
-// soon. This is not a finding, because some roles issue SecretIDs that last only a few days. A
-// zero expiry means that the SecretID never expires.
+// secretIDExpiryNotes returns a note if the SecretID under the given configuration setting
+// expires soon. This is a note rather than a finding because some roles issue SecretIDs
+// that last only a few days. A zero expiry means that the SecretID never expires.
 func secretIDExpiryNotes(setting, command string, expiry, now time.Time) (notes []string) {
 	if !vaultapi.SecretIDExpiresSoon(expiry, now) {
 		return nil

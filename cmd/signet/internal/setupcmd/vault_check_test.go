@@ -20,8 +20,8 @@ func configWithVault(address string) string {
 	return strings.Replace(clitest.ValidConfig, `"https://vault.example.com:8200"`, address+", insecure: true", 1)
 }
 
-// Invalid files and rejected credentials are findings (exit code 3). An unreachable Vault is a
-// failure (exit code 1) with nothing on stdout.
+// Invalid files and rejected credentials are reported as findings (exit code 3). If Vault
+// is unreachable, the command fails (exit code 1) and prints nothing to stdout.
 func TestVaultCheckWithoutVault(t *testing.T) {
 	unreachable := "http://" + clitest.ClosedAddr(t)
 	clitest.ClearVaultToken(t)
@@ -81,7 +81,8 @@ func TestVaultCheckWithoutVault(t *testing.T) {
 	}
 }
 
-// A missing secret yields two findings: the secret itself, and that Vault was not checked.
+// A missing secret yields two findings. The first is about the secret, and the second
+// reports that Vault was not checked.
 func TestVaultCheckJSON(t *testing.T) {
 	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": configWithVault("http://" + clitest.ClosedAddr(t))})
 	stdout, _ := signet.Run(t, clitest.ExitFound, "vault", "check", "--config", path, "-o", "json")

@@ -57,7 +57,7 @@ type appRole struct {
 	auth     config.Auth
 	identity vaultinit.Identity
 	path     string             // such as auth/approle/role/signet-issuer
-	login    *cli.OperatorLogin // set by connect
+	login    *cli.OperatorLogin // set by secretIDFlags.connect
 }
 
 func (f *secretIDFlags) load() (*appRole, error) {
@@ -106,12 +106,12 @@ func (r *appRole) command(args string) string {
 	return fmt.Sprintf("signet vault secret-id %s --config %s%s", args, shellword.Quote(r.cfg.Path()), keeper)
 }
 
-// file returns the path of this host's SecretID. It resolves symlinks, so that the target is
-// replaced rather than the link.
+// file returns the path of this host's SecretID file. It resolves symlinks, so that writing
+// a new SecretID replaces the target rather than the link.
 func (r *appRole) file() (string, error) {
 	file := r.auth.SecretID.File
 	if file == "" {
-		return "", cli.Usagef("%s.secret_id in %s is an %s, which this command cannot write: use --for HOST to get a single-use wrapping token instead",
+		return "", cli.Usagef("%s.secret_id in %s is read from %s, which this command cannot set: use --for HOST to get a single-use wrapping token instead",
 			r.identity.Setting, r.cfg.Path(), r.auth.SecretID)
 	}
 	target, err := filepath.EvalSymlinks(file)
@@ -131,21 +131,22 @@ func (r *appRole) file() (string, error) {
 	return target, nil
 }
 
-// write replaces file with the value that secretID returns. It keeps the old file if Vault
-// rejects a login with the new SecretID.
+// write replaces the contents of file with the value that the secretID function returns. It
+// keeps the old file if Vault rejects a login with the new SecretID.
 //
-// A wrapping token can be used only once, so write reserves disk space before calling secretID.
+// The secretID function may consume a single-use wrapping token, so write reserves disk
+// space before calling it.
 func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string, error)) error {
 	oldInfo, statErr := os.Stat(file)
-	var secretIDErr error // returned without wrapping
+	var secretIDErr error // returned to the caller as is
 	err := regularfile.Replace(file, func(f *os.File) error {
 		if statErr == nil {
 			if err := regularfile.CopyOwnerAndMode(f, oldInfo); err != nil {
 				return err
 			}
 		}
-		// Only a write detects a full disk. Generated SecretIDs have 36 bytes, but custom ones
-		// may be longer.
+		// Reserve space by writing padding, because a full disk is only detected on write.
+		// Generated SecretIDs are 36 bytes long, but custom ones may be longer.
 		if err := overwrite(f, strings.Repeat(" ", 1<<10)); err != nil {
 			return err
 		}
@@ -166,7 +167,9 @@ func (r *appRole) write(cmd *cobra.Command, file string, secretID func() (string
 		return fmt.Errorf("writing the SecretID: %w", err)
 	}
 	if errors.Is(statErr, fs.ErrNotExist) {
-		regularfile.CopyOwner(file, filepath.Dir(file)) // the service's user owns the directory and must read the file
+		// The user that the service runs as owns the directory and must be able to read the
+		// new file.
+		regularfile.CopyOwner(file, filepath.Dir(file))
 	}
 	return nil
 }
@@ -176,9 +179,9 @@ func overwrite(f *os.File, text string) error {
 	return errors.Join(err, f.Truncate(int64(len(text))), f.Sync())
 }
 
-// checkLogin logs in with secretIDFile and this host's RoleID, and fails if Vault rejects
-// them. It returns nil if it cannot tell, because Vault is unavailable or there is no RoleID
-// yet.
+// checkLogin logs in with secretIDFile and this host's RoleID, and returns an error if
+// Vault rejects them. It returns nil if the check is inconclusive because Vault is
+// unavailable or there is no RoleID yet.
 func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	if _, err := r.auth.RoleID.Read(); err != nil {
 		return nil
@@ -195,12 +198,12 @@ func (r *appRole) checkLogin(cmd *cobra.Command, secretIDFile string) error {
 	if !errors.Is(err, vaultapi.ErrLoginRejected) {
 		return nil
 	}
-	return fmt.Errorf("%s is unchanged because Vault at %s rejected the new SecretID with the RoleID in %s: one of them does not belong to %s; if that role was deleted, `signet vault init --config %s %s` recreates it and writes new credentials for %s: %w",
+	return fmt.Errorf("%s was left unchanged because Vault at %s rejected a login with the new SecretID and the RoleID in %s. Either the SecretID or the RoleID does not belong to %s. If that role was deleted, `signet vault init --config %s %s` recreates it and writes new credentials for %s. The login error was: %w",
 		r.auth.SecretID, r.cfg.Vault.Address, r.auth.RoleID, r.path, shellword.Quote(r.cfg.Path()), r.identity.Flag(), r.identity.Setting, err)
 }
 
-// ownAccessor returns the accessor of this host's SecretID, or "" if there is no SecretID or
-// Vault does not know it.
+// ownAccessor returns the accessor of this host's SecretID, or "" if this host has no
+// SecretID or Vault does not recognize it.
 func (r *appRole) ownAccessor(ctx context.Context) (string, error) {
 	secret, err := r.auth.SecretID.Read()
 	if errors.Is(err, fs.ErrPermission) {

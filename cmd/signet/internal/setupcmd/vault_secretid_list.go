@@ -10,7 +10,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// secretIDJSON is an entry of `signet vault secret-id list -o json`.
+// secretIDJSON is one entry in the output of `signet vault secret-id list -o json`.
 type secretIDJSON struct {
 	Accessor string    `json:"accessor"`
 	Host     string    `json:"host,omitempty"`

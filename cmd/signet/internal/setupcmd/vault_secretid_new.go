@@ -23,23 +23,24 @@ func newSecretIDCreateCommand() *cobra.Command {
 		Annotations: cli.Mutating,
 		Short:       "Create a SecretID for this host or another one",
 		Long: `Create a SecretID for this host and write it to the configured file, preserving the
-file's owner and mode. Signet starts using it within a day, or immediately if Vault
-rejects the old one. The old SecretID stays valid, because another host may share it;
-the command prints how to revoke it.
+file's owner and mode. Signet starts using the new SecretID within a day, or immediately
+if Vault rejects the old one. The old SecretID stays valid, because another host may share
+it. The command prints instructions for revoking it.
 
 With --for, the SecretID is for another host. The command prints a single-use wrapping
 token, valid for three days, which that host passes to "signet vault secret-id unwrap":
 
   signet vault secret-id new --for app2 | ssh app2 sudo signet vault secret-id unwrap --config FILE
 
-Vault stores the host name with the SecretID, and also its expiry if the role sets
-secret_id_ttl. Replicas raise the secret_id_ends alarm a week before it expires.`,
+Vault stores the host name with the SecretID. If the role sets secret_id_ttl, Vault also
+stores the expiry time, and replicas raise the secret_id_ends alarm a week before the
+SecretID expires.`,
 		Example: `  signet vault secret-id new --config /etc/signet/signet.yaml
   signet vault secret-id new --config /etc/signet/signet.yaml --keeper
   signet vault secret-id new --config /etc/signet/signet.yaml --for app2`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("for") && host == "" {
-				return cli.Usagef("--for is empty: specify a host, or omit the flag for this host")
+				return cli.Usagef("--for is empty: specify a host name, or omit the flag to create a SecretID for this host")
 			}
 			cli.IgnoreBrokenPipe()
 			r, err := f.connect(cmd)
@@ -57,7 +58,7 @@ secret_id_ttl. Replicas raise the secret_id_ends alarm a week before it expires.
 		},
 	}
 	f.addFlags(cmd)
-	cmd.Flags().StringVar(&host, "for", "", "create the SecretID for this other host and print a wrapping token")
+	cmd.Flags().StringVar(&host, "for", "", "create the SecretID for the named host and print a wrapping token")
 	return cmd
 }
 
@@ -66,7 +67,7 @@ func (r *appRole) owner(host string) secretid.Owner {
 	return secretid.Owner{Host: host, Issuer: r.cfg.Issuer}
 }
 
-// renew creates a SecretID for this host and writes it to its file.
+// renew creates a SecretID for this host and writes it to the configured file.
 func (r *appRole) renew(cmd *cobra.Command) error {
 	ctx := cmd.Context()
 	file, err := r.file()
@@ -86,9 +87,9 @@ func (r *appRole) renew(cmd *cobra.Command) error {
 		return r.revokeUnused(ctx, err, created.Accessor)
 	}
 	cli.PrintStatus(cmd, "written", "credential", file)
-	cmd.Println("\nSignet starts using it within a day, or immediately if Vault rejects the old one.")
+	cmd.Println("\nSignet starts using the new SecretID within a day, or immediately if Vault rejects the old one.")
 	if previous != "" {
-		cmd.Printf("The previous SecretID stays valid. Once no other host uses it, run:\n\n  %s --accessor %s\n", r.command("revoke"), previous)
+		cmd.Printf("The previous SecretID stays valid. When no other host uses it, revoke it with:\n\n  %s --accessor %s\n", r.command("revoke"), previous)
 	}
 	return nil
 }
@@ -111,11 +112,12 @@ func (r *appRole) wrap(cmd *cobra.Command, host string) error {
 	return nil
 }
 
-// revokeUnused revokes a SecretID that an error left unused, and returns cause. If the
-// revocation fails too, the error includes the accessor so that the user can revoke it.
+// revokeUnused revokes a new SecretID that could not be delivered, and returns the original
+// error, cause. If the revocation also fails, the returned error includes the accessor so
+// that the user can revoke the SecretID manually.
 func (r *appRole) revokeUnused(ctx context.Context, cause error, accessor string) error {
 	if err := secretid.Destroy(ctx, r.login.Conn, r.path, accessor); err != nil {
-		return fmt.Errorf("%w; the new SecretID with accessor %s is still valid: %w", cause, accessor, err)
+		return fmt.Errorf("%w; the new SecretID with accessor %s could not be revoked and is still valid: %w", cause, accessor, err)
 	}
 	return cause
 }

@@ -30,14 +30,14 @@ func newSecretIDRevokeCommand() *cobra.Command {
 		Use:         "revoke",
 		Annotations: cli.Mutating,
 		Short:       "Revoke SecretIDs and the Vault tokens obtained with them",
-		Long: `Revoke SecretIDs and the Vault tokens obtained with them, which could otherwise keep
-signing for another day. Select SecretIDs by host or by accessor, as shown by "signet
+		Long: `Revoke SecretIDs and the Vault tokens obtained with them. Those tokens could otherwise be
+used to sign for another day. Select SecretIDs by host or by accessor, as shown by "signet
 vault secret-id list". The command does not revoke the SecretID that this host uses.
 
-Tokens from SecretIDs without a host name, such as those created with "vault write",
-cannot be told apart, so they are all revoked together. --logins revokes all of the role's
-tokens, even if no SecretID is selected. Hosts with a valid SecretID log in again
-automatically.
+Some SecretIDs, such as those created with "vault write", have no host name. Their tokens
+cannot be told apart, so revoking one such SecretID revokes the tokens of all of them.
+--logins revokes all of the role's tokens, even if no SecretID is selected. Hosts with a
+valid SecretID log in again automatically.
 
 Finding the tokens requires scanning all tokens in Vault, at about 1,000 per second.`,
 		Example: `  signet vault secret-id revoke --config signet.yaml --for app2
@@ -85,7 +85,7 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 		if o.keeper {
 			processes = "keepers"
 		}
-		cmd.Printf("No SecretID is left for %s: %s there cannot log in to Vault until you run `%s`.\n",
+		cmd.Printf("No SecretID will be left for %s, so the %s running there cannot log in to Vault until you run `%s`.\n",
 			cli.Sanitize(strings.Join(hosts, ", ")), processes, r.command("new --for HOST"))
 	}
 	if o.DryRun {
@@ -103,16 +103,17 @@ func (o *secretIDRevocation) run(cmd *cobra.Command, r *appRole) error {
 func (o *secretIDRevocation) planText(role string, n int) string {
 	switch {
 	case n == 0:
-		return "This revokes all Vault tokens of " + role
+		return "This revokes all Vault tokens issued for " + role
 	case o.allLogins:
-		return "This revokes these SecretIDs and all Vault tokens of " + role
+		return "This revokes these SecretIDs and all Vault tokens issued for " + role
 	default:
 		return "This revokes these SecretIDs and the Vault tokens obtained with them"
 	}
 }
 
-// lockedOutHosts returns the hosts that lose a SecretID in ids and keep none among the others. It
-// skips SecretIDs without a host name, because it cannot tell who uses them.
+// lockedOutHosts returns the hosts that would be left without a SecretID if ids were
+// revoked and only others remained. It skips SecretIDs without a host name, because there
+// is no way to tell which hosts use them.
 func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	for _, id := range ids {
 		host := id.Host()
@@ -124,8 +125,9 @@ func lockedOutHosts(ids, others []secretid.Info) (hosts []string) {
 	return hosts
 }
 
-// selectIDs splits the role's SecretIDs into those that the flags select and the others. It
-// fails if this host's SecretID is selected, or if an accessor or the host matches nothing.
+// selectIDs splits the role's SecretIDs into those that the flags select and those that
+// they do not. It returns an error if this host's SecretID is selected, or if an --accessor
+// or --for value matches no SecretID.
 func (o *secretIDRevocation) selectIDs(ctx context.Context, r *appRole) (ids, others []secretid.Info, err error) {
 	if o.host == "" && len(o.accessors) == 0 {
 		return nil, nil, nil
@@ -147,7 +149,7 @@ func (o *secretIDRevocation) selectIDs(ctx context.Context, r *appRole) (ids, ot
 			continue
 		}
 		if id.Accessor == own {
-			return nil, nil, fmt.Errorf("this host uses SecretID %s, in %s: replace it first with `%s`", own, r.auth.SecretID, r.command("new"))
+			return nil, nil, fmt.Errorf("cannot revoke the SecretID with accessor %s because this host uses it (%s): replace it first with `%s`", own, r.auth.SecretID, r.command("new"))
 		}
 		missing = slices.DeleteFunc(missing, func(accessor string) bool { return accessor == id.Accessor })
 		ids = append(ids, id)
@@ -161,8 +163,8 @@ func (o *secretIDRevocation) selectIDs(ctx context.Context, r *appRole) (ids, ot
 	return ids, others, nil
 }
 
-// revoke revokes the SecretIDs before the tokens, so that a host cannot log in again in
-// between.
+// revoke revokes the SecretIDs and then the Vault tokens. This order prevents a host from
+// logging in again between the two steps.
 func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secretid.Info) error {
 	ctx := cmd.Context()
 	for _, id := range ids {
@@ -173,15 +175,15 @@ func (o *secretIDRevocation) revoke(cmd *cobra.Command, r *appRole, ids []secret
 	}
 	revoked, err := o.revokeTokens(cmd, r, ids)
 	if err != nil {
-		return fmt.Errorf("some Vault tokens were not revoked and can sign until %s; run `%s` to revoke them all (hosts with a valid SecretID log in again): %w",
+		return fmt.Errorf("some Vault tokens were not revoked and can be used to sign until %s; run `%s` to revoke them all (hosts with a valid SecretID log in again automatically): %w",
 			r.latestTokenExpiry(ctx), r.command("revoke --logins"), err)
 	}
 	cli.PrintStatus(cmd, "revoked", "Vault tokens", strconv.Itoa(revoked))
 	return nil
 }
 
-// revokeTokens revokes the tokens obtained with ids, or all of the role's tokens with
-// --logins, and returns their number.
+// revokeTokens revokes the Vault tokens obtained with ids, or all of the role's tokens if
+// --logins is set. It returns the number of tokens revoked.
 func (o *secretIDRevocation) revokeTokens(cmd *cobra.Command, r *appRole, ids []secretid.Info) (revoked int, err error) {
 	ctx := cmd.Context()
 	progress := cli.Progress{Out: cmd.ErrOrStderr()}
@@ -202,7 +204,8 @@ func (o *secretIDRevocation) revokeTokens(cmd *cobra.Command, r *appRole, ids []
 	return revoked, nil
 }
 
-// latestTokenExpiry describes when the role's existing tokens expire at the latest.
+// latestTokenExpiry describes the time by which all of the role's existing tokens will have
+// expired. The result is phrased to follow the word "until".
 func (r *appRole) latestTokenExpiry(ctx context.Context) string {
 	var role struct {
 		MaxTTL int64 `json:"token_max_ttl"`

@@ -11,8 +11,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// The plan must name the hosts that lose their last SecretID, and print a shell-safe command
-// to fix that. app2 has one SecretID and app3 has two.
+// The plan must name the hosts that would lose their last SecretID, and print a properly
+// quoted command that creates a new one. Host app2 has one SecretID, and host app3 has two.
 func TestRevokeWarnsAboutLockedOutHosts(t *testing.T) {
 	hosts := map[string]string{"a2": "app2", "a3": "app3", "b3": "app3"} // by accessor
 	const role = "/v1/auth/approle/role/signet-issuer/"
@@ -46,15 +46,15 @@ rings: [{name: signet-es256}]
 redis: {tls: {}}
 `)
 	for flags, want := range map[string]string{
-		"--for app2":                             "for app2: replicas there cannot log in",
-		"--for app3":                             "for app3: ",
+		"--for app2":                             "for app2, so the replicas running there cannot log in",
+		"--for app3":                             "for app3, so ",
 		"--accessor a3":                          "", // app3 keeps b3
-		"--accessor a3 --accessor b3 --for app2": "for app2, app3: ",
+		"--accessor a3 --accessor b3 --for app2": "for app2, app3, so ",
 		"--logins":                               "", // no SecretID is revoked
 	} {
 		args := append([]string{"vault", "secret-id", "revoke", "--dry-run", "--config", path}, strings.Fields(flags)...)
 		stdout, _ := signet.Run(t, clitest.ExitOK, args...)
-		const warning = "No SecretID is left "
+		const warning = "No SecretID will be left "
 		if want == "" && strings.Contains(stdout, warning) {
 			t.Errorf("%s: unexpected lockout warning:\n%s", flags, stdout)
 		}
@@ -64,8 +64,8 @@ redis: {tls: {}}
 	}
 }
 
-// After a role is recreated, Vault rejects new SecretIDs with the old RoleID. The error must
-// name the command that also writes a new RoleID.
+// After a role is recreated, Vault rejects a login that combines a new SecretID with the
+// old RoleID. The error must suggest the command that writes a new RoleID as well.
 func TestNewSecretIDForRecreatedRole(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/auth/approle/login" {
@@ -92,7 +92,7 @@ redis: {tls: {}}
 	}
 }
 
-// The token may be on its own or in the output of `vault write -wrap-ttl`.
+// The input may be a bare token or the full output of `vault write -wrap-ttl`.
 func TestReadVaultToken(t *testing.T) {
 	const token = "hvs.CAESIJx-0a1b2c3d4e5f6g7h8i9j0k_lmnopqrstuvwx"
 	for text, want := range map[string]string{

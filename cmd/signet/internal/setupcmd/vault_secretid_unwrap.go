@@ -23,8 +23,8 @@ func newSecretIDUnwrapCommand() *cobra.Command {
 		Use:         "unwrap",
 		Annotations: cli.Mutating,
 		Short:       "Install a SecretID from a wrapping token",
-		Long: `Read a wrapping token from stdin, unwrap its SecretID, and write that to the configured
-file, preserving the file's owner and mode.
+		Long: `Read a wrapping token from stdin, unwrap it, and write the SecretID that it contains to
+the configured file, preserving the file's owner and mode.
 
 Wrapping tokens come from "signet vault secret-id new --for" or "vault write -wrap-ttl",
 and can be used only once. The command does not need your own Vault token.`,
@@ -52,7 +52,7 @@ and can be used only once. The command does not need your own Vault token.`,
 				return secret, err
 			})
 			if tokenUsed && err != nil {
-				return fmt.Errorf("%w; the wrapping token is now used up, so revoke the SecretID and create another. If the SecretID was for the keeper, add --keeper next time", err)
+				return fmt.Errorf("%w; the wrapping token cannot be used again, so revoke the SecretID and create another. If the SecretID was for the keeper, add --keeper next time", err)
 			}
 			if err != nil {
 				return err
@@ -103,7 +103,7 @@ func unwrap(cmd *cobra.Command, v config.Vault, token string) (string, error) {
 	err = conn.Unwrap(ctx, token, &wrapped)
 	if err != nil && !errors.Is(err, vaultapi.ErrUnavailable) {
 		return "", fmt.Errorf("cannot unwrap the token: it is not a wrapping token from this Vault, has expired, or was already used. "+
-			"If your team did not use it, revoke the SecretID and create another: %w", err)
+			"Unless someone on your team used it, revoke the SecretID and create another: %w", err)
 	}
 	if err != nil {
 		return "", fmt.Errorf("contacting Vault at %s: %w", v.Address, err)

@@ -16,8 +16,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// A key that several JWT profiles share must appear once, with the distinct kids of each
-// version.
+// A key that is shared by several JWT profiles must be listed only once, along with the
+// distinct kids for each key version.
 func TestProfilesSharingKey(t *testing.T) {
 	t.Parallel()
 	cfg := &config.Config{JWTs: []signer.Profile{
@@ -53,12 +53,13 @@ func TestVaultInitResolvesRelativePaths(t *testing.T) {
 	}
 }
 
-// alwaysSealed keeps a FakeVault sealed for more requests than any test sends.
+// alwaysSealed is a request count that keeps a FakeVault sealed for the whole test.
 const alwaysSealed = 1 << 30
 
-// vaultInitEnv is the environment of `signet vault init`. Empty fields are unset.
+// vaultInitEnv is the environment in which `signet vault init` runs. An empty field leaves
+// the corresponding value unset.
 type vaultInitEnv struct {
-	configAddress string // vault.address in signet.yaml, whose namespace is "team"
+	configAddress string // vault.address in signet.yaml; vault.namespace is always "team"
 	addr          string // VAULT_ADDR
 	namespace     string // VAULT_NAMESPACE
 	caCert        string // VAULT_CACERT
@@ -169,8 +170,8 @@ func TestVaultInitNeedsAToken(t *testing.T) {
 	clitest.WantContains(t, stdout, "vault write transit/keys/signet-es256 ")
 }
 
-// --exit-code tells a pipeline whether Vault needs changes, which cannot be known without a
-// token.
+// --exit-code tells a pipeline whether Vault needs changes. The command cannot determine
+// that without a Vault token, so it fails if there is none.
 func TestVaultInitExitCode(t *testing.T) {
 	address, _ := clitest.FakeVault(t, 0)
 	for name, c := range map[string]struct {
@@ -195,7 +196,9 @@ func TestVaultInitExitCode(t *testing.T) {
 func TestVaultInitWaits(t *testing.T) {
 	address, requests := clitest.FakeVault(t, 2)
 	stdout, stderr := vaultInitDryRun(t, clitest.ExitOK, vaultInitEnv{configAddress: address, token: "operators"}, "--wait", "1m")
-	const minRequests = 5 // two sealed, one health check, and at least two for the plan
+	// Expect two requests while Vault is sealed, one successful health check, and at least
+	// two requests for the plan.
+	const minRequests = 5
 	if n := requests.Load(); n < minRequests {
 		t.Errorf("got %d requests, want at least %d", n, minRequests)
 	}
@@ -205,8 +208,8 @@ func TestVaultInitWaits(t *testing.T) {
 	clitest.WantContains(t, stdout, "would create")
 }
 
-// With cert auth, roles are bound to the certificates' contents rather than their paths,
-// even for a replica's configuration, which has no keeper section.
+// With cert auth, roles are bound to the contents of the certificates rather than to their
+// paths. This also holds for a replica's configuration, which has no keeper section.
 func TestCertificateBindings(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"issuer.pem": "issuer cert", "keeper.pem": "keeper cert"})

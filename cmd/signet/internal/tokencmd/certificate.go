@@ -27,8 +27,8 @@ func (r *tokenRequest) validateCertificate() error {
 	return nil
 }
 
-// presentCertificate configures the client to authenticate with the current contents of --cert
-// and --key. The client must come from [tlsutil.NewClient].
+// presentCertificate configures the HTTP client to authenticate with the current contents
+// of the --cert and --key files. The client must have been created by [tlsutil.NewClient].
 func (r *tokenRequest) presentCertificate(client *http.Client) error {
 	pair, err := tlsutil.LoadPair(r.certFile, cmp.Or(r.keyFile, r.certFile))
 	if err != nil {
@@ -42,8 +42,8 @@ func (r *tokenRequest) presentCertificate(client *http.Client) error {
 	return nil
 }
 
-// mutualTLSBase returns the URL of Signet's mutual TLS listener, which it reads from the
-// metadata (RFC 8705 section 5).
+// mutualTLSBase returns the base URL of Signet's mutual TLS listener, which it reads from
+// the authorization server metadata (RFC 8705 section 5).
 func (r *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (string, error) {
 	address := strings.TrimRight(r.issuer, "/") + "/.well-known/openid-configuration"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)

@@ -15,9 +15,10 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// echoToken returns a token that describes the request.
+// echoToken is a handler that responds with an access token whose text describes the
+// request.
 func echoToken(w http.ResponseWriter, r *http.Request) {
-	_ = r.ParseForm() // the test compares the result
+	_ = r.ParseForm() // a parse error shows up as a mismatch in the test
 	text := fmt.Sprint(r.URL.Path, " ", r.PostForm.Encode(), r.Header.Get("Authorization"))
 	if r.TLS != nil {
 		text += " " + r.TLS.PeerCertificates[0].DNSNames[0]

@@ -14,8 +14,9 @@ import (
 // stdinName is the value of --assertion-file that selects standard input.
 const stdinName = "-"
 
-// readStdinAssertion returns the only JWT in the text on standard input. Other text is not
-// sent to Signet, because it may be the error output of the previous command in a pipeline.
+// readStdinAssertion reads standard input and returns the single JWT that it must contain.
+// Any surrounding text is dropped rather than sent to Signet, because it may be error
+// output from the previous command in a pipeline.
 func readStdinAssertion(ctx context.Context, stdin io.Reader) (string, error) {
 	const maxSize = 1 << 20
 	// The read cannot be interrupted, so it runs in a goroutine that may outlive the call.
@@ -28,7 +29,7 @@ func readStdinAssertion(ctx context.Context, stdin io.Reader) (string, error) {
 	}
 	found := jws.Find(strings.TrimPrefix(string(text), "\ufeff"))
 	if len(found) != 1 {
-		return "", fmt.Errorf("standard input contains %d JWTs, want only the one that identifies this workload", len(found))
+		return "", fmt.Errorf("standard input contains %d JWTs, want exactly one: pass only the JWT that identifies this workload", len(found))
 	}
 	return found[0], nil
 }

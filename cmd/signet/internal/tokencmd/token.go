@@ -27,8 +27,8 @@ import (
 	"signet/internal/wait"
 )
 
-// podVolume is the pod spec fragment that projects a service account token for Signet. %s is
-// Signet's issuer.
+// podVolume is the pod spec fragment that projects a service account token for Signet. The
+// %s is replaced with Signet's issuer URL.
 const podVolume = `  containers:
     - volumeMounts: [{name: signet, mountPath: /var/run/secrets/signet, readOnly: true}]
   volumes:
@@ -49,16 +49,16 @@ or a certificate. With --cert, the request goes to the mutual TLS listener that 
 metadata advertises. "--assertion-file -" reads the assertion from standard input.
 
 A pod's default service account token is meant for the Kubernetes API server, so it is
-not sent to Signet. Project a token for Signet as follows, and pass
+not sent to Signet. Mount a projected token for Signet as shown below, and pass
 --assertion-file /var/run/secrets/signet/token:
 
 ` + fmt.Sprintf(podVolume, "https://tokens.example.com") + `
 
-With --out, the command runs until it receives a signal and keeps a fresh token in a
-file, renewing it after about half its lifetime. The file is replaced atomically, and is
-left unchanged while Signet is unreachable. A new file is readable only by its owner; an
-existing file keeps its permissions. In a container, mount the directory, because a file
-that is mounted on its own cannot be replaced.
+With --out, the command writes the token to a file and keeps running until it receives a
+signal. It renews the token after about half of its lifetime. The file is replaced
+atomically, and is left unchanged while Signet is unreachable. A new file is readable only
+by its owner; an existing file keeps its permissions. In a container, mount the directory
+that contains the file, because a file that is mounted on its own cannot be replaced.
 
 With --jwt, the command requests a JWT for a third-party service such as GitHub instead
 of an access token. These JWTs are defined under jwts in Signet's configuration.`,
@@ -71,10 +71,10 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
   signet token --issuer https://tokens.example.com --client orders --cert orders.pem --key orders-key.pem`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r.assertionGiven = cmd.Flags().Changed("assertion-file")
-			// An empty name would request a Signet access token, which the user would then
-			// send to the third party.
+			// With an empty --jwt, the command would request a Signet access token, which
+			// the user would then send to the third party by mistake.
 			if cmd.Flags().Changed("jwt") && r.jwt == "" {
-				return cli.Usagef("--jwt is empty: specify a profile from jwts, such as release-bot")
+				return cli.Usagef("--jwt is empty: specify a profile from jwts in Signet's configuration, such as release-bot")
 			}
 			if cmd.Flags().Changed("cert") && r.certFile == "" {
 				return cli.Usagef("--cert is empty: give it a file name or omit it")
@@ -101,27 +101,28 @@ of an access token. These JWTs are defined under jwts in Signet's configuration.
 	flags.StringVar(&r.issuer, "issuer", "", "Signet's issuer URL, such as https://tokens.example.com (required)")
 	flags.StringArrayVar(&r.audiences, "audience", nil, "audience to request (repeatable; default: the client's first audience)")
 	flags.StringArrayVar(&r.scopes, "scope", nil, "scope to request (repeatable; default: the client's own scopes)")
-	flags.StringVar(&r.jwt, "jwt", "", "request this JWT profile for a third-party service instead of an access token")
-	flags.StringVar(&r.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the workload's platform JWT, reread for each request; - reads standard input")
+	flags.StringVar(&r.jwt, "jwt", "", "request a JWT for a third-party service with this profile, instead of an access token")
+	flags.StringVar(&r.assertionFile, "assertion-file", "/var/run/secrets/kubernetes.io/serviceaccount/token", "file with the JWT issued by the workload's platform, reread for each request; use - for standard input")
 	flags.StringVar(&r.client, "client", "", "client ID; required with a secret or certificate, or if the assertion matches several clients")
 	flags.StringVar(&r.secretFile, "client-secret-file", "", "file with the client secret, used instead of an assertion and reread for each request")
 	flags.StringVar(&r.certFile, "cert", "", "PEM file with the client certificate and its intermediates, used instead of an assertion and reread for each request")
 	flags.StringVar(&r.keyFile, "key", "", "PEM file with the certificate's private key (default: the --cert file)")
 	flags.StringVar(&r.caCert, "ca-cert", "", "PEM file of CAs to trust for Signet (default: the system roots)")
-	flags.StringVar(&out, "out", "", "keep a fresh token in this file")
+	flags.StringVar(&out, "out", "", "write the token to this file and keep renewing it")
 	cli.RequireFlags(cmd, "issuer")
 	return cmd
 }
 
-// keepFresh writes a token to out and renews it before it expires, until ctx is done.
+// keepFresh writes a token to the file out and keeps renewing the token before it expires,
+// until ctx is done.
 //
-// Until the first success, it retries only after an outage, because any other error may mean that
-// the command line is wrong. After that it retries after every error, because an operator may fix
-// whatever changed.
+// Until the first token has been written, only transient errors are retried, because any
+// other error may mean that the command line is wrong. After that, every error is retried,
+// because an operator may fix the cause.
 func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 	ctx := cmd.Context()
 	written := false
-	failures := 0 // consecutive
+	failures := 0 // consecutive failures
 	for {
 		ttl, err := writeToken(ctx, r, out)
 		if ctx.Err() != nil {
@@ -149,8 +150,8 @@ func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 	}
 }
 
-// writeToken requests a token and writes it to out. It omits the trailing newline, which some
-// programs would treat as part of the token.
+// writeToken requests a token and writes it to the file out. It does not add a trailing
+// newline, because some programs would treat the newline as part of the token.
 func writeToken(ctx context.Context, r *tokenRequest, out string) (ttl time.Duration, err error) {
 	token, ttl, err := r.get(ctx)
 	if err != nil {
@@ -162,14 +163,16 @@ func writeToken(ctx context.Context, r *tokenRequest, out string) (ttl time.Dura
 	})
 }
 
-// renewAfter returns between one half and two thirds of a token's lifetime, leaving the rest to
-// ride out an outage. The jitter spreads out workloads that started together.
+// renewAfter returns how long to wait before renewing a token. The delay is between one
+// half and two thirds of the token's lifetime, which leaves time to ride out an outage. The
+// jitter spreads out requests from workloads that started together.
 func renewAfter(ttl time.Duration) time.Duration {
 	return ttl/2 + rand.N(ttl/6+1) //nolint:gosec // G404: jitter
 }
 
-// retryAfter returns the backoff given the number of previous consecutive failures. It doubles
-// from one second up to a minute, and jitter shortens it by up to 50%.
+// retryAfter returns how long to wait before retrying, given the number of previous
+// consecutive failures. The delay starts at one second and doubles up to a minute. Jitter
+// then shortens it by up to 50%.
 func retryAfter(failures int) time.Duration {
 	doublings := min(failures, 6) // 2^6 seconds already exceeds the cap
 	backoff := min(time.Second<<doublings, time.Minute)
@@ -211,7 +214,7 @@ func (r *tokenRequest) validate() error {
 	audienceOrScope := len(r.audiences)+len(r.scopes) > 0
 	clientWithoutSecret := r.client != "" && r.secretFile == ""
 	if audienceOrScope || clientWithoutSecret {
-		return cli.Usagef("--jwt cannot be combined with --audience or --scope, which the profile sets, and accepts --client only with --client-secret-file")
+		return cli.Usagef("--jwt cannot be combined with --audience or --scope, because the profile sets those values; with --jwt, --client is allowed only with --client-secret-file")
 	}
 	return nil
 }
@@ -222,7 +225,7 @@ func (r *tokenRequest) validateOut(out string) error {
 	}
 	isOut := func(path string) bool { return cli.IsSameFile(out, path) }
 	if slices.ContainsFunc([]string{r.secretFile, r.assertionFile, r.certFile, r.keyFile}, isOut) {
-		return cli.Usagef("--out is the credential file: the token would overwrite it")
+		return cli.Usagef("--out must not be a credential file, because the token would overwrite it")
 	}
 	return nil
 }
@@ -236,8 +239,8 @@ func isIssuerURL(text string) bool {
 	return validScheme && !strings.ContainsAny(text, "?#")
 }
 
-// get requests a token and returns it with its remaining lifetime. It rereads the credential
-// on each call, because platforms rotate these files.
+// get requests a token and returns it along with its remaining lifetime. It rereads the
+// credential file on each call, because platforms rotate credentials.
 func (r *tokenRequest) get(ctx context.Context) (token string, ttl time.Duration, err error) {
 	credential, err := r.credential(ctx)
 	if err != nil {
@@ -292,7 +295,8 @@ func isTransient(status int) bool {
 	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
 }
 
-// credential returns the client secret or the assertion, or "" for a certificate.
+// credential returns the client secret or the assertion. It returns "" if the workload
+// authenticates with a certificate.
 func (r *tokenRequest) credential(ctx context.Context) (string, error) {
 	if r.certFile != "" {
 		return "", nil
@@ -302,13 +306,14 @@ func (r *tokenRequest) credential(ctx context.Context) (string, error) {
 	}
 	credential, err := r.readCredential()
 	if err != nil {
-		return "", fmt.Errorf("%w; pass another --assertion-file, or use --client with --client-secret-file or --cert; to project /var/run/secrets/signet/token into a pod, add:\n"+podVolume, err, r.issuer)
+		return "", fmt.Errorf("%w; pass another --assertion-file, or use --client with --client-secret-file or --cert. To mount a projected token at /var/run/secrets/signet/token, add this to the pod spec:\n"+podVolume, err, r.issuer)
 	}
 	return credential, nil
 }
 
-// readCredential reads the client secret or the assertion. The default Kubernetes token may be
-// meant for another audience, such as the API server. In that case it must not be sent to Signet.
+// readCredential reads the client secret or the assertion from its file. The default
+// Kubernetes token may be meant for another audience, such as the API server. In that case,
+// readCredential returns an error, because the token must not be sent to Signet.
 func (r *tokenRequest) readCredential() (string, error) {
 	if r.secretFile != "" {
 		secret, err := config.Secret{File: r.secretFile}.Read()
@@ -325,8 +330,8 @@ func (r *tokenRequest) readCredential() (string, error) {
 	return credential, nil
 }
 
-// readAssertion reads the JWT from the assertion file. The file may also hold a platform's
-// response that contains the JWT, such as GitHub's.
+// readAssertion reads the JWT from the assertion file. The file may hold a bare JWT or a
+// platform's entire token response, such as the JSON that GitHub returns.
 func (r *tokenRequest) readAssertion() (string, error) {
 	file := config.Secret{File: r.assertionFile}
 	text, err := file.ReadLines()
@@ -335,7 +340,7 @@ func (r *tokenRequest) readAssertion() (string, error) {
 	}
 	found := jws.Find(text)
 	switch len(found) {
-	case 0: // let Signet report what is wrong
+	case 0: // send the contents anyway, and let Signet report what is wrong
 		text, err = file.Read()
 		return strings.TrimSpace(text), err
 	case 1:
@@ -353,9 +358,9 @@ func (r *tokenRequest) path() string {
 	return tokenPath
 }
 
-// newHTTPRequest builds the request. A secret always goes in the Authorization header (RFC 6749
-// section 2.3.1). An assertion goes in that header for the JWT endpoint, and in the form for
-// the token endpoint.
+// newHTTPRequest builds the HTTP request. A client secret is always sent in the
+// Authorization header (RFC 6749 section 2.3.1). An assertion is sent in that header when
+// calling the JWT endpoint, and in the form body when calling the token endpoint.
 func (r *tokenRequest) newHTTPRequest(ctx context.Context, endpoint, credential string) (*http.Request, error) {
 	body := "" // the JWT endpoint takes no parameters
 	if r.jwt == "" {
@@ -375,8 +380,8 @@ func (r *tokenRequest) newHTTPRequest(ctx context.Context, endpoint, credential 
 	return req, nil
 }
 
-// form returns the token endpoint's parameters. They include the assertion (RFC 7523 section
-// 2.2) but never a secret.
+// form returns the parameters for the token endpoint. They include the assertion, if there
+// is one (RFC 7523 section 2.2), but never a client secret.
 func (r *tokenRequest) form(credential string) url.Values {
 	form := url.Values{
 		"grant_type": {"client_credentials"},
@@ -384,7 +389,7 @@ func (r *tokenRequest) form(credential string) url.Values {
 		"scope":      {strings.Join(r.scopes, " ")},
 	}
 	if r.secretFile == "" {
-		form.Set("client_id", r.client) // an empty parameter counts as omitted
+		form.Set("client_id", r.client) // Signet treats an empty parameter as omitted
 	}
 	if r.secretFile == "" && r.certFile == "" {
 		form.Set("client_assertion", credential)
@@ -393,8 +398,8 @@ func (r *tokenRequest) form(credential string) url.Values {
 	return form
 }
 
-// hasAudience reports whether issuer is the JWT's only audience, as Signet requires of
-// assertions.
+// hasAudience reports whether issuer is the only audience of the JWT in text. Signet
+// requires this of every assertion.
 func hasAudience(text, issuer string) bool {
 	token, err := jws.Parse(text)
 	if err != nil {
@@ -430,5 +435,5 @@ func readResponse(endpoint string, status int, body []byte) (token string, ttl t
 	case err != nil || response.Error == "" || status == http.StatusNotFound: // Signet returns 404 for unknown paths
 		return "", 0, fmt.Errorf("%s returned %d without a valid token response: --issuer must be Signet's own URL, and --jwt requires Signet 0.3.0 or later", endpoint, status)
 	}
-	return "", 0, fmt.Errorf("%s rejected the request with %q: %q; check the client's entry in clients.yaml and that it matches this workload", endpoint, response.Error, description)
+	return "", 0, fmt.Errorf("%s rejected the request with %q: %q; check the client's entry in clients.yaml and make sure that it matches this workload", endpoint, response.Error, description)
 }

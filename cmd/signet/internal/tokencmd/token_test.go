@@ -24,7 +24,8 @@ import (
 // podToken is a placeholder for a pod's service account token.
 const podToken = "eyJ.ASSERTION.x"
 
-// newTokenEndpoint serves /oauth2/token and returns the issuer URL.
+// newTokenEndpoint starts a server that serves /oauth2/token with handler, and returns its
+// issuer URL.
 func newTokenEndpoint(t *testing.T, handler http.HandlerFunc) string {
 	t.Helper()
 	mux := http.NewServeMux()
@@ -34,8 +35,8 @@ func newTokenEndpoint(t *testing.T, handler http.HandlerFunc) string {
 	return server.URL
 }
 
-// A secret is sent in the Authorization header, and an assertion in the form. Each case's
-// want is "user:password form".
+// A secret is sent in the Authorization header, whereas an assertion is sent in the form
+// body. The want field of each case has the format "user:password form".
 func TestTokenClientAuthentication(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken + "\n", "secret": "s%c:ret\n"})
@@ -76,8 +77,8 @@ func TestTokenClientAuthentication(t *testing.T) {
 	}
 }
 
-// The assertion file may hold a whole platform response, such as GitHub's. If it contains two
-// JWTs, neither is sent.
+// The assertion file may hold a platform's entire token response, such as the JSON that
+// GitHub returns. If the file contains two JWTs, neither is sent.
 func TestTokenAssertionInPlatformResponse(t *testing.T) {
 	t.Parallel()
 	const jwt = "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln"
@@ -95,7 +96,8 @@ func TestTokenAssertionInPlatformResponse(t *testing.T) {
 	clitest.WantContains(t, stderr, "2 JWTs, so none was sent")
 }
 
-// The fake Signet accepts only podToken and the client "release".
+// With --jwt, the command requests a JWT for a third-party service. The fake Signet server
+// accepts only podToken and the client "release".
 func TestTokenThirdPartyJWT(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "s"})
@@ -106,7 +108,7 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 		hasBody := r.ContentLength != 0 // this endpoint takes no parameters
 		allowed := fromPod || client == "release"
 		if hasBody || !allowed {
-			clitest.Respond(403, `{"status":403,"detail":"not yours","error":"access_denied"}`)(w, r)
+			clitest.Respond(403, `{"status":403,"detail":"permission denied","error":"access_denied"}`)(w, r)
 			return
 		}
 		clitest.Respond(200, `{"jwt":"eyJ.j.w","expires_in":540}`)(w, r)
@@ -119,7 +121,7 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 	}{
 		"--assertion-file " + dir + "/jwt":                         {clitest.ExitOK, "eyJ.j.w\n"},
 		"--client release --client-secret-file " + dir + "/secret": {clitest.ExitOK, "eyJ.j.w\n"},
-		"--client other --client-secret-file " + dir + "/secret":   {clitest.ExitFailed, `rejected the request with "access_denied": "not yours"`},
+		"--client other --client-secret-file " + dir + "/secret":   {clitest.ExitFailed, `rejected the request with "access_denied": "permission denied"`},
 		"--assertion-file " + dir + "/jwt --audience x":            {clitest.ExitUsage, "--jwt cannot be combined with --audience or --scope"},
 		"--assertion-file " + dir + "/jwt --client one-of-several": {clitest.ExitUsage, "only with --client-secret-file"},
 	} {
@@ -132,7 +134,7 @@ func TestTokenThirdPartyJWT(t *testing.T) {
 // Errors must say what is wrong and how to fix it, and must never include a credential.
 func TestTokenErrors(t *testing.T) {
 	t.Parallel()
-	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "no JWT"})
+	dir := clitest.NewDir(t, map[string]string{"jwt": podToken, "secret": "SECRET", "empty": "\n", "text": "plain text"})
 	secretFlags := "--client orders --client-secret-file " + dir + "/secret"
 	assertionFlags := "--assertion-file " + dir + "/jwt"
 	closed := "http://" + clitest.ClosedAddr(t)
@@ -192,8 +194,9 @@ func TestTokenErrors(t *testing.T) {
 	}
 }
 
-// The default assertion file usually holds a token for the Kubernetes API server. It is sent
-// only if Signet is its sole audience; otherwise the error explains how to project a token.
+// The default assertion file usually holds a token for the Kubernetes API server. The token
+// is sent only if Signet is its sole audience. Otherwise, the error explains how to mount a
+// projected token.
 func TestTokenDefaultAssertionAudience(t *testing.T) {
 	t.Parallel()
 	var received atomic.Int64
@@ -253,8 +256,9 @@ func TestTokenCustomCA(t *testing.T) {
 	}
 }
 
-// Requests 1, 3 and 4 fail. The file must get token 2, keep it through the failures, and
-// then get tokens 5 and 6. A signal stops the command with exit code 0.
+// The fake endpoint fails requests 1, 3 and 4. The command must write token 2 to the file,
+// leave it there during the failures, and then write tokens 5 and 6. A signal stops the
+// command with exit code 0.
 func TestTokenFile(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
@@ -265,7 +269,7 @@ func TestTokenFile(t *testing.T) {
 		case 1, 3:
 			clitest.Respond(503, `{"error":"temporarily_unavailable","error_description":"try later"}`)(w, r)
 		case 4: // after the first token, even a rejection is retried
-			clitest.Respond(401, `{"error":"invalid_client","error_description":"no"}`)(w, r)
+			clitest.Respond(401, `{"error":"invalid_client","error_description":"client authentication failed"}`)(w, r)
 		default:
 			clitest.Respond(200, fmt.Sprintf(`{"access_token":"token-%d","expires_in":1}`, n))(w, r)
 		}
@@ -325,12 +329,12 @@ func waitForToken(t *testing.T, file, want string, stderr *logtest.Buffer) {
 	}, stderr)
 }
 
-// Before the first token, a rejection or an unwritable file is fatal, because retrying would
-// not help.
+// Until the first token has been written, a rejected request or an unwritable file is
+// fatal, because retrying would not help.
 func TestTokenFileInitialFailure(t *testing.T) {
 	t.Parallel()
 	dir := clitest.NewDir(t, map[string]string{"jwt": podToken})
-	rejecting := newTokenEndpoint(t, clitest.Respond(401, `{"error":"invalid_client","error_description":"no"}`))
+	rejecting := newTokenEndpoint(t, clitest.Respond(401, `{"error":"invalid_client","error_description":"client authentication failed"}`))
 	granting := newTokenEndpoint(t, clitest.Respond(200, `{"access_token":"abc","expires_in":1}`))
 	for _, c := range []struct{ issuer, file, wantError string }{
 		{issuer: rejecting, file: dir + "/token", wantError: "invalid_client"},
