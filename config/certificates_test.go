@@ -19,11 +19,11 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// The certificates are valid for two hours, so renewal is due with 12 minutes left.
+// The certificates are valid for two hours, so renewal is due when 12 minutes remain.
 func TestCertificatesToRenew(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	cert, key := pemtest.Pair(t, "a") // valid from an hour ago, for two hours
+	cert, key := pemtest.Pair(t, "a") // valid for two hours, starting an hour ago
 	created := time.Now()
 	for file, content := range map[string]string{"cert": cert, "key": key, "signet.yaml": `issuer: https://tokens.example.com
 rings: [{name: a}]
@@ -41,10 +41,10 @@ redis: {tls: {}}
 		after time.Duration // from now
 		want  string        // substring of the problem, if any
 	}{
-		"not yet valid":  {after: -2 * time.Hour, want: "is not valid before"},
-		"a quarter left": {after: 30 * time.Minute},
-		"a twelfth left": {after: 50 * time.Minute, want: "expires at"},
-		"expired":        {after: 2 * time.Hour, want: "expired at"},
+		"not yet valid":   {after: -2 * time.Hour, want: "is not valid before"},
+		"30 minutes left": {after: 30 * time.Minute},
+		"10 minutes left": {after: 50 * time.Minute, want: "expires at"},
+		"expired":         {after: 2 * time.Hour, want: "expired at"},
 	} {
 		found := c.CertificatesToRenew(created.Add(test.after))
 		if test.want == "" {
@@ -64,13 +64,13 @@ redis: {tls: {}}
 	}
 }
 
-// The monitor logs once when expiry is near and once on expiry, and holds its gauge at 1
-// until the certificate is renewed.
+// The monitor logs once when the certificate is about to expire and again when it expires.
+// The gauge stays at 1 until the certificate is renewed.
 func TestCertificateMonitor(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		renew := func() { // expires in an hour
+		renew := func() { // the new certificate expires in an hour
 			cert, key := pemtest.Pair(t, "a")
 			filetest.Write(t, filepath.Join(dir, "cert"), cert)
 			filetest.Write(t, filepath.Join(dir, "key"), key)
@@ -91,7 +91,7 @@ redis: {tls: {}}
 		metrics := prometheus.NewRegistry()
 		monitor := config.NewCertificateMonitor(cfg, slog.New(slog.NewTextHandler(&log, nil)), metrics)
 		if before, err := metrics.Gather(); err != nil || len(before) != 1 {
-			t.Errorf("before Run: got %d metrics, %v; want the gauge in the first scrape", len(before), err)
+			t.Errorf("before Run: got %d metrics, %v; want the gauge to be present in the first scrape", len(before), err)
 		}
 		go func() {
 			if err := monitor.Run(t.Context()); err != nil {
@@ -107,7 +107,7 @@ redis: {tls: {}}
 		}{
 			{what: "new", due: 0, lines: 0},
 			{what: "expires soon", after: 55 * time.Minute, due: 1, lines: 1},
-			{what: "expires sooner", after: 2 * time.Minute, due: 1, lines: 1},
+			{what: "closer to expiry", after: 2 * time.Minute, due: 1, lines: 1},
 			{what: "expired", after: time.Hour, due: 1, lines: 2},
 			{what: "renewed", after: 2 * time.Minute, renew: true, due: 0, lines: 3},
 		} {

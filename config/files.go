@@ -11,7 +11,7 @@ import (
 	"signet/internal/tlsutil"
 )
 
-// A fileCheck verifies that the secret or certificate a setting refers to is usable.
+// A fileCheck verifies that the secret or certificate named by a setting is usable.
 type fileCheck struct {
 	at     strictyaml.Position
 	remedy string
@@ -19,7 +19,8 @@ type fileCheck struct {
 }
 
 // CheckFiles reads every secret and certificate that the configuration refers to, without
-// retaining them. If any is unusable, it returns a [*strictyaml.Error] listing them all.
+// retaining them. If any are unusable, it returns a [*strictyaml.Error] that lists each
+// failure.
 func (c *Config) CheckFiles() error {
 	var violations []finding.Finding
 	for _, f := range c.fileChecks {
@@ -40,7 +41,7 @@ func (l *loader) path(m *strictyaml.Map, key, def string) string {
 }
 
 // Files returns the paths that the configuration refers to, such as the clients file,
-// credentials and certificates. They need not exist.
+// credentials and certificates. The files might not exist.
 func (c *Config) Files() []string { return c.files }
 
 // secretPath reads the path of a secret file. The setting is required if def is empty.
@@ -53,8 +54,9 @@ func (l *loader) secretPath(m *strictyaml.Map, key, def string) string {
 	return path
 }
 
-// addSecretCheck makes CheckFiles verify that s is readable and does not look like JSON.
-// Vault and Vault Agent can write a whole JSON response instead of the bare secret.
+// addSecretCheck registers a check, run by CheckFiles, that s is readable and does not look
+// like JSON. Vault and Vault Agent can write a whole JSON response instead of the bare
+// secret.
 func (l *loader) addSecretCheck(m *strictyaml.Map, key string, s Secret) {
 	check := func() error {
 		text, err := s.Read()

@@ -15,8 +15,8 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// A certificate and its key are loaded together, so a problem with either is reported at
-// cert.
+// A certificate and its key are loaded together, so a problem with either file is reported
+// on the cert setting.
 func TestCheckFiles(t *testing.T) {
 	t.Parallel()
 	type files map[string]string // contents by name
@@ -63,7 +63,7 @@ redis: {tls: {}}
 			}
 			got := locations(t, c.CheckFiles())
 			slices.Sort(got)
-			want := slices.Sorted(slices.Values(test.want)) // copy: cases share a slice
+			want := slices.Sorted(slices.Values(test.want)) // sort a copy, because the cases share a slice
 			if !slices.Equal(got, want) {
 				t.Errorf("got violations at %v, want %v", got, want)
 			}

@@ -28,7 +28,7 @@ const (
 		`{"kid":"V3rRzf_j","alg":"RS256","use":"sig",` + rsaKey + `,"x5c":["MIICmzCCAYMCBgGO"],"x5t":"tUcTw0bM8ciX","x5t#S256":"eF-XsrHWa6gw8"}]}`
 )
 
-// utf16File encodes text as PowerShell's > operator does.
+// encodeUTF16 encodes text as UTF-16, the way PowerShell's > operator does.
 func utf16File(text string) string {
 	file := []byte{0xff, 0xfe}
 	for _, unit := range utf16.Encode([]rune(text)) {
@@ -48,30 +48,30 @@ func TestFormerKeys(t *testing.T) {
 		want      []string // kid and algorithm of each key
 		wantError string
 	}{
-		"a key":                  {text: good, want: []string{"2021 key ES256"}},
-		"a byte order mark":      {text: "\ufeff" + good + "\r\n", want: []string{"2021 key ES256"}},
-		"Keycloak's set":         {text: keycloakSet, want: []string{"V3rRzf_j RS256"}},
-		"both names of EdDSA":    {text: set(`"kid":"a","alg":"EdDSA",`+edKey, `"kid":"b","alg":"Ed25519",`+edKey), want: []string{"a EdDSA", "b Ed25519"}},
-		"UAA's set":              {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(pem) + `,` + edKey), want: []string{"a EdDSA"}},
+		"single key":             {text: good, want: []string{"2021 key ES256"}},
+		"byte order mark":        {text: "\ufeff" + good + "\r\n", want: []string{"2021 key ES256"}},
+		"Keycloak JWKS":          {text: keycloakSet, want: []string{"V3rRzf_j RS256"}},
+		"EdDSA and Ed25519":      {text: set(`"kid":"a","alg":"EdDSA",`+edKey, `"kid":"b","alg":"Ed25519",`+edKey), want: []string{"a EdDSA", "b Ed25519"}},
+		"UAA JWKS":               {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(pem) + `,` + edKey), want: []string{"a EdDSA"}},
 		"null members":           {text: set(`"kid":"a","alg":"ES256","use":null,"d":null,"k":null,"x5t":null,` + ecKey), want: []string{"a ES256"}},
 		"truncated coordinate":   {text: set(`"kid":"a","alg":"ES256",`+ecKey, `"kid":"b","alg":"ES256",`+ecKey[:len(ecKey)-8]+`"`), wantError: `contains the key "b", which cannot verify "ES256" signatures`},
-		"a private key in value": {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantError: "contains a private key"},
+		"private key in value":   {text: set(`"kid":"a","alg":"EdDSA","value":` + quoted(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantError: "contains a private key"},
 		"no kid":                 {text: set(`"alg":"ES256",` + ecKey), want: []string{" ES256"}},
 		"UTF-16":                 {text: utf16File(good), wantError: "is encoded as UTF-16"},
 		"PEM":                    {text: pem, wantError: "contains PEM or a single key instead of a JWKS"},
-		"a JWK":                  {text: "{" + ecKey + "}", wantError: "contains PEM or a single key instead of a JWKS"},
-		"a private key in PEM":   {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantError: "contains a private key"},
-		"a private key":          {text: set(`"kid":"a","alg":"ES256","d":"jpsQnnGQmL-YBIffH1136cspYG6-0iY7X1fCE9-E9LI",` + ecKey), wantError: "contains a private key"},
-		"a secret":               {text: set(`"kid":"a","alg":"HS256","kty":"oct","k":"c2VjcmV0"`), wantError: `contains the symmetric key "a"`},
+		"bare JWK":               {text: "{" + ecKey + "}", wantError: "contains PEM or a single key instead of a JWKS"},
+		"private key in PEM":     {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantError: "contains a private key"},
+		"private key":            {text: set(`"kid":"a","alg":"ES256","d":"jpsQnnGQmL-YBIffH1136cspYG6-0iY7X1fCE9-E9LI",` + ecKey), wantError: "contains a private key"},
+		"symmetric key":          {text: set(`"kid":"a","alg":"HS256","kty":"oct","k":"c2VjcmV0"`), wantError: `contains the symmetric key "a"`},
 		"private encryption key": {text: set(`"kid":"a","use":"enc","d":"AA",` + rsaKey), wantError: "contains a private key"},
 		"no alg":                 {text: set(`"kid":"a",` + ecKey), wantError: `contains the key "a" without an algorithm`},
 		"kty as alg":             {text: set(`"kid":"a","alg":"EC",` + ecKey), wantError: `contains the key "a" without an algorithm`},
 		"alg does not match key": {text: set(`"kid":"a","alg":"RS256",` + ecKey), wantError: `contains the key "a", which cannot verify "RS256" signatures`},
-		"a short RSA key":        {text: set(`"kid":"a","alg":"RS256","kty":"RSA","e":"AQAB","n":"0vx7agoebGcQ"`), wantError: "keys must be RSA (at least 2048 bits)"},
+		"short RSA key":          {text: set(`"kid":"a","alg":"RS256","kty":"RSA","e":"AQAB","n":"0vx7agoebGcQ"`), wantError: "keys must be RSA (at least 2048 bits)"},
 		"only encryption keys":   {text: set(`"use":"enc",` + rsaKey), wantError: "contains no signing keys"},
-		"an empty set":           {text: `{"keys":[]}`, wantError: "contains no signing keys"},
-		"the discovery document": {text: `{"issuer":"https://tokens.example.com"}`, wantError: "is neither a JWKS nor"},
-		"a web page":             {text: "<html>", wantError: "is neither a JWKS nor"},
+		"empty JWKS":             {text: `{"keys":[]}`, wantError: "contains no signing keys"},
+		"discovery document":     {text: `{"issuer":"https://tokens.example.com"}`, wantError: "is neither a JWKS nor"},
+		"HTML page":              {text: "<html>", wantError: "is neither a JWKS nor"},
 		"empty file":             {text: "", wantError: "is neither a JWKS nor"},
 	} {
 		former := config.Former{File: filetest.New(t, "former.json", test.text), Until: time.Now().Add(time.Hour)}
@@ -92,22 +92,22 @@ func TestFormerKeys(t *testing.T) {
 	}
 }
 
-// A missing file is a violation only before keys.former.until.
+// A missing file is a violation only until the time in keys.former.until.
 func TestFormerWarnings(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	for name, test := range map[string]struct {
-		left       time.Duration // time remaining
-		file       string        // missing if empty
+		left       time.Duration // time until keys.former.until
+		file       string        // contents; if empty, the file is not created
 		warning    string
 		violations []string
 	}{
-		"good":          {left: day, file: keycloakSet},
-		"expired":       {left: -day, warning: "has passed, so the former issuer's keys are not published"},
-		"too long":      {left: 120*day + time.Hour, file: keycloakSet, warning: "is 120 days away"},
-		"without a kid": {left: day, file: `{"keys":[{"alg":"ES256",` + ecKey + `}]}`, warning: "contains a key without a kid"},
-		"duplicate kid": {left: day, file: `{"keys":[{"kid":"a","alg":"ES256",` + ecKey + `},{"kid":"a","alg":"ES256",` + ecKey + `}]}`, warning: `contains two keys with kid "a"`},
-		"missing":       {left: day, violations: []string{"keys.former.file:5"}},
+		"valid":          {left: day, file: keycloakSet},
+		"expired":        {left: -day, warning: "has passed, so the former issuer's keys are not published"},
+		"distant expiry": {left: 120*day + time.Hour, file: keycloakSet, warning: "is 120 days away"},
+		"missing kid":    {left: day, file: `{"keys":[{"alg":"ES256",` + ecKey + `}]}`, warning: "contains a key without a kid"},
+		"duplicate kid":  {left: day, file: `{"keys":[{"kid":"a","alg":"ES256",` + ecKey + `},{"kid":"a","alg":"ES256",` + ecKey + `}]}`, warning: `contains two keys with kid "a"`},
+		"missing file":   {left: day, violations: []string{"keys.former.file:5"}},
 	} {
 		dir := t.TempDir()
 		filetest.Write(t, filepath.Join(dir, "token"), "hvs.x")

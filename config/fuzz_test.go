@@ -9,8 +9,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// FuzzParse checks that Parse never panics, reports complete violations, and accepts only
-// configurations with an issuer, a ring, Vault credentials and a ttl within max_ttl.
+// FuzzParse checks that Parse never panics and that every violation has a problem and a
+// remedy. It also checks that every accepted configuration has an issuer, a ring, Vault
+// credentials and a ttl that does not exceed max_ttl.
 func FuzzParse(f *testing.F) {
 	files, err := filepath.Glob("testdata/*/*.yaml")
 	if err != nil || len(files) == 0 {

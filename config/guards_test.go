@@ -16,7 +16,8 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// durations holds the settings that the guards compare.
+// durations holds the settings that are checked against each other by the guards
+// (docs/configuration.md#guards).
 type durations struct {
 	publishDelay, maxTTL, rotationPeriod, retireMargin time.Duration // rings[0]
 	refreshInterval, jwksMaxAge, staleIfError          time.Duration // keys
@@ -24,7 +25,8 @@ type durations struct {
 	ttl                                                time.Duration // tokens
 }
 
-// safe reports whether d satisfies docs/configuration.md#guards and ttl is within max_ttl.
+// safe reports whether d satisfies the rules in docs/configuration.md#guards and its ttl
+// does not exceed max_ttl.
 func (d durations) safe() bool {
 	return d.publishDelay >= d.jwksMaxAge+d.staleIfError+d.refreshInterval+2*d.clockSkew &&
 		d.publishDelay >= 4*d.refreshInterval &&
@@ -33,8 +35,8 @@ func (d durations) safe() bool {
 		d.ttl <= d.maxTTL
 }
 
-// Load must accept random durations if and only if they are safe, and applying its
-// remedies must lead to a valid configuration.
+// Load must accept a random set of durations if and only if it is safe. If Load rejects the
+// durations, applying the suggested remedies must lead to a valid configuration.
 func TestGuardsHoldInEveryAcceptedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "signet.yaml")
 	rapid.Check(t, func(t *rapid.T) {
@@ -50,7 +52,7 @@ func TestGuardsHoldInEveryAcceptedFile(t *testing.T) {
 		}
 		err := load(t, path, s)
 		if (err == nil) != s.safe() {
-			t.Fatalf("safe: %t, error: %v", s.safe(), err)
+			t.Fatalf("safe() = %t, but Load returned error %v", s.safe(), err)
 		}
 		// One remedy may trip another guard (a longer publish_delay needs a longer
 		// rotation_period), so allow several rounds.
@@ -74,8 +76,8 @@ func TestKeyCapacityWarning(t *testing.T) {
 		ring, keeper string
 		want         string // substring of the warning, if any
 	}{
-		"the defaults":                 {ring: "{name: a}", keeper: keeperAuth},
-		"the longest period":           {ring: "{name: a, algorithm: HS256, rotation_period: 17520h}", keeper: keeperAuth},
+		"defaults":                     {ring: "{name: a}", keeper: keeperAuth},
+		"longest rotation period":      {ring: "{name: a, algorithm: HS256, rotation_period: 17520h}", keeper: keeperAuth},
 		"daily rotation, RSA 4096":     {ring: "{name: a, algorithm: RS256, rsa_bits: 4096, rotation_period: 26h}", keeper: keeperAuth, want: "after about 4 months"},
 		"daily rotation, ES256":        {ring: "{name: a, rotation_period: 25h10m}", keeper: keeperAuth, want: "after about 58 months"},
 		"daily rotation with trimming": {ring: "{name: a, rotation_period: 26h}", keeper: "trim_after: 720h, " + keeperAuth},
@@ -102,7 +104,8 @@ keeper: {`+test.keeper+`}
 
 const keeperAuth = `vault: {auth: {method: token, token: {env: Y}}}`
 
-// load writes a configuration with s to path and returns the error from Load.
+// load writes a configuration with the given durations to path and returns the error from
+// loading it.
 func load(t *rapid.T, path string, s durations) error {
 	text := fmt.Sprintf(`issuer: http://localhost
 vault: {address: "https://v", auth: {method: token, token: {env: X}}}
@@ -118,7 +121,7 @@ tokens: {ttl: %v}
 	return err
 }
 
-// The two forms of remedy that suggest a duration.
+// Remedies that suggest a duration come in two forms.
 var (
 	// suggestedValue matches "set retire_margin to 23s or more".
 	suggestedValue = regexp.MustCompile(`set (publish_delay|retire_margin|ttl) to (\S+) or (?:more|less)`)
@@ -170,11 +173,11 @@ func TestPlainHTTPWarning(t *testing.T) {
 		listen config.Listen
 		want   string // substring of the warning, if any
 	}{
-		"all addresses":  {issuer: https, listen: config.Listen{Address: ":8080"}, want: "plain HTTP on :8080"},
-		"one address":    {issuer: https, listen: config.Listen{Address: "10.0.0.7:80"}, want: "plain HTTP on 10.0.0.7:80"},
-		"loopback":       {issuer: https, listen: config.Listen{Address: "[::1]:8080"}},
-		"with TLS":       {issuer: https, listen: config.Listen{Address: ":8443", TLS: config.ServerTLS{Cert: "a.pem", Key: "b.pem"}}},
-		"an http issuer": {issuer: "http://localhost:8080", listen: config.Listen{Address: ":8080"}},
+		"all addresses":    {issuer: https, listen: config.Listen{Address: ":8080"}, want: "plain HTTP on :8080"},
+		"specific address": {issuer: https, listen: config.Listen{Address: "10.0.0.7:80"}, want: "plain HTTP on 10.0.0.7:80"},
+		"loopback":         {issuer: https, listen: config.Listen{Address: "[::1]:8080"}},
+		"with TLS":         {issuer: https, listen: config.Listen{Address: ":8443", TLS: config.ServerTLS{Cert: "a.pem", Key: "b.pem"}}},
+		"http issuer":      {issuer: "http://localhost:8080", listen: config.Listen{Address: ":8080"}},
 	} {
 		cfg := config.Config{Issuer: c.issuer, Listen: c.listen}
 		if got := cfg.PlainHTTPWarning(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

@@ -14,7 +14,7 @@ import (
 	"signet/signer"
 )
 
-// jwts reads the JWT profiles for third-party services such as GitHub. A profile fixes
+// jwts reads the JWT profiles for third-party services such as GitHub. A profile defines
 // every claim except exp, iat and jti, which Signet sets. Clients cannot add claims.
 func (l *loader) jwts(root *strictyaml.Map) (profiles []signer.Profile) {
 	for _, m := range root.Maps("jwts") {
@@ -47,7 +47,7 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	if p.Key != "" {
 		checkTransitName(m, "key", p.Key)
 	}
-	// A JWT signed with one of Signet's own keys could pass as a Signet token.
+	// A JWT signed with one of Signet's own keys could be mistaken for a Signet token.
 	isRing := slices.Contains(l.cfg.RingNames(), p.Key)
 	if isRing || p.Key == l.cfg.Refresh.MACKey {
 		m.Reject("key", strictyaml.Quote(p.Key)+" signs or authenticates Signet's own tokens", "use a dedicated transit key")
@@ -58,13 +58,13 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 	l.cfg.changedNumbers = append(l.cfg.changedNumbers, m.Map("claims").ChangedNumbers()...)
 	const maxSize = 4 << 10 // bytes
 	if len(p.Header)+len(p.Claims) > maxSize {
-		m.Reject("claims", "exceed 4 KiB together with the header", "include only what the third party requires")
+		m.Reject("claims", "the claims and the header together exceed 4 KiB", "include only what the third party requires")
 	}
 	return p
 }
 
-// checkProfileConflict rejects p, which was read from m, if it has the same name as other
-// or describes the same key differently.
+// checkProfileConflict rejects p, which was read from m, if the other profile has the same
+// name or uses the same transit key with different settings.
 func checkProfileConflict(m *strictyaml.Map, p, other signer.Profile) {
 	if other.Name == p.Name && p.Name != "" {
 		m.Reject("name", strictyaml.Quote(p.Name)+" is already used by another profile", "give each profile a unique name")
@@ -75,8 +75,8 @@ func checkProfileConflict(m *strictyaml.Map, p, other signer.Profile) {
 	}
 }
 
-// jwtHeader returns a profile's kid and its header as a JSON object. typ defaults to JWT.
-// The header excludes alg, which Signet sets.
+// jwtHeader returns a profile's kid and its header as a JSON object. The typ member
+// defaults to JWT. The header does not include alg, which Signet sets.
 func jwtHeader(m *strictyaml.Map) (kid, header string) {
 	members := fixedMembers(m, "alg", "b64", "crit")
 	maps.DeleteFunc(members, func(_ string, value json.RawMessage) bool { return string(value) == "null" }) // null means unset
@@ -88,8 +88,9 @@ func jwtHeader(m *strictyaml.Map) (kid, header string) {
 	return kid, object(members)
 }
 
-// stringMember returns a header member, or "" if it is absent. It rejects other types,
-// because RFC 7515 section 4.1 requires kid and typ to be strings.
+// stringMember returns the value of a header member, or "" if the member is absent. It
+// rejects values that are not strings, because RFC 7515 section 4.1 requires kid and typ to
+// be strings.
 func stringMember(m *strictyaml.Map, members map[string]json.RawMessage, name string) string {
 	value, present := members[name]
 	if !present {
@@ -109,10 +110,10 @@ func jwtClaims(m *strictyaml.Map, issuer string) string {
 		m.Reject("claims", "at least one claim is required", "set the claims that the third party requires, such as `claims: {iss: Iv23liABC}`")
 	}
 	var iss string
-	_ = json.Unmarshal(members["iss"], &iss) // GitHub accepts a numeric iss, which leaves iss empty
+	_ = json.Unmarshal(members["iss"], &iss) // iss stays empty if the claim is a number, which GitHub accepts
 	ownIssuer := strings.TrimRight(iss, "/") == strings.TrimRight(issuer, "/")
 	if iss != "" && ownIssuer {
-		m.Map("claims").Reject("iss", "is Signet's own issuer, which is reserved for tokens signed by the key rings", "use the client's identifier at the third party")
+		m.Map("claims").Reject("iss", "is Signet's own issuer, which is reserved for tokens signed by the key rings", "use the identifier that the third party assigned to the client")
 	}
 	return object(members)
 }

@@ -7,11 +7,11 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// DefaultMTLSAddress is the default of listen.mtls.address.
+// DefaultMTLSAddress is the default value of listen.mtls.address.
 const DefaultMTLSAddress = ":8443"
 
-// MTLS configures the listener for mutual TLS client authentication (RFC 8705). It is zero
-// if there is none.
+// MTLS configures the listener for mutual TLS client authentication (RFC 8705). The zero
+// value means that the listener is disabled.
 type MTLS struct {
 	// Address is host:port; default ":8443".
 	Address string
@@ -29,14 +29,14 @@ func (l *loader) mtls(m *strictyaml.Map, public ServerTLS) MTLS {
 	mtls := MTLS{Address: address(m, DefaultMTLSAddress), URL: strings.TrimSuffix(m.Required("url", example), "/")}
 	if m.Has("url") && !isHTTPSOrigin(mtls.URL) {
 		// Do not echo the URL, which may contain a password.
-		m.Reject("url", "is not an https URL without a path", "use the scheme, host and port at which clients reach this listener, such as "+example)
+		m.Reject("url", "must be an https URL without a path", "use the scheme, host and port at which clients reach this listener, such as "+example)
 	}
 	mtls.TLS.Cert, mtls.TLS.Key = l.certificate(m)
 	if mtls.TLS == (ServerTLS{}) {
 		mtls.TLS = public
 	}
 	if mtls.TLS == (ServerTLS{}) {
-		m.Reject("cert", "is missing, and Signet itself terminates TLS on this listener", "set cert and key here or under listen.tls")
+		m.Reject("cert", "is missing; a certificate is required because Signet terminates TLS on this listener", "set cert and key here or under listen.tls")
 	}
 	return mtls
 }
@@ -46,7 +46,7 @@ func isHTTPSOrigin(text string) bool {
 	return err == nil && u.Hostname() != "" && text == "https://"+u.Host
 }
 
-// mtlsGuards rejects an address that another listener uses.
+// checkMTLSAddress rejects a mutual TLS address that is also used by another listener.
 func (l *loader) mtlsGuards() {
 	c := l.cfg
 	address := c.Listen.MTLS.Address

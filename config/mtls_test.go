@@ -35,9 +35,9 @@ redis: {tls: {}}
 		`mtls: {url: "` + origin + `"}`:                                     "listen.mtls.cert: is missing",
 		public + `mtls: {url: "` + origin + `", cert: c}`:                   "listen.mtls.cert: is set without key",
 		public + "mtls: {}":                                                 "listen.mtls.url",
-		public + `mtls: {url: "http://mtls.example.com"}`:                   "listen.mtls.url: is not an https URL",
-		public + `mtls: {url: "` + origin + `/tenant"}`:                     "listen.mtls.url: is not an https URL",
-		public + `mtls: {url: "https://a:b@mtls.example.com"}`:              "listen.mtls.url: is not an https URL",
+		public + `mtls: {url: "http://mtls.example.com"}`:                   "listen.mtls.url: must be an https URL",
+		public + `mtls: {url: "` + origin + `/tenant"}`:                     "listen.mtls.url: must be an https URL",
+		public + `mtls: {url: "https://a:b@mtls.example.com"}`:              "listen.mtls.url: must be an https URL",
 		public + `mtls: {url: "` + origin + `", address: ":8080"}`:          "another listener's address",
 		public + `mtls: {url: "` + origin + `", address: "127.0.0.1:9090"}`: "another listener's address",
 	} {

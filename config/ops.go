@@ -7,7 +7,8 @@ import (
 )
 
 // LoadOpsAddress returns ops.address from the configuration file at path. It ignores the
-// other sections, so that a bad edit does not fail the health check of a running replica.
+// other sections, so that an invalid edit elsewhere in the file does not make a running
+// replica fail its health check.
 func LoadOpsAddress(path string) (string, error) {
 	data, err := readFile(path)
 	if err != nil {

@@ -9,8 +9,9 @@ import (
 	"signet/signer"
 )
 
-// NewKeyRSABits is the default size of a new RSA key, as OWASP ASVS 5 (11.2.3) requires. An
-// omitted rsa_bits still means 2048, because existing keys have that size.
+// NewKeyRSABits is the default size of a new RSA key, as required by OWASP ASVS 5 (11.2.3).
+// Omitting rsa_bits from the configuration file still selects 2048 bits, because existing
+// keys have that size.
 const NewKeyRSABits = 3072
 
 // A RingChoice describes the key ring of a new deployment.
@@ -20,8 +21,8 @@ type RingChoice struct {
 	RSABits   int // zero unless the algorithm uses RSA
 }
 
-// ChooseRing returns the key ring for an algorithm and an RSA key size, as a user typed them.
-// Empty strings select ES256 and [NewKeyRSABits].
+// ChooseRing returns the key ring for an algorithm and an RSA key size, both given as
+// unparsed user input. Empty strings select ES256 and [NewKeyRSABits], respectively.
 func ChooseRing(name deployment.Name, algorithm, rsaBits string) (RingChoice, error) {
 	alg, err := signer.ParseAlgorithm(cmp.Or(algorithm, string(signer.ES256)))
 	if err != nil {

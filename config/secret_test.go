@@ -47,7 +47,7 @@ func TestSecretRead(t *testing.T) {
 		"named pipe":                {pipe(t), "is a named pipe"},
 		"empty variable":            {config.Secret{Env: "SIGNET_TEST_EMPTY"}, "is empty"},
 		"unset variable":            {config.Secret{Env: "SIGNET_TEST_NOT_SET"}, "is not set"},
-		"no secret":                 {config.Secret{}, "none is configured"},
+		"no secret":                 {config.Secret{}, "no secret is configured"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := c.secret.Read()
@@ -61,7 +61,8 @@ func TestSecretRead(t *testing.T) {
 	}
 }
 
-// pipe returns a Secret backed by a named pipe with no writer, which blocks any reader.
+// newPipeSecret returns a Secret backed by a named pipe. The pipe has no writer, so any
+// attempt to read it would block.
 func pipe(t *testing.T) config.Secret {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "pipe")
@@ -77,8 +78,8 @@ func TestLoadRejectsNamedPipe(t *testing.T) {
 	}
 }
 
-// With every file missing and the variable empty, CheckFiles reports each secret and
-// certificate setting in file order.
+// When every file is missing and the environment variable is empty, CheckFiles reports each
+// secret and certificate setting, in the order in which they appear in the configuration.
 func TestCheckFilesReportsAll(t *testing.T) {
 	c, err := config.Load("testdata/good/full.yaml")
 	if err != nil {

@@ -9,9 +9,10 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// envSettings lists the settings that accept {env: NAME}. If the variable is unset, a valid
-// placeholder lets the rest of the file be validated, and [Config.RequireVariables] keeps
-// the setting from being used. The .invalid domain never resolves (RFC 6761 section 6.4).
+// envSettings lists the settings that accept {env: NAME}. If the variable is unset, the
+// setting takes a valid placeholder so that the rest of the file can be validated, and
+// [Config.RequireVariables] prevents the setting from being used. The .invalid domain never
+// resolves (RFC 6761 section 6.4).
 var envSettings = []struct{ field, placeholder string }{
 	{"issuer", "https://unset.invalid"},
 	{"listen.address", "unset.invalid:0"},
@@ -21,15 +22,18 @@ var envSettings = []struct{ field, placeholder string }{
 	{"vault.address", "https://unset.invalid"},
 	{"vault.namespace", "unset"},
 	{"redis.addresses", "unset.invalid:6379"},
-	{"audit.replica", "unset"}, // the placeholder appears only in records of CLI commands, which must work in an emergency
+	// This placeholder appears only in records written by CLI commands, which must keep
+	// working in an emergency.
+	{"audit.replica", "unset"},
 }
 
-// identitySettings are required by every command, because they identify the deployment.
+// identitySettings lists the settings that identify the deployment. Every command requires
+// them.
 var identitySettings = []string{"issuer", "vault.namespace"}
 
 // variables records how a configuration file uses environment variables.
 type variables struct {
-	names      map[string]string // variable name by field
+	names      map[string]string // variable names, keyed by setting
 	unset      []finding.Finding
 	unexpanded []finding.Finding // settings that contain ${NAME}
 }
@@ -45,7 +49,7 @@ func resolveVariables(doc *strictyaml.Document) variables {
 		}
 		placeholder := s.placeholder
 		if s.field == "vault.address" && m.Bool("insecure") {
-			placeholder = "http://unset.invalid" // insecure is rejected with https
+			placeholder = "http://unset.invalid" // an https address would conflict with insecure
 		}
 		resolve := func(at strictyaml.Position, name string) string { return v.lookup(at, name, placeholder) }
 		for _, literal := range m.ResolveEnv(keys[len(keys)-1], resolve) {
@@ -69,7 +73,7 @@ func (v *variables) lookup(at strictyaml.Position, name, placeholder string) str
 	if set {
 		state = " is empty"
 	}
-	remedy := "set it to this setting's value"
+	remedy := "set the variable to the value for this setting"
 	if strings.HasPrefix(name, "$") {
 		remedy = "write the name without $, as in `{env: " + strings.Trim(name, "${}") + "}`"
 	}
@@ -105,8 +109,9 @@ func (c *Config) RequireVariables(sections ...string) error {
 	return strictyaml.NewError(c.path, unset)
 }
 
-// CheckUnexpanded returns a [*strictyaml.Error] if a setting that accepts {env: NAME} contains
-// ${NAME}. A replica only warns about these settings; see [Config.Warnings].
+// CheckUnexpanded returns a [*strictyaml.Error] if a setting that accepts {env: NAME}
+// contains a literal ${NAME}. A replica only warns about such settings; see
+// [Config.Warnings].
 func (c *Config) CheckUnexpanded() error { return strictyaml.NewError(c.path, c.variables.unexpanded) }
 
 // findingsIn returns the findings about the given settings or sections.

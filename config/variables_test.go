@@ -41,7 +41,7 @@ var environment = map[string]struct{ field, value string }{
 func setEnvironment(t *testing.T) {
 	t.Helper()
 	for name, setting := range environment {
-		t.Setenv(name, setting.value+"\n") // as in a Secret created from a file
+		t.Setenv(name, setting.value+"\n") // a Kubernetes Secret created from a file ends in a newline
 	}
 }
 
@@ -124,8 +124,8 @@ func TestInvalidUseOfVariables(t *testing.T) {
 		{"plain HTTP", "T_VAULT", "T_HTTP", "vault.address: http would send the Vault token unencrypted"},
 		{"same address twice", "T_OPS", "T_LISTEN", "is the public listener's address"},
 		{"no name", "T_ISSUER", `""`, "issuer.env: is missing"},
-		{"default", "T_ISSUER", "T_ISSUER, default: x", "issuer.default: unknown key"},
-		{"other setting", "signet-es256", "{env: T_REPLICA}", "rings[0].name: expected a string, got {env: NAME}; write the value itself"},
+		{"default value", "T_ISSUER", "T_ISSUER, default: x", "issuer.default: unknown key"},
+		{"unsupported setting", "signet-es256", "{env: T_REPLICA}", "rings[0].name: expected a string, got {env: NAME}; write the value itself"},
 		{"name with $", "T_ISSUER", "$T_ISSUER", "write the name without $, as in `{env: T_ISSUER}`"},
 		{"whole list", `["a.example.com:6379", {env: T_REDIS}]`, "{env: T_REDIS}", "redis.addresses: expected a list"},
 		{"shell syntax", "{env: T_ISSUER}", "${T_ISSUER}", "does not expand variables inside strings; use `{env: T_ISSUER}`"},
@@ -155,6 +155,6 @@ func TestUnexpandedVariableIsKeptWithWarning(t *testing.T) {
 		t.Errorf("got warnings %v, want one about audit.replica", c.Warnings())
 	}
 	if c.CheckUnexpanded() == nil {
-		t.Error("CheckUnexpanded: got no error")
+		t.Error("CheckUnexpanded() = nil, want an error")
 	}
 }

@@ -6,10 +6,12 @@ import (
 	"signet/internal/strictyaml"
 )
 
-// VaultTLS holds the optional TLS settings for connections to Vault, whatever the auth method.
+// VaultTLS holds the optional TLS settings for connections to Vault. They apply to all auth
+// methods.
 type VaultTLS struct {
-	// Cert and Key are the PEM files of a client certificate; both or neither. A login with
-	// AuthCert presents its own certificate instead.
+	// Cert and Key are the PEM files of a client certificate. Either both are set or both
+	// are empty. With AuthCert, the login request presents the auth method's certificate
+	// instead.
 	Cert, Key string
 	// ServerName is the name to verify. It defaults to the host in the address.
 	ServerName string
@@ -19,7 +21,7 @@ func (l *loader) vaultTLS(vault *strictyaml.Map) VaultTLS {
 	m := vault.Map("tls")
 	t := VaultTLS{ServerName: m.String("server_name", "")}
 	t.Cert, t.Key = l.certificate(m)
-	if m.Has("ca_cert") { // a likely mistake, because redis.tls has this key
+	if m.Has("ca_cert") { // an easy mistake, because redis.tls has this key
 		m.Reject("ca_cert", "is not a setting of vault.tls", "move it to vault.ca_cert")
 	}
 	if t != (VaultTLS{}) && vault.Bool("insecure") {

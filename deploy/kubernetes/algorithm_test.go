@@ -51,7 +51,9 @@ func TestBadAlgorithm(t *testing.T) {
 	}
 }
 
-// TestAlgorithmKeepsRunningRing upgrades a release that signs with a 2048-bit RS256 key.
+// TestUpgradeCannotReplaceRing renders upgrades of a release that signs with a 2048-bit
+// RS256 key. The chart must reject any algorithm or key size that would replace the
+// existing key ring.
 func TestAlgorithmKeepsRunningRing(t *testing.T) {
 	mux := http.NewServeMux()
 	for pattern, body := range map[string]string{

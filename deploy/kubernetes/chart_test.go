@@ -25,8 +25,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestChart renders the chart with each file in values/. References between objects must
-// resolve, Signet must accept the configuration, and `helm lint` must pass.
+// TestChart renders the chart with each file in the values directory. References between
+// objects must resolve, Signet must accept the configuration, and `helm lint` must pass.
 func TestChart(t *testing.T) {
 	for valuesName, secrets := range map[string]struct {
 		replicas, keeper []string // the Secrets that each Deployment must mount
@@ -79,7 +79,7 @@ func TestChart(t *testing.T) {
 // checkGracePeriod checks that a replica has enough time to shut down.
 func checkGracePeriod(t *testing.T, replicas *apps.Deployment, drain time.Duration) {
 	t.Helper()
-	const afterDrain = 15 * time.Second // docs/operations.md#run-replicas
+	const afterDrain = 15 * time.Second // see docs/operations.md#run-replicas
 	seconds := *replicas.Spec.Template.Spec.TerminationGracePeriodSeconds
 	if got, want := time.Duration(seconds)*time.Second, drain+afterDrain; got < want {
 		t.Errorf("got a termination grace period of %v, want at least %v", got, want)
@@ -120,13 +120,14 @@ func checkPod(t *testing.T, all objects, d *apps.Deployment, secrets []string) {
 	checkMounts(t, all, d, secrets)
 }
 
-// checkMounts checks that d's pods mount exactly the configuration, the service account token,
-// the given Secrets and, for replicas, the clients.
+// checkMounts checks that d's pods mount the configuration, the service account token and
+// the given Secrets. Replicas must also mount the clients ConfigMap. No other mounts are
+// allowed.
 func checkMounts(t *testing.T, all objects, d *apps.Deployment, secrets []string) {
 	t.Helper()
 	pod := &d.Spec.Template.Spec
 	signet := &pod.Containers[0]
-	want := map[string]string{ // mount path to source
+	want := map[string]string{ // volume source, keyed by mount path
 		"/etc/signet/config":                            d.Name,
 		"/var/run/secrets/kubernetes.io/serviceaccount": "token",
 	}
@@ -137,7 +138,7 @@ func checkMounts(t *testing.T, all objects, d *apps.Deployment, secrets []string
 		want["/etc/signet/secrets/"+name] = name
 	}
 
-	sources := map[string]string{} // by volume name
+	sources := map[string]string{} // keyed by volume name
 	for _, volume := range pod.Volumes {
 		switch {
 		case volume.ConfigMap != nil:
@@ -160,7 +161,7 @@ func checkMounts(t *testing.T, all objects, d *apps.Deployment, secrets []string
 		t.Errorf("%s mounts %v\nwant %v", d.Name, got, want)
 	}
 	if len(sources) != len(got) {
-		t.Errorf("%s has unmounted volumes among %v", d.Name, sources)
+		t.Errorf("%s does not mount all of its volumes: %v", d.Name, sources)
 	}
 }
 
@@ -170,7 +171,8 @@ func hasPort(d *apps.Deployment, name string) bool {
 	return slices.ContainsFunc(ports, func(port core.ContainerPort) bool { return port.Name == name })
 }
 
-// checkSelectors checks which pods each selector matches, and that the Services' target ports exist.
+// checkSelectors checks that each selector matches the intended pods and that the Services'
+// target ports exist.
 func checkSelectors(t *testing.T, all objects, replicas, keeper *apps.Deployment) {
 	t.Helper()
 	service := find[*core.Service](t, all, "signet")
@@ -207,11 +209,12 @@ func checkSelectors(t *testing.T, all objects, replicas, keeper *apps.Deployment
 		t.Errorf("Service targets port %s, which the replicas do not expose", port)
 	}
 	if port := metrics.Spec.Ports[0].TargetPort.StrVal; !hasPort(replicas, port) || !hasPort(keeper, port) {
-		t.Errorf("metrics Service targets port %s, which the replicas or the keeper do not expose", port)
+		t.Errorf("metrics Service targets port %s, which is not exposed by both the replicas and the keeper", port)
 	}
 }
 
-// checkIngress checks that any Ingress routes the issuer's host to the replicas.
+// checkIngress checks that the Ingress, if there is one, routes the issuer's host to the
+// replicas.
 func checkIngress(t *testing.T, all objects) {
 	t.Helper()
 	service := find[*core.Service](t, all, "signet")
@@ -227,7 +230,8 @@ func checkIngress(t *testing.T, all objects) {
 	}
 }
 
-// checkServiceMonitor checks that any ServiceMonitor selects only the metrics Service.
+// checkServiceMonitor checks that the ServiceMonitor, if there is one, selects only the
+// metrics Service.
 func checkServiceMonitor(t *testing.T, all objects) {
 	t.Helper()
 	service := find[*core.Service](t, all, "signet")
@@ -243,7 +247,8 @@ func checkServiceMonitor(t *testing.T, all objects) {
 	}
 }
 
-// loadConfig loads d's signet.yaml, and fails the test if it is invalid.
+// loadConfig loads signet.yaml from the Deployment's ConfigMap. It fails the test if the
+// configuration is invalid.
 func loadConfig(t *testing.T, all objects, d *apps.Deployment) *config.Config {
 	t.Helper()
 	text := find[*core.ConfigMap](t, all, d.Name).Data["signet.yaml"]

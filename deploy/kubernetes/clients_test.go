@@ -10,7 +10,8 @@ import (
 	core "k8s.io/api/core/v1"
 )
 
-// shopFile is a client file as saved by a Windows editor. The Secret in its comment must not be mounted.
+// shopFile is a client file as saved by a Windows editor. Its comment mentions the path of
+// a Secret, which the chart must not mount.
 const shopFile = "\ufeff# Passwords are in /etc/signet/secrets/NAME/KEY.\r\n\r\n" +
 	"clients:\r\n" +
 	"  - {id: shop, secrets: ['sha256:47DEQpj8HBSa-_TImW-5JCeuQeRkm5NMpJWZG3hSuFA'], grants: [client_credentials], audiences: [api]}  \r\n"
@@ -29,8 +30,9 @@ func renderClients(t *testing.T, clients any, clientFiles map[string]any) (map[s
 	return render(values)
 }
 
-// TestClientFiles checks that each entry becomes a file in the clients directory. Strings are
-// preserved byte for byte, so that line numbers in errors match the file in Git.
+// TestClientFiles checks that each entry in the clientFiles value becomes a file in the
+// clients directory. Strings are preserved byte for byte, so that line numbers in errors
+// match the file in Git.
 func TestClientFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		clients     any

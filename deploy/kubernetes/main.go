@@ -41,8 +41,8 @@ func writeManifests() error {
 	return os.WriteFile(manifestsFile, []byte(text), 0o644) //nolint:gosec // the file is not secret
 }
 
-// renderManifests returns the contents of manifests.yaml: the chart rendered with only the
-// required values.
+// renderManifests returns the contents of manifests.yaml, which is the chart rendered with
+// only the required values.
 func renderManifests() (string, error) {
 	values, err := readValues("values/least.yaml")
 	if err != nil {
@@ -76,8 +76,8 @@ func render(values map[string]any) (map[string]string, error) {
 	return renderRelease("signet", values, engine.Render)
 }
 
-// renderRelease returns a release's manifests, keyed by template name. renderChart is
-// engine.Render, or a variant that can look up objects in a cluster.
+// renderRelease returns a release's manifests, keyed by template name. The renderChart
+// argument is either engine.Render or a variant that can look up objects in a cluster.
 func renderRelease(release string, values map[string]any, renderChart func(chart.Charter, common.Values) (map[string]string, error)) (map[string]string, error) {
 	signet, err := loader.Load(chartDir)
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// requiredConfig holds the mandatory settings of the chart's config value. An override must
-// repeat them, because its config replaces the one in the values file.
+// requiredConfig holds the mandatory settings of the chart's config value. A test that
+// overrides config must repeat them, because the override replaces the whole config value
+// from the values file.
 const requiredConfig = `config:
   issuer: https://tokens.example.com
   vault: {address: "https://vault.example.com:8200"}
@@ -46,7 +47,7 @@ func TestMutualTLSExample(t *testing.T) {
 		t.Errorf("got Service ports %v, want http and mtls", ports)
 	}
 	if rule := mtlsRule(t, all); rule == nil || len(rule.From) != 1 {
-		t.Errorf("got ingress rule %v, want the peer in mtlsFrom", rule)
+		t.Errorf("got ingress rule %v, want a rule with the peer from mtlsFrom", rule)
 	}
 }
 
@@ -54,7 +55,7 @@ func TestMutualTLSAllowsAllPeersByDefault(t *testing.T) {
 	all := renderObjects(t, "all", requiredConfig+"  listen: {mtls: {url: 'https://mtls.example.com'}}")
 	checkIngress(t, all)
 	if rule := mtlsRule(t, all); rule == nil || len(rule.From) != 0 {
-		t.Errorf("got ingress rule %v, want one without peers", rule)
+		t.Errorf("got ingress rule %v, want a rule without peers", rule)
 	}
 }
 
@@ -78,7 +79,8 @@ func TestMutualTLSSchema(t *testing.T) {
 	}
 }
 
-// mtlsRule returns the NetworkPolicy's rule for the mutual TLS port, or nil.
+// mtlsRule returns the NetworkPolicy's rule for the mutual TLS port, or nil if there is no
+// such rule.
 func mtlsRule(t *testing.T, all objects) *networking.NetworkPolicyIngressRule {
 	t.Helper()
 	for _, rule := range find[*networking.NetworkPolicy](t, all, "signet").Spec.Ingress {

@@ -29,7 +29,7 @@ func find[T meta.Object](t *testing.T, all objects, name string) T {
 	return o
 }
 
-// allOf returns all objects of type T.
+// findAll returns all objects of type T.
 func allOf[T meta.Object](all objects) (found []T) {
 	for _, o := range all {
 		if o, ok := o.(T); ok {
@@ -82,7 +82,7 @@ func decode(t *testing.T, files map[string]string) objects {
 	return all
 }
 
-// valuesOf returns values/NAME.yaml with the YAML in overrides applied.
+// loadValues reads values/NAME.yaml and applies the given YAML overrides.
 func valuesOf(t *testing.T, name, overrides string) map[string]any {
 	t.Helper()
 	values, err := readValues("values/" + name + ".yaml")
@@ -95,7 +95,8 @@ func valuesOf(t *testing.T, name, overrides string) map[string]any {
 	return values
 }
 
-// renderObjects renders and decodes the chart with values/NAME.yaml and the YAML in overrides.
+// renderObjects renders the chart with values/NAME.yaml and the given YAML overrides, and
+// decodes the result.
 func renderObjects(t *testing.T, valuesName, overrides string) objects {
 	t.Helper()
 	files, err := render(valuesOf(t, valuesName, overrides))

@@ -15,7 +15,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// podPatch sets, replaces and deletes fields, and both adds and modifies list items.
+// podPatch sets, replaces and deletes fields. It also adds list items and modifies existing
+// ones.
 const podPatch = `
 metadata: {annotations: {example.com/team: platform}, labels: {sidecar.istio.io/inject: "true"}}
 spec:
@@ -67,7 +68,8 @@ func TestPod(t *testing.T) {
 	}
 }
 
-// podValue converts podPatch to the chart's pod value, which holds the spec fields plus metadata.
+// podValue converts podPatch to the chart's `pod` value, which holds the fields of the pod
+// spec plus a metadata field.
 func podValue(t *testing.T) string {
 	t.Helper()
 	var patch struct{ Metadata, Spec map[string]any }
@@ -83,7 +85,8 @@ func podValue(t *testing.T) string {
 	return string(values)
 }
 
-// sortLists sorts the pod's unordered lists for comparison.
+// sortLists sorts the lists in pod whose order is not significant, so that pods can be
+// compared.
 func sortLists(pod *core.PodSpec) {
 	slices.SortFunc(pod.Containers, func(a, b core.Container) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(pod.Volumes, func(a, b core.Volume) int { return strings.Compare(a.Name, b.Name) })
@@ -96,9 +99,10 @@ func sortLists(pod *core.PodSpec) {
 	}
 }
 
-// TestServiceAccounts renders the example in docs/kubernetes.md, whose clients authenticate with
-// service account tokens. Replicas fetch the cluster's JWKS from the API server, so they need a
-// token and its CA certificate. The keeper must have neither.
+// TestServiceAccounts renders the example in docs/kubernetes.md in which clients
+// authenticate with service account tokens. Replicas fetch the cluster's JWKS from the API
+// server, so they need a token and the API server's CA certificate. The keeper must not
+// mount either of them.
 func TestServiceAccounts(t *testing.T) {
 	manual := string(filetest.Read(t, "../../docs/kubernetes.md"))
 	_, clientsValue, _ := strings.Cut(manual, "```yaml\nclients:\n")

@@ -15,8 +15,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestReconcile checks that the nightly CronJob runs the same command as the systemd unit, mounts
-// the logs, and has none of Signet's Vault or Redis credentials.
+// TestReconcile checks that the nightly CronJob runs the same command as the systemd unit,
+// that it mounts the logs, and that it does not have Signet's Vault or Redis credentials.
 func TestReconcile(t *testing.T) {
 	all := renderObjects(t, "all", "")
 	job := find[*batch.CronJob](t, all, "signet-audit-reconcile")
@@ -25,12 +25,13 @@ func TestReconcile(t *testing.T) {
 	signet := &pod.Containers[0]
 	checkPodSecurity(t, job.Name, &template.ObjectMeta, pod)
 
-	// The last two arguments come from reconcile.flags, which the unit calls $FLAGS.
+	// The last two arguments come from reconcile.flags, which corresponds to $FLAGS in the
+	// systemd unit.
 	args := signet.Args[:len(signet.Args)-2]
 	command := "ExecStart=/usr/bin/signet " + strings.Join(args, " ") + " $FLAGS\n"
 	command = strings.Replace(command, "/etc/signet/config/", "/etc/signet/", 1)
 	if unit := filetest.Read(t, "../package/signet-audit-reconcile.service"); !strings.Contains(string(unit), command) {
-		t.Errorf("job arguments %q do not match the unit:\n%s", signet.Args, unit)
+		t.Errorf("job arguments %q do not match the systemd unit:\n%s", signet.Args, unit)
 	}
 
 	if len(signet.Ports) > 0 || signet.LivenessProbe != nil {
@@ -40,7 +41,7 @@ func TestReconcile(t *testing.T) {
 		t.Errorf("got restart policy %s, want Never", pod.RestartPolicy)
 	}
 	if pod.PriorityClassName != "high" {
-		t.Errorf("got priority class %q, want high from the pod value", pod.PriorityClassName)
+		t.Errorf("got priority class %q, want high (set in the pod value)", pod.PriorityClassName)
 	}
 	isSecret := func(volume core.Volume) bool { return volume.Secret != nil }
 	if pod.ServiceAccountName != "" || slices.ContainsFunc(pod.Volumes, isSecret) {

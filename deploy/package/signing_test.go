@@ -12,8 +12,9 @@ import (
 	"signet/testutil/realtest"
 )
 
-// buildSigned generates an OpenPGP key and runs build.sh to package and sign a minimal tree,
-// with gofmt standing in for signet. gpgconf stops the agent that gpg starts.
+// buildScript generates an OpenPGP key and runs build.sh to package and sign a minimal
+// directory tree, using gofmt as a placeholder for the signet binary. The gpgconf command
+// stops the agent that gpg starts.
 const buildSigned = `mkdir -m 700 user releases
 mkdir -p deploy dist/root/usr/bin dist/root/etc/logrotate.d
 cp -r "$ROOT/deploy/package" deploy/
@@ -28,7 +29,8 @@ gpgconf --kill all
 GO=go VERSION=1.2.3 ARCH=amd64 SOURCE_DATE_EPOCH=1700000000 SIGNING_KEY=secret.asc deploy/package/build.sh`
 
 // TestSigning verifies the signatures embedded in the RPM and Debian packages, and runs the
-// verification commands in docs/packaging.md. Every check must fail after tampering.
+// verification commands in docs/packaging.md. Every check must fail once the packages have
+// been tampered with.
 func TestSigning(t *testing.T) {
 	t.Parallel()
 	for program, debianPackage := range map[string]string{"gpg": "gnupg", "rpm": "rpm", "ar": "binutils"} {
@@ -51,8 +53,8 @@ func TestSigning(t *testing.T) {
 	run := func(script string) error {
 		cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", script)
 		cmd.Dir = dir
-		// "user" is the keyring of the user who verifies the packages.
-		cmd.Env = append(os.Environ(), "GNUPGHOME="+dir+"/user", "SIGNING_PASSPHRASE=of the key", "ROOT="+root)
+		// The "user" directory holds the keyring of the user who verifies the packages.
+		cmd.Env = append(os.Environ(), "GNUPGHOME="+dir+"/user", "SIGNING_PASSPHRASE=test passphrase", "ROOT="+root)
 		out, err := cmd.CombinedOutput()
 		t.Logf("%s\n%s", script, out)
 		return err
