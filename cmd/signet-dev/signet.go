@@ -17,7 +17,7 @@ import (
 	"signet/config"
 )
 
-// vaultLoginVariable names the environment variable that holds signet's Vault token. The fake
+// vaultTokenVariable names the environment variable that holds signet's Vault token. The fake
 // Vault accepts any value.
 const vaultLoginVariable = "SIGNET_DEV_LOGIN"
 
@@ -64,15 +64,15 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 }
 
 // runSignet runs `signet serve` until ctx is done, and then returns nil. It discards the
-// issuance records on standard output.
+// issuance records that signet writes to standard output.
 func (p program) runSignet(ctx context.Context, configPath, logLevel string) error {
 	cmd := exec.CommandContext(ctx, p.signet, "serve", "--config", configPath, "--log-level", logLevel) //nolint:gosec // G204: the binary next to this one
 	cmd.Env = append(os.Environ(), vaultLoginVariable+"=any")
 	cmd.Stderr = &signetLog{out: p.stderr}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
-	// Kill signet if this process dies. Pdeathsig also fires when the starting thread exits
-	// (prctl(2)), so pin that thread while signet runs.
+	// Kill signet if this process dies. Pdeathsig also fires when the thread that started
+	// the child exits (see prctl(2)), so stay locked to that thread while signet runs.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -86,10 +86,11 @@ func (p program) runSignet(ctx context.Context, configPath, logLevel string) err
 // signetLog forwards signet's log, dropping warnings about the fake Vault and Redis.
 type signetLog struct {
 	out  io.Writer
-	line []byte // incomplete line
+	line []byte // current line, until it is complete
 }
 
-// fakeBackendWarning matches the field that marks the results of signet's deployment checks.
+// fakeBackendWarning matches log lines from signet's deployment checks, which can be
+// recognized by their "check" field.
 var fakeBackendWarning = regexp.MustCompile(`"check":"(vault|redis|keeper)"`)
 
 func (l *signetLog) Write(text []byte) (int, error) {

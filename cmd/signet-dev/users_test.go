@@ -21,7 +21,8 @@ import (
 	"signet/testutil/filetest"
 )
 
-// These tests run the example in docs/users.md: a portal whose users log in with Okta.
+// These tests run the example from docs/users.md, in which the users of a web portal log in
+// with Okta.
 
 // logIn starts a session. To call your APIs, pass the token source to oauth2.NewClient.
 func logIn(ctx context.Context, idToken string) (oauth2.TokenSource, error) {
@@ -54,7 +55,8 @@ func usersPageBlock(t *testing.T, language string) string {
 	return block[1]
 }
 
-// startPortal uses a TTL so short that the portal refreshes before every request.
+// startPortal starts signet-dev with the portal's client configuration from docs/users.md.
+// It sets a token TTL so short that the portal refreshes its token before every request.
 func startPortal(t *testing.T) *instance {
 	t.Helper()
 	clients := usersPageBlock(t, "yaml")
@@ -67,7 +69,8 @@ func (i *instance) idToken(issuer string) string {
 	return i.text(status, members, "jwt")
 }
 
-// redirect is a RoundTripper that maps hostnames to test server URLs.
+// hostRewriter is a RoundTripper that sends requests to test servers. It maps each hostname
+// to a test server's URL.
 type redirect map[string]string
 
 func (r redirect) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -85,7 +88,7 @@ func TestPortal(t *testing.T) {
 	code := string(filetest.Read(t, "users_test.go"))
 	documented := usersPageBlock(t, "go")
 	if _, function, _ := strings.Cut(documented, "\n)\n\n"); function == "" || !strings.Contains(code, function) {
-		t.Errorf("the function in docs/users.md differs from this test's:\n%s", function)
+		t.Errorf("the function in docs/users.md differs from logIn in this file:\n%s", function)
 	}
 
 	var tokens []string
@@ -115,7 +118,7 @@ func TestPortal(t *testing.T) {
 		_ = resp.Body.Close()
 	}
 	if len(tokens) != 2 || tokens[0] == tokens[1] {
-		t.Fatalf("the API got %q, want two tokens", tokens)
+		t.Fatalf("the API received %q, want two different tokens", tokens)
 	}
 	token, err := jwt.ParseSigned(tokens[1], []jose.SignatureAlgorithm{jose.ES256})
 	if err != nil {

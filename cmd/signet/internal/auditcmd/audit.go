@@ -23,7 +23,7 @@ func New() *cobra.Command {
 		Use:   "audit",
 		Short: "Trace tokens, reconcile the logs and write audit reports",
 		Long: `Analyze Vault's audit log and Signet's issuance records. Files can be plain or
-gzipped, and can be given in any order. These commands change neither Vault nor the logs.`,
+gzipped, and can be given in any order. These commands do not modify Vault or the logs.`,
 		Example: `  signet audit trace - --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit report --config signet.yaml --vault-log /var/log/vault/audit.log --records issuance.jsonl --out report.html`,
@@ -32,7 +32,7 @@ gzipped, and can be given in any order. These commands change neither Vault nor 
 	return cmd
 }
 
-// hashTimeout bounds one call to sys/audit-hash.
+// hashTimeout is the timeout for each call to Vault's sys/audit-hash endpoint.
 const hashTimeout = 30 * time.Second
 
 type auditSources struct {
@@ -49,12 +49,12 @@ func (s *auditSources) addFlags(flags *pflag.FlagSet) {
 func (s *auditSources) requireRecords(a config.Audit) error {
 	s.findRecords(a)
 	if len(s.records) == 0 {
-		return cli.Usagef("specify the issuance records with --records FILE: audit.file is not set or does not exist here, so the records went to stdout or are on another host")
+		return cli.Usagef("specify the issuance records with --records FILE: audit.file is not set, or its file does not exist on this host; the records may have been written to stdout or on another host")
 	}
 	return nil
 }
 
-// findRecords defaults --records to audit.file and its rotated files.
+// findRecords uses audit.file and its rotated files as the records if --records is not set.
 func (s *auditSources) findRecords(a config.Audit) {
 	if len(s.records) == 0 && a.File != "" {
 		s.records = records.Files(a.File)
@@ -78,7 +78,8 @@ func (s *auditSources) bothStdin() bool {
 	return slices.Contains(s.records, logscan.Stdin) && slices.Contains(s.vaultLogs, logscan.Stdin)
 }
 
-// expandGlobs resolves a flag's values, each of which is a path, a glob pattern or - for stdin.
+// expandGlobs expands the glob patterns among a flag's values. Each value is a path, a glob
+// pattern, or "-" for stdin.
 func expandGlobs(flag string, values []string) ([]string, error) {
 	var files []string
 	for _, value := range values {
@@ -97,7 +98,8 @@ func expandGlobs(flag string, values []string) ([]string, error) {
 	return files, nil
 }
 
-// timeSpan parses --since and --until. An omitted flag leaves that side unbounded.
+// parseTimeSpan parses --since and --until. If a flag is omitted, that end of the span is
+// unbounded.
 func timeSpan(since, until string) (span logscan.Span, err error) {
 	span.From, err = timeFlag("since", since)
 	if err != nil {
@@ -114,8 +116,8 @@ func timeSpan(since, until string) (span logscan.Span, err error) {
 	return span, nil
 }
 
-// timeHelp lists the formats that timeFlag accepts.
-const timeHelp = "RFC 3339, a date, yesterday, today, or an age such as 1h or 7d"
+// timeHelp lists the formats that parseTimeFlag accepts.
+const timeHelp = "an RFC 3339 time, a date, yesterday, today, or an age such as 1h or 7d"
 
 func timeFlag(name, text string) (time.Time, error) {
 	midnight := time.Now().UTC().Truncate(24 * time.Hour)
@@ -135,15 +137,16 @@ func timeFlag(name, text string) (time.Time, error) {
 		t, err = time.Parse(time.DateOnly, text)
 	}
 	if err != nil {
-		return t, cli.Usagef("--%s %s: use a time such as 2026-11-27T12:00:00Z, an age such as 1h or 7d, or a date, yesterday or today for midnight UTC", name, text)
+		return t, cli.Usagef("--%s %s: use a time such as 2026-11-27T12:00:00Z, an age such as 1h or 7d, or a day (a date, yesterday or today), which means midnight UTC", name, text)
 	}
 	return t, nil
 }
 
-// parseAge parses a Go duration or a whole number of days. It returns zero for other text.
+// parseAge parses a Go duration or a whole number of days, such as "7d". It returns zero
+// for any other input.
 func parseAge(text string) time.Duration {
 	if number, inDays := strings.CutSuffix(text, "d"); inDays {
-		days, err := strconv.ParseUint(number, 10, 16) // 16 bits cannot overflow a Duration
+		days, err := strconv.ParseUint(number, 10, 16) // limited to 16 bits so that the Duration cannot overflow
 		if err != nil {
 			return 0
 		}
@@ -153,7 +156,7 @@ func parseAge(text string) time.Duration {
 	return age
 }
 
-// logSource returns a source that reports its progress under name.
+// logSource returns a source whose progress messages refer to it by the given name.
 func logSource(cmd *cobra.Command, paths []string, name string, progress *cli.Progress) logscan.Source {
 	return logscan.Source{Paths: paths, Stdin: cmd.InOrStdin(), Progress: func(done, total int64) {
 		if total > 0 {

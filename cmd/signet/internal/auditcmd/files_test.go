@@ -48,7 +48,7 @@ func TestReportOutProtectsConfigurationAndRecords(t *testing.T) {
 
 func TestOversizedFlagFiles(t *testing.T) {
 	huge := filetest.New(t, "huge", "")
-	if err := os.Truncate(huge, 8<<30); err != nil { // sparse
+	if err := os.Truncate(huge, 8<<30); err != nil { // creates a sparse file
 		t.Fatal(err)
 	}
 	_, stderr := newAuditFixture(t, unhashedLog).reconcile(clitest.ExitFailed, "--accept", huge)

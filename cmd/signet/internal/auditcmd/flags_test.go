@@ -18,12 +18,12 @@ func TestRelativeTimes(t *testing.T) {
 		earliest := time.Now().Add(-ago - time.Second)
 		got, err := timeFlag("since", text)
 		if err != nil || got.Before(earliest) || got.After(time.Now().Add(-ago)) {
-			t.Errorf("timeFlag(%q) = %v, %v, want %v ago", text, got, err, ago)
+			t.Errorf("parseTimeFlag(%q) = %v, %v, want %v ago", text, got, err, ago)
 		}
 	}
 	for _, text := range []string{"0", "0s", "-1h", "1", "d", "1w", "999999999d", "1h ago"} {
 		if got, err := timeFlag("since", text); err == nil {
-			t.Errorf("timeFlag(%q) = %v, want an error", text, got)
+			t.Errorf("parseTimeFlag(%q) = %v, want an error", text, got)
 		}
 	}
 }
@@ -47,12 +47,12 @@ func TestParseKeyFile(t *testing.T) {
 	es, rs := encode(es256), encode(rs256)
 	private := encode(jose.JSONWebKey{Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))})
 	for name, c := range map[string]struct{ text, want string }{
-		"JWKS":          {`{"keys":[` + es + ",\n" + rs + "]}", "es rs"},
-		"one per line":  {es + "\r\n" + rs, "es rs"},
-		"whole output":  {"done: rotate\n" + `{"time":"","public_key":"-----BEGIN PUBLIC KEY-----\n"}` + "\n\nRing a, version 1:\n" + es + "\n\nRing b:\n" + rs + "\n", "es rs"},
-		"indented":      {"  Ring a:\n  " + es + "\n  null\n\t" + rs + "\n", "es rs"},
-		"private key":   {es + "\n" + private, "contains a private key"},
-		"no key at all": {"Nothing to do.\n{}\n", "is neither a JWKS nor PEM"},
+		"JWKS":                {`{"keys":[` + es + ",\n" + rs + "]}", "es rs"},
+		"one per line":        {es + "\r\n" + rs, "es rs"},
+		"full command output": {"done: rotate\n" + `{"time":"","public_key":"-----BEGIN PUBLIC KEY-----\n"}` + "\n\nRing a, version 1:\n" + es + "\n\nRing b:\n" + rs + "\n", "es rs"},
+		"indented":            {"  Ring a:\n  " + es + "\n  null\n\t" + rs + "\n", "es rs"},
+		"private key":         {es + "\n" + private, "contains a private key"},
+		"no keys":             {"Nothing to do.\n{}\n", "is neither a JWKS nor PEM"},
 	} {
 		keys, err := parseKeyFile([]byte(c.text))
 		var got []string

@@ -10,8 +10,8 @@ import (
 	"signet/cmd/signet/internal/clitest"
 )
 
-// journalOf formats log like `journalctl -o json` without --all, which replaces messages
-// over 4,096 bytes with null.
+// formatJournal formats log as `journalctl -o json` would. Without --all, journalctl
+// replaces messages that are longer than 4,096 bytes with null.
 func journalOf(t *testing.T, log, unit string) string {
 	t.Helper()
 	var b strings.Builder
@@ -29,8 +29,9 @@ func journalOf(t *testing.T, log, unit string) string {
 	return b.String()
 }
 
-// An attacker's batch of 100 signatures produces lines too long for the journal export, so
-// the result must be inconclusive. Another program's long lines do not matter.
+// An attacker's batch of 100 signatures produces log lines so long that journalctl omits
+// them, so the result must be inconclusive. Omitted lines from other programs must not
+// affect the result.
 func TestJournalWithoutLongLines(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	benign := journalOf(t, f.vaultLog.String(), "vault.service") + journalOf(t, strings.Repeat("x", 5000)+"\n", "backup.service")

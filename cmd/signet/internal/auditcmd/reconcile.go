@@ -40,28 +40,30 @@ type comparisonOptions struct {
 	auditSources
 
 	since, until string
-	span         logscan.Span // parsed from since and until
+	span         logscan.Span // parsed from --since and --until
 
 	device string   // audit device that wrote the log
-	accept string   // file of accepted finding IDs
+	accept string   // file that lists accepted finding IDs
 	roles  []string // additional Vault roles that Signet uses
 
 	replicas []string // nil if unknown
-	seen     []string // API and gateway logs
+	seen     []string // API and gateway logs from --seen
 }
 
-// addFlags omits --since and --until, whose help differs between commands.
+// addFlags adds the shared flags, except for --since and --until, whose help text differs
+// between commands.
 func (o *comparisonOptions) addFlags(flags *pflag.FlagSet) {
 	o.auditSources.addFlags(flags)
 	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
-	flags.StringVar(&o.accept, "accept", "", "file listing the IDs of approved findings")
-	flags.StringArrayVar(&o.roles, "role", nil, "additional Vault role that Signet uses, besides those from \"signet vault init\" and the configuration (repeatable)")
-	flags.StringArrayVar(&o.seen, "seen", nil, "API or gateway log that contains accepted tokens, or their jti and kid (repeatable)")
-	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any has no records")
+	flags.StringVar(&o.accept, "accept", "", "file that lists the IDs of approved findings")
+	flags.StringArrayVar(&o.roles, "role", nil, "additional Vault role that Signet uses, if it is neither created by \"signet vault init\" nor in the configuration (repeatable)")
+	flags.StringArrayVar(&o.seen, "seen", nil, "API or gateway log that contains the tokens it accepted, or their jti and kid values (repeatable)")
+	flags.StringSliceVar(&o.replicas, "replicas", nil, "comma-separated names of all replicas that ran; the result is inconclusive if any of them has no records")
 }
 
-// expandSeen expands the patterns in --seen and checks that the files exist. Those files are read
-// last, so a missing one would otherwise be reported only at the end of the run.
+// expandSeenLogs expands the glob patterns in --seen and checks that the files exist. These
+// files are read last, so without this check a missing file would not be reported until the
+// end of the run.
 func (o *comparisonOptions) expandSeen() (err error) {
 	o.seen, err = expandGlobs("seen", o.seen)
 	if err != nil {
@@ -71,7 +73,7 @@ func (o *comparisonOptions) expandSeen() (err error) {
 		_, statErr := os.Stat(path)
 		switch {
 		case path == logscan.Stdin && o.anyStdin():
-			return cli.Usagef("--seen and another log are both -, but only one of them can be stdin")
+			return cli.Usagef("--seen and another log flag are both set to -, but only one of them can read from stdin")
 		case path != logscan.Stdin && statErr != nil:
 			return cli.Usagef("--seen %s: %v", path, errors.Unwrap(statErr))
 		}
@@ -86,42 +88,52 @@ func newReconcileCommand() *cobra.Command {
 		Use:   "reconcile --config FILE --vault-log FILE [--records FILE]",
 		Short: "Reconcile the issuance records with Vault's audit log",
 		Long: `Reconcile the issuance records of all replicas with Vault's audit log. Every Vault
-request that involves Signet's keys or permissions must match a record; any other request
-is a finding. The output shows who did what, from where, when and how often.
+request that involves Signet's keys or permissions must match a record. A request that
+does not match is reported as a finding, along with who made it, from which address, when
+and how often.
 
-Findings include signatures that no replica requested; exports, backups and other uses of
-a key; weakened key settings; Vault tokens with Signet's permissions; and policies, roles,
-mounts and audit devices that differ from what "signet vault init" creates. If Signet uses
-a custom Vault role, pass it with --role.
+Findings include:
 
-Vault's log cannot show tokens that were signed outside Vault. To find those, pass your
-API and gateway logs with --seen, which reports tokens that have no issuance record. It
-recognizes whole tokens, jti=ID and kid=ID in text or JSON, CSV columns with those names,
-and lists with one jti per line. It skips tokens that have another issuer's kid, or no kid
-and another issuer's iss. A non-empty file with no recognizable token makes the result
-inconclusive.
+  - signatures that no replica requested
+  - exports, backups and other uses of a key
+  - changes that weaken a key's settings
+  - Vault tokens that were given Signet's permissions
+  - policies, roles, mounts and audit devices that differ from those that
+    "signet vault init" creates (if Signet uses a custom Vault role, pass it with --role)
 
-Files can be plain or gzipped, oldest or newest first, and may include the framing added
-by a container runtime, syslog or a terminal. Pass the logs of all Vault nodes, including
-rotated files, in any order. Use - for stdin, or a quoted glob pattern for several files.
+Tokens that were signed outside Vault do not appear in Vault's log. To find them, pass
+your API and gateway logs with --seen. The command then reports any token in those logs
+that has no issuance record. It recognizes complete tokens, jti and kid fields in text
+(jti=ID) or JSON, CSV columns named jti and kid, and lists with one jti per line. A token
+is skipped if its kid belongs to another issuer, or if it has no kid and its iss claim
+names another issuer. If a file is not empty but contains no recognizable token, the
+result is inconclusive.
 
-Memory use does not grow with the files, except for 16 bytes per issued token with --seen.
-Files that are out of time order are sorted in temporary files.
+Files can be plain or gzipped, and their entries can be ordered oldest first or newest
+first. Lines may include the framing added by a container runtime, syslog or a terminal.
+Pass the logs of all Vault nodes, including rotated files, in any order. Use - to read
+from stdin, or a quoted glob pattern to read several files.
 
-Comparing signatures does not require Vault. However, Vault hashes the contents of policy,
-role and mount writes, and a hashed log also hides the canary digests. To check these, the
-command calls sys/audit-hash with your own Vault token (VAULT_TOKEN or ~/.vault-token), at
-VAULT_ADDR if that is set. The signet-auditor policy is enough. Each audit device has its
-own salt, so --audit-device must name the device that wrote the log.
+Memory use does not depend on the size of the files, except that --seen needs 16 bytes per
+issued token. Files that are not in chronological order are sorted using temporary files.
 
-To approve an expected finding, add its ID to the --accept file, one per line, with a
-reason after a comma, semicolon, tab or #. CSV saved by a spreadsheet works too. A line
-"# accepted by NAME" records who approved the IDs below it, and the output shows both the
-reason and the name. Use --all or -o json to see the IDs. They are Vault request IDs, or
-stable IDs such as import:signet-es256 for findings that recur on every run.
+Comparing signatures does not require access to Vault. However, Vault's log contains only
+hashes of the data written to policies, roles and mounts. In a hashed log, the canary
+digests are hashed as well. To check these values, the command calls sys/audit-hash with
+your own Vault token (VAULT_TOKEN or ~/.vault-token), which needs only the signet-auditor
+policy. If VAULT_ADDR is set, it overrides the configured address. Each audit device has
+its own salt, so --audit-device must name the device that wrote the log.
 
-Exit codes: 0 no findings, 3 findings, 1 inconclusive or nothing could be compared. With
-code 1, the output explains what is missing.`,
+To approve an expected finding, add its ID to the --accept file. Put each ID on its own
+line, followed by a comma, semicolon, tab or # and then the reason. A CSV file saved from
+a spreadsheet also works. A line of the form "# accepted by NAME" records who approved the
+IDs below it, and the output shows both the reason and the name. Use --all or -o json to
+see the IDs. An ID is usually a Vault request ID, but a finding that recurs on every run
+has a stable ID, such as import:signet-es256.
+
+The exit code is 0 if there are no findings and 3 if there are findings. It is 1 if the
+result is inconclusive or nothing could be compared, in which case the output explains
+what is missing.`,
 		Example: `  signet audit reconcile --config signet.yaml --vault-log /var/log/vault/audit.log
   signet audit reconcile --config signet.yaml --records 'records/*.gz' --vault-log 'vault/audit*' --since 2026-11-01T00:00:00Z -o json
   signet audit reconcile --config signet.yaml --vault-log audit.log --role billing-signet --accept accepted.txt
@@ -133,8 +145,8 @@ code 1, the output explains what is missing.`,
 	flags.StringVar(&o.since, "since", "", "ignore activity before this time: "+timeHelp)
 	flags.StringVar(&o.until, "until", "", "ignore activity after this time: "+timeHelp)
 	flags.DurationVar(&o.margin, "margin", 10*time.Second, "tolerance for clock skew and for the delay between a record and its request")
-	flags.StringVar(&o.tempDir, "temp-dir", "", "directory for sorting out-of-order files; if set, pipes are also copied there (default: the system's temporary directory)")
-	flags.BoolVar(&o.all, "all", false, "show every row, and every finding with its IDs")
+	flags.StringVar(&o.tempDir, "temp-dir", "", "directory for sorting out-of-order files; if set, piped input is also copied there (default: the system's temporary directory)")
+	flags.BoolVar(&o.all, "all", false, "show all timeline rows and list every finding with its IDs")
 	format.AddFlags(cmd)
 	cli.RequireFlags(cmd, "vault-log")
 	return cmd
@@ -152,7 +164,7 @@ func runReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (e
 		return err
 	}
 	if o.bothStdin() {
-		return cli.Usagef("--records and --vault-log are both -, but only one of them can be stdin")
+		return cli.Usagef("--records and --vault-log are both set to -, but only one of them can read from stdin")
 	}
 	cfg, err := config.Load(o.configPath)
 	if err != nil {
@@ -171,7 +183,7 @@ func runReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (e
 	if err != nil {
 		return err
 	}
-	limit := 100 // timeline rows
+	limit := 100 // maximum number of timeline rows
 	if o.all {
 		limit = math.MaxInt
 	}
@@ -181,12 +193,12 @@ func runReconcile(cmd *cobra.Command, o *reconcileOptions, format cli.Format) (e
 	return verdictError(result.Summary.Verdict)
 }
 
-// reconcileConfig returns a reconciliation config that expects the policies, roles and keys
-// that `signet vault init` creates for cfg.
+// reconcileConfig returns a reconciliation config that expects Vault to have the policies,
+// roles and keys that `signet vault init` creates for cfg.
 func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Config) (*reconcile.Config, error) {
 	empty := cmd.Flags().Changed("replicas") && len(o.replicas) == 0
 	if empty || slices.Contains(o.replicas, "") {
-		return nil, cli.Usagef("--replicas has an empty name: use a comma-separated list, such as app1,app2")
+		return nil, cli.Usagef("--replicas contains an empty name: use a comma-separated list, such as app1,app2")
 	}
 	if err := o.expandSeen(); err != nil {
 		return nil, err
@@ -225,14 +237,14 @@ func (o *comparisonOptions) reconcileConfig(cmd *cobra.Command, cfg *config.Conf
 		Rules:      logmerge.Rules{Signet: cli.Version(cmd), Config: configFile(cfg), Accepted: acceptedFile},
 		Progress:   reconcileProgress(cmd.ErrOrStderr()),
 	}
-	if haveToken { // an unhashed log needs no Vault
+	if haveToken { // the token is optional, because an unhashed log can be checked without Vault
 		c.Vault = conn
 		c.Hasher = &audithash.Hasher{Vault: conn, Device: o.device}
 	}
 	return c, nil
 }
 
-// readAccepted reads the --accept file. An empty path accepts nothing.
+// readAccepted reads the --accept file. If path is empty, no findings are accepted.
 func readAccepted(path string) (accepted map[string]reconcile.Acceptance, file *logmerge.File, err error) {
 	if path == "" {
 		return nil, nil, nil
@@ -263,7 +275,7 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	progress := cli.Progress{Out: out}
 	type start struct {
 		at   time.Time
-		done int64 // progress at the first report
+		done int64 // progress at the stage's first call
 	}
 	starts := map[reconcile.Stage]start{}
 	return func(stage reconcile.Stage, done, total int64) {
@@ -274,7 +286,7 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 		}
 		seconds := max(time.Since(first.at).Seconds(), 1e-3) // avoid dividing by zero
 		rate := float64(done-first.done) / seconds
-		speed := "" // unknown at the first report
+		speed := "" // unknown on a stage's first call
 		switch {
 		case rate == 0:
 		case stage == reconcile.Hashing:
@@ -293,8 +305,9 @@ func reconcileProgress(out io.Writer) func(reconcile.Stage, int64, int64) {
 	}
 }
 
-// runComparison reconciles the logs with more frequent garbage collection. Most of the heap
-// stays live until the end, so the default GOGC could double memory use.
+// runComparison reconciles the logs. It makes garbage collection more frequent while it
+// runs, because most of the heap stays live until the end, so the default GOGC could double
+// memory use.
 func runComparison(cmd *cobra.Command, c *reconcile.Config) (*reconcile.Result, error) {
 	oldPercent := debug.SetGCPercent(50) // the default is 100
 	defer debug.SetGCPercent(oldPercent)
@@ -308,7 +321,7 @@ func runComparison(cmd *cobra.Command, c *reconcile.Config) (*reconcile.Result, 
 	return result, nil
 }
 
-// verdictError maps a verdict to the error that yields its exit code.
+// verdictError returns the error that produces the exit code for the given verdict.
 func verdictError(verdict reconcile.Verdict) error {
 	switch verdict {
 	case reconcile.Found:
@@ -320,4 +333,4 @@ func verdictError(verdict reconcile.Verdict) error {
 	return nil
 }
 
-var errInconclusive = errors.New("inconclusive: not everything in Vault's log could be evaluated")
+var errInconclusive = errors.New("inconclusive: some of the activity in Vault's audit log could not be evaluated")

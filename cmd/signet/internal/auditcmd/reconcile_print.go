@@ -9,21 +9,21 @@ import (
 	"signet/cmd/signet/internal/cli"
 )
 
-// writeComparison prints the verdict, the timeline (at most limit rows) and the summary. If all
-// is set, it also lists every finding with its request IDs.
+// writeComparison prints the verdict, the timeline (at most limit rows) and the summary. If
+// the all argument is true, it also lists every finding with its request IDs.
 func writeComparison(t cli.Table, r *reconcile.Result, limit int, all bool) {
 	writeVerdict(t, &r.Summary)
 	t.Row()
 	if len(r.Findings) > 0 {
 		rows := reconcile.Timeline(r.Findings)
-		t.Row("FIRST", "LAST", "COUNT", "IDENTITY", "ADDRESS", "REQUEST OR RECORDS", "FINDING")
+		t.Row("FIRST", "LAST", "COUNT", "IDENTITY", "ADDRESS", "REQUEST OR REPLICA", "FINDING")
 		writeTimeline(t, rows, limit, false)
 		writeAdvice(t, &r.Summary, rows)
 	}
 	if len(r.Accepted) > 0 {
 		t.Row()
 		t.Row("Accepted findings:")
-		t.Row("FIRST", "LAST", "COUNT", "IDENTITY", "ADDRESS", "REQUEST", "REASON", "FINDING")
+		t.Row("FIRST", "LAST", "COUNT", "IDENTITY", "ADDRESS", "REQUEST OR REPLICA", "REASON", "FINDING")
 		writeTimeline(t, reconcile.Timeline(r.Accepted), limit, true)
 		t.Row()
 	}
@@ -39,7 +39,7 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, accepted bool) 
 		r := &rows[i]
 		source := r.Request
 		if source == "" && r.Replica != "" {
-			source = "records of " + r.Replica
+			source = "replica " + r.Replica
 		}
 		cells := []any{r.First, r.Last, r.Count, shortHash(r.Identity), r.Address, source}
 		if accepted {
@@ -52,7 +52,7 @@ func writeTimeline(t cli.Table, rows []reconcile.Row, limit int, accepted bool) 
 		t.Row(append(cells, r.Description)...)
 	}
 	if hidden := len(rows) - limit; hidden > 0 {
-		t.Row(fmt.Sprintf("and %d more rows; --all shows them", hidden))
+		t.Row(fmt.Sprintf("and %d more rows; use --all to show them", hidden))
 	}
 }
 
@@ -77,7 +77,7 @@ func writeAdvice(t cli.Table, s *reconcile.Summary, rows []reconcile.Row) {
 		}
 	}
 	t.Row()
-	t.Row("To approve an expected finding, pass its ID to --accept; --all and -o json show the IDs.")
+	t.Row("To approve an expected finding, add its ID to the --accept file. Use --all or -o json to see the IDs.")
 }
 
 func writeFindings(t cli.Table, r *reconcile.Result) {
@@ -134,8 +134,8 @@ func numberOrEmpty(n int) string {
 	return fmt.Sprint(n)
 }
 
-// writeSummary prints the coverage, notes and totals. The count of signatures "for checks and
-// derivation labels" refers to [reconcile.Key.FixedInputs].
+// writeSummary prints the coverage, notes and totals. The "signatures that need no record"
+// are signatures over one of the [reconcile.Key.FixedInputs].
 func writeSummary(t cli.Table, r *reconcile.Result) {
 	s := &r.Summary
 	t.Row(&s.Coverage)
@@ -149,7 +149,7 @@ func writeSummary(t cli.Table, r *reconcile.Result) {
 	for _, note := range s.Notes {
 		t.Row("note: " + note)
 	}
-	t.Row(fmt.Sprintf("%d signatures, %d intent records: %d legitimate retries, %d discarded, %d with unknown outcome, %d with no outcome, %d canaries; %d signatures for checks and derivation labels; %d not covered by the log; %d accepted",
+	t.Row(fmt.Sprintf("signatures: %d; intent records: %d (legitimate retries: %d, discarded: %d, outcome unknown: %d, outcome missing: %d, canaries: %d); signatures that need no record (Vault checks and key derivation): %d; tokens issued outside the period of Vault's log: %d; accepted findings: %d",
 		s.Signatures, s.Declarations, s.Retries, s.Discarded, s.Unknown, s.NoOutcome, s.Canaries, s.Known, s.NotCovered, s.Accepted))
 	if s.Seen > 0 {
 		t.Row("the API logs contain " + cli.Plural(s.Seen, "occurrence") + " of Signet tokens")
@@ -163,13 +163,13 @@ func writeVerdict(t cli.Table, s *reconcile.Summary) {
 	case reconcile.Found:
 		t.Row(cli.Plural(s.Total(), "finding") + " " + period)
 	case reconcile.Inconclusive:
-		var kinds []string // what could not be evaluated
+		var kinds []string // the kinds of finding that made the result inconclusive
 		for _, kind := range reconcile.Kinds {
 			if s.Findings[kind] > 0 {
 				kinds = append(kinds, string(kind))
 			}
 		}
-		t.Row(fmt.Sprintf("no findings %s, but inconclusive: see %s below", period, strings.Join(kinds, " and ")))
+		t.Row(fmt.Sprintf("no findings %s, but the result is inconclusive: see %s below", period, strings.Join(kinds, " and ")))
 	case reconcile.Clean:
 		t.Row("no findings " + period)
 	}

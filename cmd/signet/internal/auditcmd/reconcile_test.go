@@ -27,8 +27,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// auditFixture is a working directory with a configuration, one replica's issuance records
-// and Vault's audit log. The logs start with five tokens, signed ten seconds apart.
+// auditFixture is a working directory that holds a configuration, one replica's issuance
+// records and Vault's audit log. Initially, both logs contain five tokens that were signed
+// ten seconds apart.
 type auditFixture struct {
 	t        *testing.T
 	dir      string
@@ -41,7 +42,8 @@ type auditFixture struct {
 	requests uint64            // number of requests in vaultLog
 }
 
-// The request parameters that Vault logs unhashed.
+// These variables list the request parameters that Vault leaves unhashed in each kind of
+// log.
 var (
 	unhashedLog = []string{"input", "reference", "key_version"} // everything the commands need
 	hashedLog   []string
@@ -84,7 +86,7 @@ func (f *auditFixture) issue(i int) {
 	digest := sha256.Sum256([]byte{byte(i)})
 	input := base64.StdEncoding.EncodeToString(digest[:])
 	jti := fmt.Sprint("jti-", i)
-	batch := f.records.Seq + 1 // the sequence number of its first record
+	batch := f.records.Seq + 1 // a batch is identified by its first record's sequence number
 	f.addRecord(audit.Record{Event: audit.EventToken, Batch: batch, JTI: jti, ClientID: "shop", Ring: "es", KeyVersion: 1, Input: input})
 	f.sign(input, jti)
 	f.addOutcome(batch)
@@ -136,8 +138,8 @@ func (f *auditFixture) writeLogs() {
 	f.writeFile("audit.log", f.vaultLog.String())
 }
 
-// reconcile runs `signet audit reconcile`, and checks its exit code and that it leaves no
-// temporary files.
+// reconcile runs `signet audit reconcile`, checks the exit code, and verifies that no
+// temporary files are left behind.
 func (f *auditFixture) reconcile(wantCode int, args ...string) (stdout, stderr string) {
 	f.t.Helper()
 	f.writeLogs()
@@ -158,7 +160,7 @@ func TestAuditReconcile(t *testing.T) {
 	clitest.WantContains(t, stdout,
 		"Vault's audit log: from 2026-03-01 12:00:10 to 2026-03-01 12:00:50; issuance records: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, chains: 1\n",
 		"signet-1: from 2026-03-01 12:00:00 to 2026-03-01 12:00:50, 11 records, chain intact", // the start record, plus two per token
-		"5 signatures, 5 intent records: 0 legitimate retries",
+		"signatures: 5; intent records: 5 (legitimate retries: 0,",
 	)
 	if want := "no findings from 2026-03-01 12:00:10 to 2026-03-01 12:00:50\n"; !strings.HasPrefix(stdout, want) {
 		t.Errorf("got\n%s\nwant it to start with %q", stdout, want)
@@ -188,13 +190,13 @@ func TestAuditReconcile(t *testing.T) {
 		t.Fatalf("got %+v, want version 1 and one finding", result)
 	}
 
-	const byteOrderMark = "\ufeff" // some editors write one
+	const byteOrderMark = "\ufeff" // some editors start a file with this
 	for _, reason := range []string{" # ours", ",ours", " , # ours"} {
-		f.writeFile("accepted", byteOrderMark+result.Findings[0].RequestID+reason+"\n# looked at\n\n")
+		f.writeFile("accepted", byteOrderMark+result.Findings[0].RequestID+reason+"\n# reviewed\n\n")
 		stdout, _ = f.reconcile(clitest.ExitOK, "--accept", "accepted")
 		clitest.WantContains(t, stdout,
 			"REASON  FINDING\n2026-03-01 12:00:50  2026-03-01 12:00:50  1      the issuer (signet-issuer)  10.0.0.66  update transit/sign/es  ours    signed by Vault without an issuance record\n",
-			"1 accepted\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\n",
+			"accepted findings: 1\nevaluated with signet dev, signet.yaml with the SHA-256 "+f.hashOf("signet.yaml")+", accepted with the SHA-256 "+f.hashOf("accepted")+"\n",
 			"no findings from ",
 		)
 	}
@@ -218,12 +220,13 @@ func TestReplicasFlag(t *testing.T) {
 	clitest.WantContains(t, stdout, "records of signet-1, which --replicas does not list")
 	for _, empty := range []string{"", "signet-1,"} {
 		_, stderr := f.reconcile(clitest.ExitUsage, "--replicas", empty)
-		clitest.WantContains(t, stderr, "--replicas has an empty name")
+		clitest.WantContains(t, stderr, "--replicas contains an empty name")
 	}
 }
 
-// For stolen credentials, the advice is a command that revokes only that host's SecretID.
-// The host name is chosen by the SecretID's creator, so it must be shell-quoted.
+// For stolen credentials, the output recommends a command that revokes only the affected
+// host's SecretID. The SecretID's creator chooses the host name, so the name must be
+// shell-quoted.
 func TestRevocationAdvice(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	for _, host := range []string{"app1", "a'; reboot #"} {
@@ -238,7 +241,8 @@ func TestRevocationAdvice(t *testing.T) {
 	)
 }
 
-// An --accept file that matches nothing must be reported.
+// The command must tell the user if the --accept file is UTF-16 or does not match any
+// finding.
 func TestAcceptFile(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.signUnrecorded("x")
@@ -254,8 +258,8 @@ func TestAcceptFile(t *testing.T) {
 	clitest.WantContains(t, stderr, "note: no line in the --accept file matches a finding ID")
 }
 
-// --records defaults to audit.file and its rotated files, but not to records2, which only
-// shares a prefix.
+// --records defaults to audit.file and its rotated files. The default must not include
+// "records2", whose name merely starts with the same prefix.
 func TestAuditFindsRecords(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeLogs()
@@ -263,7 +267,7 @@ func TestAuditFindsRecords(t *testing.T) {
 	f.writeFile("records2", "another file")
 
 	stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "reconcile", "--vault-log", "audit.log")
-	clitest.WantContains(t, stdout, "5 intent records")
+	clitest.WantContains(t, stdout, "intent records: 5 ")
 	stdout, _ = signet.Run(t, clitest.ExitOK, "audit", "trace", "jti-3", "--vault-log", "audit.log")
 	clitest.WantContains(t, stdout, "shop")
 	if got := f.reportComparison(clitest.ExitOK); got.Verdict != string(reconcile.Clean) {
@@ -277,8 +281,8 @@ func TestAuditFindsRecords(t *testing.T) {
 	}
 }
 
-// reportComparison runs a report, checks the hashes of its three sources, and returns its
-// comparison.
+// reportComparison runs `signet audit report`, checks the hashes of the three source files,
+// and returns the report's Comparison.
 func (f *auditFixture) reportComparison(wantCode int) report.Comparison {
 	f.t.Helper()
 	stdout, _ := signet.Run(f.t, wantCode, "audit", "report", "--vault-log", "audit.log", "--format", "json")
@@ -305,7 +309,8 @@ func (f *auditFixture) reportComparison(wantCode int) report.Comparison {
 	return r.Comparison
 }
 
-// A hashed log is reconciled only with --reconcile, because scripts rely on the exit code.
+// The report reconciles a hashed log only if --reconcile is set, because reconciling can
+// change the exit code, which scripts rely on.
 func TestReportReconcilesHashedLogOnRequest(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
@@ -316,8 +321,8 @@ func TestReportReconcilesHashedLogOnRequest(t *testing.T) {
 	clitest.WantContains(t, stdout, `"verdict": "clean"`)
 }
 
-// Findings from one identity and address collapse into one row, and only 100 rows are shown
-// without --all.
+// Findings with the same identity and address are merged into one row. Unless --all is set,
+// only 100 rows are shown.
 func TestTimeline(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	for range 103 {
@@ -328,7 +333,7 @@ func TestTimeline(t *testing.T) {
 		f.sign("Zm9yZ2Vk", "x")
 	}
 	stdout, _ := f.reconcile(clitest.ExitFound)
-	clitest.WantContains(t, stdout, "2026-03-01 12:00:50  2026-03-01 12:00:50  103    the issuer (signet-issuer)  10.0.0.66", "and 4 more rows; --all shows them", "undeclared_signature: 206\n")
+	clitest.WantContains(t, stdout, "2026-03-01 12:00:50  2026-03-01 12:00:50  103    the issuer (signet-issuer)  10.0.0.66", "and 4 more rows; use --all to show them", "undeclared_signature: 206\n")
 	if n := strings.Count(stdout, "transit/sign/es"); n != 100 {
 		t.Errorf("got %d rows, want 100:\n%s", n, stdout)
 	}
@@ -342,17 +347,17 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
-// In a hashed log, only Vault can tell whether a lone unrecorded signature came from
-// `signet vault check`. Each audit device has its own salt, so the command must use the one
-// that wrote the log.
+// If the log is hashed, the command needs Vault to determine whether a single unrecorded
+// signature came from `signet vault check`. Each audit device has its own salt, so the
+// command must use the device that wrote the log.
 func TestAuditReconcileHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	stdout, _ := f.reconcile(clitest.ExitOK)
-	clitest.WantContains(t, stdout, "5 signatures, 5 intent records")
+	clitest.WantContains(t, stdout, "signatures: 5; intent records: 5 ")
 
 	f.signUnrecorded("x")
 	stdout, stderr := f.reconcile(clitest.ExitFailed)
-	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN or --audit-device is missing or wrong", ", but inconclusive: see not_judged below")
+	clitest.WantContains(t, stdout, "not_judged: 1", "VAULT_TOKEN or --audit-device is missing or wrong", ", but the result is inconclusive: see not_judged below")
 	clitest.WantContains(t, stderr, "inconclusive")
 
 	hashingVault(t, "second")
@@ -363,8 +368,9 @@ func TestAuditReconcileHashedLog(t *testing.T) {
 	clitest.WantContains(t, stdout, "policy signet-auditor")
 }
 
-// hashingVault serves sys/audit-hash at VAULT_ADDR. Only logDevice returns the hashes that
-// vaultlogtest writes, and the device "forbidden" is denied.
+// startHashingVault starts a fake Vault that serves sys/audit-hash, and points VAULT_ADDR
+// at it. Its hashes match those that vaultlogtest writes only for the device logDevice.
+// Requests for the device "forbidden" are denied.
 func hashingVault(t *testing.T, logDevice string) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -393,9 +399,9 @@ func hashingVault(t *testing.T, logDevice string) {
 	t.Setenv("VAULT_ADDR", server.URL)
 }
 
-// TestNightlyReconcile runs the packaged timer's command at 03:00 on March 3. It must cover
-// only March 2, and be inconclusive if the logs end before that day does. The fixture's
-// tokens are from March 1.
+// TestNightlyReconcile runs the command from the packaged systemd unit at 03:00 on March 3.
+// The command must cover only March 2, and the result must be inconclusive if the logs end
+// before the end of that day. The fixture's tokens are from March 1.
 func TestNightlyReconcile(t *testing.T) {
 	unit := string(filetest.Read(t, "../../../../deploy/package/signet-audit-reconcile.service"))
 	_, rest, _ := strings.Cut(unit, "ExecStart=/usr/bin/signet audit reconcile --config /etc/signet/signet.yaml ")
@@ -417,7 +423,7 @@ func TestNightlyReconcile(t *testing.T) {
 		_, stderr := f.reconcile(clitest.ExitFailed, strings.Fields(flags)...)
 		clitest.WantContains(t, stderr, "inconclusive")
 
-		// Today's misuse belongs to the next run.
+		// An unrecorded signature from today is left for the next night's run to report.
 		f.now = yesterday.Add((24 + 1) * time.Hour)
 		f.issue(6)
 		f.signUnrecorded("x")
@@ -426,8 +432,9 @@ func TestNightlyReconcile(t *testing.T) {
 	})
 }
 
-// Importing a third-party JWT key is not a finding if the configuration says "imported:
-// true". Only the first of the two JWTs has a record.
+// Importing the key for a third-party JWT is not a finding if the configuration sets
+// "imported: true". The test then signs two JWTs, of which only the first has an issuance
+// record.
 func TestAuditThirdPartyJWTs(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeFile("signet.yaml", string(filetest.Read(t, "signet.yaml"))+
@@ -439,11 +446,12 @@ func TestAuditThirdPartyJWTs(t *testing.T) {
 	f.requests++
 	recorded := f.signJWT("app-1", withRecord)
 	stdout, _ := f.reconcile(clitest.ExitOK)
-	clitest.WantContains(t, stdout, "imported the key github-app at", "6 signatures, 6 intent records")
+	clitest.WantContains(t, stdout, "imported the key github-app at", "signatures: 6; intent records: 6 ")
 
 	f.now = f.now.Add(time.Second)
 	unrecorded := f.signJWT("app-2", withoutRecord)
-	// `signet audit trace` needs a later record to conclude that this JWT has none.
+	// `signet audit trace` can conclude that this JWT is unrecorded only if the records
+	// extend past the time when it was signed.
 	f.now = f.now.Add(time.Second)
 	f.addRecord(audit.Record{Event: audit.EventStop})
 	stdout, _ = f.reconcile(clitest.ExitFound)
@@ -520,8 +528,8 @@ func TestAuditReconcileUsage(t *testing.T) {
 		"--since tomorrow": {clitest.ExitUsage, "use a time such as"},
 		"--until 5":        {clitest.ExitUsage, "use a time such as"},
 		"--since 2026-03-02T00:00:00Z --until 2026-03-01T00:00:00Z": {clitest.ExitUsage, "is not before"},
-		"--since 2026-03-02T00:00:00Z":                              {clitest.ExitFailed, "inconclusive"}, // after the logs
-		"--until 2026-02-28T00:00:00Z":                              {clitest.ExitFailed, "inconclusive"}, // before them
+		"--since 2026-03-02T00:00:00Z":                              {clitest.ExitFailed, "inconclusive"}, // after the logs end
+		"--until 2026-02-28T00:00:00Z":                              {clitest.ExitFailed, "inconclusive"}, // before the logs begin
 		"--margin 0s":                                               {clitest.ExitUsage, "use a positive duration"},
 		"-o yaml":                                                   {clitest.ExitUsage, "use table or json"},
 		"--records none*":                                           {clitest.ExitUsage, "no matching files"},
@@ -561,7 +569,8 @@ func TestAuditSeenTokens(t *testing.T) {
 	clitest.WantContains(t, stderr, "--seen missing.log: no such file")
 }
 
-// Only the first findings of each kind are kept, so --all must say how many more there were.
+// Only a limited number of findings of each kind are kept, so --all must report how many
+// were omitted.
 func TestTruncatedFindings(t *testing.T) {
 	t.Parallel()
 	result := reconcile.Result{
@@ -575,8 +584,8 @@ func TestTruncatedFindings(t *testing.T) {
 	clitest.WantContains(t, out.String(), "and 3 more export findings, counted but not listed")
 }
 
-// Each stage's rate is measured from its own start: hashing reaches 2100 values after 12
-// seconds, or 175/s. A stage's first report has no rate.
+// Each stage's rate is measured from the start of that stage. Hashing reaches 2100 values
+// after 12 seconds, so its rate is 175/s. A stage's first progress message has no rate.
 func TestReconcileProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -591,7 +600,7 @@ func TestReconcileProgress(t *testing.T) {
 		time.Sleep(3 * time.Second) // progress is printed at most every 2 seconds
 		report(reconcile.ReadingLog, 1<<20, 10<<20)
 		clitest.WantContains(t, printed.String(), ": 2100 (175/s)", ": 10% of 10 MB ...")
-		// A rate of 0 would mean that the stage's start was reset.
+		// A rate of 0 would mean that the stage's starting point had been reset.
 		if strings.Contains(printed.String(), "(0/s)") {
 			t.Errorf("unexpected zero rate in %s", &printed)
 		}

@@ -25,7 +25,7 @@ type reportOptions struct {
 	out       string
 	reconcile bool
 
-	command string // the command line as given
+	command string // the command line as the user typed it
 }
 
 func newReportCommand() *cobra.Command {
@@ -45,31 +45,34 @@ func newReportCommand() *cobra.Command {
   - key rotations and who performed them
   - the replicas and time ranges that the records cover
 
-Files can be plain or gzipped, from several replicas, rotated, and in any order. Use - for
-stdin. For several files, repeat the flag or quote a glob pattern, such as
+Files can be plain or gzipped, rotated, from several replicas, and in any order. Use - for
+stdin. To read several files, repeat the flag or use a quoted glob pattern, such as
 'records-*.jsonl.gz'.
 
-Figures are hourly for up to three days, daily for up to 92 days, and weekly beyond that;
---period overrides this. Only issued tokens are counted. Key ages come from Vault if your
-own token can read the keys (VAULT_ADDR, and VAULT_TOKEN or ~/.vault-token; the
-signet-auditor policy is enough), and otherwise from Vault's audit log. The report names
-the source.
+Figures are aggregated by hour if the report covers up to three days, by day if it covers
+up to 92 days, and by week otherwise. Use --period to override this. Only issued tokens
+are counted.
 
-The html format is a single file with no scripts or network dependencies, and requires
---out. json contains all data. csv is one table of period, dimension, value and count.
+Key ages are read from Vault (VAULT_ADDR) if your own token (VAULT_TOKEN or
+~/.vault-token) can read the keys, which requires only the signet-auditor policy.
+Otherwise, they are taken from Vault's audit log. The report states which source was used.
+
+The html format produces a single file with no scripts or network dependencies, and
+requires --out. The json format contains all of the data. The csv format is a single table
+with the columns period, dimension, value and count.
 
 If Vault's log is unhashed, the command also checks that every signature has an issuance
-record, like "signet audit reconcile". A hashed log is reconciled only with --reconcile or
---seen; otherwise the report begins with the command to run for that check.
+record, as "signet audit reconcile" does. A hashed log is reconciled only if you pass
+--reconcile or --seen. Otherwise, the report begins by showing how to run that check.
 
-Exit codes: 3 if the record chain is broken, 1 if no records fall between --since and
---until. If the logs were reconciled, also 3 for findings and 1 for an inconclusive result.
-The report is written in all of these cases.`,
+The exit code is 3 if the record chain is broken, and 1 if no records fall between --since
+and --until. If the logs were reconciled, the exit code is also 3 if there are findings,
+and 1 if the result is inconclusive. The report is written in all of these cases.`,
 		Example: `  signet audit report --config signet.yaml --records records.jsonl --vault-log audit.log --out report.html
   signet audit report --config signet.yaml --vault-log audit.log --reconcile --out report.html
   signet audit report --config signet.yaml --records a.jsonl.gz --records b.jsonl --since 2026-10-01T00:00:00Z --format csv`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.command = cli.CommandLine(cmd) // before validate expands the glob patterns
+			o.command = cli.CommandLine(cmd) // capture this before validate expands the glob patterns
 			if err := o.validate(); err != nil {
 				return err
 			}
@@ -92,7 +95,7 @@ func reportError(r *report.Report) error {
 		return fmt.Errorf("%w: the record chain is broken in %s; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(n, "place"))
 	}
 	if n := r.Comparison.Unrecorded; n > 0 {
-		return fmt.Errorf("%w: Vault made %s with no issuance record; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(n, "signature"))
+		return fmt.Errorf("%w: Vault's audit log shows %s without a matching issuance record; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(n, "signature"))
 	}
 	if r.Summary.Chain == report.ChainNone {
 		return errors.New("no records fall between --since and --until: pass the files that cover this period")
@@ -103,11 +106,11 @@ func reportError(r *report.Report) error {
 func (o *reportOptions) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	o.comparisonOptions.addFlags(flags)
-	flags.StringVar(&o.since, "since", "", "start of the report, inclusive: "+timeHelp)
-	flags.StringVar(&o.until, "until", "", "end of the report, exclusive: "+timeHelp)
+	flags.StringVar(&o.since, "since", "", "start of the reporting period, inclusive: "+timeHelp)
+	flags.StringVar(&o.until, "until", "", "end of the reporting period, exclusive: "+timeHelp)
 	flags.StringVar(&o.period, "period", "", "aggregate by hour, day or week (default: based on the time range)")
 	flags.StringVar(&o.format, "format", formatHTML, "report format: html, json or csv")
-	flags.StringVar(&o.out, "out", "", "output file; json and csv default to stdout")
+	flags.StringVar(&o.out, "out", "", "output file; the json and csv formats are written to stdout by default")
 	flags.BoolVar(&o.reconcile, "reconcile", false, "reconcile the logs even if Vault's log is hashed")
 }
 
@@ -128,14 +131,14 @@ func (o *reportOptions) validate() (err error) {
 		return cli.Usagef("--format %s: use html, json or csv", o.format)
 	case o.format == formatHTML && o.out == "":
 		return cli.Usagef("the html format requires --out; use --format json or csv to write to stdout")
-	case o.period != "" && report.Unit(o.period).Length() == 0: // unknown unit
+	case o.period != "" && report.Unit(o.period).Length() == 0:
 		return cli.Usagef("--period %s: use hour, day or week", o.period)
 	case o.reconcile && len(o.vaultLogs) == 0:
 		return cli.Usagef("--reconcile requires --vault-log")
 	case len(o.seen) > 0 && len(o.vaultLogs) == 0:
 		return cli.Usagef("--seen requires --vault-log")
 	case o.bothStdin():
-		return cli.Usagef("--records and --vault-log are both -, but only one of them can be stdin")
+		return cli.Usagef("--records and --vault-log are both set to -, but only one of them can read from stdin")
 	case slices.Contains(o.records, "") || slices.Contains(o.vaultLogs, ""):
 		return cli.Usagef("--records or --vault-log is empty: give it a file name or omit it")
 	}
@@ -177,7 +180,7 @@ func summaryLine(r *report.Report) string {
 	c := &r.Comparison
 	compared := logscan.Span{From: c.From, To: c.To}
 	if !c.From.IsZero() && !r.CoveredBy(compared) { // only part of the period was reconciled
-		parts = append(parts, "only from "+cli.UTC(c.From)+" to "+cli.UTC(c.To))
+		parts = append(parts, "reconciled only from "+cli.UTC(c.From)+" to "+cli.UTC(c.To))
 	}
 	return strings.Join(parts, ", ")
 }

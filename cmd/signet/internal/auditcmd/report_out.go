@@ -10,8 +10,9 @@ import (
 	"signet/config"
 )
 
-// checkOut rejects an --out that would replace an input, part of the configuration, or
-// issuance records. The patterns in the other flags must have been expanded.
+// validateOutPath returns an error if writing to --out would overwrite an input file, part
+// of the configuration, or issuance records. The glob patterns in the other flags must
+// already have been expanded.
 func (o *reportOptions) checkOut(ctx context.Context, cfg *config.Config) error {
 	if o.out == "" {
 		return nil

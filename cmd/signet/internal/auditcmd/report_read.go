@@ -21,8 +21,9 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// buildReport reads and reconciles the logs, and reads the key state from Vault. A hashed
-// log is reconciled only on request, because scripts rely on the exit code.
+// buildReport reads and reconciles the logs, and reads the state of the keys from Vault. A
+// hashed log is reconciled only if the user asks for it, because reconciling can change the
+// exit code, which scripts rely on.
 func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	cfg, err := config.Load(o.configPath)
 	if err != nil {
@@ -35,7 +36,7 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.checkOut(cmd.Context(), cfg); err != nil { // after reconcileConfig, which expands --seen
+	if err := o.checkOut(cmd.Context(), cfg); err != nil { // must follow reconcileConfig, which expands --seen
 		return nil, err
 	}
 	collector := report.New(report.Config{
@@ -52,7 +53,8 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	readKeys(cmd.Context(), cli.AsOperator(cmd, cfg), reconcileCfg.Keys[len(cfg.Rings):], collector) // the rings come first
+	// Keys lists the key rings first, so the remainder are Signet's other keys.
+	readKeys(cmd.Context(), cli.AsOperator(cmd, cfg), reconcileCfg.Keys[len(cfg.Rings):], collector)
 	r := collector.Report()
 	r.Compared(compared)
 	r.Rules = reconcileCfg.Rules
@@ -66,8 +68,8 @@ func buildReport(cmd *cobra.Command, o *reportOptions) (*report.Report, error) {
 	return r, cmd.Context().Err()
 }
 
-// compare reconciles the logs. Without --reconcile, logs that cannot be compared are not an
-// error; the report gives the reason instead.
+// compare reconciles the logs. If the logs cannot be compared, it returns an error only if
+// --reconcile is set. Otherwise, it returns a Comparison that gives the reason.
 func (o *reportOptions) compare(cmd *cobra.Command, reconcileCfg *reconcile.Config) (report.Comparison, error) {
 	result, err := runComparison(cmd, reconcileCfg)
 	if err == nil {
@@ -85,7 +87,7 @@ func (o *reportOptions) compare(cmd *cobra.Command, reconcileCfg *reconcile.Conf
 	return c, nil
 }
 
-// maxListed limits the findings that a report lists.
+// maxListed limits how many findings a report lists individually.
 const maxListed = 500
 
 func comparisonForReport(result *reconcile.Result) report.Comparison {
@@ -105,7 +107,9 @@ func comparisonForReport(result *reconcile.Result) report.Comparison {
 		To:            s.To,
 	}
 	if s.Verdict == reconcile.Inconclusive {
-		c.Reason = result.Findings[0].Message // every finding then describes something that could not be evaluated
+		// In an inconclusive result, every finding describes something that could not be
+		// evaluated.
+		c.Reason = result.Findings[0].Message
 	}
 	return c
 }
@@ -123,8 +127,8 @@ func (o *reportOptions) sourceFiles() (files []report.SourceFile) {
 	return files
 }
 
-// addHash records a file's size and SHA-256, so that an auditor can identify it later. It
-// ignores data that is appended while hashing.
+// addHash stores a file's size and SHA-256 hash in source, so that an auditor can identify
+// the file later. It ignores data that is appended while the file is being hashed.
 func addHash(source *report.SourceFile) error {
 	info, err := os.Stat(source.File)
 	if err != nil || !info.Mode().IsRegular() {
@@ -142,8 +146,9 @@ func addHash(source *report.SourceFile) error {
 	return err
 }
 
-// readKeys passes the state of each ring, and of the given other keys, to the collector. If a key
-// cannot be read, the report takes its origin and its versions' ages from Vault's log instead.
+// readKeys reads the state of each key ring and of the keys in otherKeys from Vault, and
+// passes it to the collector. If a key cannot be read, the report falls back to Vault's
+// audit log for the key's origin and the ages of its versions.
 func readKeys(ctx context.Context, login *cli.OperatorLogin, others []reconcile.Key, collector *report.Collector) {
 	cfg := login.Config
 	if err := login.Connect(ctx, 0); err != nil {

@@ -38,7 +38,8 @@ func newRecordsFile(t *testing.T) (path string, records *recordstest.Chain) {
 	return filetest.New(t, "records.jsonl", records.Text()), records
 }
 
-// vaultLog comes from a real Vault and has no requests for the key "es".
+// vaultLog is the path of an audit log from a real Vault. It has no requests for the key
+// "es".
 const vaultLog = "../../../../admin/auditor/report/testdata/vault-1.21.2.log"
 
 func TestAuditReport(t *testing.T) {
@@ -54,7 +55,8 @@ func TestAuditReport(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout := makeReport(path, "--out", out)
 	clitest.WantContains(t, stdout, out+": 1 token from 1 intent record, chain intact, 0 events to review, key ages ok")
-	// The client name must be escaped, and the key age must come from Vault with a date.
+	// The client name must be escaped. The source of the key age must be Vault, followed by
+	// a date.
 	clitest.WantContains(t, string(filetest.Read(t, out)), "&lt;b&gt;orders", "Vault, 20")
 	info, err := os.Stat(out)
 	if err != nil {
@@ -79,11 +81,11 @@ func TestAuditReport(t *testing.T) {
 		t.Fatalf("got %d key versions, want 1: %+v", len(r.Keys.Versions), r.Keys)
 	}
 	if v := r.Keys.Versions[0]; v.Source != report.FromVault || v.Verdict != report.WithinLimits || v.LastSigned.IsZero() {
-		t.Errorf("got %+v, want a version from Vault that is within its limits and has signed", v)
+		t.Errorf("got %+v, want a version that was read from Vault, is within its limits and has been used to sign", v)
 	}
 }
 
-// The report must say why key ages are missing.
+// If Vault cannot be read, the report must explain why key ages are missing.
 func TestAuditReportWithoutVault(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
@@ -111,7 +113,7 @@ func TestAuditReportWithoutVault(t *testing.T) {
 func TestAuditReportBrokenChain(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, records := newRecordsFile(t)
-	records.Lines = slices.Delete(records.Lines, 2, 3) // the token's outcome
+	records.Lines = slices.Delete(records.Lines, 2, 3) // remove the token's outcome record
 	filetest.Write(t, path, records.Text())
 	out := filepath.Join(t.TempDir(), "report.html")
 	stdout, stderr := signet.Run(t, clitest.ExitFound, "audit", "report", "--config", f.Config, "--records", path, "--out", out)
@@ -120,7 +122,8 @@ func TestAuditReportBrokenChain(t *testing.T) {
 	clitest.WantContains(t, string(filetest.Read(t, out)), `role="alert"`)
 }
 
-// Without --reconcile, the report begins by suggesting the command that reconciles the logs.
+// If the log is hashed and --reconcile is not set, the report begins by suggesting the
+// command that reconciles the logs.
 func TestAuditReportHashedLog(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
@@ -138,7 +141,8 @@ func TestAuditReportHashedLog(t *testing.T) {
 	clitest.WantContains(t, stderr, "--format=csv --records='records*' --vault-log=audit.log --reconcile\n")
 }
 
-// With no records in its period, the report must not claim that the chain is intact.
+// If the reporting period has no records, the report must not claim that the chain is
+// intact.
 func TestAuditReportEmptyPeriod(t *testing.T) {
 	f := clitest.NewDeployment(t)
 	path, _ := newRecordsFile(t)
@@ -217,8 +221,8 @@ func TestAuditReportProtectsInputs(t *testing.T) {
 	}
 }
 
-// The sixth token belongs to a process that died. Its values look like spreadsheet formulas,
-// so the CSV must escape them.
+// The test adds a sixth token, which has no outcome, as if its process had died. That
+// token's fields look like spreadsheet formulas, so the CSV output must escape them.
 func TestAuditTokens(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.addRecord(audit.Record{
@@ -231,7 +235,7 @@ func TestAuditTokens(t *testing.T) {
 		stdout, _ := signet.Run(t, wantCode, append([]string{"audit", "tokens", "--records", "records*"}, flags...)...)
 		return stdout
 	}
-	list(clitest.ExitUsage, "--audience", "") // as from an unset shell variable
+	list(clitest.ExitUsage, "--audience", "") // simulates an unset shell variable
 	for flags, want := range map[string]int{
 		"":                             6,
 		"--ring es --key-version 1":    5,
@@ -252,7 +256,7 @@ func TestAuditTokens(t *testing.T) {
 		if len(out.Tokens) != want {
 			t.Errorf("%s: got %d tokens, want %d\n%s", flags, len(out.Tokens), want, text)
 		}
-		if strings.Contains(text, `"input"`) { // may be a whole token except its signature
+		if strings.Contains(text, `"input"`) { // the input may contain the whole token except for its signature
 			t.Errorf("%s: the output contains the signing input:\n%s", flags, text)
 		}
 	}

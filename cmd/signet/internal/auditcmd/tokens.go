@@ -29,7 +29,7 @@ type tokensOptions struct {
 	version                         int
 	since, until, format            string
 
-	span logscan.Span // parsed from since and until
+	span logscan.Span // parsed from --since and --until
 }
 
 func newTokensCommand() *cobra.Command {
@@ -39,13 +39,14 @@ func newTokensCommand() *cobra.Command {
 		Short: "List issued tokens by key version, client, subject or audience",
 		Long: `List issued tokens from the issuance records of all replicas, optionally filtered by
 ring, key version, client, subject or audience. The outcome "none" means that the process
-died after recording the token, so the token may have been issued.
+died after it recorded the token but before it recorded an outcome, so the token may have
+been issued.
 
-Files can be plain or gzipped, from several replicas, rotated, and in any order. In CSV
+Files can be plain or gzipped, rotated, from several replicas, and in any order. In CSV
 output, values that a spreadsheet would treat as formulas are prefixed with an apostrophe.
 
-Exit codes: 0 success, 3 the record chain is broken, 1 the records do not extend to
---since or --until, so tokens may be missing.`,
+The exit code is 0 on success and 3 if the record chain is broken. It is 1 if the records
+do not cover the whole period from --since to --until, so that tokens may be missing.`,
 		Example: `  signet audit tokens --ring signet-es256 --key-version 3 --since 2026-11-27
   signet audit tokens --audience https://ledger.example.com --since yesterday
   signet audit tokens --client orders -o csv`,
@@ -54,13 +55,13 @@ Exit codes: 0 success, 3 the record chain is broken, 1 the records do not extend
 	flags := cmd.Flags()
 	cli.AddConfigFlag(flags, &o.configPath)
 	flags.StringArrayVar(&o.records, "records", nil, "issuance records file (repeatable; default: audit.file and its rotated files)")
-	flags.StringVar(&o.ring, "ring", "", "only tokens signed by this key ring")
-	flags.IntVar(&o.version, "key-version", 0, "only tokens signed by this key version")
-	flags.StringVar(&o.client, "client", "", "only tokens issued to this client")
-	flags.StringVar(&o.subject, "subject", "", "only tokens with this subject")
-	flags.StringVar(&o.audience, "audience", "", "only tokens whose audiences include this one")
-	flags.StringVar(&o.since, "since", "", "only tokens issued at or after this time: "+timeHelp)
-	flags.StringVar(&o.until, "until", "", "only tokens issued before this time: "+timeHelp)
+	flags.StringVar(&o.ring, "ring", "", "list only tokens signed by this key ring")
+	flags.IntVar(&o.version, "key-version", 0, "list only tokens signed by this key version")
+	flags.StringVar(&o.client, "client", "", "list only tokens issued to this client")
+	flags.StringVar(&o.subject, "subject", "", "list only tokens with this subject")
+	flags.StringVar(&o.audience, "audience", "", "list only tokens that include this audience")
+	flags.StringVar(&o.since, "since", "", "list only tokens issued at or after this time: "+timeHelp)
+	flags.StringVar(&o.until, "until", "", "list only tokens issued before this time: "+timeHelp)
 	flags.StringVarP(&o.format, "output", "o", "table", "output format: table, json or csv")
 	cli.Complete(cmd, "output", "table", "json", "csv")
 	return cmd
@@ -68,8 +69,9 @@ Exit codes: 0 success, 3 the record chain is broken, 1 the records do not extend
 
 // runTokens prints each matching token as soon as its outcome is known.
 func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
-	// An unset shell variable must not select every audience. The other filters have
-	// always treated an empty value as absent, and scripts may rely on that.
+	// Reject an empty --audience, so that an unset shell variable does not select every
+	// audience. The other filters treat an empty value as absent, and scripts may rely on
+	// that.
 	if cmd.Flags().Changed("audience") && o.audience == "" {
 		return cli.Usagef("--audience is empty: give it a value or omit it")
 	}
@@ -93,7 +95,7 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 			return err
 		}
 	}
-	printed, breaks := 0, 0 // tokens printed, and breaks in the record chain
+	printed, breaks := 0, 0 // counts of printed tokens and of breaks in the record chain
 	show := func(r *audit.Record, outcome audit.Outcome) {
 		if outcome == audit.OutcomeIssued || outcome == "" {
 			printed++
@@ -101,7 +103,8 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 		}
 	}
 	var pending records.Batches[[]audit.Record] // batches still waiting for an outcome
-	// A process that died could not record an outcome, but its tokens may have been issued.
+	// If a process died before it could record a batch's outcome, the batch's tokens may
+	// still have been issued, so list them too.
 	showWithoutOutcome := func(before time.Time) {
 		for intents := range pending.Expire(before) {
 			for i := range intents {
@@ -139,15 +142,16 @@ func runTokens(cmd *cobra.Command, o *tokensOptions) (err error) {
 	if breaks > 0 {
 		return fmt.Errorf("%w: the record chain is broken in %s, so tokens may be missing; run `signet audit reconcile` for details", cli.ErrFound, cli.Plural(breaks, "place"))
 	}
-	// Tolerate a one-minute gap at each end, as reconciliation does.
+	// Tolerate a gap of one minute at each end of the period, as `signet audit reconcile`
+	// does.
 	if missing := covered.Missing(o.span, time.Minute); len(missing) > 0 {
 		return fmt.Errorf("tokens may be missing: %s", strings.Join(missing, "; "))
 	}
 	return nil
 }
 
-// matches applies the cheap filters. The filters that need the fully decoded record are in
-// matchesFully.
+// matches applies the filters that are cheap to evaluate. The filters that need the fully
+// decoded record are in matchesFully.
 func (o *tokensOptions) matches(r *records.Record) bool {
 	if o.ring != "" && string(r.Ring) != o.ring {
 		return false
@@ -168,8 +172,9 @@ func (o *tokensOptions) matchesFully(r *audit.Record) bool {
 	return hasSubject && hasAudience
 }
 
-// tokenWriter returns two functions: add prints one token, and finish ends the output. Both are
-// nil if the format is unknown. The output is streamed, because there may be millions of tokens.
+// newTokenWriter returns two functions: add prints one token, and finish ends the output.
+// Both are nil if the format is unknown. The output is streamed, because there may be
+// millions of tokens.
 func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcome string), finish func()) {
 	columns := []string{"time", "jti", "client", "subject", "audience", "ring", "key_version", "expires", "outcome"}
 	switch format {
@@ -182,7 +187,7 @@ func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcom
 			}
 			t.Cells(cli.FormatCells(tokenValues(r, outcome)...))
 			rows++
-			if rows%1000 == 0 { // show rows early and bound memory use
+			if rows%1000 == 0 { // flush to show rows early and bound memory use
 				_ = t.Flush()
 			}
 		}
@@ -201,7 +206,9 @@ func tokenWriter(format string, out io.Writer) (add func(r *audit.Record, outcom
 	case "json": // {"v":1,"tokens":[...]}, where each token is its issuance record plus the outcome
 		prefix := `{"v":1,"tokens":[`
 		add = func(r *audit.Record, outcome string) {
-			r.Input = "" // with EdDSA and HS256, the signing input is the whole token except its signature
+			// Omit the signing input, because with EdDSA and HS256 it contains the whole
+			// token except for the signature.
+			r.Input = ""
 			text, _ := json.Marshal(struct {
 				*audit.Record
 

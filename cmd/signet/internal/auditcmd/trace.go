@@ -40,33 +40,43 @@ func newTraceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "trace TOKEN|JTI|- --vault-log FILE",
 		Short: "Trace a token to its signing request in Vault's audit log",
-		Long: `Find a token in Vault's audit log. The command shows when the token was signed, by which
-request and key version, and whose Vault token requested the signature. It also shows the
-token's issuance record and, for a session token, the chain of tokens back to the login.
+		Long: `Find a token in Vault's audit log. The command shows when the token was signed, which
+request and key version produced the signature, and which Vault identity made the request.
+It also shows the token's issuance record. If the token belongs to a session, it shows the
+session's earlier tokens, back to the login.
 
-Pass the token or its jti. A token is matched by its signing input, even if it has expired.
-Prefer passing - and writing the token to stdin, because other users on this host can see
-command-line arguments. The input can be any text that contains tokens, such as an email,
-a header or a Signet response; each token is traced, and none is ever printed. A jti is
-matched by the reference that Signet sends with each signing request, or by its issuance
-record. Put -- before a jti that starts with a dash.
+Pass either the token or its jti. Because other users on this host can see command-line
+arguments, it is safer to pass - and write the token to stdin. The input can be any text
+that contains tokens, such as an email, an HTTP header or a Signet response. The command
+traces every token in the input and never prints the tokens themselves.
 
-Logs and records can be plain or gzipped, and in any order. For several files, repeat the
-flag or quote a glob pattern. "--vault-log -" reads stdin. The mount and namespace come
-from the configuration, but VAULT_NAMESPACE takes precedence. Without a configuration, they
-default to transit and the root namespace.
+A token is looked up by its signing input, and can be traced even after it has expired. A
+jti is looked up by the reference that Signet sends with each signing request, or through
+its issuance record. If a jti starts with a dash, put -- before it.
 
-An unhashed log (see docs/vault.md) needs no access to Vault. For a hashed log, the command
-has Vault hash the values to search for, using your own Vault token (VAULT_TOKEN or
-~/.vault-token), at VAULT_ADDR if that is set. The signet-auditor policy is enough.
+Logs and records can be plain or gzipped, and can be given in any order. To read several
+files, repeat the flag or use a quoted glob pattern. Use "--vault-log -" to read the log
+from stdin. The transit mount and the Vault namespace are taken from the configuration,
+although VAULT_NAMESPACE overrides the namespace. Without a configuration, the command
+uses the mount "transit" in the root namespace.
 
-The token's signature is verified with the keys from --jwks, or with those in Vault if your
-token can read them. The report says if it could not be verified. If the token is not in
-the log, the report lists earlier key exports and disabled audit devices.
+Searching an unhashed log (see docs/vault.md) does not require access to Vault. To search
+a hashed log, the command calls Vault to hash the search values. It uses your own Vault
+token (VAULT_TOKEN or ~/.vault-token), which needs only the signet-auditor policy. If
+VAULT_ADDR is set, it overrides the configured address.
 
-Exit codes: 0 the log has a signature for the token, 1 it does not, 3 the token is suspect:
-it differs from its issuance record, is missing from the records for that time, was signed
-for an identity other than Signet, or has an invalid signature.`,
+The token's signature is verified with the keys from --jwks, or with the keys in Vault if
+your Vault token can read them. If the signature cannot be checked, the output says so. If
+the token is not in the log, the output lists any earlier key exports and disabled audit
+devices.
+
+The exit code is 0 if the log contains a signature for the token, and 1 if it does not.
+It is 3 if the token is suspicious for any of these reasons:
+
+  - it differs from its issuance record
+  - it is missing from the records for the time when it was signed
+  - its signature was requested by an identity other than Signet
+  - its signature is invalid`,
 		Example: `  signet audit trace - --vault-log /var/log/vault/audit.log --records issuance.jsonl
   signet audit trace --vault-log audit.log --vault-log audit.log.1.gz -o json -- xF3kq0c1TtqdM5aDkRzAKA`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -75,7 +85,7 @@ for an identity other than Signet, or has an invalid signature.`,
 				return cli.Usagef("specify a token, a jti, or - for stdin; see %s --help", cmd.CommandPath())
 			case len(args) > 1:
 				// Do not echo the arguments, because one may be a token.
-				return cli.Usagef("got %d arguments, want one; repeat --vault-log and --records for each file; see %s --help", len(args), cmd.CommandPath())
+				return cli.Usagef("got %d arguments, want one; to pass several files, repeat --vault-log or --records for each; see %s --help", len(args), cmd.CommandPath())
 			}
 			o.subject = args[0]
 			return nil
@@ -85,7 +95,7 @@ for an identity other than Signet, or has an invalid signature.`,
 	flags := cmd.Flags()
 	o.addFlags(flags)
 	flags.StringVar(&o.device, "audit-device", audithash.DefaultDevice, "path of the audit device that wrote the log")
-	flags.StringVar(&o.jwks, "jwks", "", "JWKS, PEM file or saved output of \"signet keys revoke\" to verify the token's signature with (default: the configured keys in Vault)")
+	flags.StringVar(&o.jwks, "jwks", "", "file with the keys for verifying the token's signature: a JWKS, PEM, or the saved output of \"signet keys revoke\" (default: the configured keys in Vault)")
 	o.format.AddFlags(cmd)
 	return cmd
 }
@@ -148,7 +158,7 @@ func runTrace(cmd *cobra.Command, o traceOptions) error {
 }
 
 func traceError(report *trace.Report) error {
-	switch report.Verdict { //nolint:exhaustive // report.Found tells the others apart
+	switch report.Verdict { //nolint:exhaustive // the other verdicts are handled below, using report.Found
 	case trace.ClaimsMismatch:
 		return fmt.Errorf("%w: the token does not match its issuance record", cli.ErrFound)
 	case trace.Unrecorded:
@@ -167,8 +177,8 @@ func traceError(report *trace.Report) error {
 
 var errNoAuditorToken = errors.New("no Vault token: set VAULT_TOKEN to a token with the signet-auditor policy (NAME-auditor if signet.yaml sets `name`), or run `vault login`, which writes ~/.vault-token")
 
-// openAsAuditor is like [cli.OperatorLogin.Open], but names the auditor policy if there is
-// no token.
+// openAsAuditor is like [cli.OperatorLogin.Open], except that if the user has no Vault
+// token, the error recommends the signet-auditor policy.
 func openAsAuditor(l *cli.OperatorLogin, timeout time.Duration) (*vaultapi.Conn, error) {
 	conn, err := l.Open(timeout)
 	if errors.Is(err, cli.ErrNoOperatorToken) {
@@ -177,14 +187,14 @@ func openAsAuditor(l *cli.OperatorLogin, timeout time.Duration) (*vaultapi.Conn,
 	return conn, err
 }
 
-// traceHasher connects to Vault lazily, so that tracing an unhashed log needs no Vault
-// address or token.
+// traceHasher connects to Vault lazily, so that tracing a token in an unhashed log needs no
+// Vault address or token.
 type traceHasher struct {
 	login  *cli.OperatorLogin
 	device string
 }
 
-// All hashes values the way the audit device does.
+// All returns the hash of each value as the audit device would log it.
 func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error) {
 	if h.login.Vault.Address == "" {
 		return nil, errors.New("no Vault address: set VAULT_ADDR or pass --config")
@@ -195,7 +205,7 @@ func (h *traceHasher) All(ctx context.Context, values []string) ([]string, error
 	}
 	hasher := audithash.Hasher{Vault: conn, Device: h.device}
 	hashes, err := hasher.All(ctx, values)
-	// A permission error already says what to do.
+	// Permission errors already explain what to do, so they are not wrapped.
 	if err != nil && !errors.Is(err, vaultapi.ErrPermissionDenied) {
 		err = fmt.Errorf("vault at %s: %w", h.login.Vault.Address, err)
 	}
@@ -213,7 +223,7 @@ func (o *traceOptions) keySource(login *cli.OperatorLogin) (trace.KeySource, err
 		return nil, readErr
 	}
 	return func(context.Context) ([]jose.JSONWebKey, string, error) {
-		if readErr != nil { // the token is still traced, with its signature unchecked
+		if readErr != nil { // not fatal: the token is still traced, but its signature is not checked
 			return nil, "", fmt.Errorf("reading the keys: %w", readErr)
 		}
 		keys, err := parseKeyFile(text)
@@ -262,20 +272,22 @@ func (o *traceOptions) validate() error {
 	case subjectSharesStdin || o.bothStdin():
 		return cli.Usagef("only one of the token, --vault-log and --records can come from stdin")
 	case strings.Trim(o.device, "/") == "":
-		return cli.Usagef("--audit-device is empty: `vault audit list` shows the devices")
+		return cli.Usagef("--audit-device is empty: run `vault audit list` to see the available devices")
 	}
 	return o.expand()
 }
 
 const (
-	// maxInputSize limits the input that is searched for tokens. An email is far smaller.
+	// maxInputSize limits the size of the input that is searched for tokens. A typical
+	// email is far smaller.
 	maxInputSize = 1 << 20
-	// maxTokens limits the tokens per run, because the logs are reread for each one.
+	// maxTokens limits how many tokens are traced at a time, because the logs are reread
+	// for each token.
 	maxTokens = 20
 )
 
-// readSubjects extracts the tokens or jti to trace. Errors never quote the input, which may
-// hold a valid token.
+// readSubjects extracts the tokens or the jti to trace from the argument or from stdin. Its
+// errors never quote the input, which may contain a valid token.
 func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error) {
 	text := o.subject
 	fromStdin := text == logscan.Stdin
@@ -304,8 +316,9 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	return subjects, nil
 }
 
-// loadConfig loads the configuration. An auditor may have only the logs, so if --config is not
-// set and no file is readable, it returns a configuration with just the default mount.
+// loadConfig loads the configuration. An auditor may have the logs but no configuration. So
+// if --config is not set and there is no readable default file, loadConfig returns a
+// configuration that sets only the default transit mount.
 func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	cfg, err := config.Load(o.configPath)
 	if cmd.Flags().Changed("config") {
@@ -313,12 +326,14 @@ func (o *traceOptions) loadConfig(cmd *cobra.Command) (*config.Config, error) {
 	}
 	installed := o.configPath == cli.InstalledConfig
 	if errors.Is(err, fs.ErrNotExist) || installed && errors.Is(err, fs.ErrPermission) {
-		cmd.PrintErrf("note: no %s found; assuming the mount %s, and VAULT_ADDR if Vault is needed\n", cli.LocalConfig, config.DefaultTransitMount)
+		cmd.PrintErrf("note: no %s found; assuming that the transit mount is named %s, and using VAULT_ADDR if Vault must be contacted\n", cli.LocalConfig, config.DefaultTransitMount)
 		return &config.Config{Vault: config.Vault{TransitMount: config.DefaultTransitMount}}, nil
 	}
 	if err == nil && installed {
-		// Scripts that run without a configuration rely on the exit code. With only this host's
-		// records, another replica's token would appear to be signed outside Signet.
+		// Ignore audit.file in the installed configuration. That file holds only this
+		// host's records, so another replica's token would appear to have been signed
+		// outside Signet. That would change the exit code for scripts that run without a
+		// configuration.
 		cfg.Audit = config.Audit{}
 		cmd.PrintErrf("note: no %s in the current directory; using %s, but reading issuance records only from --records\n", cli.LocalConfig, cli.InstalledConfig)
 	}

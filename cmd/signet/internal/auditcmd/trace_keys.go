@@ -9,9 +9,10 @@ import (
 	"signet/internal/jws"
 )
 
-// parseKeyFile parses the --jwks file. Besides the formats of [jws.ParseKeys], it accepts
-// the saved output of `signet keys revoke`, `retire` or `trim`, in which each JWK has its
-// own line, which may be indented. The caller prefixes errors with the file's name.
+// parseKeyFile parses the --jwks file. In addition to the formats that [jws.ParseKeys]
+// supports, it accepts the saved output of `signet keys revoke`, `retire` or `trim`. That
+// output has each JWK on a separate, possibly indented line. The caller prefixes errors
+// with the file's name.
 func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
 	keys, fileErr := jws.ParseKeys(text)
 	if fileErr == nil {

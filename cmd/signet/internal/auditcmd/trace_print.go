@@ -12,8 +12,8 @@ import (
 	"signet/refresh"
 )
 
-// writeTrace prints a report as blocks separated by empty rows, each with its own column
-// widths.
+// writeTrace prints a trace report as a series of blocks, separated by empty rows. Each
+// block has its own column widths.
 func writeTrace(t cli.Table, r *trace.Report) {
 	verdict, reasons := traceVerdict(r)
 	t.Row(verdict)
@@ -70,7 +70,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 	switch r.Verdict {
 	case trace.Signed:
 		if r.Covered.Records.From.IsZero() {
-			revocation += "; no issuance records were checked" // command records may still have revoked the token
+			revocation += "; no issuance records were checked" // a revocation can still be known from the records that CLI commands write
 		}
 		return "SIGNED: Vault signed " + subject + revocation, nil
 	case trace.ClaimsMismatch:
@@ -84,7 +84,7 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		if r.Caveat == "" {
 			return "SIGNED, POSSIBLY OUTSIDE SIGNET: no issuance record accounts for the signature of " + subject, []string{"Vault signed it" + signedFor(r)}
 		}
-		return "SIGNED, POSSIBLY OUTSIDE SIGNET: the given records do not include " + subject,
+		return "SIGNED, POSSIBLY OUTSIDE SIGNET: the provided records do not include " + subject,
 			[]string{"Vault signed it" + signedFor(r), "Its record may be missing: " + r.Caveat}
 	case trace.NotGenuine:
 		action := "received a request to sign"
@@ -98,11 +98,12 @@ func traceVerdict(r *trace.Report) (verdict string, reasons []string) {
 		return "NOT SIGNED: Vault signed a different token with this jti", nil
 	case trace.NotFound:
 	}
-	return "NOT FOUND: the given Vault log has no signature for " + subject, nil
+	return "NOT FOUND: the provided Vault log has no signature for " + subject, nil
 }
 
-// signedFor returns a clause that names the role and address that requested the signature,
-// and explains why the requester was not Signet. It returns "" if the log has no role.
+// describeRequester returns a clause that names the role and address that requested the
+// signature. If the requester is known not to be Signet, the clause also explains why. It
+// returns "" if the log does not identify a role.
 func signedFor(r *trace.Report) string {
 	for _, s := range r.OwnSignatures(trace.ResultSigned) {
 		if s.Role == "" {
@@ -117,14 +118,15 @@ func signedFor(r *trace.Report) string {
 	return ""
 }
 
-// describeRevocation returns a clause for the first event that invalidated the token, or "" if
-// there is none.
+// describeRevocation returns a clause that describes the first event that invalidated the
+// token, or "" if there is no such event.
 //
-// An event from before the token was issued can only have revoked its session. The clause
-// mentions such an event too, because no token should be issued for a revoked session.
+// An event that precedes the token's issuance can only be a revocation of the token's
+// session. The clause mentions such an event too, because no token should be issued for a
+// revoked session.
 func describeRevocation(r *trace.Report) string {
-	var issued time.Time // zero without a record, so that every event counts
-	// A retried signature has several records; use the last.
+	var issued time.Time // stays zero if there is no record, so that all events are treated as later
+	// If signing was retried, the token has several records. Use the last one.
 	for _, record := range r.Records {
 		issued = record.Time
 	}
@@ -163,7 +165,7 @@ func revocationCause(e *trace.Record, jti string) string {
 	}
 	revocation := e.Event == audit.EventRevoked || e.Event == audit.EventCommand
 	failed := e.Reason != ""
-	otherToken := e.JTI != "" && e.JTI != jti // in the same session, which stays active
+	otherToken := e.JTI != "" && e.JTI != jti // revoking another token leaves the session active
 	if !revocation || failed || otherToken {
 		return ""
 	}
@@ -173,7 +175,8 @@ func revocationCause(e *trace.Record, jti string) string {
 	return "it was revoked"
 }
 
-// exactTime formats t with microseconds, so that it can be found in both logs.
+// exactTime formats t with microsecond precision, so that users can find the entry in
+// either log.
 func exactTime(t time.Time) string {
 	if t.IsZero() {
 		return cli.None
@@ -257,8 +260,8 @@ func writeRecord(t cli.Table, r *trace.Record) {
 	t.Row()
 }
 
-// writeLineage prints one row per token in the session. The SESSION column shows each
-// record's time.
+// writeLineage prints one row per token in the session. The first column is headed SESSION
+// to label the block, but it holds the time of each record.
 func writeLineage(t cli.Table, steps []trace.Step) {
 	if len(steps) == 0 {
 		return
@@ -277,8 +280,8 @@ func writeLineage(t cli.Table, steps []trace.Step) {
 	t.Row()
 }
 
-// grantOf returns the token's grant. If the user logged in at an external identity provider, it
-// also identifies that login.
+// describeGrant returns the token's grant type. If the user logged in at an external
+// identity provider, the result also identifies that login.
 func grantOf(r *trace.Record) string {
 	if r.FromIssuer == "" {
 		return r.Grant

@@ -28,9 +28,10 @@ import (
 	"signet/testutil/realtest"
 )
 
-// traceFixture is a token with its Vault log entry and issuance record. EdDSA signs the
-// message rather than a digest, so both logs contain the whole token except its signature,
-// which the command must not print.
+// traceFixture holds a token, a Vault log with the token's signing request, and its
+// issuance record. The token uses EdDSA, which signs the message rather than a digest. Both
+// logs therefore contain the token's header and claims, and the command must not print this
+// encoded form.
 type traceFixture struct {
 	t          *testing.T
 	dir        string
@@ -73,8 +74,8 @@ func newTraceFixture(t *testing.T, unhashed []string) *traceFixture {
 	}
 }
 
-// trace runs `signet audit trace`, and checks its exit code and that it does not print the
-// token.
+// trace runs `signet audit trace`. It checks the exit code, and checks that the command
+// does not print the token.
 func (f *traceFixture) trace(wantCode int, stdin string, args ...string) (stdout, stderr string) {
 	f.t.Helper()
 	f.setStdin(stdin)
@@ -118,7 +119,7 @@ func TestAuditTrace(t *testing.T) {
 	clitest.WantContains(t, stdout,
 		// From the response on line 2 of Vault's log.
 		"request-1", "signet-eddsa", "approle", "127.0.0.1", "1 of 1 in the request", f.logPath+":2",
-		// From the record.
+		// From the issuance record.
 		"shop", "user:?[31malice", "SESSION", f.recordPath+":1",
 	)
 	clitest.WantContains(t, stderr, "no signet.yaml found")
@@ -148,7 +149,8 @@ func TestAuditTrace(t *testing.T) {
 	}
 	clitest.WantContains(t, stderr, "can see command-line arguments")
 
-	// A jti that starts with a dash, then the same with the log on stdin.
+	// A jti that starts with a dash, first with the log in a file and then with the log on
+	// stdin.
 	stdout, _ = f.trace(clitest.ExitOK, "", "--vault-log", f.logPath, "--", "-jti")
 	clitest.WantContains(t, stdout, "found by")
 	f.trace(clitest.ExitOK, string(filetest.Read(t, f.logPath)), "--vault-log", "-", "--", "-jti")
@@ -161,8 +163,8 @@ func TestAuditTrace(t *testing.T) {
 	}
 }
 
-// If the issuing replica's records are missing, the verdict must not report misuse. It names
-// the replicas whose records were given.
+// If the records of the issuing replica are missing, the verdict must not state that the
+// key was misused. The output must name the replicas whose records were provided.
 func TestTraceMissingReplicaRecords(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // signing time
@@ -176,12 +178,13 @@ func TestTraceMissingReplicaRecords(t *testing.T) {
 	otherReplica := records("signet-2", audit.Record{Event: audit.EventStop})
 	stdout, _ := f.trace(clitest.ExitFound, f.token, "-", "--vault-log", f.logPath, "--records", otherReplica)
 	verdict, reasons, _ := strings.Cut(stdout, "\n")
-	if want := "SIGNED, POSSIBLY OUTSIDE SIGNET: the given records do not include the token"; verdict != want {
+	if want := "SIGNED, POSSIBLY OUTSIDE SIGNET: the provided records do not include the token"; verdict != want {
 		t.Errorf("got %s, want %s", verdict, want)
 	}
 	clitest.WantContains(t, reasons, "Vault signed it for the issuer (signet-issuer) from 127.0.0.1\n", "records for that time were provided from signet-2; provide those of all other replicas")
 
-	// Command records hold no issued tokens to compare, but may show a revocation.
+	// The records that CLI commands write contain no issued tokens to compare against, but
+	// they can show a revocation.
 	commandRecords := records("signet-2"+audit.CommandsSuffix, audit.Record{Event: audit.EventCommand, Kind: "sessions revoke", SID: "s"})
 	stdout, _ = f.trace(clitest.ExitOK, f.token, "-", "--vault-log", f.logPath, "--records", commandRecords)
 	verdict, _, _ = strings.Cut(stdout, "\n")
@@ -209,7 +212,7 @@ func TestTraceChangedSignature(t *testing.T) {
 	stdout, _ := f.trace(clitest.ExitOK, genuine, args...)
 	clitest.WantContains(t, stdout, "SIGNED: Vault signed the token\nIts signature is valid, ")
 
-	changed := signed + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte("another text")))
+	changed := signed + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(private, []byte("a different message")))
 	stdout, stderr := f.trace(clitest.ExitFound, changed, args...)
 	clitest.WantContains(t, stdout, "NOT GENUINE: the token's signature is not valid, although Vault signed its header and claims\n")
 	clitest.WantContains(t, stderr, "the token's signature is not valid")
@@ -218,7 +221,8 @@ func TestTraceChangedSignature(t *testing.T) {
 	clitest.WantContains(t, stdout, "Its signature was not checked: the signature has the wrong length for EdDSA; copy the whole token")
 }
 
-// For a federated session, the output names the external login and who revoked the session.
+// For a federated session, the output identifies the login at the external identity
+// provider and shows who revoked the session.
 func TestTraceBackToLogin(t *testing.T) {
 	f := newTraceFixture(t, unhashedLog)
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) // signing time
@@ -263,8 +267,8 @@ func TestAuditTraceUsageErrors(t *testing.T) {
 	f.trace(clitest.ExitFailed, "", "jti", "--vault-log", f.logPath, "--config", filepath.Join(f.dir, "missing.yaml"))
 }
 
-// The fallback to /etc/signet/signet.yaml must not change the exit code, which scripts rely
-// on, even though this host's records do not include the token.
+// Falling back to /etc/signet/signet.yaml must not change the exit code, because scripts
+// rely on it. This must hold even if the records on this host do not include the token.
 func TestTraceInstalledConfig(t *testing.T) {
 	realtest.Need(t, os.Geteuid() == 0, "root, to mount another /etc")
 	f := newTraceFixture(t, []string{"input", "reference"})
@@ -287,7 +291,8 @@ func TestTraceInstalledConfig(t *testing.T) {
 	clitest.WantContains(t, string(out), "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml, but reading issuance records only from --records\n")
 }
 
-// If root signs a token with the jti of a legitimate one, the verdict must name only root.
+// If Vault's root token is used to sign a token that has the same jti as a legitimate
+// token, the verdict must name only root as the requester.
 func TestTraceSignedForOtherIdentity(t *testing.T) {
 	report := trace.Report{
 		Subject: trace.Subject{Token: true, JTI: "j"},

@@ -18,11 +18,12 @@ import (
 	"signet/internal/regularfile"
 )
 
-// WriteAuditRecord records that a command changed something or tried to. The caller sets the
+// WriteAuditRecord records that a command made or attempted a change. The caller sets the
 // affected subject, ring or sessions in r, and passes the command's error, if any.
 //
-// Command records go to a separate file next to audit.file. If that file cannot be written, the
-// record is printed to stderr instead: in an emergency, the work matters more than its record.
+// The record is written to a separate file next to audit.file. If that file cannot be
+// written, the record is printed to stderr instead. The command does not fail, because in
+// an emergency it is more important to make the change than to record it.
 func WriteAuditRecord(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr error) {
 	_, name, _ := strings.Cut(cmd.CommandPath(), " ") // drop "signet"
 	r.Event = audit.EventCommand
@@ -43,22 +44,22 @@ func WriteAuditRecord(cmd *cobra.Command, a config.Audit, r audit.Record, cmdErr
 	}
 }
 
-// WriteDerivedRecords records the key derivations that Vault performed for a command, in the
-// same file as [WriteAuditRecord]. It is best effort, because a user who may read keys does
-// not necessarily have write access to the file.
+// WriteDerivedRecords records the key derivations that Vault performed for a command. It
+// writes to the same file as [WriteAuditRecord]. Errors are ignored, because a user who is
+// allowed to read keys does not necessarily have write access to that file.
 func WriteDerivedRecords(cmd *cobra.Command, a config.Audit, derived []audit.Record) {
 	if a.File != "" && len(derived) > 0 {
 		_ = saveRecords(cmd, a, derived...)
 	}
 }
 
-// saveRecords appends records to the command record file.
+// saveRecords appends records to the file that holds the audit records of CLI commands.
 func saveRecords(cmd *cobra.Command, a config.Audit, records ...audit.Record) error {
 	file := a.File + audit.CommandsSuffix
 	if err := writeRecords(cmd, a, journal.Config{File: file}, records...); err != nil {
 		return err
 	}
-	regularfile.CopyOwner(file, a.File) // readers of the service's records must be able to read these too
+	regularfile.CopyOwner(file, a.File) // anyone who can read the service's records must be able to read these too
 	return nil
 }
 
@@ -72,7 +73,8 @@ func printRecord(cmd *cobra.Command, a config.Audit, r audit.Record, reason stri
 	}
 }
 
-// writeRecords writes records to a new journal. c only needs to name the destination.
+// writeRecords writes records to a new journal. The caller only needs to set the
+// destination in c.
 func writeRecords(cmd *cobra.Command, a config.Audit, c journal.Config, records ...audit.Record) error {
 	c.Replica = a.Replica + audit.CommandsSuffix
 	c.Build = Version(cmd)
@@ -88,14 +90,15 @@ func writeRecords(cmd *cobra.Command, a config.Audit, c journal.Config, records 
 	return j.Close()
 }
 
-// osUser returns the current user's name and, under sudo, that of the invoking user.
+// osUser returns the current user's name. Under sudo, it also includes the name of the user
+// who ran sudo.
 func osUser() string {
 	name := strconv.Itoa(os.Getuid())
 	if u, err := user.Current(); err == nil {
 		name = cmp.Or(u.Username, name)
 	}
 	if sudoUser := os.Getenv("SUDO_USER"); sudoUser != "" {
-		name += " (sudo by " + sudoUser + ")"
+		name += " (run by " + sudoUser + " via sudo)"
 	}
 	return name
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// helpSections orders the top-level help by task. Cobra lists all other commands last.
+// helpSections groups the commands in the top-level help by task. Cobra lists all other
+// commands last.
 var helpSections = []struct {
 	title    string
 	commands []string
@@ -18,7 +19,7 @@ var helpSections = []struct {
 	{"Operate and audit:", []string{"keys", "sessions", "audit"}},
 }
 
-// groupCommands assigns root's commands to their helpSections.
+// groupCommands assigns each of root's subcommands to its section in helpSections.
 func groupCommands(root *cobra.Command) {
 	for _, section := range helpSections {
 		for _, cmd := range root.Commands() {
@@ -46,8 +47,8 @@ func rejectUnknownCommand(group *cobra.Command, args []string) error {
 	return Usagef("unknown command %q%s; see %s --help", args[0], hint, group.CommandPath())
 }
 
-// nearestCommands returns the subcommands that start with typo or are closest to it, within an
-// edit distance of two.
+// nearestCommands returns the subcommands whose names start with typo or are most similar
+// to it, up to an edit distance of two.
 func nearestCommands(group *cobra.Command, typo string) (names []string) {
 	const maxEdits = 2
 	for edits := 1; edits <= maxEdits && len(names) == 0 && typo != ""; edits++ {

@@ -14,11 +14,12 @@ func Complete(cmd *cobra.Command, flag string, values ...string) {
 
 func completeFunc(cmd *cobra.Command, flag string, values cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, values); err != nil {
-		panic(err) // unknown flag, or registered twice
+		panic(err) // the flag is unknown or already has completions
 	}
 }
 
-// completeRings offers the configured ring names, or nothing if loading fails.
+// completeRings completes the names of the configured key rings. It offers no completions
+// if the configuration cannot be loaded.
 func completeRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 	cfg, err := config.Load(configToComplete(cmd))
 	if err != nil {
@@ -27,11 +28,11 @@ func completeRings(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.Sh
 	return cfg.RingNames(), cobra.ShellCompDirectiveNoFileComp
 }
 
-// configToComplete returns the path of the configuration file. If --config was given several
-// times, it returns the first path.
+// completionConfigPath returns the path of the configuration file to use for shell
+// completion. If --config was given several times, it returns the first path.
 func configToComplete(cmd *cobra.Command) string {
 	flag := cmd.Flags().Lookup("config")
-	if flag == nil || !flag.Changed { // `signet client new` has no such flag
+	if flag == nil || !flag.Changed { // `signet client new` has no --config flag
 		return defaultConfig()
 	}
 	if sites, ok := flag.Value.(pflag.SliceValue); ok {

@@ -13,11 +13,11 @@ import (
 const (
 	// LocalConfig is the default for --config.
 	LocalConfig = "signet.yaml"
-	// InstalledConfig is where the OS packages keep the configuration.
+	// InstalledConfig is where the OS packages install the configuration.
 	InstalledConfig = "/etc/signet/signet.yaml"
 
 	// ConfigHelp is the usage text of --config.
-	ConfigHelp = "configuration file; if the default is missing, uses " + InstalledConfig
+	ConfigHelp = "configuration file; if the default file is missing, falls back to " + InstalledConfig
 )
 
 // AddConfigFlag adds --config.
@@ -25,18 +25,21 @@ func AddConfigFlag(flags *pflag.FlagSet, path *string) {
 	flags.StringVar(path, "config", LocalConfig, ConfigHelp)
 }
 
-// AddSitesFlag adds a --config flag that can be repeated, once per site.
+// AddSitesFlag adds a --config flag that can be repeated, once for each site of a
+// multi-site deployment.
 func AddSitesFlag(cmd *cobra.Command, sites *[]string) {
 	cmd.Flags().StringArrayVar(sites, "config", []string{LocalConfig}, ConfigHelp+"; repeat for each site")
 	cmd.Flags().Lookup("config").DefValue = `"` + LocalConfig + `"` // keep --help from showing a list in brackets
 }
 
-// Mutating is the annotation for commands that change a deployment. Such commands tell the user
-// when they fall back to [InstalledConfig].
+// MutatingAnnotations holds the Cobra annotations for commands that change a deployment.
+// Such commands print a note when they fall back to [InstalledConfig].
 var Mutating = map[string]string{"mutating": "yes"}
 
-// findConfig applies [defaultConfig] unless --config was given. Long-running services are
-// exempt: without their configuration they must exit rather than run as another deployment.
+// applyDefaultConfig sets --config to the result of [defaultConfig], unless the user set
+// the flag. Long-running services never fall back to [InstalledConfig]. If their
+// configuration is missing, they must exit rather than run with another deployment's
+// configuration.
 func findConfig(cmd *cobra.Command) error {
 	flag := cmd.Flags().Lookup("config")
 	if flag == nil || flag.Changed || runsService(cmd) || defaultConfig() == LocalConfig {
@@ -48,8 +51,9 @@ func findConfig(cmd *cobra.Command) error {
 	return flag.Value.Set(InstalledConfig)
 }
 
-// defaultConfig returns InstalledConfig if only that file exists, and LocalConfig otherwise.
-// An unreadable InstalledConfig counts as existing, so that the command reports the error.
+// defaultConfig returns InstalledConfig if that file exists and LocalConfig does not.
+// Otherwise, it returns LocalConfig. An InstalledConfig that exists but is unreadable is
+// still returned, so that the command reports the error.
 func defaultConfig() string {
 	if IsMissing(LocalConfig) && !IsMissing(InstalledConfig) {
 		return InstalledConfig
@@ -57,8 +61,8 @@ func defaultConfig() string {
 	return LocalConfig
 }
 
-// IsMissing reports whether nothing exists at path. A dangling symlink does not count as
-// missing, because whoever created it intended that target and not a fallback.
+// IsMissing reports whether nothing exists at path. A dangling symlink is not considered
+// missing, because it shows that the user meant to use its target rather than a fallback.
 func IsMissing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
@@ -75,8 +79,9 @@ func runsService(cmd *cobra.Command) bool {
 	return false
 }
 
-// ForEachSite calls the given function with each site's configuration path and joins the errors.
-// It continues after a failure, because a site may be unreachable in an emergency.
+// ForEachSite calls fn with the configuration path of each site in a multi-site deployment,
+// and joins the errors. It continues after a failure, because a site may be unreachable in
+// an emergency.
 func ForEachSite(configs []string, do func(path string) error) error {
 	var errs []error
 	for _, path := range configs {

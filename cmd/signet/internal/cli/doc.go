@@ -1,3 +1,3 @@
-// Package cli provides what all commands share: the root command, exit codes, flags, output,
-// prompts and Vault access with the operator's token.
+// Package cli provides the code that all commands share: the root command, exit codes,
+// flags, output, prompts, and access to Vault with the operator's token.
 package cli
