@@ -6,7 +6,7 @@
 //
 // `make run` uses the command in run/, which starts the same stack with an installed Vault.
 //
-// The devstack is a separate module because it links Vault's core, which is large and under
-// the Business Source License. The signet binary contains none of it. Do not use the
-// devstack in production.
+// The devstack is a separate module because it links in Vault's core, which is large and is
+// licensed under the Business Source License. The signet binary does not contain any of that
+// code. Do not use the devstack in production.
 package main

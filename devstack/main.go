@@ -18,10 +18,10 @@ const usage = `usage: devstack [run] [-data DIR] [-algorithm ALG | -algorithms L
        devstack server -dev [-dev-no-store-token] [-dev-root-token-id ID] [-dev-listen-address ADDR] [-storage DIR [-raft]] [-log-level LEVEL]
        devstack redis [-addr ADDR]
 
-Run a command with -h for its flags.
+Run a command with -h to list its flags.
 `
 
-// errUsage marks a usage error, which exits with code 2.
+// errUsage indicates a usage error, which makes the program exit with code 2.
 var errUsage = errors.New("usage")
 
 func main() {
@@ -34,8 +34,8 @@ func main() {
 
 // run dispatches to the subcommand in args, which defaults to "run".
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	// Like the hashicorp/vault image's entrypoint, accept both `vault server -dev` and
-	// `server -dev`.
+	// Accept both `vault server -dev` and `server -dev`, as the entrypoint of the
+	// hashicorp/vault image does.
 	if len(args) > 0 && args[0] == "vault" {
 		args = args[1:]
 	}
@@ -73,8 +73,8 @@ func exitCode(err error, stderr io.Writer) int {
 	}
 }
 
-// parseFlags parses args and rejects positional arguments, which may be flags missing their
-// dash.
+// parseFlags parses args. It rejects positional arguments, because they may be flags that
+// were typed without a dash.
 func parseFlags(flags *flag.FlagSet, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {

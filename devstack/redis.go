@@ -19,7 +19,7 @@ func runRedis(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	}
 	redis, err := stack.StartMiniredis(*addr)
 	if err != nil {
-		return fmt.Errorf("starting the embedded redis on %s: %w", *addr, err)
+		return fmt.Errorf("starting the embedded Redis on %s: %w", *addr, err)
 	}
 	defer redis.Close()
 	_, _ = fmt.Fprintf(stdout, "embedded Redis (miniredis): Ready to accept connections on %s\n", redis.Addr())

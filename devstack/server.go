@@ -17,21 +17,22 @@ import (
 	"signet/devstack/vaultserver"
 )
 
-// runVault runs Vault until ctx is done. It mimics the flags and environment variables of
-// `vault server -dev`, and its output of the unseal key and root token, which tests parse.
+// runVault runs Vault until ctx is done. It accepts the same flags and environment
+// variables as `vault server -dev`. It also prints the unseal key and root token in the
+// same format, because tests parse that output.
 func runVault(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("devstack server", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	dev := flags.Bool("dev", false, "required: this Vault is for development only")
+	dev := flags.Bool("dev", false, "run in development mode; required, because this Vault is for development only")
 	rootToken := flags.String("dev-root-token-id", os.Getenv("VAULT_DEV_ROOT_TOKEN_ID"), "root token ID; generated if empty (VAULT_DEV_ROOT_TOKEN_ID)")
-	addr := flags.String("dev-listen-address", cmp.Or(os.Getenv("VAULT_DEV_LISTEN_ADDRESS"), "127.0.0.1:8200"), "address of the API (VAULT_DEV_LISTEN_ADDRESS)")
+	addr := flags.String("dev-listen-address", cmp.Or(os.Getenv("VAULT_DEV_LISTEN_ADDRESS"), "127.0.0.1:8200"), "address that the API listens on (VAULT_DEV_LISTEN_ADDRESS)")
 	flags.Bool("dev-no-store-token", true, "ignored; accepted for compatibility with vault server")
-	logLevel := flags.String("log-level", cmp.Or(os.Getenv("VAULT_LOG_LEVEL"), "warn"), "trace, debug, info, warn or error (VAULT_LOG_LEVEL)")
-	storage := flags.String("storage", "", "directory for data and the unseal key; in memory if empty")
-	tlsAddr := flags.String("tls-address", "", "additional HTTPS address that accepts client certificates, as the cert auth method requires")
+	logLevel := flags.String("log-level", cmp.Or(os.Getenv("VAULT_LOG_LEVEL"), "warn"), "log level: trace, debug, info, warn or error (VAULT_LOG_LEVEL)")
+	storage := flags.String("storage", "", "directory for Vault's data and unseal key; if empty, data is kept in memory")
+	tlsAddr := flags.String("tls-address", "", "address of an additional HTTPS listener that accepts client certificates, for the cert auth method")
 	certFile := flags.String("tls-cert", "", "PEM certificate for -tls-address")
 	keyFile := flags.String("tls-key", "", "PEM private key for -tls-cert")
-	raft := flags.Bool("raft", false, "use integrated storage (Raft) in -storage, which enables snapshots")
+	raft := flags.Bool("raft", false, "use integrated storage (Raft), which supports snapshots; requires -storage")
 	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
@@ -44,7 +45,7 @@ func runVault(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", *addr)
 	if err != nil {
-		return fmt.Errorf("listening for vault's API (set -dev-listen-address): %w", err)
+		return fmt.Errorf("opening Vault's API listener (use -dev-listen-address to choose another address): %w", err)
 	}
 	config := vaultserver.Config{
 		Listener:  listener,
@@ -70,8 +71,8 @@ func runVault(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	return watchVault(ctx, server, stderr)
 }
 
-// listenTLS returns a TLS listener that requests client certificates but leaves verifying
-// them to Vault's cert auth method.
+// listenTLS returns a TLS listener that requests client certificates but does not verify
+// them. Vault's cert auth method does the verification.
 func listenTLS(addr, certFile, keyFile string) (net.Listener, error) {
 	certificate, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
@@ -83,13 +84,14 @@ func listenTLS(addr, certFile, keyFile string) (net.Listener, error) {
 		MinVersion:   tls.VersionTLS12,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("listening for vault's API over https: %w", err)
+		return nil, fmt.Errorf("opening Vault's HTTPS listener: %w", err)
 	}
 	return listener, nil
 }
 
-// watchVault closes the server when ctx is done. Like Vault, it reopens the audit logs on
-// SIGHUP to support log rotation.
+// watchVault blocks until the server fails or ctx is done, and closes the server in the
+// latter case. Like Vault itself, it reopens the audit logs on SIGHUP to support log
+// rotation.
 func watchVault(ctx context.Context, server *vaultserver.Server, stderr io.Writer) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
@@ -101,7 +103,7 @@ func watchVault(ctx context.Context, server *vaultserver.Server, stderr io.Write
 				_, _ = fmt.Fprintln(stderr, "devstack:", err)
 			}
 		case err := <-server.Failed():
-			return fmt.Errorf("serving vault's API: %w", err)
+			return fmt.Errorf("serving Vault's API: %w", err)
 		case <-ctx.Done():
 			closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 			defer cancel()

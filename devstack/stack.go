@@ -11,7 +11,7 @@ import (
 	"signet/devstack/vaultserver"
 )
 
-// runStack runs an in-process Vault, Redis and Signet until ctx is done.
+// runStack runs Vault (in this process), Redis and Signet until ctx is done.
 func runStack(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cfg, err := stack.FromArgs(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {

@@ -21,8 +21,9 @@ func TestFindingsReference(t *testing.T) {
 	checkReference(t, referenceRows(t, "audit.md", "Findings"), want)
 }
 
-// TestTraceVerdictsReference checks that audit.md lists exactly the verdicts of
-// `signet audit trace`, each with the first line that the command prints for it.
+// TestTraceVerdictsReference checks that audit.md lists exactly the verdicts that `signet
+// audit trace` can return, and that each row quotes the headline that the command prints
+// for that verdict.
 func TestTraceVerdictsReference(t *testing.T) {
 	t.Parallel()
 	rows := referenceRows(t, "audit.md", "Trace verdicts")
@@ -34,7 +35,7 @@ func TestTraceVerdictsReference(t *testing.T) {
 		want = append(want, verdict)
 		printed := regexp.MustCompile(`(?s)case trace\.` + name + `:.*?return "([A-Z, ]+):`).FindStringSubmatch(printer)
 		if printed == nil {
-			t.Errorf("trace_print.go prints no first line for %s", name)
+			t.Errorf("trace_print.go does not print a headline for verdict %s", name)
 		} else if cell := "`" + printed[1] + "` |"; !strings.HasPrefix(rows[verdict], cell) {
 			t.Errorf("verdict %s: got row %q, want prefix %q", verdict, rows[verdict], cell)
 		}
@@ -42,8 +43,8 @@ func TestTraceVerdictsReference(t *testing.T) {
 	checkReference(t, rows, want)
 }
 
-// TestSessionEventsReference checks that sessions.md lists exactly the kinds of refresh token
-// events.
+// TestSessionEventsReference checks that sessions.md lists exactly the kinds of refresh
+// token events that the code declares.
 func TestSessionEventsReference(t *testing.T) {
 	t.Parallel()
 	declarations := string(filetest.Read(t, "../refresh/events.go"))
@@ -54,8 +55,9 @@ func TestSessionEventsReference(t *testing.T) {
 	checkReference(t, referenceRows(t, "sessions.md", "Session events"), want)
 }
 
-// referenceRows returns the table rows under a heading that start with a name in code font.
-// It maps each name to the rest of its row.
+// referenceRows parses the table in the section of page that has the given title. It
+// considers only rows that start with a name in code font, and maps each name to the rest
+// of its row.
 func referenceRows(t *testing.T, page, title string) map[string]string {
 	t.Helper()
 	_, section, _ := strings.Cut(string(filetest.Read(t, page)), "# "+title+"\n")

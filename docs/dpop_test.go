@@ -17,14 +17,16 @@ import (
 	"signet/testutil/browsertest"
 )
 
-// A proofRequest is a request sent by dpop.js.
+// A proofRequest describes a request that the example client, dpop.js, sent with a DPoP
+// proof.
 type proofRequest struct {
 	path  string
 	key   string // x coordinate of the proof's key
 	nonce string // the proof's nonce, if any
 }
 
-// proofServer serves a page, dpop.js, and /STATUS, which returns that status and a nonce.
+// A proofServer serves an empty page and dpop.js, and records the requests that the script
+// sends. A request for a path such as /401 receives that status code and a DPoP nonce.
 type proofServer struct {
 	*httptest.Server
 	mu       sync.Mutex
@@ -45,7 +47,7 @@ func newProofServer(t *testing.T) *proofServer {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		request, method, err := readProof(r)
 		if err != nil || method != r.Method {
-			t.Errorf("%s %s has a proof for the method %q, %v", r.Method, r.URL.Path, method, err)
+			t.Errorf("%s %s: got a proof for method %q and error %v, want a valid proof for the request's method", r.Method, r.URL.Path, method, err)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -60,7 +62,7 @@ func newProofServer(t *testing.T) *proofServer {
 	return s
 }
 
-// readProof decodes a request's DPoP proof and returns its htm claim as method.
+// readProof decodes a request's DPoP proof. The method result is the proof's htm claim.
 func readProof(r *http.Request) (request proofRequest, method string, err error) {
 	parts := strings.Split(r.Header.Get("DPoP"), ".")
 	if len(parts) != 3 {
@@ -76,7 +78,7 @@ func readProof(r *http.Request) (request proofRequest, method string, err error)
 	return proofRequest{path: r.URL.Path, key: header.JWK.X, nonce: claims.Nonce}, claims.HTM, err
 }
 
-// take returns the requests since the last call.
+// takeRequests returns the requests that were received since the last call.
 func (s *proofServer) take() []proofRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,8 +87,9 @@ func (s *proofServer) take() []proofRequest {
 	return requests
 }
 
-// TestBrowserReusesKey checks that a page signs all proofs with one key, even if the browser
-// cannot store it, and that a stored key survives a reload.
+// TestBrowserReusesKey checks that a page signs all of its proofs with the same key, even
+// if the browser cannot store the key. It also checks that a stored key survives a page
+// reload.
 func TestBrowserReusesKey(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
@@ -100,10 +103,10 @@ func TestBrowserReusesKey(t *testing.T) {
 		name    string
 		before  string // script to run first
 		quota   float64
-		keyKept bool // across a reload
+		keyKept bool // whether the key should survive a reload
 	}{
-		{name: "an ordinary browser", before: `true`, keyKept: true},
-		{name: "a full disk", before: `true`, quota: 1000},
+		{name: "ordinary browser", before: `true`, keyKept: true},
+		{name: "storage quota exceeded", before: `true`, quota: 1000},
 		{name: "keys cannot be stored", before: `IDBObjectStore.prototype.add = () => { throw new DOMException("not cloned", "DataCloneError"); }; true`},
 		{name: "no IndexedDB", before: `Object.defineProperty(window, "indexedDB", { value: undefined }); true`},
 	} {
@@ -114,7 +117,7 @@ func TestBrowserReusesKey(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		var keys []string // before and after a reload
+		var keys []string // the key before the reload, and the key after it
 		for range 2 {
 			if err := chromedp.Do(browser, chromedp.Navigate(server.URL+"/")); err != nil {
 				t.Fatal(err)
@@ -138,8 +141,9 @@ func TestBrowserReusesKey(t *testing.T) {
 	}
 }
 
-// TestBrowserRetriesOnlyRejectedRequests checks that dpop.js retries only requests rejected for
-// lack of a nonce, since an API may attach a nonce to any response.
+// TestBrowserRetriesOnlyRejectedRequests checks that dpop.js retries a request with a new
+// nonce only if the request was rejected with a 400 or 401. A nonce alone must not trigger
+// a retry, because an API may attach one to any response.
 func TestBrowserRetriesOnlyRejectedRequests(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
@@ -155,7 +159,7 @@ func TestBrowserRetriesOnlyRejectedRequests(t *testing.T) {
 })()`
 	statuses, err := chromedp.Run(browser, chromedp.Evaluate[[]int](send, chromedp.EvalAwaitPromise))
 	if err != nil || !slices.Equal(statuses, []int{200, 503, 400, 401}) {
-		t.Errorf("got statuses %v, %v", statuses, err)
+		t.Errorf("got statuses %v, %v, want [200 503 400 401]", statuses, err)
 	}
 	var got []string
 	for _, r := range server.take() {

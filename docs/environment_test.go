@@ -11,13 +11,15 @@ import (
 )
 
 var (
-	// variableRead matches a read of an environment variable, or its declaration in signet-dev.
+	// envReadPattern matches Go code that reads an environment variable, or that declares
+	// one in signet-dev.
 	variableRead = regexp.MustCompile(`(?:os\.Getenv\(|os\.LookupEnv\(|= variable\{)"(\w+)"`)
 	variableRow  = regexp.MustCompile("(?m)^\\| `[A-Z][^|]*")
 	variableName = regexp.MustCompile(`\w+`)
 )
 
-// libraryVariables are read by the Go runtime and libraries rather than by Signet's own code.
+// libraryVariables lists the environment variables that are read by the Go runtime and
+// libraries rather than by Signet's own code.
 var libraryVariables = []string{"GODEBUG", "GOMEMLIMIT", "HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"}
 
 // TestEnvironmentVariables checks that docs/configuration.md lists exactly the variables that
@@ -43,8 +45,8 @@ func TestEnvironmentVariables(t *testing.T) {
 	}
 }
 
-// variablesInCode returns the variables that the programs' source files name, excluding tests
-// and development tools.
+// variablesInCode returns the names of the environment variables that Signet's source code
+// reads. It skips tests and development tools.
 func variablesInCode(t *testing.T) []string {
 	t.Helper()
 	notShipped := []string{"devstack", "docs", "integration", "testutil"}

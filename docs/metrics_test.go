@@ -15,9 +15,9 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestMetricsReference checks that metrics.md lists exactly the metrics that the code declares,
-// with their types and labels. It reads the source, because a scrape omits every metric that has
-// no series yet.
+// TestMetricsReference checks that metrics.md lists exactly the metrics that the code
+// declares, with the right types and labels. It parses the source code instead of scraping
+// a server, because a scrape omits metrics that have no series yet.
 func TestMetricsReference(t *testing.T) {
 	t.Parallel()
 	declared := declaredMetrics(t)
@@ -32,12 +32,12 @@ func TestMetricsReference(t *testing.T) {
 		delete(declared, name)
 	}
 	for name, want := range declared {
-		t.Errorf("metrics.md lacks %s (%s)", name, want)
+		t.Errorf("metrics.md does not list %s (%s)", name, want)
 	}
 }
 
-// TestRunbooks checks that operations.md has a runbook for each alert, in the section for the
-// alert's severity, and no runbook without an alert.
+// TestRunbooks checks that operations.md has a runbook for each alert, in the section for
+// the alert's severity. It also checks that every runbook belongs to an existing alert.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	alerts := string(filetest.Read(t, "../deploy/prometheus/alerts.yaml"))
@@ -60,12 +60,13 @@ func TestRunbooks(t *testing.T) {
 	}
 }
 
-// shape formats a metric's type and labels for comparison.
+// formatMetric formats a metric's type and labels for comparison.
 func shape(kind string, labels []string) string {
 	return kind + " {" + strings.Join(slices.Sorted(slices.Values(labels)), ", ") + "}"
 }
 
-// declaredMetrics returns the shape of each metric in the non-test source, by name.
+// declaredMetrics returns the type and labels of each metric that is declared outside of
+// tests, keyed by the metric's name. The values are formatted by formatMetric.
 func declaredMetrics(t *testing.T) map[string]string {
 	t.Helper()
 	metrics := map[string]string{}
@@ -88,7 +89,8 @@ func declaredMetrics(t *testing.T) map[string]string {
 		}
 		for _, m := range metricsIn(file) {
 			if path.Dir(name) == "vaultkeys/vaultapi" {
-				m.labels = append(m.labels, "login") // added by the registerer that package server passes
+				// Package server passes vaultapi a registerer that adds this label.
+				m.labels = append(m.labels, "login")
 			}
 			metrics[m.name] = shape(m.kind, m.labels)
 		}
@@ -105,8 +107,9 @@ type metric struct {
 	labels     []string
 }
 
-// metricsIn returns the metrics that a file declares, either directly or through a local
-// function such as counter(suffix, help, labels...), which adds a prefix to the name.
+// metricsIn returns the metrics that a file declares. A metric may be declared directly, or
+// through a local helper such as counter(suffix, help, labels...) that adds a prefix to the
+// name.
 func metricsIn(file *ast.File) (metrics []metric) {
 	variables := map[string]ast.Expr{} // the first definition of each name
 	var calls []*ast.CallExpr
@@ -143,8 +146,9 @@ func metricsIn(file *ast.File) (metrics []metric) {
 	return metrics
 }
 
-// declaration parses a call to prometheus.NewDesc, or to a constructor whose first argument is
-// an options struct such as prometheus.CounterOpts.
+// parseMetric returns the metric that node declares, if any. It recognizes calls to
+// prometheus.NewDesc, and calls to constructors whose first argument is an options struct
+// such as prometheus.CounterOpts.
 func declaration(node ast.Node, variables map[string]ast.Expr) (m metric, ok bool) {
 	call, ok := node.(*ast.CallExpr)
 	if !ok || len(call.Args) == 0 {
@@ -177,7 +181,7 @@ func declaration(node ast.Node, variables map[string]ast.Expr) (m metric, ok boo
 	return m, m.name != ""
 }
 
-// selected returns Name if expr has the form x.Name, and "" otherwise.
+// selectorName returns "Name" if expr has the form x.Name, and "" otherwise.
 func selected(expr ast.Expr) string {
 	if s, ok := expr.(*ast.SelectorExpr); ok {
 		return s.Sel.Name

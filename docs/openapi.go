@@ -3,7 +3,7 @@ package docs
 
 import _ "embed"
 
-// OpenAPI is the OpenAPI description of the HTTP API, which Signet serves.
+// OpenAPI is the OpenAPI description of Signet's HTTP API. Signet also serves this document.
 //
 //go:embed openapi.yaml
 var OpenAPI []byte

@@ -9,12 +9,13 @@ import (
 	"signet/testutil/filetest"
 )
 
-// TestStatusPicture checks that status.png was captured from the current VERSION.
+// TestStatusScreenshot checks that status.png was captured from the release named in the
+// VERSION file.
 func TestStatusPicture(t *testing.T) {
 	t.Parallel()
 	want := strings.TrimSpace(string(filetest.Read(t, "../VERSION")))
 	if got := pngText(filetest.Read(t, "status.png"), "Version"); got != want {
-		t.Errorf("status.png shows version %q, want %s: while `make run` is running, run `. .devstack/env && go run ./docs/statuspicture`", got, want)
+		t.Errorf("status.png shows version %q, want %s; to update it, start `make run` and then run `. .devstack/env && go run ./docs/statuspicture`", got, want)
 	}
 }
 
@@ -24,6 +25,6 @@ func pngText(picture []byte, keyword string) string {
 	if !found {
 		return ""
 	}
-	length := int(binary.BigEndian.Uint32(before[len(before)-4:])) // covers the keyword, NUL and text
+	length := int(binary.BigEndian.Uint32(before[len(before)-4:])) // the chunk's length includes the keyword, the NUL and the text
 	return string(rest[:length-len(keyword)-1])
 }

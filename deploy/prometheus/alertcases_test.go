@@ -1,13 +1,16 @@
 package prometheus_test
 
-// An alertCase is a set of input series and the alert that they should produce.
+// An alertCase is a test case for one alert: a set of input series, and whether they should
+// make the alert fire.
 type alertCase struct {
 	when   string // describes the scenario
 	minute int    // evaluation time; the series start at minute 0
-	// fires holds the expected labels, except severity. If empty, the alert must not fire.
+	// wantLabels holds the labels that the alert should fire with, other than severity. If
+	// it is empty, the alert must not fire.
 	fires string
-	// series have one sample per minute, in promtool's notation: "7x3" is 7 at minutes 0 to 3,
-	// "0+60x5" starts at 0 and grows by 60 five times, and "_x4" is four missing samples.
+	// Each series has one sample per minute, written in promtool's notation. For example, "7x3"
+	// is the value 7 at minutes 0 to 3, "0+60x5" starts at 0 and grows by 60 five times, and
+	// "_x4" is four missing samples.
 	// https://prometheus.io/docs/prometheus/latest/configuration/unit_testing_rules/#series
 	series []string
 }
@@ -56,7 +59,7 @@ var alertCases = map[string][]alertCase{
 		{when: "no version is active", minute: 3, fires: `{ring="es",state="active"}`, series: []string{
 			`signet_ring_versions{ring="es",state="active"} 0x5`,
 		}},
-		{when: "a version is active, with no next version", minute: 3, series: []string{
+		{when: "a version is active, and there is no next version", minute: 3, series: []string{
 			`signet_ring_versions{ring="es",state="active"} 1x5`,
 			`signet_ring_versions{ring="es",state="next"} 0x5`,
 		}},
@@ -78,7 +81,7 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetFaultySignature": {
-		{when: "the first invalid signature", minute: 16, fires: `{instance="a",ring="es",reason="faulty"}`, series: []string{
+		{when: "the first invalid signature appears", minute: 16, fires: `{instance="a",ring="es",reason="faulty"}`, series: []string{
 			`signet_sign_batch_failures_total{instance="a",ring="es",reason="faulty"} _x14 1x20`,
 		}},
 		{when: "the only invalid signature was more than ten minutes ago", minute: 30, series: []string{
@@ -114,7 +117,7 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetFault": {
-		{when: "the first internal error", minute: 6, fires: `{instance="a",code="server_error"}`, series: []string{
+		{when: "the first internal error occurs", minute: 6, fires: `{instance="a",code="server_error"}`, series: []string{
 			`signet_requests_refused_total{instance="a",code="server_error"} _x4 1x10`,
 		}},
 		{when: "the only internal error was more than ten minutes ago", minute: 16, series: []string{
@@ -152,7 +155,7 @@ var alertCases = map[string][]alertCase{
 			`signet_clients_stale{instance="a"} 1x10`,
 			`signet_clients_mistake_info{instance="a",place="shop.yaml:7"} 1x10`,
 		}},
-		{when: "a replica of an earlier release reports no location", minute: 7, fires: `{instance="a",place=""}`, series: []string{
+		{when: "a replica running an earlier release does not report the error's location", minute: 7, fires: `{instance="a",place=""}`, series: []string{
 			`signet_clients_stale{instance="a"} 1x10`,
 		}},
 		{when: "the clients file is loaded", minute: 7, series: []string{
@@ -160,11 +163,11 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetClientsDiffer": {
-		{when: "two replicas have differed for 6 minutes", minute: 12, fires: `{job="signet"}`, series: []string{
+		{when: "two replicas have had different clients for 6 minutes", minute: 12, fires: `{job="signet"}`, series: []string{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 		}},
-		{when: "two replicas have differed for 2 minutes, and another job has different clients", minute: 8, series: []string{
+		{when: "two replicas have had different clients for only 2 minutes, and another job also differs", minute: 8, series: []string{
 			`signet_clients_fingerprint{job="signet",instance="a"} 7x5 8x20`,
 			`signet_clients_fingerprint{job="signet",instance="b"} 7x30`,
 			`signet_clients_fingerprint{job="test"} 9x30`,
@@ -180,7 +183,7 @@ var alertCases = map[string][]alertCase{
 		{when: "a later release adds an alarm kind", minute: 7, fires: `{ring="es",kind="new"}`, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="new"} 0x5 1x10`,
 		}},
-		{when: "the kinds are covered by other alerts", minute: 7, series: []string{
+		{when: "all raised alarms are covered by other alerts", minute: 7, series: []string{
 			`signet_ring_alarms_total{ring="es",kind="minimums_lowered"} 0x5 1x10`,
 			`signet_ring_alarms_total{ring="es",kind="secret_id_ends"} 0x5 1x10`,
 			`signet_ring_alarms_total{ring="es",kind="deletion_allowed"} 0x5 1x10`,
@@ -260,7 +263,9 @@ var alertCases = map[string][]alertCase{
 			`signet_revoked_list_restored_total{instance="a"} 0x10`,
 		}},
 	},
-	"SignetKeyOld": { // the threshold is 90 days until rotation, a day until activation, and an hour
+	// The threshold is the sum of 90 days until rotation, one day until the new version is
+	// activated, and one extra hour.
+	"SignetKeyOld": {
 		{when: "the key is 92 days old", minute: 1, fires: `{ring="es"}`, series: []string{
 			`signet_ring_key_age_seconds{ring="es"} 8000000x5`,
 		}},
@@ -294,8 +299,8 @@ var alertCases = map[string][]alertCase{
 			`signet_keeper_actions_total{ring="es",kind="retire"} 0x5 1x10`,
 		}},
 	},
-	// This alert also fires if no keeper has read its keys recently. These cases keep
-	// last_read_timestamp current, so that only the lease matters.
+	// This alert also fires if no keeper has read its keys recently. These cases keep the
+	// last read timestamp current, so that the outcome depends only on the lease.
 	"SignetKeeperStopped": {
 		{when: "the lease is held only in another job", minute: 7, fires: `{job="signet"}`, series: []string{
 			`signet_keeper_lease_held{job="signet"} 0x20`,
@@ -325,7 +330,7 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetVaultRefuses": {
-		{when: "Vault denies signatures", minute: 6, fires: `{instance="a",reason="denied"}`, series: []string{
+		{when: "Vault denies signing requests", minute: 6, fires: `{instance="a",reason="denied"}`, series: []string{
 			`signet_sign_batch_failures_total{instance="a",reason="denied"} _x4 1x10`,
 		}},
 		{when: "Vault is unavailable, which other alerts cover", minute: 6, series: []string{
@@ -341,10 +346,10 @@ var alertCases = map[string][]alertCase{
 		}},
 	},
 	"SignetVaultCheck": {
-		{when: "the check has two warnings", minute: 1, fires: `{instance="a",severity="warn"}`, series: []string{
+		{when: "the check reports two warnings", minute: 1, fires: `{instance="a",severity="warn"}`, series: []string{
 			`signet_vault_check_findings{instance="a",severity="warn"} 2x3`,
 		}},
-		{when: "the check has no warning", minute: 1, series: []string{
+		{when: "the check reports no warnings", minute: 1, series: []string{
 			`signet_vault_check_findings{instance="a",severity="warn"} 0x3`,
 			`signet_vault_check_findings{instance="a",severity="ok"} 9x3`,
 		}},
@@ -389,27 +394,28 @@ var alertCases = map[string][]alertCase{
 		{when: "one reused token per minute on the first day", minute: 60, fires: `{kind="reuse"}`, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0+1x70`,
 		}},
-		{when: "one reused token per minute, after a day with none", minute: 1500, fires: `{kind="reuse"}`, series: []string{
+		{when: "one reused token per minute, after a day without reuse", minute: 1500, fires: `{kind="reuse"}`, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0x1450 0+1x70`,
 		}},
 		{when: "one reused token per minute, as on the previous day", minute: 1500, series: []string{
 			`signet_refresh_events_total{kind="reuse"} 0+1x1510`,
 		}},
 	},
-	// The alert compares failed authentications with the same hour a day earlier, and must
-	// ignore successful ones. The threshold for forged refresh tokens is fixed at ten per hour.
+	// The alert compares the number of failed authentications with the number in the same
+	// hour a day earlier. It must ignore successful authentications. The threshold for
+	// forged refresh tokens is fixed at ten per hour.
 	"SignetGuessing": {
-		{when: "the first 200 wrong secrets", minute: 20, fires: `{}`, series: []string{
+		{when: "200 wrong secrets, with no earlier data", minute: 20, fires: `{}`, series: []string{
 			`signet_client_authentications_total{result="refused"} _x10 200x20`,
 		}},
-		{when: "nine wrong secrets per minute, after a day with none", minute: 1500, fires: `{}`, series: []string{
+		{when: "nine wrong secrets per minute, after a day without failures", minute: 1500, fires: `{}`, series: []string{
 			`signet_client_authentications_total{result="refused"} 1x1450 1+9x70`,
 		}},
 		{when: "five wrong secrets per minute, as on the previous day", minute: 1500, series: []string{
 			`signet_client_authentications_total{result="refused"} 0+5x1510`,
 			`signet_client_authentications_total{result="accepted"} _x1490 900x70`,
 		}},
-		{when: "the first eleven forged tokens", minute: 20, fires: `{}`, series: []string{
+		{when: "eleven forged tokens, with no earlier data", minute: 20, fires: `{}`, series: []string{
 			`signet_refresh_refused_total{cause="forged"} _x10 11x20`,
 		}},
 	},
@@ -420,7 +426,7 @@ var alertCases = map[string][]alertCase{
 		{when: "the Kubernetes job failed", minute: 1, fires: `{job_name="signet-audit-reconcile-29721780",condition="true"}`, series: []string{
 			`kube_job_failed{job_name="signet-audit-reconcile-29721780",condition="true"} 1x3`,
 		}},
-		{when: "both succeeded", minute: 1, series: []string{
+		{when: "the systemd service and the Kubernetes job both succeeded", minute: 1, series: []string{
 			`node_systemd_unit_state{name="signet-audit-reconcile.service",state="failed"} 0x3`,
 			`node_systemd_unit_state{name="signet-audit-reconcile.service",state="inactive"} 1x3`,
 			`kube_job_failed{job_name="signet-audit-reconcile-29721780",condition="false"} 1x3`,

@@ -12,15 +12,17 @@ import (
 	"signet/testutil/redistest"
 )
 
-// clusterGrants are the signet user's rules that only Redis Cluster needs.
+// clusterGrants lists the ACL rules that the signet user needs only with Redis Cluster.
 var clusterGrants = []string{"+cluster|slots", "+cluster|info", "+asking"}
 
-// oldReleaseGrants are needed only by earlier releases, which keep running during an upgrade.
+// oldReleaseGrants lists the ACL rules that only earlier releases of Signet need. Those
+// releases keep running during an upgrade.
 var oldReleaseGrants = []string{"+zcount", "+command"}
 
-// TestACLIsSufficientAndMinimal checks that the signet user in users.acl can do everything Signet
-// needs on a replicated server, and that removing any one rule causes a denial. clusterGrants,
-// which TestCluster covers, and oldReleaseGrants are exempt.
+// TestACLIsSufficientAndMinimal checks that the signet user in users.acl can do everything
+// that Signet needs on a replicated server, and that removing any one rule causes a command
+// to be denied. The rules in oldReleaseGrants and clusterGrants are exempt from the second
+// check. TestCluster covers clusterGrants.
 func TestACLIsSufficientAndMinimal(t *testing.T) {
 	t.Parallel()
 	// A sync delay of 0 lets the replica sync immediately.

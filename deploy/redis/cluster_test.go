@@ -11,9 +11,10 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestCluster runs three masters with one replica each, using redis.conf, users.acl and mutual TLS.
-// It checks that the signet user's rules are sufficient and that each of clusterGrants is needed.
-// It also covers revocation with stalled replicas, and slot migration.
+// TestCluster runs three masters with one replica each, using redis.conf, users.acl and
+// mutual TLS. It checks that the signet user's ACL rules are sufficient and that every rule
+// in clusterGrants is needed. It also tests revocation while the replicas are stalled and
+// while a slot is being migrated.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	install := newInstallation(t)
@@ -21,7 +22,7 @@ func TestCluster(t *testing.T) {
 		Masters: 3, Replicas: 1, Config: install.config(t, "redis.conf"),
 		Admin: func(addr string) *redis.Client { return install.openAdmin(t, addr) },
 	})
-	// The client discovers the other nodes from these two.
+	// The client uses these two seed nodes to discover the others.
 	config := install.signetConfig(c.Masters[0].Addr, c.Masters[1].Addr)
 	config.Cluster = true
 	const replicas = 1

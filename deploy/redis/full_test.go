@@ -15,8 +15,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// startWithUsers starts a server with users.acl. It returns a client for the signet user and a
-// function that runs CONFIG SET.
+// startWithACL starts a Redis server that uses users.acl. It returns a client for the
+// signet user and a function that runs CONFIG SET.
 func startWithUsers(t *testing.T) (signet redis.UniversalClient, set func(name, value string)) {
 	t.Helper()
 	address := redistest.Start(t, "--aclfile", writeACL(t))
@@ -88,8 +88,9 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 	}
 }
 
-// TestRevokeTokenAndKeyWhenRedisIsFull also covers one-time assertions, because a client may need
-// one to authenticate its revocation request.
+// TestRevokeTokenAndKeyWhenRedisIsFull checks that tokens and keys can be revoked when
+// Redis is out of memory. It also covers single-use client assertions, because a client may
+// need an assertion to authenticate its revocation request.
 func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -99,7 +100,7 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 
 	for _, wantFirst := range []bool{true, false} {
 		if first, _, err := state.Denied.UseOnce(ctx, "assertion", time.Minute); err != nil || first != wantFirst {
-			t.Errorf("using an assertion: first = %v, %v, want %v", first, err, wantFirst)
+			t.Errorf("UseOnce = %v, %v, want %v", first, err, wantFirst)
 		}
 	}
 	if err := state.Denied.Deny(ctx, "jti", time.Minute); err != nil {
@@ -116,11 +117,12 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 		t.Errorf("recording the successor version: %v", err)
 	}
 	if list, err := state.Revoked.List(ctx); err != nil || list[kid].Ring != ring {
-		t.Errorf("got revoked keys %v, %v; want the revoked kid", list, err)
+		t.Errorf("got revoked keys %v, %v; want the list to include the revoked kid", list, err)
 	}
 }
 
-// TestCanary checks that the canary reports, and then clears, each fault that prevents logins.
+// TestCanary checks that the canary reports each Redis fault that prevents logins, and
+// stops reporting it once it is fixed.
 func TestCanary(t *testing.T) {
 	t.Parallel()
 	client, set := startWithUsers(t)

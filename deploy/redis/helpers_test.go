@@ -1,5 +1,6 @@
-// Package deployredis_test tests this directory's configuration files against real Redis servers.
-// Their ACL users must have exactly the permissions that Signet, replicas and Sentinels need.
+// Package deployredis_test tests this directory's configuration files against real Redis
+// servers. The ACL users in those files must have exactly the permissions that Signet, the
+// Redis replicas and the Sentinels need.
 package deployredis_test
 
 import (
@@ -36,7 +37,8 @@ var (
 	passwordPlaceholder = regexp.MustCompile(`\b[A-Z]+_PASSWORD\b`)
 )
 
-// readFilledIn returns the named file with its password placeholders filled in.
+// readWithPasswords returns the contents of the named file with its password placeholders
+// filled in.
 func readFilledIn(t *testing.T, name string) string {
 	t.Helper()
 	sum := sha256.Sum256([]byte(password))
@@ -45,7 +47,7 @@ func readFilledIn(t *testing.T, name string) string {
 	return passwordPlaceholder.ReplaceAllString(text, `"`+password+`"`)
 }
 
-// writeACL writes a filled-in copy of users.acl and returns its path.
+// writeACL writes a copy of users.acl with the passwords filled in and returns its path.
 func writeACL(t *testing.T) string {
 	t.Helper()
 	return filetest.New(t, "users.acl", readFilledIn(t, "users.acl"))
@@ -76,7 +78,7 @@ func grantsIn(rules []string) []string {
 // setRules replaces the rules of a user on a running server.
 func setRules(t *testing.T, admin redis.UniversalClient, user string, rules []string) {
 	t.Helper()
-	args := []any{"ACL", "SETUSER", user, "reset"} // otherwise the rules are added to the existing ones
+	args := []any{"ACL", "SETUSER", user, "reset"} // without reset, the new rules are added to the old
 	for _, rule := range rules {
 		args = append(args, rule)
 	}
@@ -85,7 +87,8 @@ func setRules(t *testing.T, admin redis.UniversalClient, user string, rules []st
 	}
 }
 
-// denials returns the user's ACL LOG entries since the last reset.
+// readDenials returns the denials that ACL LOG has recorded for user since the log was last
+// reset.
 func denials(t *testing.T, admin redis.UniversalClient, user string) []string {
 	t.Helper()
 	entries, err := admin.Do(t.Context(), "ACL", "LOG").Slice()
@@ -95,8 +98,8 @@ func denials(t *testing.T, admin redis.UniversalClient, user string) []string {
 	var denied []string
 	for _, entry := range entries {
 		fields := logFields(t, entry)
-		// Signet tries CONFIG GET at startup. users.acl denies it deliberately, because it
-		// reveals masterauth.
+		// Ignore CONFIG GET, which Signet tries at startup. It is deliberately denied in
+		// users.acl, because it would reveal masterauth.
 		if fields["username"] == user && fields["object"] != "config|get" {
 			denied = append(denied, fmt.Sprintf("%v %v", fields["reason"], fields["object"]))
 		}
@@ -121,8 +124,8 @@ func logFields(t *testing.T, entry any) map[any]any {
 	return fields
 }
 
-// resetDenials clears the ACL log. It also flushes the script cache, so that clients need
-// permission to send their scripts again.
+// resetDenials clears the ACL log. It also flushes the script cache, which forces clients
+// to send their scripts again and so exercises the permission to do that.
 func resetDenials(t *testing.T, admin redis.UniversalClient) {
 	t.Helper()
 	resetACLLog(t, admin)
@@ -138,11 +141,12 @@ func resetACLLog(t *testing.T, admin redis.UniversalClient) {
 	}
 }
 
-// An attempt runs all of Signet's Redis operations, and returns the ACL denials and errors.
+// An attempt is a function that runs all of Signet's Redis operations and returns the
+// resulting ACL denials and errors.
 type attempt func() (denied []string, err error)
 
-// wantAllAllowed fails the test if try causes an ACL denial. It retries other errors for up to a
-// minute, because a busy machine can cause timeouts.
+// requireNoDenials calls try and fails the test if it causes an ACL denial. After any other
+// error, it retries for up to a minute, because a busy machine can cause timeouts.
 func wantAllAllowed(t *testing.T, try attempt) {
 	t.Helper()
 	var lastErr error
@@ -150,7 +154,7 @@ func wantAllAllowed(t *testing.T, try attempt) {
 	for time.Now().Before(deadline) {
 		denied, err := try()
 		if len(denied) > 0 {
-			t.Fatalf("denied: %v (%v)", denied, err)
+			t.Fatalf("unexpected ACL denials: %v (error: %v)", denied, err)
 		}
 		if err == nil {
 			return

@@ -24,8 +24,9 @@ func newInstallation(t *testing.T) *installation {
 	return &installation{certificates: redistest.Certificates(t), aclFile: writeACL(t)}
 }
 
-// config adapts redis.conf or sentinel.conf to use i's files and listen on loopback only.
-// redistest.StartConfigured fills in DIR and PORT.
+// config returns the named file (redis.conf or sentinel.conf), adapted to use the
+// installation's files and to listen only on loopback. The DIR and PORT placeholders are
+// left for redistest.StartConfigured to fill in.
 func (i *installation) config(t *testing.T, name string) string {
 	t.Helper()
 	return strings.NewReplacer(
@@ -41,7 +42,8 @@ func (i *installation) config(t *testing.T, name string) string {
 	).Replace(readFilledIn(t, name))
 }
 
-// signetConfig returns Signet's client configuration for these servers.
+// signetConfig returns the configuration that Signet uses to connect to the given
+// addresses.
 func (i *installation) signetConfig(addresses ...string) redisstate.Config {
 	return redisstate.Config{
 		Addresses: addresses, Username: "signet", Password: password,

@@ -14,8 +14,9 @@ import (
 	"signet/testutil/redistest"
 )
 
-// testRevocationWithoutReplicas checks that every kind of revocation, including a retry, returns
-// ErrNotReplicated while the replicas are suspended, and succeeds once they resume.
+// testRevocationWithoutReplicas checks that every kind of revocation returns
+// ErrNotReplicated while the replicas are suspended, even when it is retried. It then
+// checks that the revocations succeed once the replicas resume.
 func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, replicas ...*redistest.Process) {
 	t.Helper()
 	const replicasAck = 1
@@ -33,7 +34,7 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 			_, err := store.RevokeToken(ctx, secondToken, clientID)
 			return err
 		},
-		"a session, by its client": func(ctx context.Context) error {
+		"a session on behalf of its client": func(ctx context.Context) error {
 			_, err := store.Revoke(ctx, third.SID, refresh.Owner{ClientID: clientID})
 			return err
 		},
@@ -62,8 +63,9 @@ func testRevocationWithoutReplicas(t *testing.T, client redis.UniversalClient, r
 	}
 }
 
-// wantNotReplicated fails the test unless revoke returns ErrNotReplicated. It retries after any
-// other ErrUnavailable, because the client may time out on a busy machine.
+// requireNotReplicated fails the test unless revoke returns ErrNotReplicated. If revoke
+// returns a different kind of ErrUnavailable, the call is retried, because the client may
+// time out on a busy machine.
 func wantNotReplicated(t *testing.T, what string, revoke func(context.Context) error) {
 	t.Helper()
 	polltest.Until(t, 30*time.Second, "revoking "+what+" fails with ErrNotReplicated", func() bool {

@@ -11,8 +11,8 @@ import (
 	"signet/testutil/redistest"
 )
 
-// startRestartable starts a server with an append-only file and the given ACL. open returns a store
-// that authenticates as user.
+// startRestartable starts a server with an append-only file and the given ACL. It also
+// returns a function that opens a session store as the given user.
 func startRestartable(t *testing.T, users string) (server *redistest.Process, open func(user string) *refresh.Store) {
 	t.Helper()
 	config := "port PORT\nbind 127.0.0.1\ndir DIR\nsave \"\"\nappendonly yes\n"
@@ -23,7 +23,8 @@ func startRestartable(t *testing.T, users string) (server *redistest.Process, op
 	}
 }
 
-// TestRestartKeepsIndexes checks that a session is still listed after a restart, so that a logout finds it.
+// TestRestartKeepsIndexes checks that a session is still listed after Redis restarts, so
+// that a logout can find it.
 func TestRestartKeepsIndexes(t *testing.T) {
 	t.Parallel()
 	server, open := startRestartable(t, readFilledIn(t, "users.acl"))
@@ -32,15 +33,16 @@ func TestRestartKeepsIndexes(t *testing.T) {
 	server.Restart(t)
 	bySubject := refresh.ListRequest{Owner: refresh.Owner{Subject: subject}}
 	if sessions, _, err := open("signet").List(t.Context(), bySubject); err != nil || len(sessions) != 1 {
-		t.Errorf("got sessions %+v, %v, want one", sessions, err)
+		t.Errorf("List = %+v, %v, want one session", sessions, err)
 	}
 	if _, _, err := open("default").List(t.Context(), bySubject); err == nil {
-		t.Error("the default user is enabled")
+		t.Error("List succeeded as the default user, which should be disabled")
 	}
 }
 
-// TestRestartKeepsRevocations runs with the default user's ACL rules from 0.6.0, which
-// existing installations still have.
+// TestRestartKeepsRevocations checks that a revocation survives a Redis restart. It gives
+// the default user the ACL rules that shipped with Signet 0.6.0, because existing
+// installations still use them.
 func TestRestartKeepsRevocations(t *testing.T) {
 	t.Parallel()
 	server, open := startRestartable(t, strings.Replace(readFilledIn(t, "users.acl"), "default reset ~* +@all", "default reset", 1))

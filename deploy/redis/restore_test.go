@@ -13,9 +13,10 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestRestoreUnderSentinel follows the restore procedure in docs/recovery.md, after a failover has
-// moved the primary away from the configured server. After the restore and a second failover,
-// only the session created before the backup must exist.
+// TestRestoreUnderSentinel follows the restore procedure in docs/recovery.md. It starts
+// with a failover, so that the current primary is not the one named in the configuration
+// files. After the restore and a second failover, the only remaining session must be the
+// one that was created before the backup.
 func TestRestoreUnderSentinel(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t)
@@ -52,7 +53,7 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	}
 	s.waitUntilReady(t)
 
-	// The other server must have the same sessions after its promotion.
+	// Promote the replica, and check that it has the restored sessions too.
 	promote(t, s, replica)
 	polltest.Until(t, time.Minute, "the sessions are listed", func() bool {
 		sessions, _, err := store.List(t.Context(), refresh.ListRequest{Owner: refresh.Owner{Subject: subject}})
@@ -60,7 +61,7 @@ func TestRestoreUnderSentinel(t *testing.T) {
 			return false
 		}
 		if len(sessions) != 1 || sessions[0].SID != older.SID {
-			t.Fatalf("got sessions %+v, want %s from the backup, without the newer %s", sessions, older.SID, newer.SID)
+			t.Fatalf("got sessions %+v, want only session %s from the backup, not the later session %s", sessions, older.SID, newer.SID)
 		}
 		return true
 	})

@@ -18,15 +18,15 @@ import (
 
 const masterName = "mymaster" // as in sentinel.conf
 
-// A sentinelSetup is two Redis servers and three Sentinels, running this directory's configuration
-// with mutual TLS.
+// A sentinelSetup consists of two Redis servers and three Sentinels, which use this
+// directory's configuration files and mutual TLS.
 type sentinelSetup struct {
 	servers   []*redisServer // the initial primary, then its replica
 	sentinels []*redisServer
 	config    redisstate.Config // Signet's client configuration
 }
 
-// redisServer is a Redis server or a Sentinel.
+// A redisServer is a Redis server or a Sentinel.
 type redisServer struct {
 	*redistest.Process
 
@@ -69,7 +69,8 @@ func (s *sentinelSetup) waitUntilReady(t *testing.T) {
 	})
 }
 
-// allReport reports whether field has the given value in every Sentinel's SENTINEL MASTER reply.
+// allReport reports whether field has the given value in every Sentinel's reply to SENTINEL
+// MASTER.
 func (s *sentinelSetup) allReport(t *testing.T, field, value string) bool {
 	t.Helper()
 	for _, sentinel := range s.sentinels {
@@ -104,9 +105,9 @@ func promote(t *testing.T, s *sentinelSetup, replica *redisServer) {
 	}
 }
 
-// TestSentinel checks that the signet user's rules are sufficient before and after a failover, and
-// that Signet's Sentinel user has no unnecessary permissions. It also covers concurrent callers and
-// closed connections.
+// TestSentinel checks that the signet user's ACL rules are sufficient before and after a
+// failover, and that Signet's Sentinel user has no unnecessary permissions. It also tests
+// concurrent callers and recovery from closed connections.
 func TestSentinel(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t)
@@ -124,12 +125,12 @@ func TestSentinel(t *testing.T) {
 	testFailover(t, s, client, replica)
 }
 
-// testConcurrentCallers has 40 callers use a new client at once, so that every connection must
-// first query a Sentinel for the primary.
+// testConcurrentCallers uses a new client from 40 goroutines concurrently, so that every
+// connection must first ask a Sentinel for the primary's address.
 //
-// On a slow machine some callers time out while connecting. The client must still finish opening
-// those connections for later use, so that eventually all 40 calls in a round succeed. If it
-// abandoned them, every round would have failures.
+// On a slow machine, some callers time out while connecting. The client must still finish
+// opening those connections for later use, so that eventually all 40 calls in a round
+// succeed. If the client abandoned the connections, every round would have failures.
 func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 	t.Helper()
 	const callers, maxRounds = 40, 20
@@ -155,8 +156,9 @@ func testConcurrentCallers(t *testing.T, c redisstate.Config) {
 	t.Errorf("all %d rounds had failures", maxRounds)
 }
 
-// testClosedConnections checks that calls succeed after the server closes all pooled connections,
-// as on a restart or ACL LOAD. go-redis does not detect closed TLS connections by itself.
+// testClosedConnections checks that calls succeed after the server has closed all pooled
+// connections, as it does on a restart or ACL LOAD. The go-redis library does not detect
+// closed TLS connections by itself.
 func testClosedConnections(t *testing.T, client redis.UniversalClient, server *redis.Client) {
 	t.Helper()
 	const conns = 12
@@ -178,8 +180,8 @@ func testClosedConnections(t *testing.T, client redis.UniversalClient, server *r
 	}
 }
 
-// openConnections holds n connections at once and then returns them to the pool. It stops at the
-// first error.
+// openConnections holds n connections open at the same time and then returns them to the
+// pool. It stops at the first error.
 func openConnections(t *testing.T, client *redis.Client, n int) {
 	t.Helper()
 	for range n {
@@ -191,7 +193,8 @@ func openConnections(t *testing.T, client *redis.Client, n int) {
 	}
 }
 
-// testSentinelACL checks that removing any rule from Signet's Sentinel user causes a denial.
+// testSentinelACL checks that removing any one ACL rule from Signet's Sentinel user causes
+// a command to be denied.
 func testSentinelACL(t *testing.T, s *sentinelSetup) {
 	t.Helper()
 	user := s.config.SentinelUsername
@@ -201,7 +204,8 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 			setRules(t, sentinel.admin, user, without(rules, rule))
 		}
 		client := redistest.Open(t, s.config)
-		// Both calls authenticate to the Sentinels. Only the denials matter, not the results.
+		// Ping and CheckSentinels both authenticate to the Sentinels. Their results are
+		// ignored, because only the ACL denials matter.
 		polltest.Until(t, time.Minute, "removing "+rule+" causes a denial", func() bool {
 			_ = client.Ping(t.Context())
 			redisstate.CheckSentinels(t.Context(), s.config)
@@ -214,8 +218,8 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 	}
 }
 
-// testFailover checks that Signet finds the new primary, and that no user is denied anything
-// during the failover.
+// testFailover checks that Signet finds the new primary, and that the failover causes no
+// ACL denials for any user.
 func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, replica *redisServer) {
 	t.Helper()
 	all := slices.Concat(s.sentinels, s.servers)
@@ -227,7 +231,7 @@ func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, 
 	for _, server := range all {
 		for _, user := range []string{"signet", "signet-sentinel", "sentinel", "peer", "replica", "default"} {
 			if denied := denials(t, server.admin, user); len(denied) > 0 {
-				t.Errorf("%s denied user %s: %v", server.Addr, user, denied)
+				t.Errorf("server %s logged ACL denials for user %s: %v", server.Addr, user, denied)
 			}
 		}
 	}

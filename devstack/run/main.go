@@ -1,7 +1,9 @@
-// Command run implements `make run`, which starts Signet with Vault and Redis. It prefers an
-// installed Vault, because the embedded one takes minutes to compile. It builds and runs
-// bin/devstack instead if Vault is not installed, or if data must persist, which
-// `vault server -dev` does not support.
+// Command run implements `make run`, which starts Signet with Vault and Redis. It prefers
+// an installed Vault, because the embedded Vault takes minutes to compile.
+//
+// If Vault is not installed, the command builds and runs bin/devstack, which contains the
+// embedded Vault. It also does so if data must persist, because `vault server -dev` does
+// not support persistence.
 package main
 
 import (
@@ -48,7 +50,7 @@ func main() {
 func buildAndRunDevstack(ctx context.Context, persistent bool) error {
 	const path = "bin/devstack"
 	if _, err := os.Stat(path); err != nil && !persistent {
-		fmt.Println("Found neither `vault` on the PATH nor a hashicorp/vault Docker image; building the embedded Vault.\n" +
+		fmt.Println("No `vault` binary on the PATH and no hashicorp/vault Docker image were found. Building the embedded Vault instead.\n" +
 			"The first build takes 2 to 5 minutes. To skip it, press Ctrl-C, then install Vault or run `docker pull hashicorp/vault:1.21`.")
 	}
 	build := exec.CommandContext(ctx, "make", "--no-print-directory", "devstack")

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// newKeyRSABits is the RSA key size that signet init chooses by default.
+// defaultRSABits is the RSA key size that `signet init` chooses by default.
 const newKeyRSABits = 3072
 
 func usesRSA(algorithm string) bool {
@@ -30,15 +30,15 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	}
 	flags := flag.NewFlagSet("run", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.StringVar(&cfg.Data, "data", "", "directory for persistent Vault and Redis data (uses the embedded Vault); in memory if empty")
-	algorithm := flags.String("algorithm", "ES256", "signing algorithm, as for signet init")
-	algorithms := flags.String("algorithms", "", "comma-separated algorithms, one key ring each (e.g. ES256,RS256,EdDSA,HS256); the first is the default")
+	flags.StringVar(&cfg.Data, "data", "", "directory for persistent Vault and Redis data (uses the embedded Vault); if empty, data is kept in memory")
+	algorithm := flags.String("algorithm", "ES256", "signing algorithm; accepts the same values as signet init")
+	algorithms := flags.String("algorithms", "", "comma-separated list of algorithms (e.g. ES256,RS256,EdDSA,HS256); creates a key ring for each, and the first ring is the default")
 	flags.IntVar(&cfg.RSABits, "rsa-bits", 0, "RSA key size: 2048, 3072 or 4096 (default 3072, or 2048 with -algorithms)")
 	flags.StringVar(&cfg.Signet, "signet", "bin/signet", "path to the signet binary")
 	if err := flags.Parse(args); err != nil {
 		return Config{}, err
 	}
-	if flags.NArg() > 0 { // possibly a flag missing its dash
+	if flags.NArg() > 0 { // possibly a flag that was typed without a dash
 		return Config{}, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
 	given := map[string]bool{}
@@ -46,7 +46,9 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	switch {
 	case given["algorithm"] && given["algorithms"], strings.Contains(*algorithm, ","):
 		return Config{}, errors.New("use either -algorithm for one key ring or -algorithms for several")
-	case given["algorithms"]: // keep Signet's default RSA size, which existing keys in a data directory may have
+	case given["algorithms"]:
+		// Do not apply defaultRSABits here, because a data directory may already hold keys
+		// of the size that Signet uses when rsa_bits is not set.
 		cfg.Algorithms = strings.Split(*algorithms, ",")
 	case usesRSA(*algorithm):
 		cfg.Algorithms = []string{*algorithm}

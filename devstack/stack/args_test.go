@@ -7,7 +7,9 @@ import (
 )
 
 func TestAlgorithmFlags(t *testing.T) {
-	for args, want := range map[string]string{ // a substring of signet.yaml, or of the error
+	// Each case maps the arguments to a substring that is expected in signet.yaml or in the
+	// error.
+	for args, want := range map[string]string{
 		"":                                       `{name: "signet-es256", algorithm: "ES256", publish_delay`,
 		"-rsa-bits 3072":                         `{name: "signet-es256", algorithm: "ES256", publish_delay`,
 		"--algorithm ES384":                      `{name: "signet-es384", algorithm: "ES384", publish_delay`,
@@ -25,7 +27,7 @@ func TestAlgorithmFlags(t *testing.T) {
 			got = err.Error()
 		}
 		if !strings.Contains(got, want) {
-			t.Errorf("%q: got %s, want %s", args, got, want)
+			t.Errorf("args %q: got %s, want it to contain %s", args, got, want)
 		}
 	}
 }

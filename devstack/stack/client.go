@@ -14,7 +14,7 @@ import (
 // demoClient is the ID of the only client in the stack's clients.yaml.
 const demoClient = "demo"
 
-// newSecret returns a random 256-bit secret in the format of `signet client new`.
+// newSecret returns a random 256-bit secret in the format that `signet client new` uses.
 func newSecret() string {
 	raw := make([]byte, 32)
 	_, _ = rand.Read(raw) // never fails
@@ -27,8 +27,9 @@ func hashSecret(secret string) string {
 	return "sha256:" + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// loadOrCreateSecret returns the client secret stored at path, creating it if necessary, so
-// that scripts keep working across restarts. An empty path yields a new, unsaved secret.
+// loadOrCreateSecret returns the client secret stored at path, creating it if necessary.
+// Storing the secret keeps scripts working across restarts. If path is empty, it returns a
+// new secret without saving it.
 func loadOrCreateSecret(path string) (string, error) {
 	if path == "" {
 		return newSecret(), nil

@@ -2,8 +2,8 @@ package stack
 
 import "strings"
 
-// demo returns the banner printed once the stack is ready: its addresses and some commands
-// to try.
+// banner returns the message that is printed once the stack is ready. It lists the stack's
+// addresses and some commands to try.
 func demo(s *stack) string {
 	return strings.NewReplacer(
 		"{env}", quote(s.envPath()),
@@ -37,6 +37,6 @@ Rotate the key (the new version is published immediately and starts signing afte
   bin/signet keys rotate --config "$SIGNET_CONFIG" --ring "$SIGNET_RING" --yes
 
 The 10-second delay is for demos only: JWT libraries cache the JWKS for up to 15 minutes and reject the new key's tokens until they refresh it.
-For users, sessions, revocation and auditing, see docs/tour.md
+For a tour of users, sessions, revocation and auditing, see docs/tour.md
 
 Ctrl-C stops everything.`

@@ -3,5 +3,5 @@
 // all together.
 //
 // The caller supplies the function that starts Vault, so this package does not link Vault.
-// It does not import Signet either, but runs the binary as a user would.
+// It does not import Signet either. Instead, it runs the signet binary as a user would.
 package stack

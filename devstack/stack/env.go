@@ -2,10 +2,11 @@ package stack
 
 import "strings"
 
-// A variable is an entry in the env file, which tells scripts how to reach the stack.
+// An envVar is an entry in the env file, which scripts source to find out how to reach the
+// stack.
 type variable struct{ name, value string }
 
-// envFile returns a shell script that exports variables.
+// envFile returns a shell script that exports the given variables.
 func envFile(variables []variable) string {
 	var b strings.Builder
 	for _, v := range variables {

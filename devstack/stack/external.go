@@ -29,13 +29,15 @@ func FindVault(ctx context.Context) func(context.Context, VaultConfig) (Vault, e
 	}
 	return func(ctx context.Context, cfg VaultConfig) (Vault, error) {
 		container := containerName(cfg.AuditLog)
-		// Remove any container left by a killed stack. An error means that there is none.
+		// Remove any container that was left behind when an earlier stack was killed. An
+		// error means that no such container exists.
 		_ = exec.CommandContext(ctx, "docker", "rm", "--force", container).Run() //nolint:gosec // the name comes from containerName
 		return startExternal(ctx, cfg, "Docker image "+image, "docker", dockerArgs(cfg, container, id))
 	}
 }
 
-// findImage returns the ID of a local Docker image, or "" if it or Docker is missing.
+// findImage returns the ID of a local Docker image, or "" if the image is missing or Docker
+// is not available.
 func findImage(ctx context.Context, name string) (id string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -58,14 +60,14 @@ func devArgs(addr string) []string {
 }
 
 // dockerArgs returns the arguments for running Vault in Docker. Vault runs as the current
-// user, who must be able to read the audit log, so it skips the image's entrypoint, which
-// would switch users.
+// user, because that user must be able to read the audit log. The image's entrypoint is
+// bypassed because it would switch to another user.
 func dockerArgs(cfg VaultConfig, container, imageID string) []string {
 	logs := filepath.Dir(cfg.AuditLog)
 	args := []string{
 		"run", "--rm", "--name", container,
 		"--user", fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
-		"--cap-add", "IPC_LOCK", // the Vault 2.0.1 image does not start without it
+		"--cap-add", "IPC_LOCK", // the Vault 2.0.1 image needs this capability to start
 		"--publish", cfg.Listener.Addr().String() + ":8200",
 		"--volume", logs + ":" + logs,
 		"--entrypoint", "vault", imageID,
@@ -73,19 +75,20 @@ func dockerArgs(cfg VaultConfig, container, imageID string) []string {
 	return append(args, devArgs("0.0.0.0:8200")...)
 }
 
-// containerName returns a container name that is stable and unique per stack directory.
+// containerName derives a container name from the audit log's path, so that each stack
+// directory always has the same, unique name.
 func containerName(auditLog string) string {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(auditLog))
 	return fmt.Sprintf("signet-vault-%08x", hash.Sum32())
 }
 
-// rootToken matches the root token in the output of `vault server -dev`, which may contain
-// color codes.
+// rootTokenPattern matches the root token in the output of `vault server -dev`, even if the
+// output contains color codes.
 var rootToken = regexp.MustCompile(`Root Token: ([\w.-]+)`)
 
-// startExternal runs a program that starts `vault server -dev` and waits until Vault is
-// ready. description is shown to the user.
+// startExternal runs a program that starts `vault server -dev`, and waits until Vault is
+// ready. The description argument is shown to the user.
 func startExternal(ctx context.Context, cfg VaultConfig, description, path string, args []string) (Vault, error) {
 	addr := cfg.Listener.Addr().String()
 	if err := cfg.Listener.Close(); err != nil { // the child binds the port itself
@@ -100,11 +103,11 @@ func startExternal(ctx context.Context, cfg VaultConfig, description, path strin
 	err = c.awaitReady(ctx, time.Minute, func(ctx context.Context) error {
 		output, err := os.ReadFile(c.log)
 		if err != nil {
-			return fmt.Errorf("reading vault's log: %w", err)
+			return fmt.Errorf("reading Vault's log: %w", err)
 		}
 		match := rootToken.FindSubmatch(output)
 		if match == nil {
-			return errors.New("no root token in the output")
+			return errors.New("no root token found in Vault's output")
 		}
 		token = string(match[1])
 		return getOK(ctx, client, "http://"+addr+"/v1/sys/health")

@@ -9,29 +9,30 @@ import (
 	"signet/devstack/stack"
 )
 
-// The stack runs the vault found on the PATH and reports its exit status and output. Package
-// integration covers a real Vault.
+// TestFindVault checks that the stack runs the vault binary that is on the PATH, and
+// reports the binary's exit status and output if it fails. The tests in package integration
+// use a real Vault.
 func TestFindVault(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
 	if stack.FindVault(t.Context()) != nil {
-		t.Error("found Vault with neither vault nor docker on the PATH")
+		t.Error("FindVault returned non-nil although neither vault nor docker is on the PATH")
 	}
 
-	script := "#!/bin/sh\necho \"no memory for $*\"\nexit 3\n"
+	script := "#!/bin/sh\necho \"failed with args: $*\"\nexit 3\n"
 	if err := os.WriteFile(filepath.Join(dir, "vault"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	r := newTestStack(t)
 	r.StartVault = stack.FindVault(t.Context())
 	if r.StartVault == nil {
-		t.Fatal("did not find vault on the PATH")
+		t.Fatal("FindVault returned nil although vault is on the PATH")
 	}
 	err := r.start(t).awaitExit(t)
 	if err == nil {
-		t.Fatal("got no error from a failing Vault")
+		t.Fatal("Run returned nil although Vault failed")
 	}
-	for _, want := range []string{"exit status 3", "no memory for server -dev -dev-no-store-token -dev-listen-address=127.0.0.1:"} {
+	for _, want := range []string{"exit status 3", "failed with args: server -dev -dev-no-store-token -dev-listen-address=127.0.0.1:"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %q, want it to contain %q", err, want)
 		}

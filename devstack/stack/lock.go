@@ -8,10 +8,11 @@ import (
 	"syscall"
 )
 
-// lockDir creates dir and locks it until unlock is called or the process exits. The caller
-// must retain unlock, because it holds the only reference to the lock file, which the
-// garbage collector would otherwise close. If another stack holds the lock, the error
-// includes hint.
+// lockDir creates dir and locks it until unlock is called or the process exits. If another
+// stack holds the lock, the returned error includes hint.
+//
+// The caller must keep a reference to unlock. Otherwise the lock file becomes unreachable,
+// and the garbage collector closes it, which releases the lock.
 func lockDir(dir, hint string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("creating %s: %w", dir, err)
@@ -20,7 +21,8 @@ func lockDir(dir, hint string) (unlock func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("locking %s: %w", dir, err)
 	}
-	// Closing the file releases the lock. Children don't inherit it, since Go sets close-on-exec.
+	// Closing the file releases the lock. Child processes do not inherit the file, because
+	// Go sets close-on-exec.
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if err == nil {
 		return func() { _ = f.Close() }, nil

@@ -8,8 +8,9 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 )
 
-// StartMiniredis starts an embedded Redis on addr. Miniredis expires keys only on
-// FastForward, so a hook calls that before commands to make keys expire in real time.
+// StartMiniredis starts an embedded Redis on addr. Miniredis expires keys only when its
+// FastForward method is called, so StartMiniredis installs a hook that calls FastForward
+// before commands run. This makes keys expire in real time.
 func StartMiniredis(addr string) (*miniredis.Miniredis, error) {
 	m := miniredis.NewMiniRedis()
 	if err := m.StartAddr(addr); err != nil {
@@ -29,17 +30,20 @@ type clock struct {
 
 	mu        sync.Mutex
 	forwarded time.Time     // time of the last FastForward
-	pause     time.Duration // minimum delay before the next one
+	pause     time.Duration // minimum delay before the next FastForward
 }
 
-// forward advances miniredis to the current time. FastForward scans every key, so after each
-// call, further calls are skipped for 20 times as long as it took.
+// advance moves the miniredis clock to the current time. FastForward is slow because it
+// scans every key. To limit that cost, advance does nothing until 20 times the duration of
+// the previous FastForward has passed.
 func (c *clock) forward() {
-	// FastForward needs the miniredis lock, which a Lua script holds while its commands call
-	// forward. To avoid a deadlock, leave the update to a later command if the lock is held.
+	// FastForward needs the miniredis lock. A Lua script holds that lock while it runs, and
+	// the script's commands also call advance. To avoid a deadlock, leave the update to a
+	// later command if the lock is held.
 	//
-	// If a script takes the lock right after the Unlock below, FastForward just waits for the
-	// script to finish. That cannot deadlock, because TryLock fails for the script's commands.
+	// If a script takes the lock right after the Unlock below, FastForward just waits for
+	// the script to finish. That cannot deadlock, because TryLock fails for the script's
+	// commands.
 	if !c.redis.TryLock() {
 		return
 	}

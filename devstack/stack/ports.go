@@ -9,13 +9,14 @@ import (
 
 const host = "127.0.0.1"
 
-// listen listens on a loopback port, or on any free one if port is "" or "0". variable is
-// the environment variable that sets the port, for use in error messages.
+// listen listens on the given loopback port, or on any free port if port is "" or "0". The
+// envName argument names the environment variable that sets the port. It is used in error
+// messages.
 func listen(ctx context.Context, port, variable string) (net.Listener, error) {
 	if port == "" {
 		port = "0"
 	}
-	// The round trip rejects leading zeros, which ParseUint accepts.
+	// Formatting the number again detects leading zeros, which ParseUint accepts.
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || strconv.FormatUint(n, 10) != port {
 		return nil, fmt.Errorf("%s=%q is not a valid port; use a number from 1 to 65535", variable, port)
 	}
@@ -26,8 +27,8 @@ func listen(ctx context.Context, port, variable string) (net.Listener, error) {
 	return l, nil
 }
 
-// findAddress returns a currently free address for a child process. If another program
-// takes it first, the child fails.
+// findAddress returns an address that is currently free, for a child process to listen on.
+// If another program binds the address first, the child fails to start.
 func findAddress(ctx context.Context, port, variable string) (string, error) {
 	l, err := listen(ctx, port, variable)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// awaitReady polls probe until it succeeds or the child exits. On timeout, it returns
-// probe's last error.
+// awaitReady calls probe repeatedly until it succeeds or the child exits. On timeout, it
+// returns the last error from probe.
 func (c *child) awaitReady(ctx context.Context, timeout time.Duration, probe func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -30,7 +30,7 @@ func (c *child) awaitReady(ctx context.Context, timeout time.Duration, probe fun
 			return c.exitError()
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return fmt.Errorf("%s is not ready after %s: %w; last lines of %s:\n%s", c.name, timeout, err, c.log, c.logTail())
+				return fmt.Errorf("%s was not ready after %s: %w; last lines of %s:\n%s", c.name, timeout, err, c.log, c.logTail())
 			}
 			return context.Cause(ctx)
 		case <-tick.C:
@@ -42,21 +42,21 @@ func (c *child) awaitReady(ctx context.Context, timeout time.Duration, probe fun
 func pingRedis(ctx context.Context, addr string) error {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return fmt.Errorf("connecting to redis: %w", err)
+		return fmt.Errorf("connecting to Redis: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
 	if err := conn.SetDeadline(time.Now().Add(2 * time.Second)); err != nil {
 		return fmt.Errorf("setting a deadline: %w", err)
 	}
 	if _, err := io.WriteString(conn, "*1\r\n$4\r\nPING\r\n"); err != nil {
-		return fmt.Errorf("writing to redis: %w", err)
+		return fmt.Errorf("writing to Redis: %w", err)
 	}
 	resp := make([]byte, 7)
 	if _, err := io.ReadFull(conn, resp); err != nil {
-		return fmt.Errorf("reading from redis: %w", err)
+		return fmt.Errorf("reading from Redis: %w", err)
 	}
 	if string(resp) != "+PONG\r\n" {
-		return fmt.Errorf("unexpected PING response from redis: %q", resp) // e.g. -LOADING during startup
+		return fmt.Errorf("unexpected PING response from Redis: %q", resp) // e.g. -LOADING during startup
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func getToken(ctx context.Context, client *http.Client, signetURL, clientID, sec
 	return nil
 }
 
-// send returns the body of the response to req. Any status other than 200 is an error.
+// send sends req and returns the response body. Any status other than 200 is an error.
 func send(client *http.Client, req *http.Request) ([]byte, error) {
 	resp, err := client.Do(req)
 	if err != nil {

@@ -18,14 +18,15 @@ const stopTimeout = 10 * time.Second
 
 // A program describes a command to run.
 type program struct {
-	Name string // for messages
+	Name string // used in messages
 	Path string
 	Args []string
 	Env  []string // defaults to cleanEnv()
 	Log  string   // path of the output file
 }
 
-// A child is a started program. The kernel kills it if this process exits first.
+// A child is the process of a program that has been started. The kernel kills the child if
+// this process exits first.
 type child struct {
 	name, log string
 	process   *os.Process
@@ -54,8 +55,8 @@ func (p program) start() (*child, error) {
 	started := make(chan error)
 	go func() {
 		defer func() { _ = log.Close() }()
-		// Pdeathsig fires when the parent thread exits, not the process (prctl(2)), so this
-		// thread must outlive the child.
+		// Pdeathsig is sent when the parent thread exits, not when the parent process does
+		// (see prctl(2)), so this thread must outlive the child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -90,7 +91,8 @@ func (p program) run(ctx context.Context) error {
 	return nil
 }
 
-// stop sends SIGTERM, then SIGKILL after stopTimeout, and waits for the child to exit.
+// stop sends SIGTERM and waits for the child to exit. If the child is still running after
+// stopTimeout, stop sends SIGKILL.
 func (c *child) stop() {
 	_ = c.process.Signal(syscall.SIGTERM) // fails only if the child has exited
 	timeout := time.NewTimer(stopTimeout)
@@ -103,7 +105,8 @@ func (c *child) stop() {
 	}
 }
 
-// exitError describes the child's exit, including the tail of its log.
+// exitError returns an error that describes how the child exited and includes the tail of
+// its log.
 func (c *child) exitError() error {
 	status := "exit status 0"
 	if c.err != nil {
@@ -125,8 +128,9 @@ func (c *child) logTail() string {
 	return string(text)
 }
 
-// cleanEnv returns the current environment plus extra. It drops VAULT_* and SIGNET_*, which
-// the user may have set for another deployment.
+// cleanEnv returns the current environment with the extra variables appended. It drops
+// inherited VAULT_* and SIGNET_* variables, which the user may have set for another
+// deployment.
 func cleanEnv(extra ...string) []string {
 	var env []string
 	for _, variable := range os.Environ() {

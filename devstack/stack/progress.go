@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// progress reports what the stack is doing.
+// progress prints messages about what the stack is doing.
 type progress struct{ out io.Writer }
 
 func (p *progress) println(text string) { _, _ = fmt.Fprintln(p.out, text) }
 
-// step runs a startup step, printing its name before and its duration after.
+// step runs a startup step. It prints the step's name first, and its duration once it has
+// finished.
 func (p *progress) step(ctx context.Context, name string, run func(context.Context) error) error {
 	_, _ = fmt.Fprintf(p.out, "%s ... ", name)
 	began := time.Now()

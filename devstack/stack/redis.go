@@ -15,12 +15,13 @@ import (
 
 var errNeedsRedis = errors.New("persistent data requires a real Redis; install redis-server or run without --data")
 
-// A redisServer is a running Redis, either a child process or embedded.
+// A redisServer is a running Redis server. It is either a child process or embedded in this
+// process.
 type redisServer struct {
 	addr        string
 	description string               // shown to the user
-	child       *child               // nil if embedded
-	embedded    *miniredis.Miniredis // nil if a child process
+	child       *child               // nil if Redis is embedded
+	embedded    *miniredis.Miniredis // nil if Redis is a child process
 }
 
 func (r *redisServer) stop() {
@@ -31,8 +32,8 @@ func (r *redisServer) stop() {
 	r.embedded.Close()
 }
 
-// startRedis starts redis-server if it is installed, or else the embedded Redis, which
-// cannot persist data and so is not allowed with Config.Data.
+// startRedis starts redis-server if it is installed, and the embedded Redis otherwise. The
+// embedded Redis cannot persist data, so redis-server is required if cfg.Data is set.
 func startRedis(ctx context.Context, cfg Config) (*redisServer, error) {
 	path, err := exec.LookPath(cfg.RedisServer)
 	installed := err == nil
@@ -46,7 +47,7 @@ func startRedis(ctx context.Context, cfg Config) (*redisServer, error) {
 	if !installed {
 		embedded, err := StartMiniredis(addr)
 		if err != nil {
-			return nil, fmt.Errorf("starting the embedded redis: %w", err)
+			return nil, fmt.Errorf("starting the embedded Redis: %w", err)
 		}
 		return &redisServer{addr: addr, embedded: embedded, description: "embedded miniredis; install redis-server to use a real Redis"}, nil
 	}
@@ -75,11 +76,11 @@ func redisProgram(path, addr string, cfg Config) (program, error) {
 		appendOnly = "yes"
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return program{}, fmt.Errorf("creating the redis directory: %w", err)
+		return program{}, fmt.Errorf("creating the Redis directory: %w", err)
 	}
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return program{}, fmt.Errorf("parsing the redis address: %w", err)
+		return program{}, fmt.Errorf("parsing the Redis address: %w", err)
 	}
 	return program{
 		Name: "redis-server",

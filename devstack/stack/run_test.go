@@ -14,7 +14,8 @@ import (
 	"signet/devstack/stack"
 )
 
-// A ready stack provides an env file, a working API and commands to try.
+// Once the stack is ready, it must have written the env file, be serving the API and have
+// printed the commands to try.
 func TestReady(t *testing.T) {
 	r := newTestStack(t).start(t)
 	env := r.awaitReady(t)
@@ -52,8 +53,8 @@ func TestReady(t *testing.T) {
 		t.Error(err)
 	}
 	for what, text := range map[string]string{
-		"the status page": env["SIGNET_OPS_URL"] + "/status",
-		"a first token":   "grant_type=client_credentials",
+		"the status page URL":            env["SIGNET_OPS_URL"] + "/status",
+		"the command to request a token": "grant_type=client_credentials",
 		// The stack uses a short publish_delay so that users can watch a rotation.
 		"a warning that JWT libraries need a longer publish_delay": "10-second delay is for demos only",
 	} {
@@ -71,29 +72,30 @@ func TestStop(t *testing.T) {
 	env := r.awaitReady(t)
 	r.stop()
 	if err := r.awaitExit(t); err != nil {
-		t.Errorf("Run returned %v after a stop, want nil", err)
+		t.Errorf("Run returned %v after cancellation, want nil", err)
 	}
 	if r.hasEnvFile(t) {
 		t.Error("the env file still exists")
 	}
 	if err := get(t, env["SIGNET_URL"]+"/"); err == nil {
-		t.Error("signet still responds")
+		t.Error("signet is still responding after the stack stopped")
 	}
 	if !r.vault.closed {
 		t.Error("Vault was not closed")
 	}
 }
 
-// The user's VAULT_NAMESPACE must not reach `signet vault init`.
+// The user's VAULT_NAMESPACE must not be passed on to `signet vault init`.
 func TestIgnoresUserVaultEnv(t *testing.T) {
-	t.Setenv("VAULT_NAMESPACE", "of-another-vault")
+	t.Setenv("VAULT_NAMESPACE", "other-namespace")
 	r := newTestStack(t).start(t)
 	env := r.awaitReady(t)
 	log, err := os.ReadFile(filepath.Join(r.Dir, "vault-init.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The fake prints VAULT_ADDR, VAULT_TOKEN and VAULT_NAMESPACE, which must be empty.
+	// The fake signet prints VAULT_ADDR, VAULT_TOKEN and VAULT_NAMESPACE. The namespace
+	// must be empty.
 	if got, want := strings.TrimSpace(string(log)), "init with "+env["VAULT_ADDR"]+" root"; got != want {
 		t.Errorf("signet vault init printed %q, want %q", got, want)
 	}
@@ -114,7 +116,7 @@ func TestStopsWhenComponentExits(t *testing.T) {
 	t.Run("vault", func(t *testing.T) {
 		r := newTestStack(t).start(t)
 		r.awaitReady(t)
-		errBroken := errors.New("listener broke")
+		errBroken := errors.New("listener failed")
 		r.vault.failed <- errBroken
 		if err := r.awaitExit(t); !errors.Is(err, errBroken) {
 			t.Errorf("got %v, want %v", err, errBroken)
@@ -134,33 +136,33 @@ func TestStartupErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	failingVault := func(context.Context, stack.VaultConfig) (stack.Vault, error) {
-		return stack.Vault{}, errors.New("vault broke")
+		return stack.Vault{}, errors.New("simulated failure")
 	}
 	for name, test := range map[string]struct {
 		change func(*testStack)
 		want   []string // substrings of the error
 	}{
-		"public port taken":  {change: func(r *testStack) { r.PublicPort = takenPort }, want: []string{takenPort, "SIGNET_PORT"}},
-		"ops port taken":     {change: func(r *testStack) { r.OpsPort = takenPort }, want: []string{takenPort, "SIGNET_OPS_PORT"}},
-		"vault port taken":   {change: func(r *testStack) { r.VaultPort = takenPort }, want: []string{takenPort, "SIGNET_VAULT_PORT"}},
-		"redis port taken":   {change: func(r *testStack) { r.RedisPort = takenPort }, want: []string{takenPort, "SIGNET_REDIS_PORT"}},
-		"port not numeric":   {change: func(r *testStack) { r.PublicPort = "http" }, want: []string{`SIGNET_PORT="http"`}},
-		"port too high":      {change: func(r *testStack) { r.PublicPort = "65536" }, want: []string{`SIGNET_PORT="65536"`}},
-		"no signet":          {change: func(r *testStack) { r.Signet += "-not" }, want: []string{"make build"}},
-		"vault fails":        {change: func(r *testStack) { r.StartVault = failingVault }, want: []string{"starting Vault: vault broke"}},
-		"vault init fails":   {change: func(r *testStack) { r.Signet = linkFakeSignet(t, initFails) }, want: []string{"signet vault init", "fake: permission denied"}},
-		"serve fails":        {change: func(r *testStack) { r.Signet = linkFakeSignet(t, serveFails) }, want: []string{"signet serve exited", "fake: bad configuration"}},
-		"no token":           {change: func(r *testStack) { r.Signet = linkFakeSignet(t, rejectsTokens) }, want: []string{"first token", "401"}},
-		"data without redis": {change: func(r *testStack) { r.Data = r.Dir + "-data" }, want: []string{"install redis-server"}}, // the embedded Redis cannot persist data
+		"public port in use":                   {change: func(r *testStack) { r.PublicPort = takenPort }, want: []string{takenPort, "SIGNET_PORT"}},
+		"ops port in use":                      {change: func(r *testStack) { r.OpsPort = takenPort }, want: []string{takenPort, "SIGNET_OPS_PORT"}},
+		"vault port in use":                    {change: func(r *testStack) { r.VaultPort = takenPort }, want: []string{takenPort, "SIGNET_VAULT_PORT"}},
+		"redis port in use":                    {change: func(r *testStack) { r.RedisPort = takenPort }, want: []string{takenPort, "SIGNET_REDIS_PORT"}},
+		"port not numeric":                     {change: func(r *testStack) { r.PublicPort = "http" }, want: []string{`SIGNET_PORT="http"`}},
+		"port too high":                        {change: func(r *testStack) { r.PublicPort = "65536" }, want: []string{`SIGNET_PORT="65536"`}},
+		"signet binary missing":                {change: func(r *testStack) { r.Signet += "-missing" }, want: []string{"make build"}},
+		"vault fails":                          {change: func(r *testStack) { r.StartVault = failingVault }, want: []string{"starting Vault: simulated failure"}},
+		"vault init fails":                     {change: func(r *testStack) { r.Signet = linkFakeSignet(t, initFails) }, want: []string{"signet vault init", "fake: permission denied"}},
+		"serve fails":                          {change: func(r *testStack) { r.Signet = linkFakeSignet(t, serveFails) }, want: []string{"signet serve exited", "fake: bad configuration"}},
+		"token request rejected":               {change: func(r *testStack) { r.Signet = linkFakeSignet(t, rejectsTokens) }, want: []string{"first token", "401"}},
+		"persistent data without redis-server": {change: func(r *testStack) { r.Data = r.Dir + "-data" }, want: []string{"install redis-server"}}, // the embedded Redis cannot persist data
 		// Each run overwrites the stack's directory, so it cannot hold persistent data.
-		"data is dir": {change: func(r *testStack) { r.Data = r.Dir }, want: []string{"SIGNET_DEVSTACK_DIR"}},
+		"data directory same as stack directory": {change: func(r *testStack) { r.Data = r.Dir }, want: []string{"SIGNET_DEVSTACK_DIR"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newTestStack(t)
 			test.change(r)
 			err := r.start(t).awaitExit(t)
 			if err == nil {
-				t.Fatal("got no error")
+				t.Fatal("Run returned nil, want an error")
 			}
 			for _, want := range test.want {
 				if !strings.Contains(err.Error(), want) {
@@ -174,7 +176,7 @@ func TestStartupErrors(t *testing.T) {
 	}
 }
 
-// A running stack holds its directory exclusively and releases it on exit.
+// A running stack locks its directory and releases the lock when it exits.
 func TestDirectoryInUse(t *testing.T) {
 	first := newTestStack(t).start(t)
 	first.awaitReady(t)
@@ -207,7 +209,7 @@ func TestRemovesStaleEnvFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.start(t).awaitExit(t); err == nil {
-		t.Error("got no error from a failing signet serve")
+		t.Error("Run returned nil although signet serve failed")
 	}
 	if r.hasEnvFile(t) {
 		t.Error("the old env file still exists")

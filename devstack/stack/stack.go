@@ -19,11 +19,12 @@ type Config struct {
 	Data string
 	// Signet is the path of the signet binary. Required.
 	Signet string
-	// Algorithms has one entry per key ring. The first ring is the default. Required.
+	// Algorithms lists the signing algorithm of each key ring. The first ring is the
+	// default. Required.
 	Algorithms []string
 	// RSABits is the size of the RSA keys. Zero selects Signet's default.
 	RSABits int
-	// RedisServer is the Redis binary. It defaults to redis-server.
+	// RedisServer is the name or path of the Redis binary. It defaults to redis-server.
 	RedisServer string
 	// PublicPort and OpsPort are the ports of Signet's API and operations listeners.
 	PublicPort, OpsPort  string
@@ -34,9 +35,10 @@ type Config struct {
 	Out io.Writer
 }
 
-// VaultConfig is the argument of Config.StartVault.
+// VaultConfig holds the settings that are passed to Config.StartVault.
 type VaultConfig struct {
-	// Listener serves Vault's API. StartVault owns it unless it returns an error.
+	// Listener is the listener for Vault's API. If StartVault succeeds, it takes ownership
+	// of the listener.
 	Listener net.Listener
 	// Storage is Vault's data directory. If empty, data is kept in memory.
 	Storage string
@@ -113,9 +115,10 @@ func newStack(cfg Config) (*stack, error) {
 			return nil, fmt.Errorf("resolving %s: %w", cfg.Data, err)
 		}
 		if s.Data == s.Dir {
-			return nil, fmt.Errorf("%s cannot be both -data and SIGNET_DEVSTACK_DIR, which each run overwrites", s.Data)
+			return nil, fmt.Errorf("cannot use %s for -data, because it is also SIGNET_DEVSTACK_DIR, which is overwritten on every run", s.Data)
 		}
-		// Audit log hashes use a salt that only this Vault knows, so keep the log with its data.
+		// The hashes in the audit log use a salt that is specific to this Vault, so keep
+		// the log with Vault's data.
 		logDir = s.Data
 	}
 	s.vaultLog = filepath.Join(logDir, "vault-audit.log")
@@ -123,7 +126,8 @@ func newStack(cfg Config) (*stack, error) {
 	return s, nil
 }
 
-// onClose registers f to be called by close, in reverse order of registration.
+// onClose registers f to be called by close. The functions run in reverse order of
+// registration.
 func (s *stack) onClose(f func()) { s.closers = append(s.closers, f) }
 
 func (s *stack) close() {
@@ -132,7 +136,8 @@ func (s *stack) close() {
 	}
 }
 
-// watch blocks until ctx is done, or returns an error when a component exits.
+// watch blocks until ctx is done or a component exits. It returns an error if a component
+// exits.
 func (s *stack) watch(ctx context.Context) error {
 	var redisDone chan struct{} // stays nil for an embedded Redis, which cannot exit
 	if s.redis.child != nil {

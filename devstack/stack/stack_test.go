@@ -23,7 +23,7 @@ import (
 	"signet/devstack/stack"
 )
 
-// Behaviors of the fake signet, for linkFakeSignet.
+// These constants select the behavior of the fake signet binary. See linkFakeSignet.
 const (
 	works         = "works"
 	initFails     = "init-fails"
@@ -31,10 +31,11 @@ const (
 	rejectsTokens = "rejects-tokens"
 )
 
-// fakePrefix starts the name of every link created by linkFakeSignet.
+// fakePrefix is the file name prefix of every symlink that linkFakeSignet creates.
 const fakePrefix = "signet-"
 
-// TestMain runs the fake signet instead of the tests when invoked through such a link.
+// TestMain runs the fake signet instead of the tests if the test binary was invoked through
+// a symlink created by linkFakeSignet.
 func TestMain(m *testing.M) {
 	if behavior, fake := strings.CutPrefix(filepath.Base(os.Args[0]), fakePrefix); fake {
 		os.Exit(runFakeSignet(behavior, os.Args[1:]))
@@ -42,8 +43,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// linkFakeSignet returns a symlink to the test binary that acts as signet. The link's name
-// selects the behavior.
+// linkFakeSignet creates a symlink that makes the test binary act as a fake signet, and
+// returns its path. The behavior is encoded in the symlink's name.
 func linkFakeSignet(t *testing.T, behavior string) string {
 	t.Helper()
 	self, err := os.Executable()
@@ -57,7 +58,7 @@ func linkFakeSignet(t *testing.T, behavior string) string {
 	return link
 }
 
-// runFakeSignet runs `signet vault init` or `signet serve`, and returns the exit code.
+// runFakeSignet simulates `signet vault init` or `signet serve`, and returns the exit code.
 func runFakeSignet(behavior string, args []string) int {
 	if args[0] == "vault" {
 		fmt.Println("init with", os.Getenv("VAULT_ADDR"), os.Getenv("VAULT_TOKEN"), os.Getenv("VAULT_NAMESPACE"))
@@ -79,7 +80,8 @@ func runFakeSignet(behavior string, args []string) int {
 	return 0
 }
 
-// fakeServe serves on both configured addresses until SIGTERM.
+// fakeServe serves HTTP on the API and ops addresses in the configuration file until it
+// receives SIGTERM.
 func fakeServe(configPath string, rejectsTokens bool) error {
 	config, err := os.ReadFile(configPath)
 	if err != nil {
@@ -112,7 +114,7 @@ func fakeServe(configPath string, rejectsTokens bool) error {
 	return nil
 }
 
-// output is a buffer that is safe for concurrent use.
+// A syncBuffer is a buffer that is safe for concurrent use.
 type output struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -130,11 +132,12 @@ func (o *output) String() string {
 	return o.buf.String()
 }
 
-// fakeVault implements Vault's API for the file audit device, which is all the stack uses.
+// fakeVault implements the audit device endpoints, which are the only part of Vault's API
+// that the stack calls.
 type fakeVault struct {
 	mu       sync.Mutex
 	auditLog string     // audit device path; empty if not enabled
-	failed   chan error // tests send to it to simulate a crash
+	failed   chan error // tests send an error here to simulate a crash
 	closed   bool
 }
 
@@ -210,7 +213,7 @@ func (r *testStack) start(t *testing.T) *testStack {
 	return r
 }
 
-// awaitReady waits until the stack is ready, and returns the variables of its env file.
+// awaitReady waits until the stack is ready and returns the variables in its env file.
 func (r *testStack) awaitReady(t *testing.T) map[string]string {
 	t.Helper()
 	const lastLine = "Ctrl-C stops everything."
@@ -249,7 +252,7 @@ func readEnvFile(t *testing.T, path string) map[string]string {
 	env := map[string]string{}
 	for variable := range strings.SplitSeq(string(variables), "\x00") {
 		name, value, ok := strings.Cut(variable, "=")
-		if ok && name != "PWD" && name != "_" { // set by the shell itself
+		if ok && name != "PWD" && name != "_" { // the shell sets these two itself
 			env[name] = value
 		}
 	}

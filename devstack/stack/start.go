@@ -21,8 +21,8 @@ func (s *stack) start(ctx context.Context) error {
 		{name: "starting Vault", run: s.startVault},
 		{name: "starting Redis", run: s.startRedis},
 		{name: "writing the demo configuration", run: s.writeConfig},
-		{name: "signet vault init: keys, policies, AppRole", run: s.vaultInit},
-		{name: "signet serve: waiting until it can sign", run: s.startSignet},
+		{name: "running signet vault init to create keys, policies and AppRoles", run: s.vaultInit},
+		{name: "starting signet serve and waiting until it can sign", run: s.startSignet},
 		{name: "requesting the first token", run: s.getFirstToken},
 	}
 	for _, step := range steps {
@@ -33,8 +33,8 @@ func (s *stack) start(ctx context.Context) error {
 	return s.announce()
 }
 
-// prepare locks the directories, removes any stale env file and picks Signet's ports, so that
-// invalid settings are reported before anything starts.
+// prepare locks the directories, removes any stale env file and picks Signet's ports. It
+// runs first so that invalid settings are reported before any component starts.
 func (s *stack) prepare(ctx context.Context) error {
 	unlock, err := lockDir(s.Dir, "set SIGNET_DEVSTACK_DIR to another directory")
 	if err != nil {
@@ -67,13 +67,14 @@ func (s *stack) startVault(ctx context.Context) error {
 	}
 	log, err := os.OpenFile(filepath.Join(s.Dir, "vault.log"), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
-		return fmt.Errorf("opening vault's log: %w", err)
+		return fmt.Errorf("opening Vault's log: %w", err)
 	}
 	s.onClose(func() { _ = log.Close() })
 	cfg := VaultConfig{Log: log, AuditLog: s.vaultLog}
 	if s.Data == "" {
-		// An in-memory Vault has new keys on every run, so old logs are useless. Commands such
-		// as `signet keys revoke` write their records to the .commands file.
+		// An in-memory Vault has new keys on every run, so the logs of earlier runs are
+		// useless. That includes the .commands file, where commands such as `signet keys
+		// revoke` write their records.
 		if err := errors.Join(removeStale(s.vaultLog), removeStale(s.records), removeStale(s.records+".commands")); err != nil {
 			return err
 		}
@@ -130,8 +131,8 @@ func (s *stack) writeConfig(context.Context) (err error) {
 	)
 }
 
-// vaultInit runs `signet vault init`, the only command that gets the root token. It writes
-// separate Vault credentials for `signet serve` and for the keeper.
+// vaultInit runs `signet vault init`, which writes separate Vault credentials for `signet
+// serve` and for the keeper. It is the only command that is given the root token.
 func (s *stack) vaultInit(ctx context.Context) error {
 	return program{
 		Name: "signet vault init",
@@ -182,7 +183,7 @@ func (s *stack) announce() error {
 	return nil
 }
 
-// variables returns the env file's variables. Scripts and tests depend on their names.
+// variables returns the entries of the env file. Scripts and tests depend on their names.
 func (s *stack) variables() []variable {
 	return []variable{
 		{name: "SIGNET_URL", value: "http://" + s.addr.public},

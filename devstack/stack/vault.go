@@ -22,7 +22,8 @@ type vaultClient struct {
 }
 
 // enableAudit enables a file audit device that writes to path. A Vault with persistent data
-// already has the device, which is replaced if the data directory has moved.
+// may already have the device from an earlier run. If that device writes to another path
+// because the data directory has moved, enableAudit replaces it.
 func (v vaultClient) enableAudit(ctx context.Context, path string) error {
 	var devices map[string]struct {
 		Options map[string]string `json:"options"`
@@ -44,26 +45,26 @@ func (v vaultClient) enableAudit(ctx context.Context, path string) error {
 	}, nil)
 }
 
-// do sends content to Vault as JSON. If data is non-nil, the response's "data" member is
-// decoded into it.
+// do sends a request to Vault, with payload encoded as JSON. If result is non-nil, do
+// decodes the response's "data" member into it.
 func (v vaultClient) do(ctx context.Context, method, path string, content, data any) error {
 	body, err := json.Marshal(content)
 	if err != nil {
-		return fmt.Errorf("encoding the request to vault's %s: %w", path, err)
+		return fmt.Errorf("encoding the Vault request for %s: %w", path, err)
 	}
 	req, err := http.NewRequestWithContext(ctx, method, v.url+"/v1/"+path, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("building the request to vault's %s: %w", path, err)
+		return fmt.Errorf("building the Vault request for %s: %w", path, err)
 	}
 	req.Header.Set("X-Vault-Token", v.token)
 	resp, err := v.http.Do(req)
 	if err != nil {
-		return fmt.Errorf("sending a request to vault: %w", err)
+		return fmt.Errorf("sending a request to Vault: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	raw, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return fmt.Errorf("reading vault's response: %w", err)
+		return fmt.Errorf("reading Vault's response: %w", err)
 	}
 	if resp.StatusCode/100 != 2 {
 		return fmt.Errorf("vault returned %s for %s %s: %s", resp.Status, method, path, bytes.TrimSpace(raw))
@@ -75,7 +76,7 @@ func (v vaultClient) do(ctx context.Context, method, path string, content, data 
 		Data any `json:"data"`
 	}{Data: data}
 	if err := json.Unmarshal(raw, &envelope); err != nil {
-		return fmt.Errorf("decoding vault's response for %s: %w", path, err)
+		return fmt.Errorf("decoding Vault's response for %s: %w", path, err)
 	}
 	return nil
 }

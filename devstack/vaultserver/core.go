@@ -26,8 +26,8 @@ func newLogger(cfg Config) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: level, Output: output})
 }
 
-// newCore creates a sealed core. It also returns the core's configuration, where the core
-// stores its reload functions.
+// newCore creates a sealed Vault core. It also returns the core's configuration, because
+// that is where the core stores its reload functions.
 func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, error) {
 	storage, storageType, err := newStorage(cfg, logger)
 	if err != nil {
@@ -35,7 +35,7 @@ func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, e
 	}
 	program, err := os.Executable()
 	if err != nil {
-		return nil, nil, fmt.Errorf("locating this executable for vault's plugin directory: %w", err)
+		return nil, nil, fmt.Errorf("locating this executable for Vault's plugin directory: %w", err)
 	}
 	registry := newPlugins()
 	config := &vault.CoreConfig{
@@ -49,25 +49,26 @@ func newCore(cfg Config, logger hclog.Logger) (*vault.Core, *vault.CoreConfig, e
 		RedirectAddr:       "http://" + cfg.Listener.Addr().String(),
 		DisableMlock:       true,
 		EnableRaw:          true, // tests simulate insider attacks through sys/raw
-		// Server-side consistent tokens would rule out a root token with a custom ID.
+		// Server-side consistent tokens are incompatible with a root token that has a
+		// custom ID.
 		DisableSSCTokens: true,
 	}
-	if cfg.Raft { // Raft requires cfg.Storage, or newRaftCore fails
+	if cfg.Raft { // newRaftCore fails unless cfg.Storage is set
 		return newRaftCore(config)
 	}
 	core, err := vault.NewCore(config)
 	if err != nil {
-		return nil, nil, fmt.Errorf("creating vault's core: %w", err)
+		return nil, nil, fmt.Errorf("creating Vault's core: %w", err)
 	}
 	return core, config, nil
 }
 
-// newStorage returns the storage backend and Vault's name for its type.
+// newStorage returns the storage backend and the name that Vault uses for its type.
 func newStorage(cfg Config, logger hclog.Logger) (physical.Backend, string, error) {
 	if cfg.Storage == "" {
 		memory, err := inmem.NewInmem(nil, logger)
 		if err != nil {
-			return nil, "", fmt.Errorf("creating vault's in-memory storage: %w", err)
+			return nil, "", fmt.Errorf("creating Vault's in-memory storage: %w", err)
 		}
 		return memory, "inmem", nil
 	}
@@ -80,7 +81,7 @@ func newStorage(cfg Config, logger hclog.Logger) (physical.Backend, string, erro
 	}
 	files, err := file.NewFileBackend(map[string]string{"path": dir}, logger)
 	if err != nil {
-		return nil, "", fmt.Errorf("creating vault's file storage: %w", err)
+		return nil, "", fmt.Errorf("creating Vault's file storage: %w", err)
 	}
 	return files, "file", nil
 }

@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 )
 
-// keys holds the secrets that `vault operator init` prints, which grant full access.
+// keys holds the secrets that `vault operator init` would print. They grant full access to
+// Vault.
 type keys struct {
 	UnsealKey string `json:"unseal_key"`
 	RootToken string `json:"root_token"`
@@ -17,11 +18,11 @@ type keys struct {
 // keysFile is the name of the file in the storage directory that holds the keys.
 const keysFile = "keys.json"
 
-// dataDir creates and returns Vault's data directory within storage.
+// createDataDir creates Vault's data directory inside the storage directory and returns its path.
 func dataDir(storage string) (string, error) {
 	dir := filepath.Join(storage, "data")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("creating vault's data directory: %w", err)
+		return "", fmt.Errorf("creating Vault's data directory: %w", err)
 	}
 	return dir, nil
 }
@@ -31,14 +32,14 @@ func readKeys(storage string) (keys, error) {
 	path := filepath.Join(storage, keysFile)
 	raw, err := os.ReadFile(path) //nolint:gosec // the user's own directory
 	if errors.Is(err, os.ErrNotExist) {
-		return keys{}, fmt.Errorf("vault in %s is initialized, but its unseal key %s is missing; delete the directory to start over", storage, path)
+		return keys{}, fmt.Errorf("the Vault in %s is initialized, but its unseal key file %s is missing; delete the directory to start over", storage, path)
 	}
 	if err != nil {
-		return keys{}, fmt.Errorf("reading vault's unseal key: %w", err)
+		return keys{}, fmt.Errorf("reading Vault's unseal key: %w", err)
 	}
 	var k keys
 	if err := json.Unmarshal(raw, &k); err != nil {
-		return keys{}, fmt.Errorf("reading vault's unseal key from %s: %w", path, err)
+		return keys{}, fmt.Errorf("reading Vault's unseal key from %s: %w", path, err)
 	}
 	return k, nil
 }
@@ -50,14 +51,14 @@ func writeKeys(storage string, k keys) error {
 	}
 	raw, err := json.Marshal(k)
 	if err != nil {
-		return fmt.Errorf("encoding vault's unseal key: %w", err)
+		return fmt.Errorf("encoding Vault's unseal key: %w", err)
 	}
 	path := filepath.Join(storage, keysFile)
 	if err := os.WriteFile(path+".new", raw, 0o600); err != nil {
-		return fmt.Errorf("storing vault's unseal key: %w", err)
+		return fmt.Errorf("storing Vault's unseal key: %w", err)
 	}
 	if err := os.Rename(path+".new", path); err != nil {
-		return fmt.Errorf("storing vault's unseal key: %w", err)
+		return fmt.Errorf("storing Vault's unseal key: %w", err)
 	}
 	return nil
 }

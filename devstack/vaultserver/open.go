@@ -16,7 +16,7 @@ func open(ctx context.Context, core *vault.Core, cfg Config) (keys, error) {
 	ctx = namespace.RootContext(ctx)
 	initialized, err := core.Initialized(ctx)
 	if err != nil {
-		return keys{}, fmt.Errorf("checking whether vault is initialized: %w", err)
+		return keys{}, fmt.Errorf("checking whether Vault is initialized: %w", err)
 	}
 	var k keys
 	if initialized {
@@ -53,13 +53,14 @@ func initialize(ctx context.Context, core *vault.Core, storage string) (keys, er
 		BarrierConfig: &vault.SealConfig{SecretShares: 1, SecretThreshold: 1},
 	})
 	if err != nil {
-		return keys{}, fmt.Errorf("initializing vault: %w", err)
+		return keys{}, fmt.Errorf("initializing Vault: %w", err)
 	}
 	k := keys{
 		UnsealKey: base64.StdEncoding.EncodeToString(result.SecretShares[0]),
 		RootToken: result.RootToken,
 	}
-	// Save the keys first, because the data is unrecoverable without the unseal key.
+	// Save the keys right away, because the data cannot be recovered without the unseal
+	// key.
 	return k, writeKeys(storage, k)
 }
 
@@ -71,10 +72,10 @@ func unseal(core *vault.Core, unsealKey string) error {
 	}
 	unsealed, err := core.Unseal(key)
 	if err != nil {
-		return fmt.Errorf("unsealing vault: %w", err)
+		return fmt.Errorf("unsealing Vault: %w", err)
 	}
 	if !unsealed {
-		return errors.New("unsealing vault: still sealed after the only key share")
+		return errors.New("unsealing Vault: still sealed after submitting the only key share")
 	}
 	return nil
 }
@@ -98,7 +99,7 @@ func replaceRootToken(ctx context.Context, core *vault.Core, oldToken, id string
 		return "", fmt.Errorf("creating the root token: %w", err)
 	}
 	if resp == nil || resp.Auth == nil {
-		return "", errors.New("creating the root token: no token in vault's response")
+		return "", errors.New("creating the root token: no token in Vault's response")
 	}
 	_, err = core.HandleRequest(ctx, &logical.Request{
 		ID:          "dev-revoke-init-root",

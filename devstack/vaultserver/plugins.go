@@ -17,7 +17,7 @@ import (
 )
 
 // plugins holds the built-in secrets engines and auth methods. It implements
-// vault.BuiltinRegistry, without which vault.NewCore panics.
+// vault.BuiltinRegistry. A registry is required, because vault.NewCore panics without one.
 type plugins struct {
 	secrets, credentials map[string]logical.Factory
 }
@@ -36,7 +36,7 @@ func newPlugins() plugins {
 	}
 }
 
-// ofType returns the plugins of type t by name, or nil if there are none.
+// ofType returns the plugins of type t, keyed by name, or nil if there are none.
 func (p plugins) ofType(t consts.PluginType) map[string]logical.Factory {
 	switch t {
 	case consts.PluginTypeCredential:
@@ -60,21 +60,21 @@ func (p plugins) Get(name string, t consts.PluginType) (func() (any, error), boo
 	return func() (any, error) { return factory, nil }, ok
 }
 
-// Keys returns the names of the plugins of a type.
+// Keys returns the names of the plugins of type t.
 func (p plugins) Keys(t consts.PluginType) []string {
 	return slices.Sorted(maps.Keys(p.ofType(t)))
 }
 
-// DeprecationStatus reports that no plugin is deprecated.
+// DeprecationStatus reports every plugin as supported.
 func (plugins) DeprecationStatus(string, consts.PluginType) (consts.DeprecationStatus, bool) {
 	return consts.Supported, true
 }
 
-// IsBuiltinEntPlugin reports that no plugin belongs to Vault Enterprise.
+// IsBuiltinEntPlugin always returns false, because there are no Vault Enterprise plugins.
 func (plugins) IsBuiltinEntPlugin(string, consts.PluginType) bool { return false }
 
-// ServePlugin serves the named built-in as an external plugin until Vault stops it. This
-// simulates an insider replacing one of Vault's own plugins.
+// ServePlugin serves the named built-in plugin as an external plugin until Vault stops it.
+// Tests use it to simulate an insider who replaces one of Vault's own plugins.
 func ServePlugin(name string) error {
 	all := newPlugins()
 	factory, isSecrets := all.secrets[name]

@@ -17,17 +17,18 @@ import (
 
 // Config configures a Server.
 type Config struct {
-	// Listener serves the API and is closed by Server.Close. Required.
+	// Listener is the listener for Vault's API. [Server.Close] closes it. Required.
 	Listener net.Listener
-	// TLSListener, if set, also serves the API over HTTPS.
+	// TLSListener, if set, is an additional listener that serves the API over HTTPS.
 	TLSListener net.Listener
-	// Storage is the directory for Vault's data and unseal key, created if missing. If empty,
-	// data is kept in memory.
+	// Storage is the directory for Vault's data and unseal key. It is created if it does
+	// not exist. If Storage is empty, data is kept in memory.
 	Storage string
-	// Raft selects integrated storage, which snapshots need. It requires Storage.
+	// Raft selects integrated storage, which is needed for snapshots. It requires Storage
+	// to be set.
 	Raft bool
-	// RootToken is the root token's ID. If empty, Vault generates one. It is ignored if
-	// Storage is already initialized.
+	// RootToken is the root token's ID. If it is empty, Vault generates a token. It is
+	// ignored if Storage already holds an initialized Vault.
 	RootToken string
 	// LogLevel is trace, debug, info, warn (the default) or error.
 	LogLevel string
@@ -38,7 +39,7 @@ type Config struct {
 // Server is a running Vault.
 type Server struct {
 	RootToken string
-	UnsealKey string // base64, as sys/unseal expects
+	UnsealKey string // base64-encoded, as sys/unseal expects
 
 	core   *vault.Core
 	config *vault.CoreConfig // holds the reload functions for ReopenAudit
@@ -89,14 +90,15 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 // Failed returns a channel that receives an error when a listener stops.
 func (s *Server) Failed() <-chan error { return s.failed }
 
-// Close stops the API and seals Vault. In-flight requests may finish until ctx is done.
+// Close stops the API and seals Vault. It waits for in-flight requests to finish, or for
+// ctx to be done.
 func (s *Server) Close(ctx context.Context) error {
 	err := s.http.Shutdown(ctx)
 	if err != nil {
 		err = errors.Join(err, s.http.Close())
 	}
 	if sealErr := s.core.Shutdown(); sealErr != nil {
-		err = errors.Join(err, fmt.Errorf("sealing vault: %w", sealErr))
+		err = errors.Join(err, fmt.Errorf("sealing Vault: %w", sealErr))
 	}
 	return err
 }
@@ -112,7 +114,7 @@ func (s *Server) ReopenAudit() error {
 		}
 		for _, reload := range reloadFuncs {
 			if err := reload(); err != nil {
-				errs = append(errs, fmt.Errorf("reopening the file of %s: %w", name, err))
+				errs = append(errs, fmt.Errorf("reopening audit log %s: %w", name, err))
 			}
 		}
 	}

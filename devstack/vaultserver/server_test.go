@@ -74,7 +74,7 @@ func mustSend(t *testing.T, method, url string, body []byte) (respBody []byte) {
 	return respBody
 }
 
-// mustSendJSON is like mustSend with a JSON body.
+// mustSendJSON is like mustSend, but encodes content as the JSON request body.
 func mustSendJSON(t *testing.T, method, url string, content any) {
 	t.Helper()
 	body, err := json.Marshal(content)
@@ -84,7 +84,7 @@ func mustSendJSON(t *testing.T, method, url string, content any) {
 	mustSend(t, method, url, body)
 }
 
-// sign requests a signature from transit key k and returns the status.
+// sign requests a signature from the transit key named "k" and returns the HTTP status.
 func sign(t *testing.T, url string) (status int) {
 	t.Helper()
 	input := base64.StdEncoding.EncodeToString([]byte("input"))
@@ -167,9 +167,9 @@ func TestBadKeysFile(t *testing.T) {
 		want   string // substring of the error
 	}{
 		"missing file":   {change: os.Remove, want: "its unseal key"},
-		"invalid JSON":   {change: write("{"), want: "reading vault's unseal key"},
+		"invalid JSON":   {change: write("{"), want: "reading Vault's unseal key"},
 		"invalid base64": {change: write(`{"unseal_key":"*"}`), want: "decoding the unseal key"},
-		"wrong key":      {change: write(`{"unseal_key":"AAAA"}`), want: "unsealing vault"},
+		"wrong key":      {change: write(`{"unseal_key":"AAAA"}`), want: "unsealing Vault"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -188,7 +188,8 @@ func TestBadKeysFile(t *testing.T) {
 	}
 }
 
-// http.Server.Shutdown waits five seconds for a connection with no request. Close must not.
+// http.Server.Shutdown waits five seconds for a connection that has not sent a request.
+// Close must not wait for such a connection.
 func TestCloseWithUnusedConnection(t *testing.T) {
 	server, url := start(t, vaultserver.Config{RootToken: "root"})
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", strings.TrimPrefix(url, "http://"))
@@ -207,7 +208,8 @@ func TestCloseWithUnusedConnection(t *testing.T) {
 	}
 }
 
-// Restoring a snapshot removes a key created after it, and the key can be created again.
+// Restoring a snapshot removes a key that was created after the snapshot was taken. The key
+// can then be created again.
 func TestRaftSnapshot(t *testing.T) {
 	_, url := start(t, vaultserver.Config{Storage: t.TempDir(), Raft: true, RootToken: "root"})
 	createKey := func() {
@@ -224,7 +226,7 @@ func TestRaftSnapshot(t *testing.T) {
 	const noSuchKey = http.StatusBadRequest
 	for sign(t, url) != noSuchKey {
 		if time.Now().After(deadline) {
-			t.Fatal("Vault still signs with the key or is unavailable 30s after the restore")
+			t.Fatal("30s after the restore, the key still exists or Vault is unavailable")
 		}
 	}
 	createKey()

@@ -6,9 +6,10 @@ import (
 	"sync"
 )
 
-// unusedConns tracks connections that have not sent a request. HTTP clients open these
-// speculatively, and http.Server.Shutdown waits five seconds for them, which would slow down
-// every test that stops a Vault.
+// unusedConns tracks connections that have not sent a request, so that they can be closed
+// on shutdown. HTTP clients open such connections speculatively. Left open, they would make
+// http.Server.Shutdown wait five seconds, which would slow down every test that stops a
+// Vault.
 type unusedConns struct {
 	mu    sync.Mutex
 	conns map[net.Conn]struct{}
@@ -28,7 +29,8 @@ func (u *unusedConns) track(conn net.Conn, state http.ConnState) {
 	u.conns[conn] = struct{}{}
 }
 
-// close closes the unused connections. Call it only after the server has stopped accepting.
+// close closes the unused connections. Call it only after the server has stopped accepting
+// new connections.
 func (u *unusedConns) close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -8,6 +8,7 @@ import "github.com/hashicorp/go-kms-wrapping/wrappers/awskms/v2"
 var (
 	NewWrapper = awskms.NewWrapper
 
-	// Environment variable names that Vault refers to. The stub has no settings.
+	// Vault refers to these environment variable names. They are empty because the stub has
+	// no settings.
 	EnvVaultAliCloudKmsSealKeyId, EnvAliCloudKmsWrapperKeyId string
 )

@@ -18,7 +18,8 @@ type (
 
 var Providers map[string]Provider
 
-// New must succeed, because integrated storage calls it even without auto_join.
+// New must succeed, because Vault's integrated storage calls it even if auto_join is not
+// configured.
 func New(...Option) (*Discover, error)         { return &Discover{}, nil }
 func WithProviders(map[string]Provider) Option { return Option{} }
 

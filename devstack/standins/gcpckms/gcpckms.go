@@ -8,7 +8,8 @@ import "github.com/hashicorp/go-kms-wrapping/wrappers/awskms/v2"
 var (
 	NewWrapper = awskms.NewWrapper
 
-	// Environment variable names that Vault refers to. The stub has no settings.
+	// Vault refers to these environment variable names. They are empty because the stub has
+	// no settings.
 	EnvGcpCkmsWrapperCredsPath, EnvGcpCkmsWrapperProject, EnvGcpCkmsWrapperLocation, EnvVaultGcpCkmsSealCryptoKey,
 	EnvGcpCkmsWrapperCryptoKey, EnvGcpCkmsWrapperKeyRing, EnvVaultGcpCkmsSealKeyRing string
 )

@@ -1,5 +1,5 @@
-// Package k8s stubs the go-discover provider that Vault imports directly.
+// Package k8s stubs go-discover's Kubernetes provider, which Vault imports directly.
 package k8s
 
-// Provider finds no servers.
+// Provider is a placeholder that does not discover any servers.
 type Provider struct{}
