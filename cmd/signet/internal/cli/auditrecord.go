@@ -98,7 +98,7 @@ func osUser() string {
 		name = cmp.Or(u.Username, name)
 	}
 	if sudoUser := os.Getenv("SUDO_USER"); sudoUser != "" {
-		name += " (run by " + sudoUser + " via sudo)"
+		name += " (sudo by " + sudoUser + ")" // stored in records, so do not reword
 	}
 	return name
 }
