@@ -8,8 +8,9 @@ import (
 )
 
 // TestToolchain checks that every module and the Dockerfile use the Go version named in
-// README.md. An older Go downloads the version on go.mod's toolchain line, or else its go line,
-// so Signet and the devstack could otherwise be built with different versions.
+// README.md. An older go command downloads the version on go.mod's toolchain line or, if
+// there is no such line, on its go line. If the modules disagreed, Signet and the devstack
+// could be built with different versions.
 func TestToolchain(t *testing.T) {
 	t.Parallel()
 	readme, err := fs.ReadFile(tree, "README.md")
@@ -18,7 +19,7 @@ func TestToolchain(t *testing.T) {
 	}
 	named := regexp.MustCompile(`fetches Go (\S+) itself`).FindSubmatch(readme)
 	if named == nil {
-		t.Fatal("README.md names no Go version")
+		t.Fatal("README.md does not mention a Go version")
 	}
 	want := string(named[1])
 	dockerfile, err := fs.ReadFile(tree, "Dockerfile")
@@ -30,7 +31,7 @@ func TestToolchain(t *testing.T) {
 	}
 	modules := 0
 	err = fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
-		// The stand-in modules are never built on their own.
+		// The stub modules in devstack/standins are never built on their own.
 		isModule := entry != nil && entry.Name() == "go.mod" && !strings.HasPrefix(name, "devstack/standins/")
 		if err != nil || !isModule {
 			return err
@@ -50,6 +51,6 @@ func TestToolchain(t *testing.T) {
 		return nil
 	})
 	if err != nil || modules < 2 {
-		t.Errorf("%d modules, %v", modules, err)
+		t.Errorf("found %d modules with error %v, want at least 2 and no error", modules, err)
 	}
 }

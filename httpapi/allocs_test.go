@@ -17,14 +17,14 @@ import (
 	"signet/vaultkeys"
 )
 
-// instantTokens returns a canned token, so that only HTTP overhead is measured.
+// stubTokenService returns a canned token, so that only HTTP overhead is measured.
 type instantTokens struct{ httpapi.TokenService }
 
 func (instantTokens) Token(context.Context, *issuer.Caller, clients.Grant, issuer.TokenRequest) (*issuer.Response, error) {
 	return &issuer.Response{AccessToken: "h.p." + strings.Repeat("s", 700), TokenType: "Bearer", ExpiresIn: 300}, nil
 }
 
-// measuredRequests returns, for each endpoint, a function that sends one request.
+// newRequestSenders returns, for each endpoint, a function that sends one request.
 func measuredRequests(t testing.TB) map[string]func() {
 	t.Helper()
 	s := newTestServer(t, func(c *httpapi.Config) {
@@ -69,8 +69,9 @@ func (w *statusWriter) Header() http.Header         { return w.header }
 func (w *statusWriter) Write(b []byte) (int, error) { return len(b), nil }
 func (w *statusWriter) WriteHeader(status int)      { w.status = status }
 
-// Garbage collection accounts for a tenth of a token's CPU time, so every added allocation
-// counts. The limits were measured and exclude net/http and signing.
+// Garbage collection accounts for a tenth of the CPU time spent issuing a token, so every
+// added allocation matters. The limits are based on measurements and exclude net/http and
+// signing.
 func TestRequestAllocations(t *testing.T) {
 	requests := measuredRequests(t)
 	for endpoint, limit := range map[string]float64{"token": 48, "jwks": 30} {

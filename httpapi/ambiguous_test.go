@@ -35,23 +35,23 @@ func TestJWTBearerParameters(t *testing.T) {
 		form []string
 		want int
 	}{
-		"access token":       {[]string{"requested_token_type", typePrefix + "access_token"}, 200},
-		"JWT":                {[]string{"requested_token_type", typePrefix + "jwt"}, 200},
-		"refresh token":      {[]string{"requested_token_type", typePrefix + "refresh_token"}, 400},
-		"ID token":           {[]string{"requested_token_type", typePrefix + "id_token"}, 400},
-		"actor type missing": {[]string{"actor_token", "x"}, 400},
-		"actor missing":      {[]string{"actor_token_type", typePrefix + "jwt"}, 400},
+		"access token":        {[]string{"requested_token_type", typePrefix + "access_token"}, 200},
+		"JWT":                 {[]string{"requested_token_type", typePrefix + "jwt"}, 200},
+		"refresh token":       {[]string{"requested_token_type", typePrefix + "refresh_token"}, 400},
+		"ID token":            {[]string{"requested_token_type", typePrefix + "id_token"}, 400},
+		"actor type missing":  {[]string{"actor_token", "x"}, 400},
+		"actor token missing": {[]string{"actor_token_type", typePrefix + "jwt"}, 400},
 	} {
 		if w := s.post("portal", "/oauth2/token", append(test.form, "grant_type", jwtGrant, "assertion", "user alice")...); w.Code != test.want {
 			t.Errorf("%s: got status %d, want %d: %s", name, w.Code, test.want, w.Body)
 		}
 		if test.form[0] == "actor_token" {
-			continue // not a workload grant
+			continue // a request with an actor_token is never a workload grant
 		}
 		for _, grant := range [][]string{{"grant_type", jwtGrant, "assertion"}, {"grant_type", exchangeGrant, "subject_token"}} {
 			form := encodeForm(append(grant, "proof of orders", test.form[0], test.form[1])...)
 			if w := s.send(request(http.MethodPost, "/oauth2/token", form)); w.Code != test.want {
-				t.Errorf("%s as a workload's %s: got status %d, want %d: %s", name, grant[2], w.Code, test.want, w.Body)
+				t.Errorf("%s, in a workload grant sent as %s: got status %d, want %d: %s", name, grant[2], w.Code, test.want, w.Body)
 			}
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// The authorization endpoint serves a page that neither redirects nor reflects the URL.
+// The authorization endpoint serves a static page. It must not redirect, and the page must
+// not reflect anything from the URL.
 func TestAuthorize(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)

@@ -22,8 +22,8 @@ const (
 	maxBatchBody = 1 << 20
 )
 
-// A batchProblem is the result of a failed batch item: the body that a single request would
-// get, plus its Retry-After value.
+// A batchProblem is the result of a failed batch item. It holds the error body and the
+// Retry-After value that the item would have received as a single request.
 type batchProblem struct {
 	problem
 
@@ -33,10 +33,11 @@ type batchProblem struct {
 type batchStats struct {
 	requested int
 	failed    int
-	worst     outcome // by severity; zero if every item succeeded
+	worst     outcome // the most severe failure; zero if every item succeeded
 }
 
-// issueLargeBatch acquires a batch slot before reading the body.
+// issueLargeBatch handles a request whose body exceeds maxBody, which only a batch may do.
+// It acquires a batch slot before reading the body.
 func (s *Server) issueLargeBatch(c *call) error {
 	release, err := s.batches.acquire(c.caller.ID)
 	if err != nil {
@@ -85,7 +86,7 @@ func (s *Server) issueBatch(c *call, batch []json.RawMessage) error {
 			items[n] = result.Response
 			continue
 		}
-		// Mirror what serve does for a single request.
+		// Handle the error as serve does for a single request.
 		if errors.Is(result.Err, issuer.ErrPanic) {
 			s.metrics.panics.Inc()
 		}
@@ -128,9 +129,10 @@ func severity(status int) int {
 	}
 }
 
-// parseBatch splits a batch into its items, checking only their JSON syntax. All other errors
-// are left to parseItem, so that they fail only one item. parseBatch returns nil if body is
-// not a batch or not JSON, and the caller then treats it as a single request.
+// parseBatch splits a batch into its items, checking only their JSON syntax. All other
+// checks are left to parseItem, so that an invalid item does not fail the whole batch.
+// parseBatch returns nil if body is not a batch or not JSON, and the caller then treats it
+// as a single request.
 func parseBatch(body []byte) ([]json.RawMessage, error) {
 	if !utf8.Valid(body) {
 		return nil, nil
@@ -142,7 +144,7 @@ func parseBatch(body []byte) ([]json.RawMessage, error) {
 			continue
 		}
 		if list != nil {
-			return nil, malformed("the member tokens occurs more than once")
+			return nil, malformed("the 'tokens' member occurs more than once")
 		}
 		list = m.Value
 	}
@@ -150,21 +152,22 @@ func parseBatch(body []byte) ([]json.RawMessage, error) {
 		return nil, nil
 	}
 	if len(strictjson.WithoutNulls(members)) > 1 {
-		return nil, malformed("tokens must be the only member of a batch; put token options in each request")
+		return nil, malformed("'tokens' must be the only member of a batch; put token options in the individual requests")
 	}
 	return batchItems(list)
 }
 
-// batchItems tolerates duplicate names and unpaired surrogates, which parseItem rejects.
+// batchItems splits a JSON array into its elements. It tolerates duplicate names and
+// unpaired surrogates, which parseItem rejects later.
 func batchItems(list json.RawMessage) ([]json.RawMessage, error) {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(list), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	if start, err := dec.ReadToken(); err != nil || start.Kind() != '[' {
-		return nil, malformed("tokens must be a list of requests")
+		return nil, malformed("the 'tokens' member must be a list of requests")
 	}
 	var items []json.RawMessage
 	for dec.PeekKind() != ']' {
 		if len(items) == maxBatchSize {
-			return nil, malformed("tokens has more than %d requests", maxBatchSize)
+			return nil, malformed("the 'tokens' list has more than %d requests", maxBatchSize)
 		}
 		item, err := dec.ReadValue()
 		if err != nil { // unreachable: parseBatch checked the syntax
@@ -173,7 +176,7 @@ func batchItems(list json.RawMessage) ([]json.RawMessage, error) {
 		items = append(items, json.RawMessage(item.Clone()))
 	}
 	if len(items) == 0 {
-		return nil, malformed("tokens must not be empty")
+		return nil, malformed("the 'tokens' list must not be empty")
 	}
 	return items, nil
 }
@@ -197,7 +200,8 @@ const (
 )
 
 // A batchLimiter bounds the number of batch requests in flight, each of which holds several
-// megabytes until its response has been read. The zero value is ready to use.
+// megabytes of memory until the client has read the response. The zero value is ready to
+// use.
 type batchLimiter struct {
 	mu      sync.Mutex
 	total   int

@@ -43,8 +43,8 @@ func (s *testServer) batchResults(w *httptest.ResponseRecorder) []map[string]any
 	return body.Tokens
 }
 
-// subjectOf introspects the token in resp. It retries on 503, since Redis may time out on a
-// busy machine.
+// subjectOf introspects the access token in resp and returns its subject. It retries on
+// 503, since Redis may time out on a busy machine.
 func (s *testServer) subjectOf(resp map[string]any) any {
 	s.t.Helper()
 	token, _ := resp["access_token"].(string)
@@ -57,7 +57,8 @@ func (s *testServer) subjectOf(resp map[string]any) any {
 	}
 }
 
-// Each batch item must get the same result as a single request, apart from the token values.
+// Each item in a batch must have the same result as it would as a single request, apart
+// from the token values.
 func TestBatchMatchesSingleRequests(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -146,31 +147,31 @@ func TestBatchEnvelope(t *testing.T) {
 		status       int
 		code         string
 	}{
-		"empty":                   {"login", `{"tokens":[]}`, 400, "invalid_request"},
-		"null":                    {"login", `{"tokens":null}`, 400, "invalid_request"},
-		"object":                  {"login", `{"tokens":` + goodJSON + `}`, 400, "invalid_request"},
-		"string":                  {"login", `{"tokens":"x"}`, 400, "invalid_request"},
-		"number":                  {"login", `{"tokens":1}`, 400, "invalid_request"},
-		"bare array":              {"login", `[` + goodJSON + `]`, 400, "invalid_request"},
-		"top-level ttl":           {"login", `{"tokens":[` + goodJSON + `],"ttl":"5m"}`, 400, "invalid_request"},
-		"top-level subject":       {"login", `{"subject":"user:alice","tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"unknown member":          {"login", `{"tokens":[` + goodJSON + `],"x":1}`, 400, "invalid_request"},
-		"duplicate":               {"login", `{"tokens":[` + goodJSON + `],"tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"escaped duplicate":       {"login", `{"tokens":[` + goodJSON + `],"\u0074okens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"wrong case":              {"login", `{"Tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
-		"1,001 requests":          {"login", batchOf(userRequests(1001)...), 400, "invalid_request"},
-		"1,001 numbers":           {"login", batchOf(slices.Repeat([]string{"0"}, 1001)...), 400, "invalid_request"},
-		"truncated":               {"login", good[:len(good)-1], 400, "invalid_request"},
-		"trailing comma":          {"login", `{"tokens":[` + goodJSON + `,]}`, 400, "invalid_request"},
-		"truncated item":          {"login", `{"tokens":[{"subject":]}`, 400, "invalid_request"},
-		"trailing text":           {"login", good + "x", 400, "invalid_request"},
-		"trailing batch":          {"login", good + good, 400, "invalid_request"},
-		"two byte order marks":    {"login", "\ufeff\ufeff" + good, 400, "invalid_request"},
-		"not UTF-8":               {"login", batchOf(goodJSON, "{\"subject\":\"user:\xff\"}"), 400, "invalid_request"},
-		"30,000 levels deep":      {"login", `{"tokens":[` + strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + `]}`, 400, "invalid_request"},
-		"too large":               {"login", batchOf(goodJSON, strings.Repeat(" ", 1<<20)+goodJSON), 413, "invalid_request"},
-		"client may not issue":    {"orders", good, 400, "unauthorized_client"},
-		"may not issue, bad item": {"orders", batchOf(`{}`), 400, "unauthorized_client"},
+		"empty":                    {"login", `{"tokens":[]}`, 400, "invalid_request"},
+		"null":                     {"login", `{"tokens":null}`, 400, "invalid_request"},
+		"object":                   {"login", `{"tokens":` + goodJSON + `}`, 400, "invalid_request"},
+		"string":                   {"login", `{"tokens":"x"}`, 400, "invalid_request"},
+		"number":                   {"login", `{"tokens":1}`, 400, "invalid_request"},
+		"bare array":               {"login", `[` + goodJSON + `]`, 400, "invalid_request"},
+		"top-level ttl":            {"login", `{"tokens":[` + goodJSON + `],"ttl":"5m"}`, 400, "invalid_request"},
+		"top-level subject":        {"login", `{"subject":"user:alice","tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
+		"unknown member":           {"login", `{"tokens":[` + goodJSON + `],"x":1}`, 400, "invalid_request"},
+		"duplicate":                {"login", `{"tokens":[` + goodJSON + `],"tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
+		"escaped duplicate":        {"login", `{"tokens":[` + goodJSON + `],"\u0074okens":[` + goodJSON + `]}`, 400, "invalid_request"},
+		"wrong case":               {"login", `{"Tokens":[` + goodJSON + `]}`, 400, "invalid_request"},
+		"1,001 requests":           {"login", batchOf(userRequests(1001)...), 400, "invalid_request"},
+		"1,001 numbers":            {"login", batchOf(slices.Repeat([]string{"0"}, 1001)...), 400, "invalid_request"},
+		"truncated":                {"login", good[:len(good)-1], 400, "invalid_request"},
+		"trailing comma":           {"login", `{"tokens":[` + goodJSON + `,]}`, 400, "invalid_request"},
+		"truncated item":           {"login", `{"tokens":[{"subject":]}`, 400, "invalid_request"},
+		"trailing text":            {"login", good + "x", 400, "invalid_request"},
+		"trailing batch":           {"login", good + good, 400, "invalid_request"},
+		"two byte order marks":     {"login", "\ufeff\ufeff" + good, 400, "invalid_request"},
+		"not UTF-8":                {"login", batchOf(goodJSON, "{\"subject\":\"user:\xff\"}"), 400, "invalid_request"},
+		"30,000 levels deep":       {"login", `{"tokens":[` + strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + `]}`, 400, "invalid_request"},
+		"too large":                {"login", batchOf(goodJSON, strings.Repeat(" ", 1<<20)+goodJSON), 413, "invalid_request"},
+		"no issue grant":           {"orders", good, 400, "unauthorized_client"},
+		"no issue grant, bad item": {"orders", batchOf(`{}`), 400, "unauthorized_client"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := s.withT(t)
@@ -182,8 +183,8 @@ func TestBatchEnvelope(t *testing.T) {
 	}
 }
 
-// Only a batch may exceed 64 KiB. It then needs a Content-Length, because the server reserves
-// a batch slot before reading the body.
+// Only a batch may exceed 64 KiB. Such a batch must have a Content-Length header, because
+// the server reserves a batch slot before reading the body.
 func TestMaxSizeBatch(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
@@ -208,7 +209,8 @@ func TestMaxSizeBatch(t *testing.T) {
 		}
 	}
 
-	// Without a Content-Length, this batch is rejected with a hint, but one of 22 KiB is accepted.
+	// Without a Content-Length header, this batch is rejected with a hint, but a 22 KiB
+	// batch is accepted.
 	withoutLength := func(items []string) *httptest.ResponseRecorder {
 		r := s.tokensRequest("login", batchOf(items...))
 		r.ContentLength = -1
@@ -309,8 +311,8 @@ func TestBatchItemPanic(t *testing.T) {
 	}
 }
 
-// With Redis down, one item succeeds, one fails and two are rejected. Only the rejections are
-// recorded.
+// With Redis down, one item succeeds, one fails with a 503, and two are rejected. Only the
+// rejections produce audit records.
 func TestBatchRejectionsAreRecorded(t *testing.T) {
 	t.Parallel()
 	recorder := &schematest.Recorder{}
@@ -341,7 +343,8 @@ func TestBatchRejectionsAreRecorded(t *testing.T) {
 func TestPerClientBatchLimit(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	// Each batch starts with user:0, whose signature blocks until release is closed.
+	// Each batch starts with a token for user:0, and signing that token blocks until the
+	// release channel is closed.
 	signing := make(chan struct{})
 	release := make(chan struct{})
 	s.vault.OnSign(func(_ context.Context, r *signer.Request) error {

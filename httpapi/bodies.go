@@ -11,17 +11,17 @@ import (
 	"signet/issuer"
 )
 
-// smallBody is the size in bytes up to which a body is not tracked. Nearly all bodies are
-// smaller.
+// smallBody is the size in bytes of the largest body that a bodyLimiter does not track.
+// Nearly all bodies are smaller than this.
 const smallBody = 8 << 10
 
 // A bodyLimiter bounds the total memory held by partially read request bodies. Sending a
 // body slowly requires no credentials, so a few hosts could otherwise exhaust memory.
 //
-// When the limit is exceeded, it evicts the oldest tracked body, which rarely belongs to a
-// legitimate caller. Bodies of authenticated clients count toward the limit but are never
-// evicted. The newest unauthenticated body is also exempt, so that earlier callers cannot lock
-// out new ones.
+// When the limit is exceeded, the limiter evicts the oldest tracked body, which rarely
+// belongs to a legitimate caller. Bodies from authenticated clients count toward the limit
+// but are never evicted. The newest unauthenticated body is also exempt, so that earlier
+// callers cannot lock out new ones.
 type bodyLimiter struct {
 	limit int64 // in bytes; zero means unlimited
 
@@ -62,7 +62,8 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// interrupt fails a blocked Read. It must not be called after the response is sent.
+// interrupt causes a blocked Read to fail. It must not be called after the response is
+// sent.
 func (b *trackedBody) interrupt() {
 	past := time.Unix(1, 0)
 	_ = http.NewResponseController(b.w).SetReadDeadline(past) // never fails over HTTP/1 or HTTP/2

@@ -20,8 +20,9 @@ type slowRequest struct {
 	finished chan *httptest.ResponseRecorder
 }
 
-// interruptible is a ResponseWriter that supports SetReadDeadline like a real connection. It
-// assumes that the deadline is in the past, as the server's always is.
+// interruptibleWriter is a ResponseWriter that supports SetReadDeadline like a real
+// connection. It assumes that the deadline is in the past, because the server never sets
+// any other deadline.
 type interruptible struct {
 	*httptest.ResponseRecorder
 
@@ -45,7 +46,8 @@ func (s *testServer) startSlowRequest(t *testing.T, client, path, contentType, p
 		s.public.ServeHTTP(interruptible{ResponseRecorder: w, body: writer}, r)
 		slow.finished <- w
 	}()
-	// Once the last byte has been read, the server has accounted for all earlier ones.
+	// Send the last byte separately. Once the server has read it, all earlier bytes have
+	// been counted toward the memory limit.
 	for _, part := range []string{prefix[:len(prefix)-1], prefix[len(prefix)-1:]} {
 		if _, err := io.WriteString(writer, part); err != nil {
 			t.Error(err)
@@ -106,7 +108,8 @@ func TestNewestBodyIsNotEvicted(t *testing.T) {
 	authenticated.finish("authenticated")
 }
 
-// An evicted request gets its response immediately, even though its body never ends.
+// An evicted request receives its response immediately, even though the client never
+// finishes sending the body.
 func TestEvictedRequestGets503(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t, func(c *httpapi.Config) { c.BodyMemoryLimit = 100 << 10 })

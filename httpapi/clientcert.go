@@ -10,19 +10,23 @@ import (
 	"signet/issuer"
 )
 
-// clientCertHeader carries the certificate that a gateway's caller presented (RFC 9440). It
-// is only ever compared with a token's binding, and never authenticates a client.
+// clientCertHeader carries the certificate that a caller presented to a gateway (RFC 9440).
+// The certificate is only compared with the one that a token is bound to. It is never used
+// to authenticate a client.
 const clientCertHeader = "Client-Cert"
 
-// forwardedThumbprint returns the thumbprint of the certificate that a gateway forwards with a
-// certificate-bound token. trusted reports whether the gateway has opted in to the header.
+// forwardedThumbprint returns the thumbprint of the certificate that a gateway forwards
+// with a certificate-bound token. The trusted argument reports whether the gateway has
+// opted in to using the Client-Cert header.
+//
 // Opting in is required because a gateway that does not set the header itself passes on
-// whatever its caller sent. That would prove nothing, since certificates are public.
+// whatever its caller sent. Such a header would prove nothing, since certificates are
+// public.
 func forwardedThumbprint(c *call, trusted bool) (string, error) {
-	c.Header().Set("Vary", "*") // gateways cache by token alone
+	c.Header().Set("Vary", "*") // disable caching, since gateways cache by token alone
 	if !trusted {
 		return "", issuer.Reject(issuer.InvalidToken,
-			"the token is bound to a certificate, which this gateway does not check; its operator can set the Client-Cert header and add &certificate=header to the gateway's /v1/verify URL")
+			"the token is bound to a certificate, but this gateway does not check certificates; to enable the check, the operator must have the gateway set the Client-Cert header and add &certificate=header to the gateway's /v1/verify URL")
 	}
 	var der []byte
 	if values := c.request.Header[clientCertHeader]; len(values) == 1 {
@@ -30,7 +34,7 @@ func forwardedThumbprint(c *call, trusted bool) (string, error) {
 	}
 	if len(der) == 0 {
 		return "", issuer.Reject(issuer.InvalidToken,
-			"the token is bound to a certificate, but the gateway did not forward exactly one; present the certificate in the TLS handshake, or have the operator check that the gateway sends Client-Cert in RFC 9440 format or as URL-encoded PEM")
+			"the token is bound to a certificate, but the gateway did not forward exactly one certificate; present the certificate in the TLS handshake, or have the operator check that the gateway sends Client-Cert in RFC 9440 format or as URL-encoded PEM")
 	}
 	return clients.Thumbprint(der), nil
 }

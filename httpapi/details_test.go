@@ -20,8 +20,9 @@ const (
 	allDetails   = "[" + readFoo + ", " + readBar + "]"
 )
 
-// newDetailsServer returns a server and, by grant, the form with which client agent obtains a
-// token that carries allDetails. Client plain may use the same grants, but not the claim.
+// newDetailsServer returns a test server and a form for each grant. With any of these
+// forms, the client "agent" obtains a token that carries allDetails. The client "plain" may
+// use the same grants, but is not allowed the authorization_details claim.
 func newDetailsServer(t *testing.T) (*userServer, map[string][]string) {
 	t.Helper()
 	s := newUserServer(t)
@@ -42,7 +43,8 @@ func newDetailsServer(t *testing.T) (*userServer, map[string][]string) {
 	}
 }
 
-// wantDetails checks authorization_details in the token and the response. "" means absent.
+// wantDetails checks the value of authorization_details in the token and in the response.
+// An empty string means that the value must be absent.
 func wantDetails(t *testing.T, w *httptest.ResponseRecorder, inToken, inResponse string) {
 	t.Helper()
 	body := jsonBody(t, w)
@@ -54,7 +56,7 @@ func wantDetails(t *testing.T, w *httptest.ResponseRecorder, inToken, inResponse
 	var claim any
 	jws.Decode(token.Claims, map[string]any{detailsParam: &claim})
 	decode := func(text string) (value any) {
-		_ = json.Unmarshal([]byte(text), &value) // "" leaves it nil
+		_ = json.Unmarshal([]byte(text), &value) // value stays nil if text is empty
 		return value
 	}
 	if !reflect.DeepEqual(claim, decode(inToken)) || !reflect.DeepEqual(body[detailsParam], decode(inResponse)) {
@@ -68,21 +70,21 @@ func TestAuthorizationDetails(t *testing.T) {
 	const rejected = ""
 	list := func(elements ...string) string { return "[" + strings.Join(elements, ",") + "]" }
 	for name, test := range map[string]struct{ requested, want string }{
-		"one element":            {list(readBar), list(readBar)},
-		"all elements":           {list(readBar, readFoo), list(readBar, readFoo)},
-		"other JSON spelling":    {` [{"can":["read","list"],"path":"f\u006fo","type":"path"}]` + "\n", list(readFoo)},
-		"repeated element":       {list(readFoo, readFoo), list(readFoo)},
-		"empty array":            {"[]", rejected},
-		"null":                   {"null", rejected},
-		"null element":           {"[null]", rejected},
-		"bare element":           {readFoo, rejected},
-		"not JSON":               {"[" + readFoo, rejected},
-		"trailing data":          {list(readFoo) + "[]", rejected},
-		"one element is unknown": {list(readFoo, `{"type": "path"}`), rejected},
-		"part of an element":     {list(strings.Replace(readFoo, `, "list"`, "", 1)), rejected},
-		"additional member":      {list(strings.Replace(readFoo, "{", `{"all": true, `, 1)), rejected},
-		"duplicate member":       {list(strings.Replace(readFoo, "{", `{"path": "root", `, 1)), rejected},
-		"neighboring number":     {list(strings.Replace(readBar, "993", "992", 1)), rejected},
+		"one element":             {list(readBar), list(readBar)},
+		"all elements":            {list(readBar, readFoo), list(readBar, readFoo)},
+		"equivalent JSON":         {` [{"can":["read","list"],"path":"f\u006fo","type":"path"}]` + "\n", list(readFoo)},
+		"repeated element":        {list(readFoo, readFoo), list(readFoo)},
+		"empty array":             {"[]", rejected},
+		"null":                    {"null", rejected},
+		"null element":            {"[null]", rejected},
+		"bare element":            {readFoo, rejected},
+		"not JSON":                {"[" + readFoo, rejected},
+		"trailing data":           {list(readFoo) + "[]", rejected},
+		"one unknown element":     {list(readFoo, `{"type": "path"}`), rejected},
+		"part of an element":      {list(strings.Replace(readFoo, `, "list"`, "", 1)), rejected},
+		"additional member":       {list(strings.Replace(readFoo, "{", `{"all": true, `, 1)), rejected},
+		"duplicate member":        {list(strings.Replace(readFoo, "{", `{"path": "root", `, 1)), rejected},
+		"large number off by one": {list(strings.Replace(readBar, "993", "992", 1)), rejected},
 	} {
 		for grant, form := range grants {
 			t.Run(name+"/"+grant, func(t *testing.T) {

@@ -21,8 +21,9 @@ import (
 // tlsClientAuth is the registered name of the authentication method.
 const tlsClientAuth = "tls_client_auth"
 
-// ReconnectMargin is how long before a client certificate expires the server starts closing the
-// connection after each response, so that the client reconnects with its renewed certificate.
+// ReconnectMargin is the period before a client certificate's expiry during which the
+// server closes the connection after each response. This makes the client reconnect with
+// its renewed certificate.
 const ReconnectMargin = 20 * time.Second
 
 // An mtlsConn is the state of one connection to the mutual TLS listener.
@@ -33,14 +34,15 @@ type mtlsConn struct {
 
 type mtlsConnKey struct{}
 
-// MutualTLSContext is the http.Server.ConnContext of the mutual TLS listener, whose handler
-// is [Server.Public]. Client certificates count only on the connections that it marks.
+// MutualTLSContext is the http.Server.ConnContext function for the mutual TLS listener,
+// whose handler is [Server.Public]. Client certificates are accepted only on connections
+// whose context comes from this function.
 func MutualTLSContext(ctx context.Context, _ net.Conn) context.Context {
 	return context.WithValue(ctx, mtlsConnKey{}, &mtlsConn{})
 }
 
-// peerCertificate reports whether r arrived on the mutual TLS listener and returns the
-// connection's certificate, if any.
+// peerCertificate returns the client certificate of r's connection, if any, and reports
+// whether r arrived on the mutual TLS listener.
 func peerCertificate(r *http.Request) (certificate *clients.Certificate, mutualTLS bool) {
 	conn, ok := r.Context().Value(mtlsConnKey{}).(*mtlsConn)
 	if !ok {
@@ -54,15 +56,16 @@ func peerCertificate(r *http.Request) (certificate *clients.Certificate, mutualT
 	return conn.certificate, true
 }
 
-// certificateExpiresSoon reports whether c's connection should close after the response.
+// certificateExpiresSoon reports whether the client certificate expires within
+// ReconnectMargin, in which case the connection should be closed after the response.
 func (c *call) certificateExpiresSoon() bool {
 	return c.certificate != nil && c.certificate.NotAfter.Sub(c.received) < ReconnectMargin
 }
 
-// credentials is like findCredentials, but falls back to the connection's certificate if the
-// request has no secret or assertion. A request with a form must then name the client (RFC 8705
-// section 2). It may also name the client in an HTTP Basic header with an empty secret, which
-// is what x/oauth2 tries first.
+// credentials is like findCredentials, but falls back to the connection's certificate if
+// the request has no secret or assertion. In that case, a request with a form must include
+// the client ID (RFC 8705 section 2). The ID may be in the form or in an HTTP Basic header
+// with an empty secret, which is what golang.org/x/oauth2 tries first.
 func (c *call) credentials(form url.Values) (credentials, error) {
 	creds, err := findCredentials(c.request.Header, form)
 	if c.certificate == nil || !errors.Is(err, errNoCredentials) {
@@ -79,9 +82,9 @@ func (c *call) credentials(form url.Values) (credentials, error) {
 	return credentials{id: creds.id, method: tlsClientAuth}, nil
 }
 
-// verifyCertificate authenticates the call's certificate as the client with the given ID or, if
-// id is empty, as the only client that the certificate matches. A connection can outlive both
-// its certificate and the matching rule, so both are checked on every request.
+// verifyCertificate authenticates a client by the call's certificate. If id is empty, the
+// certificate must match exactly one client. A connection can outlive both its certificate
+// and the client's rule that matched it, so both are checked on every request.
 func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, error) {
 	now := time.Now()
 	if err := s.cfg.ClockCheck.Evaluate(c.ctx, now, c.certificate.CheckDates); errors.Is(err, clocks.ErrClockSkew) {
@@ -98,16 +101,17 @@ func (s *Server) verifyCertificate(c *call, id string) (assertion.AuthResult, er
 	if err != nil {
 		return assertion.AuthResult{}, &issuer.Error{
 			Code:        invalidClient,
-			Description: "client authentication failed: unknown client ID, or the certificate matches none of the client's rules; check its SAN, its CA, the intermediates sent with it, and that it is valid for client authentication",
+			Description: "client authentication failed: unknown client ID, or the certificate matches none of the client's rules; check the certificate's SAN, CA and intermediates, and make sure that it is valid for client authentication",
 			Cause:       err,
 		}
 	}
 	return assertion.AuthResult{Client: match.Client, Method: tlsClientAuth, Subject: match.Rule.SAN.Value, Credential: match.Credential}, nil
 }
 
-// certificateDecides reports whether c's certificate determines the outcome of client
-// authentication. If so, a JWT in the form is a user's token and not a workload grant. A
-// certificate is ignored only if it is within its validity period and matches no rule.
+// usesCertificateAuth reports whether c's certificate determines the outcome of client
+// authentication. If so, a JWT in the form is a user's token rather than a workload's
+// credential (see workloadGrant). A certificate is ignored only if it is within its
+// validity period and does not match any of the client's rules.
 func (s *Server) certificateDecides(c *call, form url.Values) bool {
 	id := form.Get("client_id")
 	if c.certificate == nil || id == "" {

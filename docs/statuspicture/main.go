@@ -1,6 +1,7 @@
-// Command statuspicture regenerates docs/status.png with Chromium from the Signet started by
-// make run. It first requests some tokens and rotates the key so that the page has something
-// to show. Run it from the repository root:
+// Command statuspicture regenerates docs/status.png. It uses Chromium to take a screenshot
+// of the status page of the Signet instance that "make run" starts. It first requests some
+// tokens and rotates the key so that the page has something to show. Run it from the
+// repository root:
 //
 //	. .devstack/env && go run ./docs/statuspicture
 package main
@@ -66,10 +67,11 @@ func requestTokens(ctx context.Context) error {
 	return nil
 }
 
-// statusPage matches a page with a published key version and captures Signet's version number.
+// statusPagePattern matches the status page once it shows a published key version. It captures
+// Signet's version number.
 var statusPage = regexp.MustCompile(`(?s), version ([0-9.]+).*Version \d+ is published`)
 
-// awaitNewKey waits until the page shows the new key and returns Signet's version.
+// awaitNewKey waits until the status page shows the new key, then returns Signet's version.
 func awaitNewKey(ctx context.Context, status string) (version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -102,7 +104,7 @@ func fetch(ctx context.Context, method, address string, form url.Values) ([]byte
 	return io.ReadAll(response.Body)
 }
 
-// screenshot returns the top of a page as a PNG.
+// screenshot returns a PNG image of the top of the page at address.
 func screenshot(ctx context.Context, address string) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "signet-status")
 	if err != nil {
